@@ -9,16 +9,17 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Approval says that a person must approve, or confirm, first.
+// Approval makes a run or a stage wait until a person approves or confirms it.
 type Approval struct {
-	Message   *Message      // nil: none
+	Message   *Message      // nil if there is no message
 	Timeout   time.Duration // 0: no limit
 	OnTimeout ApprovalTimeout
-	// Confirmation is true if it is written as confirmation: whoever may control the run answers it, even its requester.
+	// Confirmation is true if the playbook uses the key "confirmation". Anyone who may control the run can then answer, including
+	// its requester.
 	Confirmation bool
 }
 
-// Planned returns the approval as a plan shows it. It is nil for none.
+// Planned returns the approval as a plan shows it, or nil if a is nil.
 func (a *Approval) Planned(v Vars) *record.PlanApproval {
 	if a == nil {
 		return nil
@@ -45,7 +46,7 @@ const (
 	TimeoutApprove ApprovalTimeout = "approve"
 )
 
-// Data returns new data for a wait, an error or an event about it.
+// Data returns the initial data for a wait, an error or an event about the approval. The caller may modify the result.
 func (a *Approval) Data() record.Document {
 	if a.Confirmation {
 		return record.Document{"confirmation": true}
@@ -53,7 +54,7 @@ func (a *Approval) Data() record.Document {
 	return record.Document{}
 }
 
-// key returns the key under which it is written.
+// key returns the playbook key that defines the approval.
 func (a *Approval) key() string {
 	if a.Confirmation {
 		return "confirmation"
@@ -61,7 +62,8 @@ func (a *Approval) key() string {
 	return "approval"
 }
 
-// approval reads approval or confirmation. It returns nil for none. Stage is the index of the stage, or -1 for the run.
+// approval parses the keys "approval" and "confirmation", and returns nil if neither asks for one. stage is the index of the stage,
+// or -1 for the run.
 func (w *walk) approval(o *object, stage int) *Approval {
 	approval, confirmation := w.question(o, "approval", stage), w.question(o, "confirmation", stage)
 	switch {
@@ -75,7 +77,7 @@ func (w *walk) approval(o *object, stage int) *Approval {
 	return confirmation
 }
 
-// question reads none, required, or a mapping. It returns nil for none.
+// question parses the value of an approval or confirmation: "none", "required", or a mapping. It returns nil for "none".
 func (w *walk) question(o *object, key string, stage int) *Approval {
 	v := o.Get(key)
 	switch {

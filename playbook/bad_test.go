@@ -14,7 +14,7 @@ import (
 
 var update = flag.Bool("update", false, "write the problems that were found to testdata/bad.txt, to be reviewed")
 
-// heads are the texts that the first line of a case stands for.
+// heads maps the shorthand on the first line of a test case to the YAML that replaces it.
 var heads = map[string]string{
 	"SPEC\n": `apiVersion: replicante.io/v1
 kind: Playbook
@@ -51,8 +51,8 @@ func expand(text string) string {
 	return strings.ReplaceAll(text, "LONG", `"`+strings.Repeat("x", 5000)+`" == node.id`)
 }
 
-// TestBadPlaybooksAreRefusedWithPlaceCodeAndReason reads cases of testdata/bad.txt: a name, a text, and after "--- want"
-// every problem of it as line:column code path: message.
+// TestBadPlaybooksAreRefusedWithPlaceCodeAndReason runs the cases in testdata/bad.txt. Each case has a name and a text. The
+// expected problems follow "--- want", formatted as "line:column code path: message".
 func TestBadPlaybooksAreRefusedWithPlaceCodeAndReason(t *testing.T) {
 	data, err := os.ReadFile("testdata/bad.txt")
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// greedy are expressions that would take many gigabytes, or minutes, over params of a megabyte.
+// greedy lists expressions that, without limits, would use gigabytes of memory or minutes of time on a megabyte of params.
 var greedy = []string{
-	// The length of an expression alone does not bound it.
+	// Limiting the length of an expression does not limit its cost.
 	strings.Repeat("params.text + ", 90) + `"" == ""`,
 	`dyn(params.text)` + strings.Repeat(" + params.text", 90) + ` == ""`,
 	`params.table.text` + strings.Repeat(" + params.table.text", 90) + ` == ""`,
@@ -101,8 +101,8 @@ const largeDeclared = `
     - {name: again, type: map}
 `
 
-// TestNoExpressionTakesMuchMemory: what an expression allocates in all is bounded, and so is its time, in steps: it fails, and says
-// which part of it went too far.
+// TestNoExpressionTakesMuchMemory checks the limits on total allocation and on evaluation steps. An expression that exceeds them
+// must fail with an error that names the offending part.
 func TestNoExpressionTakesMuchMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-long runs this long test")
@@ -122,7 +122,7 @@ func TestNoExpressionTakesMuchMemory(t *testing.T) {
 		_, err = condition.Bool(vars)
 		runtime.ReadMemStats(&after)
 		made := (after.TotalAlloc - before.TotalAlloc) >> 20
-		if made > 1280 { // in all, and with -race half as much again
+		if made > 1280 { // total allocation; -race adds about 50%
 			t.Errorf("%.80s: allocated %d MiB", text, made)
 		}
 		var message string
@@ -163,7 +163,8 @@ func (r *read) Iterator() traits.Iterator {
 	return r.Lister.Iterator()
 }
 
-// TestASumOfManyListsReadsEachOfThemAFewTimes: else the time that a sum takes is that of its steps, times the number of its lists.
+// TestASumOfManyListsReadsEachOfThemAFewTimes guards against a concatenation whose real cost is its counted steps times the number
+// of lists.
 func TestASumOfManyListsReadsEachOfThemAFewTimes(t *testing.T) {
 	items := &read{Lister: types.NewDynamicList(types.DefaultTypeAdapter, make([]int64, 1000))}
 	for _, text := range []string{

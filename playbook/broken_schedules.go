@@ -18,8 +18,9 @@ func (s *Spec) Misfits(schedule *record.ScheduleSpec) record.Problems {
 	return problems
 }
 
-// BrokenSchedules warns of stored schedules that start the latest revision and do not fit this one. Schedules with the same problem share a
-// warning. Before returns the latest stored revision and its number, or nil if there is none or it is the same as this one.
+// BrokenSchedules warns about stored schedules that use the latest revision and are not compatible with p. Schedules with the same
+// problem share a warning. The callback before returns the latest stored revision and its number. It returns nil if there is no
+// stored revision, or if that revision equals p.
 func (p *Playbook) BrokenSchedules(schedules []record.Schedule, before func() (*Spec, int64)) record.Problems {
 	type cause struct {
 		problem string
@@ -46,14 +47,14 @@ func (p *Playbook) BrokenSchedules(schedules []record.Schedule, before func() (*
 	}
 	var warnings record.Problems
 	for why, names := range broken {
-		subject, cure, them := "schedule "+names[0]+" starts", "; correct the schedule and apply it", "it"
+		subject, remedy, them := "schedule "+names[0]+" starts", "; correct the schedule and apply it", "it"
 		if len(names) > 1 {
-			subject, cure, them = fmt.Sprintf("%d schedules (%s) start", len(names), strings.Join(names, ", ")), "; correct the schedules and apply them", "them"
+			subject, remedy, them = fmt.Sprintf("%d schedules (%s) start", len(names), strings.Join(names, ", ")), "; correct the schedules and apply them", "them"
 		}
 		if why.fitted {
-			cure += fmt.Sprintf(", or write revision: %d into %s to go on with the revision before", revision, them)
+			remedy += fmt.Sprintf(", or write revision: %d into %s to go on with the revision before", revision, them)
 		}
-		warnings = append(warnings, record.Problem{Code: codeBrokenSchedules, Message: subject + " nothing with this revision of playbook " + p.Name + ": " + why.problem + cure})
+		warnings = append(warnings, record.Problem{Code: codeBrokenSchedules, Message: subject + " nothing with this revision of playbook " + p.Name + ": " + why.problem + remedy})
 	}
 	slices.SortFunc(warnings, func(a, b record.Problem) int { return strings.Compare(a.Message, b.Message) })
 	return warnings

@@ -11,23 +11,23 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A campaign is a Spec whose stages take clusters. Of a Stage it uses Name, Targets, OrderBy, AllowEmpty, Batch (at_once), MaxFailures,
-// OnFailure, Approval and Run.
+// A campaign is represented as a Spec whose stages select clusters instead of nodes. It uses only these fields of Stage: Name,
+// Targets, OrderBy, AllowEmpty, Batch (for at_once), MaxFailures, OnFailure, Approval and Run.
 
-// ChildRun is what a stage of a campaign starts in each of its clusters.
+// ChildRun describes the run that a campaign stage starts in each of its clusters.
 type ChildRun struct {
 	Playbook  string
-	Params    *Template     // nil: none
-	WaitAfter time.Duration // before the next stage
+	Params    *Template     // nil if there are no params
+	WaitAfter time.Duration // the delay before the next stage
 
-	written any            // the value of the key run
-	place   record.Problem // where Playbook is written
+	written any            // the decoded value of the key "run"
+	place   record.Problem // the position of Playbook in the text
 }
 
-// Same reports whether two stages start the same thing.
+// Same reports whether two stages start the same playbook with the same params.
 func (r *ChildRun) Same(other *ChildRun) bool { return reflect.DeepEqual(r.written, other.written) }
 
-// Problem returns a problem with the playbook that the stage names, at its place in the text.
+// Problem returns an unknown_playbook problem, positioned at the name of the stage's playbook.
 func (r *ChildRun) Problem(message string) record.Problem {
 	p := r.place
 	p.Code, p.Message = codeUnknownPlaybook, "playbook: "+message
@@ -37,7 +37,7 @@ func (r *ChildRun) Problem(message string) record.Problem {
 // IsCampaign reports whether the stages take clusters instead of nodes.
 func (s *Spec) IsCampaign() bool { return len(s.Stages) > 0 && s.Stages[0].Run != nil }
 
-// Children returns the playbooks that a campaign starts, by name.
+// Children returns the sorted names of the playbooks that a campaign starts.
 func (s *Spec) Children() []string {
 	names := map[string]bool{}
 	for i := range s.Stages {
@@ -48,14 +48,14 @@ func (s *Spec) Children() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// Everywhere returns the stored spec of a campaign that starts a playbook in all its clusters at once, whatever fails.
+// Everywhere returns the stored spec of a campaign that starts a playbook in all its clusters at once, and continues after failures.
 func Everywhere(playbook string) record.Document {
 	return record.Document{"kind": record.KindCampaign, "stages": []any{map[string]any{
 		"name": "clusters", "at_once": "100%", "on_failure": string(FailureContinue), "run": map[string]any{"playbook": playbook},
 	}}}
 }
 
-// campaign reads a document. It also returns the value of the campaign's name, if that is valid.
+// campaign parses a Campaign document. It also returns the YAML value of the name, if the name is valid.
 func (w *walk) campaign(root yamltree.Value) (p *Playbook, name yamltree.Value) {
 	p = &Playbook{}
 	o := w.top(root, campaignKeys)
@@ -137,7 +137,7 @@ func (w *walk) childRun(v yamltree.Value, index int, run *ChildRun) {
 	}
 }
 
-// notForClusters lists the keys of playbooks that a campaign refuses, each with what to do instead.
+// notForClusters maps the playbook keys that a campaign rejects to a hint on what to do instead.
 var notForClusters = map[string]string{
 	"pick":            "a campaign takes every cluster that a stage is for; choose fewer with targets",
 	"together":        "the runs of different clusters cannot be kept from stopping; put together into the playbook",

@@ -10,7 +10,7 @@ import (
 
 // Check is a condition that holds if all its parts hold.
 type Check struct {
-	Parts []CheckPart // by name; at least one
+	Parts []CheckPart // sorted by name; at least one
 }
 
 // CheckPart is one condition of a check. A check that is written as a single expression has one part without a name.
@@ -19,7 +19,7 @@ type CheckPart struct {
 	*Expr
 }
 
-// NeedsAllNodes reports whether a part mentions nodes.
+// NeedsAllNodes reports whether any part uses the variable "nodes".
 func (c *Check) NeedsAllNodes() bool {
 	return c != nil && slices.ContainsFunc(c.Parts, func(p CheckPart) bool { return p.NeedsAllNodes() })
 }

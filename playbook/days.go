@@ -8,9 +8,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A replica of an earlier version may have to read what this one stores, and it knows no days. So durations are stored in hours: 7d as 168h.
+// Durations are stored in hours, so 7d becomes 168h. A replica of an earlier version may have to read the document, and cannot parse days.
 
-// noteDuration notes that v is a duration. Its path tells it from an alias of the same text that is none, such as an argument.
+// noteDuration records that v is a duration. It records the path, because a YAML alias may reuse the same value in a place where it
+// is not a duration, such as an argument.
 func (w *walk) noteDuration(v yamltree.Value) {
 	if w.durations == nil {
 		w.durations = map[string]bool{}
@@ -41,7 +42,7 @@ func (w *walk) inHours(value any, path string) any {
 	return value
 }
 
-// ParamsInHours rewrites the durations among params for this playbook, in place. Call it before a schedule or a campaign stores them.
+// ParamsInHours converts days to hours in the duration params, in place. Call it before a schedule or a campaign stores the params.
 func (s *Spec) ParamsInHours(params record.Document) {
 	for _, p := range s.Params {
 		if text, isText := params[p.Name].(string); isText && p.Type == expr.ParamDuration {
@@ -50,7 +51,7 @@ func (s *Spec) ParamsInHours(params record.Document) {
 	}
 }
 
-// StoredChildParams returns the part of a campaign's Document that has the params of a stage, or nil.
+// StoredChildParams returns the params of a stage's child runs from a campaign's Document, or nil.
 func (p *Playbook) StoredChildParams(stage int) record.Document {
 	stages, _ := p.Document["stages"].([]any)
 	keys, _ := stages[stage].(map[string]any)

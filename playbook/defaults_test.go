@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// TestARevisionKeepsTheDefaultsWithWhichItWasApplied: what was stored before there were versions of the defaults does as it did.
+// TestARevisionKeepsTheDefaultsWithWhichItWasApplied checks that revisions from before spec.defaults keep their behaviour.
 func TestARevisionKeepsTheDefaultsWithWhichItWasApplied(t *testing.T) {
 	const stage = "STAGE\n      guard: 'true'\n"
 	type defaults struct {

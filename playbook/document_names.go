@@ -14,7 +14,7 @@ type Names map[DocumentName]string
 // DocumentName names a document. Documents of different kinds may have the same name.
 type DocumentName struct{ Kind, Name string }
 
-// Add notes a document of a file. It returns a problem if the same kind and name were added before, and nil otherwise.
+// Add records that file contains document. It returns a problem if the same kind and name were added before, and nil otherwise.
 func (n Names) Add(file string, document DocumentName) *record.Problem {
 	if other, twice := n[document]; twice {
 		return &record.Problem{File: file, Line: 1, Column: 1, Path: "metadata.name", Code: yamltree.CodeDuplicate,
@@ -24,7 +24,7 @@ func (n Names) Add(file string, document DocumentName) *record.Problem {
 	return nil
 }
 
-// Taken returns the problem that a stored document of another kind has the same name. Playbooks and campaigns share their names.
+// Taken returns the problem to report if a stored document of another kind has the same name. Playbooks and campaigns share one namespace.
 func (n Names) Taken(document DocumentName, kind string) record.Problem {
 	return record.Problem{File: n[document], Line: 1, Column: 1, Path: "metadata.name", Code: yamltree.CodeDuplicate,
 		Message: fmt.Sprintf("%s is the name of a %s, and a name cannot change between playbook and campaign: choose another name", document.Name, strings.ToLower(kind))}

@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 )
 
-// explained is an explanation in one line.
+// explained formats an explanation as one line.
 func explained(e playbook.Explanation) string {
 	readings := func(list []playbook.Reading) string {
 		texts := make([]string, len(list))

@@ -26,7 +26,7 @@ const allParams = `
     - {name: table, type: map}
 `
 
-// expr compiles an expression that an argument may hold.
+// expr compiles an expression as if it were in a step's arguments.
 func arg(t testing.TB, text string) *playbook.Template {
 	t.Helper()
 	p := parse(t, "STEP\n          args:\n            a: |-\n              ${"+text+"}\n            rest: 1\n"+
@@ -77,7 +77,7 @@ func TestExpressionsSeeFactsParamsAndResults(t *testing.T) {
 		`nodes.map(n, n.id)`:                                  []any{"node-1", "node-2"},
 		`nodes.filter(n, n.status == "HEALTHY").size()`:       int64(1),
 		`nodes.exists(n, has(n.role) && n.role == "PRIMARY")`: true,
-		`nodes.exists(n, n.role == "PRIMARY")`:                true, // what is absent elsewhere does not matter
+		`nodes.exists(n, n.role == "PRIMARY")`:                true, // one match is enough, even if other nodes lack the fact
 		`true || node.store_version == "1"`:                   true,
 		`node.store_version == "1" || true`:                   true,
 		`node.store_version == "1" && false`:                  false,
@@ -384,7 +384,7 @@ func TestNoArgsAreAnEmptyDocument(t *testing.T) {
 	}
 }
 
-// TestAnyStringSurvivesAsALiteral: a text with every ${ written as $${ comes out as it was.
+// TestAnyStringSurvivesAsALiteral checks that escaping every ${ as $${ makes a template return the original text.
 func TestAnyStringSurvivesAsALiteral(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		text := rapid.StringOfN(rapid.RuneFrom([]rune("ab ${}$'\"\\é\n")), 0, 20, -1).Draw(r, "text")
@@ -401,7 +401,7 @@ func TestAnyStringSurvivesAsALiteral(t *testing.T) {
 	})
 }
 
-// TestAStringInAnExpressionMayContainAnything: the end of a CEL string is found whatever it contains.
+// TestAStringInAnExpressionMayContainAnything checks that the template parser finds the end of any CEL string.
 func TestAStringInAnExpressionMayContainAnything(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		text := rapid.StringOfN(rapid.RuneFrom([]rune("ab ${}'\"\\é\n")), 0, 20, -1).Draw(r, "text")

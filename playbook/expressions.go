@@ -14,7 +14,7 @@ type (
 	Template = expr.Template
 	// Message is a text for people that may contain ${expressions} over params and run. Text evaluates it.
 	Message = expr.Message
-	// Steps is one budget for many evaluations. The zero value is a full budget.
+	// Steps is a cost budget that several evaluations share. The zero value is a full budget.
 	Steps = expr.Steps
 	// Explanation lists the values that decided a condition.
 	Explanation = expr.Explanation
@@ -22,14 +22,14 @@ type (
 	NodeReadings = expr.NodeReadings
 	// Reading is a value that an expression read.
 	Reading = expr.Reading
-	// ComparedRole is a text that an expression compares with the role of a node.
+	// ComparedRole is a string that an expression compares with the role of a node.
 	ComparedRole = expr.ComparedRole
 )
 
 // ErrAbsent is the error of an expression that depends on an unknown fact. Its message names the fact.
 var ErrAbsent = expr.ErrAbsent
 
-// ClusterVar returns the variable cluster of expressions.
+// ClusterVar returns the value of the variable "cluster" in expressions.
 func ClusterVar(id string, labels map[string]string) map[string]any {
 	return expr.ClusterVar(id, labels)
 }
@@ -38,12 +38,13 @@ func ClusterVar(id string, labels map[string]string) map[string]any {
 // by their first difference. Values of different kinds are an error.
 func Compare(a, b any) (int, error) { return expr.Compare(a, b) }
 
-// Where compiles a stored condition that selects the nodes of a run. It sees params, run, cluster, node and nodes.
+// Where compiles a stored condition that selects the nodes of a run. The condition can use params, run, cluster, node and nodes.
 func (s *Spec) Where(text string) (*Expr, record.Problems) {
 	return newScope(s.Params, nil).Where(text, true)
 }
 
-// ParseWhere is Where for new input. It also refuses a status that does not exist, and invisible or misleading characters.
+// ParseWhere compiles a newly submitted condition that selects the nodes of a run. Unlike Where, it rejects unknown statuses and
+// invisible or misleading characters.
 func (s *Spec) ParseWhere(text string) (*Expr, record.Problems) {
 	return newScope(s.Params, nil).Where(text, false)
 }
@@ -59,7 +60,7 @@ func newScope(params []Param, stages []expr.Stage) *expr.Scope {
 // useScope sets what the expressions of the current document can refer to. Call it after advise.
 func (w *walk) useScope(scope *expr.Scope) {
 	w.exprs = &expr.Reader{Scope: scope, YAML: w.Reader, Newer: w.Reader}
-	if w.stored { // it was accepted once
+	if w.stored { // a stored document must still load, so newer checks only warn
 		w.exprs.Newer = w.advice
 	}
 }

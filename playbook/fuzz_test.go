@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 )
 
-// FuzzExpressions evaluates whatever is an expression. What it costs is bounded, and its result can be sent.
+// FuzzExpressions evaluates every input that compiles. The cost must be bounded, and the result must be serializable.
 func FuzzExpressions(f *testing.F) {
 	if testing.Short() {
 		f.Skip("make test-long runs this long test")

@@ -26,7 +26,7 @@ func TestWhatIsGivenNowIsCheckedMoreStrictlyThanWhatIsStored(t *testing.T) {
 		{"options", `{a: ""}`, ""},
 		{"options", "{a: null, b: x}", ""},
 		{"options", map[string]any{"a": nil, "b": "x"}, ""},
-		{"hosts", `["a\u00a0b"]`, ""}, // an escape says that it is meant
+		{"hosts", `["a\u00a0b"]`, ""}, // an escaped character is deliberate
 		{"host", "", "param host: is required, and its value is empty"},
 		{"host", " \r\n", "param host: is required, and its value is empty"},
 		{"options", "{a: }", "param options: a: has no value"},

@@ -7,7 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
-// otherNames maps former keys, and keys of other tools, to ours. The hint names the first of ours that the mapping has.
+// otherNames maps former keys, and keys from other tools, to the keys that the author may have meant. The hint suggests the first
+// candidate that is valid in the current mapping.
 var otherNames = map[string][]string{
 	"sort_by": {"order_by"}, "group_by": {"groups"},
 	"serial": {"batch"}, "parallelism": {"batch"}, "parallel": {"batch"}, "batch_size": {"batch"},
@@ -19,7 +20,7 @@ var otherNames = map[string][]string{
 	"command": {"action"}, "cmd": {"action"}, "run": {"action"}, "shell": {"action"}, "script": {"action"}, "exec": {"action"}, "uses": {"action"},
 }
 
-// place is a table of keys, with its name in messages.
+// place pairs a table of keys with the name that messages use for it.
 type place struct {
 	keys *keys.Mapping
 	name string
@@ -39,12 +40,12 @@ func hint(table *keys.Mapping, key string) string {
 		}
 	}
 	names := table.Names()
-	for _, meant := range otherNames[key] {
-		if slices.Contains(names, meant) {
-			if meant == "action" {
+	for _, suggestion := range otherNames[key] {
+		if slices.Contains(names, suggestion) {
+			if suggestion == "action" {
 				return "a step runs a command of the agent's configuration: write action: <name>"
 			}
-			return "write " + meant
+			return "write " + suggestion
 		}
 	}
 	if spelling.Nearest(key, names) != "" {

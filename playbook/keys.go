@@ -9,8 +9,9 @@ import (
 	"github.com/replicante-io/playbooks/internal/keys"
 )
 
-// Keys returns the table of keys for a kind of document, or nil for an unknown kind. The table has every rule that needs no expression
-// and no second key. The parser, the JSON Schema and docs/reference are made from it: after a change, run make generated.
+// Keys returns the table of keys for a kind of document, or nil for an unknown kind. The table holds all validation rules, except
+// rules that involve expressions or several keys. The parser, the JSON Schema and docs/reference are built from it, so run make
+// generated after a change.
 func Keys(kind string) *keys.Mapping {
 	return map[string]*keys.Mapping{kindPlaybook: playbookKeys, kindSchedule: scheduleKeys, kindFreeze: freezeKeys,
 		kindCluster: clusterKeys, kindCampaign: campaignKeys}[kind]
@@ -25,16 +26,16 @@ const (
 	kindCluster  = "Cluster"
 	kindCampaign = "Campaign"
 
-	maxLine        = 256  // of names and the like, in characters
+	maxLine        = 256  // characters in a name or a similar short value
 	maxDescription = 4096 // characters
 	maxName        = 63
 	maxParams      = 100
 	maxStages      = 100
-	maxSteps       = 100 // of a stage
+	maxSteps       = 100 // per stage
 	maxBatch       = 100 // entries of a batch list
-	maxParts       = 20  // of a check
+	maxParts       = 20  // per check
 	maxAttempts    = 100
-	maxCount       = 1_000_000 // nodes; far more than any cluster has, and too few to overflow Amount.Of
+	maxCount       = 1_000_000 // more nodes than any cluster has, but small enough that Amount.Of cannot overflow
 
 	minDuration = time.Millisecond // the precision of stored times
 	maxDuration = 30 * 24 * time.Hour
@@ -44,7 +45,7 @@ var (
 	dnsLabel    = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`)
 	builtinName = regexp.MustCompile(`^builtin\.[a-z0-9]([-a-z0-9]*[a-z0-9])?$`)
 	plainName   = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
-	// actionKind matches the name of an action. It allows much, because agents written by others choose their own names.
+	// actionKind matches the name of an action. It is permissive, because third-party agents choose their own names.
 	actionKind = regexp.MustCompile(`^[!-~]+$`)
 	notBlank   = regexp.MustCompile(`\S`)
 	// notOneWord matches a text that may be an expression. A single word such as "none" does not match.
@@ -73,8 +74,8 @@ var (
 	stepsValue       = keys.List{Of: stepKeys, Items: "steps", Most: maxSteps}
 )
 
-// document returns the top-level keys of a kind. The parameter does is the hint for a missing spec, and example is a short spec.
-func document(kind, about, does, example string, metadata, spec *keys.Mapping) *keys.Mapping {
+// document returns the top-level keys for a kind of document. specHint is shown if the spec is missing, and example is a short spec.
+func document(kind, about, specHint, example string, metadata, spec *keys.Mapping) *keys.Mapping {
 	noun := strings.ToLower(kind)
 	return &keys.Mapping{Title: kind, About: about, Ignored: "x-", Example: "{apiVersion: " + apiVersion + ", kind: " + kind + ", …}", Keys: []keys.Key{
 		{Name: "apiVersion", Type: keys.Choice{apiVersion}, Required: "write apiVersion: " + apiVersion,
@@ -84,9 +85,9 @@ func document(kind, about, does, example string, metadata, spec *keys.Mapping) *
 			About:   "The kind of document.",
 			Example: "kind: " + kind},
 		{Name: "metadata", Type: metadata, Required: "give it a name: {name: my-" + noun + "}",
-			About:   "The name of the " + noun + ", and notes for people.",
+			About:   "The name of the " + noun + ", and optional information such as labels.",
 			Example: "metadata: {name: my-" + noun + "}"},
-		{Name: "spec", Type: spec, Required: does,
+		{Name: "spec", Type: spec, Required: specHint,
 			About:   "What the " + noun + " does.",
 			Example: "spec:\n  " + example},
 	}}
@@ -120,7 +121,7 @@ var sourceKeys = &keys.Mapping{
 			About:   "The URL of the repository.",
 			Example: `metadata: {name: rolling-restart, source: {repository: "https://git.example/ops"}}`},
 		{Name: "commit", Type: lineValue,
-			About:   "The commit that has this text.",
+			About:   "The commit that this playbook was taken from.",
 			Example: "metadata: {name: rolling-restart, source: {commit: 4f2c9e1}}"},
 		{Name: "path", Type: textValue,
 			About:   "The path of the file in the repository.",
@@ -132,7 +133,7 @@ var specKeys = &keys.Mapping{
 	About: "What the playbook does.",
 	Keys: []keys.Key{
 		{Name: "description", Type: textValue,
-			About:   "A description for people.",
+			About:   "A free-form description of the playbook.",
 			Example: "description: Restart every node, the primary last."},
 		{Name: "params", Type: keys.List{Of: paramKeys, Items: "params", Most: maxParams, Empty: true},
 			About:   "Values that the operator gives when a run starts. Expressions read them as `params.<name>`.",
@@ -140,15 +141,15 @@ var specKeys = &keys.Mapping{
 			See:     "[`params` in expressions](expressions.md#params)"},
 		{Name: "concurrency", Type: keys.Choice{"exclusive", "shared"}, Default: "exclusive",
 			About: "Whether other runs may work on the cluster at the same time. Runs begin in the order in which they were requested.\n\n" +
-				"- `exclusive`: no other run may.\n" +
-				"- `shared`: other shared runs may. A shared run does not overtake a waiting exclusive run.",
+				"- `exclusive`: the run has the cluster to itself.\n" +
+				"- `shared`: the run may overlap with other shared runs. It does not overtake an exclusive run that is waiting.",
 			Example: "concurrency: shared"},
 		{Name: "membership", Type: membershipKeys,
 			About:   "What happens when a node appears or disappears during a run.",
 			Example: "membership: {added: include, removed: pause, grace: 30s}",
 			See:     "[Missing nodes](runs.md#missing-nodes)"},
 		{Name: "windows", Type: windowsValue, Unset: "always open",
-			About: "The times at which batches may open. Outside them the run waits. A batch that is already open finishes.",
+			About: "The time windows in which batches may start. Outside these windows, the run waits. A batch that has already started finishes.",
 			Example: `windows:
   - {cron: "0 22 * * 1-5", for: 6h, time_zone: Europe/Rome}   # the nights of working days
   - {cron: "0 0 * * 6", for: 48h, time_zone: Europe/Rome}     # the weekend`,
@@ -158,12 +159,12 @@ var specKeys = &keys.Mapping{
 			Example: "stages:\n  - name: restart\n    steps: [{name: restart, action: restart-redis}]",
 			See:     "[the keys of a stage](stage.md)"},
 		{Name: "approval", Type: approvalValue, Default: approvalNone,
-			About:   "Whether an approver must approve the run before it begins. A mapping means `required`, and can add a message and a timeout.",
+			About:   "Whether an approver must approve the run before it begins. To require an approval with a message or a timeout, write a mapping.",
 			Example: "approval: required",
 			See:     "[Approvals](starts.md#approvals)"},
 		confirmationKey,
 		{Name: "timeout", Type: timeValue, Unset: "no limit",
-			About: "How long the run may work. After that it pauses (`run_timeout`), and a resume gives it the same time again.\n\n" +
+			About: "The time limit for the whole run. When it expires, the run pauses (`run_timeout`). Resuming the run restarts the limit.\n\n" +
 				"The clock stops while the run is queued or paused, while it waits for an approval, a window or a freeze, and while there is no leader. " +
 				"The clock keeps running while any group has an open batch.",
 			Example: "timeout: 8h"},
@@ -172,15 +173,17 @@ var specKeys = &keys.Mapping{
 			Example: "together: [[stop_primary, promote]]",
 			See:     "[Stages that run together](maintenance.md#stages-that-run-together)"},
 		{Name: "maintenance", Type: maintenanceKeys,
-			About: "Steps that switch something off while the run works, such as automatic failover. The run switches it on again whenever it stops working. " +
+			About: "Steps that put the cluster into maintenance mode while the run works, for example by switching automatic failover off. The " +
+				"run ends maintenance mode whenever it stops working. " +
 				"Not allowed with `concurrency: shared`.",
 			Example: `maintenance:
   enter: {steps: [{name: pause, action: pause-failover, wait_for: 'nodes.all(n, n.attributes.paused)'}], pick: 1}
   exit: {steps: [{name: resume, action: resume-failover}], pick: 1}`,
 			See: "[Maintenance](maintenance.md#maintenance)"},
 		{Name: "defaults", Type: keys.Int{Least: defaultsFirst, Most: DefaultsNow}, Default: DefaultsNow,
-			About: "The version of the defaults for keys that you leave out. `apply` writes it into the revision, so a stored revision keeps its behaviour. " +
-				"Without it, a new revision keeps the version of the last one. A stored revision without this key has version 1.",
+			About: "Which version of the default values applies to the keys that you leave out. `apply` stores the version with the revision, so " +
+				"upgrading Replicante does not change how the revision behaves. " +
+				"If you omit this key, a new revision inherits the version from the previous revision. A stored revision without this key uses version 1.",
 			Example: "defaults: 2",
 			See:     "[Earlier defaults](playbook.md#earlier-defaults)"},
 	},
@@ -200,22 +203,22 @@ var paramKeys = &keys.Mapping{
 			About:   "Whether every run must give a value. A required param cannot have a `default`. A required `string` cannot be empty, or only spaces.",
 			Example: "params: [{name: ticket, type: string, required: true}]"},
 		{Name: "default", Type: keys.Any{},
-			About:   "The value for runs that give none. It must have the param's type, and meet its `choices`, `pattern`, `min` and `max`.",
+			About:   "The value to use if a run does not set the param. It must have the param's type, and satisfy `choices`, `pattern`, `min` and `max`.",
 			Example: "params: [{name: grace, type: duration, default: 30s}]"},
 		{Name: "description", Type: textValue,
-			About:   "What to give, for people. The start form shows it at the field.",
+			About:   "Help text for the operator who starts a run. The web page shows it beside the param's field.",
 			Example: "params: [{name: ticket, type: string, description: The change request that allows this run.}]"},
 		{Name: "choices", Type: keys.List{Of: keys.Any{}, Items: "values", Most: maxChoices}, Unset: "any value",
-			About:   "The only values that are allowed, for a `string`, `int`, `float` or `duration`.",
+			About:   "The allowed values of a `string`, `int`, `float` or `duration` param.",
 			Example: "params: [{name: mode, type: string, choices: [fast, smart], default: smart}]"},
 		{Name: "pattern", Type: lineValue, Unset: "any text",
-			About:   "A regular expression (RE2) that the whole of a `string` must match. The text may then have at most 1,024 characters.",
+			About:   "A regular expression (RE2) that must match the entire value of a `string` param. The value is then limited to 1,024 characters.",
 			Example: `params: [{name: version, type: string, pattern: '\d+\.\d+\.\d+'}]`},
 		{Name: "min", Type: keys.Any{}, Unset: "no limit",
-			About:   "The least value of an `int`, `float` or `duration`. For a `string` the least number of characters, and for a `list` of items.",
+			About:   "The minimum value of an `int`, `float` or `duration`, or the minimum length of a `string` (in characters) or a `list`.",
 			Example: "params: [{name: keep, type: int, min: 1}]"},
 		{Name: "max", Type: keys.Any{}, Unset: "no limit",
-			About:   "The greatest value of an `int`, `float` or `duration`. For a `string` the greatest number of characters, and for a `list` of items.",
+			About:   "The maximum value of an `int`, `float` or `duration`, or the maximum length of a `string` (in characters) or a `list`.",
 			Example: "params: [{name: grace, type: duration, min: 1s, max: 10m}]"},
 	},
 }
@@ -225,7 +228,7 @@ var membershipKeys = &keys.Mapping{
 	Keys: []keys.Key{
 		{Name: "added", Type: keys.Choice{"include", "ignore", "pause", "fail"}, Default: string(AddedInclude),
 			About: "What happens when a node appears during the run.\n\n" +
-				"- `include`: before the run ends, the node goes through all stages that target it, from the first.\n" +
+				"- `include`: before the run ends, the new node goes through every stage that targets it, in order.\n" +
 				"- `ignore`: the run leaves the node out.\n" +
 				"- `pause`: the run pauses. After a resume, it includes the node.\n" +
 				"- `fail`: the run ends `FAILED`.",
@@ -237,7 +240,8 @@ var membershipKeys = &keys.Mapping{
 				"- `fail`: the run ends `FAILED`.",
 			Example: "membership: {removed: fail}"},
 		{Name: "grace", Type: timeValue, Unset: "`membership.grace` of the replicas, which is `30s` by default",
-			About:   "How long a node may have no key in etcd before it counts as removed. The run also waits this long for a node that does not answer at its turn.",
+			About: "How long a node's agent may be gone (not registered in etcd) before the node counts as removed. The run also waits this long " +
+				"for a node that does not answer when its turn comes.",
 			Example: "membership: {grace: 5m}"},
 	},
 }
@@ -245,19 +249,20 @@ var membershipKeys = &keys.Mapping{
 var approvalValue = keys.OneOf{keys.Choice{approvalNone, approvalRequired}, approvalKeys}
 
 var confirmationKey = keys.Key{Name: "confirmation", Type: approvalValue, Default: approvalNone,
-	About:   "Like `approval`, but [the requester may answer](starts.md#confirmations).",
+	About: "Whether a person must confirm before the work begins. It takes the same values as `approval`, but [the requester of the run " +
+		"may answer](starts.md#confirmations).",
 	Example: "confirmation: required"}
 
 var approvalKeys = &keys.Mapping{
 	Keys: []keys.Key{
 		{Name: "message", Type: textValue,
-			About:   "The question for the operator. It may contain `${…}` with `params` and `run`.",
+			About:   "The question to show to the operator. It may contain `${…}` expressions that use `params` and `run`.",
 			Example: "approval: {message: 'upgrade ${run.cluster} for ${run.requested_by}?'}"},
 		{Name: "timeout", Type: timeValue, Unset: "no limit",
 			About:   "How long the run waits for an answer.",
 			Example: "approval: {timeout: 8h}"},
 		{Name: "on_timeout", Type: keys.Choice{"reject", "approve"}, Default: string(TimeoutReject),
-			About:   "The answer if nobody has answered in time. It needs `timeout`.",
+			About:   "What happens if nobody answers in time. This key requires `timeout`.",
 			Example: "approval: {timeout: 1h, on_timeout: approve}"},
 	},
 }
@@ -270,10 +275,10 @@ const switchOnEachNode = `maintenance:
 var maintenanceKeys = &keys.Mapping{
 	Keys: []keys.Key{
 		{Name: "enter", Type: switchKeys, Required: "write the steps that begin maintenance",
-			About:   "Begins maintenance. It runs before the run starts to work, and again before the run continues after a stop.",
+			About:   "The steps that begin maintenance. They run before the run starts its work, and again whenever it continues after a stop.",
 			Example: switchOnEachNode},
 		{Name: "exit", Type: switchKeys, Required: "write the steps that end maintenance",
-			About:   "Ends maintenance. It runs whenever the run stops working.",
+			About:   "The steps that end maintenance. They run whenever the run stops working, for example when it pauses, fails or finishes.",
 			Example: switchOnEachNode},
 	},
 }
@@ -282,7 +287,7 @@ var switchKeys = &keys.Mapping{
 	Example: "{steps: [{name: pause, action: pause-failover}], pick: 1}",
 	Keys: []keys.Key{
 		{Name: "steps", Type: stepsValue, Required: "enter and exit each need at least one step",
-			About: "The steps. They must be safe to repeat, and differ from the steps of a stage:\n\n" +
+			About: "The steps to run. They must be safe to repeat. They differ from the steps of a stage in these ways:\n\n" +
 				"- `timeout` is `1m` by default.\n" +
 				"- `always`, `sleep`, `on_unknown` and `lost_after` are not allowed.\n" +
 				"- `wait_for` must be an expression, and cannot use `before`.\n" +
@@ -290,9 +295,11 @@ var switchKeys = &keys.Mapping{
 			Example: switchOnEachNode,
 			See:     "[the keys of a step](step.md)"},
 		{Name: "pick", Type: countValue, Unset: "every node",
-			About: "On how many nodes the steps run. Healthy nodes outside the batch come first. Another node replaces one that fails or is silent. " +
-				"The third failure ends the round.\n\n" +
-				"Give `pick` to both `enter` and `exit`, or to neither. Without it, `enter` runs on every node that is up, and `exit` on those that entered.",
+			About: "How many nodes run the steps. The run prefers healthy nodes outside the current batch. If a node fails or does not answer, " +
+				"the run tries another node. " +
+				"After three failures, this round of attempts has failed.\n\n" +
+				"Set `pick` in both `enter` and `exit`, or in neither. Without `pick`, `enter` runs on every node that is up, and `exit` runs " +
+				"on every node that ran `enter`.",
 			Example: `maintenance:
   enter: {steps: [{name: pause, action: pause-failover}], pick: 1}
   exit: {steps: [{name: resume, action: resume-failover}], pick: 1}`},

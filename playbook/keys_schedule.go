@@ -10,7 +10,7 @@ import (
 const (
 	maxRevision  = 1 << 31
 	maxClusterID = 253
-	maxPatterns  = 100 // of clusters
+	maxPatterns  = 100 // cluster patterns per freeze
 	maxWindows   = 20
 )
 
@@ -26,7 +26,7 @@ var (
 	windowsValue  = keys.List{Of: windowKeys, Items: "windows", Most: maxWindows}
 )
 
-// nameAndLabels returns the metadata of a schedule or freeze.
+// nameAndLabels returns the table of metadata keys for a schedule or freeze.
 func nameAndLabels(example string) *keys.Mapping {
 	return &keys.Mapping{Keys: []keys.Key{
 		{Name: "name", Type: dnsValue, Required: "write name: " + example,
@@ -48,20 +48,23 @@ var scheduleSpecKeys = &keys.Mapping{
 	AnyOf:  []string{"cluster", "selector"},
 	Keys: []keys.Key{
 		{Name: "playbook", Type: startedValue, Required: "it is the name of the playbook to start",
-			About:   "The playbook to start. It must exist, or be applied in the same request (`unknown_playbook`).",
+			About:   "The playbook to start. It must already exist, or be applied together with the schedule. Otherwise `apply` fails with `unknown_playbook`.",
 			Example: "playbook: backup"},
 		{Name: "revision", Type: keys.Int{Least: 1, Most: maxRevision}, Unset: "the latest at the due time",
 			About: "The revision to start. It must exist.\n\n" +
-				"Without this key, a new revision may not fit the schedule: for example, it has a new required param. " +
-				"`apply` and `validate` warn of this (`broken_schedules`). The schedule then starts nothing until you correct it, or set the previous revision.",
+				"Without this key, a new revision of the playbook can break the schedule, for example by adding a required param. " +
+				"`apply` and `validate` warn about this (`broken_schedules`). A broken schedule starts no runs until you correct it, or set " +
+				"`revision` to the previous revision.",
 			Example: "revision: 3"},
 		{Name: "cluster", Type: keys.Text{Most: maxClusterID}, Unset: "all, with `selector`",
-			About: "The cluster of the runs. A schedule needs `cluster` or `selector`.\n\n" +
-				"A pattern such as `\"redis-*\"` starts the playbook in each cluster that matches. For a campaign, it limits the clusters; `\"*\"` allows all.",
+			About: "The cluster in which the playbook runs. A schedule needs `cluster` or `selector`.\n\n" +
+				"A pattern such as `\"redis-*\"` starts the playbook in each matching cluster. If the schedule starts a campaign, the pattern " +
+				"limits the campaign's clusters, and `\"*\"` allows all clusters.",
 			Example: "cluster: orders"},
 		{Name: "selector", Type: selectorValue,
-			About: "Starts the playbook in each cluster that has all these labels. For a campaign, it limits the clusters.\n\n" +
-				"The runs of one due time are the children of one campaign. Each starts as soon as its cluster is free. " +
+			About: "Starts the playbook in each cluster that has all these labels. If the schedule starts a campaign, the labels limit the " +
+				"campaign's clusters.\n\n" +
+				"Each time the schedule is due, its runs are grouped into one campaign. Each run starts as soon as its cluster is free. " +
 				"A cluster that is not free within `start_within` is skipped, unless `if_running` is `queue`.",
 			Example: "selector: {engine: redis}"},
 		{Name: "params", Type: keys.Map{Of: keys.Any{}},
@@ -72,11 +75,11 @@ var scheduleSpecKeys = &keys.Mapping{
 			Example: `where: 'node.attributes.zone == "a"'`,
 			See:     "[A run on part of a cluster](starts.md#a-run-on-part-of-a-cluster)"},
 		{Name: "reason", Type: textValue,
-			About:   "A note for people. Each run records it.",
+			About:   "A free-form note, recorded as the reason of each run.",
 			Example: "reason: last night's data"},
 		{Name: "time_zone", Type: lineValue, Default: "UTC",
-			About: "The IANA time zone of `cron`, and of an `at` without an offset. " +
-				"Replicas have their own database of time zones, so all replicas of one version agree.",
+			About: "The IANA time zone for `cron`. It also applies to `at`, unless that time has a UTC offset. " +
+				"The time zone database is built into `replicore`, so all replicas of one version agree.",
 			Example: "time_zone: Europe/Rome",
 			See:     "[Daylight saving time](schedule.md#daylight-saving-time)"},
 		{Name: "cron", Type: lineValue,
@@ -88,7 +91,7 @@ var scheduleSpecKeys = &keys.Mapping{
 			Example: "at: 2026-12-29 03:00\ntime_zone: Europe/Rome",
 			See:     "[A single run at a later time](schedule.md#a-single-run-at-a-later-time)"},
 		{Name: "start_within", Type: keys.Duration{Least: time.Second, Most: maxDuration}, Default: time.Hour,
-			About:   "How late a run may start. After that, the due time is skipped.",
+			About:   "How long after its scheduled time a run may still start. A run that cannot start by then is skipped.",
 			Example: "start_within: 3h",
 			See:     "[Late starts](schedule.md#late-starts)"},
 		{Name: "if_running", Type: keys.Choice{"skip", "queue"}, Default: "skip",
@@ -97,7 +100,7 @@ var scheduleSpecKeys = &keys.Mapping{
 				"- `queue`: a run is created at once, and waits for its turn without a time limit.",
 			Example: "if_running: queue"},
 		{Name: "suspended", Type: keys.Bool{}, Unset: "unchanged; `false` for a new schedule",
-			About:   "A suspended schedule starts nothing. If you apply a schedule again without this key, it keeps its state.",
+			About:   "A suspended schedule starts no runs. Applying the schedule again without this key neither suspends nor resumes it.",
 			Example: "suspended: true"},
 	},
 }
@@ -127,7 +130,7 @@ var freezeSpecKeys = &keys.Mapping{
 			About:   "Makes a recurring freeze: it is in force while one of the windows is open. Not allowed with `from` or `to`.",
 			Example: `windows: [{cron: "0 8 * * 1-5", for: 10h, time_zone: Europe/Rome}]   # office hours`},
 		{Name: "reason", Type: textValue,
-			About:   "A note for people. Anyone whose run is refused sees it.",
+			About:   "Why the clusters are frozen. Anyone whose run is refused sees this text.",
 			Example: "reason: peak sales"},
 	},
 }

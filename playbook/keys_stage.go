@@ -15,11 +15,11 @@ var stageKeys = &keys.Mapping{
 			About:   "The name of the stage: lower-case letters, digits and `_`. It must be unique in the playbook.",
 			Example: "name: restart_replicas"},
 		{Name: "targets", Type: exprValue, Unset: "all nodes",
-			About: "Selects the nodes of the stage. It is decided once, when the stage starts. " +
+			About: "Selects the nodes of the stage. The expression is evaluated once, when the stage starts. " +
 				"If no node matches, the run ends `FAILED` (`no_targets`), unless `allow_empty` is `true`.",
 			Example: `targets: 'node.attributes.zone == "a"'`},
 		{Name: "order_by", Type: exprValue, Unset: "by id, `node-2` before `node-10`",
-			About:   "Sorts the nodes: the smallest value comes first, and `false` before `true`. It is decided again before each batch.",
+			About:   "Sorts the nodes by this value, smallest first, with `false` before `true`. The nodes are sorted again before each batch.",
 			Example: `order_by: 'node.role == "PRIMARY"'   # the primary last`,
 			See:     "[Order](functions.md#order)"},
 		{Name: "groups", Type: groupKeys, Unset: "all nodes are one group",
@@ -27,49 +27,56 @@ var stageKeys = &keys.Mapping{
 			Example: "groups: {by: node.attributes.zone}\nbatch: [1, \"10%\", \"50%\"]",
 			See:     "[The order of groups](stage.md#the-order-of-groups)"},
 		{Name: "pick", Type: keys.OneOf{countValue, pickKeys}, Unset: "all nodes",
-			About:   "How many nodes are enough. The stage takes the first by `order_by`, and ends when that many are done. An integer is short for `{count: …}`.",
+			About: "Runs the stage on only this many nodes, for example to take a backup on one replica. The stage takes nodes in `order_by` " +
+				"order, and ends when enough nodes are done. An integer is short for `{count: …}`.",
 			Example: "pick: 1",
 			See:     "[How nodes are picked](stage.md#how-nodes-are-picked)"},
 		{Name: "allow_empty", Type: keys.Bool{}, Default: false,
 			About:   "Whether the run continues if `targets` matches no node.",
 			Example: "targets: 'node.attributes.zone == \"c\"'\nallow_empty: true"},
 		{Name: "batch", Type: keys.OneOf{sizeValue, keys.List{Of: batchValue, Items: "sizes", Most: maxBatch}, paramValue}, Default: 1,
-			About: "How many nodes the stage takes at a time. A percentage is of all nodes of the stage, rounded down, and at least one.\n\n" +
+			About: "How many nodes the stage takes at a time. A percentage refers to all nodes of the stage. It is rounded down, but never below one node.\n\n" +
 				"A list gives the size of each batch in turn, and its last entry repeats. With `groups`, each group goes through the list on its own.",
 			Example: `batch: [1, "25%"]   # one canary, then a quarter at a time`,
 			See:     paceFromParams},
 		{Name: "max_failures", Type: limitValue, Default: 0,
-			About: "How many nodes may end `FAILED` or `UNKNOWN` before `on_failure` applies. A percentage is of all nodes of the stage, rounded down.\n\n" +
+			About: "How many nodes may end `FAILED` or `UNKNOWN` before `on_failure` applies. A percentage refers to all nodes of the stage, and " +
+				"is rounded down. For example, `\"10%\"` of 25 nodes tolerates two failures, and the third triggers `on_failure`.\n\n" +
 				"A run with failed nodes still ends `FAILED`, unless `pick` has replaced them.",
 			Example: `max_failures: "10%"`},
 		{Name: "max_unavailable", Type: sizeValue, Unset: "a limit that follows from `batch` and `max_failures`",
-			About: "How many nodes of the cluster may be out of service when a batch opens, including the batch. " +
-				"A percentage is of the known nodes of the cluster, rounded down, and at least one.",
+			About: "How many nodes of the cluster may be out of service when a batch starts, counting the nodes of that batch. For example, with " +
+				"a limit of 2 and one node already down, a batch stops only one more node. " +
+				"A percentage refers to all known nodes of the cluster. It is rounded down, but never below one node.",
 			Example: "batch: \"50%\"\nmax_unavailable: \"20%\"",
 			See:     "[How the limit blocks a batch](stage.md#how-the-limit-blocks-a-batch), and [the default limit](runs.md#what-a-run-leaves-in-service)"},
 		{Name: "min_healthy_copies", Type: countValue, Unset: "what the probe reports, or else `1`",
-			About: "How many healthy copies each shard keeps while a batch is open. If the probe reports a higher number, that applies. " +
-				"If no node reports shards, it is about the whole cluster. A shard with all its copies healthy can always spare one.\n\n" +
-				"Not allowed with `health: none` or `always`. Of stages that run `together`, only the first may have it.",
+			About: "How many healthy copies of each shard must stay in service during a batch. For example, suppose that the value is 2 and a " +
+				"shard has three copies. While one copy is down, the run stops neither of the other two.\n\nIf the probe reports a higher " +
+				"number, the probe's number applies. " +
+				"If no node reports shards, the whole cluster counts as one shard. If all copies of a shard are healthy, the run may always " +
+				"stop one copy.\n\n" +
+				"This key is not allowed with `health: none` or `always`. If stages run `together`, only the first stage may set it.",
 			Example: "min_healthy_copies: 2",
 			See:     "[What a run leaves in service](runs.md#what-a-run-leaves-in-service)"},
 		{Name: "guard", Type: keys.OneOf{exprValue, guardKeys},
-			About:   "A condition on the cluster that must be true before each batch opens, and again before the step that takes a node out of service. An expression is short for `{check: …}`.",
+			About: "A condition on the cluster that must be true before each batch starts. The run checks it again before the step that takes a " +
+				"node out of service. A plain expression is short for `{check: …}`.",
 			Example: `guard: 'nodes.all(n, n.status == "HEALTHY")'`,
 			See:     "[How a guard waits](stage.md#how-a-guard-waits)"},
 		{Name: "approval", Type: approvalValue, Default: approvalNone,
-			About:   "Whether an approver must approve the stage before it starts. A mapping means `required`, and can add a message and a timeout.",
-			Example: "approval: {message: 'is the canary well on ${run.cluster}?', timeout: 24h}",
+			About:   "Whether an approver must approve the stage before it starts. To require an approval with a message or a timeout, write a mapping.",
+			Example: "approval: {message: 'is the canary healthy on ${run.cluster}?', timeout: 24h}",
 			See:     "[Approvals](starts.md#approvals)"},
 		confirmationKey,
 		{Name: "health", Type: keys.OneOf{keys.Choice{"none"}, keys.Text{Most: expr.MaxLength, Pattern: notOneWord, Called: "expression"}, healthKeys},
 			Unset: "the nodes are `HEALTHY`",
-			About: "The check that all nodes of a batch must pass after their steps. An expression is short for `{check: …}`.\n\n" +
+			About: "The check that all nodes of a batch must pass after their steps. A plain expression is short for `{check: …}`.\n\n" +
 				"`none` checks nothing. Use it for steps that take nothing out of service, such as a report.",
 			Example: `health: 'node.status == "HEALTHY" && node.role == "SECONDARY"'`,
 			See:     "[What a run leaves in service](runs.md#what-a-run-leaves-in-service)"},
 		{Name: "steps", Type: stepsValue, Required: "a stage needs at least one step",
-			About:   "What is done on each node, in order. Each node of a batch goes through the steps on its own.",
+			About:   "The steps to run on each node, in order. The nodes of a batch go through the steps independently of each other.",
 			Example: "steps:\n  - {name: upgrade, action: upgrade-redis}\n  - {name: restart, action: restart-redis}",
 			See:     "[the keys of a step](step.md)"},
 		{Name: "batch_pause", Type: pacedValue, Default: time.Duration(0),
@@ -85,7 +92,8 @@ var stageKeys = &keys.Mapping{
 			About: "What happens when more nodes have failed than `max_failures` allows.\n\n" +
 				"- `abort`: no new action starts, and the run ends `FAILED`.\n" +
 				"- `continue`: the stage ignores `max_failures`.\n" +
-				"- `pause`: an operator decides. A resume accepts the failures so far. A resume after any other pause does not.\n" +
+				"- `pause`: the run pauses, and an operator decides. Resuming from this pause accepts the failures so far. Resuming from any " +
+				"other pause does not accept them.\n" +
 				"- `rollback`: this stage is rolled back, and the run ends `FAILED`.\n" +
 				"- `rollback_run`: this stage and the earlier ones are rolled back, and the run ends `FAILED`.",
 			Example: "on_failure: pause"},
@@ -104,10 +112,10 @@ var groupKeys = &keys.Mapping{
 	Keys: []keys.Key{
 		{Name: "by", Type: exprValue, Required: "an expression such as node.attributes.zone",
 			About: "Nodes with the same value form a group. The value is a string, an integer or a boolean, of at most 256 bytes. " +
-				"It is decided together with `targets`. A stage has at most 1,000 groups.",
+				"It is evaluated when the stage starts, together with `targets`. A stage has at most 1,000 groups.",
 			Example: "groups: {by: node.attributes.rack}"},
 		{Name: "at_once", Type: sizeValue, Default: 1,
-			About: "How many groups may have an open batch at the same time. A percentage is of the groups, and at least one. " +
+			About: "How many groups may run a batch at the same time. A percentage refers to the number of groups, and allows at least one group. " +
 				"Each group has its own batches, pauses and health checks.",
 			Example: `groups: {by: 'node.shards[0].id', at_once: "100%"}   # all shards in parallel, one node of each`},
 	},
@@ -119,8 +127,8 @@ var pickKeys = &keys.Mapping{
 			About:   "The stage ends when this many nodes are done.",
 			Example: "pick: {count: 3}"},
 		{Name: "at_least", Type: countValue, Unset: "`count`",
-			About: "The fewest nodes that must be done. It cannot be more than `count`. " +
-				"Once the stage can no longer reach it, the run ends `FAILED` (`pick_too_few`), whatever `on_failure` says.",
+			About: "The minimum number of nodes that must succeed. It cannot be more than `count`. " +
+				"As soon as the stage can no longer reach this number, the run ends `FAILED` (`pick_too_few`), regardless of `on_failure`.",
 			Example: "pick: {count: 3, at_least: 1}"},
 	},
 }
@@ -153,15 +161,18 @@ var healthKeys = &keys.Mapping{
     lag: 'node.shards.all(s, s.lag.value <= 1000)'`,
 			See: "[When a check is false](stage.md#when-a-check-is-false)"},
 		{Name: "timeout", Type: timeValue, Default: 2 * time.Minute,
-			About:   "How long the nodes have to pass the check. A node that has not passed by then fails.",
+			About:   "The time limit for passing the check. A node that has not passed by then fails.",
 			Example: "health: {timeout: 15m}"},
 		{Name: "interval", Type: timeValue, Default: 2 * time.Second,
 			About:   "How often the run reads the facts of the nodes.",
 			Example: "health: {interval: 10s}"},
 		{Name: "settle", Type: keys.OneOf{pauseValue, keys.List{Of: pacedValue, Items: "durations", Most: maxBatch}, paramValue}, Default: 5 * time.Second, Unset: "`5s`, but at most half of `timeout`; `0s` with `defaults: 1`",
-			About: "How long the check must be true without interruption, and without another start of the datastore. It must be shorter than `timeout`. " +
-				"A node passes without this wait if no action ran on it, or only `agent.replicante.io/test.…` actions.\n\n" +
-				"A list gives the time for each batch in turn, and its last entry repeats. It advances only when a batch has passed after an action.",
+			About: "How long the check must stay true before a node passes. The time starts over if the check turns false or the datastore " +
+				"restarts. For example, with `30s`, a server that crashes 20 seconds after each start never passes. The value must be shorter " +
+				"than `timeout`. " +
+				"A node skips this wait if it ran no actions, or only `agent.replicante.io/test.…` actions.\n\n" +
+				"A list gives the time for each batch in turn, and its last entry repeats. The run moves to the next entry only after a batch " +
+				"that ran an action and passed.",
 			Example: "health: {settle: [2m, 10s], timeout: 5m}   # watch the first node longer",
 			See:     paceFromParams},
 	},
@@ -187,10 +198,11 @@ var stepKeys = &keys.Mapping{
 			About:   "A node skips the step if this is false.",
 			Example: `when: 'has(node.role) && node.role == "PRIMARY"'`},
 		{Name: "expect", Type: exprValue, Unset: "the action's own verdict",
-			About: "Decides whether an action that ran to its end has succeeded. If it is false, the attempt fails (`expect_false`). " +
+			About: "A condition that decides whether a finished action has succeeded. If the condition is false, the attempt fails (`expect_false`). " +
 				"If it cannot be evaluated, the step fails without another attempt.\n\n" +
-				"It replaces the action's own verdict. An expression that reads neither `result.exit_code` nor `result.error` may accept a command " +
-				"that has crashed, and causes the warning `unchecked_exit`.",
+				"The condition replaces the normal check of the exit code. If it reads neither `result.exit_code` nor `result.error`, it may " +
+				"accept a command " +
+				"that has crashed. Such a condition causes the warning `unchecked_exit`.",
 			Example: "expect: 'result.exit_code in [0, 3]'",
 			See:     "[`result`](expressions.md#result)"},
 		{Name: "timeout", Type: timeValue, Default: 10 * time.Minute,
@@ -201,7 +213,7 @@ var stepKeys = &keys.Mapping{
 			Example: "retry: {attempts: 5, backoff: 10s, max_backoff: 1m}",
 			See:     "[Which attempts count](step.md#which-attempts-count)"},
 		{Name: "on_unknown", Type: keys.Choice{"fail", "retry", "health"}, Default: string(UnknownFail),
-			About: "What happens if nobody knows how the action ended: the agent has lost it, or has stopped answering.\n\n" +
+			About: "What happens if the action's outcome is unknown, because the agent has lost track of the action or has stopped answering.\n\n" +
 				"- `fail`: the node ends `UNKNOWN`, and an operator resolves it.\n" +
 				"- `retry`: try again once the agent reports that the action is over. Use it for actions that are safe to repeat.\n" +
 				"- `health`: the step is done if the node passes the stage's health check. Use it for actions that stop the agent.",
@@ -211,27 +223,31 @@ var stepKeys = &keys.Mapping{
 			About: "What must happen on the node after the action has ended, within the step's `timeout`.\n\n" +
 				"- `restart`: the datastore has restarted.\n" +
 				"- `reboot`: the machine has [rebooted](step.md#reboots).\n" +
-				"- An expression is true. It can compare `node` with `before`, the node before the first attempt.",
+				"- An expression: the step waits until it is true. It can compare `node` with `before`, which holds the node's facts from " +
+				"before the first attempt.",
 			Example: "wait_for: 'node.store_version != before.store_version'",
 			See:     "[`before`](expressions.md#before)"},
 		{Name: "sleep", Type: timeValue,
-			About:   "The step only [sleeps](step.md#sleeping). Beside it, only `name`, `when` and `always` are allowed.",
+			About: "Makes the step [sleep](step.md#sleeping) for this time instead of running an action. The only other keys allowed in such a " +
+				"step are `name`, `when` and `always`.",
 			Example: "sleep: 30s"},
 		{Name: "always", Type: keys.Bool{}, Default: false,
-			About: "The step also runs, at once, after an earlier step has failed on its node. " +
-				"It also runs if the run fails or is cancelled after the node has begun.\n\n" +
+			About: "Makes this a cleanup step, for example to put a drained node back into a load balancer. If an earlier step fails on a node, " +
+				"this step runs there immediately. " +
+				"It also runs if the run fails or is cancelled after the node has begun its steps.\n\n" +
 				"The node keeps its first error, and a retry begins at the first step of the stage.\n\n" +
-				"In these cases the step does not run, and the run names it as outstanding (`always_left`):\n\n" +
-				"- The run is paused. A resume runs the step, and so does a cancel.\n" +
-				"- The node ends while its action is unsettled, for example because its agent has died. Resolve the node, then retry the run.\n" +
+				"In the following cases the step does not run, and the run reports it as outstanding (`always_left`):\n\n" +
+				"- The run is paused. The step runs when you resume or cancel the run.\n" +
+				"- An earlier action may still be running on the node, for example because the agent has died. Resolve the node, then retry the run.\n" +
 				"- The run is cancelled with `--kill`. A retry runs the step.",
 			Example: "always: true"},
 		{Name: "lost_after", Type: timeValue, Unset: "`5m`; with `wait_for: reboot`, `on_unknown: health` or `defaults: 1`, only `timeout` applies",
-			About: "How long the agent may be silent before the end of the action counts as unknown (`agent_lost`). " +
-				"This includes the wait of `on_unknown: retry`.\n\n" +
-				"The time begins when the leader notices the silence. That takes about 3 seconds if the agent's process has ended, " +
+			About: "How long the run waits for an agent that stops answering during the action. After that, the action's outcome counts as " +
+				"unknown (`agent_lost`). " +
+				"The limit also applies while `on_unknown: retry` waits for the agent.\n\n" +
+				"The time starts when the leader notices that the agent is not answering. That takes about 3 seconds if the agent's process has ended, " +
 				"and up to 15 seconds if it hangs or is cut off.\n\n" +
-				"The agent gets this time even if the step's `timeout` ends meanwhile, or the node's key in etcd is gone.",
+				"The run waits the full time, even if the step's `timeout` expires or the node's registration in etcd disappears meanwhile.",
 			Example: "lost_after: 15m"},
 	},
 }

@@ -8,18 +8,18 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// What a playbook with earlier defaults lacks. The codes are stable.
+// The protections that a playbook with earlier defaults may lack. The codes are stable.
 const (
-	LacksLimit    = "lacks_limit"    // batches open however many nodes are down
+	LacksLimit    = "lacks_limit"    // batches open no matter how many nodes are down
 	LacksCopies   = "lacks_copies"   // a batch may take every healthy copy of a shard
 	LacksLasting  = "lacks_lasting"  // a node that has passed may be down at the end
-	LacksRecovery = "lacks_recovery" // a node that was not HEALTHY before its batch may stay so
-	LacksSettle   = "lacks_settle"   // one healthy look at a node is enough
+	LacksRecovery = "lacks_recovery" // a node that was not HEALTHY before its batch does not have to recover
+	LacksSettle   = "lacks_settle"   // a node passes after a single healthy status check
 	LacksEnd      = "lacks_end"      // a guard that is not true in time pauses the run, instead of failing it
-	LacksNodes    = "lacks_nodes"    // a node that no stage takes, because a fact of it changes, is left out
+	LacksNodes    = "lacks_nodes"    // a node whose facts change during the run may be missed by all stages
 )
 
-// lacksTexts describe each lack, the most dangerous first. Lacks keeps this order.
+// lacksTexts describes each missing protection, the most dangerous first. Spec.Lacks returns them in this order.
 var lacksTexts = []struct{ code, text string }{
 	{LacksLimit, "batches open however many nodes are down"},
 	{LacksCopies, "a batch may take every healthy copy of a shard"},
@@ -30,12 +30,12 @@ var lacksTexts = []struct{ code, text string }{
 	{LacksNodes, "a node that changes during the run, such as its role, may be left out"},
 }
 
-// Lacks returns the protections that today's defaults would add to this playbook. It is empty if the playbook has those defaults. The key
-// stages of each Data names the stages concerned. To get today's defaults, name them in the text and apply it again.
+// Lacks returns the protections that the current defaults would add to this playbook. It returns nothing if the playbook already uses them.
+// In each result, Data["stages"] lists the affected stages. To adopt the current defaults, set spec.defaults and apply the playbook again.
 func (s *Spec) Lacks() []record.Error { return slices.Clone(s.lacks) }
 
-// KeepDefaults makes a playbook keep the earlier defaults of the stored spec that it replaces, unless its text names a version. Nobody chose
-// these defaults, so the Document then names no version, like one that was stored before versions existed.
+// KeepDefaults makes p inherit the earlier defaults of the stored spec that it replaces, unless p sets spec.defaults itself. The
+// author did not choose the inherited version, so p.Document then omits the key, like a spec from before the key existed.
 func (p *Playbook) KeepDefaults(replaced record.Document) error {
 	version, named := replaced["defaults"]
 	if p.namesDefaults || p.Spec.IsCampaign() || record.IsCampaign(replaced) || named && version != int64(defaultsFirst) {
@@ -46,12 +46,12 @@ func (p *Playbook) KeepDefaults(replaced record.Document) error {
 	if err != nil {
 		return err
 	}
-	spec.warnings = p.Spec.warnings // they have their places in the text
+	spec.warnings = p.Spec.warnings // unlike the warnings from Load, these have line numbers
 	p.Spec = spec
 	return nil
 }
 
-// lacking notes that today's defaults would change a stage.
+// lacking records that a stage lacks a protection of the current defaults.
 func (w *walk) lacking(code string, stage int) {
 	if stages := w.lacks[code]; len(stages) == 0 || stages[len(stages)-1] != stage {
 		w.lacks[code] = append(stages, stage)
@@ -78,7 +78,7 @@ func (w *walk) lacksOf(spec *Spec) []record.Error {
 		}
 		w.lacking(LacksLasting, i)
 		if together := spec.TogetherWith(s.Name); len(together) > 0 && together[0] != s.Name {
-			continue // no limit holds back a later stage of together
+			continue // limits apply only to the first of the stages that run together
 		}
 		if s.MaxUnavailable == nil && s.OnFailure != FailureContinue {
 			w.lacking(LacksLimit, i)

@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 )
 
-// TestAPlaybookSaysWhatItLacksOfTodaysDefaults, and only what makes a difference to it.
+// TestAPlaybookSaysWhatItLacksOfTodaysDefaults also checks that defaults with no effect on the playbook are not reported.
 func TestAPlaybookSaysWhatItLacksOfTodaysDefaults(t *testing.T) {
 	for stage, want := range map[string]string{
 		"":                                     "limit lasting recovery settle",

@@ -10,17 +10,17 @@ import (
 // switchTimeout is the default timeout of a step in maintenance. It is short, because failover may be off while the step hangs.
 const switchTimeout = time.Minute
 
-// Maintenance is what a run switches off while it works, and switches on again whenever it stops.
+// Maintenance holds the steps that enter maintenance mode before a run works, and exit it whenever the run stops.
 type Maintenance struct{ Enter, Exit Switch }
 
-// Switch is one direction of a Maintenance.
+// Switch holds the steps that enter maintenance, or the steps that exit it.
 type Switch struct {
 	Name  string // record.StageEnter or record.StageExit
 	Steps []Step // at least one
-	Pick  int    // on how many nodes the steps run; 0: on each node
+	Pick  int    // the number of nodes that run the steps; 0 means all nodes
 }
 
-// IsOn returns the expression that says whether maintenance is on: the wait_for of the last step of enter. It is nil if there is none.
+// IsOn returns the expression that tests whether maintenance is on, or nil. It is the wait_for of the last step in Enter.
 func (m *Maintenance) IsOn() *Expr {
 	if waitFor := m.Enter.Steps[len(m.Enter.Steps)-1].WaitFor; waitFor != nil {
 		return waitFor.Expr

@@ -7,14 +7,14 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// object reads a mapping by its table of keys. A missing or wrong value reads as its default.
+// object reads a YAML mapping according to a table of keys. Its getters return the default for a missing or invalid value.
 type object struct {
 	mapping *yamltree.Object
 	table   *keys.Mapping
 	walk    *walk
 }
 
-// Object starts to read a mapping. If v is not a mapping, that is reported, the object is empty and ok is false.
+// Object starts reading a mapping. If v is not a mapping, it reports a problem and returns an empty object and false.
 func (w *walk) Object(v yamltree.Value, table *keys.Mapping) (o *object, ok bool) {
 	if table.Example != "" && !v.IsMapping() {
 		w.WrongType(v, "a mapping such as "+table.Example)
@@ -22,7 +22,7 @@ func (w *walk) Object(v yamltree.Value, table *keys.Mapping) (o *object, ok bool
 	}
 	mapping, ok := w.Reader.Object(v)
 	for _, k := range table.Keys {
-		if k.Of == "" { // no message recommends an earlier name
+		if k.Of == "" { // hints must not suggest a former name of a key
 			mapping.Expect(k.Name)
 		}
 	}
@@ -48,7 +48,7 @@ func (o *object) Get(key string) yamltree.Value {
 	return o.mapping.Get(key)
 }
 
-// Key returns the place of a key, or of the mapping if the key is not given.
+// Key returns the position of a key, or the position of the mapping if the key is missing.
 func (o *object) Key(key string) yamltree.Value { return o.mapping.Key(key) }
 
 // Given reports whether a key is given.
@@ -77,20 +77,20 @@ func (o *object) Int(key string) int {
 
 func (o *object) Duration(key string) time.Duration {
 	v, k := o.Get(key), o.table.Key(key)
-	otherwise, _ := k.Default.(time.Duration)
-	return o.walk.duration(v, keys.As[keys.Duration](k), otherwise)
+	fallback, _ := k.Default.(time.Duration)
+	return o.walk.duration(v, keys.As[keys.Duration](k), fallback)
 }
 
-// duration reads a duration within bounds. It returns otherwise if v is missing or wrong.
-func (w *walk) duration(v yamltree.Value, bounds keys.Duration, otherwise time.Duration) time.Duration {
+// duration parses a duration and checks its bounds. It returns fallback if v is missing or invalid.
+func (w *walk) duration(v yamltree.Value, bounds keys.Duration, fallback time.Duration) time.Duration {
 	w.noteDuration(v)
 	d, ok := w.Duration(v)
 	switch {
 	case !ok:
-		return otherwise
+		return fallback
 	case d < bounds.Least || d > bounds.Most && !w.beforeLimits():
 		w.Add(v, yamltree.CodeBadValue, "must be between %s and %s, not %s", yamltree.FormatDuration(bounds.Least), yamltree.FormatDuration(bounds.Most), v.Text())
-		return otherwise
+		return fallback
 	}
 	return d
 }
@@ -104,7 +104,7 @@ func (o *object) Amount(key string) Amount {
 	return Amount{Count: count}
 }
 
-// List passes the items of a list to item.
+// List calls item for each element of the list under key.
 func (o *object) List(key string, item func(i int, v yamltree.Value)) {
 	o.walk.list(o.Get(key), keys.As[keys.List](o.table.Key(key)), item)
 }
@@ -116,7 +116,7 @@ func (w *walk) list(v yamltree.Value, t keys.List, item func(i int, v yamltree.V
 	w.List(v, t.Most, t.Items, item)
 }
 
-// choice reads one of the texts that the table has for a key.
+// choice reads a value that must be one of the key's choices in the table.
 func choice[T ~string](o *object, key string) T {
 	k := o.table.Key(key)
 	choices := keys.As[keys.Choice](k)
@@ -129,6 +129,6 @@ func choice[T ~string](o *object, key string) T {
 			return read
 		}
 	}
-	otherwise, _ := k.Default.(string)
-	return T(otherwise)
+	fallback, _ := k.Default.(string)
+	return T(fallback)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// withValue is a playbook with a line for the stage and one for the args of its step.
+// withValue returns a playbook with one line inserted into its stage, and another into its step's args.
 func withValue(stage, arg string) string {
 	return "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: x}\nspec:\n  stages:\n    - name: a\n      " + stage +
 		"\n      steps:\n        - name: b\n          action: external.agent.replicante.io/b\n          args:\n            " + arg + "\n"

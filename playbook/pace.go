@@ -13,9 +13,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The pace of a stage is its batch, batch_pause and settle. Each value of these may be that of a param with bounds. The parser checks the
-// bounds in its place, so every value that BindParams accepts is valid there. A run's copy of the playbook keeps the reference: earlier versions
-// refuse it, and leave the run alone.
+// The pace of a stage consists of batch, batch_pause and settle. Each of these values may refer to a param that has bounds. The
+// parser validates the bounds, so any value that BindParams accepts later is a valid pace.
+//
+// A run's copy of the playbook keeps the reference to the param. Earlier versions cannot parse it, and so leave the run alone.
 
 var (
 	paramReference = regexp.MustCompile(`^\$\{\s*params\.([a-z][a-z0-9_]*)\s*\}$`)
@@ -24,15 +25,15 @@ var (
 	pacedValue     = keys.OneOf{pauseValue, paramValue}
 )
 
-// pace is a value of a stage that a param gives.
+// pace is a stage setting whose value comes from a param.
 type pace struct {
 	key   string // batch, batch_pause or settle
-	index int    // in the key's list
+	index int    // the position in the list, if the key's value is a list
 	param string
 }
 
-// WithParams returns the spec as a run with these bound params follows it. It leaves s unchanged. Without it, a spec has the slowest pace that
-// its params allow.
+// WithParams returns the spec with the bound params substituted into batch, batch_pause and settle. It does not modify s. Before
+// this call, a spec has the slowest pace that its params allow.
 func (s *Spec) WithParams(params record.Document) *Spec {
 	if !slices.ContainsFunc(s.Stages, func(stage Stage) bool { return len(stage.paces) > 0 }) {
 		return s
@@ -47,7 +48,7 @@ func (s *Spec) WithParams(params record.Document) *Spec {
 	return &bound
 }
 
-// setPace changes nothing that the stage shares with others. It ignores a value that is not valid.
+// setPace applies a param's value to the stage, and ignores an invalid value. It copies shared data before changing it.
 func (s *Stage) setPace(p pace, value any) {
 	size, isSize := sizeOf(value)
 	length, isLength := lengthOf(value)
@@ -65,7 +66,7 @@ func (s *Stage) setPace(p pace, value any) {
 	}
 }
 
-// sizeOf returns the size of a batch that the value of a param stands for: a count, or a text such as "2" or "25%".
+// sizeOf converts a param's value to a batch size. The value is a number, or a string such as "2" or "25%".
 func sizeOf(value any) (Amount, bool) {
 	if text, isText := value.(string); isText {
 		digits, percent := strings.CutSuffix(text, "%")
@@ -74,7 +75,7 @@ func sizeOf(value any) (Amount, bool) {
 			return Amount{Percent: int(number)}, number >= 1 && number <= 100
 		}
 	}
-	if number, isFloat := value.(float64); isFloat { // plain JSON has only these
+	if number, isFloat := value.(float64); isFloat { // encoding/json decodes all numbers as float64
 		value = int64(number)
 	}
 	count, _ := value.(int64)
@@ -89,7 +90,7 @@ func lengthOf(value any) (time.Duration, bool) {
 
 func namesParam(v yamltree.Value) bool { return v.IsString() && strings.Contains(v.Text(), "${") }
 
-// batchSize reads one size of batch.
+// batchSize parses one batch size, which may refer to a param.
 func (w *walk) batchSize(v yamltree.Value, index int) Amount {
 	if !namesParam(v) {
 		return w.size(v, index)
@@ -105,7 +106,7 @@ func (w *walk) batchSize(v yamltree.Value, index int) Amount {
 	return Amount{Count: 1}
 }
 
-// pacedTime reads batch_pause, or one time of settle. For a param it returns the longest time that it allows.
+// pacedTime parses batch_pause or one entry of settle. If the value refers to a param, it returns the param's longest allowed time.
 func (w *walk) pacedTime(v yamltree.Value, key string, index int) (longest time.Duration) {
 	if !namesParam(v) {
 		return w.duration(v, pauseValue, 0)
@@ -122,7 +123,8 @@ func (w *walk) pacedTime(v yamltree.Value, key string, index int) (longest time.
 	return longest
 }
 
-// paceParam reads a reference to a param of one of the types, and notes it for the stage. It returns the param's choices, or its min and max.
+// paceParam parses a reference to a param, which must have one of the given types, and records it for the current stage. The
+// returned extremes are the param's choices, or else its min and max.
 func (w *walk) paceParam(v yamltree.Value, key string, index int, types ...string) (p Param, extremes []any) {
 	match := paramReference.FindStringSubmatch(v.Text())
 	if match == nil {

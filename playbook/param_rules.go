@@ -17,8 +17,8 @@ import (
 
 const (
 	maxChoices = 100
-	// maxMatched bounds the characters of a text that is matched with a param's pattern. A match takes that number times the size of the
-	// pattern.
+	// maxMatched is the maximum length, in characters, of a value that is matched against a param's pattern. The cost of a match is
+	// the length of the value times the size of the pattern.
 	maxMatched = 1024
 	// shownChoices is how many choices a message lists.
 	shownChoices = 10
@@ -26,9 +26,9 @@ const (
 
 // paramRules restrict the values of a param beyond its type. They hold values in the form that a run stores.
 type paramRules struct {
-	choices  []any          // none: any
-	pattern  *regexp.Regexp // finds the longest match; nil: any
-	min, max any            // for a string or a list, an int64 that bounds its length; nil: none
+	choices  []any          // empty if any value is allowed
+	pattern  *regexp.Regexp // set to find the longest match; nil if there is no pattern
+	min, max any            // nil if unset; for a string or a list, an int64 that limits the length
 }
 
 // ruleTypes lists the types of params that each rule applies to.
@@ -128,13 +128,13 @@ func (w *walk) paramChoices(o *object, p Param, others *paramRules) (choices []a
 	return choices
 }
 
-// check returns an error if a value of the type breaks a rule.
+// check returns an error if value breaks a rule. kind is the param's type.
 func (r *paramRules) check(kind string, value any) error {
 	if r == nil {
 		return nil
 	}
 	if len(r.choices) > 0 && !slices.Contains(r.choices, value) {
-		return fmt.Errorf("must be %s, not %s%s", r.oneOf(kind), showParam(kind, value), r.meant(value))
+		return fmt.Errorf("must be %s, not %s%s", r.oneOf(kind), showParam(kind, value), r.suggestion(value))
 	}
 	if err := r.checkBounds(kind, value); err != nil || r.pattern == nil {
 		return err
@@ -189,8 +189,8 @@ func (r *paramRules) oneOf(kind string) string {
 	return text
 }
 
-// meant returns a hint at the choice that resembles a text, or "".
-func (r *paramRules) meant(value any) string {
+// suggestion returns a "did you mean" hint for the choice closest to value, or "".
+func (r *paramRules) suggestion(value any) string {
 	text, isText := value.(string)
 	if !isText || len(text) > maxLine {
 		return ""
@@ -212,7 +212,7 @@ func showParam(kind string, value any) string {
 	return fmt.Sprint(value)
 }
 
-// compareParams compares two ints, two floats or two durations that accept has returned.
+// compareParams compares two ints, two floats or two durations, in the form that Param.accept returns.
 func compareParams(a, b any) int {
 	switch a := a.(type) {
 	case int64:

@@ -14,17 +14,17 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Param is a value that is given when a run starts. It may be left out if it is not required. Without a Default, has(params.x) is then false,
-// and an expression that uses params.x fails.
+// Param declares a value that is given when a run starts. If an optional param x has no Default and is omitted, has(params.x) is
+// false, and an expression that reads params.x fails.
 type Param struct {
 	Name     string
 	Type     string // string, int, float, bool, duration, list or map
 	Required bool
-	Default  any // as a record.Document's value; nil: none
+	Default  any // has one of the value types of record.Document; nil if there is no default
 	// Description tells the person who starts a run what to give.
 	Description string
 
-	rules *paramRules // nil: every value of the type
+	rules *paramRules // nil if every value of the type is allowed
 }
 
 func (w *walk) param(v yamltree.Value, names map[string]int) Param {
@@ -145,22 +145,22 @@ func (s *Spec) BindParams(given record.Document) (record.Document, record.Proble
 	return bound, problems
 }
 
-// BindGiven is BindParams plus CheckGiven, for new input. It reports each wrong param once.
+// BindGiven binds newly submitted params. It runs both BindParams and the stricter CheckGiven, and reports each invalid param once.
 func (s *Spec) BindGiven(given record.Document) (record.Document, record.Problems) {
 	bound, problems := s.BindParams(given)
 	for _, stricter := range s.CheckGiven(given) {
 		switch i := slices.IndexFunc(problems, func(p record.Problem) bool { return p.Path == stricter.Path }); {
 		case i < 0:
 			problems = append(problems, stricter)
-		case stricter.Code == yamltree.CodeMissing: // "is empty" helps more than the rule that this breaks
+		case stricter.Code == yamltree.CodeMissing: // "is empty" is more helpful than the rule that the empty value breaks
 			problems[i] = stricter
 		}
 	}
 	return bound, problems
 }
 
-// CheckGiven has the stricter checks for new input. BindParams lacks them, because it must accept stored values. CheckGiven refuses an empty
-// text for a required param. It checks a list or map that is given as text as an apply would.
+// CheckGiven runs stricter checks on newly submitted params. BindParams omits them, because it must keep accepting stored values.
+// CheckGiven rejects an empty string for a required param. It validates a list or map given as a string like the YAML of a playbook.
 func (s *Spec) CheckGiven(given record.Document) record.Problems {
 	var problems record.Problems
 	for _, p := range s.Params {
@@ -190,7 +190,8 @@ func (p Param) checkGiven(value any) (code string, err error) {
 	return "", nil
 }
 
-// CheckWritten refuses params whose JSON contains invisible characters, or characters that look like a space. It accepts them as escapes.
+// CheckWritten rejects params whose raw JSON contains invisible characters, or characters that resemble a space. Such characters
+// are allowed if they are escaped.
 func CheckWritten(params map[string]json.RawMessage) record.Problems {
 	var problems record.Problems
 	for _, name := range slices.Sorted(maps.Keys(params)) {
@@ -202,7 +203,7 @@ func CheckWritten(params map[string]json.RawMessage) record.Problems {
 	return problems
 }
 
-// accept checks a Document's value against the type, and returns it in the form that a run stores.
+// accept checks value against the param's type, and returns it in the form that a run stores.
 func (p Param) accept(value any) (any, error) {
 	switch v := value.(type) {
 	case string:
@@ -265,7 +266,8 @@ var wantedType = map[string]string{
 	expr.ParamMap:      "a mapping",
 }
 
-// read reads a string as a value of the type, by the rules of values in a playbook. Strings and durations are left to accept.
+// read parses text as a value of the param's type, using the YAML rules of playbooks. It returns strings and durations unchanged,
+// for Param.accept to check.
 func (p Param) read(text string) (any, error) {
 	switch p.Type {
 	case expr.ParamString, expr.ParamDuration:
@@ -281,7 +283,7 @@ func (p Param) read(text string) (any, error) {
 // readValue reads one YAML or JSON value. Set untyped if nothing declares the types of the values inside it.
 func readValue(text string, untyped bool) (any, error) {
 	reader, roots := yamltree.Parse("", []byte(text), record.MaxPlaybookText)
-	reader.Newer = reader.Fresh() // the text may be a stored one; CheckGiven checks new input
+	reader.Newer = reader.Fresh() // ignore the newer checks, because text may be stored; CheckGiven runs them on new input
 	if len(roots) == 1 && untyped {
 		reader.CheckUntyped(roots[0])
 	}

@@ -76,7 +76,7 @@ func TestBadParamsAreRefusedByName(t *testing.T) {
 		}
 	}
 	_, problems := spec.BindParams(record.Document{"foo": 1, "count": "x"})
-	if len(problems) != 3 || strings.Contains(problems.Error(), ":0") { // all at once, the missing one too
+	if len(problems) != 3 || strings.Contains(problems.Error(), ":0") { // all problems are reported at once, including the missing param
 		t.Errorf("got %v", problems)
 	}
 	_, problems = parse(t, "STAGE\n")[0].Spec.BindParams(record.Document{"foo": 1})
@@ -102,7 +102,7 @@ func TestDefaultsReplaceParamsThatAreNotGiven(t *testing.T) {
 	}
 }
 
-// TestBoundParamsBindToThemselves: the params that a run carries are the same after JSON, and as strings of a command line.
+// TestBoundParamsBindToThemselves checks that bound params survive a round trip through JSON, and through command-line strings.
 func TestBoundParamsBindToThemselves(t *testing.T) {
 	spec := parse(t, "STAGE\n"+allParams)[0].Spec
 	rapid.Check(t, func(r *rapid.T) {

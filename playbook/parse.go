@@ -13,34 +13,38 @@ import (
 // Problems of playbooks and schedules.
 const (
 	codeUnknownPlaybook = "unknown_playbook" // A schedule names a playbook, or a revision, that does not exist.
-	codeNotSupported    = "not_supported"    // Another version stored the schedule's playbook, with something that this one does not know.
+	codeNotSupported    = "not_supported"    // The schedule's playbook was stored by another version, and uses a feature that this version does not support.
 )
 
 // Warnings about documents.
 const (
-	// The targets of two stages divide the nodes by something that can change, such as their role. A node may match neither, or both.
+	// Two stages split the nodes by a fact that can change, such as the role. If a failover happens between the stages, a node may
+	// match both stages or neither.
 	codeDividedStages = "divided_stages"
-	// A stage with `health: none` restarts its nodes. All of them may be down at once.
+	// A stage with `health: none` restarts its nodes. It does not wait for them to come back, so they may all be down at once.
 	codeUnprotected = "unprotected_restart"
 	// A step starts a reboot, and does not wait for it.
 	codeNoWaitFor = "no_wait_for"
-	// An `expect` reads neither `result.exit_code` nor `result.error`. A command that has crashed may count as done.
+	// A step's `expect` reads neither `result.exit_code` nor `result.error`, so a crashed command may count as successful.
 	codeUncheckedExit = "unchecked_exit"
-	// A `cron` restricts both the day of the month and the day of the week. It is due on either.
+	// A `cron` expression restricts both the day of the month and the day of the week, so it fires if either matches. `0 2 1 * MON`
+	// fires on the 1st and on every Monday.
 	codeEitherDay = "either_day"
-	// The `at` of a schedule has passed. It starts nothing.
+	// The time in a schedule's `at` is in the past, so the schedule starts no run.
 	codePast = "past"
-	// Schedules that use the latest revision do not fit this one, and start nothing. The message names them and the cure.
+	// The new revision is not compatible with schedules that use the latest revision, so they start no runs. The message names the
+	// schedules and says how to fix them.
 	codeBrokenSchedules = "broken_schedules"
-	// A schedule or freeze names an unknown cluster, or its selector selects none. Or a document or a pattern such as `ordrs-*` is for no cluster, but a similar one is.
+	// A schedule or freeze names an unknown cluster, or its selector matches no cluster. The warning also flags likely typos in
+	// patterns and in the names of Cluster documents, such as `ordrs-*` for `orders-*`.
 	codeUnknownCluster = "unknown_cluster"
-	// The `to` of a freeze has passed.
+	// The freeze has already ended: the time in `to` is in the past.
 	codeFreezeOver = "freeze_over"
 )
 
-// Documents are the documents of a text by kind, in the order of the text.
+// Documents holds the parsed documents of a file, grouped by kind and in their original order.
 type Documents struct {
-	Playbooks []*Playbook // and campaigns
+	Playbooks []*Playbook // includes campaigns
 	Schedules []*Schedule
 	Freezes   []*Freeze
 	Clusters  []*Cluster
@@ -56,8 +60,8 @@ func ParseDocuments(file string, data []byte) (Documents, error) {
 	}
 	w := newWalk(reader)
 	var documents Documents
-	lines := map[string]int{}        // by kind and name
-	playbooks := map[int]*Playbook{} // by the index of their roots
+	lines := map[string]int{}        // the line of each document, keyed by kind and name
+	playbooks := map[int]*Playbook{} // keyed by index in roots
 	for i, root := range roots {
 		kind, name := w.document(root, &documents)
 		if kind == kindPlaybook {
@@ -91,7 +95,7 @@ func Parse(file string, data []byte) ([]*Playbook, error) {
 	return documents.Playbooks, err
 }
 
-// document reads a document of any kind. It also returns the value of its name, if that is valid.
+// document parses a document of any kind. It also returns the YAML value of the name, if the name is valid.
 func (w *walk) document(root yamltree.Value, documents *Documents) (kind string, name yamltree.Value) {
 	w.durations = nil
 	if v := root.Child("kind"); v.IsString() {
@@ -110,7 +114,7 @@ func (w *walk) document(root yamltree.Value, documents *Documents) (kind string,
 		c, name := w.cluster(root)
 		documents.Clusters = append(documents.Clusters, c)
 		return kind, name
-	case kindCampaign: // it shares its names with playbooks
+	case kindCampaign: // campaigns and playbooks share one namespace
 		p, name := w.campaign(root)
 		documents.Playbooks = append(documents.Playbooks, p)
 		return kindPlaybook, name
@@ -128,7 +132,7 @@ func (w *walk) top(root yamltree.Value, table *keys.Mapping) *object {
 	return o
 }
 
-// Load compiles the Document of a playbook. If the error is record.Problems, these have no lines and columns.
+// Load compiles the stored Document of a playbook. Any record.Problems that it returns have no lines or columns.
 func Load(spec record.Document) (*Spec, error) {
 	read := (*walk).spec
 	if record.IsCampaign(spec) {
@@ -142,7 +146,7 @@ func Load(spec record.Document) (*Spec, error) {
 	return loaded, nil
 }
 
-// load passes a stored spec to read, and returns the problems that it finds.
+// load calls read on a stored spec, and returns the problems that read reported.
 func load(spec record.Document, read func(*walk, yamltree.Value)) error {
 	reader, root, err := yamltree.Load(map[string]any(spec))
 	if err != nil {

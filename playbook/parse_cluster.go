@@ -6,16 +6,16 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Cluster is a document of kind Cluster. Its rules hold for every run in the cluster, in addition to those of the run's playbook.
+// Cluster is a document of kind Cluster. Its rules apply to every run in the cluster, in addition to the playbook's rules.
 type Cluster struct {
 	Name     string
 	Labels   map[string]string
 	Document record.Document // the spec as written
 
 	Description    string
-	Windows        calendar.Windows // none: always open
-	MaxUnavailable *Amount          // nil: no limit of its own
-	Guard          *Guard           // nil: none
+	Windows        calendar.Windows // empty if batches may open at any time
+	MaxUnavailable *Amount          // nil if the cluster sets no limit
+	Guard          *Guard           // nil if the cluster has no guard
 	NodesMayHold   bool
 
 	// Unreadable is true if LoadCluster has failed: the cluster has rules that this version does not know.
@@ -27,7 +27,7 @@ type Cluster struct {
 // Warnings returns the likely mistakes in the accepted document.
 func (c *Cluster) Warnings() record.Problems { return c.warnings }
 
-// cluster reads a document. It also returns the value of the cluster's name, if that is valid.
+// cluster parses a Cluster document. It also returns the YAML value of the name, if the name is valid.
 func (w *walk) cluster(root yamltree.Value) (c *Cluster, name yamltree.Value) {
 	c = &Cluster{Document: record.Document{}}
 	w.advise()

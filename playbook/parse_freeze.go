@@ -29,7 +29,7 @@ func (f *Freeze) Warnings(now time.Time) record.Problems {
 	return warnings
 }
 
-// freeze reads a document. It also returns the value of the freeze's name, if that is valid.
+// freeze parses a Freeze document. It also returns the YAML value of the name, if the name is valid.
 func (w *walk) freeze(root yamltree.Value) (f *Freeze, name yamltree.Value) {
 	f = &Freeze{}
 	w.advise()
@@ -81,11 +81,11 @@ func (w *walk) freezeSpec(v yamltree.Value) record.FreezeSpec {
 func windowTexts(v yamltree.Value) []record.Window {
 	var texts []record.Window
 	for _, item := range v.Items() {
-		text := func(key, otherwise string) string {
+		text := func(key, fallback string) string {
 			if v := item.Child(key); v.IsString() {
 				return v.Text()
 			}
-			return otherwise
+			return fallback
 		}
 		texts = append(texts, record.Window{Cron: text("cron", ""), For: yamltree.InHours(text("for", "")), TimeZone: text("time_zone", time.UTC.String())})
 	}
@@ -121,7 +121,7 @@ func (w *walk) time(v yamltree.Value) *time.Time {
 	return &t
 }
 
-// PeriodOf returns the period in which a stored freeze holds.
+// PeriodOf returns the period in which a stored freeze is in force.
 func PeriodOf(spec *record.FreezeSpec) (calendar.Period, error) {
 	period := calendar.Period{From: spec.From, To: spec.To}
 	for i := range spec.Windows {

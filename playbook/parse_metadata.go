@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// metadata reads the metadata into p. It returns the value of the name, if that is valid.
+// metadata parses the metadata into p. It returns the YAML value of the name, if the name is valid.
 func (w *walk) metadata(v yamltree.Value, p *Playbook) (valid yamltree.Value) {
 	o, ok := w.Object(v, metadataKeys)
 	if !ok {
@@ -26,7 +26,7 @@ func (w *walk) metadata(v yamltree.Value, p *Playbook) (valid yamltree.Value) {
 	return valid
 }
 
-// nameAndLabels reads metadata that has only a name and labels. It also returns the value of the name, if that is valid.
+// nameAndLabels parses metadata that has only a name and labels. It also returns the YAML value of the name, if the name is valid.
 func (w *walk) nameAndLabels(v yamltree.Value, table *keys.Mapping) (name string, labels map[string]string, valid yamltree.Value) {
 	o, ok := w.Object(v, table)
 	if !ok {
@@ -85,7 +85,7 @@ func (w *walk) source(v yamltree.Value) *record.Source {
 	return source
 }
 
-// comparedLabels reads labels that decide which clusters a freeze or a campaign is for. It refuses invisible and misleading characters.
+// comparedLabels parses labels that are used to select clusters. It rejects invisible and misleading characters.
 func (w *walk) comparedLabels(v yamltree.Value) map[string]string {
 	labels := w.labels(v)
 	o, _ := w.Reader.Object(v)

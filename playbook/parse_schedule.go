@@ -20,7 +20,7 @@ type Schedule struct {
 	// KeepSuspended is true if the document does not say whether the schedule is suspended.
 	KeepSuspended bool
 
-	places   map[string]record.Problem // where each value of the spec is written, by its path
+	places   map[string]record.Problem // the position of each value of the spec, keyed by path
 	warnings record.Problems
 }
 
@@ -33,7 +33,7 @@ func (s *Schedule) Warnings(now time.Time) record.Problems {
 	return warnings
 }
 
-// schedule reads a document. It also returns the value of the schedule's name, if that is valid.
+// schedule parses a Schedule document. It also returns the YAML value of the name, if the name is valid.
 func (w *walk) schedule(root yamltree.Value) (s *Schedule, name yamltree.Value) {
 	s = &Schedule{places: map[string]record.Problem{}}
 	w.advise()
@@ -110,7 +110,7 @@ func (w *walk) scheduleSpec(v yamltree.Value, s *Schedule) {
 	s.KeepSuspended = !o.Given("suspended")
 }
 
-// moment reads a time. One without an offset from UTC is in zone. Quotes are optional. It returns nil if v is wrong.
+// moment parses a time, quoted or not. A time without a UTC offset is interpreted in zone. It returns nil if v is invalid.
 func (w *walk) moment(v yamltree.Value, zone *time.Location) *time.Time {
 	if !v.IsString() {
 		w.WrongType(v, "a time such as 2026-12-29T03:00:00+01:00")
@@ -125,7 +125,7 @@ func (w *walk) moment(v yamltree.Value, zone *time.Location) *time.Time {
 	return &at
 }
 
-// place notes where a value is.
+// place records the position of a value, for problems that are found later.
 func (s *Schedule) place(w *walk, path string, v yamltree.Value) {
 	if v.Given() {
 		s.places[path] = w.Problem(v, "", "")
@@ -171,7 +171,7 @@ func (s *Schedule) Check(spec *Spec) record.Problems {
 	return problems
 }
 
-// UnknownPlaybook returns the problem that the playbook, or its revision, does not exist.
+// UnknownPlaybook returns the problem to report if the playbook or its revision does not exist.
 func (s *Schedule) UnknownPlaybook() record.Problem {
 	if s.Spec.Revision != 0 {
 		return s.UnknownPlaybookAmong([]string{s.Spec.Playbook})
@@ -179,11 +179,12 @@ func (s *Schedule) UnknownPlaybook() record.Problem {
 	return s.UnknownPlaybookAmong(nil)
 }
 
-// UnknownPlaybookAmong is UnknownPlaybook with a hint from the names of the playbooks that exist.
+// UnknownPlaybookAmong returns the problem to report if the playbook or its revision does not exist. The message suggests a similar
+// name from known.
 func (s *Schedule) UnknownPlaybookAmong(known []string) record.Problem {
-	cure := cmp.Or(spelling.Hint(s.Spec.Playbook, known), "; apply it first, or together with the schedule")
+	remedy := cmp.Or(spelling.Hint(s.Spec.Playbook, known), "; apply it first, or together with the schedule")
 	p := record.Problem{Path: "playbook", Code: codeUnknownPlaybook,
-		Message: "playbook: there is no playbook " + yamltree.Quote(s.Spec.Playbook) + cure}
+		Message: "playbook: there is no playbook " + yamltree.Quote(s.Spec.Playbook) + remedy}
 	if s.Spec.Revision != 0 && slices.Contains(known, s.Spec.Playbook) {
 		p.Path, p.Message = "revision", "revision: there is no such revision of playbook "+yamltree.Quote(s.Spec.Playbook)+
 			"; leave it out to start the latest"
@@ -191,13 +192,13 @@ func (s *Schedule) UnknownPlaybookAmong(known []string) record.Problem {
 	return s.at(p)
 }
 
-// UnusablePlaybook returns the problem that this version cannot run the stored playbook.
+// UnusablePlaybook returns the problem to report if this version cannot run the stored playbook.
 func (s *Schedule) UnusablePlaybook(why record.Problems) record.Problem {
 	return s.at(record.Problem{Path: "playbook", Code: codeNotSupported, Message: "playbook: " + yamltree.Quote(s.Spec.Playbook) +
 		" needs what this version does not know: " + why.Error()})
 }
 
-// at gives a problem its place in the text. If the value is not written there, it takes the place of params or of playbook.
+// at fills in the position of a problem. If the text does not contain the value, the problem points at "params" or "playbook" instead.
 func (s *Schedule) at(p record.Problem) record.Problem {
 	place, found := s.places[p.Path]
 	if !found && strings.HasPrefix(p.Path, "params.") {

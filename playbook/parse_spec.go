@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// playbook reads a document. It also returns the value of the playbook's name, if that is valid.
+// playbook parses a Playbook document. It also returns the YAML value of the name, if the name is valid.
 func (w *walk) playbook(root yamltree.Value) (p *Playbook, name yamltree.Value) {
 	w.rollback = false
 	o, ok := w.Object(root, playbookKeys)
@@ -45,7 +45,8 @@ func (w *walk) constant(o *object, key string) {
 	}
 }
 
-// kind reads the kind of a document that has none of the other kinds. It reports whether the author may have meant a playbook.
+// kind validates the key "kind", once all kinds except Playbook have been ruled out. It reports whether the author may have meant a
+// playbook.
 func (w *walk) kind(o *object) bool {
 	v := o.Get("kind")
 	text, ok := w.String(v, maxLine)
@@ -66,7 +67,7 @@ func (w *walk) spec(v yamltree.Value) *Spec {
 	defer o.End()
 	w.advise()
 	w.lacks = map[string][]int{}
-	if w.stored { // it was accepted once
+	if w.stored { // a stored document must still load, so newer checks only warn
 		w.Newer = w.advice
 	}
 	spec.Defaults = o.Int("defaults")

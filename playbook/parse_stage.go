@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// stage reads a stage. Names maps the names of the stages before it to their lines.
+// stage parses a stage. The map names holds the line number of each earlier stage.
 func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 	s := Stage{Batch: []Amount{{Count: 1}}, OnFailure: FailureAbort}
 	o, ok := w.Object(v, stageKeys)
@@ -41,7 +41,7 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 	if s.Health == nil && o.Given("min_healthy_copies") {
 		w.Add(o.Key("min_healthy_copies"), yamltree.CodeBadValue, "requires a health check, but the stage has health: none, which says that its steps take no copy out of service")
 	}
-	names = map[string]int{} // of steps
+	names = map[string]int{} // from here on, the names of the steps
 	steps := func(key string) (steps []Step) {
 		o.List(key, func(_ int, v yamltree.Value) {
 			steps = append(steps, w.step(v, index, names, s.Health))
@@ -61,7 +61,7 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 	return s
 }
 
-// named returns the name under which the stage has a key: its present or its earlier one.
+// named returns the name that the stage uses for a renamed key: either key or earlier.
 func (w *walk) named(stage *object, key, earlier string) string {
 	switch {
 	case !slices.Contains(stage.mapping.Keys(), earlier):
@@ -73,7 +73,7 @@ func (w *walk) named(stage *object, key, earlier string) string {
 	return earlier
 }
 
-// pick reads how many nodes are enough. A number alone is both count and at_least.
+// pick parses the key "pick". A plain number sets both count and at_least.
 func (w *walk) pick(stage *object) *Pick {
 	v := stage.Get("pick")
 	if !v.IsMapping() {
@@ -110,7 +110,7 @@ func (w *walk) groups(v yamltree.Value, index int) *Groups {
 	return g
 }
 
-// sizes reads a size, or a list of them, with size.
+// sizes parses a single size or a list of sizes. It calls size to parse each value.
 func (w *walk) sizes(stage *object, key string, size func(v yamltree.Value, index int) Amount) (sizes []Amount) {
 	switch v := stage.Get(key); {
 	case !v.Given():
@@ -122,13 +122,13 @@ func (w *walk) sizes(stage *object, key string, size func(v yamltree.Value, inde
 	return sizes
 }
 
-// size reads a size that is written out.
+// size parses a literal size, which cannot refer to a param.
 func (w *walk) size(v yamltree.Value, _ int) Amount {
 	size, _ := w.amount(v, sizeValue)
 	return size
 }
 
-// guard reads a guard. A text alone is its check.
+// guard parses a guard. A plain string is short for {check: …}.
 func (w *walk) guard(v yamltree.Value, index int) *Guard {
 	o := w.defaults(guardKeys)
 	check := v
@@ -145,7 +145,7 @@ func (w *walk) guard(v yamltree.Value, index int) *Guard {
 	return g
 }
 
-// health reads the health check of a stage. It returns nil for none. A text alone is its check.
+// health parses the health check of a stage, and returns nil for "none". Any other string is short for {check: …}.
 func (w *walk) health(v yamltree.Value, index int) *Health {
 	o := w.defaults(healthKeys)
 	check := v
@@ -183,11 +183,11 @@ func (w *walk) health(v yamltree.Value, index int) *Health {
 		h.Settle = min(h.Settle, (h.Timeout / 2).Truncate(minDuration))
 	}
 	if h.LongestSettle() >= h.Timeout {
-		cure := "increase timeout"
+		remedy := "increase timeout"
 		if slices.ContainsFunc(w.paces, func(p pace) bool { return p.key == "settle" }) {
-			cure += ", or lower the longest time that its param allows"
+			remedy += ", or lower the longest time that its param allows"
 		}
-		w.Add(o.Key("settle"), yamltree.CodeBadValue, "must be shorter than the timeout (%s), or the check can never pass; %s", yamltree.FormatDuration(h.Timeout), cure)
+		w.Add(o.Key("settle"), yamltree.CodeBadValue, "must be shorter than the timeout (%s), or the check can never pass; %s", yamltree.FormatDuration(h.Timeout), remedy)
 	}
 	return h
 }
@@ -205,8 +205,8 @@ func (w *walk) onFailure(stage *object) OnFailure {
 	return policy
 }
 
-// always checks a stage that runs at the end of the run, whatever happened. It refuses keys that could keep the stage from running, and keys
-// that only concern later stages.
+// always validates a cleanup stage, which runs at the end regardless of the outcome. It rejects keys that could keep the stage from
+// running, and keys that only concern later stages.
 func (w *walk) always(o *object, s *Stage) {
 	for _, key := range []string{"rollback", "pick", "guard", "approval", "confirmation", "min_healthy_copies"} {
 		v := o.Get(key)
@@ -223,7 +223,7 @@ func (w *walk) always(o *object, s *Stage) {
 	}
 }
 
-// someStage checks that at least one stage does not have always.
+// someStage checks that at least one stage is not a cleanup stage.
 func (w *walk) someStage(v yamltree.Value, stages []Stage) {
 	if len(stages) > 0 && !slices.ContainsFunc(stages, func(s Stage) bool { return !s.Always }) {
 		w.Add(v, yamltree.CodeBadValue, "a playbook needs a stage without always")

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// step reads a step of a stage. Names maps the names of the steps before it to their lines.
+// step parses a step of a stage. The map names holds the line number of each earlier step.
 func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *Health) Step {
 	s := Step{}
 	o, ok := w.Object(v, stepKeys)
@@ -66,7 +66,7 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 	return s
 }
 
-// refuseKeys reports each of the named keys that the step has.
+// refuseKeys reports a problem for each of the named keys that the step sets.
 func (w *walk) refuseKeys(step yamltree.Value, why string, names ...string) {
 	for _, name := range names {
 		if v := step.Child(name); v.Given() {
@@ -75,7 +75,7 @@ func (w *walk) refuseKeys(step yamltree.Value, why string, names ...string) {
 	}
 }
 
-// aboutReboots are words that show that an action only concerns a reboot, such as check in check-reboot.
+// aboutReboots lists words that suggest that an action does not itself reboot, such as "check" in check-reboot.
 var aboutReboots = []string{"check", "needed", "required", "pending", "if", "cancel", "no", "without", "before", "after", "prepare", "pre", "post"}
 
 // reboots guesses from its name whether an action reboots the machine.

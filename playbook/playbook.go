@@ -1,10 +1,10 @@
 // Package playbook is the playbook language: it turns YAML into a checked model, binds params and evaluates expressions.
 //
-// Parse reports all problems of a text at once, each with its line, its column and what would be right. A model that it returns without an
-// error needs no further checks. Load compiles a run's copy of a spec, with the same checks.
+// Parse reports all problems of a text at once, each with its line, its column and a suggested fix. If Parse returns no error, the
+// model needs no further validation. Load compiles a run's copy of a spec, with the same checks.
 //
-// Nothing here reads a clock, a file or the network, so the same input always gives the same result. Many goroutines may use what Parse and
-// Load return, as long as none changes it.
+// The package does not read the clock, files or the network, so the same input always gives the same result. The results of Parse
+// and Load are safe for concurrent reads.
 package playbook
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Playbook is one document of a text. Its Document is a full copy of its spec as written, aliases resolved.
+// Playbook is a parsed playbook. Its Document is a full copy of the spec as written, with YAML aliases resolved.
 type Playbook struct {
 	Name     string
 	Version  string
@@ -24,26 +24,26 @@ type Playbook struct {
 	Labels   map[string]string
 	Document record.Document
 	Spec     *Spec
-	// Text is the document as it was written, with its comments. It is empty if its part of the file is not valid alone.
+	// Text is the document as written, including comments. It is empty if that text is not valid without the rest of the file.
 	Text string
 
-	namesDefaults bool // its text has spec.defaults
+	namesDefaults bool // the text sets spec.defaults
 }
 
 // Spec is what a playbook does.
 type Spec struct {
 	Description string
 	Params      []Param
-	Approval    *Approval // of the run; nil: none
+	Approval    *Approval // nil if the run needs no approval
 	Concurrency record.Concurrency
 	Membership  MembershipPolicy
-	Windows     calendar.Windows // when batches may open; none: always
+	Windows     calendar.Windows // when batches may open; empty means at any time
 	Stages      []Stage
-	Timeout     time.Duration // of the run; 0: none
-	Together    [][]string    // names of consecutive stages between which nothing stops
-	Maintenance *Maintenance  // nil: none
-	// Defaults is the version of the defaults. An apply writes DefaultsNow into the revision. It is 1 for a revision from before versions
-	// existed.
+	Timeout     time.Duration // the time limit of the run; 0 means no limit
+	Together    [][]string    // lists of consecutive stages between which the run never stops
+	Maintenance *Maintenance  // nil if the playbook has no maintenance steps
+	// Defaults is the version of the default values. Applying a playbook stores DefaultsNow in the revision. Revisions that predate
+	// this field have version 1.
 	Defaults int
 
 	warnings record.Problems
@@ -64,27 +64,27 @@ type Stage struct {
 	Targets        *Expr   // a condition for each node; nil: all nodes
 	OrderBy        *Expr   // a value for each node, ordered by Compare; nil: by node id
 	Groups         *Groups // nil: all nodes of the stage are one group
-	Guard          *Guard  // nil: none
-	Pick           *Pick   // nil: all
+	Guard          *Guard  // nil if the stage has no guard
+	Pick           *Pick   // nil if the stage takes all its targets
 	AllowEmpty     bool
 	Batch          []Amount // at least one; the last repeats
 	MaxFailures    Amount
-	MaxUnavailable *Amount // nil: the default limit with Defaults 2, and no limit with Defaults 1
-	// MinHealthyCopies is how many healthy copies each shard must keep. With 0, its probe decides.
+	MaxUnavailable *Amount // if nil, the default limit applies (no limit if Spec.Defaults is 1)
+	// MinHealthyCopies is how many healthy copies each shard must keep. If it is 0, the number reported by the probe applies.
 	MinHealthyCopies int
-	Approval         *Approval     // before the stage starts; nil: none
+	Approval         *Approval     // nil if the stage needs no approval
 	Steps            []Step        // at least one
 	Health           *Health       // nil: no check
 	BatchPause       time.Duration // between two batches
 	OnFailure        OnFailure
 	Rollback         []Step
-	Always           bool      // it runs at the end of the run, whatever happened
+	Always           bool      // the stage runs at the end of the run, regardless of the outcome
 	Run              *ChildRun // only in a campaign, instead of Steps
 
 	paces []pace // see Spec.WithParams
 }
 
-// OnlySleeps reports whether the stage does nothing but let time pass.
+// OnlySleeps reports whether all steps of the stage are sleeps.
 func (s *Stage) OnlySleeps() bool {
 	return len(s.Steps) > 0 && !slices.ContainsFunc(s.Steps, func(step Step) bool { return step.Sleep == 0 })
 }
@@ -95,38 +95,39 @@ type Groups struct {
 	AtOnce Amount // how many groups may have an open batch at the same time
 }
 
-// Pick is how many nodes of a stage are enough.
+// Pick limits a stage to a number of its target nodes.
 type Pick struct {
 	Count   int
-	AtLeast int // the stage fails with fewer
+	AtLeast int // the stage fails if fewer nodes succeed
 }
 
 // Step is one action on each node of a stage.
 type Step struct {
 	Name      string
 	Action    string
-	Args      *Template // nil: none
-	When      *Expr     // a condition for each node; nil: always
-	Expect    *Expr     // a condition about the ended action; nil: the action's own verdict
+	Args      *Template // nil if there are no arguments
+	When      *Expr     // a condition for each node; nil if the step always runs
+	Expect    *Expr     // decides whether the action succeeded; if nil, the action's own result decides
 	Timeout   time.Duration
 	Retry     Retry
 	OnUnknown OnUnknown
-	WaitFor   *WaitFor      // nil: nothing
-	Sleep     time.Duration // instead of Action and WaitFor; 0: none
-	Always    bool          // it runs whatever happened to the steps before it
-	LostAfter time.Duration // how long its agent may be silent; 0: the default
+	WaitFor   *WaitFor      // nil if the step does not wait
+	Sleep     time.Duration // if not 0, the step has neither Action nor WaitFor
+	Always    bool          // the step runs even if an earlier step failed
+	LostAfter time.Duration // how long to wait for an unresponsive agent; 0 means the default
 }
 
 // IsWait reports whether the step has no action, and only waits or sleeps.
 func (s *Step) IsWait() bool { return s.Action == "" && (s.WaitFor != nil || s.Sleep > 0) }
 
-// Reboots reports whether the step waits for a reboot. Its agent is expected to end with the machine.
+// Reboots reports whether the step waits for a reboot. The agent is expected to go down during such a step.
 func (s *Step) Reboots() bool { return s.WaitFor != nil && s.WaitFor.Kind == EffectReboot }
 
 // IsHold reports whether the step lets a holder take the node out of service.
 func (s *Step) IsHold() bool { return s.WaitFor != nil && s.WaitFor.Kind == EffectRelease }
 
-// Includes reports whether the step does all that other does. It must have the same action and arguments, and the same when or none.
+// Includes reports whether s does everything that other does. Both steps must have the same action and arguments, and s must have
+// either the same When condition or no condition.
 func (s *Step) Includes(other *Step) bool {
 	return s.Action == other.Action && expr.SameTemplate(s.Args, other.Args) && (s.When == nil || other.When != nil && s.When.String() == other.When.String())
 }
@@ -154,7 +155,7 @@ func (s *Spec) AllSteps(yield func(stage string, step *Step) bool) {
 // WaitFor is what must happen on a node after the action of a step, before the node goes on.
 type WaitFor struct {
 	Kind Effect
-	Expr *Expr // only for EffectTrue: a condition over node and before, which is the node before the first attempt
+	Expr *Expr // set only for EffectTrue; its variable "before" is the node before the first attempt
 }
 
 // String returns the wait_for as it was written.
@@ -179,7 +180,7 @@ const (
 // DefaultsNow is the version of the defaults that apply writes into revisions.
 const DefaultsNow = 2
 
-// defaultsFirst is the version of the defaults for revisions from before versions existed.
+// defaultsFirst is the version of the defaults for revisions that predate spec.defaults.
 const defaultsFirst = 1
 
 // Retry says how often a step is tried. Attempts includes the first: 1 means no retry.
@@ -189,25 +190,25 @@ type Retry struct {
 	MaxBackoff time.Duration
 }
 
-// Guard is what must hold before a batch opens.
+// Guard is a condition that must be true before a batch opens.
 type Guard struct {
-	Check     *Check // of the cluster
+	Check     *Check // evaluated for the cluster as a whole
 	Timeout   time.Duration
 	OnTimeout OnTimeout
 }
 
-// Health is what must hold for the nodes of a batch after their steps. Without a Check, they must be HEALTHY. With Defaults 1, that holds only
-// for nodes that were HEALTHY before the batch.
+// Health is the check that the nodes of a batch must pass after their steps. Without a Check, the nodes must be HEALTHY. If
+// Spec.Defaults is 1, this is required only of nodes that were HEALTHY before the batch.
 type Health struct {
-	Check    *Check // of a node
+	Check    *Check // evaluated for each node
 	Timeout  time.Duration
 	Interval time.Duration
-	Settle   time.Duration // of the first batch that acts
-	// LaterSettles are the settle times of the following batches that act. The last one repeats.
+	Settle   time.Duration // for the first batch that runs an action
+	// LaterSettles lists the settle times for the later batches that run an action. The last entry repeats.
 	LaterSettles []time.Duration
 }
 
-// SettleAt returns the settle time of a batch. Acted is how many batches have acted before it.
+// SettleAt returns the settle time of a batch, given how many earlier batches ran an action.
 func (h *Health) SettleAt(acted int) time.Duration {
 	if later := min(acted, len(h.LaterSettles)); later > 0 {
 		return h.LaterSettles[later-1]
@@ -265,7 +266,7 @@ const (
 // OnUnknown says what happens to a step if the outcome of its action is unknown.
 type OnUnknown string
 
-// What may happen to such a step.
+// The values of OnUnknown.
 const (
 	UnknownFail   OnUnknown = "fail"
 	UnknownRetry  OnUnknown = "retry"

@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// ShortActions returns the actions without a prefix, each once. Such a name means the action that agents report under that name. If no agent
-// reports one, it means the command of that name in their configuration.
+// ShortActions returns the distinct action names that have no prefix. If an agent reports an action with exactly such a name, the
+// name refers to that action. Otherwise it refers to a command in the agents' configuration.
 func (s *Spec) ShortActions() []string {
 	var names []string
 	for _, step := range s.AllSteps {
@@ -20,7 +20,7 @@ func (s *Spec) ShortActions() []string {
 	return names
 }
 
-// WithActions returns a copy of a stored spec in which actions are renamed. Full maps old names to new ones.
+// WithActions returns a copy of a stored spec with its actions renamed. The map full gives the new name for each old name.
 func WithActions(spec record.Document, full map[string]string) (record.Document, error) {
 	normal, err := record.Normalize(spec)
 	if err != nil {
@@ -44,7 +44,7 @@ func WithActions(spec record.Document, full map[string]string) (record.Document,
 	return document, nil
 }
 
-// SetActions changes the spec in place as WithActions changes its document, so that the document need not be parsed again.
+// SetActions renames the actions of the parsed spec in place. It saves parsing the result of WithActions again.
 func (s *Spec) SetActions(full map[string]string) {
 	for _, step := range s.AllSteps {
 		step.Action = cmp.Or(full[step.Action], step.Action)

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// TestAStatusThatNoNodeHasIsRefused: the guard nodes.all(n, n.status != "UNREACHEABLE") would hold whatever happens.
+// TestAStatusThatNoNodeHasIsRefused covers typos. The guard nodes.all(n, n.status != "UNREACHEABLE") would always be true.
 func TestAStatusThatNoNodeHasIsRefused(t *testing.T) {
 	for expression, want := range map[string]string{
 		`node.status == "healthy"`:                 `there is no status "healthy"; did you mean HEALTHY?`,

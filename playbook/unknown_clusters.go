@@ -12,64 +12,65 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Clusters are the clusters that the sender of a document is allowed to know of.
+// Clusters describes the clusters that are visible to the caller who submits a document.
 type Clusters struct {
 	Known []string // the clusters that have nodes
 	// Labels has an entry for each cluster with a document.
 	Labels map[string]map[string]string
-	// Hidden reports whether the sender must not learn if a cluster exists. If it is nil, no cluster is hidden.
+	// Hidden reports whether a cluster's existence must be hidden from the caller. If Hidden is nil, no cluster is hidden.
 	Hidden func(cluster string) bool
 }
 
-// Near returns the known cluster that a name probably means, or "".
+// Near returns the known cluster whose name is most similar to name, or "" if none is close.
 func (c Clusters) Near(name string) string { return spelling.Nearest(name, c.Known) }
 
-// unknown warns if a cluster has neither nodes nor a document. At is the place of the name, and follows says what the consequence is.
-func (c Clusters) unknown(name string, at record.Problem, follows string) record.Problems {
+// unknown returns a warning if a cluster has neither nodes nor a document. The warning has the position of at, and its message
+// includes consequence.
+func (c Clusters) unknown(name string, at record.Problem, consequence string) record.Problems {
 	if _, described := c.Labels[name]; described || slices.Contains(c.Known, name) || c.Hidden != nil && c.Hidden(name) {
 		return nil
 	}
 	at.Code = codeUnknownCluster
-	at.Message = "no node of cluster " + yamltree.Quote(name) + " is known, so " + follows
+	at.Message = "no node of cluster " + yamltree.Quote(name) + " is known, so " + consequence
 	at.Message += cmp.Or(spelling.Hint(name, c.Known), "; to see the known clusters: replictl cluster list")
 	return record.Problems{at}
 }
 
 // UnknownCluster warns if the installation does not know the cluster of the schedule.
 func (s *Schedule) UnknownCluster(clusters Clusters) record.Problems {
-	at, follows := s.at(record.Problem{Path: "cluster"}), "schedule "+s.Name+" starts nothing"
-	if warnings := clusters.unmatched(s.Spec.Cluster, at, follows); len(warnings) > 0 {
+	at, consequence := s.at(record.Problem{Path: "cluster"}), "schedule "+s.Name+" starts nothing"
+	if warnings := clusters.unmatched(s.Spec.Cluster, at, consequence); len(warnings) > 0 {
 		return warnings
 	}
-	return clusters.unselected([]string{s.Spec.Cluster}, s.Spec.Selector, s.at(record.Problem{Path: "selector"}), follows)
+	return clusters.unselected([]string{s.Spec.Cluster}, s.Spec.Selector, s.at(record.Problem{Path: "selector"}), consequence)
 }
 
 // UnknownClusters warns of each cluster in the freeze that the installation does not know.
 func (f *Freeze) UnknownClusters(clusters Clusters) record.Problems {
 	var warnings record.Problems
 	for i, name := range f.Spec.Clusters {
-		at, follows := record.Problem{Path: fmt.Sprintf("spec.clusters[%d]", i)}, "freeze "+f.Name+" blocks nothing there"
-		warnings = append(warnings, clusters.unmatched(name, at, follows)...)
+		at, consequence := record.Problem{Path: fmt.Sprintf("spec.clusters[%d]", i)}, "freeze "+f.Name+" blocks nothing there"
+		warnings = append(warnings, clusters.unmatched(name, at, consequence)...)
 	}
 	return append(warnings, clusters.unselected(f.Spec.Clusters, f.Spec.Selector, record.Problem{Path: "spec.selector"}, "freeze "+f.Name+" blocks nothing")...)
 }
 
-// unmatched is like unknown, but also takes a pattern. It warns of a pattern only if a similar one would match, because its clusters may still
-// be to come.
-func (c Clusters) unmatched(name string, at record.Problem, follows string) record.Problems {
+// unmatched returns a warning if a name or a pattern matches no known cluster. A pattern may be meant for future clusters, so it
+// causes a warning only if a similar pattern would match.
+func (c Clusters) unmatched(name string, at record.Problem, consequence string) record.Problems {
 	if !record.IsPattern(name) {
-		return c.unknown(name, at, follows)
+		return c.unknown(name, at, consequence)
 	}
 	near := c.nearPattern(name)
 	if near == "" {
 		return nil
 	}
-	at.Code, at.Message = codeUnknownCluster, "no known cluster matches "+yamltree.Quote(name)+", so "+follows+"; did you mean "+near+"?"
+	at.Code, at.Message = codeUnknownCluster, "no known cluster matches "+yamltree.Quote(name)+", so "+consequence+"; did you mean "+near+"?"
 	return record.Problems{at}
 }
 
 // unselected warns if a selector selects none of the clusters that match the patterns.
-func (c Clusters) unselected(patterns []string, selector record.Selector, at record.Problem, follows string) record.Problems {
+func (c Clusters) unselected(patterns []string, selector record.Selector, at record.Problem, consequence string) record.Problems {
 	selects := func(cluster string) bool {
 		return record.MatchesCluster(patterns, cluster) && selector.Selects(c.Labels[cluster])
 	}
@@ -81,15 +82,15 @@ func (c Clusters) unselected(patterns []string, selector record.Selector, at rec
 		terms = append(terms, name+"="+selector[name])
 	}
 	at.Code = codeUnknownCluster
-	at.Message = "selector " + strings.Join(terms, ",") + " selects no known cluster, so " + follows + "; to see the labels: replictl cluster list"
+	at.Message = "selector " + strings.Join(terms, ",") + " selects no known cluster, so " + consequence + "; to see the labels: replictl cluster list"
 	return record.Problems{at}
 }
 
 // maxMisspelt bounds how many documents Misspelt compares with all clusters.
 const maxMisspelt = 100
 
-// Misspelt returns warnings by the name of the document. It warns if a document's cluster has no nodes, and its name resembles a cluster that
-// has no document. Other documents may be for clusters that are still to come.
+// Misspelt finds likely typos in the names of Cluster documents, and returns warnings keyed by document name. A name is suspect if its
+// cluster has no nodes, and a cluster with a similar name has no document. Other unknown names may be meant for future clusters.
 func (c Clusters) Misspelt(documents []*Cluster) map[string]record.Problems {
 	hasNodes, warnings := map[string]bool{}, map[string]record.Problems{}
 	var undescribed []string

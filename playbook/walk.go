@@ -10,27 +10,27 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// walk reads the documents of one file.
+// walk holds the parser's state while it reads the documents of one file.
 type walk struct {
 	*yamltree.Reader
-	exprs    *expr.Reader // of the document being read
-	rollback bool         // a stage so far has rollback steps
+	exprs    *expr.Reader // compiles the expressions of the current document
+	rollback bool         // one of the stages read so far has rollback steps
 	stored   bool         // the document was applied before
-	version  int          // of the defaults of the document being read
+	version  int          // the current document's version of the defaults
 
-	params []Param // of the playbook being read
-	paces  []pace  // of the stage being read
+	params []Param // the current playbook's params
+	paces  []pace  // the current stage's references to params
 
 	durations map[string]bool // the paths of the durations in the document being read
 
 	fresh  yamltree.Reader  // a copy of the reader from before anything was read
-	advice *yamltree.Reader // a copy of fresh: its problems are the warnings about the document being read
-	lacks  map[string][]int // by code, the indexes of the stages that today's defaults would change
+	advice *yamltree.Reader // collects the warnings about the current document; starts as a copy of fresh
+	lacks  map[string][]int // maps each Lacks code to the indexes of the affected stages
 }
 
 func newWalk(reader *yamltree.Reader) *walk {
 	w := &walk{Reader: reader}
-	if len(reader.Problems()) == 0 { // else the text is refused, and nobody asks for warnings
+	if len(reader.Problems()) == 0 { // a text with problems is rejected, so it needs no warnings
 		w.fresh = *reader
 	}
 	return w
@@ -42,13 +42,13 @@ func (w *walk) advise() {
 	w.advice = &advice
 }
 
-// beforeLimits reports whether a version without limits on durations stored the document. It was accepted then, so it must still load.
+// beforeLimits reports whether the document was stored before durations had upper limits. Such a document must still load.
 func (w *walk) beforeLimits() bool { return w.stored && w.version == defaultsFirst }
 
-// reservedWords of CEL cannot be selected in an expression: results.true is a syntax error.
+// reservedWords lists the CEL keywords that cannot be field names. For example, results.true is a syntax error.
 var reservedWords = []string{"true", "false", "null", "in"}
 
-// name reads the name of a stage, a step or a param. Names maps those already used to their lines.
+// name parses the name of a stage, a step or a param. The map names holds the line number of each name already in use.
 func (w *walk) name(v yamltree.Value, names map[string]int) string {
 	name, ok := w.String(v, maxName)
 	switch {

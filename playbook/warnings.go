@@ -12,8 +12,8 @@ import (
 // Load.
 func (s *Spec) Warnings() record.Problems { return slices.Clone(s.warnings) }
 
-// Roles returns the texts that the playbook compares with the roles of nodes. Each datastore names its own roles, so only its nodes can tell
-// which of these exist.
+// Roles returns the strings that the playbook compares with node roles. The parser cannot validate them, because each datastore
+// defines its own roles.
 func (s *Spec) Roles() []ComparedRole { return slices.Clone(s.roles) }
 
 // warnOfDividedStages warns if the targets of two stages divide the nodes by a fact that can change between them. A node may then match

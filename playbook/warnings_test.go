@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// twoStages is a playbook whose stages have these keys.
+// twoStages returns a playbook whose two stages have the given keys.
 func twoStages(t *testing.T, spec, first, second string) record.Problems {
 	t.Helper()
 	const steps = "steps: [{name: restart, action: x}]"

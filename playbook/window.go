@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// windows reads a list of times at which something is open. Without a time zone they are in UTC.
+// windows parses a list of time windows. The default time zone is UTC.
 func (w *walk) windows(v yamltree.Value) calendar.Windows {
 	var windows calendar.Windows
 	if !v.Given() {
@@ -53,7 +53,8 @@ func (w *walk) timeZone(v yamltree.Value) *time.Location {
 	return zone
 }
 
-// nearZone returns the time zone whose city was probably meant, or "". It offers no abbreviations and offsets: similar ones are hours apart.
+// nearZone returns the time zone whose city is most similar to name, or "". It never suggests abbreviations or offsets, because two
+// that are spelled alike can be hours apart.
 func nearZone(name string) string {
 	var cities []string
 	zones := map[string]string{}
@@ -63,7 +64,7 @@ func nearZone(name string) string {
 		}
 	}
 	city := spelling.Nearest(path.Base(name), cities)
-	if !strings.Contains(name, "/") && !strings.EqualFold(city, strings.ReplaceAll(name, " ", "_")) { // CEST is not Australia/West
+	if !strings.Contains(name, "/") && !strings.EqualFold(city, strings.ReplaceAll(name, " ", "_")) { // do not suggest Australia/West for CEST
 		return ""
 	}
 	return zones[city]

@@ -15,13 +15,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// files has a folder for each revision. A released file never changes, because campaigns and schedules may name its revision: a change is
-// a copy in the next folder.
+// files has a folder for each revision. Never change a released file, because campaigns and schedules may refer to its revision.
+// Copy the file to the next folder, and change the copy.
 //
 //go:embed */*.yaml
 var files embed.FS
 
-// All returns all revisions of the built-in playbooks, by name and with the newest of each first. Callers must not change them.
+// All returns all revisions of the built-in playbooks, sorted by name and then newest first. Callers must not change them.
 func All() []record.Playbook { return builtins() }
 
 var builtins = sync.OnceValue(func() (all []record.Playbook) {
