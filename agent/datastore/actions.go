@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Builtins returns the built-in actions that the file allows.
+// Builtins returns the built-in actions that the config file allows.
 func (d *Datastore) Builtins() map[string]agent.Builtin {
 	builtins := map[string]agent.Builtin{}
 	for kind, action := range map[string]struct {
@@ -43,13 +43,13 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 	return builtins
 }
 
-// allows reports whether the file allows a built-in action. Whatever stops the datastore also allows the hand-over.
+// allows reports whether the config file allows a built-in action. Allowing restart, upgrade or reboot also allows the hand-over.
 func (d *Datastore) allows(kind string) bool {
 	word := record.AllowedBy[kind]
 	return d.file.Allows(word) || word == record.AllowedBy[record.ActionHandOver] && d.file.Allows("restart", "upgrade", "reboot")
 }
 
-// commandsOf returns agent.Builtin.Commands.
+// commandsOf returns the names of the user-defined actions that a built-in action may run.
 func (d *Datastore) commandsOf(kind string) []string {
 	replace := d.file.Replace
 	stop := []string{replace.HandOver, d.file.BeforeStop, d.file.AfterStart}
@@ -75,7 +75,7 @@ type work struct {
 	*Datastore
 	call *agent.Call
 	kind string
-	apt  apt.Apt // that of the Datastore, for this attempt
+	apt  apt.Apt // a copy of Datastore.apt with the settings of this attempt
 	args struct {
 		EvenUnknown       bool              `json:"even_unknown"`
 		Version           string            `json:"version"`
@@ -102,18 +102,18 @@ func (d *Datastore) working(kind string, run func(*work, context.Context) error)
 	}
 }
 
-// afterStart runs the action after_start if it is owed. Nobody can make it run before the datastore is well.
+// afterStart runs the after_start action if it is pending. It does nothing until the datastore is healthy, no matter who calls it.
 func (d *Datastore) afterStart(ctx context.Context, call *agent.Call) error {
-	const patience = 10 * time.Minute
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	const timeout = 10 * time.Minute
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	seen, _ := d.server.look(ctx) // the sight has the error
-	owes, err := d.debts.read()
-	if err != nil || !owes.AfterStart || owes.Finish || owes.Stop.pending(seen.StartID) || seen.Status != wire.StatusHealthy {
+	status, _ := d.server.check(ctx) // an error shows as the status UNKNOWN
+	todo, err := d.pending.read()
+	if err != nil || !todo.AfterStart || todo.Finish || todo.Stop.pending(status.StartID) || status.Status != wire.StatusHealthy {
 		return err
 	}
 	if err = call.Command(ctx, d.file.AfterStart); err == nil {
-		err = d.debts.change(func(o *owed) { o.AfterStart = false })
+		err = d.pending.change(func(p *pendingWork) { p.AfterStart = false })
 	}
 	if err != nil {
 		d.failure.Store(&failure{time.Now(), errors.New(agent.JoinReasons(err.Error(), call.LastError()))})
@@ -123,59 +123,60 @@ func (d *Datastore) afterStart(ctx context.Context, call *agent.Call) error {
 	return nil
 }
 
-// handOver makes another member the primary, if this one is a primary that does not stop in place.
+// handOver makes another member the primary. It does nothing if this server is not a primary or may stop in place.
 func (w *work) handOver(ctx context.Context) error {
-	seen, err := w.recovered(ctx)
+	status, err := w.recovered(ctx)
 	switch {
 	case err != nil:
 		return err
-	case seen.Unsupported != "":
-		return errors.New(seen.Unsupported)
-	case seen.Status == wire.StatusUnknown:
-		return fmt.Errorf("nobody knows whether it is the primary: %s", seen.Reason)
-	case w.handsOver(&seen):
+	case status.Unsupported != "":
+		return errors.New(status.Unsupported)
+	case status.Status == wire.StatusUnknown:
+		return fmt.Errorf("nobody knows whether it is the primary: %s", status.Reason)
+	case w.handsOver(&status):
 		return w.moveRole(ctx)
-	case !w.stopsInPlace(&seen):
+	case !w.stopsInPlace(&status):
 		return errors.New(noHandOver)
 	}
 	w.call.Say("there is no role to hand over")
 	return nil
 }
 
-// leaveForHold does all that comes before a stop, and leaves the stop to a holder. What has to follow is owed only after rejoin, because the holder may
-// stop the datastore more than once.
+// leaveForHold prepares the datastore for a stop that the holder will perform. The work that follows a stop waits until rejoin,
+// because the holder may stop the datastore more than once.
 func (w *work) leaveForHold(ctx context.Context) error {
 	if _, err := w.leave(ctx); err != nil {
 		return err
 	}
-	return w.debts.change(func(o *owed) {
-		o.Stop = &stop{Held: true, RunID: w.call.RunID(), Until: time.Now().Add(record.MaxHoldFor)}
+	return w.pending.change(func(p *pendingWork) {
+		p.Stop = &stop{Held: true, RunID: w.call.RunID(), Until: time.Now().Add(record.MaxHoldFor)}
 	})
 }
 
-// rejoin ends a hold, and later looks do what follows a stop. It does not rely on what leaveForHold has saved, because the agent may have lost that.
+// rejoin ends a hold, so that later status checks do the work that follows a stop. It marks that work as pending again, because the
+// agent may have lost the file that leaveForHold wrote.
 func (w *work) rejoin(context.Context) error {
-	return w.debts.change(func(o *owed) {
-		o.Finish, o.AfterStart = true, w.file.AfterStart != ""
-		if o.Stop != nil && o.Stop.Held {
-			o.Stop = nil
+	return w.pending.change(func(p *pendingWork) {
+		p.Finish, p.AfterStart = true, w.file.AfterStart != ""
+		if p.Stop != nil && p.Stop.Held {
+			p.Stop = nil
 		}
 	})
 }
 
 func (w *work) restart(ctx context.Context) error {
-	_, err := w.cycle(ctx, func(ctx context.Context, _ *sight) error { return w.restartServer(ctx) })
+	_, err := w.cycle(ctx, func(ctx context.Context, _ *serverStatus) error { return w.restartServer(ctx) })
 	return err
 }
 
-// restartServer restarts the datastore in the way that the file or the driver names.
+// restartServer restarts the datastore through the replace.restart command, the driver or systemd, in that order of preference.
 func (w *work) restartServer(ctx context.Context) error {
 	if name := w.file.Replace.Restart; name != "" {
 		return w.call.Command(ctx, name)
 	}
-	seen, _ := w.server.look(ctx) // the sight has the error
+	status, _ := w.server.check(ctx) // an error shows as the status UNKNOWN
 	return w.server.with(func(d driver.Driver) error {
-		if restarter, ok := d.(driver.Restarter); ok && (seen.answers() || w.file.Unit == "") {
+		if restarter, ok := d.(driver.Restarter); ok && (status.answers() || w.file.Unit == "") {
 			w.call.Say("asking %s for a restart", w.file.Address)
 			return restarter.Restart(ctx)
 		}
@@ -184,7 +185,7 @@ func (w *work) restartServer(ctx context.Context) error {
 	})
 }
 
-// reboot ends when the reboot has been ordered. The next agent does what is owed.
+// reboot returns once the reboot has been ordered. The agent completes the pending work after the machine has booted.
 func (w *work) reboot(ctx context.Context) error {
 	if err := w.apt.AwaitIdle(ctx); err != nil {
 		return err
@@ -192,8 +193,8 @@ func (w *work) reboot(ctx context.Context) error {
 	if _, err := w.leave(ctx); err != nil {
 		return err
 	}
-	order := &stop{Step: w.call.Step(), BootID: machine.BootID(), Until: time.Now().Add(rebootPatience)}
-	if err := w.debts.change(func(o *owed) { o.Stop = order }); err != nil {
+	order := &stop{Step: w.call.Step(), BootID: machine.BootID(), Until: time.Now().Add(rebootTimeout)}
+	if err := w.pending.change(func(p *pendingWork) { p.Stop = order }); err != nil {
 		return err
 	}
 	var err error
@@ -209,7 +210,8 @@ func (w *work) reboot(ctx context.Context) error {
 	return nil
 }
 
-// closesSoon reports whether the agent stops within a few seconds. A reboot may break the call or the command that has ordered it.
+// closesSoon reports whether the agent starts to shut down within a few seconds. A successful reboot can kill the command or the
+// systemd call that ordered it, so an error alone does not prove that the reboot failed.
 func (w *work) closesSoon() bool {
 	select {
 	case <-w.call.Closing():

@@ -26,27 +26,27 @@ func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
 			fmt.Fprintf(table, "%s:\t%s\n", name, value)
 		}
 	}
-	seen, err := d.server.look(ctx)
+	status, err := d.server.check(ctx)
 	problems := []error{err}
 	line("Driver", d.kind.Name)
-	describe(&seen, line)
+	describe(&status, line)
 	line("Allowed", cmp.Or(strings.Join(d.file.Allow, ", "), "nothing; datastore.allow turns the built-in actions on"))
-	for _, caveat := range d.caveats(ctx, &seen) {
+	for _, caveat := range d.caveats(ctx, &status) {
 		if caveat.Code == record.CodeUnsupported {
 			problems = append(problems, errors.New(caveat.Message))
 		} else {
 			line("Caveat", caveat.Code+": "+caveat.Message)
 		}
 	}
-	if d.file.Replace.Restart == "" && !d.file.Allows("restart", "upgrade", "reboot") { // else it is among the caveats
-		if why := d.setting.wrongUnit(ctx, &seen); why != "" {
+	if d.file.Replace.Restart == "" && !d.file.Allows("restart", "upgrade", "reboot") { // otherwise the caveats above already cover the unit
+		if why := d.machineCheck.wrongUnit(ctx, &status); why != "" {
 			problems = append(problems, errors.New(why))
 		}
 	}
-	if seen.answers() {
+	if status.answers() {
 		problems = append(problems, d.checkPeers(ctx, line))
-	} else if err == nil && seen.Unsupported == "" {
-		problems = append(problems, errors.New("the datastore does not answer: "+seen.Reason))
+	} else if err == nil && status.Unsupported == "" {
+		problems = append(problems, errors.New("the datastore does not answer: "+status.Reason))
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -57,40 +57,40 @@ func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
 	return errors.Join(problems...)
 }
 
-// CheckReboot returns why the built-in reboot would be refused on this machine, whether or not the file allows it. A holder reboots by itself,
-// and the agent reports only the caveats of what it is allowed to do.
+// CheckReboot returns why the built-in reboot would be refused on this machine, even if the config file does not allow reboots.
+// A holder that reboots the machine itself needs this check, because the agent reports caveats only for allowed actions.
 func (d *Datastore) CheckReboot(ctx context.Context) error {
-	seen, _ := d.server.look(ctx) // a server that does not answer may need the reboot
+	status, _ := d.server.check(ctx) // a server that does not answer may need the reboot
 	file := d.file
 	file.Allow = []string{"reboot"}
 	var problems []error
-	for _, caveat := range (&setting{file: &file, systemd: d.systemd}).caveats(ctx, &seen) {
+	for _, caveat := range (&machineCheck{file: &file, systemd: d.systemd}).caveats(ctx, &status) {
 		problems = append(problems, errors.New(caveat.Message))
 	}
 	return errors.Join(problems...)
 }
 
-func describe(seen *sight, line func(name, value string)) {
-	line("Product", seen.Product)
-	line("Server", strings.TrimSpace(seen.StoreID+" "+seen.StoreVersion))
-	line("Status", strings.TrimSuffix(seen.Status+": "+seen.Reason, ": "))
-	line("Role", seen.Role)
-	for _, shard := range seen.Shards[:min(len(seen.Shards), 5)] {
+func describe(status *serverStatus, line func(name, value string)) {
+	line("Product", status.Product)
+	line("Server", strings.TrimSpace(status.StoreID+" "+status.StoreVersion))
+	line("Status", strings.TrimSuffix(status.Status+": "+status.Reason, ": "))
+	line("Role", status.Role)
+	for _, shard := range status.Shards[:min(len(status.Shards), 5)] {
 		text := strings.TrimSpace(shard.ID + " " + shard.Role)
 		if shard.Lag != nil {
 			text += fmt.Sprintf(", %v %s behind", shard.Lag.Value, shard.Lag.Unit)
 		}
 		line("Shard", text)
 	}
-	for _, name := range slices.Sorted(maps.Keys(seen.Attributes)) {
-		line("Attribute", fmt.Sprintf("%s=%v", name, seen.Attributes[name]))
+	for _, name := range slices.Sorted(maps.Keys(status.Attributes)) {
+		line("Attribute", fmt.Sprintf("%s=%v", name, status.Attributes[name]))
 	}
-	line("Unsafe to stop", seen.UnsafeToStop)
-	facts := new(machine.Watch).Status(seen.PID)
-	if seen.PID != 0 {
-		line("Process", strings.TrimSpace(fmt.Sprintf("%d %s %s", seen.PID, machine.Name(seen.PID), machine.Service(seen.PID))))
+	line("Unsafe to stop", status.UnsafeToStop)
+	facts := new(machine.Watch).Status(status.PID)
+	if status.PID != 0 {
+		line("Process", strings.TrimSpace(fmt.Sprintf("%d %s %s", status.PID, machine.Name(status.PID), machine.Service(status.PID))))
 	}
-	line("Needs restart", agent.JoinReasons(seen.PendingRestart, facts.Outdated))
+	line("Needs restart", agent.JoinReasons(status.PendingRestart, facts.Outdated))
 	line("Needs reboot", facts.NeedsReboot)
 }
 

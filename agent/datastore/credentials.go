@@ -3,7 +3,9 @@ package datastore
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/internal/config"
@@ -11,50 +13,66 @@ import (
 
 // credentials reads the passwords and certificates of a driver, and notices when they change.
 type credentials struct {
-	password, sentinel func() (string, error) // nil: there is none
-	tls                *config.DatastoreTLS
-	last               *[3]string // both passwords, and the sizes and times of the files; nil before they have been read
+	passwords map[string]func() (string, error) // by key below datastore
+	tls       *config.DatastoreTLS
+	last      *credentialsState // nil before the first successful fill
+}
+
+// credentialsState is compared between two calls of fill to detect a change.
+type credentialsState struct {
+	passwords map[string]string
+	tlsFiles  string // the sizes and modification times of the TLS files
 }
 
 func newCredentials(c Config) *credentials {
-	r := &credentials{password: c.Secret(c.File.Password), tls: c.File.TLS}
-	if c.File.Sentinel != nil {
-		r.sentinel = c.Secret(c.File.Sentinel.Password)
+	r := &credentials{passwords: map[string]func() (string, error){}, tls: c.File.TLS}
+	for key, secret := range c.File.Passwords() {
+		if read := c.Secret(&secret); read != nil {
+			r.passwords[key] = read
+		}
 	}
 	return r
 }
 
-// forget makes the next fill report a change.
+// forget makes the next call of fill report a change.
 func (r *credentials) forget() { r.last = nil }
 
-// fill puts the credentials into a configuration, and reports whether they have changed. After an error the configuration is as it was.
+// fill reads the credentials into c, and reports whether they have changed. After an error, c is unchanged.
 func (r *credentials) fill(c *driver.Config) (changed bool, err error) {
-	var now [3]string
-	for i, read := range []func() (string, error){r.password, r.sentinel} {
-		if read == nil {
-			continue
-		}
-		if now[i], err = read(); err == nil && now[i] == "" {
+	now := credentialsState{passwords: map[string]string{}}
+	for _, key := range slices.Sorted(maps.Keys(r.passwords)) {
+		password, err := r.passwords[key]()
+		if err == nil && password == "" {
 			err = errors.New("it is empty")
 		}
 		if err != nil {
-			return false, fmt.Errorf("%s cannot be used: %w", []string{"datastore.password", "datastore.sentinel.password"}[i], err)
+			return false, fmt.Errorf("datastore.%s cannot be used: %w", key, err)
 		}
+		now.passwords[key] = password
 	}
 	if r.tls != nil {
 		for _, file := range []string{r.tls.CAFile, r.tls.CertFile, r.tls.KeyFile} {
 			if info, err := os.Stat(file); err == nil {
-				now[2] += fmt.Sprint(info.Size(), info.ModTime())
+				now.tlsFiles += fmt.Sprint(info.Size(), info.ModTime())
 			}
 		}
 	}
-	if r.last != nil && *r.last == now {
+	if r.last != nil && r.last.tlsFiles == now.tlsFiles && maps.Equal(r.last.passwords, now.passwords) {
 		return false, nil
 	}
 	secure, err := r.tls.Load()
 	if err != nil {
 		return false, fmt.Errorf("datastore.tls cannot be used: %w", err)
 	}
-	c.Password, c.Sentinel.Password, c.TLS, r.last = now[0], now[1], secure, &now
+	c.TLS = secure
+	c.Keys = maps.Clone(c.Keys) // the open driver still has the old map
+	for key, password := range now.passwords {
+		if key == "password" {
+			c.Password = password
+		} else {
+			c.Keys[key] = password
+		}
+	}
+	r.last = &now
 	return true, nil
 }

@@ -1,7 +1,8 @@
-// Package datastore gives an agent its probe and its built-in actions, from a driver and the machine.
+// Package datastore implements the agent's probe and built-in actions on top of a driver, systemd and apt.
 //
-// Its rules are the same for all drivers. A primary is stopped only after its hand-over, or if the file allows it in place. Whatever has to
-// follow a stop is written to the disk before that stop, and the node is not HEALTHY until it is done.
+// Two rules hold for all drivers. First, a primary is stopped only after a hand-over, unless the config file allows stopping it in
+// place. Second, the work that must follow a stop is saved to disk before the stop, and the node is not HEALTHY until that work
+// is done.
 package datastore
 
 import (
@@ -25,14 +26,14 @@ import (
 	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
-// Config says what the datastore is.
+// Config is the configuration of a Datastore.
 type Config struct {
 	File config.Datastore
-	// Secret returns what reads a secret of the file, or nil for nil.
+	// Secret returns a function that reads a secret named in the config file. It returns nil for a nil secret.
 	Secret func(*config.Secret) func() (string, error)
-	// Probe replaces the facts of the driver service. It may be nil.
+	// Probe, if not nil, supplies the node's facts in place of the generic driver "service".
 	Probe func(context.Context) (agent.Info, error)
-	// AskUnit makes Probe count only while File.Unit, if there is one, is active.
+	// AskUnit makes each status check query systemd first, and call Probe only if File.Unit is active. It has no effect without a unit.
 	AskUnit bool
 	DataDir string
 	Reaper  *agent.Reaper
@@ -41,20 +42,21 @@ type Config struct {
 
 // Datastore is the datastore of one node.
 type Datastore struct {
-	file    config.Datastore
-	kind    driver.Kind
-	log     hclog.Logger
-	systemd *units.Manager
-	apt     *apt.Apt
-	dpkg    *apt.Audit
-	server  *server
-	setting *setting
-	debts   *debts
-	probe   atomic.Pointer[func(context.Context) (agent.Info, error)] // see Config.Probe
+	file         config.Datastore
+	kind         driver.Kind
+	log          hclog.Logger
+	systemd      *units.Manager
+	apt          *apt.Apt
+	dpkg         *apt.Audit
+	server       *server
+	machineCheck *machineCheck
+	pending      *pendingFile
+	probe        atomic.Pointer[func(context.Context) (agent.Info, error)] // see Config.Probe
 
-	// acting is held by a built-in action that may make debts, and by a look that pays them. It is taken before all other locks.
+	// acting is held by a built-in action that may add pending work, and by a status check that completes pending work.
+	// It is taken before all other locks.
 	acting sync.Mutex
-	// failure is that of the last after_start, or nil.
+	// failure is set if the last attempt of after_start failed.
 	failure atomic.Pointer[failure]
 }
 
@@ -63,16 +65,16 @@ type failure struct {
 	err error
 }
 
-// New checks a configuration against its driver. It connects to nothing, and writes nothing.
+// New validates the configuration for its driver, and returns a Datastore. It opens no connection and writes no file.
 func New(c Config) (*Datastore, error) {
 	kind, err := kindOf(&c.File)
 	if err != nil {
 		return nil, err
 	}
-	d := &Datastore{file: c.File, kind: kind, log: c.Log, systemd: &units.Manager{}, debts: newDebts(c.DataDir)}
+	d := &Datastore{file: c.File, kind: kind, log: c.Log, systemd: &units.Manager{}, pending: newPendingFile(c.DataDir)}
 	d.apt = &apt.Apt{Systemd: d.systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
 	d.dpkg = &apt.Audit{Apt: d.apt}
-	d.setting = &setting{file: &d.file, systemd: d.systemd}
+	d.machineCheck = &machineCheck{file: &d.file, systemd: d.systemd}
 	if c.Probe != nil {
 		d.ReplaceProbe(c.Probe)
 		c.Probe = func(ctx context.Context) (agent.Info, error) { return (*d.probe.Load())(ctx) }
@@ -83,7 +85,7 @@ func New(c Config) (*Datastore, error) {
 	return d, nil
 }
 
-// kindOf returns the driver of a file, if the file has what that needs.
+// kindOf returns the driver that the config file names, and validates the file for that driver.
 func kindOf(file *config.Datastore) (driver.Kind, error) {
 	var names []string
 	for _, kind := range kinds {
@@ -102,8 +104,12 @@ func kindOf(file *config.Datastore) (driver.Kind, error) {
 	if kind.Address != "" && file.Address == "" {
 		problems = append(problems, fmt.Errorf("datastore.address: is required; write for example address: %s", kind.Address))
 	}
-	if file.Sentinel != nil && kind.Name != "redis" {
-		problems = append(problems, errors.New("datastore.sentinel: is only for the driver redis"))
+	keys := slices.Collect(maps.Keys(file.DriverKeys()))
+	for _, other := range kinds {
+		inSection := func(key string) bool { return strings.HasPrefix(key, other.Section+".") }
+		if other.Name != kind.Name && slices.ContainsFunc(keys, inSection) {
+			problems = append(problems, fmt.Errorf("datastore.%s: is only for the driver %s", other.Section, other.Name))
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(file.Options)) {
 		if !slices.Contains(kind.Options, name) {
@@ -120,15 +126,15 @@ func kindOf(file *config.Datastore) (driver.Kind, error) {
 	return kind, errors.Join(problems...)
 }
 
-// ReplaceProbe replaces Config.Probe from the next look on. It has no effect if that was nil.
+// ReplaceProbe replaces Config.Probe, starting with the next status check. It has no effect if Config.Probe was nil.
 func (d *Datastore) ReplaceProbe(probe func(context.Context) (agent.Info, error)) {
 	d.probe.Store(&probe)
 }
 
-// ProbeTimeout is at most how long Probe takes: a look, a payment of debts, and another look.
+// ProbeTimeout returns the longest time that Probe can take. Probe may check the status, complete pending work, and check again.
 func (d *Datastore) ProbeTimeout() time.Duration { return 3 * d.file.Timeout }
 
-// Close closes all connections. D may be nil.
+// Close closes all connections. It does nothing on a nil Datastore.
 func (d *Datastore) Close() {
 	if d != nil {
 		d.server.close()

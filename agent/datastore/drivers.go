@@ -23,3 +23,9 @@ var kinds = []driver.Kind{
 	redis.Kind,
 	service.Kind,
 }
+
+// Errors that Try returns only with the driver redis.
+var (
+	ErrNoSentinel = redis.ErrNoSentinel
+	ErrSentinel   = redis.ErrSentinel
+)

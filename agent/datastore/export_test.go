@@ -2,5 +2,5 @@ package datastore
 
 import "time"
 
-// The tests wait for servers that never change, so they need not wait long.
-func init() { stopPatience, finishPatience = 300*time.Millisecond, 300*time.Millisecond }
+// The fake servers in these tests never change by themselves, so short timeouts are enough.
+func init() { stopTimeout, finishTimeout = 300*time.Millisecond, 300*time.Millisecond }

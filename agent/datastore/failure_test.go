@@ -23,7 +23,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// scripts are the commands of the agent's file while all is well. The server is a few files, which a probe reads.
+// scripts are the working versions of the agent's commands. The fake server consists of a few files, which the probe reads.
 var scripts = map[string]string{
 	"before_stop": "true",
 	"hand_over":   "echo replica >role",
@@ -33,7 +33,7 @@ var scripts = map[string]string{
 	"patch":       "true",
 }
 
-// node is an agent whose datastore is a primary, and whose file replaces the work of built-in actions by commands.
+// node is an agent whose datastore is a primary. Its config file replaces the built-in actions with scripts.
 type node struct {
 	t     *testing.T
 	dir   string
@@ -116,18 +116,18 @@ func (n *node) run(kind, args string) (end wire.State, ran string) {
 
 // facts returns what the agent would report of the node.
 func (n *node) facts() agent.Info {
-	info, _ := n.store.Probe(n.t.Context()) // the facts have the error
+	info, _ := n.store.Probe(n.t.Context()) // an error also shows in the facts
 	return info
 }
 
-// recovers checks that the action succeeds, and that the node is healthy once it has done what it owes.
+// recovers checks that the action succeeds, and that the node is healthy once its pending work is done.
 func (n *node) recovers(kind string) {
 	n.t.Helper()
 	if end, _ := n.run(kind, ""); end.Phase != wire.PhaseDone {
 		n.t.Fatalf("want the retry DONE; got %s", end.Error)
 	}
-	if owed := n.facts().Owed; owed != "" {
-		n.run(owed, "")
+	if pending := n.facts().Owed; pending != "" {
+		n.run(pending, "")
 	}
 	if facts := n.facts(); facts.Status != wire.StatusHealthy {
 		n.t.Errorf("want the node HEALTHY after the retry; got %s: %s", facts.Status, facts.Reason)
@@ -135,7 +135,7 @@ func (n *node) recovers(kind string) {
 }
 
 func TestACommandThatFailsOrHasNoEffectEndsItsActionThere(t *testing.T) {
-	// blockState makes the next write of the agent's file of pending work fail.
+	// blockState is a script that makes the agent's next write to datastore.json fail.
 	const blockState = "rm datastore.json && mkdir -p datastore.json/blocked"
 	for name, c := range map[string]struct{ kind, command, script, wantError, wantRan string }{
 		"before_stop fails": {record.ActionRestart, "before_stop", "exit 3",

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -20,12 +19,13 @@ import (
 // Found is a server on this machine for which there is a driver.
 type Found struct {
 	Driver  string
-	Address string   // the likely one for the driver
-	Ports   []uint16 // all that it listens on
+	Address string   // the address that the driver most likely needs
+	Ports   []uint16 // all ports that the server listens on
 }
 
-// Find returns the servers that this user may see, and the addresses of Redis Sentinels. A server that a manager runs is left out.
-func Find() (found []Found, sentinels []string, err error) {
+// Find returns the servers on this machine that are visible to the current user. It also returns the addresses of helper processes,
+// such as Redis Sentinel. If a manager such as Patroni runs a server, Find returns only the manager.
+func Find() (found []Found, companions []string, err error) {
 	servers, err := machine.Servers()
 	if err != nil {
 		return nil, nil, fmt.Errorf("look for servers: %w", err)
@@ -41,9 +41,10 @@ func Find() (found []Found, sentinels []string, err error) {
 		managed := slices.ContainsFunc(servers, func(other machine.Server) bool {
 			return kindOf(other).Manages == s.Program && machine.Service(other.PID) == machine.Service(s.PID)
 		})
+		isCompanion := slices.ContainsFunc(kinds, func(k driver.Kind) bool { return k.IsCompanion != nil && k.IsCompanion(s.Program, s.Title) })
 		switch {
-		case redis.IsSentinel(s.Program, s.Title):
-			sentinels = append(sentinels, s.Addresses[0].String())
+		case isCompanion:
+			companions = append(companions, s.Addresses[0].String())
 		case kind.Name != "" && !managed:
 			one, usual := Found{Driver: kind.Name, Address: s.Addresses[0].String()}, netip.MustParseAddrPort(kind.Address).Port()
 			for _, address := range s.Addresses {
@@ -58,84 +59,83 @@ func Find() (found []Found, sentinels []string, err error) {
 	slices.SortFunc(found, func(a, b Found) int {
 		return cmp.Or(strings.Compare(a.Driver, b.Driver), cmp.Compare(a.Ports[0], b.Ports[0]))
 	})
-	return found, sentinels, nil
+	return found, companions, nil
 }
 
-// Why a Try has failed, besides that the server has refused the driver.
+// Errors that Try can return with any driver. A rejected login matches neither of them.
 var (
 	ErrDown        = errors.New("the datastore is down")
 	ErrUnsupported = errors.New("the agent cannot work with this")
-	ErrNoSentinel  = errors.New("a " + redis.NoSentinel)
-	ErrSentinel    = errors.New("its Sentinel cannot be asked")
 )
 
-// Trial is what a first look at a datastore shows.
+// Trial describes a datastore as Try found it.
 type Trial struct {
 	Product string
 	Marks   []string
-	// Alone is true if the server is a primary without other members, and the file does not say that it is one shard of several.
+	// Alone is true if the server is a primary without other members, and the config file does not set the option shard.
 	Alone bool
-	// Unit is the service whose main process the server is, and Packages are those that it comes from. Both may be unknown.
-	// Packages is empty but not nil if the machine has dpkg, and the server does not come from it.
+	// Unit is the systemd service that has the server as its main process. Packages are the Debian packages that provide the server.
+	// Both are empty if unknown. Packages is empty but not nil if the machine has dpkg and the server was installed without it.
 	Unit     string
 	Packages []string
 	// Restarts is true if the driver needs neither a unit nor a command for a restart.
 	Restarts bool
 	// InPlace is true if the server is a primary that cannot hand its role over.
 	InPlace bool
-	// Warnings say what would hinder a run.
+	// Warnings describe problems that would hinder a run.
 	Warnings []string
 }
 
-// Rights returns the commands that give the driver's user the least rights that it needs, or "".
+// Rights returns the commands that grant the driver's user the minimum rights. It returns "" if the driver needs no rights.
 func (d *Datastore) Rights() string { return strings.TrimSpace(d.kind.Rights(d.server.config)) }
 
-// Try looks at the datastore, and changes nothing. It fails if the built-in actions could not work. Other members that cannot be asked are only
-// warnings.
+// Try inspects the datastore without changing anything. It fails if the built-in actions could not work. If another member is
+// unreachable, Try only adds a warning.
 func (d *Datastore) Try(ctx context.Context) (Trial, error) {
-	seen, err := d.server.look(ctx)
+	status, err := d.server.check(ctx)
 	switch {
 	case err != nil:
 		return Trial{}, err
-	case seen.Unsupported == redis.NoSentinel:
-		return Trial{}, ErrNoSentinel
-	case seen.Unsupported != "":
-		return Trial{}, fmt.Errorf("%w: %s", ErrUnsupported, seen.Unsupported)
-	case seen.Status == wire.StatusUnavailable:
-		return Trial{}, fmt.Errorf("%w: %s", ErrDown, seen.Reason)
-	case !seen.answers():
-		return Trial{}, errors.New(seen.Reason)
+	case status.UnsupportedErr != nil:
+		return Trial{}, status.UnsupportedErr
+	case status.Unsupported != "":
+		return Trial{}, fmt.Errorf("%w: %s", ErrUnsupported, status.Unsupported)
+	case status.Status == wire.StatusUnavailable:
+		return Trial{}, fmt.Errorf("%w: %s", ErrDown, status.Reason)
+	case !status.answers():
+		return Trial{}, errors.New(status.Reason)
 	}
-	t := Trial{Product: cmp.Or(seen.Product, d.kind.Name), Marks: d.marks(&seen), Restarts: d.kind.Restarts, InPlace: seen.Duty == driver.CannotHandOver,
-		Alone: seen.Duty == driver.Alone && d.file.Options["shard"] == ""}
+	t := Trial{Product: cmp.Or(status.Product, d.kind.Name), Marks: d.marks(&status), Restarts: d.kind.Restarts, InPlace: status.Duty == driver.CannotHandOver,
+		Alone: status.Duty == driver.Alone && d.file.Options["shard"] == ""}
 	if t.Warnings, err = d.tryPeers(ctx); err != nil {
 		return t, err
 	}
-	if seen.Status != wire.StatusHealthy {
-		t.Warnings = append(t.Warnings, "it is "+seen.Status+": "+seen.Reason)
+	if status.Status != wire.StatusHealthy {
+		t.Warnings = append(t.Warnings, "it is "+status.Status+": "+status.Reason)
 	}
-	for _, caveat := range d.caveats(ctx, &seen) {
+	for _, caveat := range d.caveats(ctx, &status) {
 		if caveat.Code == record.CodeUnsupported {
 			return t, fmt.Errorf("%w: %s", ErrUnsupported, caveat.Message)
 		}
 		t.Warnings = append(t.Warnings, caveat.Message)
 	}
-	own, _ := machine.Listener(d.file.Address) // with a manager, this is not seen.PID
-	t.Unit, t.Packages = d.unitOf(ctx, own), d.apt.Family(ctx, programOf(own), programOf(seen.PID))
+	own, _ := machine.Listener(d.file.Address) // if there is a manager, this is its process and differs from status.PID
+	t.Unit, t.Packages = d.unitOf(ctx, own), d.apt.Family(ctx, programOf(own), programOf(status.PID))
 	return t, nil
 }
 
-// tryPeers returns which other members cannot be asked. It fails if that is so for this server or its Sentinel.
+// tryPeers returns a warning for each unreachable member. It fails if the server itself or a required peer is unreachable.
 func (d *Datastore) tryPeers(ctx context.Context) (warnings []string, err error) {
 	peers, err := d.peers(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for _, address := range slices.Sorted(maps.Keys(peers)) {
-		switch err := peers[address]; {
+		err := peers[address]
+		switch peer, required := errors.AsType[*driver.RequiredPeerError](err); {
 		case err == nil:
-		case d.file.Sentinel != nil && address == d.file.Sentinel.Address:
-			return nil, fmt.Errorf("%w: %s: %w", ErrSentinel, address, err)
+		case required:
+			return nil, fmt.Errorf("%w: %s: %w", peer.Summary, address, peer.Err)
 		default:
 			warnings = append(warnings, fmt.Sprintf("member %s cannot be asked: %v", address, err))
 		}
@@ -143,7 +143,8 @@ func (d *Datastore) tryPeers(ctx context.Context) (warnings []string, err error)
 	return warnings, nil
 }
 
-// unitOf returns the service whose main process this is, or "". Any other service, such as cron or a supervisor, contains more than the server.
+// unitOf returns the systemd service whose main process is pid, or "". A service with a different main process, such as cron or a
+// supervisor, does not count because it contains more than the server.
 func (d *Datastore) unitOf(ctx context.Context, pid int) string {
 	name := machine.Service(pid)
 	if name == "" {

@@ -10,14 +10,15 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// keepMark is how long a node still reports a mark that its driver no longer sees. Some marks change at a failover or a restart, and the members
-// do not all look at the same moment.
+// keepMark is how long a node keeps reporting a mark that its driver no longer returns. Some marks change at a failover or a
+// restart, and the agents of the members notice the change at different times.
 const keepMark = 10 * time.Minute
 
 // recentMarks has the time at which each mark was last seen.
 type recentMarks map[string]time.Time
 
-// with notes the marks of a look, and returns them with the recent ones, sorted. It returns none for a look without any.
+// with records the marks of a status check, and returns them together with the other recent marks, sorted. It returns nil if the
+// status check found no marks.
 func (r recentMarks) with(marks []string, now time.Time) []string {
 	marks = slices.DeleteFunc(marks, func(mark string) bool { return mark == "" })
 	if len(marks) == 0 {
@@ -35,8 +36,8 @@ func (r recentMarks) with(marks []string, now time.Time) []string {
 	return slices.Sorted(maps.Keys(r))
 }
 
-// neighbours returns the members that follow self in the order of their ids, which goes round. So each node of a large datastore lists others,
-// and together they list all.
+// neighbours returns up to record.MaxMembers members that follow self in ID order, wrapping around at the end. In a large
+// datastore each node thus reports different members, and together the nodes report all members.
 func neighbours(self string, members []record.Member) []record.Member {
 	others := slices.DeleteFunc(slices.Clone(members), func(m record.Member) bool { return m.ID == self || m.ID == "" })
 	slices.SortFunc(others, func(a, b record.Member) int {

@@ -11,7 +11,7 @@ import (
 
 func TestAMarkOutlastsAFailoverForAWhile(t *testing.T) {
 	recent, start := recentMarks{}, time.Now()
-	for _, look := range []struct {
+	for _, check := range []struct {
 		after      time.Duration
 		seen, want []string
 	}{
@@ -20,8 +20,8 @@ func TestAMarkOutlastsAFailoverForAWhile(t *testing.T) {
 		{time.Minute, []string{"new"}, []string{"new", "old"}},
 		{time.Hour, []string{"new"}, []string{"new"}},
 	} {
-		if got := recent.with(look.seen, start.Add(look.after)); !slices.Equal(got, look.want) {
-			t.Errorf("after %s, want %q; got %q", look.after, look.want, got)
+		if got := recent.with(check.seen, start.Add(check.after)); !slices.Equal(got, check.want) {
+			t.Errorf("after %s, want %q; got %q", check.after, check.want, got)
 		}
 	}
 }
@@ -32,7 +32,7 @@ func TestTheNodesOfALargeDatastoreListFewMembersEachAndAllTogether(t *testing.T)
 		members = append(members, record.Member{ID: fmt.Sprint(i)})
 	}
 	listed := map[string]bool{}
-	for i := 0; i < len(members); i += 2 { // the others have no agent
+	for i := 0; i < len(members); i += 2 { // only every second member has an agent
 		some := neighbours(members[i].ID, members)
 		if len(some) != record.MaxMembers {
 			t.Fatalf("want %d members; got %v", record.MaxMembers, some)

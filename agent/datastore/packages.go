@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
-// maxListed bounds the changes in a payload.
+// maxListed is the maximum number of package changes that an action's payload lists.
 const maxListed = 200
 
 func listed(changes []apt.Change) []string {
@@ -21,8 +21,8 @@ func listed(changes []apt.Change) []string {
 }
 
 // runsOldProgram reports whether the datastore's program has been replaced since it started.
-func runsOldProgram(seen *sight) bool {
-	_, replaced := machine.Program(seen.PID)
+func runsOldProgram(status *serverStatus) bool {
+	_, replaced := machine.Program(status.PID)
 	return replaced
 }
 
@@ -39,12 +39,12 @@ func (w *work) prepareUpgrade(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	seen, _ := w.server.look(ctx) // the sight has the error
-	payload["needed"], payload["versions"] = len(plan.Changes) > 0 || w.checkVersion(plan, &seen, &seen) != nil, plan.Versions
+	status, _ := w.server.check(ctx) // an error shows as the status UNKNOWN
+	payload["needed"], payload["versions"] = len(plan.Changes) > 0 || w.checkVersion(plan, &status, &status) != nil, plan.Versions
 	return w.call.SetPayload(payload)
 }
 
-// download makes a plan from fresh lists of packages, and downloads what it needs. It returns the plan, and the payload that describes it.
+// download updates the package lists, makes a plan, and downloads the plan's packages. It returns the plan and a payload that describes it.
 func (w *work) download(ctx context.Context, makePlan func(context.Context) (apt.Plan, error)) (apt.Plan, map[string]any, error) {
 	skipped, err := w.apt.Update(ctx)
 	if err != nil {
@@ -61,13 +61,13 @@ func (w *work) download(ctx context.Context, makePlan func(context.Context) (apt
 	return plan, payload, w.apt.Download(ctx, plan)
 }
 
-// install carries a plan out. Its payload lists what has changed, also after a failure.
+// install installs the packages of a plan. The action's payload lists the changes, even after a failure.
 func (w *work) install(ctx context.Context, plan apt.Plan) error {
 	changes, err := w.apt.Install(ctx, plan)
 	return errors.Join(err, w.call.SetPayload(map[string]any{"changes": listed(changes)}))
 }
 
-// upgrade installs the datastore's packages. It restarts the datastore unless their scripts have done that.
+// upgrade installs the datastore's packages. It then restarts the datastore, unless the package scripts have already restarted it.
 func (w *work) upgrade(ctx context.Context) error {
 	if name := w.file.Replace.Upgrade; name != "" {
 		return w.upgradeByCommand(ctx, name)
@@ -76,20 +76,20 @@ func (w *work) upgrade(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	before, _ := w.server.look(ctx)
-	if owes, _ := w.debts.read(); len(plan.Changes) == 0 && w.checkVersion(plan, &before, &before) == nil && !w.continues(owes.Stop) {
+	before, _ := w.server.check(ctx)
+	if todo, _ := w.pending.read(); len(plan.Changes) == 0 && w.checkVersion(plan, &before, &before) == nil && !w.continues(todo.Stop) {
 		w.call.Say("there is nothing to install")
-		return w.install(ctx, plan) // for its payload
+		return w.install(ctx, plan) // only to set the payload
 	}
-	if err := w.apt.Download(ctx, plan); err != nil { // somebody may have cleaned apt's cache since prepare_upgrade, and the node still serves
+	if err := w.apt.Download(ctx, plan); err != nil { // apt's cache may have been cleaned since prepare_upgrade; refill it before the stop
 		return err
 	}
-	if len(plan.Changes) > 0 { // whatever an earlier attempt has restarted, it was not these packages
-		if err := w.debts.change(func(o *owed) { o.Stop, o.Upgrade = nil, plan.Changes }); err != nil {
+	if len(plan.Changes) > 0 { // a restart by an earlier attempt does not count, because it came before these changes
+		if err := w.pending.change(func(p *pendingWork) { p.Stop, p.Upgrade = nil, plan.Changes }); err != nil {
 			return err
 		}
 	}
-	after, err := w.cycle(ctx, func(ctx context.Context, before *sight) error {
+	after, err := w.cycle(ctx, func(ctx context.Context, before *serverStatus) error {
 		if err := w.install(ctx, plan); err != nil {
 			return err
 		}
@@ -101,9 +101,10 @@ func (w *work) upgrade(ctx context.Context) error {
 	return w.checkVersion(plan, &before, &after)
 }
 
-// upgradeByCommand runs the command that replaces apt. Only the command knows what its version means, so another one is no failure.
+// upgradeByCommand runs the replace.upgrade command instead of apt. Only that command knows what the requested version means, so it
+// is only a warning if the datastore then reports a different version.
 func (w *work) upgradeByCommand(ctx context.Context, name string) error {
-	after, err := w.cycle(ctx, func(ctx context.Context, before *sight) error {
+	after, err := w.cycle(ctx, func(ctx context.Context, before *serverStatus) error {
 		if err := w.call.Command(ctx, name); err != nil {
 			return err
 		}
@@ -118,10 +119,10 @@ func (w *work) upgradeByCommand(ctx context.Context, name string) error {
 	return w.checkVersion(apt.Plan{}, &after, &after)
 }
 
-// restartOnce restarts the datastore after an installation, unless that has restarted it with the new program.
-func (w *work) restartOnce(ctx context.Context, before *sight) error {
-	seen, err := w.await(ctx, func(seen *sight) (string, error) {
-		if seen.StartID != "" || w.file.Unit == "" {
+// restartOnce restarts the datastore after an installation, unless the installation has already restarted it with the new program.
+func (w *work) restartOnce(ctx context.Context, before *serverStatus) error {
+	status, err := w.await(ctx, func(status *serverStatus) (string, error) {
+		if status.StartID != "" || w.file.Unit == "" {
 			return "", nil
 		}
 		if unit, err := w.systemd.Unit(ctx, w.file.Unit); err != nil || unit.Stopped() || before.StartID == "" {
@@ -129,10 +130,10 @@ func (w *work) restartOnce(ctx context.Context, before *sight) error {
 		}
 		return "the packages have restarted the datastore, and it does not answer yet", nil
 	})
-	if err != nil || seen.StartID != "" && seen.StartID != before.last.startID && !runsOldProgram(&seen) {
+	if err != nil || status.StartID != "" && status.StartID != before.last.startID && !runsOldProgram(&status) {
 		return err
 	}
-	if !w.stopsInPlace(&seen) { // an installation takes long, and a failover may have made it the primary
+	if !w.stopsInPlace(&status) { // a failover during the installation may have made this server the primary
 		if _, err := w.leave(ctx); err != nil {
 			return fmt.Errorf("the packages are installed, but it was not restarted: %w", err)
 		}
@@ -140,18 +141,18 @@ func (w *work) restartOnce(ctx context.Context, before *sight) error {
 	return w.restartServer(ctx)
 }
 
-// checkVersion checks that the datastore runs the versions of a plan, which this attempt or an earlier one has installed. Its own package is the
-// one whose version it reported before.
-func (w *work) checkVersion(plan apt.Plan, before, after *sight) error {
+// checkVersion checks that the datastore runs the version that this attempt or an earlier attempt installed. A plan can have many
+// packages. The datastore's own package is recognized by its old version, which the datastore reported before the upgrade.
+func (w *work) checkVersion(plan apt.Plan, before, after *serverStatus) error {
 	if runsOldProgram(after) {
 		return fmt.Errorf("process %d still runs the old program", after.PID)
 	}
-	owes, err := w.debts.read()
+	todo, err := w.pending.read()
 	if err != nil {
 		return err
 	}
 	var wanted *apt.Change
-	for _, change := range owes.Upgrade {
+	for _, change := range todo.Upgrade {
 		if plan.Versions[change.Package] != change.To || !apt.IsVersion(change.From, before.StoreVersion) {
 			continue
 		}

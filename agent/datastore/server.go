@@ -20,42 +20,44 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// server asks the driver. It tells a server that is down from one that hangs or refuses the driver, and finds its process.
+// server runs status checks through the driver, and finds the server's process. It distinguishes a server that is down from a
+// server that hangs or rejects the driver's login.
 type server struct {
 	kind        driver.Kind
 	credentials *credentials
-	probe       func(context.Context) (agent.Info, error) // nil: the driver's facts count
-	elected     bool                                      // a primary that the probe names needs no hand-over
+	probe       func(context.Context) (agent.Info, error) // nil if the facts come from the driver
+	elected     bool                                      // true if a primary reported by the probe needs no hand-over
 	timeout     time.Duration
 
-	// using is read-locked while the driver is used, and locked to replace it. It is taken after looking.
+	// using is read-locked while the driver is in use, and write-locked to replace the driver. Lock order: checking, then using.
 	using  sync.RWMutex
 	config driver.Config
 	driver driver.Driver
 
-	looking sync.Mutex // one look at a time; it guards the rest
-	down    bool       // at the last look
-	led     time.Time  // when it was last seen as a primary with replicas; zero if it has been seen without that role since
-	ledAs   driver.Duty
-	process process
-	last    start // when it last answered
-	marks   recentMarks
+	checking    sync.Mutex // serializes status checks, and guards the fields below
+	down        bool       // true if the last status check found the server down
+	primaryAt   time.Time  // when the server was last seen as a primary with replicas; reset when it is seen in another role
+	primaryDuty driver.Duty
+	process     process
+	last        start // the start that the server last reported
+	marks       recentMarks
 }
 
-// process is the server's process in one of its starts.
+// process caches which process the server has been running in since the start with startID.
 type process struct {
 	startID string
-	pid     int  // 0: not known
-	remote  bool // nothing on this machine listens at its address
+	pid     int  // 0 if unknown
+	remote  bool // true if nothing on this machine listens at the server's address
 }
 
-// start tells one start of the server from another. A probe may give only one of the two, or neither.
+// start identifies one start of the server. A probe may leave either field empty, or both.
 type start struct {
 	startID string
 	pid     int
 }
 
-// follows reports whether s is known to be a later start than before. A probe that identifies no start is believed, since nothing can be checked.
+// follows reports whether s is known to be a later start than before. If a probe reported neither a start ID nor a PID, there is
+// nothing to compare, so follows returns true.
 func (s start) follows(before start, probed bool) bool {
 	switch {
 	case before.startID != "" || !probed:
@@ -66,42 +68,41 @@ func (s start) follows(before start, probed bool) bool {
 	return true
 }
 
-// sight is the result of one look.
-type sight struct {
+// serverStatus is the result of one status check.
+type serverStatus struct {
 	driver.Facts
 	remote bool
-	closed bool // nothing listens, and the status is what others say
-	// led and ledAs say when and how it was last seen as a primary with replicas, unless it has been seen without that role since.
-	led   time.Time
-	ledAs driver.Duty
-	hangs bool
-	// last is the start in which it has last answered. A server that hangs, or refuses the driver, is still in that start.
+	closed bool // true if the server does not listen, and the status comes from driver.Joiner
+	// primaryAt is when the server was last seen as a primary with replicas, and primaryDuty is the duty that it had then.
+	// Both are zero if the server has been seen in another role since.
+	primaryAt   time.Time
+	primaryDuty driver.Duty
+	hangs       bool
+	// last is the start that the server last reported. It still applies while the server hangs or rejects the driver's login.
 	last start
 }
 
-// answers reports whether the datastore has told how it is.
-func (s *sight) answers() bool {
+// answers reports whether the server itself has reported its status.
+func (s *serverStatus) answers() bool {
 	return !s.closed && s.Status != wire.StatusUnavailable && s.Status != wire.StatusUnknown
 }
 
 func newServer(c Config, kind driver.Kind, systemd *units.Manager) (*server, error) {
 	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary == config.PrimaryElected,
-		timeout: c.File.Timeout, marks: recentMarks{}, config: driver.Config{
-			Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options, MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd}}
-	if sentinel := c.File.Sentinel; sentinel != nil {
-		s.config.Sentinel, s.config.SentinelName = driver.Login{Address: sentinel.Address, User: sentinel.User}, sentinel.Name
-	}
+		timeout: c.File.Timeout, marks: recentMarks{}}
+	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options,
+		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd}
 	if s.probe != nil && (!c.AskUnit || c.File.Unit == "") {
 		s.driver = probed{}
 		return s, nil
 	}
-	_, _ = s.credentials.fill(&s.config) // each look reports what cannot be read: the files may come later
+	_, _ = s.credentials.fill(&s.config) // the files may appear later; until then, each status check reports the error
 	var err error
 	s.driver, err = kind.Open(s.config)
 	return s, err
 }
 
-// probed stands for the driver of a node whose facts come from a probe.
+// probed is a placeholder driver for a node whose facts come from a probe.
 type probed struct{ driver.Plain }
 
 func (probed) Status(context.Context) (driver.Facts, error) {
@@ -110,7 +111,7 @@ func (probed) Status(context.Context) (driver.Facts, error) {
 func (probed) Peers(context.Context) (map[string]error, error) { return nil, nil }
 func (probed) Close()                                          {}
 
-// with calls do with the driver.
+// with passes the driver to do, and keeps renew from replacing the driver meanwhile.
 func (s *server) with(do func(driver.Driver) error) error {
 	s.using.RLock()
 	defer s.using.RUnlock()
@@ -124,7 +125,7 @@ func (s *server) close() {
 	})
 }
 
-// renew opens the driver again if its passwords or certificates have changed, unless it is in use.
+// renew reopens the driver if a password or certificate has changed. It does nothing while the driver is in use.
 func (s *server) renew() error {
 	if s.probe != nil || !s.using.TryLock() {
 		return nil
@@ -143,44 +144,46 @@ func (s *server) renew() error {
 	return nil
 }
 
-// look returns what the driver sees. If that is an error, the status is UNKNOWN.
-func (s *server) look(ctx context.Context) (seen sight, err error) {
-	s.looking.Lock()
-	defer s.looking.Unlock()
-	seen.Facts, err = s.ask(ctx)
+// check runs one status check. If it returns an error, it also returns the status UNKNOWN with that error as the reason.
+func (s *server) check(ctx context.Context) (status serverStatus, err error) {
+	s.checking.Lock()
+	defer s.checking.Unlock()
+	status.Facts, err = s.ask(ctx)
 	switch {
 	case err != nil:
-		seen.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: err.Error()}}
-	case seen.Unsupported != "":
-		seen.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: seen.Unsupported}, Unsupported: seen.Unsupported}
-	case seen.answers():
-		if seen.Role != "" || seen.Status != wire.StatusJoining { // a server that recovers does not say its role yet
-			s.led, s.ledAs = time.Time{}, driver.None
+		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: err.Error()}}
+	case status.Unsupported != "":
+		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Unsupported},
+			Unsupported: status.Unsupported, UnsupportedErr: status.UnsupportedErr}
+	case status.answers():
+		if status.Role != "" || status.Status != wire.StatusJoining { // a recovering server does not report its role yet
+			s.primaryAt, s.primaryDuty = time.Time{}, driver.None
 		}
-		if seen.Duty == driver.CanHandOver || seen.Duty == driver.CannotHandOver {
-			s.led, s.ledAs = time.Now(), seen.Duty
+		if status.Duty == driver.CanHandOver || status.Duty == driver.CannotHandOver {
+			s.primaryAt, s.primaryDuty = time.Now(), status.Duty
 		}
-		s.findProcess(&seen)
-		s.last = start{seen.StartID, seen.PID}
-		seen.Marks = s.marks.with(seen.Marks, time.Now())
+		s.findProcess(&status)
+		s.last = start{status.StartID, status.PID}
+		status.Marks = s.marks.with(status.Marks, time.Now())
 	}
-	s.down = seen.Status == wire.StatusUnavailable
-	seen.led, seen.ledAs, seen.hangs = s.led, s.ledAs, errors.Is(err, context.DeadlineExceeded)
-	seen.last = s.last
+	s.down = status.Status == wire.StatusUnavailable
+	status.primaryAt, status.primaryDuty = s.primaryAt, s.primaryDuty
+	status.hangs = errors.Is(err, context.DeadlineExceeded)
+	status.last = s.last
 	if s.down {
-		s.askOthers(ctx, &seen)
+		s.askOthers(ctx, &status)
 	}
-	return seen, err
+	return status, err
 }
 
-// askOthers corrects the sight of a server that does not listen, if the driver knows that it is joining.
-func (s *server) askOthers(ctx context.Context, seen *sight) {
+// askOthers is called for a server that does not listen. It changes the status to JOINING if the driver knows that the server is joining.
+func (s *server) askOthers(ctx context.Context, status *serverStatus) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	_ = s.with(func(d driver.Driver) error {
 		if joiner, is := d.(driver.Joiner); is {
 			if doing := joiner.Joining(ctx); doing != "" {
-				seen.closed, seen.Status, seen.Reason, seen.UnsafeToStop = true, wire.StatusJoining, doing, doing
+				status.closed, status.Status, status.Reason, status.UnsafeToStop = true, wire.StatusJoining, doing, doing
 			}
 		}
 		return nil
@@ -197,7 +200,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
-	for try := range 2 { // the first may have used a connection to an earlier process
+	for try := range 2 { // the first try may have used a stale connection from before a restart
 		if (s.down || try > 0) && s.refuses(ctx) {
 			return s.unavailable(), nil
 		}
@@ -219,11 +222,12 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 	return f, fmt.Errorf("%s cannot be asked: %w", cmp.Or(s.config.Address, s.config.Unit), err)
 }
 
-// askProbe returns the facts of the probe, unless the driver finds something wrong. Of a primary, only the file can say how it hands its role over.
+// askProbe returns the facts from the probe, unless the driver reports a problem with the unit. A probe cannot hand over the
+// primary role, so a primary gets the duty CannotHandOver unless the config file has primary: elected.
 func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 	asking, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	if f, err = s.driver.Status(asking); err != nil || f.Status != wire.StatusHealthy { // beside a probe, the driver is never replaced
+	if f, err = s.driver.Status(asking); err != nil || f.Status != wire.StatusHealthy { // no lock: renew never replaces the driver if there is a probe
 		return f, err
 	}
 	if f.Info, err = s.probe(ctx); err != nil {
@@ -245,7 +249,8 @@ func (s *server) unavailable() driver.Facts {
 	return driver.Facts{Info: agent.Info{Status: wire.StatusUnavailable, Reason: "nothing listens at " + s.config.Address}}
 }
 
-// refuses reports whether nothing listens at the server's address. Only that proves that it is down: a wrong password does not.
+// refuses reports whether nothing listens at the server's address. This is the only proof that the server is down. Other errors,
+// such as a wrong password, prove nothing.
 func (s *server) refuses(ctx context.Context) bool {
 	if s.kind.Address == "" || s.kind.Manager {
 		return false
@@ -257,17 +262,17 @@ func (s *server) refuses(ctx context.Context) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
 }
 
-// findProcess gives a sight the server's process. It searches once for each start.
-func (s *server) findProcess(seen *sight) {
-	address := cmp.Or(seen.Listens, s.config.Address)
-	if seen.PID != 0 || address == "" || seen.StartID == "" {
+// findProcess adds the server's PID to the status. It caches the PID until the server restarts.
+func (s *server) findProcess(status *serverStatus) {
+	address := cmp.Or(status.Listens, s.config.Address)
+	if status.PID != 0 || address == "" || status.StartID == "" {
 		return
 	}
-	if p := s.process; p.startID != seen.StartID || p.remote {
+	if p := s.process; p.startID != status.StartID || p.remote {
 		pid, err := machine.Listener(address)
-		s.process = process{seen.StartID, pid, errors.Is(err, machine.ErrNoListener)}
+		s.process = process{status.StartID, pid, errors.Is(err, machine.ErrNoListener)}
 	}
-	seen.PID, seen.remote = s.process.pid, s.process.remote && seen.Status == wire.StatusHealthy
+	status.PID, status.remote = s.process.pid, s.process.remote && status.Status == wire.StatusHealthy
 }
 
 type timeoutError struct{ limit time.Duration }

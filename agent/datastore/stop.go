@@ -19,40 +19,41 @@ import (
 
 // Tests shorten these timeouts.
 var (
-	// stopPatience and rebootPatience are how long after its order a stop may still begin, if the agent has lost sight of it.
-	stopPatience   = 5 * time.Minute
-	rebootPatience = 30 * time.Minute
-	// finishPatience is how long an action waits for the driver's Finish. Later looks go on with it.
-	finishPatience = time.Minute
+	// stopTimeout and rebootTimeout are how long the agent keeps expecting a restart or reboot that it ordered but has not seen happen.
+	stopTimeout   = 5 * time.Minute
+	rebootTimeout = 30 * time.Minute
+	// finishTimeout is how long an action retries the driver's Finish. After that, status checks take over the retries.
+	finishTimeout = time.Minute
 )
 
 const (
-	// justNow is how long before an action the run may have seen a primary up, and failoverTime how long that primary then stays down.
+	// If a primary is down but was up less than justNow before the action began, the run may not know that it is down. The action
+	// then waits for failoverTime before it restarts the server, so that the datastore can fail over.
 	justNow      = 5 * time.Second
 	failoverTime = time.Minute
-	// unrestPatience is how long a stop waits for a primary that is not well, before it tries the hand-over all the same.
-	unrestPatience = 30 * time.Second
-	// pollInterval is the time between the looks of an action that waits.
+	// settleTimeout is how long an action waits for a primary to become healthy and safe to stop. Then it tries the hand-over anyway.
+	settleTimeout = 30 * time.Second
+	// pollInterval is the time between status checks while an action waits.
 	pollInterval = 200 * time.Millisecond
 )
 
-// recovered looks at the datastore, after it has finished what an earlier attempt has left, such as half of a hand-over.
-func (w *work) recovered(ctx context.Context) (sight, error) {
-	seen, _ := w.server.look(ctx) // the sight has the error
-	owes, err := w.debts.read()
-	if err != nil || !owes.Finish || !seen.answers() || owes.Stop.pending(seen.StartID) {
-		return seen, err
+// recovered completes the work that an earlier attempt left pending, such as an interrupted hand-over. It returns the status after that.
+func (w *work) recovered(ctx context.Context) (serverStatus, error) {
+	status, _ := w.server.check(ctx) // an error shows as the status UNKNOWN
+	todo, err := w.pending.read()
+	if err != nil || !todo.Finish || !status.answers() || todo.Stop.pending(status.StartID) {
+		return status, err
 	}
-	if err := driver.Await(ctx, finishPatience, w.finish); err != nil {
-		return seen, fmt.Errorf("an earlier hand-over or start is not finished: %w", err)
+	if err := driver.Await(ctx, finishTimeout, w.finish); err != nil {
+		return status, fmt.Errorf("an earlier hand-over or start is not finished: %w", err)
 	}
-	seen, _ = w.server.look(ctx)
-	return seen, nil
+	status, _ = w.server.check(ctx)
+	return status, nil
 }
 
-// moveRole hands the role over. Whether that works or not, it undoes what was paused for it, even after a cancel.
+// moveRole hands over the primary role. It then resumes whatever the driver paused, even if the hand-over failed or was cancelled.
 func (w *work) moveRole(ctx context.Context) error {
-	if err := w.debts.change(func(o *owed) { o.Finish = true }); err != nil {
+	if err := w.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil {
 		return err
 	}
 	w.call.Say("handing the primary's role over")
@@ -60,27 +61,29 @@ func (w *work) moveRole(ctx context.Context) error {
 	if name := w.file.Replace.HandOver; name != "" {
 		err = w.call.Command(ctx, name)
 	} else {
-		err = w.server.with(func(d driver.Driver) error { return d.HandOver(ctx, w.debts) })
+		err = w.server.with(func(d driver.Driver) error { return d.HandOver(ctx, w.pending) })
 	}
 	undoing, cancel := w.call.Outlast(ctx)
 	defer cancel()
-	if err := errors.Join(err, driver.Await(undoing, finishPatience, w.finish)); err != nil {
+	if err := errors.Join(err, driver.Await(undoing, finishTimeout, w.finish)); err != nil {
 		return fmt.Errorf("the hand-over has failed, and nothing was stopped: %w", err)
 	}
 	return w.checkRoleMoved(ctx)
 }
 
-// checkRoleMoved waits until the server says that it is no longer the primary. A driver has seen the successor in its role. A command may
-// only have stopped the server, so the run is warned if that does not answer again.
+// checkRoleMoved waits until the server no longer reports that it is the primary.
+//
+// The server may be down after the hand-over. That is fine if the driver did the hand-over, because the driver has seen the new
+// primary. A replace.hand_over command may merely have stopped the server, so in that case the action gets a warning.
 func (w *work) checkRoleMoved(ctx context.Context) error {
 	down := errors.New("the server is down after the hand-over, so nobody has checked that its role has moved")
-	err := driver.Await(ctx, finishPatience, func(ctx context.Context) error {
-		switch seen, err := w.server.look(ctx); {
+	err := driver.Await(ctx, finishTimeout, func(ctx context.Context) error {
+		switch status, err := w.server.check(ctx); {
 		case err != nil:
 			return err
-		case seen.Duty != driver.None:
+		case status.Duty != driver.None:
 			return errors.New("it is still the primary after the hand-over; nothing was stopped")
-		case !seen.answers() && w.file.Replace.HandOver != "":
+		case !status.answers() && w.file.Replace.HandOver != "":
 			return down
 		}
 		return nil
@@ -92,19 +95,20 @@ func (w *work) checkRoleMoved(ctx context.Context) error {
 	return err
 }
 
-// refusal returns why this action must not stop a datastore, or nil. A run has asked the same, but earlier, and not every step of it does.
-func (w *work) refusal(ctx context.Context, seen *sight) error {
+// refusal returns why this action must not stop the datastore, or nil. The run checks the same conditions, but on older facts and
+// not before every step.
+func (w *work) refusal(ctx context.Context, status *serverStatus) error {
 	switch {
-	case seen.Unsupported != "":
-		return errors.New(seen.Unsupported)
-	case seen.Status == wire.StatusUnknown && !w.args.EvenUnknown:
-		return fmt.Errorf("nobody knows whether a stop is safe: %s; to go on, give even_unknown", seen.Reason)
-	case !w.handsOver(seen) && !w.stopsInPlace(seen):
+	case status.Unsupported != "":
+		return errors.New(status.Unsupported)
+	case status.Status == wire.StatusUnknown && !w.args.EvenUnknown:
+		return fmt.Errorf("nobody knows whether a stop is safe: %s; to go on, give even_unknown", status.Reason)
+	case !w.handsOver(status) && !w.stopsInPlace(status):
 		return errors.New(noHandOver)
-	case seen.Status == wire.StatusUnknown && !seen.hangs && seen.ledAs != driver.None && w.file.Primary == "":
-		return fmt.Errorf("it was the primary when it last answered, and may still serve: %s", seen.Reason)
+	case status.Status == wire.StatusUnknown && !status.hangs && status.primaryDuty != driver.None && w.file.Primary == "":
+		return fmt.Errorf("it was the primary when it last answered, and may still serve: %s", status.Reason)
 	}
-	for _, caveat := range w.setting.fresh(ctx, seen) {
+	for _, caveat := range w.machineCheck.fresh(ctx, status) {
 		if caveat.Code == record.CodeUnsupported && slices.Contains(caveat.Actions, w.kind) {
 			return errors.New(caveat.Message)
 		}
@@ -112,107 +116,109 @@ func (w *work) refusal(ctx context.Context, seen *sight) error {
 	return nil
 }
 
-// leave makes the datastore ready for its stop, and returns the last sight of it. If it fails, later looks undo what it has done.
-func (w *work) leave(ctx context.Context) (seen sight, err error) {
+// leave prepares the datastore for a stop, and returns its latest status. If leave fails, later status checks undo the preparation.
+func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	began := time.Now()
-	if seen, err = w.recovered(ctx); err != nil {
-		return seen, err
+	if status, err = w.recovered(ctx); err != nil {
+		return status, err
 	}
-	if err := w.refusal(ctx, &seen); err != nil {
-		return seen, err
+	if err := w.refusal(ctx, &status); err != nil {
+		return status, err
 	}
-	if err := w.debts.change(func(o *owed) { o.AfterStart = w.file.AfterStart != "" }); err != nil {
-		return seen, err
+	if err := w.pending.change(func(p *pendingWork) { p.AfterStart = w.file.AfterStart != "" }); err != nil {
+		return status, err
 	}
 	if name := w.file.BeforeStop; name != "" {
-		if seen, err = w.beforeStop(ctx, name, seen.UnsafeToStop != ""); err != nil {
-			return seen, err
+		if status, err = w.beforeStop(ctx, name, status.UnsafeToStop != ""); err != nil {
+			return status, err
 		}
 	}
-	_ = driver.Await(ctx, unrestPatience, func(ctx context.Context) error { // a role that it has only just got or lost may not be settled
-		if !w.handsOver(&seen) || seen.Status == wire.StatusHealthy && seen.UnsafeToStop == "" {
+	_ = driver.Await(ctx, settleTimeout, func(ctx context.Context) error { // a server whose role has just changed may need time to settle
+		if !w.handsOver(&status) || status.Status == wire.StatusHealthy && status.UnsafeToStop == "" {
 			return nil
 		}
-		seen, _ = w.server.look(ctx)
+		status, _ = w.server.check(ctx)
 		return errors.New("it is not well")
 	})
-	if err := cmp.Or(ctx.Err(), w.refusal(ctx, &seen)); err != nil {
-		return seen, err
+	if err := cmp.Or(ctx.Err(), w.refusal(ctx, &status)); err != nil {
+		return status, err
 	}
-	if w.handsOver(&seen) {
+	if w.handsOver(&status) {
 		if err := w.moveRole(ctx); err != nil {
-			return seen, err
+			return status, err
 		}
-		seen, _ = w.server.look(ctx)
+		status, _ = w.server.check(ctx)
 	}
-	if seen.Status == wire.StatusUnavailable && began.Sub(seen.led) < justNow {
+	if status.Status == wire.StatusUnavailable && began.Sub(status.primaryAt) < justNow {
 		w.call.Say("it has just gone down as the primary; waiting %s for its failover", failoverTime)
 		if !retry.Sleep(ctx, failoverTime) {
-			return seen, ctx.Err()
+			return status, ctx.Err()
 		}
 		return w.leave(ctx)
 	}
-	if err := w.debts.change(func(o *owed) { o.Finish = true }); err != nil || !seen.answers() {
-		return seen, err
+	if err := w.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil || !status.answers() {
+		return status, err
 	}
-	return seen, w.server.with(func(d driver.Driver) error { return d.Prepare(ctx, w.debts) })
+	return status, w.server.with(func(d driver.Driver) error { return d.Prepare(ctx, w.pending) })
 }
 
-// beforeStop runs that action, and returns a sight after it. The action may take long, so it waits out an objection that has come meanwhile.
-// If there was one before, the run has overridden it.
-func (w *work) beforeStop(ctx context.Context, name string, objected bool) (seen sight, err error) {
+// beforeStop runs the before_stop action, and returns the status after it. The action may take long. If the server has become
+// unsafe to stop meanwhile, beforeStop waits until it is safe again. It does not wait if the server was already unsafe to stop
+// (objected), because then the run has overridden that check.
+func (w *work) beforeStop(ctx context.Context, name string, objected bool) (status serverStatus, err error) {
 	if err := w.call.Command(ctx, name); err != nil {
-		return seen, fmt.Errorf("before_stop has failed, and nothing was stopped: %w", err)
+		return status, fmt.Errorf("before_stop has failed, and nothing was stopped: %w", err)
 	}
-	return w.await(ctx, func(seen *sight) (string, error) {
+	return w.await(ctx, func(status *serverStatus) (string, error) {
 		if objected {
-			return "", w.refusal(ctx, seen)
+			return "", w.refusal(ctx, status)
 		}
-		return seen.UnsafeToStop, w.refusal(ctx, seen)
+		return status.UnsafeToStop, w.refusal(ctx, status)
 	})
 }
 
-// await looks again and again until check has no reason to wait, or returns an error. It prints the reason, and every ten seconds a new one.
-func (w *work) await(ctx context.Context, check func(*sight) (waitsFor string, err error)) (sight, error) {
+// await polls the status until check returns an error or no reason to wait. It prints the reason when the reason changes, at most
+// every ten seconds.
+func (w *work) await(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
 	said, saidAt := "", time.Time{}
 	for {
-		seen, _ := w.server.look(ctx) // the sight has the error
-		waitsFor, err := check(&seen)
+		status, _ := w.server.check(ctx) // an error shows as the status UNKNOWN
+		waitsFor, err := check(&status)
 		if waitsFor == "" || err != nil {
-			return seen, err
+			return status, err
 		}
 		if waitsFor != said && time.Since(saidAt) > 10*time.Second {
 			w.call.Say("waiting: %s", waitsFor)
 			said, saidAt = waitsFor, time.Now()
 		}
 		if !retry.Sleep(ctx, pollInterval) {
-			return seen, errors.New(waitsFor)
+			return status, errors.New(waitsFor)
 		}
 	}
 }
 
-// cycle takes the datastore through one stop and start, which do causes, and returns its sight after that. If the agent has crashed during an
-// earlier attempt of the same step, and the datastore has started since, it is not stopped again.
-func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *sight) error) (after sight, err error) {
+// cycle prepares the datastore for a stop, calls do to restart it, and returns the status after the start. It skips the restart if
+// the agent crashed during an earlier attempt of the same step, and the datastore has restarted since.
+func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *serverStatus) error) (after serverStatus, err error) {
 	if restarted, err := w.restartedBefore(ctx); err != nil {
 		return after, err
 	} else if restarted {
 		w.call.Say("an earlier attempt has restarted it")
-		after, _ = w.server.look(ctx)
+		after, _ = w.server.check(ctx)
 		return after, w.noteStopSeen()
 	}
 	before, err := w.leave(ctx)
 	if err != nil {
 		return after, err
 	}
-	order := &stop{Step: w.call.Step(), StartID: before.last.startID, Until: time.Now().Add(stopPatience)}
-	if err := w.debts.change(func(o *owed) { o.Stop = order }); err != nil {
+	order := &stop{Step: w.call.Step(), StartID: before.last.startID, Until: time.Now().Add(stopTimeout)}
+	if err := w.pending.change(func(p *pendingWork) { p.Stop = order }); err != nil {
 		return after, err
 	}
 	if err = do(ctx, &before); err == nil {
 		after, err = w.awaitStart(ctx, before.last)
 	}
-	if ctx.Err() != nil { // systemd goes on with it
+	if ctx.Err() != nil { // systemd continues the restart, so the stop stays pending
 		return after, cmp.Or(err, ctx.Err())
 	}
 	if err = errors.Join(err, w.noteStopSeen()); err != nil {
@@ -220,32 +226,34 @@ func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *s
 	}
 	failpoint.Point(failpoint.Restarted)
 	if before.Duty != driver.CannotHandOver {
-		_ = w.finish(ctx) // later looks go on with it, and say why it waits
+		_ = w.finish(ctx) // after a failure, later status checks retry and report the error
 		return after, nil
 	}
 	return after, w.awaitPrimary(ctx)
 }
 
-func (w *work) forgetStop() error { return w.debts.change(func(o *owed) { o.Stop = nil }) }
+func (w *work) forgetStop() error { return w.pending.change(func(p *pendingWork) { p.Stop = nil }) }
 
-// noteStopSeen ends the wait for the last stop. The order is kept, because the agent may still die before this attempt has ended.
+// noteStopSeen records that this attempt has seen the outcome of the stop, so the stop is no longer pending. The record of the stop
+// is kept, because the agent may still crash before this attempt ends.
 func (w *work) noteStopSeen() error {
-	return w.debts.change(func(o *owed) {
-		seen := *o.Stop
-		seen.SeenBy = w.call.ID()
-		o.Stop = &seen
+	return w.pending.change(func(p *pendingWork) {
+		updated := *p.Stop
+		updated.SeenBy = w.call.ID()
+		p.Stop = &updated
 	})
 }
 
-// continues reports whether a stop, which may be nil, was ordered by an earlier attempt of this step that was cut short.
+// continues reports whether an earlier, interrupted attempt of this step ordered the stop s. It returns false for nil.
 func (w *work) continues(s *stop) bool {
 	return s != nil && s.Step != "" && s.Step == w.call.Step() && (s.SeenBy == "" || w.call.WasLost(s.SeenBy))
 }
 
-// restartedBefore reports whether an earlier attempt of this step has ordered a restart that has happened. It waits for one that is under way.
+// restartedBefore reports whether an earlier attempt of this step has already restarted the server. If that restart is still in
+// progress, restartedBefore waits for it.
 func (w *work) restartedBefore(ctx context.Context) (bool, error) {
-	owes, err := w.debts.read()
-	if err != nil || !w.continues(owes.Stop) {
+	todo, err := w.pending.read()
+	if err != nil || !w.continues(todo.Stop) {
 		return false, err
 	}
 	if w.file.Unit != "" && w.file.Replace.Restart == "" {
@@ -253,54 +261,54 @@ func (w *work) restartedBefore(ctx context.Context) (bool, error) {
 			return false, err
 		}
 	}
-	const startPatience = 10 * time.Second // a unit may be active before its server answers
-	var seen sight
-	_ = driver.Await(ctx, startPatience, func(ctx context.Context) error {
-		seen, _ = w.server.look(ctx)
-		if seen.StartID == "" {
+	const startTimeout = 10 * time.Second // a unit may be active before its server answers
+	var status serverStatus
+	_ = driver.Await(ctx, startTimeout, func(ctx context.Context) error {
+		status, _ = w.server.check(ctx)
+		if status.StartID == "" {
 			return errors.New("it does not answer")
 		}
 		return nil
 	})
-	return seen.StartID != "" && seen.StartID != owes.Stop.StartID, nil
+	return status.StartID != "" && status.StartID != todo.Stop.StartID, nil
 }
 
-// awaitStart waits until the datastore answers from another start than before. It gives up if its unit has stopped for good.
-func (w *work) awaitStart(ctx context.Context, before start) (sight, error) {
+// awaitStart waits until the datastore answers and reports a new start. It fails if the unit has stopped and will not start again.
+func (w *work) awaitStart(ctx context.Context, before start) (serverStatus, error) {
 	began := time.Now()
-	return w.await(ctx, func(seen *sight) (string, error) {
+	return w.await(ctx, func(status *serverStatus) (string, error) {
 		switch {
-		case seen.Unsupported != "":
-			return "", errors.New(seen.Unsupported)
-		case seen.answers() && seen.last.follows(before, w.server.probe != nil):
+		case status.Unsupported != "":
+			return "", errors.New(status.Unsupported)
+		case status.answers() && status.last.follows(before, w.server.probe != nil):
 			w.call.Say("it has started")
 			return "", nil
-		case seen.answers() && seen.StartID == before.startID && time.Since(began) > stopPatience:
-			return "", fmt.Errorf("the datastore has not restarted within %s", stopPatience)
+		case status.answers() && status.StartID == before.startID && time.Since(began) > stopTimeout:
+			return "", fmt.Errorf("the datastore has not restarted within %s", stopTimeout)
 		case w.file.Unit != "" && w.file.Replace.Restart == "":
 			if unit, err := w.systemd.Unit(ctx, w.file.Unit); err == nil && unit.Stopped() {
 				return "", unit.NotStarted(w.file.Unit)
 			}
 		}
-		return agent.JoinReasons("the datastore has not started again", seen.Reason), nil
+		return agent.JoinReasons("the datastore has not started again", status.Reason), nil
 	})
 }
 
-// awaitPrimary checks that a primary which was stopped in place is the only one again. It waits for as long as the server recovers.
+// awaitPrimary checks that a primary that was restarted in place has come back as the only primary. It waits while the server recovers.
 func (w *work) awaitPrimary(ctx context.Context) error {
-	_, err := w.await(ctx, func(seen *sight) (string, error) {
-		if seen.Status == wire.StatusJoining {
-			return agent.JoinReasons("it is still starting", seen.Reason), nil
+	_, err := w.await(ctx, func(status *serverStatus) (string, error) {
+		if status.Status == wire.StatusJoining {
+			return agent.JoinReasons("it is still starting", status.Reason), nil
 		}
 		return "", nil
 	})
 	if err == nil {
-		err = driver.Await(ctx, finishPatience, w.finish)
+		err = driver.Await(ctx, finishTimeout, w.finish)
 	}
 	if err != nil {
 		return fmt.Errorf("it has not returned as the only primary: %w", err)
 	}
-	if seen, _ := w.server.look(ctx); seen.answers() && seen.Duty == driver.None {
+	if status, _ := w.server.check(ctx); status.answers() && status.Duty == driver.None {
 		return errors.New("it has not returned as the primary: something else fails over, so remove primary: in_place")
 	}
 	return nil

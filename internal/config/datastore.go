@@ -150,6 +150,14 @@ func (d *Datastore) Passwords() map[string]Secret {
 	return passwords
 }
 
+// DriverKeys returns the values of the sections that only one driver accepts, by key. It leaves out the passwords.
+func (d *Datastore) DriverKeys() map[string]string {
+	if s := d.Sentinel; s != nil {
+		return map[string]string{"sentinel.address": s.Address, "sentinel.name": s.Name, "sentinel.user": s.User}
+	}
+	return nil
+}
+
 func (d *Datastore) checkConnection(s *source) {
 	if _, _, err := net.SplitHostPort(d.Address); d.Address != "" && !filepath.IsAbs(d.Address) && (err != nil || strings.ContainsAny(d.Address, "/@")) {
 		s.invalid("datastore.address", "is not a valid address; write HOST:PORT such as 127.0.0.1:6379, or the path of a socket")

@@ -1,6 +1,7 @@
-// Package driver is what the agent needs to know about one kind of datastore. Each driver is a package below this one.
+// Package driver defines the interface between the agent and one kind of datastore. Each driver is a subpackage.
 //
-// A driver knows what healthy means, when a stop would do harm, and how to hand a role over. It knows nothing of runs, units or packages.
+// A driver decides whether its server is healthy and safe to stop, and hands over the primary role. It knows nothing about runs,
+// systemd units or packages.
 package driver
 
 import (
@@ -19,40 +20,56 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Driver is the connection to one server, and through it to the other members. It keeps its connections, and makes new ones when they break.
+// Driver talks to the node's server and to the other members of its datastore. It keeps its connections open, and reconnects when
+// they break.
 //
-// Status is never called twice at once, but it is called while another method runs. All methods return when their context ends.
-// No error or fact may contain a password.
+// Calls of Status never overlap with each other, but they may overlap with the other methods. All methods return when their
+// context ends. No error or fact may contain a password.
 type Driver interface {
-	// Status reports how the server is now. It returns an error, without waiting or trying again, if the server cannot be asked. A member that
-	// does not answer is a fact, not an error: see PeerContext.
+	// Status returns the current facts of the server. If the server cannot be queried, Status returns an error without retrying.
+	// If another member does not answer, Status reports that in the facts and returns no error. See PeerContext.
 	Status(ctx context.Context) (Facts, error)
-	// HandOver makes another member the primary, and loses no acknowledged write. It is called only after a look with CanHandOver.
-	// It never forces anything: if no member is fit, it returns an error. Whatever it pauses, it first writes into notes for Finish.
+	// HandOver makes another member the primary without losing an acknowledged write. It is called only after Status has reported
+	// CanHandOver. It never forces a failover, and returns an error if no member can take over. Before it pauses anything, it
+	// records the pause in notes, so that Finish can undo it.
 	HandOver(ctx context.Context, notes Notes) error
-	// Prepare is called just before the server is stopped, if that answers. An error prevents the stop.
+	// Prepare is called just before a stop, provided that the server answers. An error prevents the stop.
 	Prepare(ctx context.Context, notes Notes) error
-	// Finish completes or undoes what HandOver or Prepare have noted. It is called after each hand-over and each start, also if the stop
-	// never happened or the agent crashed, and again at each look until it returns nil. Until then the node is not HEALTHY, and the error is
-	// the reason. So it does not wait: it says what it waits for.
+	// Finish completes or undoes the work that HandOver or Prepare recorded in notes. The agent calls it after each hand-over and
+	// each start, even if the stop never happened or the agent crashed.
+	//
+	// Finish does not wait. It returns an error that says what is still missing, and the agent retries at each status check.
+	// Until Finish succeeds, the node is not HEALTHY and shows that error as the reason.
 	Finish(ctx context.Context, notes Notes) error
-	// Peers logs in to the other members that the driver would ever ask, and returns the result for each address.
+	// Peers logs in to every other member that the driver may need to query, and returns the result for each address.
 	Peers(ctx context.Context) (map[string]error, error)
 	Close()
 }
 
-// Restarter is a Driver whose datastore has its own way to restart. The others are restarted by their unit.
+// RequiredPeerError is the result in Peers for an unreachable peer that the driver cannot work without. It makes repliagent join
+// fail, whereas other unreachable peers only cause a warning.
+type RequiredPeerError struct {
+	Summary error // says which kind of peer is unreachable, and lets the caller recognize the case
+	Err     error
+}
+
+func (e *RequiredPeerError) Error() string { return e.Err.Error() }
+
+func (e *RequiredPeerError) Unwrap() error { return e.Err }
+
+// Restarter is a Driver whose datastore has its own way to restart. The agent restarts other datastores through systemd.
 type Restarter interface {
 	Restart(ctx context.Context) error
 }
 
 // Joiner is a Driver whose server does not listen while it copies its data.
 type Joiner interface {
-	// Joining returns what the server is doing although nothing listens at its address, or "" if it may be down. It counts as a Status.
+	// Joining describes what the server is doing while nothing listens at its address. It returns "" if the server may be down.
+	// Calls of Joining never overlap with each other or with Status.
 	Joining(ctx context.Context) string
 }
 
-// Plain gives a driver the methods for which it has no work.
+// Plain implements HandOver, Prepare and Finish as no-ops. A driver embeds it if it does not need all three.
 type Plain struct{}
 
 // HandOver implements Driver.
@@ -64,18 +81,18 @@ func (Plain) Prepare(context.Context, Notes) error { return nil }
 // Finish implements Driver.
 func (Plain) Finish(context.Context, Notes) error { return nil }
 
-// Notes survive a crash of the agent, and a reboot. They are removed once Finish has succeeded.
+// Notes is a driver's key-value store, which survives agent crashes and reboots. The agent clears it once Finish has succeeded.
 type Notes interface {
 	Get(key string) string
 	// Set returns when the note is on the disk.
 	Set(key, value string) error
 }
 
-// NoteWarning is the note that Warn writes.
+// NoteWarning is the key of the note that Warn writes.
 const NoteWarning = "warning"
 
-// Warn notes a failure that waiting does not cure, and that leaves the server fit to serve. Once Finish has succeeded, it becomes a warning of the
-// action at work. Without one, the agent logs it. A text that is repeated is noted once.
+// Warn records a problem that will not go away by waiting, but does not keep the server from serving. Once Finish has succeeded,
+// the agent adds the warning to the running action, or logs it if no action is running. Duplicate warnings are recorded once.
 func Warn(notes Notes, format string, args ...any) error {
 	noted, text := notes.Get(NoteWarning), fmt.Sprintf(format, args...)
 	if strings.Contains(noted, text) {
@@ -84,29 +101,34 @@ func Warn(notes Notes, format string, args ...any) error {
 	return notes.Set(NoteWarning, agent.JoinReasons(noted, text))
 }
 
-// Facts are what a driver sees. Texts are parts of sentences for operators, such as "it is the only copy".
+// Facts are the result of a driver's status check. The texts are clauses for operators, such as "it is the only copy".
 type Facts struct {
-	// Info needs Status and StartID. Its UnsafeToStop names only what waiting cures, also if that is a member without an agent.
-	// PID may be 0: the agent then finds the process that listens at the server's address.
+	// Info must have Status and StartID. UnsafeToStop lists only temporary problems, including problems of members that have no
+	// agent. If PID is 0, the agent finds the process that listens at the server's address.
 	agent.Info
 	Duty Duty
-	// Downtime is why clients would notice a stop, however long the run waits. It need not say that of a primary with Alone or CannotHandOver.
+	// Downtime says why clients would notice a stop, no matter how long the run waits. If it is empty and Duty is Alone or
+	// CannotHandOver, the agent supplies a default text.
 	Downtime string
 	// Loss is why acknowledged writes would be lost if the server were restarted as it is now, without a hand-over.
 	Loss string
-	// Unsupported names a topology that the driver does not know. The other facts are then ignored.
+	// Unsupported says why the driver cannot work with this topology. If it is set, the agent ignores the other facts.
 	Unsupported string
+	// UnsupportedErr may accompany Unsupported. It lets repliagent join recognize a problem that the operator can fix on the spot.
+	UnsupportedErr error
 	// PendingRestart names settings that take effect only at the next start.
 	PendingRestart string
-	// Listens is the address of the server's process, if that is not Config.Address.
+	// Listens is the address on which the server's process listens, if it differs from Config.Address.
 	Listens string
-	// Companions are addresses of processes that run the same program and belong to this node, such as its Sentinel.
+	// Companions are the addresses of this node's helper processes that run the same program as the server. The agent does not
+	// count them as other instances of the datastore.
 	Companions []string
 	// Product names the datastore for people, such as "Redis 7.0 Cluster". See SetProduct.
 	Product string
-	// Marks identify the datastore. All its members have to share one; in doubt, give none. The agent keeps those of earlier looks for a while.
+	// Marks identify the datastore. All members of a datastore must have a mark in common, so a driver that is unsure returns no
+	// marks. The agent keeps reporting the marks of earlier status checks for a while.
 	Marks []string
-	// Members are all that the server knows, with itself. One without an id is only counted.
+	// Members lists all members that the server knows, including itself. A member without an ID only adds to the member count.
 	Members []record.Member
 	// MemberID is the server's own id in Members, or "" if the driver cannot tell.
 	MemberID string
@@ -117,46 +139,51 @@ type Duty int
 
 // The duties of a server.
 const (
-	None           Duty = iota // it is no primary, or the others take over by themselves without any loss
-	CanHandOver                // it is a primary, and HandOver can work once the other members are well
-	CannotHandOver             // it is a primary that has or had replicas, and the driver has no way to make one of them the primary
-	Alone                      // it is a primary without replicas
+	None           Duty = iota // the server is not a primary, or the other members take over automatically without losing writes
+	CanHandOver                // the server is a primary, and HandOver can succeed once the other members are healthy
+	CannotHandOver             // the server is a primary that has or had replicas, but the driver cannot promote any of them
+	Alone                      // the server is a primary without replicas
 )
 
 // Kind describes a driver.
 type Kind struct {
 	Name string
-	// Address is an example of datastore.address; "" if the driver needs none.
+	// Address is an example value of datastore.address. It is empty if the driver needs no address.
 	Address string
-	// Programs are the names of the server's process, or of its script or class. By them, join finds the server.
+	// Programs are the process, script or class names by which repliagent join finds the server.
 	Programs []string
-	// Manages is the program that a Manager runs. Its processes are no servers of their own.
+	// IsCompanion reports whether the process with this program name and title is a helper process and not a server. It may be nil.
+	IsCompanion func(program, title string) bool
+	// Manages is the program that the manager runs, if Manager is true. Processes of that program do not count as separate servers.
 	Manages string
-	// Options are the keys of datastore.options that it knows.
+	// Options are the keys of datastore.options that the driver accepts.
 	Options []string
-	// Restarts is true if its Driver is a Restarter.
+	// Section names a section below datastore in the config file that only this driver accepts. It may be empty. See Config.Keys.
+	Section string
+	// Restarts is true if the driver implements Restarter.
 	Restarts bool
-	// Manager is true if the address is that of a manager, without which the server may still serve. Status then has to tell whether it is down.
+	// Manager is true if the address belongs to a manager process, such as Patroni. The server may keep serving while its manager is
+	// down, so Status itself has to find out whether the server is down.
 	Manager bool
-	// Rights returns the commands that give a user the least rights that the driver needs. They have PASSWORD for the password.
+	// Rights returns the commands that grant a user the minimum rights for the driver. PASSWORD is a placeholder in these commands.
 	Rights func(c Config) string
-	// Open checks the configuration, and returns a driver that has not connected yet. It is called again if a password or a certificate changes.
+	// Open validates the configuration, and returns a driver that has not connected yet. The agent calls Open again when a password
+	// or a certificate changes.
 	Open func(c Config) (Driver, error)
 }
 
-// Login is how to log in somewhere.
+// Login is an address with the credentials for it.
 type Login struct{ Address, User, Password string }
 
-// Config is the configuration of a driver. User, Password and TLS serve for all members.
+// Config is the configuration of a driver. The driver uses the same User, Password and TLS for all members.
 type Config struct {
 	Login
-	TLS     *tls.Config // nil: off. See TLSFor
+	TLS     *tls.Config // nil if TLS is off; see TLSFor
 	Options map[string]string
 	MaxLag  time.Duration
-	// Sentinel and SentinelName are for Redis. The address is "" if there is none.
-	Sentinel     Login
-	SentinelName string
-	// Unit and Systemd are for the driver of any service.
+	// Keys holds the values of the driver's own section of the config file, by "SECTION.KEY". Passwords have already been read.
+	Keys map[string]string
+	// Unit and Systemd are used by the generic driver "service".
 	Unit    string
 	Systemd *units.Manager
 }
@@ -179,7 +206,7 @@ func (c Config) TLSFor(address string) *tls.Config {
 	return config
 }
 
-// Dial connects to a member. It begins with TLS if that is on.
+// Dial connects to a member, with TLS if TLS is on.
 func (c Config) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if config := c.TLSFor(address); config != nil {
 		return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
@@ -187,19 +214,20 @@ func (c Config) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return (&net.Dialer{}).DialContext(ctx, Network(address), address)
 }
 
-// PeerContext bounds the questions to other members in a look, to half of the time that is left. A member that hangs must not make this
-// server look as if it hung.
+// PeerContext returns the context for querying other members during a status check. It expires after half of the remaining time,
+// so that a hung member cannot make the status check of this server time out.
 func PeerContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	patience := 2 * time.Second
+	timeout := 2 * time.Second
 	if deadline, bounded := ctx.Deadline(); bounded {
-		patience = time.Until(deadline) / 2
+		timeout = time.Until(deadline) / 2
 	}
-	return context.WithTimeout(ctx, patience)
+	return context.WithTimeout(ctx, timeout)
 }
 
-// Await calls try ten times a second until it returns nil. After patience, or when ctx ends, it returns the last error that says more than that.
-func Await(ctx context.Context, patience time.Duration, try func(context.Context) error) (last error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// Await calls try ten times a second until try returns nil, the timeout expires or ctx ends. On failure it returns the last error
+// from before the deadline if there is one, because a later error usually says only that the deadline was exceeded.
+func Await(ctx context.Context, timeout time.Duration, try func(context.Context) error) (last error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		err := try(ctx)
@@ -215,7 +243,7 @@ func Await(ctx context.Context, patience time.Duration, try func(context.Context
 	}
 }
 
-// Degrade gives the facts a status other than HEALTHY, with its reason. The first status stays, and later reasons are added.
+// Degrade sets a status other than HEALTHY, and adds a reason. If the status is already degraded, Degrade only adds the reason.
 func (f *Facts) Degrade(status, format string, args ...any) {
 	if f.Status == "" || f.Status == wire.StatusHealthy {
 		f.Status = status

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// PrimaryID is the member id of the primary in datastores whose members have no ids, and whose replicas are known by their addresses.
+// PrimaryID is the member ID of the primary in datastores that assign no IDs. Their replicas are identified by address.
 const PrimaryID = "primary"
 
 // Release returns the first two numbers of a version: 7.0 for 7.0.15.
@@ -18,12 +18,12 @@ func Release(version string) string {
 	return strings.Join(parts[:min(len(parts), 2)], ".")
 }
 
-// SetProduct sets Product from its words. It leaves out those that are empty, such as a version that is not known.
+// SetProduct sets Product to the words, joined by spaces. It skips empty words, such as an unknown version.
 func (f *Facts) SetProduct(words ...string) {
 	f.Product = strings.Join(slices.DeleteFunc(words, func(word string) bool { return word == "" }), " ")
 }
 
-// local has the addresses of this machine. Reading them at each look would be slow on a machine with many interfaces.
+// local caches the IP addresses of this machine. Reading them at each status check would be slow with many network interfaces.
 var local struct {
 	sync.Mutex
 	read      time.Time
@@ -39,7 +39,7 @@ func IsLocal(host string) bool {
 	local.Lock()
 	defer local.Unlock()
 	if time.Since(local.read) > time.Minute {
-		all, _ := net.InterfaceAddrs() // without them, nothing is local
+		all, _ := net.InterfaceAddrs() // after an error, only loopback addresses count as local
 		local.read, local.addresses = time.Now(), nil
 		for _, one := range all {
 			if prefix, err := netip.ParsePrefix(one.String()); err == nil {

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// idleFor is how long a Pool keeps a client that nobody asks for. Members come and go.
+// idleFor is how long a Pool keeps an unused client. Without this limit, the clients of removed members would pile up.
 const idleFor = 15 * time.Minute
 
-// Pool keeps one client for each address. Several goroutines may use it.
+// Pool keeps one client for each address. It is safe for concurrent use.
 type Pool[C any] struct {
-	Open  func(address string) C // does not connect yet
+	Open  func(address string) C // creates a client without connecting
 	Close func(C)
 
-	mu      sync.Mutex // no other lock is taken under it
+	mu      sync.Mutex // no other lock is taken while mu is held
 	clients map[string]pooled[C]
 }
 
@@ -54,7 +54,7 @@ func (p *Pool[C]) closeIdle(idle time.Duration) {
 	}
 }
 
-// Each calls ask for all items at once, and returns the results in their order.
+// Each calls ask concurrently for all items, and returns the results in the order of the items.
 func Each[T, R any](items []T, ask func(T) R) []R {
 	results := make([]R, len(items))
 	var asking sync.WaitGroup
@@ -65,7 +65,7 @@ func Each[T, R any](items []T, ask func(T) R) []R {
 	return results
 }
 
-// Try is the usual body of Driver.Peers: it calls try for each address, and returns the results by address.
+// Try calls try concurrently for all addresses, and returns the results by address. Most drivers implement Peers with it.
 func Try(addresses []string, try func(address string) error) map[string]error {
 	results := map[string]error{}
 	for i, err := range Each(addresses, try) {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -66,4 +67,13 @@ func Save[T any](t testing.TB, name, server string, answers T, replacements ...s
 		t.Fatal(err)
 	}
 	return saved
+}
+
+// Port returns the replacements for Save that turn a random port into a fixed port. They match the port only after a separator, so
+// that the same digits inside an ID or a log position stay unchanged.
+func Port(random string, fixed int) (replacements []string) {
+	for _, before := range []string{":", "port=", `port": "`, `port": `, `Port": `} {
+		replacements = append(replacements, before+random, before+strconv.Itoa(fixed))
+	}
+	return replacements
 }

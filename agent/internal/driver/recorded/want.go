@@ -2,6 +2,8 @@ package recorded
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -21,31 +23,39 @@ type Want struct {
 	Role string
 }
 
-// Check reports each fact that differs from w.
+// Check fails the test if a fact differs from w.
 func (w Want) Check(t testing.TB, f driver.Facts) {
 	t.Helper()
-	Text(t, "Unsupported", f.Unsupported, w.Unsupported)
-	if w.Unsupported != "" {
-		return
+	if err := w.Compare(f); err != nil {
+		t.Error(err)
 	}
+}
+
+// Compare returns an error that lists each fact that differs from w, or nil. A recording test uses it to wait for a state.
+func (w Want) Compare(f driver.Facts) error {
+	if w.Unsupported != "" || f.Unsupported != "" {
+		return compare("Unsupported", f.Unsupported, w.Unsupported)
+	}
+	var errs []error
 	if status := cmp.Or(w.Status, wire.StatusHealthy); f.Status != status {
-		t.Errorf("want Status %s; got %q", status, f.Status)
+		errs = append(errs, fmt.Errorf("want Status %s; got %q", status, f.Status))
 	}
 	if f.Duty != w.Duty {
-		t.Errorf("want Duty %s; got %s", dutyNames[w.Duty], dutyNames[f.Duty])
+		errs = append(errs, fmt.Errorf("want Duty %s; got %s", dutyNames[w.Duty], dutyNames[f.Duty]))
 	}
 	role := f.Role
 	if role == "" && len(f.Shards) > 0 {
 		role = f.Shards[0].Role
 	}
 	if w.Role != "" && role != w.Role {
-		t.Errorf("want Role %s; got %q", w.Role, role)
+		errs = append(errs, fmt.Errorf("want Role %s; got %q", w.Role, role))
 	}
-	Text(t, "Reason", f.Reason, w.Reason)
-	Text(t, "UnsafeToStop", f.UnsafeToStop, w.UnsafeToStop)
-	Text(t, "Downtime", f.Downtime, w.Downtime)
-	Text(t, "Loss", f.Loss, w.Loss)
-	Text(t, "PendingRestart", f.PendingRestart, w.PendingRestart)
+	return errors.Join(append(errs,
+		compare("Reason", f.Reason, w.Reason),
+		compare("UnsafeToStop", f.UnsafeToStop, w.UnsafeToStop),
+		compare("Downtime", f.Downtime, w.Downtime),
+		compare("Loss", f.Loss, w.Loss),
+		compare("PendingRestart", f.PendingRestart, w.PendingRestart))...)
 }
 
 var dutyNames = map[driver.Duty]string{
@@ -55,8 +65,8 @@ var dutyNames = map[driver.Duty]string{
 // Text checks that got contains the pattern, in which "…" matches any text. An empty pattern matches only the empty string.
 func Text(t testing.TB, name, got, pattern string) {
 	t.Helper()
-	if !matches(got, pattern) {
-		t.Errorf("want %s %q; got %q", name, pattern, got)
+	if err := compare(name, got, pattern); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -68,6 +78,13 @@ func Error(t testing.TB, err error, pattern string) {
 		message = err.Error()
 	}
 	Text(t, "the error", message, pattern)
+}
+
+func compare(name, got, pattern string) error {
+	if matches(got, pattern) {
+		return nil
+	}
+	return fmt.Errorf("want %s %q; got %q", name, pattern, got)
 }
 
 func matches(text, pattern string) bool {

@@ -23,7 +23,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// plays runs the play of docs/holds.md on Redis with Sentinel. Its hosts are all this machine, each with its own agent's file.
+// plays runs the Ansible play from docs/holds.md on Redis with Sentinel. Every host is this machine, with a separate agent config file.
 type plays struct {
 	*drivertest.Fleet
 	redis    *lab
@@ -67,14 +67,14 @@ manager=%s
 	return p
 }
 
-// restart restarts a server for a play, and judges by what the servers say whether that is safe.
+// restart restarts a server on behalf of a play. It fails the test if the servers' INFO shows that the restart is unsafe.
 func (p plays) restart(w http.ResponseWriter, r *http.Request) {
 	s := p.Server(filepath.Base(r.URL.Path))
 	for i, other := range p.redis.servers {
 		info := p.redis.clients[i].Info(r.Context(), "replication").Val()
 		primary := strings.Contains(info, "role:master")
 		if other == s && primary || other != s && !primary && !strings.Contains(info, "master_link_status:up") {
-			p.T.Errorf("want only a replica restarted, beside servers that are well; got %s restarted while %s says %q", s.Name, other.Name, info)
+			p.T.Errorf("want only a replica restarted, beside servers that are healthy; got %s restarted while %s says %q", s.Name, other.Name, info)
 		}
 	}
 	p.restarts.Add(1)
@@ -88,7 +88,7 @@ func (p plays) restart(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// start starts a play from a file of that name. Its end has to have the exit code, and to have printed all the words.
+// start writes a play to a file and starts it. The returned function waits for the play, and checks its exit code and output.
 func (p plays) start(file, text string, args ...string) (ends func(code int, words ...string) string) {
 	cmd := exec.CommandContext(p.T.Context(), p.program, append([]string{p.Lab.WriteFile(file, text), "-e", "replicante_hold_timeout=300"}, args...)...)
 	var printed strings.Builder
@@ -96,7 +96,7 @@ func (p plays) start(file, text string, args ...string) (ends func(code int, wor
 	p.Must(cmd.Start())
 	return func(code int, words ...string) string {
 		p.T.Helper()
-		_ = cmd.Wait() // the code is checked
+		_ = cmd.Wait() // the exit code is checked below
 		got := printed.String()
 		if cmd.ProcessState.ExitCode() != code || slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(got, w) }) {
 			p.T.Fatalf("%s %v: want exit code %d and %q; got %d:\n%s", file, args, code, words, cmd.ProcessState.ExitCode(), got)
@@ -125,7 +125,7 @@ func (p plays) wantHeld(want ...string) {
 	}
 }
 
-// free runs the first command to release a node that a play has printed, and checks that no hold is left.
+// free runs the first release command in a play's output, and checks that no hold is left.
 func (p plays) free(printed string) {
 	p.T.Helper()
 	cure := exec.Command("sh", "-c", regexp.MustCompile(`(?m)repliagent release .*\.yaml$`).FindString(printed))
@@ -172,7 +172,7 @@ func TestAnsiblePlaysHoldTheirNodes(t *testing.T) {
 		t.Fatalf("want nothing held or restarted by refused and checked plays; got %+v", holds)
 	}
 
-	// Two plays have one name. The second has its release among its tasks, where Ansible would not run the handlers first.
+	// Both plays have the same name. The second play releases its node in a task, where Ansible has not yet run the handlers by itself.
 	writer := drivertest.StartWriter(p.redis, 25*time.Millisecond)
 	defer writer.Stop()
 	up := p.start("up.yml", p.text)

@@ -1,20 +1,16 @@
 package redis
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -22,7 +18,7 @@ import (
 type member struct {
 	id, address, primary string
 	flags                []string
-	firstSlot            int // -1 if it has none
+	firstSlot            int // -1 if the member has no slots
 	moving               bool
 }
 
@@ -32,38 +28,39 @@ func (m *member) down() bool { return m.has("fail") || m.has("fail?") || m.has("
 
 // cluster is a Redis Cluster as one server sees it.
 type cluster struct {
+	Info  fields   // the response to CLUSTER INFO
+	Nodes []string // the lines of CLUSTER NODES
+	// Priorities has the replica-priority of this server's promotable replicas, by address. Unreachable replicas are absent.
+	Priorities map[string]string `json:",omitempty"`
+
+	// parse derives the fields below from Info and Nodes.
 	members []member
 	self    member
 	state   string
-	covered bool // it knows an owner of each slot
+	covered bool // true if every slot has a known owner
 }
 
-func (r *redis) readCluster(ctx context.Context) (*cluster, error) {
-	pipe := r.own().Pipeline()
-	info, nodes := pipe.ClusterInfo(ctx), pipe.ClusterNodes(ctx)
-	if _, err := pipe.Exec(ctx); err != nil {
-		return nil, err
-	}
+func (c *cluster) parse() error {
 	const slots = 16384
-	about := parseFields(info.Val(), "\n", ":")
-	c := &cluster{state: about["cluster_state"], covered: about.number("cluster_slots_assigned") == slots}
-	for line := range strings.Lines(nodes.Val()) {
+	c.state = c.Info["cluster_state"]
+	c.covered = c.Info.number("cluster_slots_assigned") == slots
+	for _, line := range c.Nodes {
 		if words := strings.Fields(line); len(words) >= 8 {
 			c.members = append(c.members, parseMember(words))
 		}
 	}
 	at := slices.IndexFunc(c.members, func(m member) bool { return m.has("myself") })
 	if at < 0 {
-		return nil, errors.New("CLUSTER NODES does not list the server itself")
+		return errors.New("CLUSTER NODES does not list the server itself")
 	}
 	c.self = c.members[at]
-	return c, nil
+	return nil
 }
 
 func parseMember(words []string) member {
 	m := member{id: words[0], flags: strings.Split(words[2], ","), primary: words[3], firstSlot: -1}
 	address, _, _ := strings.Cut(words[1], "@")
-	if colon := strings.LastIndexByte(address, ':'); colon >= 0 { // IPv6 has no brackets here
+	if colon := strings.LastIndexByte(address, ':'); colon >= 0 { // CLUSTER NODES prints IPv6 addresses without brackets
 		m.address = net.JoinHostPort(strings.Trim(address[:colon], "[]"), address[colon+1:])
 	}
 	for _, slots := range words[8:] {
@@ -91,12 +88,13 @@ func (c *cluster) promotable() []member {
 	return c.where(func(m *member) bool { return m.primary == c.self.id && !m.has("nofailover") })
 }
 
-// identify adds the members, and the marks: the lowest ids, and the owner of the first slot, which a new member learns before the replicas.
+// identify adds the members and the marks. The marks are the two lowest member IDs and the ID of the owner of slot 0. That owner
+// is included because a new member learns about it before it learns about the replicas.
 func (c *cluster) identify(f *driver.Facts) {
 	f.MemberID = short(c.self.id)
 	var ids []string
 	for _, m := range c.members {
-		if !m.has("handshake") { // its id is made up
+		if !m.has("handshake") { // during the handshake, a member has only a temporary ID
 			ids, f.Members = append(ids, short(m.id)), append(f.Members, record.Member{ID: short(m.id), Address: m.address})
 		}
 		if c.covered && m.firstSlot == 0 {
@@ -109,18 +107,13 @@ func (c *cluster) identify(f *driver.Facts) {
 	}
 }
 
-// judgeCluster adds what the cluster says about a server. It returns how many other replicas of its shard are down.
-func (r *redis) judgeCluster(ctx context.Context, f *driver.Facts) (missing int, err error) {
+// judgeCluster adds the cluster's view of the server to the facts. It returns how many replicas of the server's shard are down.
+// The argument c is nil if the server is JOINING.
+func judgeCluster(c *cluster, f *driver.Facts) (missing int) {
 	f.Attributes["topology"] = "cluster"
-	if f.Status == wire.StatusJoining { // it may not answer yet, and its shard is known from before
-		f.Shards = nil
-		return 0, nil
-	}
-	own, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second) // a primary that hangs may have used the time for peers
-	defer cancel()
-	c, err := r.readCluster(own)
-	if err != nil {
-		return 0, err
+	if f.Status == wire.StatusJoining {
+		f.Shards = nil // the shard is known from earlier status checks
+		return 0
 	}
 	f.StoreID, f.Attributes["cluster_state"] = c.self.address, c.state
 	c.identify(f)
@@ -129,7 +122,7 @@ func (r *redis) judgeCluster(ctx context.Context, f *driver.Facts) (missing int,
 	} else if c.state != "ok" {
 		f.Degrade(wire.StatusUnhealthy, "cluster_state is %s, so clients get CLUSTERDOWN", c.state)
 	}
-	if f.Role == record.RolePrimary && c.self.has("slave") { // INFO calls a replica a master until the first tick after its start
+	if f.Role == record.RolePrimary && c.self.has("slave") { // right after a start, INFO reports a replica as a master until its first cron tick
 		f.Role, f.Duty, f.Loss = roleSecondary, driver.None, ""
 		f.Shards[0].Role, f.Shards[0].Lag = roleSecondary, nil
 		f.Degrade(wire.StatusUnhealthy, "it is not connected to its primary yet")
@@ -137,22 +130,22 @@ func (r *redis) judgeCluster(ctx context.Context, f *driver.Facts) (missing int,
 	owners := c.where(func(m *member) bool { return m.firstSlot >= 0 && (m.id == c.self.id || m.id == c.self.primary) })
 	if len(owners) == 0 {
 		f.Shards, f.Duty, f.Loss = []agent.Shard{}, driver.None, ""
-		return 0, nil
+		return 0
 	}
 	f.Shards[0].ID = "slot-" + strconv.Itoa(owners[0].firstSlot)
 	if c.self.firstSlot >= 0 {
-		r.judgeOwner(ctx, c, f)
+		c.judgeOwner(f)
 	}
 	shard := c.where(func(m *member) bool { return m.id == owners[0].id || m.primary == owners[0].id })
-	return len(c.where(func(m *member) bool { // one that went down before a failover still follows the old primary
+	return len(c.where(func(m *member) bool { // a replica that went down before a failover is still listed under the old primary
 		return m.down() && slices.ContainsFunc(shard, func(in member) bool { return in.id == m.primary })
-	})), nil
+	}))
 }
 
 // judgeOwner judges a primary with slots.
-func (r *redis) judgeOwner(ctx context.Context, c *cluster, f *driver.Facts) {
+func (c *cluster) judgeOwner(f *driver.Facts) {
 	voters := c.where(func(m *member) bool { return m.firstSlot >= 0 })
-	if len(voters) > 2 { // fewer cannot fail over at all
+	if len(voters) > 2 { // a cluster with fewer than three primaries cannot fail over at all
 		f.Shards = append(f.Shards, agent.Shard{ID: "votes", Role: f.Role, Lag: driver.Seconds(0), MinHealthyCopies: len(voters)/2 + 1})
 	}
 	if err := c.obstacle(); err != nil {
@@ -162,14 +155,8 @@ func (r *redis) judgeOwner(ctx context.Context, c *cluster, f *driver.Facts) {
 	if len(c.where(func(m *member) bool { return m.primary == c.self.id })) > 0 {
 		f.Duty = driver.CannotHandOver
 	}
-	willing := driver.Each(c.promotable(), func(m member) bool {
-		if m.down() {
-			return true
-		}
-		theirs, err := readInfo(ctx, r.servers.Get(m.address))
-		return err != nil || theirs.text("slave_priority") != "0"
-	})
-	if slices.Contains(willing, true) {
+	// An unreachable replica counts as a successor, because it may be able to take over once it is back.
+	if slices.ContainsFunc(c.promotable(), func(m member) bool { return c.Priorities[m.address] != "0" }) {
 		f.Duty = driver.CanHandOver
 	}
 }
@@ -183,59 +170,4 @@ func (c *cluster) obstacle() error {
 		return fmt.Errorf("primary %s is down, and its failover needs the votes of the others", down[0].address)
 	}
 	return nil
-}
-
-// handOverInCluster asks the best replica to take over. The primary pauses writes until that has them all, and ends the pause itself, whatever happens.
-func (r *redis) handOverInCluster(ctx context.Context, own *server) error {
-	const patience = 12 * time.Second // the replica gives up after 5 s, and the pause ends after 10 s
-	c, err := r.readCluster(ctx)
-	if err == nil {
-		err = c.obstacle()
-	}
-	if err != nil {
-		return err
-	}
-	best, err := r.bestReplica(ctx, own, c)
-	if err != nil {
-		return err
-	}
-	asking, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	if err := r.servers.Get(best).ClusterFailover(asking).Err(); err != nil {
-		return fmt.Errorf("CLUSTER FAILOVER on %s: %w", best, err)
-	}
-	failpoint.Point(failpoint.HandingOver)
-	return driver.Await(ctx, patience, func(ctx context.Context) error {
-		now, err := readInfo(ctx, r.own())
-		if err == nil && now.isPrimary() {
-			return fmt.Errorf("%s has not taken over; see its log", best)
-		}
-		return err
-	})
-}
-
-// bestReplica returns the replica that has caught up and has the best priority. As for Sentinel, a lower one is better, and 0 means never.
-func (r *redis) bestReplica(ctx context.Context, own *server, c *cluster) (string, error) {
-	type result struct {
-		candidate
-		err error
-	}
-	var fit []candidate
-	reasons := []error{errors.New("no replica can take over")}
-	for _, asked := range driver.Each(c.promotable(), func(m member) (asked result) {
-		asked.candidate, asked.err = r.fit(ctx, own, m.address)
-		return asked
-	}) {
-		if asked.err != nil {
-			reasons = append(reasons, asked.err)
-		} else if asked.priority > 0 {
-			fit = append(fit, asked.candidate)
-		}
-	}
-	if len(fit) == 0 {
-		return "", errors.Join(reasons...)
-	}
-	return slices.MinFunc(fit, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(b.offset, a.offset))
-	}).address, nil
 }

@@ -20,12 +20,12 @@ func (l *lab) driver(i int) statustest.Watcher {
 	c := driver.Config{TLS: l.ClientTLS(), MaxLag: 5 * time.Second,
 		Login: driver.Login{Address: l.clients[i].Options().Addr, User: "replicante", Password: drivertest.Password}}
 	if l.sentinels != nil {
-		c.Sentinel = driver.Login{Address: l.sentinels[i].Options().Addr, User: "watcher", Password: "sentinel-password"}
+		c.Keys = map[string]string{"sentinel.address": l.sentinels[i].Options().Addr, "sentinel.user": "watcher", "sentinel.password": "sentinel-password"}
 	}
 	return statustest.Open(l.T, Kind, c)
 }
 
-// allow gives the driver's user on a server its usual rights, with one change such as -replicaof, or "".
+// allow resets the driver's user on server i to its usual rights, and applies an optional change such as -replicaof.
 func (l *lab) allow(i int, change string) {
 	l.Helper()
 	l.Must(l.clients[i].ACLSetUser(l.Context(), "replicante", strings.Fields("-@all "+serverRights+" "+change)...).Err())
@@ -82,7 +82,7 @@ func TestAFailoverOfTheClusterThatIsRefusedOrGetsNoVotesIsReported(t *testing.T)
 	l, ctx := clustered(drivertest.NewLab(t), testenv.Redis(t), ""), t.Context()
 	d := l.driver(0)
 	d.Await("may hand its role over", mayHandOver)
-	l.driver(3).Await("is well", statustest.Free)
+	l.driver(3).Await("is healthy", statustest.Free)
 	l.allow(3, "-cluster|failover")
 	statustest.Fails(t, d.HandOver(ctx, statustest.Notes{}), "NOPERM", "cluster|failover")
 	l.allow(3, "")

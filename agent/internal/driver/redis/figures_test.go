@@ -23,15 +23,15 @@ import (
 )
 
 const (
-	// unsettled is builtin.restart with settle: 0s. Like the play, it goes on as soon as a node is well.
+	// unsettled names a copy of builtin.restart with settle: 0s. Like the Ansible play, it continues as soon as a node is healthy.
 	unsettled = "restart-without-settle"
-	// comeback is RestartSec of deploy/systemd. The person who runs the play again is as quick.
+	// comeback is how long a killed process stays down. It equals RestartSec in deploy/systemd. A killed play is rerun just as quickly.
 	comeback = 2 * time.Second
 	// started is what Redis logs once for each start.
 	started = "Ready to accept connections"
 )
 
-// shardKeys has a key of each shard: their slots are 3300, 7365 and 15495.
+// shardKeys has one key for each shard. Their slots are 3300, 7365 and 15495.
 var shardKeys = []string{"b", "c", "a"}
 
 // bench is one Redis Cluster that both its agents and Ansible can restart.
@@ -90,7 +90,8 @@ func startBench(t *testing.T) *bench {
 	b := &bench{ansible: testenv.Program(t, "ansible", "ansible-playbook")}
 	l := drivertest.NewLab(t)
 	b.redis = clustered(l, testenv.Redis(t), "", "", "")
-	// An empty server would be well at the first look after its restart, however rare the looks are. A long script would cause a failover.
+	// Fill the servers, because an empty server is healthy at the first status check after a restart, which would hide the check interval.
+	// The script is short, because a long script would cause a failover.
 	const fill = "for i = 1, 50000 do redis.call('SET', '{' .. KEYS[1] .. '}' .. ARGV[1] .. ':' .. i, i) end return 0"
 	for i, key := range slices.Repeat(shardKeys, 10) {
 		l.Must(b.redis.slots.Eval(t.Context(), fill, []string{key}, i).Err())
@@ -129,7 +130,7 @@ func (b *bench) awaitPlay(play *programs.Process) {
 	}
 }
 
-// killRun gives the run no command after its start.
+// killRun starts a run, and kills the control plane halfway. The run has to finish without any further command.
 func (b *bench) killRun() {
 	before, run := b.starts(), b.startRun(unsettled)
 	b.killHalfWay(before, b.Replicas[0].Kill)
@@ -142,14 +143,14 @@ func (b *bench) killPlay() {
 	b.awaitPlay(b.startPlay())
 }
 
-// killHalfWay returns when it is time to start the process again.
+// killHalfWay calls kill halfway through a rolling restart, and returns when it is time to start the killed process again.
 func (b *bench) killHalfWay(startsBefore int, kill func()) {
 	wait.Until(b.T, "half of the servers have restarted", func() bool { return b.starts()-startsBefore >= len(b.redis.servers)/2 })
 	kill()
 	time.Sleep(comeback)
 }
 
-// starts returns how often servers have started, by their own logs.
+// starts counts the server starts in the servers' logs.
 func (b *bench) starts() (count int) {
 	for _, s := range b.redis.servers {
 		count += strings.Count(s.Log(), started)
@@ -157,15 +158,15 @@ func (b *bench) starts() (count int) {
 	return count
 }
 
-// outcomes are what rolling restarts of one kind have cost.
+// outcomes collects the measurements for one kind of rolling restart.
 type outcomes struct {
-	seconds, pauses        []float64 // of each; pauses in milliseconds
-	restarts, lost, writes int       // of all
+	seconds, pauses        []float64 // one value for each rolling restart; pauses are in milliseconds
+	restarts, lost, writes int       // totals over all rolling restarts
 }
 
 func (o *outcomes) losses() string { return fmt.Sprintf("%d of %d", o.lost, o.writes) }
 
-// shard writes numbers to one set. A writer of all shards would hide the pause of one behind its writes to the others.
+// shard writes numbers to a set in one shard. With a single writer for all shards, writes to other shards would hide a shard's pause.
 type shard struct {
 	*lab
 	key string
@@ -179,7 +180,7 @@ func (s shard) Write(ctx context.Context, n int) error {
 	return err
 }
 
-// measure adds a rolling restart under a writer for each shard.
+// measure runs a rolling restart while one writer writes to each shard, and adds the results to the outcomes.
 func (b *bench) measure(to *outcomes, name string, restart func()) {
 	b.AwaitWell()
 	ctx, writers := b.T.Context(), map[string]*drivertest.Writer{}
@@ -188,7 +189,7 @@ func (b *bench) measure(to *outcomes, name string, restart func()) {
 		writers[key] = drivertest.StartWriter(shard{b.redis, key}, 10*time.Millisecond)
 		defer writers[key].Stop()
 	}
-	writeOn := func() { // a pause counts only between two writes
+	writeOn := func() { // a pause is measured only if there is a write before and after it
 		for _, w := range writers {
 			count := w.Count()
 			wait.Until(b.T, "a shard takes writes", func() bool { return w.Count() > count+10 })
@@ -216,33 +217,34 @@ func (b *bench) measure(to *outcomes, name string, restart func()) {
 	}
 }
 
-// delays is for after a run of builtin.restart. For each node but the last, it returns the milliseconds from its being well to the next action,
-// less settle. Redis and the agents log both moments. An observer that asks would see the first one late, which would flatter the figure.
+// delays evaluates a finished run of builtin.restart. For each node but the last, it returns the milliseconds between the node becoming
+// healthy and the next action, minus the settle time. Both times come from logs. Polling would notice the healthy node late, and so
+// make the delay seem shorter.
 func (b *bench) delays() (delays []float64) {
-	var wells, actions []time.Time
+	var healthyAt, actions []time.Time
 	for _, s := range b.redis.servers {
 		log := s.Log()
 		first := func(message string) time.Time {
 			return b.logged(log[strings.LastIndex(log, started):], `\d+:\w (.*?) [*#] `+message, "02 Jan 2006 15:04:05.000")[0]
 		}
 		synced, joined := first("MASTER <-> REPLICA sync: (Finished with success|Master accepted a Partial)"), first("Cluster state changed: ok")
-		wells = append(wells, slices.MaxFunc([]time.Time{synced, joined}, time.Time.Compare))
+		healthyAt = append(healthyAt, slices.MaxFunc([]time.Time{synced, joined}, time.Time.Compare))
 		log, err := b.Agents[s.Name].Output()
 		b.Must(err)
 		actions = append(actions, b.logged(log, `(\S+) .*: action starts:`, "2006-01-02T15:04:05.000Z0700")...)
 	}
-	slices.SortFunc(wells, time.Time.Compare)
+	slices.SortFunc(healthyAt, time.Time.Compare)
 	slices.SortFunc(actions, time.Time.Compare)
 	settle := 30 * time.Second
-	for _, well := range wells[:len(wells)-1] {
-		next := actions[slices.IndexFunc(actions, well.Before)]
-		delays, settle = append(delays, (next.Sub(well)-settle).Seconds()*1000), 5*time.Second
+	for _, healthy := range healthyAt[:len(healthyAt)-1] {
+		next := actions[slices.IndexFunc(actions, healthy.Before)]
+		delays, settle = append(delays, (next.Sub(healthy)-settle).Seconds()*1000), 5*time.Second
 	}
-	b.T.Logf("from well to the next action: %.0f ms", delays)
+	b.T.Logf("from healthy to the next action: %.0f ms", delays)
 	return delays
 }
 
-// logged returns the times of the lines that begin with a pattern, whose first group is the time. There has to be one.
+// logged returns the times of the log lines that begin with pattern. The pattern's first group is the time. At least one line must match.
 func (b *bench) logged(log, pattern, layout string) (times []time.Time) {
 	for _, line := range regexp.MustCompile("(?m)^"+pattern).FindAllStringSubmatch(log, -1) {
 		at, err := time.ParseInLocation(layout, line[1], time.Local)
@@ -255,7 +257,7 @@ func (b *bench) logged(log, pattern, layout string) (times []time.Time) {
 	return times
 }
 
-// idle returns what the agents cost while nothing runs. They have worked before, so their memory is not that of a fresh start.
+// idle measures the processor time and memory of idle agents. The agents have run actions before, so they are not freshly started.
 func (b *bench) idle() []figures.Row {
 	const window = 2 * time.Minute // Go collects garbage at least this often
 	b.T.Logf("leaving the agents idle for %s", window)
@@ -277,7 +279,7 @@ func (b *bench) idle() []figures.Row {
 	}
 }
 
-// sumOfProc adds up the number that a pattern finds in each of some files of a process.
+// sumOfProc finds a number by pattern in each matching file under /proc/PID, and returns the sum.
 func (b *bench) sumOfProc(m *programs.Member, files, pattern string) (sum float64) {
 	paths, _ := filepath.Glob(fmt.Sprintf("/proc/%d/%s", m.Pid(), files)) // the pattern is valid
 	if len(paths) == 0 {

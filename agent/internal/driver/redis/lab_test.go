@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 
 const adminPassword = "admin-password"
 
-// lab is some servers of Redis. Its clients do not use the driver.
+// lab is a set of Redis servers. The lab's clients do not use the driver.
 type lab struct {
 	*drivertest.Lab
 	program   string
@@ -37,6 +37,8 @@ type lab struct {
 	sentinels []*goredis.Client
 	slots     *goredis.ClusterClient // nil without Cluster
 	writeTo   atomic.Int32           // the server that has acknowledged the last write
+
+	sentinelServers []*drivertest.Server
 }
 
 func (l *lab) connect(port int, password string) *goredis.Client {
@@ -64,7 +66,7 @@ func (l *lab) add(settings, datastore string) *drivertest.Server {
 	return s
 }
 
-// replicated starts a primary and a replica for each of the further settings.
+// replicated starts a primary, and one replica for each element of replicas. These arguments are extra lines for redis.conf.
 func replicated(in *drivertest.Lab, program, datastore, primary string, replicas ...string) *lab {
 	l := &lab{Lab: in, program: program}
 	l.add(primary, datastore)
@@ -84,7 +86,7 @@ func (l *lab) watch() *lab {
 		file := l.WriteFile(name+"/sentinel.conf", l.secured(port)+fmt.Sprintf("dir %s/%s\nuser watcher on >sentinel-password %s\n"+
 			"sentinel monitor orders 127.0.0.1 %d 2\nsentinel auth-pass orders %s\nsentinel down-after-milliseconds orders 6000\nsentinel failover-timeout orders 10000\n",
 			l.Dir, name, sentinelRights, l.ports[0], adminPassword))
-		l.Server(&drivertest.Server{Name: name, Command: []string{l.program, file, "--sentinel"}})
+		l.sentinelServers = append(l.sentinelServers, l.Server(&drivertest.Server{Name: name, Command: []string{l.program, file, "--sentinel"}}))
 		l.sentinels = append(l.sentinels, l.connect(port, ""))
 		s.Datastore += fmt.Sprintf(", sentinel: {address: '127.0.0.1:%d', user: watcher, password: {file: %s}}", port, l.WriteFile("sentinel.pw", "sentinel-password"))
 	}
@@ -96,7 +98,8 @@ func (l *lab) watch() *lab {
 	return l
 }
 
-// clustered starts three shards without persistence. The servers after the third are replicas, in turn of each shard, with these settings.
+// clustered starts a Redis Cluster with three primaries and no persistence. It adds one replica for each element of replicas, with
+// those settings, and assigns the replicas to the primaries round-robin.
 func clustered(in *drivertest.Lab, program string, replicas ...string) *lab {
 	l, ctx := &lab{Lab: in, program: program}, in.Context()
 	var addresses []string
@@ -123,7 +126,8 @@ func clustered(in *drivertest.Lab, program string, replicas ...string) *lab {
 	return l
 }
 
-// Write stays with a server for as long as that acknowledges, as clients of Sentinel do. So a failover that leaves the old primary writable loses writes.
+// Write keeps using the same server until a write fails, as Sentinel clients do. If a failover left the old primary writable, the test
+// would therefore see lost writes.
 func (l *lab) Write(ctx context.Context, n int) error {
 	if l.slots != nil {
 		err := l.slots.Set(ctx, strconv.Itoa(n), 1, 0).Err()
@@ -182,14 +186,14 @@ func (l *lab) Elections(context.Context) (count int, err error) {
 	return count, nil
 }
 
-// Lag pauses the writes of a replica, which holds those of its primary too.
+// Lag pauses writes on a replica, which also keeps the replica from applying its primary's writes.
 func (l *lab) Lag(replica *drivertest.Server) func() {
 	client := l.client(replica)
 	l.Must(client.Do(l.Context(), "CLIENT", "PAUSE", 600_000, "WRITE").Err())
 	return func() { _ = client.Do(context.Background(), "CLIENT", "UNPAUSE").Err() }
 }
 
-// Paused publishes on each server, which a pause of writes would hold.
+// Paused returns an error if writes are paused on any server. It sends PUBLISH, which such a pause blocks.
 func (l *lab) Paused(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

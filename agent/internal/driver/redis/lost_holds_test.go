@@ -23,7 +23,7 @@ import (
 type balanced struct {
 	*drivertest.Fleet
 	server *drivertest.Server
-	log    string // has a line for each call of the balancer
+	log    string // a file with one line for each call to the load balancer
 	stall  string // while this file exists, before_stop does not end
 }
 
@@ -92,7 +92,8 @@ func (b balanced) holder() (holder *programs.Process, work string) {
 
 var printedCure = regexp.MustCompile(`run: replictl (node release \S+ -c test|run resolve \S+ \S+ FAILED --reason WHY)`)
 
-// cure waits until the holder, doctor and a caller that wants another node all print the same command, and returns its arguments.
+// cure waits until three programs suggest the same command, and returns its arguments. These are the holder, replictl doctor, and a
+// caller that wants to hold another node.
 func (b balanced) cure(holder *programs.Process) (cure string) {
 	b.T.Helper()
 	replictl := func(args ...string) string {
@@ -146,7 +147,7 @@ func TestAHoldThatALostJournalStrandsEndsByThePrintedCommand(t *testing.T) {
 		b.loseData()
 		b.Must(os.Remove(b.stall))
 		b.Must(os.Remove(work))
-		cure, calls := b.cure(holder), "out out in" // the holder goes on, and begins with before_stop
+		cure, calls := b.cure(holder), "out out in" // the holder continues, and before_stop runs again
 		if givesUp {
 			b.Must(holder.Cmd.Process.Signal(syscall.SIGINT))
 			b.awaitPrinted(holder, "interrupted")

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// runSuite runs it for the topologies with these names. Only names its trials; nil stands for all.
+// runSuite runs the shared driver suite on the named topologies. The argument only selects trials by name, and nil selects all.
 func runSuite(t *testing.T, name, program string, only []string, topologies ...string) {
 	const durable = "appendonly yes\nappendfsync always"
 	for _, topology := range []drivertest.Topology{
@@ -35,7 +35,7 @@ func runSuite(t *testing.T, name, program string, only []string, topologies ...s
 	}
 }
 
-// The whole suite takes too long for the lane integration: see outside_test.go.
+// The whole suite is too slow for the integration lane, so this test runs only three trials. outside_test.go runs them all.
 func TestRedisIsRestartedAndHeldWithoutALoss(t *testing.T) {
 	t.Parallel()
 	runSuite(t, "Redis", testenv.Redis(t), []string{"check", "load", "held"}, "Sentinel")

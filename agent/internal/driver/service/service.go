@@ -1,4 +1,4 @@
-// Package service is the driver of anything that has a systemd unit. It knows only whether that runs.
+// Package service is the generic driver for any server with a systemd unit. It only knows whether the unit is running.
 package service
 
 import (

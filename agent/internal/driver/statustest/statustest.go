@@ -32,7 +32,7 @@ func Open(t *testing.T, kind driver.Kind, c driver.Config) Watcher {
 	return Watcher{opened, t, c.Address}
 }
 
-// Await looks until the facts are as check wants them, and returns them.
+// Await polls Status until check accepts the facts, and returns those facts.
 func (w Watcher) Await(what string, check func(driver.Facts) bool) (f driver.Facts) {
 	w.t.Helper()
 	wait.For(w.t, w.address+" "+what, func() (err error) {
@@ -41,7 +41,7 @@ func (w Watcher) Await(what string, check func(driver.Facts) bool) (f driver.Fac
 		if f, err = w.Status(ctx); err != nil || check(f) {
 			return err
 		}
-		time.Sleep(100 * time.Millisecond) // it only spares the processors
+		time.Sleep(100 * time.Millisecond) // only to save processor time
 		return fmt.Errorf("it is %+v", f)
 	})
 	return f
@@ -53,7 +53,7 @@ func (w Watcher) AwaitStatus(status string, texts ...string) driver.Facts {
 	return w.Await(fmt.Sprintf("is %s with %q", status, texts), func(f driver.Facts) bool { return f.Status == status && hasAll(f.Reason, texts) })
 }
 
-// AwaitObjection waits for an objection that has all of these texts.
+// AwaitObjection waits until UnsafeToStop contains all of these texts.
 func (w Watcher) AwaitObjection(texts ...string) driver.Facts {
 	w.t.Helper()
 	return w.Await(fmt.Sprintf("objects with %q", texts), func(f driver.Facts) bool { return hasAll(f.UnsafeToStop, texts) })
@@ -77,7 +77,7 @@ func Fails(t *testing.T, err error, texts ...string) {
 	}
 }
 
-// Free reports whether a server is HEALTHY, and nothing speaks against its stop.
+// Free reports whether a server is HEALTHY, and can stop safely and without downtime.
 func Free(f driver.Facts) bool {
 	return f.Status == wire.StatusHealthy && f.UnsafeToStop == "" && f.Downtime == ""
 }
@@ -94,7 +94,7 @@ func (n Notes) Set(key, value string) error {
 	return nil
 }
 
-// Warned checks that the driver has noted a warning with all of these texts. Without texts, it must have noted none.
+// Warned checks that the driver has recorded a warning with all of these texts. With no texts, it checks that there is no warning.
 func (n Notes) Warned(t *testing.T, texts ...string) {
 	t.Helper()
 	if noted := n[driver.NoteWarning]; (noted == "") != (len(texts) == 0) || !hasAll(noted, texts) {

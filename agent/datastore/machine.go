@@ -16,31 +16,31 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// For how long the caveats of a setting are kept: not long if there are any, because somebody may be mending them.
+// How long machineCheck caches its result. A result with caveats expires sooner, because an operator may be fixing them.
 const (
 	keepClean   = 30 * time.Second
 	keepCaveats = 2 * time.Second
 )
 
-// setting finds what on the machine stands in the way of built-in actions: a wrong unit, or another instance of the program.
-type setting struct {
+// machineCheck finds problems on the machine that block built-in actions, such as a wrong unit or a second instance of the server.
+type machineCheck struct {
 	file    *config.Datastore
 	systemd *units.Manager
 
-	mu    sync.Mutex // no lock of this package is taken under it
+	mu    sync.Mutex // no other lock of this package is taken while mu is held
 	pid   int
 	until time.Time
 	found []record.Caveat
 }
 
-// caveats is fresh, but keeps its answer for a while.
-func (s *setting) caveats(ctx context.Context, seen *sight) []record.Caveat {
+// caveats returns the problems on the machine. It caches them for a short time, or until the server's PID changes.
+func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []record.Caveat {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if seen.PID != s.pid || time.Now().After(s.until) {
+	if status.PID != s.pid || time.Now().After(s.until) {
 		ctx, cancel := context.WithTimeout(ctx, s.file.Timeout)
 		defer cancel()
-		s.found, s.pid, s.until = s.fresh(ctx, seen), seen.PID, time.Now().Add(keepClean)
+		s.found, s.pid, s.until = s.fresh(ctx, status), status.PID, time.Now().Add(keepClean)
 		if len(s.found) > 0 {
 			s.until = time.Now().Add(keepCaveats)
 		}
@@ -48,7 +48,7 @@ func (s *setting) caveats(ctx context.Context, seen *sight) []record.Caveat {
 	return slices.Clone(s.found)
 }
 
-func (s *setting) fresh(ctx context.Context, seen *sight) (caveats []record.Caveat) {
+func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats []record.Caveat) {
 	var byUnit []string
 	if s.file.Replace.Restart == "" && s.file.Allows("restart", "upgrade") {
 		byUnit = append(byUnit, record.ActionRestart, record.ActionUpgrade)
@@ -58,7 +58,7 @@ func (s *setting) fresh(ctx context.Context, seen *sight) (caveats []record.Cave
 		byUnit = append(byUnit, record.ActionReboot)
 	}
 	if len(byUnit) > 0 {
-		if why := s.wrongUnit(ctx, seen); why != "" {
+		if why := s.wrongUnit(ctx, status); why != "" {
 			caveats = append(caveats, record.Caveat{Code: record.CodeUnsupported, Message: why, Actions: byUnit})
 		}
 	}
@@ -68,15 +68,15 @@ func (s *setting) fresh(ctx context.Context, seen *sight) (caveats []record.Cave
 		}
 	}
 	if s.file.Allows("upgrade", "patch", "reboot") {
-		if why := otherInstances(seen); why != "" {
+		if why := otherInstances(status); why != "" {
 			caveats = append(caveats, record.Caveat{Code: record.CodeSharedMachine, Message: why, Actions: record.MachineActions})
 		}
 	}
 	return caveats
 }
 
-// wrongUnit returns why the unit of the file is not that of the server, or "".
-func (s *setting) wrongUnit(ctx context.Context, seen *sight) string {
+// wrongUnit returns why datastore.unit is not the server's unit, or "".
+func (s *machineCheck) wrongUnit(ctx context.Context, status *serverStatus) string {
 	name := s.file.Unit
 	if name == "" {
 		return ""
@@ -87,19 +87,19 @@ func (s *setting) wrongUnit(ctx context.Context, seen *sight) string {
 		return err.Error() + "; without systemd, name commands in datastore.replace"
 	case !unit.Loaded:
 		return "there is no unit " + name + ", or it is masked; correct datastore.unit"
-	case seen.remote:
+	case status.remote:
 		return "the server at " + s.file.Address + " is not on this machine; correct datastore.address"
-	case seen.PID == 0 || seen.Status == wire.StatusUnavailable || machine.InGroup(seen.PID, unit.Group) || machine.Started(seen.PID) == nil:
+	case status.PID == 0 || status.Status == wire.StatusUnavailable || machine.InGroup(status.PID, unit.Group) || machine.Started(status.PID) == nil:
 		return ""
 	}
-	if right := machine.Service(seen.PID); right != "" {
+	if right := machine.Service(status.PID); right != "" {
 		return fmt.Sprintf("unit %s does not contain the server, which runs in %s; correct datastore.unit", name, right)
 	}
-	return fmt.Sprintf("unit %s does not contain the server (process %d), which was not started by a service", name, seen.PID)
+	return fmt.Sprintf("unit %s does not contain the server (process %d), which was not started by a service", name, status.PID)
 }
 
 // staysDown returns why the server would not start at boot, or "".
-func (s *setting) staysDown(ctx context.Context) string {
+func (s *machineCheck) staysDown(ctx context.Context) string {
 	starts, err := s.systemd.StartsAtBoot(ctx, s.file.Unit)
 	switch {
 	case err != nil:
@@ -111,14 +111,14 @@ func (s *setting) staysDown(ctx context.Context) string {
 }
 
 // otherInstances names the other processes on the machine that run the server's program, or returns "".
-func otherInstances(seen *sight) string {
-	if seen.PID == 0 {
+func otherInstances(status *serverStatus) string {
+	if status.PID == 0 {
 		return ""
 	}
-	others := machine.Instances(seen.PID)
-	for _, address := range seen.Companions {
+	others := machine.Instances(status.PID)
+	for _, address := range status.Companions {
 		if len(others) > 0 {
-			pid, _ := machine.Listener(address) // 0 matches none
+			pid, _ := machine.Listener(address) // after an error pid is 0, which matches no process
 			others = slices.DeleteFunc(others, func(other int) bool { return other == pid })
 		}
 	}
@@ -129,5 +129,5 @@ func otherInstances(seen *sight) string {
 	for _, pid := range others[:min(len(others), 3)] {
 		names = append(names, fmt.Sprintf("process %d (%s)", pid, cmp.Or(machine.Service(pid), "in no service")))
 	}
-	return "the machine has another instance of " + machine.Name(seen.PID) + ": " + strings.Join(names, ", ")
+	return "the machine has another instance of " + machine.Name(status.PID) + ": " + strings.Join(names, ", ")
 }

@@ -1,0 +1,123 @@
+package datastore
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/apt"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/internal/atomicfile"
+)
+
+// pendingWork is the work that must follow a hand-over or a stop. The agent saves it before the hand-over or stop begins.
+type pendingWork struct {
+	Finish     bool              `json:"finish,omitempty"` // true until the driver's Finish has succeeded
+	Notes      map[string]string `json:"notes,omitempty"`
+	AfterStart bool              `json:"after_start,omitempty"`
+	// Stop is the last stop that was ordered.
+	Stop *stop `json:"stop,omitempty"`
+	// Upgrade lists the package changes of the last upgrade that changed anything. A retry of that upgrade finds nothing to
+	// install, but must still check that these changes took effect.
+	Upgrade []apt.Change `json:"upgrade,omitempty"`
+}
+
+// stop records that the agent has ordered a restart or a reboot, or has taken the node out of service for a hold.
+type stop struct {
+	Step    string    `json:"step,omitempty"`     // the step of the run that ordered the stop
+	StartID string    `json:"start_id,omitempty"` // the datastore's start ID before the stop
+	BootID  string    `json:"boot_id,omitempty"`  // the machine's boot ID before the stop; set only for a reboot
+	Held    bool      `json:"held,omitempty"`     // true for a hold: the holder may stop the server until the action rejoin runs
+	RunID   string    `json:"run_id,omitempty"`   // the run ID of the hold
+	Until   time.Time `json:"until"`              // after this time, the agent assumes that the stop will never happen
+	SeenBy  string    `json:"seen_by,omitempty"`  // the ID of the attempt that saw the outcome of the stop
+}
+
+// pending reports whether the stop is still to happen, given the datastore's current start ID. It returns false for a nil stop.
+// The work that follows a stop must wait while the stop is pending.
+func (s *stop) pending(startID string) bool {
+	switch {
+	case s == nil || s.SeenBy != "" || time.Now().After(s.Until):
+		return false
+	case s.Held:
+		return true
+	case s.BootID != "":
+		return s.BootID == machine.BootID()
+	}
+	return s.StartID == startID
+}
+
+// pendingFile stores the pending work on disk. It implements driver.Notes.
+type pendingFile struct {
+	path string
+
+	mu     sync.Mutex   // no other lock is taken while mu is held
+	cached *pendingWork // nil before the file has been read
+}
+
+func newPendingFile(dataDir string) *pendingFile {
+	return &pendingFile{path: filepath.Join(dataDir, "datastore.json")}
+}
+
+// read returns the pending work.
+func (f *pendingFile) read() (pendingWork, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.load()
+}
+
+func (f *pendingFile) load() (pendingWork, error) {
+	if f.cached != nil {
+		return *f.cached, nil
+	}
+	var stored pendingWork
+	text, err := os.ReadFile(f.path)
+	if err == nil && json.Unmarshal(text, &stored) != nil {
+		return pendingWork{}, fmt.Errorf("%s is damaged; check that no hand-over has left writes or failover paused, then remove the file", f.path)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return pendingWork{}, fmt.Errorf("read what is left to do from %s: %w", f.path, err)
+	}
+	f.cached = &stored
+	return stored, nil
+}
+
+// change modifies the pending work, and returns once the result is on disk. After an error, nothing has changed.
+func (f *pendingFile) change(change func(*pendingWork)) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	next, err := f.load()
+	if err != nil {
+		return err
+	}
+	next.Notes = maps.Clone(next.Notes)
+	change(&next)
+	text, _ := json.Marshal(next) // these field types always encode
+	if err := atomicfile.Write(f.path, text, 0o600); err != nil {
+		return fmt.Errorf("write what is left to do: %w", err)
+	}
+	f.cached = &next
+	return nil
+}
+
+// Get implements driver.Notes.
+func (f *pendingFile) Get(key string) string {
+	now, _ := f.read() // cannot fail: the file was read and cached before the driver was called
+	return now.Notes[key]
+}
+
+// Set implements driver.Notes.
+func (f *pendingFile) Set(key, value string) error {
+	return f.change(func(p *pendingWork) {
+		if p.Notes == nil {
+			p.Notes = map[string]string{}
+		}
+		p.Notes[key] = value
+	})
+}

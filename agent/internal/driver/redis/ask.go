@@ -1,0 +1,262 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+)
+
+// ask collects the answers for one status check. It fails only if this node's own server cannot be queried.
+func (r *redis) ask(ctx context.Context) (*answers, error) {
+	own, err := readServer(ctx, r.own())
+	if err != nil {
+		return nil, err
+	}
+	a := &answers{Own: own}
+	if own.isSentinel() {
+		return a, nil
+	}
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	if own.isPrimary() {
+		a.File = fields{}
+		readFile(own.Info.text("config_file"), a.File, 0)
+	} else {
+		r.askPrimary(ctx, a)
+	}
+	switch status := judgeReplication(r.config, a).Status; {
+	case own.Info.is("cluster_enabled"):
+		if status != wire.StatusJoining { // a joining server may not answer CLUSTER commands yet
+			a.Cluster, err = r.askCluster(ctx)
+		}
+	case r.sentinel != nil:
+		a.Sentinel = r.askSentinel(ctx, a, status)
+	}
+	return a, err
+}
+
+// askPrimary queries the primary of a replica, and measures the replica's lag.
+func (r *redis) askPrimary(ctx context.Context, a *answers) {
+	asked := time.Now()
+	var err error
+	if a.Primary, err = r.primaryOf(ctx, a.Own); err != nil {
+		a.PrimaryError = err.Error()
+		return
+	}
+	if !a.Own.streams() {
+		return
+	}
+	history := a.Primary.Info.text("master_replid")
+	a.Lag, a.Behind, err = r.lag.Measure(ctx, r.config.MaxLag, driver.Measurement[int64]{
+		History: history, Position: a.Primary.Info.number("master_repl_offset"), Asked: asked,
+		Applied: func(ctx context.Context) (func(int64) bool, error) {
+			now, err := readInfo(ctx, r.own())
+			return func(offset int64) bool { return now.applied(history, offset) }, err
+		}})
+	if err != nil {
+		a.Behind = "its lag cannot be measured: " + err.Error()
+	}
+}
+
+// primaryOf follows the replication chain upwards from a replica, and returns the answers of the primary at the top.
+// All servers in a chain use the offsets of that primary.
+func (r *redis) primaryOf(ctx context.Context, replica *server) (*server, error) {
+	const longestChain = 4
+	for range longestChain {
+		upstream, err := readServer(ctx, r.servers.Get(replica.upstream()))
+		if err != nil {
+			return nil, fmt.Errorf("its primary %s cannot be asked: %w", replica.upstream(), err)
+		}
+		if upstream.isPrimary() {
+			return upstream, nil
+		}
+		replica = upstream
+	}
+	return nil, fmt.Errorf("none of the %d servers above it is a primary", longestChain)
+}
+
+func readInfo(ctx context.Context, client *goredis.Client) (*server, error) {
+	text, err := client.Info(ctx).Result()
+	if err != nil {
+		return nil, err
+	}
+	return &server{Info: parseFields(text, "\n", ":")}, nil
+}
+
+// readServer reads INFO, the relevant settings, and whether a Sentinel monitors the server, all in one round trip.
+func readServer(ctx context.Context, client *goredis.Client) (*server, error) {
+	const hello = "__sentinel__:hello"
+	pipe := client.Pipeline()
+	info, listeners := pipe.Info(ctx), pipe.PubSubNumSub(ctx, hello)
+	var settings []*goredis.MapStringStringCmd
+	for _, name := range []string{"save", "shutdown-on-sigterm", "min-replicas-to-write"} {
+		settings = append(settings, pipe.ConfigGet(ctx, name))
+	}
+	if _, err := pipe.Exec(ctx); info.Err() != nil || info.Val() == "" {
+		return nil, withKeys(cmp.Or(info.Err(), err, errors.New("INFO is empty")), "datastore")
+	}
+	s := &server{Address: client.Options().Addr, Info: parseFields(info.Val(), "\n", ":"), Watched: listeners.Val()[hello] > 0}
+	if err := listeners.Err(); err != nil {
+		s.WatchedError = err.Error()
+	}
+	if settings[0].Err() == nil {
+		s.Settings = fields{}
+		for _, setting := range settings {
+			maps.Copy(s.Settings, setting.Val())
+		}
+	}
+	return s, nil
+}
+
+// withKeys extends an authentication error with the config keys that the operator should check. Other errors pass unchanged.
+func withKeys(err error, below string) error {
+	if goredis.HasErrorPrefix(err, "NOAUTH") || goredis.HasErrorPrefix(err, "WRONGPASS") {
+		return fmt.Errorf("%w; check %s.user and %[2]s.password", err, below)
+	}
+	return err
+}
+
+// readFile reads the first word of each setting in a redis.conf and in the files that it includes. It skips unreadable files.
+func readFile(path string, into fields, depth int) {
+	const maxDepth, maxSize = 5, 4 << 20
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxSize || depth > maxDepth {
+		return
+	}
+	text, _ := os.ReadFile(path)
+	for line := range strings.Lines(string(text)) {
+		if line[0] == '#' {
+			continue
+		}
+		words := strings.Fields(line)
+		if len(words) < 2 {
+			continue
+		}
+		name, value := strings.ToLower(words[0]), strings.Trim(words[1], `"'`)
+		if name != "include" {
+			into[strings.Replace(name, "slaveof", "replicaof", 1)] = strings.ToLower(value)
+			continue
+		}
+		included, _ := filepath.Glob(value)
+		for _, file := range included {
+			readFile(file, into, depth+1)
+		}
+	}
+}
+
+// askCluster reads the server's view of the cluster. If the server owns slots, askCluster also reads the priorities of its replicas.
+func (r *redis) askCluster(ctx context.Context) (*cluster, error) {
+	// This query has its own timeout, because a hung primary may have used up the time in ctx.
+	ownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	c, err := r.readCluster(ownCtx)
+	if err != nil || c.self.firstSlot < 0 {
+		return c, err
+	}
+	up := slices.DeleteFunc(c.promotable(), func(m member) bool { return m.down() })
+	replicas := driver.Each(up, func(m member) *server {
+		replica, _ := readInfo(ctx, r.servers.Get(m.address)) // nil if the replica is unreachable
+		return replica
+	})
+	c.Priorities = map[string]string{}
+	for i, replica := range replicas {
+		if replica != nil {
+			c.Priorities[up[i].address] = replica.Info.text("slave_priority")
+		}
+	}
+	return c, nil
+}
+
+func (r *redis) readCluster(ctx context.Context) (*cluster, error) {
+	pipe := r.own().Pipeline()
+	info, nodes := pipe.ClusterInfo(ctx), pipe.ClusterNodes(ctx)
+	if _, err := pipe.Exec(ctx); err != nil {
+		return nil, err
+	}
+	c := &cluster{Info: parseFields(info.Val(), "\n", ":"), Nodes: strings.Split(strings.TrimSpace(nodes.Val()), "\n")}
+	return c, c.parse()
+}
+
+// askSentinel queries the Sentinel, and finds this server and its primary among the Sentinel's entries. The argument status is the
+// server's status so far.
+func (r *redis) askSentinel(ctx context.Context, a *answers, status string) *sentinelAnswers {
+	s := &sentinelAnswers{Address: r.sentinel.address, OwnEntry: -1}
+	var err error
+	if s.Group, err = r.sentinel.group(ctx); err != nil {
+		s.Error = err.Error()
+		return s
+	}
+	entries := s.Group.entries()
+	s.OwnEntry = r.find(ctx, entries, a.Own)
+	if a.Own.isPrimary() && s.OwnEntry <= 0 || !a.Own.isPrimary() && status == wire.StatusHealthy {
+		s.OtherPrimary = r.find(ctx, entries[:1], a.primary()) < 0
+	}
+	return s
+}
+
+// find returns the index of the server s among Sentinel's entries, or -1. It compares run IDs. Sentinel takes seconds to learn the
+// run ID of a restarted server, so if no entry matches, find queries the listed servers directly.
+func (r *redis) find(ctx context.Context, entries []fields, s *server) int {
+	if at := slices.IndexFunc(entries, func(entry fields) bool { return entry["runid"] == s.Info.text("run_id") }); at >= 0 {
+		return at
+	}
+	return slices.Index(driver.Each(entries, func(entry fields) bool {
+		theirs, err := readInfo(ctx, r.servers.Get(entry.address()))
+		return err == nil && theirs.Info.text("run_id") == s.Info.text("run_id")
+	}), true)
+}
+
+// sentinel is the client of the Sentinel in datastore.sentinel.
+type sentinel struct {
+	client  *goredis.Client
+	address string
+	name    string // the primary's name in Sentinel; may be empty if the Sentinel monitors only one primary
+}
+
+func (s *sentinel) list(ctx context.Context, args ...any) (all []fields, err error) {
+	command := goredis.NewMapStringStringSliceCmd(ctx, append([]any{"SENTINEL"}, args...)...)
+	if err := s.client.Process(ctx, command); err != nil {
+		return nil, fmt.Errorf("the Sentinel at %s cannot be asked: %w", s.address, withKeys(err, "datastore.sentinel"))
+	}
+	for _, item := range command.Val() {
+		all = append(all, item)
+	}
+	return all, nil
+}
+
+func (s *sentinel) group(ctx context.Context) (*group, error) {
+	primaries, err := s.list(ctx, "MASTERS")
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, primary := range primaries {
+		names = append(names, primary["name"])
+	}
+	primaries = slices.DeleteFunc(primaries, func(f fields) bool { return s.name != "" && f["name"] != s.name })
+	if len(primaries) != 1 {
+		return nil, fmt.Errorf("the Sentinel at %s watches %q; set datastore.sentinel.name to the one of this server", s.address, names)
+	}
+	g := &group{Primary: primaries[0]}
+	if g.Replicas, err = s.list(ctx, "REPLICAS", g.Primary.text("name")); err != nil {
+		return nil, err
+	}
+	if g.Sentinels, err = s.list(ctx, "SENTINELS", g.Primary.text("name")); err != nil {
+		return nil, err
+	}
+	if err := s.client.Do(ctx, "SENTINEL", "CKQUORUM", g.Primary.text("name")).Err(); err != nil {
+		g.QuorumError = err.Error()
+	}
+	return g, nil
+}

@@ -1,0 +1,224 @@
+package redis
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// answers holds everything that one status check has found out. The fields are exported so that tests can record them as JSON.
+type answers struct {
+	Own  *server
+	File fields `json:",omitempty"` // the settings in redis.conf; read only for a primary
+
+	// These fields are set only for a replica.
+	Primary      *server    `json:",omitempty"` // nil if the primary is unreachable
+	PrimaryError string     `json:",omitempty"` // why the primary is unreachable
+	Lag          *agent.Lag `json:",omitempty"` // nil if the lag is unknown
+	Behind       string     `json:",omitempty"` // describes the lag, unless it is known to be within max_lag
+
+	Cluster  *cluster         `json:",omitempty"` // nil outside Redis Cluster, and while the server is JOINING
+	Sentinel *sentinelAnswers `json:",omitempty"` // nil if the driver uses no Sentinel
+}
+
+// primary returns the answers of the primary, which may be this server. It returns nil if the primary is unreachable.
+func (a *answers) primary() *server {
+	if a.Own.isPrimary() {
+		return a.Own
+	}
+	return a.Primary
+}
+
+// judge turns the answers of a status check into facts. It sends no requests.
+func judge(c driver.Config, a *answers) driver.Facts {
+	own := a.Own
+	if own.isSentinel() {
+		return driver.Facts{Unsupported: "this is a Sentinel; write its server into datastore.address, and it into datastore.sentinel"}
+	}
+	f := judgeReplication(c, a)
+	identify(c, a, &f)
+	missing := 0
+	switch {
+	case own.Info.is("cluster_enabled"):
+		missing = judgeCluster(a.Cluster, &f)
+	case a.Sentinel != nil:
+		missing = judgeSentinel(own, a.Sentinel, &f)
+	case own.Watched:
+		f.Unsupported, f.UnsupportedErr = noSentinel, ErrNoSentinel
+	case own.WatchedError != "" && f.Duty == driver.CannotHandOver:
+		f.Loss = agent.JoinReasons(f.Loss,
+			fmt.Sprintf("nobody knows whether a Sentinel would replace this primary (%s); allow PUBSUB NUMSUB for the driver", own.WatchedError))
+	}
+	if a.Primary != nil && f.Status == wire.StatusHealthy {
+		a.Primary.judgeSpare(&f, missing, c.MaxLag)
+	}
+	return f
+}
+
+// judgeReplication returns the facts that do not depend on Sentinel or Cluster.
+func judgeReplication(c driver.Config, a *answers) (f driver.Facts) {
+	own := a.Own
+	f.Info = agent.Info{Status: wire.StatusHealthy, Role: roleSecondary, StartID: own.Info.text("run_id"), StoreID: c.Address,
+		StoreVersion: cmp.Or(own.Info.text("valkey_version"), own.Info.text("redis_version")),
+		Shards:       []agent.Shard{{ID: cmp.Or(c.Options["shard"], "data")}},
+		Attributes:   map[string]any{"topology": "replication", "persistence": own.persistence()}}
+	if own.Info.is("loading") {
+		f.Degrade(wire.StatusJoining, "it is loading its data")
+	}
+	own.judgePersistence(&f)
+	if own.isPrimary() {
+		f.Role, f.Shards[0].Lag = record.RolePrimary, driver.Seconds(0)
+		own.judgePrimary(a.File, &f)
+	} else {
+		judgeReplica(a, &f)
+	}
+	f.Shards[0].Role = f.Role
+	return f
+}
+
+// judgePrimary judges a primary as in plain replication. With Sentinel or Cluster, a later step corrects the duty, because both
+// also know about replicas that are down.
+func (s *server) judgePrimary(file fields, f *driver.Facts) {
+	f.Duty, f.Loss = driver.Alone, s.loss(file)
+	if len(s.replicas()) > 0 || s.Info.is("repl_backlog_active") { // the backlog outlasts the last replica, by default for an hour
+		f.Duty = driver.CannotHandOver
+	}
+	for _, replica := range s.replicas() {
+		if replica["state"] != "online" {
+			f.MarkUnsafe("replica %s is copying all data from it", replica.address())
+		}
+	}
+	if state := s.Info.text("master_failover_state"); state != "" && state != "no-failover" {
+		f.MarkUnsafe("somebody's FAILOVER is under way")
+	}
+}
+
+// judgeReplica judges a replica by its connection to the primary and by its lag.
+func judgeReplica(a *answers, f *driver.Facts) {
+	own := a.Own
+	f.Attributes["primary"], f.Attributes["priority"] = own.upstream(), own.Info.number("slave_priority")
+	switch {
+	case a.Primary == nil:
+		f.Degrade(wire.StatusUnhealthy, "%s", a.PrimaryError)
+		f.MarkUnsafe("its primary does not answer, so it may have writes that no other server has")
+	case own.Info.is("master_sync_in_progress"):
+		f.Degrade(wire.StatusJoining, "it is copying all data from %s", own.upstream())
+	case !own.streams():
+		f.Degrade(wire.StatusUnhealthy, "it is not connected to its primary %s", own.upstream())
+	default:
+		f.Shards[0].Lag = a.Lag
+		if a.Behind != "" {
+			f.Degrade(wire.StatusUnhealthy, "%s", a.Behind)
+		}
+	}
+}
+
+// judgeSpare judges whether the primary s can do without one of its healthy replicas. The argument missing is the number of
+// replicas that Sentinel or Cluster reports as down.
+func (s *server) judgeSpare(f *driver.Facts, missing int, maxLag time.Duration) {
+	others, unhealthy := -1, 0
+	for _, replica := range s.replicas() {
+		if replica["state"] == "online" && replica.number("lag") <= max(1, int64(maxLag.Seconds())) {
+			others++
+		} else {
+			unhealthy++
+		}
+	}
+	others, missing = max(others, 0), max(missing, unhealthy)
+	needed := int(s.Settings.number("min-replicas-to-write"))
+	switch {
+	case missing > 0 && others < max(needed, 1):
+		f.MarkUnsafe("its primary needs it: of its other replicas %d are well, and %d are down or behind", others, missing)
+	case others < needed:
+		f.Downtime = fmt.Sprintf("its primary has min-replicas-to-write %d, and refuses writes without it", needed)
+	}
+}
+
+// candidate is a replica that may become the primary.
+type candidate struct {
+	address  string
+	priority int64
+	offset   int64
+	err      error // why the replica cannot take over now, or nil
+}
+
+// judgeCandidate judges whether the replica at address is connected to the primary and has all of its writes.
+func judgeCandidate(primary, replica *server, address string) candidate {
+	c := candidate{address: address, priority: replica.Info.number("slave_priority"), offset: replica.Info.number("slave_repl_offset")}
+	switch {
+	case replica.isPrimary() || replica.Info.text("master_link_status") != "up" || replica.Info.text("master_replid") != primary.Info.text("master_replid"):
+		c.err = fmt.Errorf("replica %s is not connected", address)
+	case c.offset < primary.Info.number("master_repl_offset"):
+		c.err = fmt.Errorf("replica %s is behind", address)
+	}
+	return c
+}
+
+// identify sets the product, the marks and the members. With Sentinel or Cluster, a later step sets a more complete member list.
+func identify(c driver.Config, a *answers, f *driver.Facts) {
+	own, primary := a.Own, a.primary()
+	product := "Redis"
+	if own.Info.text("valkey_version") != "" {
+		product = "Valkey"
+	}
+	switch {
+	case own.Info.is("cluster_enabled"):
+		f.SetProduct(product, driver.Release(f.StoreVersion), "Cluster")
+		return
+	case a.Sentinel != nil || own.Watched:
+		f.SetProduct(product, driver.Release(f.StoreVersion), "with Sentinel")
+	default:
+		f.SetProduct(product, driver.Release(f.StoreVersion))
+	}
+	if primary == nil || len(primary.replicas()) == 0 { // no marks yet: the replication ID changes when the first replica connects
+		return
+	}
+	for _, name := range []string{"master_replid", "master_replid2"} { // master_replid2 is the ID from before the last failover
+		if id := primary.Info.text(name); strings.Trim(id, "0") != "" {
+			f.Marks = append(f.Marks, short(id))
+		}
+	}
+	f.Members = []record.Member{{ID: driver.PrimaryID, Address: primary.Address}}
+	if own.isPrimary() {
+		f.MemberID = driver.PrimaryID
+	}
+	_, port, _ := net.SplitHostPort(c.Address)
+	for _, replica := range primary.replicas() {
+		f.Members = append(f.Members, record.Member{ID: replica.address()})
+		if !own.isPrimary() && (replica["port"] == port || replica["port"] == own.Info.text("tcp_port")) && driver.IsLocal(replica["ip"]) {
+			f.MemberID = replica.address()
+		}
+	}
+}
+
+// short returns a prefix of a random ID that is long enough to be unique.
+func short(id string) string { return id[:min(len(id), 12)] }
+
+// bestCandidate returns the address of the caught-up replica with the best priority. As in Sentinel, a lower number is better, and
+// a replica with priority 0 is never chosen. The higher offset breaks a tie.
+func bestCandidate(candidates []candidate) (string, error) {
+	var eligible []candidate
+	reasons := []error{errors.New("no replica can take over")}
+	for _, c := range candidates {
+		if c.err != nil {
+			reasons = append(reasons, c.err)
+		} else if c.priority > 0 {
+			eligible = append(eligible, c)
+		}
+	}
+	if len(eligible) == 0 {
+		return "", errors.Join(reasons...)
+	}
+	return slices.MinFunc(eligible, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(b.offset, a.offset))
+	}).address, nil
+}

@@ -1,0 +1,264 @@
+package redis
+
+import (
+	"errors"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const noPersistence = "a primary without persistence"
+
+// states has the expected facts for each recording in testdata. record_test.go shows how each state comes about.
+var states = map[string]recorded.Want{
+	"primary":                {Role: "PRIMARY", Duty: driver.CannotHandOver},
+	"primary-syncing":        {Duty: driver.CannotHandOver, UnsafeToStop: "is copying all data from it"},
+	"primary-without-rights": {Duty: driver.CannotHandOver, Loss: "allow CONFIG GET…NOPERM…allow PUBSUB NUMSUB"},
+	"replica":                {Role: "SECONDARY"},
+	"replica-behind":         {Status: wire.StatusUnhealthy, Reason: "has not yet applied"},
+	"replica-syncing":        {Status: wire.StatusJoining, Reason: "copying all data from"},
+	"replica-primary-dead":   {Status: wire.StatusUnhealthy, Reason: "cannot be asked…refused", UnsafeToStop: "writes that no other server has"},
+	"valkey-alone":           {Duty: driver.Alone, Loss: noPersistence},
+
+	"sentinel-primary":        {Role: "PRIMARY", Duty: driver.CanHandOver},
+	"sentinel-replica":        {Role: "SECONDARY"},
+	"sentinel-last-replica":   {UnsafeToStop: "its primary needs it…1 are down"},
+	"sentinel-one-down":       {Duty: driver.CanHandOver, UnsafeToStop: "the others have none to spare"},
+	"sentinel-no-quorum":      {Duty: driver.CanHandOver, UnsafeToStop: "could not fail over: NOQUORUM"},
+	"sentinel-second-primary": {Status: wire.StatusUnhealthy, Role: "RECOVERING", Reason: "but Sentinel names", UnsafeToStop: "role is not settled"},
+	"sentinel-unreachable": {Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Reason: "the Sentinel at…refused",
+		UnsafeToStop: "whether Sentinel could fail over"},
+
+	"cluster-primary":       {Role: "PRIMARY", Duty: driver.CanHandOver, Loss: noPersistence},
+	"cluster-replica":       {Role: "SECONDARY"},
+	"cluster-priority-0":    {Duty: driver.CannotHandOver, Loss: noPersistence},
+	"cluster-no-replica-up": {Duty: driver.CanHandOver, Loss: noPersistence},
+	"cluster-moving-slot":   {Duty: driver.CanHandOver, Loss: noPersistence, UnsafeToStop: "slots are moving"},
+	"cluster-last-replica":  {UnsafeToStop: "its primary needs it…1 are down"},
+	"cluster-new-server":    {Status: wire.StatusNotInCluster, Reason: "has met no other server"},
+	"cluster-shard-dead": {Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Loss: noPersistence, Reason: "CLUSTERDOWN",
+		UnsafeToStop: "its failover needs the votes"},
+}
+
+// judgeRecording applies the changes to a recording, and returns the facts for the result.
+func judgeRecording(t *testing.T, name string, changes ...func(*answers)) driver.Facts {
+	t.Helper()
+	a := recorded.Load[*answers](t, name)
+	for _, change := range changes {
+		change(a)
+	}
+	if a.Cluster != nil {
+		if err := a.Cluster.parse(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return judge(driver.Config{Login: driver.Login{Address: a.Own.Address}, MaxLag: 5 * time.Second}, a)
+}
+
+func TestEachRecordedStateIsJudged(t *testing.T) {
+	for name, want := range states {
+		t.Run(name, func(t *testing.T) { want.Check(t, judgeRecording(t, name)) })
+	}
+}
+
+func withInfo(changed fields) func(*answers) {
+	return func(a *answers) { maps.Copy(a.Own.Info, changed) }
+}
+
+func withSettings(changed fields) func(*answers) {
+	return func(a *answers) { maps.Copy(a.primary().Settings, changed) }
+}
+
+// withNodes replaces a regular expression in each line of CLUSTER NODES.
+func withNodes(pattern, replacement string) func(*answers) {
+	return func(a *answers) {
+		for i, line := range a.Cluster.Nodes {
+			a.Cluster.Nodes[i] = regexp.MustCompile(pattern).ReplaceAllString(line, replacement)
+		}
+	}
+}
+
+func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
+	type want = recorded.Want
+	diskFailed := want{Status: wire.StatusUnhealthy, Reason: "cannot write its data", UnsafeToStop: "not on the disk"}
+	for _, row := range []struct {
+		name, recording string
+		change          func(*answers)
+		want            want
+	}{
+		{"the address belongs to a Sentinel", "primary", withInfo(fields{"redis_mode": "sentinel"}), want{Unsupported: "this is a Sentinel"}},
+		{"loading", "replica", withInfo(fields{"loading": "1"}), want{Status: wire.StatusJoining, Reason: "loading its data"}},
+		{"a snapshot failed", "replica", withInfo(fields{"rdb_last_bgsave_status": "err"}), diskFailed},
+		{"a snapshot failed, but the AOF has the data", "replica", withInfo(fields{"rdb_last_bgsave_status": "err", "aof_enabled": "1"}), want{}},
+		{"an AOF write failed", "replica", withInfo(fields{"aof_enabled": "1", "aof_last_write_status": "err"}), diskFailed},
+		{"an AOF rewrite is running", "replica", withInfo(fields{"aof_enabled": "1", "aof_rewrite_in_progress": "1"}), want{UnsafeToStop: "refuse to exit"}},
+		{"an AOF rewrite is scheduled", "replica", withInfo(fields{"aof_enabled": "1", "aof_rewrite_scheduled": "1"}), want{UnsafeToStop: "refuse to exit"}},
+
+		{"only the AOF is on", "valkey-alone", withInfo(fields{"aof_enabled": "1"}), want{Duty: driver.Alone}},
+		{"SIGTERM saves", "valkey-alone", withSettings(fields{"shutdown-on-sigterm": "save"}), want{Duty: driver.Alone}},
+		{"SIGTERM does not save", "primary", withSettings(fields{"shutdown-on-sigterm": "nosave"}), want{Duty: driver.CannotHandOver, Loss: noPersistence}},
+		{"redis.conf turns the AOF on", "primary", func(a *answers) { a.File["appendonly"] = "yes" },
+			want{Duty: driver.CannotHandOver, Loss: "its file has appendonly yes"}},
+		{"redis.conf makes the primary a replica", "primary", func(a *answers) { a.File["replicaof"] = "127.0.0.1" },
+			want{Duty: driver.CannotHandOver, Loss: "would drop its data"}},
+		{"redis.conf has replicaof no one", "primary", func(a *answers) { a.File["replicaof"] = "no" }, want{Duty: driver.CannotHandOver}},
+		{"the replicas have just left", "primary", withInfo(fields{"slave0": "", "slave1": ""}), want{Duty: driver.CannotHandOver}},
+		{"FAILOVER is running", "primary", withInfo(fields{"master_failover_state": "waiting-for-sync"}),
+			want{Duty: driver.CannotHandOver, UnsafeToStop: "FAILOVER is under way"}},
+
+		{"the link is down", "replica", withInfo(fields{"master_link_status": "down"}), want{Status: wire.StatusUnhealthy, Reason: "not connected"}},
+		{"the only replica", "replica", func(a *answers) { delete(a.Primary.Info, "slave1") }, want{}},
+		{"the other replica is silent", "replica", func(a *answers) { a.Primary.Info["slave1"] += ",lag=6" }, want{UnsafeToStop: "its primary needs it"}},
+		{"the other replica is at max_lag", "replica", func(a *answers) { a.Primary.Info["slave1"] += ",lag=5" }, want{}},
+		{"the other replica is syncing", "replica", func(a *answers) { a.Primary.Info["slave1"] += ",state=wait_bgsave" },
+			want{UnsafeToStop: "its primary needs it"}},
+		{"writes need one replica", "replica", withSettings(fields{"min-replicas-to-write": "1"}), want{}},
+		{"writes need both replicas", "replica", withSettings(fields{"min-replicas-to-write": "2"}), want{Downtime: "min-replicas-to-write 2"}},
+
+		{"the Sentinel is not configured", "sentinel-primary", func(a *answers) { a.Sentinel = nil }, want{Unsupported: "set datastore.sentinel"}},
+		{"Sentinel is failing over", "sentinel-replica", func(a *answers) { a.Sentinel.Group.Primary["flags"] += ",failover_in_progress" },
+			want{UnsafeToStop: "a failover by Sentinel"}},
+		{"Sentinel names another primary", "sentinel-replica", func(a *answers) { a.Sentinel.OtherPrimary = true },
+			want{Status: wire.StatusUnhealthy, Reason: "does not yet agree on the primary"}},
+		{"Sentinel does not list the replica", "sentinel-replica", func(a *answers) { a.Sentinel.OwnEntry = -1 },
+			want{Status: wire.StatusUnhealthy, Reason: "does not yet count it"}},
+		{"Sentinel considers the replica down", "sentinel-replica", func(a *answers) { a.Sentinel.Group.entries()[a.Sentinel.OwnEntry]["flags"] += ",s_down" },
+			want{Status: wire.StatusUnhealthy, Reason: "does not yet count it"}},
+		{"one of five Sentinels is down", "sentinel-one-down", func(a *answers) {
+			a.Sentinel.Group.Sentinels = append(a.Sentinel.Group.Sentinels, fields{"flags": "sentinel"}, fields{"flags": "sentinel"})
+		}, want{Duty: driver.CanHandOver}},
+		{"one of four Sentinels is down", "sentinel-one-down", func(a *answers) {
+			a.Sentinel.Group.Sentinels = append(a.Sentinel.Group.Sentinels, fields{"flags": "sentinel"})
+		}, want{Duty: driver.CanHandOver, UnsafeToStop: "none to spare"}},
+		{"Sentinel knows no replica", "sentinel-primary", func(a *answers) { a.Sentinel.Group.Replicas, a.Own.Info["slave0"] = nil, "" }, want{Duty: driver.Alone}},
+		{"Sentinel may promote no replica", "sentinel-primary", func(a *answers) {
+			for _, replica := range a.Sentinel.Group.Replicas {
+				replica["slave-priority"] = "0"
+			}
+		}, want{Duty: driver.CannotHandOver}},
+
+		{"a cluster member is loading", "cluster-replica", func(a *answers) { a.Own.Info["loading"], a.Cluster = "1", nil },
+			want{Status: wire.StatusJoining, Reason: "loading its data"}},
+		{"the shard has no replica", "cluster-primary", withNodes(".* slave .*", ""), want{Duty: driver.Alone, Loss: noPersistence}},
+		{"all replicas have nofailover", "cluster-primary", withNodes(" slave ", " slave,nofailover "), want{Duty: driver.CannotHandOver, Loss: noPersistence}},
+		{"a primary has no slots", "cluster-primary", withNodes(" 0-5460", ""), want{}},
+	} {
+		t.Run(row.name, func(t *testing.T) { row.want.Check(t, judgeRecording(t, row.recording, row.change)) })
+	}
+}
+
+// Redis reports this role only between loading its data and its first cron tick, which is too short to record.
+func TestAReplicaThatStillCallsItselfAMasterAfterItsStartIsNotHealthy(t *testing.T) {
+	f := judgeRecording(t, "cluster-replica", func(a *answers) { a.Own.Info["role"], a.Primary = "master", nil })
+	recorded.Want{Status: wire.StatusUnhealthy, Role: roleSecondary, Reason: "not connected to its primary yet"}.Check(t, f)
+	recorded.Text(t, "the shard's role", f.Shards[0].Role, roleSecondary)
+}
+
+func TestAPrimaryAndItsReplicaReportTheSameDatastoreAndShard(t *testing.T) {
+	for prefix, shard := range map[string]string{"": "data", "sentinel-": "orders", "cluster-": "slot-0"} {
+		primary, replica := judgeRecording(t, prefix+"primary"), judgeRecording(t, prefix+"replica")
+		if len(primary.Marks) == 0 || !slices.Equal(primary.Marks, replica.Marks) {
+			t.Errorf("%s: want the same marks; got %v and %v", shard, primary.Marks, replica.Marks)
+		}
+		if primary.Shards[0].ID != shard || replica.Shards[0].ID != shard {
+			t.Errorf("want the shard %s; got %v and %v", shard, primary.Shards, replica.Shards)
+		}
+		if !slices.ContainsFunc(primary.Members, func(m record.Member) bool { return m.ID == replica.MemberID }) {
+			t.Errorf("%s: want %q among the primary's members; got %v", shard, replica.MemberID, primary.Members)
+		}
+	}
+}
+
+func TestAClusterNeedsAMajorityOfItsPrimaries(t *testing.T) {
+	if shards := judgeRecording(t, "cluster-primary").Shards; len(shards) != 2 || shards[1].ID != "votes" || shards[1].MinHealthyCopies != 2 {
+		t.Errorf("want a shard votes that needs 2 copies; got %+v", shards)
+	}
+}
+
+func TestOnlyAConnectedReplicaWithAllWritesMayTakeOver(t *testing.T) {
+	for _, row := range []struct {
+		name    string
+		info    fields
+		want    string
+		applied bool
+	}{
+		{"as recorded", nil, "is behind", false},
+		{"caught up", fields{"slave_repl_offset": "1000000"}, "", true},
+		{"disconnected", fields{"slave_repl_offset": "1000000", "master_link_status": "down"}, "is not connected", true},
+		{"replica of another primary", fields{"slave_repl_offset": "1000000", "master_replid": "other"}, "is not connected", false},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			a := recorded.Load[*answers](t, "replica-behind")
+			maps.Copy(a.Own.Info, row.info)
+			recorded.Error(t, judgeCandidate(a.Primary, a.Own, a.Own.Address).err, row.want)
+			if got := a.Own.applied(a.Primary.Info.text("master_replid"), a.Primary.Info.number("master_repl_offset")); got != row.applied {
+				t.Errorf("want applied %v; got %v", row.applied, got)
+			}
+		})
+	}
+}
+
+func TestTheSuccessorInAClusterIsChosenByPriorityAndThenByOffset(t *testing.T) {
+	behind := errors.New("a is behind")
+	for _, row := range []struct {
+		candidates []candidate
+		want, err  string
+	}{
+		{[]candidate{{"a", 100, 9, nil}, {"b", 10, 8, nil}}, "b", ""},
+		{[]candidate{{"a", 100, 8, nil}, {"b", 100, 9, nil}}, "b", ""},
+		{[]candidate{{"a", 1, 7, behind}, {"b", 0, 9, nil}, {"c", 100, 8, nil}}, "c", ""},
+		{[]candidate{{"a", 1, 7, behind}, {"b", 0, 9, nil}}, "", "no replica can take over…a is behind"},
+	} {
+		got, err := bestCandidate(row.candidates)
+		recorded.Text(t, "the successor", got, row.want)
+		recorded.Error(t, err, row.err)
+	}
+}
+
+func TestAHandOverBySentinelNeedsAPromotableReplicaThatIsUp(t *testing.T) {
+	g := recorded.Load[*answers](t, "sentinel-last-replica").Sentinel.Group
+	up, err := g.candidates()
+	if err != nil || len(up) != 1 || up[0].address() != "127.0.0.1:7002" {
+		t.Fatalf("want only the replica at port 7002; got %v, %v", up, err)
+	}
+	up[0]["slave-priority"] = "0"
+	_, err = g.candidates()
+	recorded.Error(t, err, "no replica that is up")
+}
+
+func TestWritesStayPausedWhileSentinelMayFailOver(t *testing.T) {
+	now := time.Now()
+	for _, row := range []struct {
+		flags   string
+		riskFor time.Duration
+		want    bool
+	}{
+		{"", time.Second, false},
+		{",s_down", time.Second, true},
+		{",s_down", -time.Second, false},
+		{",failover_in_progress", -time.Second, true},
+	} {
+		g := recorded.Load[*answers](t, "sentinel-primary").Sentinel.Group
+		g.Primary["flags"] += row.flags
+		if got := g.mayFailOver(now.Add(row.riskFor), now); got != row.want {
+			t.Errorf("want %+v; got %v", row, got)
+		}
+	}
+}
+
+func TestASentinelIsRecognizedByItsProgramOrTitle(t *testing.T) {
+	for title, want := range map[string]bool{"valkey-sentinel *:26379": true, "redis-server *:26379 [sentinel]": true,
+		"redis-server *:6379": false, "other --sentinel": false} {
+		if got := Kind.IsCompanion(strings.Fields(title)[0], title); got != want {
+			t.Errorf("%s: want %v; got %v", title, want, got)
+		}
+	}
+}
