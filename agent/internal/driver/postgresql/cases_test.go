@@ -23,7 +23,7 @@ import (
 
 const maxLag = time.Second
 
-// inVersions runs a test with a new primary of the oldest version, of Debian's, and of the newest.
+// inVersions runs a test on the oldest supported version, on Debian's version and on the newest version, each with a new primary.
 func inVersions(t *testing.T, test func(t *testing.T, l *lab, primary *member)) {
 	for _, version := range []string{"12", "debian", "18"} {
 		t.Run(version, func(t *testing.T) {
@@ -83,8 +83,8 @@ func TestASlotShowsAMemberThatIsAway(t *testing.T) {
 	})
 }
 
-// line passes connections on to an address. Those with a number up to dead pass nothing, and stay open.
-type line struct {
+// proxy forwards TCP connections, and numbers them from 1. Connections whose number is at most dead stay open but forward no data.
+type proxy struct {
 	address      string
 	opened, dead atomic.Int64
 }
@@ -93,11 +93,11 @@ type writerFunc func([]byte) (int, error)
 
 func (w writerFunc) Write(data []byte) (int, error) { return w(data) }
 
-func newLine(l *lab, to string) *line {
+func newProxy(l *lab, to string) *proxy {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	l.Must(err)
 	l.Cleanup(func() { _ = listener.Close() })
-	w := &line{address: listener.Addr().String()}
+	w := &proxy{address: listener.Addr().String()}
 	pass := func(number int64, from, to net.Conn) {
 		defer to.Close()
 		_, _ = io.Copy(writerFunc(func(data []byte) (int, error) {
@@ -123,19 +123,19 @@ func newLine(l *lab, to string) *line {
 	return w
 }
 
-func TestAStandbyOnADeadLineIsNotHealthy(t *testing.T) {
+func TestAStandbyOnADeadConnectionIsNotHealthy(t *testing.T) {
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
-		line := newLine(l, primary.address)
-		standby := l.standby(line.address, false, "")
+		proxy := newProxy(l, primary.address)
+		standby := l.standby(proxy.address, false, "")
 		seen := standby.driver()
-		seen.Await("is well", statustest.Free)
+		seen.Await("is healthy", statustest.Free)
 
-		line.dead.Store(1 << 30)
+		proxy.dead.Store(1 << 30)
 		if f := seen.AwaitStatus(wire.StatusUnhealthy, "cannot be asked"); f.Shards[0].Lag != nil || f.UnsafeToStop == "" {
 			t.Errorf("want no lag, and an objection; got %+v", f)
 		}
 
-		line.dead.Store(line.opened.Load()) // as after a firewall has lost its table
+		proxy.dead.Store(proxy.opened.Load()) // only existing connections are dead, as if a firewall had lost its state
 		primary.write()
 		if f := seen.AwaitStatus(wire.StatusUnhealthy, "behind"); f.Shards[0].Lag.Value < maxLag.Seconds() {
 			t.Errorf("want a lag above max_lag; got %+v", f.Shards[0].Lag)
@@ -143,18 +143,18 @@ func TestAStandbyOnADeadLineIsNotHealthy(t *testing.T) {
 		if f := standby.driver().AwaitStatus(wire.StatusUnhealthy, "not yet applied"); f.Shards[0].Lag != nil {
 			t.Errorf("want a new agent to know no lag; got %+v", f.Shards[0].Lag)
 		}
-		line.dead.Store(0)
-		seen.Await("is well", statustest.Free)
+		proxy.dead.Store(0)
+		seen.Await("is healthy", statustest.Free)
 	})
 }
 
 func TestHalfARecordIsNoLag(t *testing.T) {
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		standby := l.standby(primary.address, false, "")
-		primary.sql("BEGIN") // its connection is kept
+		primary.sql("BEGIN") // the transaction stays open, because sql reuses the connection
 		wait.Until(t, "the log ends in the middle of a record", func() bool {
 			primary.sql("SELECT pg_logical_emit_message(true, 'test', repeat('x', 30000))")
-			time.Sleep(time.Second) // for the writer of the log
+			time.Sleep(time.Second) // let the WAL writer flush
 			return standby.sql("SELECT pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn()") == "t"
 		})
 		if f, err := standby.driver().Status(t.Context()); err != nil || f.Status != wire.StatusHealthy {
@@ -168,16 +168,16 @@ func TestADelayIsNoLagButAPauseIs(t *testing.T) {
 		standby := l.standby(primary.address, false, "recovery_min_apply_delay = 1h")
 		primary.write()
 		delayed := func(f driver.Facts) bool { return statustest.Free(f) && f.Shards[0].Lag.Value >= 3600 }
-		standby.driver().Await("is well, an hour behind", delayed)
+		standby.driver().Await("is healthy, an hour behind", delayed)
 		standby.stop()
 		standby.startAgain()
-		standby.driver().Await("is well after a restart", delayed)
+		standby.driver().Await("is healthy after a restart", delayed)
 
 		standby.set("recovery_min_apply_delay", "0")
 		standby.stop()
 		standby.startAgain()
 		seen := standby.driver()
-		seen.Await("is well", statustest.Free)
+		seen.Await("is healthy", statustest.Free)
 		standby.sql("SELECT pg_wal_replay_pause()")
 		primary.write()
 		primary.write()
@@ -214,21 +214,21 @@ func TestABaseBackupAndPendingSettingsAreSeen(t *testing.T) {
 
 		primary.set("shared_preload_libraries", "pg_stat_statements")
 		seen.Await("needs a restart", func(f driver.Facts) bool { return strings.Contains(f.PendingRestart, "shared_preload_libraries") })
-		l.Must(seen.Prepare(t.Context(), statustest.Notes{})) // also without the right to a checkpoint
+		l.Must(seen.Prepare(t.Context(), statustest.Notes{})) // must succeed even without the right to run CHECKPOINT
 	})
 }
 
 func TestASecondPrimaryIsFoundAfterARestart(t *testing.T) {
 	in := drivertest.NewLab(t)
 	port := in.Port()
-	l := newLabAt(in, debian(t), fmt.Sprintf("127.0.0.2:%d", port), "") // its standby comes from 127.0.0.1, and has the same port
+	l := newLabAt(in, debian(t), fmt.Sprintf("127.0.0.2:%d", port), "") // the standby connects from 127.0.0.1, and listens there on the same port
 	primary := l.members[0]
 	standby := l.standbyAt(fmt.Sprintf("127.0.0.1:%d", port), primary.address, true, "")
 	top, notes := primary.driver(), statustest.Notes{}
 	itsConfig := l.config(primary.address, "replicante", drivertest.Password)
 	itsConfig.Address = standby.address
 	below, itsNotes := statustest.Open(t, Kind, itsConfig), statustest.Notes{}
-	below.Await("is well", statustest.Free)
+	below.Await("is healthy", statustest.Free)
 	l.Must(top.Prepare(t.Context(), notes))
 	l.Must(below.Prepare(t.Context(), itsNotes))
 	primary.stop()
@@ -253,7 +253,7 @@ func TestAServerThatStartsOrStopsHasNoWrongPassword(t *testing.T) {
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	primary := l.members[0]
 	standby := l.standby(primary.address, false, "")
-	thaw := standby.Freeze() // the shutdown waits for it
+	thaw := standby.Freeze() // the primary's shutdown waits for this standby
 	primary.write()
 	l.Command(l.program("pg_ctl", "stop", "-W", "-D", primary.data)...)
 	primary.driver().AwaitStatus(wire.StatusUnavailable, "shutting down")
@@ -261,7 +261,7 @@ func TestAServerThatStartsOrStopsHasNoWrongPassword(t *testing.T) {
 	primary.stop()
 	primary.startAgain()
 
-	standby.stop() // it becomes a copy without the log that would make it consistent
+	standby.stop() // replace it with a base backup that lacks the WAL to become consistent
 	l.Command(l.program("pg_basebackup", "-d", conninfoOf(primary.address), "-D", l.Dir+"/copy", "-X", "none", "-c", "fast", "-N", "-R")...)
 	l.Command("cp", "-a", standby.data+"/postgresql.conf", l.Dir+"/copy/")
 	primary.stop()

@@ -15,15 +15,15 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// socketPrefix and the port are the name of a server's socket.
+// socketPrefix, followed by the port number, is the file name of a server's Unix socket.
 const socketPrefix = ".s.PGSQL."
 
-// blank overrides each setting that pgconn would take from the environment, or from files in the user's home.
+// blank is a connection string that overrides every setting that pgconn would read from the environment or the home directory.
 const blank = "host=localhost port=5432 user=none dbname=none password=none passfile='' connect_timeout=0 target_session_attrs=any " +
 	"sslmode=disable sslrootcert='' sslcert='' sslkey='' sslcertmode=allow sslnegotiation=postgres channel_binding=prefer require_auth='' " +
 	"min_protocol_version=3.0 max_protocol_version=3.0"
 
-// client keeps one connection to a server. While that is in use, a second caller gets one of its own.
+// client keeps one idle connection to a server. Concurrent callers open additional connections.
 type client struct {
 	config  driver.Config
 	address string
@@ -37,12 +37,12 @@ func newClient(c driver.Config, address string) *client {
 func (c *client) close() {
 	select {
 	case conn := <-c.idle:
-		_ = conn.Conn().Close() // a goodbye could hang
+		_ = conn.Conn().Close() // close the socket directly, because a graceful close could hang
 	default:
 	}
 }
 
-// run returns the first value of a statement's result. It repeats the statement if the kept connection has been closed.
+// run executes a statement, and returns the first value of its result. If the idle connection is stale, run retries on a new connection.
 func (c *client) run(ctx context.Context, statement string) ([]byte, error) {
 	select {
 	case conn := <-c.idle:
@@ -86,8 +86,8 @@ func (c *client) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	config.Database = cmp.Or(c.config.Options["database"], "postgres")
 	config.RuntimeParams = map[string]string{"application_name": "repliagent", "search_path": "pg_catalog", "client_encoding": "UTF8"}
 	conn, err := pgconn.ConnectConfig(ctx, config)
-	if said, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return nil, said
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return nil, pgErr
 	}
 	if failed, ok := errors.AsType[*net.OpError](err); ok {
 		return nil, failed
@@ -97,7 +97,7 @@ func (c *client) connect(ctx context.Context) (*pgconn.PgConn, error) {
 
 func user(c driver.Config) string { return cmp.Or(c.User, "replicante") }
 
-// splitAddress returns the host, or the folder of the socket, and the port.
+// splitAddress returns the host and the port of an address. For a Unix socket, the host is the socket's directory.
 func splitAddress(address string) (host string, port uint16, err error) {
 	host, digits, err := net.SplitHostPort(address)
 	if driver.Network(address) == "unix" {
@@ -118,7 +118,7 @@ func joinAddress(host, port string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// The codes of errors that are no failure of the driver.
+// SQLSTATE codes that the driver expects and handles.
 const (
 	cannotConnectNow = "57P03"
 	notAllowed       = "42501"
@@ -126,8 +126,8 @@ const (
 
 // withCode returns the server's error if it has this code, or nil.
 func withCode(err error, code string) *pgconn.PgError {
-	if said, ok := errors.AsType[*pgconn.PgError](err); ok && said.Code == code {
-		return said
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Code == code {
+		return pgErr
 	}
 	return nil
 }

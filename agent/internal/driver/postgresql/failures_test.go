@@ -15,14 +15,14 @@ import (
 func TestACheckpointThatFailsPreventsTheStop(t *testing.T) {
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	primary := l.members[0]
-	seen, folder := primary.driver(), primary.data+"/pg_logical/snapshots" // each checkpoint reads it
+	seen, folder := primary.driver(), primary.data+"/pg_logical/snapshots" // every checkpoint reads this directory
 	l.Must(os.Chmod(folder, 0))
 	statustest.Fails(t, seen.Prepare(t.Context(), statustest.Notes{}), "write a checkpoint", "checkpoint request failed")
 	l.Must(os.Chmod(folder, 0o700))
 	l.Must(seen.Prepare(t.Context(), statustest.Notes{}))
 }
 
-// The restart happens inside a hold, so no action is at work when the driver gives up.
+// The restart happens during a hold, so no action is running that could receive the driver's warning.
 func TestAStandbyThatDoesNotReturnToItsPrimaryIsLogged(t *testing.T) {
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	primary := l.members[0]

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { drivertest.Main(m) }
 
 const adminPassword = "admin-password"
 
-// debian returns the folder of the programs of Debian's PostgreSQL.
+// debian returns the bin directory of Debian's PostgreSQL.
 func debian(t *testing.T) string {
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
 	if len(found) == 0 {
@@ -35,7 +35,7 @@ func debian(t *testing.T) string {
 	return filepath.Dir(found[len(found)-1])
 }
 
-// conda returns the folder of the programs of another version.
+// conda returns the bin directory of a PostgreSQL version from conda-forge.
 func conda(t *testing.T, version string) string {
 	return filepath.Dir(testenv.Program(t, "other-postgresql", "/usr/local/lib/datastores/postgresql-"+version+"/bin/postgres"))
 }
@@ -51,7 +51,7 @@ type member struct {
 	*drivertest.Server
 	lab           *lab
 	address, data string
-	admin         *client // only its connections are the driver's code
+	admin         *client // logs in as the superuser; shares only the connection code with the driver
 }
 
 // newLab starts a primary. The driver's user has only the rights that repliagent check prints.
@@ -89,7 +89,7 @@ func (l *lab) start(address, settings string) *member {
 	l.Own(m.data)
 	m.Server = l.Server(&drivertest.Server{Name: name, Command: l.program("postgres", "-D", m.data), StopSignal: syscall.SIGINT})
 	m.admin = newClient(l.config(address, "postgres", adminPassword), address)
-	m.admin.idle = make(chan *pgconn.PgConn, 2) // for both writers
+	m.admin.idle = make(chan *pgconn.PgConn, 2) // one connection for each of the two concurrent writers
 	l.members = append(l.members, m)
 	m.awaitUp()
 	return m
@@ -97,7 +97,7 @@ func (l *lab) start(address, settings string) *member {
 
 func (l *lab) config(address, user, password string) driver.Config {
 	c := driver.Config{Login: driver.Login{Address: address, User: user, Password: password}, TLS: l.ClientTLS(), MaxLag: maxLag}
-	if !strings.HasPrefix(address, "127.0.0.1:") { // the certificate does not have other addresses
+	if !strings.HasPrefix(address, "127.0.0.1:") { // the certificate is not valid for other IP addresses
 		c.TLS.InsecureSkipVerify, c.TLS.VerifyConnection = true, nil
 	}
 	return c
@@ -108,7 +108,7 @@ func conninfoOf(address string) string {
 	return fmt.Sprintf("host=%s port=%s user=postgres password=%s sslmode=require", host, port, adminPassword)
 }
 
-// standby starts a standby of the server at an address. With a slot, that has its name.
+// standby starts a standby of the server at upstream. If slot is true, the standby uses a replication slot named after it.
 func (l *lab) standby(upstream string, slot bool, settings string) *member {
 	return l.standbyAt(fmt.Sprintf("127.0.0.1:%d", l.Port()), upstream, slot, settings)
 }
@@ -120,7 +120,7 @@ func (l *lab) standbyAt(address, upstream string, slot bool, settings string) *m
 		args = append(args, "-C", "-S", strings.ReplaceAll(name, "-", "_"))
 	}
 	l.Command(l.program("pg_basebackup", args...)...)
-	locks, _ := filepath.Glob(filepath.Join(l.Dir, name, socketPrefix+"*.lock")) // those of the upstream's socket
+	locks, _ := filepath.Glob(filepath.Join(l.Dir, name, socketPrefix+"*.lock")) // socket lock files that were copied from the upstream server
 	for _, lock := range locks {
 		l.Must(os.Remove(lock))
 	}
@@ -149,7 +149,7 @@ func (m *member) sql(statement string) string {
 	return string(value)
 }
 
-// set changes a setting, and has the server read it.
+// set changes a setting, and reloads the server's configuration.
 func (m *member) set(name, value string) {
 	m.sql(fmt.Sprintf("ALTER SYSTEM SET %s = '%s'", name, value))
 	m.sql("SELECT pg_reload_conf()")

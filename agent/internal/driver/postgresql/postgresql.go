@@ -1,9 +1,10 @@
-// Package postgresql is the driver of PostgreSQL with streaming replication and no failover manager. It never hands a role over: clients would
-// not find the new primary.
+// Package postgresql is the driver for PostgreSQL with streaming replication and no failover manager. It never hands over the
+// primary role, because clients would not find the new primary.
+//
+// A status check first collects the servers' answers (ask.go), and then turns them into facts without further requests (judge.go).
 package postgresql
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,9 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -33,13 +32,13 @@ func rights(c driver.Config) string {
 type postgresql struct {
 	driver.Plain
 	config  driver.Config
-	peers   []string // of the option
+	peers   []string // the addresses in datastore.options.peers
 	servers driver.Pool[*client]
 
-	// Only Status uses the rest.
-	trail        driver.LagTracker[int64]
-	senderTrails map[int]*driver.LagTracker[int64] // by the sender's process
-	followed     time.Time                    // when it was last seen as a primary with a standby
+	// Only Status uses the fields below.
+	lag        driver.LagTracker[int64]
+	senderLags map[int]*driver.LagTracker[int64] // by the PID of the WAL sender
+	hadStandby time.Time                         // when the server was last seen as a primary with a standby
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -58,71 +57,21 @@ func (p *postgresql) own() *client { return p.servers.Get(p.config.Address) }
 
 func (p *postgresql) Close() { p.servers.CloseAll() }
 
-func (p *postgresql) Status(ctx context.Context) (f driver.Facts, err error) {
-	asked := time.Now()
-	own, err := readServer(ctx, p.own())
-	if said := withCode(err, cannotConnectNow); said != nil {
-		return closed(said.Message, said.Detail), nil
-	}
+func (p *postgresql) Status(ctx context.Context) (driver.Facts, error) {
+	now := time.Now()
+	a, err := p.ask(ctx)
 	if err != nil {
-		return f, err
+		return driver.Facts{}, err
 	}
-	if why := own.unsupported(); why != "" {
-		return driver.Facts{Unsupported: why}, nil
+	f := judge(p.config, a, now.Sub(p.hadStandby))
+	if f.Role == record.RolePrimary && len(a.Own.standbys()) > 0 {
+		p.hadStandby = now
 	}
-	f.Info = agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StartID: own.Started, StoreID: p.config.Address, StoreVersion: own.Version,
-		Shards:     []agent.Shard{{ID: cmp.Or(p.config.Options["shard"], "data")}},
-		Attributes: map[string]any{"replicas": len(own.standbys()), "wal_bytes": own.Flushed}}
-	f.SetProduct("PostgreSQL", strconv.Itoa(own.Major))
-	f.Marks = []string{own.System}
-	if own.Pending != "" {
-		f.PendingRestart = "these settings wait for a restart: " + own.Pending
-	}
-	for _, to := range own.Senders {
-		if to.State == "backup" {
-			f.MarkUnsafe("%s is taking a base backup from it", to)
-		}
-	}
-	if own.Standby {
-		p.judgeStandby(ctx, own, &f)
-	} else {
-		f.Role, f.Shards[0].Lag = record.RolePrimary, driver.Seconds(0)
-		f.MemberID, f.Members = driver.PrimaryID, own.family()
-		p.judgePrimary(ctx, own, asked, &f)
-	}
-	f.Shards[0].Role = f.Role
 	return f, nil
 }
 
-// closed returns the facts of a server that lets nobody in. One code stands for all reasons. If the text is not English, it counts as starting.
-func closed(message, detail string) (f driver.Facts) {
-	switch {
-	case strings.Contains(message, "shutting down"):
-		f.Degrade(wire.StatusUnavailable, "%s", message)
-	case strings.Contains(detail, "Hot standby mode is disabled"):
-		f.Unsupported = "it is a standby that takes no connections; set hot_standby = on"
-	default:
-		f.Degrade(wire.StatusJoining, "%s", message)
-		f.MarkUnsafe("it is starting or recovering, and its role is not known")
-	}
-	return f
-}
-
-// answer is that of another member.
-type answer struct {
-	address string
-	server  *server
-	err     error
-}
-
-func (p *postgresql) askAll(ctx context.Context, addresses []string) []answer {
-	return driver.Each(addresses, func(address string) answer {
-		theirs, err := readServer(ctx, p.servers.Get(address))
-		return answer{address, theirs, err}
-	})
-}
-
-// members returns the addresses of other members. A server knows the hosts of its standbys, but not their ports, so it assumes its own.
+// members returns the addresses of the other members. A primary knows the hosts of its standbys but not their ports. Without the
+// option peers, members assumes that the standbys use the same port as the primary.
 func (p *postgresql) members(own *server) []string {
 	addresses := slices.Clone(p.peers)
 	if own.Standby {
@@ -138,13 +87,14 @@ func (p *postgresql) members(own *server) []string {
 	return slices.Compact(addresses)
 }
 
-// The notes about a stop.
+// Prepare writes these notes before a stop.
 const (
-	noteMembers  = "members"  // their addresses
-	noteStandbys = "standbys" // how many streamed from it, if it was the primary
+	noteMembers  = "members"  // the addresses of the other members
+	noteStandbys = "standbys" // the number of connected standbys; set only on a primary
 )
 
-// Prepare notes who could be a second primary afterwards. Its checkpoint leaves less to write while the server takes no connections.
+// Prepare records the other members, so that Finish can check that none of them has become a second primary. It also runs a
+// checkpoint, which shortens the shutdown.
 func (p *postgresql) Prepare(ctx context.Context, notes driver.Notes) error {
 	own, err := readServer(ctx, p.own())
 	if withCode(err, cannotConnectNow) != nil {
@@ -165,10 +115,8 @@ func (p *postgresql) Prepare(ctx context.Context, notes driver.Notes) error {
 	return nil
 }
 
-// Finish checks that a server which has started as a primary is the only one. A standby that streams from it again is none, even if it cannot
-// be asked. One that does neither may be dead, so after a while it is only a warning.
+// Finish checks that a server that has started as a primary is the only primary.
 func (p *postgresql) Finish(ctx context.Context, notes driver.Notes) error {
-	const patience = 30 * time.Second
 	members := strings.Fields(notes.Get(noteMembers))
 	had, _ := strconv.Atoi(notes.Get(noteStandbys))
 	if len(members)+had == 0 {
@@ -180,25 +128,12 @@ func (p *postgresql) Finish(ctx context.Context, notes driver.Notes) error {
 	}
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
-	var unknown error
-	for _, a := range p.askAll(ctx, members) {
-		if a.err != nil {
-			unknown = fmt.Errorf("%s cannot be asked: %w", a.address, a.err)
-		} else if !a.server.Standby && a.server.System == own.System && !a.server.is(own) {
-			return fmt.Errorf("%s is a primary too; stop one of the two, and make it a standby of the other", a.address)
-		}
+	wasStandby := notes.Get(noteStandbys) == ""
+	warning, err := judgeOnlyPrimary(own, p.askAll(ctx, members), wasStandby, had)
+	if warning != "" {
+		return driver.Warn(notes, "%s", warning)
 	}
-	if wasStandby := notes.Get(noteStandbys) == ""; wasStandby && unknown != nil && len(own.standbys()) == 0 { // with standbys, it has been promoted
-		return fmt.Errorf("it was a standby and has started as a primary, and %w", unknown)
-	}
-	switch back := len(own.standbys()); {
-	case back >= had:
-		return nil
-	case own.Uptime < patience.Seconds():
-		return fmt.Errorf("%d of its %d standbys have connected again", back, had)
-	default:
-		return driver.Warn(notes, "only %d of its %d standbys have connected again; check that the others are neither down nor promoted", back, had)
-	}
+	return err
 }
 
 func (p *postgresql) Peers(ctx context.Context) (map[string]error, error) {

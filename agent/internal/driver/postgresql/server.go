@@ -2,21 +2,19 @@ package postgresql
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// question reads a server in one round trip. Positions are bytes of the write-ahead log. Views are read through JSON where their columns
-// depend on the version.
-const question = `SELECT json_build_object(
+// statusQuery reads a server's status in one round trip. Positions are byte offsets in the write-ahead log (WAL). A view whose
+// columns depend on the PostgreSQL version is read as JSON.
+const statusQuery = `SELECT json_build_object(
  'Version', split_part(current_setting('server_version'), ' ', 1), 'Major', current_setting('server_version_num')::int / 10000,
  'Allowed', pg_has_role('pg_read_all_stats', 'usage') AND pg_has_role('pg_read_all_settings', 'usage'),
  'System', (SELECT system_identifier::text FROM pg_control_system()),
@@ -43,38 +41,40 @@ FROM pg_is_in_recovery() standby, (SELECT
  count(*) FILTER (WHERE source = 'command line' AND name IN ('cluster_name', 'max_prepared_transactions', 'track_commit_timestamp', 'wal_log_hints')) given
  FROM pg_settings) s`
 
-// oldest is the first version whose replication is configured by settings.
+// oldest is the oldest supported major version. Earlier versions configure replication in recovery.conf, which SQL cannot show.
 const oldest = 12
 
-// server is what a server says about itself.
+// server is the result of statusQuery.
 type server struct {
 	Version, Started string
 	Major            int
 	Uptime           float64 // seconds
-	Allowed          bool    // without the rights, the views have empty rows
-	System           string  // the same for all copies of one database
+	Allowed          bool    // true if the user has the required roles; without them, the statistics views show NULLs
+	System           string  // the system identifier, which a primary shares with its standbys
 	Standby          bool
-	Flushed          int64 // on a standby: received
-	Timeline         int   // of a primary
+	Flushed          int64 // the flushed WAL position; on a standby, the received position
+	Timeline         int   // set only on a primary
 
 	Replayed    int64
 	ReplayedAge *float64 // seconds since the last replayed commit was made
 	Paused      bool
-	Waits       string // what replay waits for
+	Waits       string // the wait event of the process that replays the WAL
 	Receiver    *receiver
 
 	Senders []sender
 	Slots   []slot
-	// Patroni is known by its connection. If it is down, it is known by the settings that it has put on the server's command line.
+	// Patroni and AutoFailover are true if that tool manages the server. The query detects Patroni by its connection or, if Patroni
+	// is down, by the settings that it put on the server's command line.
 	Patroni, AutoFailover bool
 	Settings              map[string]string
 	Pending               string
 
-	address  string
-	conninfo conninfo
+	Address string // the address at which the server was queried
 }
 
-// receiver is the stream into a standby.
+func (s *server) conninfo() conninfo { return parseConninfo(s.Settings["primary_conninfo"]) }
+
+// receiver is a standby's WAL receiver, from pg_stat_wal_receiver.
 type receiver struct {
 	Host     string `json:"sender_host"`
 	Port     int    `json:"sender_port"`
@@ -82,37 +82,21 @@ type receiver struct {
 	Timeline int    `json:"received_tli"`
 }
 
-// sender is a stream out of a server.
+// sender is a WAL sender, from pg_stat_replication.
 type sender struct {
 	PID               int
 	Name, State, Host string
-	Priority          int // above 0 if synchronous_standby_names matches it
+	Priority          int // above 0 if Name matches synchronous_standby_names
 	Flushed           int64
-	Replays           bool // it goes to a standby, and not to a subscriber or an archive
+	Replays           bool // true if the client is a standby, and not a logical subscriber or a WAL archiver
 }
 
 func (s sender) String() string { return s.Name + " (" + cmp.Or(s.Host, "local") + ")" }
 
-// slot is a physical slot that has been used, and still has its log.
+// slot is a physical replication slot that has been used and still retains WAL.
 type slot struct {
 	Name string
-	PID  int // 0: its member is away
-}
-
-func readServer(ctx context.Context, c *client) (*server, error) {
-	answer, err := c.run(ctx, question)
-	if err != nil {
-		return nil, err
-	}
-	s := &server{address: c.address}
-	if err := json.Unmarshal(answer, s); err != nil {
-		return nil, fmt.Errorf("read its answer: %w", err)
-	}
-	if !s.Allowed {
-		return nil, errors.New("the user needs the roles pg_read_all_stats and pg_read_all_settings")
-	}
-	s.conninfo = parseConninfo(s.Settings["primary_conninfo"])
-	return s, nil
+	PID  int // 0 if no client is connected to the slot
 }
 
 // unsupported returns why the driver must leave the server alone, or "".
@@ -139,17 +123,17 @@ func (s *server) unsupported() string {
 	return ""
 }
 
-// upstreams returns the address from which a standby streams, or else those that it tries.
+// upstreams returns the address that a standby streams from. If it is not streaming, upstreams returns the addresses in primary_conninfo.
 func (s *server) upstreams() []string {
 	if s.Receiver != nil && s.Receiver.Host != "" {
 		return []string{joinAddress(s.Receiver.Host, strconv.Itoa(s.Receiver.Port))}
 	}
-	return s.conninfo.addresses
+	return s.conninfo().addresses
 }
 
 // name returns the name of a standby in pg_stat_replication.
 func (s *server) name() string {
-	return cmp.Or(s.conninfo.application, s.Settings["cluster_name"], "walreceiver")
+	return cmp.Or(s.conninfo().application, s.Settings["cluster_name"], "walreceiver")
 }
 
 // is reports whether two answers come from the same process.
@@ -162,9 +146,10 @@ func (s *server) standbys() []sender {
 	return slices.DeleteFunc(slices.Clone(s.Senders), func(to sender) bool { return !to.Replays })
 }
 
-// family returns the server and its standbys as members. A standby is known only by its name and host, and only to the server above it.
+// family returns the server and its direct standbys as members. A standby's ID consists of its name and host in pg_stat_replication.
+// Only its upstream server knows them, so s itself gets no ID if it is a standby.
 func (s *server) family() []record.Member {
-	members := []record.Member{{ID: driver.PrimaryID, Address: s.address}}
+	members := []record.Member{{ID: driver.PrimaryID, Address: s.Address}}
 	if s.Standby {
 		members[0].ID = ""
 	}
@@ -174,7 +159,8 @@ func (s *server) family() []record.Member {
 	return members
 }
 
-// idAt returns the id of a standby in the family of its upstream, or "" if several could be it. Debian gives all the same name.
+// idAt returns the member ID under which upstream lists the standby s, or "" if that is ambiguous. Names are often not unique,
+// because Debian gives all servers the same cluster_name.
 func (s *server) idAt(upstream *server) string {
 	named := slices.DeleteFunc(upstream.standbys(), func(to sender) bool { return to.Name != s.name() })
 	if len(named) > 1 {
@@ -188,4 +174,30 @@ func (s *server) idAt(upstream *server) string {
 
 func (s *server) synchronous() standbyNames {
 	return parseStandbyNames(s.Settings["synchronous_standby_names"])
+}
+
+// waitsForDelay is the wait event that a standby shows while recovery_min_apply_delay holds back its replay.
+const waitsForDelay = "RecoveryApplyDelay"
+
+// history identifies the WAL of a primary by system identifier and timeline.
+func (s *server) history() string { return s.System + "/" + strconv.Itoa(s.Timeline) }
+
+func (s *server) delay() time.Duration {
+	milliseconds, _ := strconv.Atoi(s.Settings["recovery_min_apply_delay"])
+	return time.Duration(milliseconds) * time.Millisecond
+}
+
+// applied reports whether a standby has replayed the WAL up to position. It is enough that the standby has received the WAL, if only
+// an incomplete record or recovery_min_apply_delay keeps it from replaying further.
+func (s *server) applied(position int64, maxLag time.Duration) bool {
+	const page = 8192
+	switch {
+	case s.Replayed >= position:
+		return true
+	case s.Flushed < position || s.Paused:
+		return false
+	case position%page == 0 && (s.Waits == "RecoveryWalStream" || s.Major == 12 && s.Waits == "RecoveryWalAll"):
+		return true // between commits a primary flushes whole pages, and the last page may end in the middle of a record
+	}
+	return s.delay() > 0 && (s.Waits == waitsForDelay || s.ReplayedAge != nil && *s.ReplayedAge <= (s.delay()+maxLag).Seconds())
 }

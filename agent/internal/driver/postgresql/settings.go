@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// conninfo is what the driver needs of primary_conninfo. That may hold a password, so nothing else of it is kept.
+// conninfo holds the parts of primary_conninfo that the driver needs. It omits the rest, which may include a password.
 type conninfo struct {
 	addresses   []string
 	application string
@@ -21,7 +21,7 @@ var (
 	uriParts     = regexp.MustCompile(`^postgres(?:ql)?://(?:[^@/]*@)?([^/?]*)[^?]*\??(.*)`)
 )
 
-// parseConninfo reads both forms of a connection string. It has no addresses if it leaves the host to the server's environment.
+// parseConninfo parses a connection string in keyword or URI form. The result has no addresses if the string names no host.
 func parseConninfo(text string) conninfo {
 	values := url.Values{}
 	if parts := uriParts.FindStringSubmatch(text); parts != nil {
@@ -34,7 +34,7 @@ func parseConninfo(text string) conninfo {
 			host, _ = url.PathUnescape(host)
 			hosts, ports = append(hosts, host), append(ports, port)
 		}
-		values, _ = url.ParseQuery(parts[2]) // it keeps what it can read
+		values, _ = url.ParseQuery(parts[2]) // after an error, values still has the valid parameters
 		values.Add("host", strings.Join(hosts, ","))
 		values.Add("port", strings.Join(ports, ","))
 	} else {
@@ -52,10 +52,11 @@ func parseConninfo(text string) conninfo {
 	return c
 }
 
-// standbyNames is synchronous_standby_names. FIRST and ANY differ in who confirms a commit, but not in how many must be there.
+// standbyNames is the parsed value of synchronous_standby_names. It ignores FIRST and ANY, because both need the same number of
+// connected standbys.
 type standbyNames struct {
 	needed int
-	names  []string // "*" matches all
+	names  []string // "*" matches every standby
 }
 
 var (
@@ -63,7 +64,7 @@ var (
 	standbyName = regexp.MustCompile(`"((?:[^"]|"")*)"|([^\s,"]+)`)
 )
 
-// parseStandbyNames reads a value that the server has accepted.
+// parseStandbyNames parses synchronous_standby_names. It does not validate the text, because the server has already accepted it.
 func parseStandbyNames(text string) (s standbyNames) {
 	if parts := counted.FindStringSubmatch(text); parts != nil {
 		s.needed, _ = strconv.Atoi(parts[1])

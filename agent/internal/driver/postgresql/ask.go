@@ -1,0 +1,149 @@
+package postgresql
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+)
+
+// ask collects the answers for one status check. It fails only if this node's own server cannot be queried.
+func (p *postgresql) ask(ctx context.Context) (*answers, error) {
+	asked := time.Now()
+	own, err := readServer(ctx, p.own())
+	if rejected := withCode(err, cannotConnectNow); rejected != nil {
+		return &answers{Rejection: &rejection{rejected.Message, rejected.Detail}}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	a := &answers{Own: own}
+	switch {
+	case own.unsupported() != "":
+	case own.Standby:
+		p.askUpstreams(ctx, a)
+	default:
+		peerCtx, cancel := driver.PeerContext(ctx)
+		defer cancel()
+		a.CaughtUp = p.measureSenders(peerCtx, own, asked, own.standbys())
+	}
+	return a, nil
+}
+
+// askUpstreams queries the upstream servers of a standby, and measures the standby's lag. If the standby streams directly from the
+// primary, askUpstreams also measures the primary's senders.
+func (p *postgresql) askUpstreams(ctx context.Context, a *answers) {
+	peerCtx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	asked := time.Now()
+	var err error
+	if a.Chain, err = p.chainAbove(peerCtx, a.Own); err != nil {
+		a.ChainError = err.Error()
+		return
+	}
+	if a.Own.Receiver == nil {
+		return
+	}
+	primary := a.Chain[len(a.Chain)-1]
+	if a.Own.Receiver.Timeline == primary.Timeline {
+		a.Lag, a.Behind = p.measure(ctx, a.Own, primary, asked)
+	}
+	if len(a.Chain) == 1 {
+		a.CaughtUp = p.measureSenders(peerCtx, primary, asked, primary.relevantSenders())
+	}
+}
+
+// chainAbove follows the replication chain upwards from a standby, and returns each server's answer. The primary comes last.
+func (p *postgresql) chainAbove(ctx context.Context, standby *server) (chain []*server, err error) {
+	const longestChain = 5
+	for range longestChain {
+		if standby, err = chooseUpstream(standby, p.askAll(ctx, standby.upstreams())); err != nil {
+			return nil, err
+		}
+		chain = append(chain, standby)
+		if !standby.Standby {
+			return chain, nil
+		}
+	}
+	return nil, fmt.Errorf("none of the %d servers above it is a primary", longestChain)
+}
+
+// measure returns the lag of the standby own. The result behind describes the lag, unless it is known to be within max_lag.
+func (p *postgresql) measure(ctx context.Context, own, primary *server, asked time.Time) (lag *agent.Lag, behind string) {
+	now := own
+	lag, behind, err := p.lag.Measure(ctx, p.config.MaxLag, driver.Measurement[int64]{
+		History: primary.history(), Position: primary.Flushed, Asked: asked,
+		Applied: func(ctx context.Context) (applied func(int64) bool, err error) {
+			if now.Replayed < primary.Flushed {
+				now, err = readServer(ctx, p.own())
+			}
+			return func(position int64) bool { return now.applied(position, p.config.MaxLag) }, err
+		}})
+	if err != nil {
+		behind = "its lag cannot be measured: " + err.Error()
+	}
+	if lag != nil && own.delay() > 0 && now.Replayed < primary.Flushed {
+		lag.Value += own.delay().Seconds()
+	}
+	return lag, behind
+}
+
+// measureSenders returns the PIDs of the senders whose client has flushed the WAL that the primary had max_lag ago. It does not use
+// the lag in pg_stat_replication, because a hung standby keeps its last reported lag there until wal_sender_timeout.
+func (p *postgresql) measureSenders(ctx context.Context, primary *server, asked time.Time, senders []sender) (caughtUp []int) {
+	trackers := map[int]*driver.LagTracker[int64]{}
+	for _, to := range senders {
+		trackers[to.PID] = cmp.Or(p.senderLags[to.PID], new(driver.LagTracker[int64]))
+	}
+	p.senderLags = trackers
+	keepsUp := driver.Each(senders, func(to sender) bool {
+		if to.State != "streaming" {
+			return false
+		}
+		var now *server
+		_, late, err := trackers[to.PID].Measure(ctx, p.config.MaxLag, driver.Measurement[int64]{
+			History: primary.history(), Position: primary.Flushed, Asked: asked,
+			Applied: func(ctx context.Context) (applied func(int64) bool, err error) {
+				if now == nil {
+					now = primary // the first try needs no new query; with earlier samples it usually succeeds
+				} else {
+					now, err = readServer(ctx, p.servers.Get(primary.Address))
+				}
+				return func(position int64) bool { return now.senderFlushed(to.PID, position) }, err
+			}})
+		return late == "" && err == nil
+	})
+	for i, to := range senders {
+		if keepsUp[i] {
+			caughtUp = append(caughtUp, to.PID)
+		}
+	}
+	return caughtUp
+}
+
+func (p *postgresql) askAll(ctx context.Context, addresses []string) []peerAnswer {
+	return driver.Each(addresses, func(address string) peerAnswer {
+		theirs, err := readServer(ctx, p.servers.Get(address))
+		return peerAnswer{address, theirs, err}
+	})
+}
+
+func readServer(ctx context.Context, c *client) (*server, error) {
+	answer, err := c.run(ctx, statusQuery)
+	if err != nil {
+		return nil, err
+	}
+	s := &server{Address: c.address}
+	if err := json.Unmarshal(answer, s); err != nil {
+		return nil, fmt.Errorf("read its answer: %w", err)
+	}
+	if !s.Allowed {
+		return nil, errors.New("the user needs the roles pg_read_all_stats and pg_read_all_settings")
+	}
+	return s, nil
+}

@@ -1,0 +1,241 @@
+package postgresql
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// answers holds everything that one status check has found out. The fields are exported so that tests can record them as JSON.
+type answers struct {
+	Own       *server    // nil if Rejection is set
+	Rejection *rejection `json:",omitempty"`
+	CaughtUp  []int      `json:",omitempty"` // the PIDs of the primary's senders whose client is within max_lag
+
+	// These fields are set only for a standby.
+	Chain      []*server  `json:",omitempty"` // the upstream servers, with the primary last; empty if one of them is unreachable
+	ChainError string     `json:",omitempty"` // why Chain is empty
+	Lag        *agent.Lag `json:",omitempty"` // nil if the lag is unknown
+	Behind     string     `json:",omitempty"` // describes the lag, unless it is known to be within max_lag
+}
+
+// rejection is the error of a server that is running but accepts no connections.
+type rejection struct{ Message, Detail string }
+
+// judge turns the answers of a status check into facts. It sends no requests. The argument sinceStandby is the time since an
+// earlier status check last saw this server as a primary with a standby.
+func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Facts) {
+	if a.Rejection != nil {
+		return judgeRejection(a.Rejection.Message, a.Rejection.Detail)
+	}
+	own := a.Own
+	if why := own.unsupported(); why != "" {
+		return driver.Facts{Unsupported: why}
+	}
+	f.Info = agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StartID: own.Started, StoreID: c.Address, StoreVersion: own.Version,
+		Shards:     []agent.Shard{{ID: cmp.Or(c.Options["shard"], "data")}},
+		Attributes: map[string]any{"replicas": len(own.standbys()), "wal_bytes": own.Flushed}}
+	f.SetProduct("PostgreSQL", strconv.Itoa(own.Major))
+	f.Marks = []string{own.System}
+	if own.Pending != "" {
+		f.PendingRestart = "these settings wait for a restart: " + own.Pending
+	}
+	for _, to := range own.Senders {
+		if to.State == "backup" {
+			f.MarkUnsafe("%s is taking a base backup from it", to)
+		}
+	}
+	if own.Standby {
+		judgeStandby(a, &f)
+	} else {
+		f.Role, f.Shards[0].Lag = record.RolePrimary, driver.Seconds(0)
+		f.MemberID, f.Members = driver.PrimaryID, own.family()
+		judgePrimary(a, sinceStandby, &f)
+	}
+	f.Shards[0].Role = f.Role
+	return f
+}
+
+// judgeRejection returns the facts of a server that rejects all connections. PostgreSQL uses one error code for all causes, so only
+// the message tells them apart. If the message is not in English, the server counts as starting.
+func judgeRejection(message, detail string) (f driver.Facts) {
+	switch {
+	case strings.Contains(message, "shutting down"):
+		f.Degrade(wire.StatusUnavailable, "%s", message)
+	case strings.Contains(detail, "Hot standby mode is disabled"):
+		f.Unsupported = "it is a standby that takes no connections; set hot_standby = on"
+	default:
+		f.Degrade(wire.StatusJoining, "%s", message)
+		f.MarkUnsafe("it is starting or recovering, and its role is not known")
+	}
+	return f
+}
+
+// rememberFor is how long a primary still counts as having replicas after its last standby has disconnected.
+const rememberFor = time.Hour
+
+// judgePrimary judges a primary by its own view of its standbys, which includes standbys without an agent.
+func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
+	own := a.Own
+	standbys, needed := own.standbys(), own.synchronous().needed
+	f.Duty = driver.Alone
+	if len(standbys) > 0 || needed > 0 || len(own.Slots) > 0 || sinceStandby < rememberFor {
+		f.Duty = driver.CannotHandOver
+	}
+	confirming := 0
+	for _, to := range own.Senders {
+		if to.Priority > 0 && to.State == "streaming" {
+			confirming++
+		}
+	}
+	if confirming < needed {
+		f.Degrade(wire.StatusUnhealthy, "commits wait: %d of the %d synchronous standbys that they need are connected", confirming, needed)
+		f.MarkUnsafe("it has commits that no standby has confirmed")
+	}
+	_, behind := a.splitSenders(standbys)
+	for _, to := range behind {
+		f.MarkUnsafe("standby %s is behind or silent, and a shutdown would wait for it", to)
+	}
+}
+
+// judgeStandby judges the health of a standby, and whether its primary can do without it.
+func judgeStandby(a *answers, f *driver.Facts) {
+	own, chain := a.Own, a.Chain
+	if own.delay() > 0 {
+		f.Attributes["delay_seconds"] = own.delay().Seconds()
+	}
+	if own.Paused {
+		f.MarkUnsafe("somebody has paused its replay, and a restart would resume it")
+	}
+	if len(chain) == 0 {
+		f.Degrade(wire.StatusUnhealthy, "%s", a.ChainError)
+		f.MarkUnsafe("its primary does not answer, so it may have writes that no other server has")
+		return
+	}
+	upstream, primary := chain[0], chain[len(chain)-1]
+	f.Attributes["primary"], f.Attributes["upstream"] = primary.Address, upstream.Address
+	f.MemberID, f.Members = own.idAt(upstream), append(upstream.family(), own.family()[1:]...)
+	switch {
+	case own.Receiver == nil && own.Waits == waitsForDelay:
+		// A restarted standby connects only after it has replayed the WAL on its disk. For a delayed standby, that takes the whole delay.
+		f.Shards[0].Lag = driver.Seconds(own.delay())
+		return
+	case own.Receiver == nil:
+		f.Degrade(wire.StatusUnhealthy, "it does not stream from %s", upstream.Address)
+		return
+	case own.Receiver.Timeline != primary.Timeline:
+		f.Degrade(wire.StatusUnhealthy, "it is on timeline %d, and its primary on %d", own.Receiver.Timeline, primary.Timeline)
+	default:
+		f.Shards[0].Lag = a.Lag
+		if a.Behind != "" {
+			f.Degrade(wire.StatusUnhealthy, "%s", a.Behind)
+		}
+	}
+	if upstream == primary {
+		judgeSpare(a, f)
+	}
+}
+
+// judgeSpare judges whether the primary can do without this server, which is one of its direct standbys.
+func judgeSpare(a *answers, f *driver.Facts) {
+	own, primary := a.Own, a.Chain[0]
+	caughtUp, behind := a.splitSenders(primary.relevantSenders())
+	var self sender
+	if at := primary.find(own, caughtUp); at >= 0 {
+		self, caughtUp = caughtUp[at], slices.Delete(slices.Clone(caughtUp), at, at+1)
+	} else if at := primary.find(own, behind); at >= 0 {
+		self, behind = behind[at], slices.Delete(slices.Clone(behind), at, at+1)
+	} else {
+		f.Degrade(wire.StatusUnhealthy, "its primary does not list it as %s in pg_stat_replication", own.name())
+		return
+	}
+	f.Attributes["synchronous"] = self.Priority > 0
+
+	if self.Priority > 0 {
+		confirming := len(slices.DeleteFunc(slices.Clone(caughtUp), func(to sender) bool { return to.Priority == 0 }))
+		awaited := primary.awaited(behind)
+		switch needed := primary.synchronous().needed; {
+		case confirming >= needed:
+		case confirming+len(awaited) >= needed:
+			f.MarkUnsafe("commits would wait without it, because these synchronous standbys are away or behind: %s", strings.Join(awaited, ", "))
+			return
+		default:
+			f.Downtime = "commits wait while it is down, because synchronous_standby_names has no standby to spare"
+		}
+	}
+	missing := primary.idleSlots()
+	for _, to := range behind {
+		if to.Replays {
+			missing = append(missing, to.String())
+		}
+	}
+	if f.Status == wire.StatusHealthy && len(missing) > 0 && !slices.ContainsFunc(caughtUp, func(to sender) bool { return to.Replays }) {
+		f.MarkUnsafe("it is the last standby that keeps up; away or behind: %s", strings.Join(missing, ", "))
+	}
+}
+
+// peerAnswer is the result of querying another member.
+type peerAnswer struct {
+	address string
+	server  *server
+	err     error
+}
+
+// chooseUpstream picks the upstream server of a standby from the candidates. A standby that is not streaming can have several
+// candidates in primary_conninfo. In that case chooseUpstream prefers a primary.
+func chooseUpstream(standby *server, candidates []peerAnswer) (*server, error) {
+	var found *server
+	var failure error
+	for _, a := range candidates {
+		switch {
+		case a.err != nil:
+			failure = fmt.Errorf("%s, from which it replicates, cannot be asked: %w", a.address, a.err)
+		case a.server.System != standby.System:
+			failure = fmt.Errorf("%s, from which it replicates, has another database", a.address)
+		case !a.server.Standby:
+			return a.server, nil
+		case found == nil && !a.server.is(standby):
+			found = a.server
+		}
+	}
+	if found == nil {
+		return nil, cmp.Or(failure, errors.New("it does not stream, and primary_conninfo names no other host"))
+	}
+	return found, nil
+}
+
+// judgeOnlyPrimary returns an error while another member may be a primary beside own, which has just started as a primary.
+// The arguments wasStandby and had are the server's role and its number of standbys before the stop.
+//
+// A standby that streams from own again is not a primary, even if it cannot be queried. A standby that neither streams nor answers
+// may be dead, so after a timeout the result is only a warning.
+func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had int) (warning string, err error) {
+	const timeout = 30 * time.Second
+	var unknown error
+	for _, a := range members {
+		if a.err != nil {
+			unknown = fmt.Errorf("%s cannot be asked: %w", a.address, a.err)
+		} else if !a.server.Standby && a.server.System == own.System && !a.server.is(own) {
+			return "", fmt.Errorf("%s is a primary too; stop one of the two, and make it a standby of the other", a.address)
+		}
+	}
+	switch back := len(own.standbys()); {
+	case wasStandby && unknown != nil && back == 0: // if it has standbys, somebody promoted it on purpose
+		return "", fmt.Errorf("it was a standby and has started as a primary, and %w", unknown)
+	case back >= had:
+		return "", nil
+	case own.Uptime < timeout.Seconds():
+		return "", fmt.Errorf("%d of its %d standbys have connected again", back, had)
+	default:
+		return fmt.Sprintf("only %d of its %d standbys have connected again; check that the others are neither down nor promoted", back, had), nil
+	}
+}
