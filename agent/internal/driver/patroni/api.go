@@ -18,12 +18,12 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// api calls the REST API of Patroni. That closes the connection after each answer.
+// api is a client of Patroni's REST API. Patroni closes the connection after each response.
 type api struct {
 	client *http.Client
 	login  driver.Login
 	own    string // the URL of this member, without a path
-	// sessions make all but the first handshake with a member cheap.
+	// sessions caches a TLS session for each member, so that only the first handshake is expensive.
 	sessions driver.Pool[tls.ClientSessionCache]
 }
 
@@ -34,20 +34,20 @@ func newAPI(c driver.Config) *api {
 	}
 	a.sessions.Open = func(string) tls.ClientSessionCache { return tls.NewLRUClientSessionCache(1) }
 	a.sessions.Close = func(tls.ClientSessionCache) {}
-	dialer := &net.Dialer{Timeout: 30 * time.Second} // net/http lets a dial go on after its request has ended
+	dialer := &net.Dialer{Timeout: 30 * time.Second} // net/http does not cancel a dial when its request ends
 	secure := func(ctx context.Context, network, address string) (net.Conn, error) {
 		config := cmp.Or(c.TLSFor(address), &tls.Config{MinVersion: tls.VersionTLS12})
 		config.ClientSessionCache = a.sessions.Get(address)
 		return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext(ctx, network, address)
 	}
 	a.client = &http.Client{
-		Transport:     &http.Transport{DialContext: dialer.DialContext, DialTLSContext: secure}, // without the proxy of the environment
+		Transport:     &http.Transport{DialContext: dialer.DialContext, DialTLSContext: secure}, // ignores HTTP_PROXY and HTTPS_PROXY
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return a
 }
 
-// refusal is an answer other than 200.
+// refusal is a response with a status other than 200.
 type refusal struct {
 	code int
 	text string
@@ -55,7 +55,7 @@ type refusal struct {
 
 func (r *refusal) Error() string { return fmt.Sprintf("Patroni answers %d: %s", r.code, r.text) }
 
-// get reads a URL of any member. That needs no password, so none is sent.
+// get fetches JSON from a URL of any member. It sends no password, because Patroni needs none for reading.
 func (a *api) get(ctx context.Context, address string, into any) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
@@ -71,9 +71,9 @@ func (a *api) get(ctx context.Context, address string, into any) error {
 	return nil
 }
 
-// post gives this member a command.
+// post sends a command to this node's Patroni.
 func (a *api) post(ctx context.Context, path string, arguments map[string]string) error {
-	body, _ := json.Marshal(arguments) // it has only texts
+	body, _ := json.Marshal(arguments) // a map of strings always encodes
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, a.own+path, bytes.NewReader(body))
 	if err != nil {
 		return err
@@ -106,13 +106,14 @@ func (a *api) do(request *http.Request) ([]byte, error) {
 	return nil, &refusal{answer.StatusCode, text}
 }
 
-// mayCommand returns an error if Patroni would not take commands. It sends one without arguments: Patroni checks the caller, and then refuses it.
+// mayCommand returns an error if Patroni does not accept the driver's login for commands. It sends a switchover request without
+// arguments, which has no effect: Patroni authenticates the caller first, and then rejects the request as invalid.
 func (a *api) mayCommand(ctx context.Context) error {
 	err := a.post(ctx, "/switchover", map[string]string{})
-	switch said, answered := errors.AsType[*refusal](err); {
+	switch refused, answered := errors.AsType[*refusal](err); {
 	case !answered:
 		return err
-	case said.code == http.StatusBadRequest:
+	case refused.code == http.StatusBadRequest:
 		return nil
 	}
 	return fmt.Errorf("it takes no commands with this user, password and certificate: %w", err)

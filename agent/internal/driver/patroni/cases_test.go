@@ -36,7 +36,7 @@ func (n *node) driver() statustest.Watcher { return statustest.Open(n.lab.T, Kin
 
 func (n *node) configure(change string) { n.command(http.MethodPatch, "/config", change) }
 
-// failsWith checks that a call which may wait for better times fails.
+// failsWith checks that call fails with this text. It sets a short timeout, because the call may otherwise keep retrying.
 func failsWith(t *testing.T, text string, call func(context.Context) error) {
 	t.Helper()
 	wait.For(t, "a failure with "+text, func() error {
@@ -62,7 +62,7 @@ func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
 		l := newLab(drivertest.NewLab(t), major, "", "", "nofailover: true, replicatefrom: pg-3", "", "failover_priority: 2")
 		leader, cascaded, plain, preferred := l.members[0], l.members[1], l.members[2], l.members[3]
 		top := leader.driver()
-		cascaded.driver().Await("is well", statustest.Free)
+		cascaded.driver().Await("is healthy", statustest.Free)
 		top.Await("may stop", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.CanHandOver })
 		failsWith(t, "hand its role over", top.Driver.(driver.Restarter).Restart)
 
@@ -74,7 +74,7 @@ func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
 		plain.driver().AwaitObjection("the leader needs it", "pg-4")
 		liftOther()
 
-		preferred.driver().Await("is well", statustest.Free)
+		preferred.driver().Await("is healthy", statustest.Free)
 		l.Must(top.HandOver(t.Context(), statustest.Notes{}))
 		if now := l.Primaries(t.Context()); len(now) != 1 || now[0] != preferred.Server {
 			t.Errorf("want pg-4 as the only primary; got %v", now)
@@ -87,7 +87,7 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		l := newLab(drivertest.NewLab(t), major, "", "", "")
 		leader := l.members[0]
 		top, below := leader.driver(), l.members[1].driver()
-		before := below.Await("is well", statustest.Free)
+		before := below.Await("is healthy", statustest.Free)
 
 		leader.command(http.MethodPost, "/switchover", `{"leader": "pg-1", "scheduled_at": "2999-01-01T00:00:00+00:00"}`)
 		top.AwaitObjection("scheduled a switchover")
@@ -111,7 +111,7 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		failsWith(t, "paused Patroni", handOver(top))
 
 		l.Must(syscall.Kill(l.members[1].postmaster(), syscall.SIGINT))
-		below.AwaitStatus(wire.StatusUnavailable, "Patroni reports PostgreSQL as stopped") // until then it is unknown, and may only hang
+		below.AwaitStatus(wire.StatusUnavailable, "Patroni reports PostgreSQL as stopped") // Patroni first reports "unknown", which could also mean a hang
 		failsWith(t, "while it is paused", below.Driver.(driver.Restarter).Restart)
 		if l.Paused(t.Context()) == nil {
 			t.Error("want the pause to stay")
@@ -168,7 +168,7 @@ func TestALoneLeaderRestartsInPlaceAndNeedsItsStore(t *testing.T) {
 	inVersions(t, func(t *testing.T, major int) {
 		l := newLab(drivertest.NewLab(t), major, "", "")
 		other := l.members[0].config()
-		other.Address = strings.Replace(other.Address, "127.0.0.1", "localhost", 1) // not its connect_address
+		other.Address = strings.Replace(other.Address, "127.0.0.1", "localhost", 1) // differs from the member's connect_address
 		other.TLS.ServerName = ""
 		seen := statustest.Open(t, Kind, other)
 		before := seen.Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.Alone && f.StoreID == "pg-1" })
@@ -189,7 +189,7 @@ func TestAStandbyClusterIsRefused(t *testing.T) {
 	})
 }
 
-// Debian and conda-forge have no Citus, so another library has its name.
+// Neither Debian nor conda-forge packages Citus, so the test copies another library to citus.so.
 func TestAServerThatHasLoadedALibraryNamedCitusIsRefused(t *testing.T) {
 	l := newLab(drivertest.NewLab(t), 3, "", "")
 	only := l.members[0]

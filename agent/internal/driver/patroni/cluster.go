@@ -1,7 +1,6 @@
 package patroni
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -9,11 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// status is what a member says about itself, at /patroni.
+// status is a member's response to GET /patroni.
 type status struct {
 	State, Role string
 	Started     string `json:"postmaster_start_time"`
@@ -23,10 +20,10 @@ type status struct {
 	Pause       bool
 	NoWatchdog  bool           `json:"watchdog_failed"`
 	Pending     bool           `json:"pending_restart"`
-	PendingFor  map[string]any `json:"pending_restart_reason"` // from Patroni 3.3
+	PendingFor  map[string]any `json:"pending_restart_reason"` // only in Patroni 3.3 and later
 	Patroni     struct{ Version, Scope, Name string }
 	Log         struct {
-		Written  int64 `json:"location"` // by a primary
+		Written  int64 `json:"location"` // set only on a primary
 		Received int64 `json:"received_location"`
 		Replayed int64 `json:"replayed_location"`
 		Paused   bool
@@ -45,11 +42,17 @@ func (s stream) confirmsCommits() bool {
 	return s.State == "streaming" && (s.Sync == "sync" || s.Sync == "quorum")
 }
 
+// supported reports whether the driver knows this version of Patroni.
+func (s *status) supported() bool {
+	major, _, _ := strings.Cut(s.Patroni.Version, ".")
+	return major == "3" || major == "4"
+}
+
 func (s *status) runs() bool { return s.State == "running" && s.Started != "" }
 
 func (s *status) isPrimary() bool { return s.Role == "primary" || s.Role == "master" }
 
-// streamTo returns the stream to a member, or an empty one.
+// streamTo returns the replication stream to the named member. It returns the zero value if that member is not streaming.
 func (s *status) streamTo(name string) stream {
 	for _, to := range s.Streams {
 		if to.Name == name && to.State == "streaming" {
@@ -59,21 +62,21 @@ func (s *status) streamTo(name string) stream {
 	return stream{}
 }
 
-// applied reports whether a replica has applied the log up to a position. Until a commit, a primary flushes whole pages, and the last one may
-// end in the middle of a record.
+// applied reports whether a replica has replayed the WAL up to position. Between commits a primary flushes whole pages, and the last
+// page may end in an incomplete record. So at a page boundary it is enough to have received everything and replayed nearly everything.
 func (s *status) applied(position int64) bool {
 	const page = 8192
 	return s.Log.Replayed >= position || position%page == 0 && s.Log.Received >= position && position-s.Log.Replayed <= 4*page && !s.Log.Paused
 }
 
-// member is an entry of /cluster, with its own answer.
+// member is an entry in the response to GET /cluster, together with the status that the member itself reports.
 type member struct {
 	Name, Role, Host string
 	Port             int
 	URL              string `json:"api_url"`
 	Tags             map[string]any
 
-	status *status // nil if it cannot be asked
+	status *status // nil if the member is unreachable; err then says why
 	err    error
 }
 
@@ -87,7 +90,8 @@ func (m *member) postgresql() string {
 // isSet reads a tag or a setting as Patroni does: it is on unless it is absent, false, 0 or empty.
 func isSet(value any) bool { return value != nil && value != false && value != 0.0 && value != "" }
 
-// priority returns failover_priority, or 0 if the member must not be promoted. The tag nofailover wins, even if it is false.
+// priority returns failover_priority, or 0 if the member must not be promoted. The tag nofailover takes precedence, so a member with
+// nofailover: false has at least priority 1.
 func (m *member) priority() int {
 	priority, err := strconv.Atoi(fmt.Sprint(m.Tags["failover_priority"]))
 	switch never := m.Tags["nofailover"]; {
@@ -104,18 +108,19 @@ func (m *member) maySync() bool {
 	return !isSet(m.Tags["nosync"]) && !isSet(m.Tags["nostream"]) && m.Tags["sync_priority"] != 0.0
 }
 
-// cluster is what all members say at about one time.
+// cluster is a snapshot of the whole cluster: the response to GET /cluster, the settings, and each member's status.
 type cluster struct {
 	Members   []*member
 	Pause     bool
 	Scheduled *struct{ At string } `json:"scheduled_switchover"`
 
 	settings     settings
-	asked        time.Time // before the members were
-	self, leader *member   // leader is nil if nobody has the lock
+	asked        time.Time // the time just before the members were queried
+	self, leader *member   // leader is nil if no member holds the leader lock
+	vanished     []*member // members that /cluster listed recently but no longer lists; set only in status checks
 }
 
-// settings are a part of /config.
+// settings are the parts of the response to GET /config that the driver needs.
 type settings struct {
 	Synchronous any            `json:"synchronous_mode"`
 	Strict      any            `json:"synchronous_mode_strict"`
@@ -124,7 +129,7 @@ type settings struct {
 	read time.Time
 }
 
-// isOn reads a switch, which may be written as in postgresql.conf.
+// isOn parses a boolean setting. Patroni accepts the same spellings as postgresql.conf.
 func isOn(value any) bool {
 	return slices.Contains([]string{"on", "true", "yes", "1", "quorum"}, strings.ToLower(fmt.Sprint(value)))
 }
@@ -137,68 +142,33 @@ func (s settings) standby() bool {
 	return isSet(s.Standby["host"]) || isSet(s.Standby["port"]) || isSet(s.Standby["restore_command"])
 }
 
-func (a *api) status(ctx context.Context, address string) (*status, error) {
-	s := new(status)
-	if err := a.get(ctx, address, s); err != nil {
-		return nil, err
-	}
-	if s.State == "" || s.Patroni.Version == "" {
-		return nil, errors.New("its answer is not one of Patroni")
-	}
-	if started, err := time.Parse("2006-01-02 15:04:05.999999Z07:00", s.Started); err == nil { // it is in the server's time zone, which a reload may change
-		s.Started = started.UTC().Format(time.RFC3339Nano)
-	}
-	return s, nil
-}
-
-func (a *api) ownStatus(ctx context.Context) (*status, error) { return a.status(ctx, a.own+"/patroni") }
-
-// survey reads the members from Patroni's store, and asks each of them: the store has positions that are up to loop_wait old.
-// It reads the settings too, unless those that it is given are recent.
-func (a *api) survey(ctx context.Context, own *status, last settings) (*cluster, error) {
-	const keepSettings = 10 * time.Second // by default, Patroni takes as long to apply them
-	ctx, cancel := driver.PeerContext(ctx)
-	defer cancel()
-	c := &cluster{settings: last}
-	err := a.get(ctx, a.own+"/cluster", c)
-	if err == nil && time.Since(last.read) > keepSettings {
-		c.settings = settings{read: time.Now()}
-		err = a.get(ctx, a.own+"/config", &c.settings)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("its Patroni cannot read the state of the cluster from its store: %w", err)
-	}
-	c.asked = time.Now()
-	driver.Each(c.Members, func(m *member) error {
-		if m.Name == own.Patroni.Name || m.URL == a.own+"/patroni" {
-			m.status = own
-		} else {
-			m.status, m.err = a.status(ctx, m.URL)
-		}
-		return nil
-	})
+// link sets c.leader and c.self. The argument is the status of this node's member.
+func (c *cluster) link(own *status) error {
 	for _, m := range c.Members {
 		if m.Role == "leader" {
 			c.leader = m
 		}
-		// Patroni 3.0 does not say its name, and the agent may know it by another address than the members do.
+		// Patroni 3.0 does not report its name, and the agent may use a different address than api_url. Then match by start time.
 		if m.status == own || own.Patroni.Name == "" && c.self == nil && m.status != nil && m.status.Started == own.Started {
 			c.self = m
 		}
 	}
 	if c.self == nil {
-		return nil, errors.New("it is not among the members of its cluster; see restapi.connect_address")
+		return errors.New("it is not among the members of its cluster; see restapi.connect_address")
 	}
 	c.self.status = own
-	return c, nil
+	return nil
 }
 
-// replicas returns the members other than this one and the leader.
+// others returns the other replicas, including members that have recently vanished.
+func (c *cluster) others() []*member { return append(c.replicas(), c.vanished...) }
+
+// replicas returns all members except this node's member and the leader.
 func (c *cluster) replicas() []*member {
 	return slices.DeleteFunc(slices.Clone(c.Members), func(m *member) bool { return m == c.self || m == c.leader })
 }
 
-// leaderless returns why the cluster has no leader that serves, or nil.
+// leaderless returns nil if the leader is reachable and runs as a primary. Otherwise it returns the problem.
 func (c *cluster) leaderless() error {
 	switch {
 	case c.leader == nil:
@@ -211,7 +181,8 @@ func (c *cluster) leaderless() error {
 	return nil
 }
 
-// detached returns why a member does not stream from the leader or from the member that its tag names, or nil. The leader must serve.
+// detached returns nil if m streams from the leader or from the member in its replicatefrom tag. Otherwise it returns the problem.
+// Call it only if leaderless returns nil.
 func (c *cluster) detached(m *member) error {
 	switch {
 	case m.err != nil:
@@ -227,8 +198,8 @@ func (c *cluster) detached(m *member) error {
 	return fmt.Errorf("%s does not stream", m.Name)
 }
 
-// unfit returns why a member cannot become the leader now, whatever its lag, or nil. The leader must serve.
-func (c *cluster) unfit(m *member) error {
+// ineligible returns why m cannot become the leader now, or nil. It does not check the lag. Call it only if leaderless returns nil.
+func (c *cluster) ineligible(m *member) error {
 	if m.priority() == 0 {
 		return fmt.Errorf("the tags of %s forbid its promotion", m.Name)
 	}
@@ -236,7 +207,7 @@ func (c *cluster) unfit(m *member) error {
 		return err
 	}
 	switch to := c.leader.status.streamTo(m.Name); {
-	case to.Name == "": // a primary that stops waits only for its own replicas
+	case to.Name == "": // a stopping primary waits only for its direct replicas to receive all WAL
 		return fmt.Errorf("%s does not stream from the leader itself", m.Name)
 	case c.settings.synchronous() && (m.Role != "sync_standby" && m.Role != "quorum_standby" || !to.confirmsCommits()):
 		return fmt.Errorf("%s is not a synchronous standby", m.Name)
@@ -250,7 +221,7 @@ func (c *cluster) unfit(m *member) error {
 
 const paused = "somebody has paused Patroni, so nothing would fail over; run patronictl resume when that work is done"
 
-// busy returns what a switchover would disturb, or nil.
+// busy returns an error if a switchover would interfere with a pause, a scheduled switchover or a base backup.
 func (c *cluster) busy() error {
 	switch {
 	case c.Pause:

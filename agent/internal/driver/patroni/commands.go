@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptrace"
-	"slices"
 	"strings"
 	"time"
 
@@ -14,15 +13,15 @@ import (
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
 
-// noteAsked is when a switchover was asked for. Patroni goes on with it, whatever happens to the agent.
+// noteAsked records the time at which the driver requested a switchover. Patroni completes the switchover even if the agent dies.
 const noteAsked = "switchover"
 
-// HandOver asks for a switchover, and returns when this member follows the new leader. Patroni stops the primary cleanly, which first sends all
-// that it has written to its replicas.
+// HandOver requests a switchover, and returns when this member follows the new leader. No write is lost, because Patroni shuts the
+// primary down cleanly, and a clean shutdown first sends all WAL to the replicas.
 func (p *patroni) HandOver(ctx context.Context, notes driver.Notes) error {
-	const choosePatience, returnPatience = time.Minute, 10 * time.Minute
+	const chooseTimeout, returnTimeout = time.Minute, 10 * time.Minute
 	var from, to string
-	err := driver.Await(ctx, choosePatience, func(ctx context.Context) (err error) {
+	err := driver.Await(ctx, chooseTimeout, func(ctx context.Context) (err error) {
 		from, to, err = p.choose(ctx)
 		return err
 	})
@@ -34,20 +33,20 @@ func (p *patroni) HandOver(ctx context.Context, notes driver.Notes) error {
 	}
 	asking := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { failpoint.Point(failpoint.HandingOver) }})
 	err = p.api.post(asking, "/switchover", map[string]string{"leader": from, "candidate": to})
-	if said, ok := errors.AsType[*refusal](err); ok && !strings.Contains(said.text, "status unknown") { // that only means that it takes long
+	if refused, ok := errors.AsType[*refusal](err); ok && !strings.Contains(refused.text, "status unknown") { // "status unknown" only means that the switchover is slow
 		return errors.Join(fmt.Errorf("switch over to %s: %w", to, err), notes.Set(noteAsked, ""))
 	}
-	unfinished := driver.Await(ctx, returnPatience, func(ctx context.Context) error { return p.Finish(ctx, notes) })
-	if own, _ := p.api.ownStatus(ctx); err != nil && own != nil && own.isPrimary() { // otherwise only the answer was lost
+	unfinished := driver.Await(ctx, returnTimeout, func(ctx context.Context) error { return p.Finish(ctx, notes) })
+	if own, _ := p.api.ownStatus(ctx); err != nil && own != nil && own.isPrimary() { // if the role has moved, only the response was lost
 		return fmt.Errorf("switch over to %s: %w", to, err)
 	}
 	return unfinished
 }
 
-// choose returns the name of this member, and that of the best one to take over. The latter is "" if another member has taken over.
+// choose returns the names of this member and of its best successor. Both are empty if another member has already taken over.
 func (p *patroni) choose(ctx context.Context) (from, to string, err error) {
-	const patience = 10 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	const timeout = 10 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	own, err := p.api.ownStatus(ctx)
 	if err != nil {
@@ -57,17 +56,10 @@ func (p *patroni) choose(ctx context.Context) (from, to string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	if err := c.leaderless(); err != nil || own.runs() && !own.isPrimary() {
+	if needed, err := c.needsSwitchover(); !needed {
 		return "", "", err
 	}
-	if err := c.busy(); err != nil {
-		return "", "", err
-	}
-	if c.leader != c.self {
-		return "", "", errors.New("it is a primary without the leader lock")
-	}
-	replicas := c.replicas()
-	slices.SortStableFunc(replicas, func(a, b *member) int { return cmp.Compare(b.priority(), a.priority()) })
+	replicas := c.byPriority()
 	var reasons []string
 	for i, err := range driver.Each(replicas, func(m *member) error { return p.ready(ctx, c, m) }) {
 		if err == nil {
@@ -78,13 +70,13 @@ func (p *patroni) choose(ctx context.Context) (from, to string, err error) {
 	return "", "", fmt.Errorf("no member can take over now: %s", cmp.Or(strings.Join(reasons, ", "), "there is no other"))
 }
 
-// ready returns why a member cannot take over at once, or nil.
+// ready returns nil if m can take over immediately. Otherwise it returns the problem.
 func (p *patroni) ready(ctx context.Context, c *cluster, m *member) error {
-	const patience = 2 * time.Second // it has to be this close, because nothing is written until it has applied all
-	if err := c.unfit(m); err != nil {
+	const timeout = 2 * time.Second // short, because a switchover blocks writes until the successor has caught up
+	if err := c.ineligible(m); err != nil {
 		return err
 	}
-	return driver.Await(ctx, patience, func(ctx context.Context) error {
+	return driver.Await(ctx, timeout, func(ctx context.Context) error {
 		if now, err := p.api.status(ctx, m.URL); err != nil || !now.applied(c.leader.status.Log.Written) {
 			return fmt.Errorf("%s is behind", m.Name)
 		}
@@ -92,7 +84,8 @@ func (p *patroni) ready(ctx context.Context, c *cluster, m *member) error {
 	})
 }
 
-// Finish waits for the end of a switchover. Patroni does not show one that is pending, so a member that still leads is given some time to begin.
+// Finish returns an error until a requested switchover has ended. Patroni does not show a pending switchover, so if this member is
+// still the primary, Finish assumes for a while that the switchover is yet to begin.
 func (p *patroni) Finish(ctx context.Context, notes driver.Notes) error {
 	const beginsWithin = 40 * time.Second
 	asked, err := time.Parse(time.RFC3339, notes.Get(noteAsked))
@@ -123,23 +116,23 @@ func (p *patroni) Finish(ctx context.Context, notes driver.Notes) error {
 	return nil
 }
 
-// Restart has Patroni restart PostgreSQL. It waits while Patroni is busy with the member, or is itself being started.
+// Restart asks Patroni to restart PostgreSQL. It retries while Patroni is busy with another operation or is still starting.
 func (p *patroni) Restart(ctx context.Context) error {
-	const patience = 2 * time.Minute
+	const timeout = 2 * time.Minute
 	var result error
-	busy := driver.Await(ctx, patience, func(asking context.Context) error {
+	busy := driver.Await(ctx, timeout, func(asking context.Context) error {
 		conditions, err := p.restartConditions(asking)
 		if err != nil || conditions == nil {
 			return err
 		}
-		result = p.api.post(ctx, "/restart", conditions) // it answers when the restart is over, however long that takes
-		switch said, ok := errors.AsType[*refusal](result); {
+		result = p.api.post(ctx, "/restart", conditions) // uses ctx, because Patroni responds only after the restart, however long that takes
+		switch refused, ok := errors.AsType[*refusal](result); {
 		case !ok:
-		case said.text == "postgres is still starting", said.text == "restart already in progress":
+		case refused.text == "postgres is still starting", refused.text == "restart already in progress":
 			result = nil
-		case strings.HasSuffix(said.text, "already in progress"):
+		case strings.HasSuffix(refused.text, "already in progress"):
 			result = nil
-			return said
+			return refused
 		}
 		return nil
 	})
@@ -149,28 +142,17 @@ func (p *patroni) Restart(ctx context.Context) error {
 	return nil
 }
 
-// restartConditions returns the arguments of a restart, or nil if Patroni starts the server by itself. A server that is down must not be
-// restarted by the API: that would start a former leader as a primary, without the lock.
+// restartConditions returns the arguments for POST /restart, or nil if Patroni will start the server by itself.
 func (p *patroni) restartConditions(ctx context.Context) (map[string]string, error) {
 	own, err := p.api.ownStatus(ctx)
-	switch {
-	case err != nil:
-		return nil, err
-	case own.Role == "replica" && (own.runs() || own.State == stateUnknown):
-		return map[string]string{"role": "replica"}, nil // it may be promoted at any moment
-	case own.State == stateUnknown:
-		return nil, errors.New("it is the primary, and does not answer Patroni")
-	case !own.runs() && own.Pause:
-		return nil, errors.New("PostgreSQL is down, and Patroni does not start it while it is paused")
-	case !own.runs():
-		return nil, nil
-	}
-	c, err := p.api.survey(ctx, own, settings{})
 	if err != nil {
 		return nil, err
 	}
-	if c.leader != c.self || len(c.heirs(c.replicas())) > 0 {
-		return nil, errors.New("it has become the primary, and has to hand its role over first")
+	var c *cluster
+	if own.runs() && own.Role != "replica" {
+		if c, err = p.api.survey(ctx, own, settings{}); err != nil {
+			return nil, err
+		}
 	}
-	return map[string]string{}, nil
+	return judgeRestart(own, c)
 }

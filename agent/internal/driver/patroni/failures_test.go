@@ -13,13 +13,13 @@ import (
 	"github.com/replicante-io/playbooks/tests/drivertest"
 )
 
-// line stands between a driver and Patroni. It gives each command to carry, which may send it on.
-type line struct {
+// interceptor sits between a driver and Patroni. It passes each POST request to carry, which decides whether to send it.
+type interceptor struct {
 	onward http.RoundTripper
 	carry  func(send func() (*http.Response, error)) (*http.Response, error)
 }
 
-func (l line) RoundTrip(request *http.Request) (*http.Response, error) {
+func (l interceptor) RoundTrip(request *http.Request) (*http.Response, error) {
 	send := func() (*http.Response, error) { return l.onward.RoundTrip(request) }
 	if request.Method != http.MethodPost {
 		return send()
@@ -31,7 +31,7 @@ func (l line) RoundTrip(request *http.Request) (*http.Response, error) {
 func (n *node) driverBehind(carry func(send func() (*http.Response, error)) (*http.Response, error)) statustest.Watcher {
 	w := n.driver()
 	client := w.Driver.(*patroni).api.client
-	client.Transport = line{client.Transport, carry}
+	client.Transport = interceptor{client.Transport, carry}
 	return w
 }
 
@@ -94,7 +94,7 @@ func TestALeaderThatHasLostItsStoreHasNotHandedOver(t *testing.T) {
 
 		l.Must(l.store.Start())
 		l.members[1].driver().Await("has a leader again", statustest.Free)
-		l.Must(top.HandOver(t.Context(), statustest.Notes{})) // whichever of the two was elected
+		l.Must(top.HandOver(t.Context(), statustest.Notes{})) // must succeed no matter which member was elected
 		l.wantPrimary(l.members[1])
 	})
 }
@@ -105,7 +105,7 @@ func TestARestartThatFailsIsReported(t *testing.T) {
 		only := l.members[0]
 		seen := only.driver()
 		restart := func(w statustest.Watcher) error { return w.Driver.(driver.Restarter).Restart(t.Context()) }
-		seen.Await("is well", statustest.Free)
+		seen.Await("is healthy", statustest.Free)
 		statustest.Fails(t, restart(only.driverWithWrongPassword()), "restart by Patroni", "401")
 		statustest.Fails(t, restart(only.driverBehind(func(func() (*http.Response, error)) (*http.Response, error) {
 			return nil, io.ErrUnexpectedEOF

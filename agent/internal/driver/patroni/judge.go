@@ -1,94 +1,131 @@
 package patroni
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
-// rememberFor is how long a member that has vanished counts as away. Patroni forgets it after its ttl.
-const rememberFor = 15 * time.Minute
+// answers holds everything that one status check has found out. The fields are exported so that tests can record them as JSON.
+type answers struct {
+	Own     *status // nil if Down is set
+	Listens string  // the address of PostgreSQL; empty if unknown
+	// Down is set if Patroni does not know the state of PostgreSQL and nothing listens at its address. It describes Patroni's problem.
+	Down string `json:",omitempty"`
 
-// known is what earlier looks have seen of a member.
-type known struct {
-	member *member
-	at     time.Time
-	trail  driver.LagTracker[int64]
+	// These fields are set only while PostgreSQL is running.
+	Cluster      *cluster   `json:",omitempty"`
+	ClusterError string     `json:",omitempty"` // why Cluster is nil
+	Citus        bool       `json:",omitempty"`
+	Lag          *agent.Lag `json:",omitempty"` // the lag of this replica; nil if unknown
+	Behind       string     `json:",omitempty"` // describes that lag, unless it is known to be within max_lag
+	// OthersBehind names the members that exceed max_lag, among a primary's successors or a replica's fallbacks.
+	OthersBehind []string `json:",omitempty"`
+	// StandInsBehind names the members that exceed max_lag, among those that could replace this replica as the synchronous standby.
+	StandInsBehind []string `json:",omitempty"`
 }
 
-// remember notes the members, and returns those that have vanished.
-func (p *patroni) remember(c *cluster) (away []*member) {
-	for _, m := range c.Members {
-		if p.known[m.Name] == nil {
-			p.known[m.Name] = new(known)
-		}
-		p.known[m.Name].member, p.known[m.Name].at = m, c.asked
-	}
-	maps.DeleteFunc(p.known, func(_ string, k *known) bool { return c.asked.Sub(k.at) > rememberFor })
-	for _, name := range slices.Sorted(maps.Keys(p.known)) {
-		if m := p.known[name].member; p.known[name].at != c.asked {
-			m.status, m.err = nil, errors.New("it has left the cluster")
-			away = append(away, m)
-		}
-	}
-	return away
-}
-
-// measure returns the lag of a replica that streams, and an error if that is too large.
-func (p *patroni) measure(ctx context.Context, c *cluster, m *member) (*agent.Lag, error) {
-	leader, address := c.leader.status, m.URL
-	now, fresh := m.status, true // with the marks of earlier looks, the answer at hand is mostly enough
-	if m == c.self {
-		address, fresh = p.api.own+"/patroni", now.applied(leader.Log.Written) // its own lag is reported, so it has to be exact
-	}
-	lag, behind, err := p.known[m.Name].trail.Measure(ctx, p.config.MaxLag, driver.Measurement[int64]{
-		History: leader.System + "/" + strconv.Itoa(leader.Timeline), Position: leader.Log.Written, Asked: c.asked,
-		Applied: func(ctx context.Context) (applied func(int64) bool, err error) {
-			if !fresh {
-				now, err = p.api.status(ctx, address)
-			}
-			fresh = false
-			return func(position int64) bool { return now.applied(position) }, err
-		}})
+// judge turns the answers of a status check into facts. It sends no requests.
+func judge(a *answers) (f driver.Facts) {
+	own, c := a.Own, a.Cluster
 	switch {
-	case err != nil:
-		return nil, fmt.Errorf("its lag cannot be measured: %w", err)
-	case behind != "":
-		return lag, errors.New(behind)
+	case a.Down != "":
+		f.Degrade(wire.StatusUnavailable, "%s, and nothing listens at %s", a.Down, a.Listens)
+		return f
+	case !own.supported():
+		return driver.Facts{Unsupported: "this is Patroni " + own.Patroni.Version + ", and the driver knows 3 and 4"}
+	case !own.runs():
+		return judgeNotRunning(own)
 	}
-	return lag, nil
+	f = describe(own)
+	f.Listens = a.Listens
+	if c == nil {
+		f.Degrade(wire.StatusUnhealthy, "%s", a.ClusterError)
+		f.MarkUnsafe("nobody knows how the other members are")
+		return f
+	}
+	f.StoreID, f.Attributes["failover_priority"] = c.self.Name, c.self.priority()
+	f.MemberID = c.self.Name
+	for _, m := range c.Members {
+		f.Members = append(f.Members, record.Member{ID: m.Name, Address: m.postgresql()})
+	}
+	switch {
+	case c.settings.standby():
+		f.Unsupported = "this is a standby cluster, and the driver knows only clusters that have a primary"
+	case a.Citus:
+		f.Unsupported = "the server has loaded Citus, and the driver does not know its groups"
+	case own.isPrimary():
+		judgePrimary(a, &f)
+	default:
+		judgeReplica(a, &f)
+	}
+	return f
 }
 
-// allFail returns the reasons if each of these replicas fails check or is behind, and else "".
-func (p *patroni) allFail(ctx context.Context, c *cluster, replicas []*member, check func(*member) error) string {
-	ctx, cancel := driver.PeerContext(ctx)
-	defer cancel()
-	reasons := driver.Each(replicas, func(m *member) string {
-		if err := check(m); err != nil {
-			return err.Error()
+// describe returns the facts that follow from the member's own status.
+func describe(own *status) (f driver.Facts) {
+	f.Info = agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StartID: own.Started, StoreID: own.Patroni.Name,
+		StoreVersion: fmt.Sprintf("%d.%d", own.Version/10000, own.Version%10000), Shards: []agent.Shard{{ID: own.Patroni.Scope}},
+		Attributes: map[string]any{"patroni_version": own.Patroni.Version, "paused": own.Pause, "pending_restart": own.Pending, "sync": false}}
+	f.SetProduct("Patroni", driver.Release(own.Patroni.Version), "with PostgreSQL", strconv.Itoa(own.Version/10000))
+	f.Marks = []string{own.System}
+	if own.isPrimary() {
+		f.Role, f.Duty, f.Shards[0].Lag = record.RolePrimary, driver.CanHandOver, driver.Seconds(0)
+	}
+	f.Shards[0].Role = f.Role
+	if own.Pending {
+		f.PendingRestart = "settings wait for a restart"
+	}
+	if len(own.PendingFor) > 0 {
+		f.PendingRestart = "these settings wait for a restart: " + strings.Join(slices.Sorted(maps.Keys(own.PendingFor)), ", ")
+	}
+	return f
+}
+
+// judgeNotRunning returns the facts of a member whose Patroni reports that PostgreSQL is not running.
+func judgeNotRunning(own *status) (f driver.Facts) {
+	switch own.State {
+	case "starting", "creating replica", "initializing new cluster", "running custom bootstrap script":
+		f.Degrade(wire.StatusJoining, "Patroni reports PostgreSQL as %s", own.State)
+		f.MarkUnsafe("it is starting or copying its data")
+	default:
+		f.Degrade(wire.StatusUnavailable, "Patroni reports PostgreSQL as %s", own.State)
+	}
+	if own.Pause {
+		f.MarkUnsafe(paused)
+	}
+	return f
+}
+
+// whyNoneReady returns "" if there are no replicas, or if at least one replica passes check and is not listed in behind.
+// Otherwise it returns the problem of each replica.
+func whyNoneReady(replicas []*member, check func(*member) error, behind []string) string {
+	var reasons []string
+	for _, m := range replicas {
+		switch err := check(m); {
+		case err != nil:
+			reasons = append(reasons, err.Error())
+		case slices.Contains(behind, m.Name):
+			reasons = append(reasons, m.Name+" is behind")
+		default:
+			return ""
 		}
-		if _, err := p.measure(ctx, c, m); err != nil {
-			return m.Name + " is behind"
-		}
-		return ""
-	})
-	if slices.Contains(reasons, "") {
-		return ""
 	}
 	return strings.Join(reasons, ", ")
 }
 
-// judgePrimary judges a member that runs as a primary. Others has the other members, also those that are away.
-func (p *patroni) judgePrimary(ctx context.Context, c *cluster, others []*member, f *driver.Facts) {
+// judgePrimary judges the health of a primary, and whether another member can take over.
+func judgePrimary(a *answers, f *driver.Facts) {
+	c, others := a.Cluster, a.Cluster.others()
 	if c.leader != c.self {
 		f.Degrade(wire.StatusUnhealthy, "it is a primary without the leader lock")
 		f.MarkUnsafe("Patroni is about to demote it")
@@ -100,28 +137,47 @@ func (p *patroni) judgePrimary(ctx context.Context, c *cluster, others []*member
 	if err := c.busy(); err != nil {
 		f.MarkUnsafe("%s", err)
 	}
-	switch heirs := c.heirs(others); {
+	switch successors := c.successors(others); {
 	case len(others) == 0:
 		f.Duty = driver.Alone
-	case len(heirs) == 0:
+	case len(successors) == 0:
 		f.Duty = driver.CannotHandOver
 	default:
-		if why := p.allFail(ctx, c, heirs, c.unfit); why != "" {
+		if why := whyNoneReady(successors, c.ineligible, a.OthersBehind); why != "" {
 			f.MarkUnsafe("no member can take over now: %s", why)
 		}
 	}
 }
 
-// heirs returns the members whose tags let them take over once they are well.
-func (c *cluster) heirs(members []*member) []*member {
+// successors returns the members whose tags allow them to take over, whether or not they are healthy now.
+func (c *cluster) successors(members []*member) []*member {
 	return slices.DeleteFunc(slices.Clone(members), func(m *member) bool {
 		cascaded := slices.ContainsFunc(c.Members, func(from *member) bool { return from != c.leader && from.Name == m.Tags["replicatefrom"] && from != m })
 		return cascaded || m.priority() == 0 || c.settings.synchronous() && !m.maySync()
 	})
 }
 
-// judgeReplica measures how far a replica is behind, and judges whether the cluster can spare it. Others has the other replicas.
-func (p *patroni) judgeReplica(ctx context.Context, c *cluster, others []*member, f *driver.Facts) {
+// standIns returns the other members that could replace this replica as the synchronous standby. The result needed is true if
+// commits depend on such a replacement, which happens only with synchronous_mode_strict. Call it only if leaderless returns nil.
+func (c *cluster) standIns() (members []*member, needed bool) {
+	if !c.settings.strict() || c.leader.status.streamTo(c.self.Name).Name == "" || !c.self.maySync() {
+		return nil, false
+	}
+	return slices.DeleteFunc(c.others(), func(m *member) bool { return !m.maySync() || m.Tags["replicatefrom"] == c.self.Name }), true
+}
+
+// fallbacks returns the other replicas of which at least one must be healthy while this replica is down. If this replica and some
+// other replicas are possible successors, only these other successors count, because a failover needs one of them.
+func (c *cluster) fallbacks() []*member {
+	if successors := c.successors(c.others()); len(successors) > 0 && len(c.successors([]*member{c.self})) > 0 {
+		return successors
+	}
+	return c.others()
+}
+
+// judgeReplica judges the health of a replica, and whether the cluster can do without it.
+func judgeReplica(a *answers, f *driver.Facts) {
+	c := a.Cluster
 	if c.Pause {
 		f.MarkUnsafe(paused)
 	}
@@ -138,30 +194,68 @@ func (p *patroni) judgeReplica(ctx context.Context, c *cluster, others []*member
 	}
 	toSelf := c.leader.status.streamTo(c.self.Name)
 	f.Attributes["leader"], f.Attributes["sync"] = c.leader.Name, toSelf.confirmsCommits()
-	err := c.detached(c.self)
-	if err == nil {
-		f.Shards[0].Lag, err = p.measure(ctx, c, c.self)
-	}
-	if err != nil {
+	f.Shards[0].Lag = a.Lag
+	if err := c.detached(c.self); err != nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", err)
+	} else if a.Behind != "" {
+		f.Degrade(wire.StatusUnhealthy, "%s", a.Behind)
 	}
 
-	if c.settings.strict() && toSelf.Name != "" && c.self.maySync() {
-		standIns := slices.DeleteFunc(slices.Clone(others), func(m *member) bool { return !m.maySync() || m.Tags["replicatefrom"] == c.self.Name })
-		if len(standIns) == 0 {
-			f.Downtime = "commits wait while it is down, because synchronous_mode_strict is on and no other member can be synchronous"
-		} else if why := p.allFail(ctx, c, standIns, c.detached); why != "" {
-			f.MarkUnsafe("commits would wait without it: %s", why)
-			return
-		}
-	}
-	if err != nil {
+	if standIns, needed := c.standIns(); needed && len(standIns) == 0 {
+		f.Downtime = "commits wait while it is down, because synchronous_mode_strict is on and no other member can be synchronous"
+	} else if why := whyNoneReady(standIns, c.detached, a.StandInsBehind); why != "" {
+		f.MarkUnsafe("commits would wait without it: %s", why)
 		return
 	}
-	if heirs := c.heirs(others); len(heirs) > 0 && len(c.heirs([]*member{c.self})) > 0 {
-		others = heirs // without one of them, nothing could fail over
+	if f.Status != wire.StatusHealthy {
+		return
 	}
-	if why := p.allFail(ctx, c, others, c.detached); why != "" {
+	if why := whyNoneReady(c.fallbacks(), c.detached, a.OthersBehind); why != "" {
 		f.MarkUnsafe("the leader needs it: %s", why)
 	}
+}
+
+// needsSwitchover reports whether this member should request a switchover now. It returns false without an error if another member
+// has already taken over.
+func (c *cluster) needsSwitchover() (bool, error) {
+	if err := c.leaderless(); err != nil {
+		return false, err
+	}
+	if own := c.self.status; own.runs() && !own.isPrimary() {
+		return false, nil
+	}
+	if err := c.busy(); err != nil {
+		return false, err
+	}
+	if c.leader != c.self {
+		return false, errors.New("it is a primary without the leader lock")
+	}
+	return true, nil
+}
+
+// byPriority returns the other replicas, with the preferred successor first.
+func (c *cluster) byPriority() []*member {
+	replicas := c.replicas()
+	slices.SortStableFunc(replicas, func(a, b *member) int { return cmp.Compare(b.priority(), a.priority()) })
+	return replicas
+}
+
+// judgeRestart returns the arguments for POST /restart, or an error if a restart is not safe. It needs c only for a running primary.
+//
+// For a server that is down it returns nil, and leaves the start to Patroni. POST /restart would start a former leader as a primary
+// without the leader lock.
+func judgeRestart(own *status, c *cluster) (map[string]string, error) {
+	switch {
+	case own.Role == "replica" && (own.runs() || own.State == stateUnknown):
+		return map[string]string{"role": "replica"}, nil // Patroni then refuses the restart if the member has just been promoted
+	case own.State == stateUnknown:
+		return nil, errors.New("it is the primary, and does not answer Patroni")
+	case !own.runs() && own.Pause:
+		return nil, errors.New("PostgreSQL is down, and Patroni does not start it while it is paused")
+	case !own.runs():
+		return nil, nil
+	case c.leader != c.self || len(c.successors(c.replicas())) > 0:
+		return nil, errors.New("it has become the primary, and has to hand its role over first")
+	}
+	return map[string]string{}, nil
 }

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) { drivertest.Main(m) }
 
 const adminPassword = "admin-password"
 
-// program returns the path of Patroni 3, which is Debian's, or of Patroni 4.
+// program returns the path of Patroni 3 (from Debian) or Patroni 4.
 func program(t *testing.T, major int) string {
 	if major == 3 {
 		return testenv.Program(t, "patroni", "/usr/bin/patroni")
@@ -38,7 +38,7 @@ func program(t *testing.T, major int) string {
 	return testenv.Program(t, "patroni-4", "/usr/local/lib/datastores/patroni-4/bin/patroni")
 }
 
-// lab is an etcd and the members of one cluster. Its clients do not use the driver.
+// lab is a Patroni cluster with its etcd. The lab's clients do not use the driver.
 type lab struct {
 	*drivertest.Lab
 	patroni, programs string
@@ -58,7 +58,8 @@ type node struct {
 	idle      chan *pgconn.PgConn
 }
 
-// newLab starts a leader and its replicas. Each has one of these tags. Settings are entries of the dynamic configuration, each after a comma.
+// newLab starts one member for each element of tags, with those tags. The first member is the leader. The argument settings has
+// entries for Patroni's dynamic configuration, each preceded by a comma.
 func newLab(in *drivertest.Lab, major int, settings string, tags ...string) *lab {
 	l := &lab{Lab: in, patroni: program(in.T, major), scope: "orders", settings: settings, storeAddress: fmt.Sprintf("127.0.0.1:%d", in.Port()),
 		http: &http.Client{Transport: &http.Transport{TLSClientConfig: in.ClientTLS()}, Timeout: time.Minute}}
@@ -119,7 +120,7 @@ postgresql:
 	return n
 }
 
-// postmaster returns the process of PostgreSQL, or 0.
+// postmaster returns the PID of PostgreSQL, or 0.
 func (n *node) postmaster() int {
 	text, _ := os.ReadFile(n.data + "/postmaster.pid")
 	first, _, _ := strings.Cut(string(text), "\n")
@@ -157,7 +158,7 @@ func (n *node) command(method, path, body string) {
 func (n *node) awaitAPI(path string) {
 	n.lab.Helper()
 	wait.For(n.lab, n.Name+" passes "+path, func() error {
-		time.Sleep(200 * time.Millisecond) // it only spares the processors
+		time.Sleep(200 * time.Millisecond) // only to save processor time
 		_, err := n.call(n.lab.Context(), http.MethodGet, path, "")
 		return err
 	})
@@ -187,7 +188,7 @@ func (n *node) query(ctx context.Context, statement string) (value string, err e
 	return value, err
 }
 
-// sql repeats a statement until it succeeds: a kept connection may be one to an earlier start.
+// sql retries a statement until it succeeds, because an idle connection may be stale after a restart.
 func (n *node) sql(statement string) (value string) {
 	n.lab.Helper()
 	wait.For(n.lab, statement, func() (err error) {
@@ -197,7 +198,7 @@ func (n *node) sql(statement string) (value string) {
 	return value
 }
 
-// Write stays with a member for as long as that acknowledges. So a second primary would lose writes.
+// Write keeps using the same member until a write fails. If an old primary stayed writable, the test would therefore see lost writes.
 func (l *lab) Write(ctx context.Context, n int) error {
 	at := l.writeTo.Load()
 	_, err := l.members[at].query(ctx, fmt.Sprintf("INSERT INTO written VALUES (%d)", n))
@@ -246,7 +247,7 @@ func (l *lab) Elections(context.Context) (count int, err error) {
 	return count, nil
 }
 
-// Lag stops the process that replays. Patroni would end a pause of the replay.
+// Lag freezes the process that replays the WAL. pg_wal_replay_pause would not work, because Patroni resumes a paused replay.
 func (l *lab) Lag(replica *drivertest.Server) func() {
 	pid, err := strconv.Atoi(l.node(replica).sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup'"))
 	l.Must(err)
