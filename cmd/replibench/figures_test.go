@@ -60,8 +60,8 @@ func TestFiguresOfRuns(t *testing.T) {
 	for _, c := range []struct{ what, flags, goal string }{
 		{"a run over 10,000 nodes, SQLite", "--nodes 10000" + pairs, "1.5"},
 		{"10,000 nodes, MongoDB", "--nodes 10000 --store MONGO" + pairs, "2.5"},
-		{"the same through three replicas, agents that dial out", "--nodes 10000" + dialOut + pairs, "1.5"},
-		{"50,000 nodes in that way", "--nodes 50000 --pairs 1" + dialOut, "1.5"},
+		{"10,000 nodes, MongoDB, three replicas, agents that dial out", "--nodes 10000" + dialOut + pairs, "1.5"},
+		{"50,000 nodes, MongoDB, three replicas, agents that dial out", "--nodes 50000 --pairs 1" + dialOut, "1.5"},
 		{"1,000 runs of 10 nodes, MongoDB", "--nodes 10000 --clusters 1000 --store MONGO" + pairs, "5"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
@@ -72,10 +72,10 @@ func TestFiguresOfRuns(t *testing.T) {
 			}
 			figures.Add(t, figures.Compared(c.what, "s", runs, floors, c.goal))
 			if result.Replicas != nil {
-				figures.Add(t, figures.Row{What: "memory of each of these agents in its replica", Goal: "60 KiB",
+				figures.Add(t, figures.Row{What: "replica memory per agent in that run", Goal: "60 KiB",
 					Ours: figures.Spread("KiB", result.Replicas.AgentKiB) + "; " + figures.Spread("KiB", result.NodeKiB) + " at the peak of runs"})
 			} else if !strings.Contains(c.flags, "MONGO") {
-				figures.Add(t, figures.Row{What: "memory of its replica, at the peak", Ours: figures.Spread("MiB", float64(result.RSSMB))})
+				figures.Add(t, figures.Row{What: "peak memory of the replica in that run", Ours: figures.Spread("MiB", float64(result.RSSMB))})
 			}
 		})
 	}

@@ -53,9 +53,9 @@ func TestFiguresOfARedisClusterBesideAnsible(t *testing.T) {
 		b.measure(&theirs, fmt.Sprintf("pair %d, play", pair+1), func() { b.awaitPlay(b.startPlay()) })
 	}
 	figures.Add(t,
-		figures.Compared("restart of a Redis Cluster of 6 nodes, without `settle`; beside Ansible", "s", ours.seconds, theirs.seconds, ""),
-		figures.Compared("its longest pause of writes to a shard", "ms", ours.pauses, theirs.pauses, ""),
-		figures.Row{What: "its acknowledged writes that were lost", Ours: ours.losses(), Other: theirs.losses()})
+		figures.Compared("restart of a Redis Cluster of 6 nodes, without `settle`, compared with Ansible", "s", ours.seconds, theirs.seconds, ""),
+		figures.Compared("longest pause of writes to a shard during the restart", "ms", ours.pauses, theirs.pauses, ""),
+		figures.Row{What: "acknowledged writes lost during the restart", Ours: ours.losses(), Other: theirs.losses()})
 
 	ours, theirs = outcomes{}, outcomes{}
 	b.measure(&ours, "run, killed", b.killRun)
@@ -63,7 +63,7 @@ func TestFiguresOfARedisClusterBesideAnsible(t *testing.T) {
 	killed := func(how string, o outcomes) string {
 		return fmt.Sprintf("%s: %d restarts, %s, %s writes lost", how, o.restarts, figures.Spread("s", o.seconds...), o.losses())
 	}
-	figures.Add(t, figures.Row{What: "the same once, with `kill -9` of the controlling process after 3 restarts",
+	figures.Add(t, figures.Row{What: "Redis restart with `kill -9` of the controlling process after 3 nodes, measured once",
 		Ours: killed("continues by itself", ours), Other: killed("is run again", theirs)})
 }
 
@@ -79,9 +79,9 @@ func TestFiguresOfTheWaitBetweenNodesAndOfIdleAgents(t *testing.T) {
 		delays = append(delays, b.delays()...)
 	}
 	figures.Add(t,
-		figures.Row{What: "the same by `builtin.restart` as it is, with 55 s of `settle`",
+		figures.Row{What: "Redis restart by the unmodified `builtin.restart`, including 55 s of `settle`",
 			Ours: figures.Spread("s", ours.seconds...) + ", " + ours.losses() + " writes lost"},
-		figures.Row{What: "in it, from a node being well to the next action, `settle` apart", Ours: figures.Spread("ms", delays...), Goal: "250 ms"})
+		figures.Row{What: "wait from a node becoming healthy to the next action, excluding `settle`", Ours: figures.Spread("ms", delays...), Goal: "250 ms"})
 
 	figures.Add(t, b.idle()...)
 }
@@ -274,8 +274,8 @@ func (b *bench) idle() []figures.Row {
 	}
 	return []figures.Row{
 		{What: "an idle agent with the driver `redis`: share of a core", Ours: figures.Spread("%", shares...), Goal: "0.5 %"},
-		{What: "its resident memory", Ours: figures.Spread("MiB", all...), Goal: "30 MiB"},
-		{What: "of that anonymous; the rest is the mapped program file", Ours: figures.Spread("MiB", own...)},
+		{What: "resident memory of an idle agent", Ours: figures.Spread("MiB", all...), Goal: "30 MiB"},
+		{What: "anonymous memory of an idle agent (the rest is the mapped program file)", Ours: figures.Spread("MiB", own...)},
 	}
 }
 
