@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// stages of a playbook that needs actions x/a, on some nodes x/b, and, if it is guarded, x/c.
+// These stages need the action x/a on all nodes, x/b on some nodes, and x/c in a guarded step.
 const needsActions = `  stages:
     - name: one
       health: none
@@ -29,7 +29,7 @@ func TestAnActionThatNodesDoNotKnowIsRefusedBeforeTheRun(t *testing.T) {
 	all := []string{"x/a", "x/b", "x/c"}
 	ab, bc, ac := []string{"x/a", "x/b"}, []string{"x/b", "x/c"}, []string{"x/a", "x/c"}
 	for name, c := range map[string]struct {
-		keys, answers [3][]string // what keys say, and what agents answer, where that differs
+		keys, answers [3][]string // the actions in each node's key, and in its agent's response if that differs
 		want          string      // the actions that are refused, with the nodes
 		asked         int
 	}{
@@ -74,7 +74,7 @@ func TestAnActionThatNodesDoNotKnowIsRefusedBeforeTheRun(t *testing.T) {
 	}
 }
 
-// refusedActions are the actions that err refuses, and the nodes that it names.
+// refusedActions returns the actions and nodes that a refusal names.
 func refusedActions(t *testing.T, err error) string {
 	t.Helper()
 	if err == nil {
@@ -223,7 +223,8 @@ func TestANodeWhoseAgentIsTooOldForSecretsGetsNoActionWithThem(t *testing.T) {
 	}
 }
 
-// TestACommandHasOneNameInARun starts a playbook that names commands of agents in both ways, and actions that agents of others know under a short name.
+// The playbook names commands by their short and their full names. It also has actions that third-party agents know by a short
+// name.
 func TestACommandHasOneNameInARun(t *testing.T) {
 	const command = record.CommandPrefix + "restart"
 	for name, c := range map[string]struct {

@@ -46,7 +46,7 @@ func (h *campaigns) foresee(hours time.Duration, clusters int) (lines []string) 
 	return lines
 }
 
-// worked returns in which minute each run has opened its first batch, as "01:00 k1 playbook".
+// worked returns the minute in which each run opened its first batch, as "01:00 k1 playbook".
 func (h *campaigns) worked() (lines []string) {
 	for _, run := range h.runs() {
 		events, err := h.store.Events(h.t.Context(), run.ID, 0, 100)
@@ -61,7 +61,7 @@ func (h *campaigns) worked() (lines []string) {
 	return lines
 }
 
-// TestTheAgendaForeseesWhatTheSchedulerDoes lets the hours pass that an agenda has foreseen. Each run takes two minutes.
+// The test computes an agenda, lets those hours pass, and compares the result. Each run takes two minutes.
 func TestTheAgendaForeseesWhatTheSchedulerDoes(t *testing.T) {
 	const (
 		window = "Cluster|k1|windows: [{cron: '0 3 * * *', for: 1h}, {cron: '0 5 * * *', for: 1h}]"

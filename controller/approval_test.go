@@ -28,7 +28,7 @@ func TestARunThatWaitsForItsApprovalHoldsNoPlaceInTheQueue(t *testing.T) {
 		}
 		h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunDone) // though it was requested later
 		h.kill()
-		time.Sleep(2 * time.Hour) // in which nobody can approve
+		time.Sleep(2 * time.Hour) // without a leader, nobody can approve
 		h.lead()
 		h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunDone)
 		before := h.start(record.Request{}, record.RunRequest{}).ID
@@ -139,7 +139,7 @@ func TestARunWhoseClusterIsFreeIsAdmittedByTheCommitThatCreatesIt(t *testing.T) 
 		if first.State != record.RunRunning || first.StartTS == nil || second.State != record.RunPending {
 			t.Fatalf("the first run is created %s with start_ts %v, the second %s", first.State, first.StartTS, second.State)
 		}
-		h.kill() // the next leader finds only what the creation has stored
+		h.kill() // the next leader finds only the run's first commit
 		h.memory.Intercept(nil)
 		h.lead()
 		first, second = h.await(first.ID, record.RunDone), h.await(second.ID, record.RunDone)

@@ -93,7 +93,7 @@ func TestWhatARequestDoesIsInTheAuditOnce(t *testing.T) {
 	})
 }
 
-// TestACommitInDoubtIsInTheAuditOnce has the store give no answer to a commit, whether it is applied or not.
+// The store does not respond to a commit. The test covers both an applied and a lost commit.
 func TestACommitInDoubtIsInTheAuditOnce(t *testing.T) {
 	for _, applied := range []bool{false, true} {
 		t.Run(fmt.Sprint("applied=", applied), func(t *testing.T) {

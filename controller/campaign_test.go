@@ -27,7 +27,7 @@ const upgrade = "  stages: [{name: s, health: none, steps: [{name: t, action: x/
 // campaigns is an installation with clusters k1, k2… of two nodes each, and a leader.
 type campaigns struct {
 	*installation
-	run string // of the campaign that was started last
+	run string // the run ID of the latest campaign
 }
 
 func withCampaigns(t *testing.T, clusters int, test func(t *testing.T, h *campaigns)) {
@@ -157,7 +157,7 @@ func (h *campaigns) broken(nodes ...string) {
 	}
 }
 
-// wantStartedTwice compares the nodes on which more than one action has started.
+// wantStartedTwice checks which nodes have started more than one action.
 func (h *campaigns) wantStartedTwice(want ...string) {
 	h.t.Helper()
 	_, starts := h.fleet.starts()
@@ -508,7 +508,7 @@ func disturbCampaign(h *campaigns, random *rand.Rand) {
 			if len(children) > 0 {
 				try(children[random.IntN(len(children))].ID, record.Command{Verb: record.Verb(oneOf("pause", "cancel"))})
 			}
-		case 4: // only its key says so
+		case 4: // only the node's key shows the change
 			change := h.key(h.nodes[random.IntN(4)])
 			change.Node.Status = oneOf("HEALTHY", "UNHEALTHY")
 			h.join <- membership.Update{Changes: []membership.Change{change}}
@@ -517,7 +517,7 @@ func disturbCampaign(h *campaigns, random *rand.Rand) {
 		}
 	}
 	h.broken()
-	h.allWell()
+	h.allHealthy()
 	for range 5 {
 		h.after(10 * time.Minute)
 		try(h.run, record.Command{Verb: record.VerbRetry})

@@ -19,7 +19,8 @@ import (
 const (
 	// watched takes a little over a minute on each node. Its clusters have 10 minutes to recover.
 	watched = `stages: [{name: s, health: {timeout: 10m, settle: 10s}, steps: [{name: t, action: x/t, args: {delay: 1m}}]}]`
-	// soak does k1, waits for an hour, and does the other clusters. It takes further keys of the first stage.
+	// soak is a campaign that runs in k1, waits for an hour, and then runs in the other clusters. Its placeholder takes extra keys
+	// for the first stage.
 	soak = `stages: [{name: a, targets: 'cluster.id == "k1"', run: {playbook: test}, wait_after: 1h %s}, {name: b, run: {playbook: test}}]`
 )
 
@@ -118,7 +119,7 @@ func TestTheTimeToRecoverRunsOnlyWhileSomebodyLeadsAndTheCampaignRuns(t *testing
 	})
 }
 
-func TestARetryLooksAtAClusterAgainAndResolveAcceptsIt(t *testing.T) {
+func TestARetryChecksAClusterAgainAndResolveAcceptsIt(t *testing.T) {
 	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
 		h.soaking("")
 		h.report("k1.2", record.StatusUnavailable)
@@ -129,7 +130,7 @@ func TestARetryLooksAtAClusterAgainAndResolveAcceptsIt(t *testing.T) {
 		h.want(9*time.Minute, "RUNNING for health: DONE PENDING")
 		h.tell(h.run, record.Command{Verb: record.VerbResolve, Node: "k1", State: record.NodeDone, Reason: "its disk is broken"})
 		h.want(moment, "RUNNING: DONE RUNNING")
-		h.report("k1.1", record.StatusUnavailable) // nobody has accepted that
+		h.report("k1.1", record.StatusUnavailable) // no operator has accepted this failure
 		h.want(time.Hour, "FAILED: FAILED DONE")
 		h.report("k1.1", record.StatusHealthy)
 		h.tell(h.run, record.Command{Verb: record.VerbRetry})
@@ -199,7 +200,7 @@ func TestOnlyWhatGoesDownOutsideTheBatchesOfOtherRunsHoldsACampaign(t *testing.T
 
 func TestANodeThatWasDownWhenItsClusterFinishedHoldsNothing(t *testing.T) {
 	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
-		h.allWell()
+		h.allHealthy()
 		h.report("k1.2", record.StatusUnavailable)
 		h.document("Playbook", "test", `stages: [{name: s, targets: 'node.id.endsWith("1")', max_unavailable: 2, steps: [{name: t, action: x/t}]}]`)
 		h.begin(fmt.Sprintf(soak, ""))
@@ -213,7 +214,7 @@ func TestANodeThatWasDownWhenItsClusterFinishedHoldsNothing(t *testing.T) {
 
 func TestANodeThatDiesBesideTheChildMakesItsClusterWorse(t *testing.T) {
 	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
-		h.allWell()
+		h.allHealthy()
 		h.document("Playbook", "test", `stages: [{name: s, targets: 'node.id.endsWith("1")', steps: [{name: t, action: x/t, args: {delay: 1m}}]}]`)
 		h.begin(`stages: [{name: a, run: {playbook: test}}]`)
 		h.after(30 * time.Second)
@@ -224,8 +225,8 @@ func TestANodeThatDiesBesideTheChildMakesItsClusterWorse(t *testing.T) {
 	})
 }
 
-// allWell lets the leader learn that all nodes are HEALTHY.
-func (h *campaigns) allWell() {
+// allHealthy lets the leader learn that all nodes are HEALTHY.
+func (h *campaigns) allHealthy() {
 	for _, node := range h.nodes {
 		h.report(node, record.StatusHealthy)
 	}
@@ -246,15 +247,15 @@ func TestAScheduleStartsNoChildAfterStartWithinBecauseAClusterGotWorse(t *testin
 
 func TestOnlyAChildThatRanAnActionWithAnEffectIsACanary(t *testing.T) {
 	const (
-		look = `{name: look, action: agent.replicante.io/test.success, args: {delay: 1m}}`
-		put  = `{name: put, action: x/t, args: {delay: 1m}, when: 'cluster.id != "k1"'}`
+		inspect = `{name: inspect, action: agent.replicante.io/test.success, args: {delay: 1m}}`
+		put     = `{name: put, action: x/t, args: {delay: 1m}, when: 'cluster.id != "k1"'}`
 	)
 	for name, c := range map[string]struct{ playbook, want string }{
-		"no node matches":       {`{name: s, health: none, allow_empty: true, targets: 'cluster.id != "k1"', steps: [` + look + `, ` + put + `]}`, "DONE RUNNING PENDING PENDING"},
-		"it only looks":         {`{name: s, health: none, steps: [` + look + `, ` + put + `]}`, "DONE RUNNING PENDING PENDING"},
-		"it only cleans up":     {`{name: s, health: none, steps: [` + look + `, ` + put + `]}, {name: c, always: true, health: none, steps: [{name: t, action: x/t}]}`, "DONE RUNNING PENDING PENDING"},
-		"it fails before":       {`{name: s, health: none, steps: [` + look + `, ` + put + `]}`, "FAILED RUNNING PENDING PENDING"},
-		"no step has an effect": {`{name: s, health: none, steps: [` + look + `]}`, "DONE RUNNING RUNNING RUNNING"},
+		"no node matches":       {`{name: s, health: none, allow_empty: true, targets: 'cluster.id != "k1"', steps: [` + inspect + `, ` + put + `]}`, "DONE RUNNING PENDING PENDING"},
+		"it only reads":         {`{name: s, health: none, steps: [` + inspect + `, ` + put + `]}`, "DONE RUNNING PENDING PENDING"},
+		"it only cleans up":     {`{name: s, health: none, steps: [` + inspect + `, ` + put + `]}, {name: c, always: true, health: none, steps: [{name: t, action: x/t}]}`, "DONE RUNNING PENDING PENDING"},
+		"it fails before":       {`{name: s, health: none, steps: [` + inspect + `, ` + put + `]}`, "FAILED RUNNING PENDING PENDING"},
+		"no step has an effect": {`{name: s, health: none, steps: [` + inspect + `]}`, "DONE RUNNING RUNNING RUNNING"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withCampaigns(t, 4, func(t *testing.T, h *campaigns) {
@@ -280,7 +281,7 @@ func TestAClusterThatCouldNotOpenABatchGoesLast(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withCampaigns(t, 3, func(t *testing.T, h *campaigns) {
-				h.allWell()
+				h.allHealthy()
 				h.report("k1.2", record.StatusUnavailable)
 				h.document("Playbook", "test", `stages: [{name: s, `+keys+`, steps: [{name: t, action: x/t, args: {delay: 1m}}]}]`)
 				h.document("Cluster", "k3", `windows: [{cron: "0 1 * * *", for: 1h}]`)
@@ -326,7 +327,7 @@ func TestLabelsAreReadAgainBeforeEachChild(t *testing.T) {
 		}
 		h.broken()
 		h.tell(h.run, record.Command{Verb: record.VerbRetry})
-		h.want(time.Hour, "FAILED: FAILED SKIPPED DONE DONE DONE") // k1 is half done, and no longer for the campaign
+		h.want(time.Hour, "FAILED: FAILED SKIPPED DONE DONE DONE") // k1 is half done, and the campaign no longer selects it
 		h.wantStartedTwice()
 	})
 }

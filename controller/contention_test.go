@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// The tests of this file show faults: each fails on the code that it was written against.
+// This file has regression tests for runs and commands that compete with each other.
 
 // TestRunAfterOneThatWasCancelledBetweenTwoWaves: a batch of 1,500 nodes is entered in waves of 1,024; the run is cancelled while the
 // first wave is stored. The next run of the cluster must find all nodes free.
@@ -73,8 +73,7 @@ func TestRunAfterOneWithAnUnsettledAction(t *testing.T) {
 	})
 }
 
-// TestSharedRunsThatWaitForEachOthersUnsettledActions: each has an unsettled action on the node that the other wants next, and both agents
-// are gone for good.
+// Each run has an unsettled action on the node that the other run wants next. Neither agent comes back.
 func TestSharedRunsThatWaitForEachOthersUnsettledActions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const stage = "max_failures: 2, health: none, steps: [{name: a, action: x/a, timeout: 10s, args: {delay: 1h}}]}]\n"
@@ -110,7 +109,7 @@ func TestTwoCommandsAtOnceToARunThatHasEnded(t *testing.T) {
 		h.fleet.down["http://node-1"], h.fleet.down["http://node-2"] = true, true
 		h.fleet.mu.Unlock()
 		h.await(id, record.RunFailed)
-		// The agents lost what they did: the actions stay UNKNOWN and are settled.
+		// The agents have lost the outcomes, so the actions are settled but stay UNKNOWN.
 		h.fleet.mu.Lock()
 		for _, a := range h.fleet.agents {
 			for _, action := range a.actions {
@@ -152,8 +151,8 @@ func TestTwoCommandsAtOnceToARunThatHasEnded(t *testing.T) {
 	})
 }
 
-// TestLargeBatchIsNotStarvedBySmallOnes: a shared run wants all nodes for one batch; later shared runs take one node at a time, three of
-// them at any moment. The earlier run must get its nodes some time.
+// A shared run wants all nodes for one batch. Later shared runs take one node each, and three of them are always active. The
+// earlier run must eventually get its nodes.
 func TestLargeBatchIsNotStarvedBySmallOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const step = "steps: [{name: a, action: x/a, args: {delay: 1s}}]}]\n"
@@ -186,7 +185,7 @@ func TestLargeBatchIsNotStarvedBySmallOnes(t *testing.T) {
 	})
 }
 
-// TestATakeoverClaimsRunsAtTheSameTime: one run whose claim takes long, or many runs, do not keep a new leader from its work.
+// Neither a slow claim nor a large number of runs may delay a new leader.
 func TestATakeoverClaimsRunsAtTheSameTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 1, slow)

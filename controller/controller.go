@@ -1,7 +1,8 @@
-// Package controller is one term of leading: it takes over the open runs, starts new ones, passes operators' commands on, and keeps
-// a runner for every run that is not over.
+// Package controller does the work of the leader. For each term it takes over the open runs, starts new runs, and passes
+// operators' commands to them.
 //
-// controller/policy decides what a run does, controller/run carries that out, controller/cluster is what runs share.
+// This package has the leader's API, and connects the parts that do the work. Package policy decides what a run does, package run
+// carries out those decisions, and package cluster has the state that runs share. Each other job has a package under internal.
 package controller
 
 import (
@@ -14,14 +15,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/controller/internal/runners"
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
 
-// ErrNotLeading means that another replica has to be asked.
-var ErrNotLeading error = &record.RejectedError{Code: record.CodeNotLeading}
+// ErrNotLeading means that this replica is not the leader. The caller should try another replica.
+var ErrNotLeading error = runners.ErrNotLeading
 
 // HigherTermError means that a node's agent has seen a later term than the leader's: the next term must start above it.
 type HigherTermError struct {
@@ -34,10 +36,10 @@ func (e *HigherTermError) Error() string {
 		e.Node.Node, e.Node.Cluster, e.Term)
 }
 
-// Concurrency is how many short calls to agents are made at one time, if the Config does not say.
+// Concurrency is the default of Config.Concurrency.
 const Concurrency = 256
 
-// agents is what is asked of agents; agent/client does it. Its errors are those of agent/wire.
+// agents is the client for requests to agents. Package agent/client implements it, and agent/wire defines its errors.
 type agents interface {
 	Post(ctx context.Context, agent wire.Agent, action wire.ActionRequest, wait time.Duration) (wire.Action, error)
 	Get(ctx context.Context, agent wire.Agent, id string, wait time.Duration) (wire.Action, error)
@@ -50,34 +52,45 @@ type agents interface {
 	Exec(ctx context.Context, agent wire.Agent, request wire.ExecRequest) (wire.ExecAnswer, error)
 }
 
-// Config is what a controller works with.
+// Witness keeps a few bytes outside the primary store.
+type Witness interface {
+	// Read returns nil if nothing has been written.
+	Read(ctx context.Context) ([]byte, error)
+	Write(ctx context.Context, note []byte) error
+}
+
+// Config has the dependencies and settings of a Controller.
 type Config struct {
 	Store  store.Store
 	Agents agents
-	// Watch delivers which nodes have a live key until ctx ends, first all of them.
+	// Watch reports the nodes that have a live key in etcd. It delivers a complete snapshot first, and then changes until ctx ends.
 	Watch       func(ctx context.Context, deliver func(membership.Update) error) error
 	Log         hclog.Logger
-	Grace       time.Duration // how long a vanished node may come back, if the playbook does not say
-	ForgetAfter time.Duration // how long a known node may have no key
-	// Ready is called once the controller takes commands, with how many runs it continues; it may be nil.
+	Grace       time.Duration // how long a run waits for a vanished node, unless its playbook sets another time
+	ForgetAfter time.Duration // how long a node stays known after its key in etcd is gone
+	// Ready is called once the controller accepts commands, with the number of runs that it has taken over. It may be nil.
 	Ready func(openRuns int)
-	// StoreUnavailable reports since when the store has not answered, zero if it does, and why; it may be nil.
+	// StoreUnavailable returns when and why the store stopped responding. The time is zero while the store responds. The function may
+	// be nil.
 	StoreUnavailable func() (since time.Time, reason error)
-	// Wall is the wall clock, which schedules follow also when it is set; nil: the clock of the term.
+	// Wall returns the wall-clock time. Schedules follow this clock even if it jumps. If Wall is nil, they use the term's clock.
 	Wall func() time.Time
-	// ScheduleResult is told what became of each due time of a schedule, with the code of the reason; it may be nil.
+	// ScheduleResult is called with the outcome and the reason code of each due time of a schedule. It may be nil.
 	ScheduleResult func(state record.FiringState, code string)
-	// Bindings are those of the configuration. They hold beside the stored ones when a campaign starts a child.
+	// Bindings are the role bindings from the config file. They apply in addition to the stored bindings when a campaign starts a
+	// child run.
 	Bindings []record.Binding
-	// Hooks are told what happens to runs; nil: nobody is.
+	// Hooks receive notifications about runs. If it is nil, none are sent.
 	Hooks *notify.Hooks
-	// KnownToOthers rejects documents that not all replicas know, so that any of them can lead next; nil: there are no others.
+	// KnownToOthers rejects documents that another replica does not support, because any replica may lead next. It is nil if there
+	// are no other replicas.
 	KnownToOthers func(ctx context.Context, documents record.Documents) error
-	// Witness lets a leader notice that the store has been restored from a backup; nil: only agents' answers show it.
+	// Witness lets a leader detect that the store has been restored from a backup. If it is nil, only the responses of agents reveal
+	// a restore.
 	Witness Witness
-	// Concurrency bounds the short calls to agents at one time; 0: the constant of this name.
+	// Concurrency limits the short requests to agents that are in flight. Zero selects the default.
 	Concurrency int
-	// SetAside are nodes whose agents have raised the term before: a higher term that they report again is not believed.
+	// SetAside lists the nodes whose agents have already forced a higher term. The leader does not step down for them a second time.
 	SetAside []record.NodeKey
 }
 
@@ -89,7 +102,7 @@ type Controller struct {
 	term *term // nil while it does not lead
 }
 
-// New makes a controller that does nothing until it leads.
+// New returns a Controller. It does nothing until Run is called.
 func New(config Config) *Controller {
 	if config.Concurrency <= 0 {
 		config.Concurrency = Concurrency
@@ -100,8 +113,9 @@ func New(config Config) *Controller {
 	return &Controller{config: config}
 }
 
-// Run advances all open runs under a term until ctx ends (nil), a later term has begun (store.ErrStaleTerm), an agent has seen a
-// higher one (*HigherTermError), or the store or etcd cannot be used. When it returns, nothing that it started still runs.
+// Run leads for one term, and advances all open runs. It returns nil when ctx ends, store.ErrStaleTerm if a later term has begun,
+// and a *HigherTermError if an agent has seen a higher term. It also fails if the store or etcd is unusable. Run waits for all
+// its goroutines before it returns.
 func (c *Controller) Run(ctx context.Context, of record.Term) error {
 	t := newTerm(c.config, of)
 	defer c.setTerm(nil)
@@ -119,7 +133,7 @@ func (c *Controller) setTerm(t *term) {
 	c.term = t
 }
 
-// current is the term in which this controller takes commands now.
+// current returns the current term, or ErrNotLeading.
 func (c *Controller) current() (*term, error) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -129,51 +143,8 @@ func (c *Controller) current() (*term, error) {
 	return c.term, nil
 }
 
-// Start creates a run of the latest or the named revision of a playbook and queues it. The same request again, by its
-// idempotency key, answers the same run.
-func (c *Controller) Start(ctx context.Context, request record.Request, start record.RunRequest) (record.Run, error) {
-	return c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
-		return t.start(ctx, request, launch{RunRequest: start}, written)
-	})
-}
-
-// Command tells a run what an operator wants and returns the run once that is committed. A command that the run's state does
-// not allow is a *record.RejectedError.
-func (c *Controller) Command(ctx context.Context, request record.Request, runID string, command record.Command) (record.Run, error) {
-	return c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
-		return t.command(ctx, request, runID, command, written)
-	})
-}
-
-// Forget removes a node that has no live key from what is known. What may still run on it is written off.
-func (c *Controller) Forget(ctx context.Context, request record.Request, node record.NodeKey) error {
-	_, err := c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
-		return record.Run{}, t.forget(ctx, request.Actor, node, written)
-	})
-	return err
-}
-
-// RetryDelivery has what a hook was not told of a run sent to it again.
-func (c *Controller) RetryDelivery(ctx context.Context, request record.Request, runID, hook string) error {
-	_, err := c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
-		return record.Run{}, t.notifier.Retry(ctx, runID, hook, written)
-	})
-	return err
-}
-
-// once carries a request out under its key, unless it was before.
-func (t *term) once(ctx context.Context, request record.Request,
-	do func(ctx context.Context, written *record.RequestRecord) (record.Run, error)) (record.Run, error) {
-	return store.DoOnce(ctx, &t.keys, store.Once[record.Run]{
-		Request: request,
-		Find:    t.shared.Store.IdempotencyRecord,
-		Replay:  t.replay,
-		Do:      do,
-	})
-}
-
-// write carries a request out once under its key, to its end even if whoever asked has gone: what a repetition is answered must not
-// depend on how long the first caller waited.
+// write carries out a request once per idempotency key. The work continues even if the caller disconnects, because the response
+// to a retry must not depend on how long the first caller waited.
 func (c *Controller) write(ctx context.Context, request record.Request,
 	do func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error)) (record.Run, error) {
 	t, err := c.current()
@@ -190,7 +161,7 @@ func (c *Controller) write(ctx context.Context, request record.Request,
 			return do(ctx, t, written)
 		})
 		if err != nil && ctx.Err() != nil && !errors.As(err, new(*record.RejectedError)) {
-			err = ErrNotLeading // nothing says more to whoever asked
+			err = ErrNotLeading // the term has ended, so the caller should ask the next leader
 		}
 		done <- answer{run, err}
 		return nil
@@ -202,5 +173,57 @@ func (c *Controller) write(ctx context.Context, request record.Request,
 		return a.run, a.err
 	case <-ctx.Done():
 		return record.Run{}, fmt.Errorf("no answer in time: %w", store.ErrUnavailable)
+	}
+}
+
+// once calls do, unless a request with the same idempotency key has already been carried out.
+func (t *term) once(ctx context.Context, request record.Request,
+	do func(ctx context.Context, written *record.RequestRecord) (record.Run, error)) (record.Run, error) {
+	return store.DoOnce(ctx, &t.keys, store.Once[record.Run]{
+		Request: request,
+		Find:    t.shared.Store.IdempotencyRecord,
+		Replay:  t.replay,
+		Do:      do,
+	})
+}
+
+// replay returns the response to a request that has already been carried out.
+func (t *term) replay(ctx context.Context, done record.IdempotencyRecord) (record.Run, error) {
+	if done.RunID == "" {
+		return record.Run{}, nil
+	}
+	run, err := t.shared.Store.Run(ctx, done.RunID)
+	if err != nil {
+		return record.Run{}, fmt.Errorf("read run %s: %w", done.RunID, err)
+	}
+	return run, nil
+}
+
+// inTerm calls do in the current term. The context of do ends with the term, or with ctx.
+func inTerm[T any](ctx context.Context, c *Controller, do func(context.Context, *term) (T, error)) (none T, _ error) {
+	t, err := c.current()
+	if err != nil {
+		return none, err
+	}
+	type answer struct {
+		value T
+		err   error
+	}
+	done := make(chan answer, 1)
+	if !t.spawn(func(term context.Context) error {
+		term, cancel := context.WithCancel(term)
+		defer cancel()
+		defer context.AfterFunc(ctx, cancel)()
+		value, err := do(term, t)
+		done <- answer{value, err}
+		return nil
+	}) {
+		return none, ErrNotLeading
+	}
+	select {
+	case a := <-done:
+		return a.value, a.err
+	case <-ctx.Done():
+		return none, ctx.Err()
 	}
 }

@@ -159,7 +159,7 @@ func TestLeaderWhoseTermIsOverStops(t *testing.T) {
 		id := h.start(record.Request{}, record.RunRequest{}).ID
 		time.Sleep(100 * time.Millisecond)
 		old, oldEnded := h.current, h.ended
-		h.lead() // without the first one's knowing
+		h.lead() // the first leader does not notice
 		if err := <-oldEnded; !errors.Is(err, store.ErrStaleTerm) {
 			t.Errorf("it ended with %v", err)
 		}
@@ -240,7 +240,7 @@ func TestAClockThatIsBehindThatOfTheLeaderBeforeIsReportedAtTheTakeover(t *testi
 			h.lead()
 			run := h.start(record.Request{}, record.RunRequest{})
 			h.kill()
-			// The leader before had another clock.
+			// The previous leader's clock was different.
 			term, err := h.store.BeginTerm(t.Context(), 0)
 			if err != nil {
 				t.Fatal(err)
@@ -268,7 +268,7 @@ func TestAClockThatIsBehindThatOfTheLeaderBeforeIsReportedAtTheTakeover(t *testi
 func TestARunThatNeedsAnUnknownFeatureIsLeftAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 1, slow)
-		// What a newer version has created: a run, and the revision of a playbook.
+		// Store a run and a playbook revision as a newer version would.
 		spec := record.Document{"stages": []any{map[string]any{"name": "a", "newer_key": int64(1),
 			"steps": []any{map[string]any{"name": "s", "action": "x/a"}}}}}
 		if err := h.applyDocuments(record.Documents{Playbooks: []record.Playbook{{Name: "newer", Spec: spec, Digest: "newer"}}}); err != nil {
@@ -312,7 +312,7 @@ func TestARunThatNeedsAnUnknownFeatureIsLeftAlone(t *testing.T) {
 	})
 }
 
-// commandOf gives a command to a run, each verb by another person.
+// commandOf sends a command to a run. Each verb comes from a different person.
 func commandOf(h *installation, id string, verb record.Verb) error {
 	ctx, cancel := context.WithTimeout(h.t.Context(), time.Minute)
 	defer cancel()
@@ -383,7 +383,7 @@ func TestSharedRunsNeverActOnOneNodeAtTheSameTime(t *testing.T) {
 	})
 }
 
-// TestNoTakeoverRunsTwoExclusiveRuns gives a running and a queued run every order of stored places in the queue.
+// The test tries every order of the stored queue positions of a running run and a queued run.
 func TestNoTakeoverRunsTwoExclusiveRuns(t *testing.T) {
 	for _, places := range [][2]int{{0, 1}, {1, 1}, {1, 0}} {
 		synctest.Test(t, func(t *testing.T) {

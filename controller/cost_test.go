@@ -64,7 +64,7 @@ func TestAHealthCheckTakesNoFactsThatAreOlderThanItsInterval(t *testing.T) {
 	}
 }
 
-// takeMaxAge returns the age of the oldest facts that were good enough for a question since the last call.
+// takeMaxAge returns the highest age of cached facts that any status request has allowed since the last call.
 func (f *fleet) takeMaxAge() (age time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

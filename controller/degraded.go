@@ -9,10 +9,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Reads from memory, while the store does not answer.
+// The methods in this file read from memory, so they also work while the store is unavailable.
 
-// CommittedRun is a run of this leader as its last commit left it, from memory. waiting is true while the store delays the run, which
-// its Waiting then says.
+// CommittedRun returns the last committed state of a run that this leader is advancing. If the store delays the run, waiting is
+// true and r.Waiting has the reason.
 func (c *Controller) CommittedRun(runID string) (r record.Run, waiting, ok bool) {
 	owner := c.owner(runID)
 	if owner == nil {
@@ -22,7 +22,7 @@ func (c *Controller) CommittedRun(runID string) (r record.Run, waiting, ok bool)
 	return r, waiting, true
 }
 
-// CommittedNodes are the node records of such a run, by name.
+// CommittedNodes returns the last committed node records of a run that this leader is advancing, sorted by name.
 func (c *Controller) CommittedNodes(runID string) ([]record.RunNode, bool) {
 	owner := c.owner(runID)
 	if owner == nil {
@@ -31,14 +31,14 @@ func (c *Controller) CommittedNodes(runID string) ([]record.RunNode, bool) {
 	return owner.Nodes(), true
 }
 
-// CommittedRuns are all such runs that are not finished, without their playbooks' specs, newest first.
+// CommittedRuns returns this leader's unfinished runs, newest first. It omits the specs of their playbooks.
 func (c *Controller) CommittedRuns() []record.Run {
 	t, err := c.current()
 	if err != nil {
 		return nil
 	}
 	var runs []record.Run
-	for _, owner := range t.all() {
+	for _, owner := range t.runners.All() {
 		if r, _ := c.committed(owner); r.FinishTS == nil {
 			r.Playbook.Spec = nil
 			runs = append(runs, r)
@@ -50,15 +50,14 @@ func (c *Controller) CommittedRuns() []record.Run {
 	return runs
 }
 
-// owner is the runner of a run; nil if there is none, or this controller does not lead.
+// owner returns the runner of a run. It returns nil if the run has none, or if this controller does not lead.
 func (c *Controller) owner(runID string) *run.Runner {
 	t, err := c.current()
 	if err != nil {
 		return nil
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.runners[runID]
+	r, _ := t.runners.Get(runID)
+	return r
 }
 
 func (c *Controller) committed(owner *run.Runner) (record.Run, bool) {
@@ -76,7 +75,7 @@ func (c *Controller) committed(owner *run.Runner) (record.Run, bool) {
 	return r, true
 }
 
-// StoreWait is the wait of what waits for the primary store.
+// StoreWait returns the wait reason of a run that waits for the primary store.
 func StoreWait(since time.Time, reason error) *record.Wait {
 	wait := &record.Wait{For: record.WaitStore, Since: record.Time(since)}
 	if reason != nil {

@@ -89,8 +89,8 @@ func TestACommandThatWaitsForTheStoreIsCarriedOutOnce(t *testing.T) {
 		id := h.start(record.Request{}, record.RunRequest{}).ID
 		time.Sleep(100 * time.Millisecond)
 		h.away(true)
-		pause := func(patience time.Duration) error {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+		pause := func(timeout time.Duration) error {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			_, err := h.current.Command(ctx, record.Request{Key: "k", Digest: "d"}, id, record.Command{Verb: record.VerbPause})
 			return err
@@ -127,8 +127,8 @@ func TestAStartThatWaitsForTheStoreDoesNotBlockItsRepetition(t *testing.T) {
 		h.lead()
 		defer h.kill()
 		h.away(true)
-		start := func(patience time.Duration) (record.Run, error) {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+		start := func(timeout time.Duration) (record.Run, error) {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			return h.current.Start(ctx, record.Request{Key: "k", Digest: "d"}, record.RunRequest{Playbook: "test", Cluster: "c", IfBusy: "fail"})
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Apply stores documents as store.Store does. What was stored is in force when it returns.
+// Apply stores documents with store.Apply. They are in force when it returns.
 func (c *Controller) Apply(ctx context.Context, documents record.Documents, written *record.RequestRecord,
 	answer func(record.Documents) string) (stored record.Documents, err error) {
 	t, err := c.current()
@@ -33,18 +33,18 @@ func (c *Controller) Apply(ctx context.Context, documents record.Documents, writ
 			return err
 		}
 		if len(stored.Freezes)+len(stored.Clusters) > 0 {
-			t.putRules(stored, false)
+			t.rules.Put(stored, false)
 		}
 		for _, schedule := range stored.Schedules {
-			t.scheduler.put(schedule)
+			t.scheduler.Put(schedule)
 		}
 		return nil
 	})
 	return stored, err
 }
 
-// knownToAll are documents as all replicas know them. While an installation is upgraded, others may not know the version of the defaults that is
-// written into playbooks: these are then stored without it, and keep the defaults that all know.
+// knownToAll returns the documents in a form that all replicas support. During an upgrade, older replicas may not support the
+// `defaults` version of new playbooks. The playbooks are then stored without that key, and get the older defaults.
 func (c *Controller) knownToAll(ctx context.Context, documents record.Documents) (record.Documents, error) {
 	err := c.config.KnownToOthers(ctx, documents)
 	if !errors.As(err, new(*record.RejectedError)) {
@@ -64,12 +64,12 @@ func (c *Controller) knownToAll(ctx context.Context, documents record.Documents)
 	return older, nil
 }
 
-// object is what a request is about that names one document.
+// object returns the audit target of a request about one document.
 func object(kind, name string) record.AuditTarget {
 	return record.AuditTarget{Objects: []string{kind + "/" + name}}
 }
 
-// targetOf is what a request is about that applies documents.
+// targetOf returns the audit target of a request that applies documents.
 func targetOf(documents record.Documents) record.AuditTarget {
 	var target record.AuditTarget
 	for _, playbook := range documents.Playbooks {
@@ -88,7 +88,7 @@ func targetOf(documents record.Documents) record.AuditTarget {
 	return target
 }
 
-// Suspend suspends or resumes a schedule. One that is resumed does not make up what it has missed.
+// Suspend suspends or resumes a schedule. A resumed schedule does not catch up on the due times that it has missed.
 func (c *Controller) Suspend(ctx context.Context, request record.Request, name string, suspended bool) error {
 	_, err := c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
 		return record.Run{}, t.change(ctx, func() error {
@@ -98,7 +98,8 @@ func (c *Controller) Suspend(ctx context.Context, request record.Request, name s
 	return err
 }
 
-// suspend is Suspend. A result of the schedule that is stored meanwhile is kept.
+// suspend stores the new state of a schedule. It retries after a conflict, so that it never overwrites a result from the
+// scheduler.
 func (t *term) suspend(ctx context.Context, request record.Request, name string, suspended bool, written *record.RequestRecord) error {
 	for {
 		schedule, err := store.Schedule(ctx, t.shared.Store, name)
@@ -112,7 +113,7 @@ func (t *term) suspend(ctx context.Context, request record.Request, name string,
 		schedule.Rev++
 		switch err := store.SaveSchedule(ctx, t.shared.Store, t.shared.Term.Term, schedule, written); {
 		case err == nil:
-			t.scheduler.put(schedule)
+			t.scheduler.Put(schedule)
 			return nil
 		case !errors.Is(err, store.ErrConflict):
 			return fmt.Errorf("save schedule %s: %w", name, err)
@@ -127,7 +128,7 @@ func (c *Controller) DeleteSchedule(ctx context.Context, request record.Request,
 			if err := store.DeleteSchedule(ctx, t.shared.Store, t.shared.Term.Term, name, written.About(object("schedule", name))); err != nil {
 				return fmt.Errorf("delete schedule %s: %w", name, err)
 			}
-			t.scheduler.remove(name)
+			t.scheduler.Remove(name)
 			return nil
 		})
 	})
@@ -141,7 +142,7 @@ func (c *Controller) DeleteFreeze(ctx context.Context, request record.Request, n
 			if err := store.DeleteFreeze(ctx, t.shared.Store, t.shared.Term.Term, name, written.About(object("freeze", name))); err != nil {
 				return fmt.Errorf("delete freeze %s: %w", name, err)
 			}
-			t.changeRules(func(r *rules) { delete(r.freezes, name) })
+			t.rules.DeleteFreeze(name)
 			return nil
 		})
 	})
@@ -157,15 +158,15 @@ func (c *Controller) DeleteCluster(ctx context.Context, request record.Request, 
 			if err := store.DeleteClusterDocument(ctx, t.shared.Store, t.shared.Term.Term, name, written.About(about)); err != nil {
 				return fmt.Errorf("delete the document of cluster %s: %w", name, err)
 			}
-			t.changeRules(func(r *rules) { delete(r.clusters, name) })
+			t.rules.DeleteCluster(name)
 			return nil
 		})
 	})
 	return err
 }
 
-// Save has something stored that no run depends on, once under the request's key: save is called with the term, and with what has to be
-// stored with it.
+// Save carries out a write that no run depends on, once per idempotency key. It calls save with the term and the request's
+// record, which save must store together with its own data.
 func (c *Controller) Save(ctx context.Context, request record.Request, about record.AuditTarget,
 	save func(ctx context.Context, term int64, written *record.RequestRecord) error) error {
 	_, err := c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
@@ -174,8 +175,7 @@ func (c *Controller) Save(ctx context.Context, request record.Request, about rec
 	return err
 }
 
-// change has schedules or freezes written, one write after the other. If it is not known whether a write took place, what is
-// stored is read.
+// change serializes the writes of documents. If the outcome of a write is unknown, it reloads all documents from the store.
 func (t *term) change(ctx context.Context, write func() error) error {
 	select {
 	case t.changing <- struct{}{}:
@@ -204,9 +204,9 @@ func (t *term) change(ctx context.Context, write func() error) error {
 	return err
 }
 
-// loadDocuments makes the stored freezes, schedules and documents of clusters known.
+// loadDocuments reads the freezes, schedules and cluster documents from the store into memory.
 func (t *term) loadDocuments(ctx context.Context) error {
-	return retryUnavailable(ctx, func() error {
+	return store.RetryUnavailable(ctx, func() error {
 		schedules, _, err := store.Schedules(ctx, t.shared.Store, store.Page{})
 		if err != nil {
 			return fmt.Errorf("list the schedules: %w", err)
@@ -219,8 +219,8 @@ func (t *term) loadDocuments(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("list the documents of clusters: %w", err)
 		}
-		t.putRules(record.Documents{Freezes: freezes, Clusters: clusters}, true)
-		t.scheduler.set(schedules)
+		t.rules.Put(record.Documents{Freezes: freezes, Clusters: clusters}, true)
+		t.scheduler.Set(schedules)
 		return nil
 	})
 }

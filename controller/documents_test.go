@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// TestDuringAnUpgradePlaybooksKeepTheDefaultsThatAllReplicasKnow: else no playbook could be applied until the last replica is upgraded.
+// Without this fallback, no playbook could be applied until the last replica is upgraded.
 func TestDuringAnUpgradePlaybooksKeepTheDefaultsThatAllReplicasKnow(t *testing.T) {
 	h := newInstallation(t, 1, slow)
 	upgraded := false

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Exec answers as the name of the action says.
+// Exec chooses its response by the name of the action.
 func (f *fleet) Exec(ctx context.Context, _ wire.Agent, request wire.ExecRequest) (wire.ExecAnswer, error) {
 	switch action := strings.TrimPrefix(request.Kind, wire.KindExternalPrefix); {
 	case action == "large":

@@ -24,32 +24,32 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// fleet is the agents of a test, in memory and in the test's time: an action takes its args.delay, and fails with
-// args.fail. It keeps what really started.
+// fleet simulates the agents of a test in memory. An action lasts for args.delay, and fails if args.fail is set. The fleet
+// records which actions really started.
 type fleet struct {
 	mu      sync.Mutex
 	term    int64
 	agents  map[string]*fakeAgent
-	down    map[string]bool  // refuses connections
-	fails   map[string]bool  // its actions fail
-	wild    map[string]int64 // it refuses everything for having seen this term
+	down    map[string]bool  // nodes that refuse connections
+	fails   map[string]bool  // nodes whose actions fail
+	wild    map[string]int64 // nodes that refuse all requests because they have seen this term
 	payload map[string]string
 	changed chan struct{} // closed and replaced whenever an action ends
 
-	kinds      map[string][]string      // of actions that it knows, if it reports any
-	hangs      map[string]bool          // it does not answer which
+	kinds      map[string][]string      // the actions that each agent reports, if any
+	hangs      map[string]bool          // agents that hang when asked for their actions
 	reports    map[string]wire.NodeInfo // in place of the usual answer
 	kindsAsked int
 	infosAsked int
-	maxAge     time.Duration // the highest of all questions for facts
+	maxAge     time.Duration // the highest wire.MaxAge of all status requests
 
 	downtime   time.Duration        // how long a node is UNHEALTHY after an action on it has ended; 0: it never is
-	latency    func() time.Duration // of answers about nodes; nil: none
-	outAtOnce  int                  // nodes that were acted on or UNHEALTHY at the same time, at most
+	latency    func() time.Duration // the delay of status responses; may be nil
+	outAtOnce  int                  // the peak number of nodes that ran an action or were UNHEALTHY
 	startOrder []string             // the nodes on which actions started, in order
 }
 
-// outNow are the nodes that are acted on, or not HEALTHY yet after it. The caller holds mu.
+// outNow finds the nodes that are running an action, or have not recovered from one yet. The caller holds mu.
 func (f *fleet) outNow() map[string]bool {
 	out := map[string]bool{}
 	if f.downtime <= 0 {
@@ -239,7 +239,7 @@ func (f *fleet) DigestsInfo(context.Context, wire.Agent, []string) (wire.Digests
 	return wire.DigestsInfo{}, errors.New("status 404")
 }
 
-// ActionsInfo is what the agent reports, if it is one of ours.
+// ActionsInfo returns the agent's actions, unless it simulates a third-party agent.
 func (f *fleet) ActionsInfo(ctx context.Context, at wire.Agent) (wire.ActionsInfo, error) {
 	url := at.URL
 	f.mu.Lock()
@@ -256,7 +256,7 @@ func (f *fleet) ActionsInfo(ctx context.Context, at wire.Agent) (wire.ActionsInf
 	return wire.ActionsInfo{Kinds: kinds}, nil
 }
 
-// starts counts, by action ID, how often agents started it; and by node.
+// starts counts the starts of actions, by action ID and by node.
 func (f *fleet) starts() (byID map[string]int, byNode map[string]int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -274,21 +274,21 @@ func (f *fleet) starts() (byID map[string]int, byNode map[string]int) {
 type installation struct {
 	t       testing.TB
 	store   store.Store
-	memory  *storetest.Memory // the store, where it is not another one
+	memory  *storetest.Memory // the store, if the test uses the in-memory store
 	fleet   *fleet
 	nodes   []string
 	keys    map[string][]string // the kinds that keys report
 	join    chan membership.Update
 	current *controller.Controller
 	aside   []record.NodeKey // set aside by the next leader
-	wall    func() time.Time // of the next leader; nil: the clock of its term
+	wall    func() time.Time // the next leader's Config.Wall
 	wrap    func(store.Store) store.Store
 	log     hclog.Logger // of the next leader
 	hooks   *notify.Hooks
 	witness controller.Witness
-	// scheduleResult is told what became of due times under the next leader.
+	// scheduleResult is the next leader's Config.ScheduleResult.
 	scheduleResult func(state record.FiringState, code string)
-	// knownToOthers is whether the other replicas know documents; nil: there are none.
+	// knownToOthers is the next leader's Config.KnownToOthers.
 	knownToOthers func(ctx context.Context, documents record.Documents) error
 	stop          context.CancelFunc
 	ended         chan error
@@ -378,7 +378,7 @@ func (h *installation) leadAs(term record.Term) {
 	go func() { ended <- leader.Run(ctx, term) }()
 }
 
-// key is the key of a node. One that is called orders.1 is in the cluster orders, any other in c.
+// key returns the etcd key of a node. A node named like orders.1 is in the cluster orders. All other nodes are in cluster c.
 func (h *installation) key(name string) membership.Change {
 	cluster, _, named := strings.Cut(name, ".")
 	if !named {
@@ -438,7 +438,7 @@ func (h *installation) onceEach() {
 	}
 }
 
-// requeue changes the place of a run in the queue of its cluster, as it is stored, while nobody leads.
+// requeue changes the stored queue position of a run. Call it while there is no leader.
 func (h *installation) requeue(id string, at time.Time) {
 	h.t.Helper()
 	term, err := h.store.BeginTerm(h.t.Context(), 0)

@@ -49,7 +49,7 @@ func TestNoRunStartsInAFrozenCluster(t *testing.T) {
 		h.applyLive(frozen("longer", 0, 4*time.Hour, "?"))
 		h.wantFrozen("longer") // it ends later
 		h.kill()
-		h.lead() // which reads them
+		h.lead() // the new leader reads the freezes from the store
 		h.wantFrozen("longer")
 		if err := h.current.DeleteFreeze(t.Context(), record.Request{}, "longer"); err != nil {
 			t.Fatal(err)
@@ -103,7 +103,7 @@ func TestAScheduleInAFrozenClusterIsRejectedAndRecorded(t *testing.T) {
 	})
 }
 
-// TestAFreezeWhoseWriteIsInDoubtIsInForce has the store lose its answer.
+// The store applies the write, but its response is lost.
 func TestAFreezeWhoseWriteIsInDoubtIsInForce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 2, slow)
@@ -118,7 +118,7 @@ func TestAFreezeWhoseWriteIsInDoubtIsInForce(t *testing.T) {
 	})
 }
 
-// inWait waits until the run waits for something, and returns it.
+// inWait blocks until the run has a wait reason.
 func (h *installation) inWait(id string, reason record.WaitReason) record.Run {
 	h.t.Helper()
 	for range 10_000 {

@@ -36,7 +36,7 @@ func TestAGuardThatTurnsFalseStopsNewBatchesAndTheRunContinuesByItself(t *testin
 			t.Fatalf("%d nodes have begun; the run is %s and waits for %+v", begun(), waiting.State, w)
 		}
 		h.kill()
-		time.Sleep(time.Hour) // in which nobody leads
+		time.Sleep(time.Hour) // an hour without a leader
 		h.lead()
 		time.Sleep(20 * time.Minute)
 		if begun() != 1 {

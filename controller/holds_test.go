@@ -32,17 +32,17 @@ const restarts = `  defaults: 2
   stages: [{name: s, health: {settle: 0s, timeout: 1m}, steps: [{name: restart, action: x/restart, args: {delay: 3s}}]}]
 `
 
-// holds is an installation with holders, which ask once a second while it passes time.
+// holds is an installation with simulated holders. They poll once a second while the test advances time.
 type holds struct {
 	*installation
 	asking []*holding
 }
 
-// holding is a holder.
+// holding is one simulated holder.
 type holding struct {
 	name string
 	node record.NodeKey
-	run  record.Run // as of its last answer
+	run  record.Run // the run in the last response
 	dead bool
 }
 
@@ -88,7 +88,7 @@ func (h *holds) hold(name, node string, ask ...record.HoldRequest) *holding {
 
 func (h *holds) pass(d time.Duration) {
 	every := time.Second
-	if d > time.Minute { // often enough to be heard
+	if d > time.Minute { // poll just often enough to count as alive
 		every *= 12
 	}
 	for range d / every {
@@ -125,7 +125,8 @@ func (h *holds) read(id string) record.Run {
 	return text.ForRun(run)
 }
 
-// wantRun checks the state of a run, or of a hold whose run is open, and words of its wait or error.
+// wantRun checks the state of a run, or of its hold while the run is open. It also checks that the wait reason or error contains
+// the given words.
 func (h *holds) wantRun(id string, state any, words ...string) {
 	h.t.Helper()
 	run, said := h.read(id), ""
@@ -244,7 +245,7 @@ func TestAHolderThatGivesUpOrDiesBeforeTheGrantLeavesNothing(t *testing.T) {
 		h.pass(5 * time.Second)
 		h.free(gives)
 		dies.dead = true
-		h.free(first) // its turn comes before anybody knows that it is dead
+		h.free(first) // the dead holder's turn comes before its death is noticed
 		h.pass(20 * time.Second)
 		h.want(gives, record.RunCancelled, "given up")
 		h.want(dies, record.RunCancelled, "has gone")
@@ -312,10 +313,10 @@ func TestANodeThatIsDownIsGrantedUnlessItAwaitsItsFailover(t *testing.T) {
 		h.switchOff("node-3")
 		unsure := h.hold("bo", "node-3")
 		h.pass(15 * time.Second)
-		h.want(unsure, record.HoldWaiting, "freeze f") // only its agent is known to be away
+		h.want(unsure, record.HoldWaiting, "freeze f") // the agent is gone, but the datastore may be up
 		h.free(unsure)
 		gone := h.hold("di", "node-3", record.HoldRequest{Override: []record.Rule{record.RuleLimit}, OverrideFreeze: true, Reason: "it is switched off"})
-		h.pass(15 * time.Second) // each look waits a little for its agent
+		h.pass(15 * time.Second) // each status check waits briefly for the missing agent
 		h.want(gone, record.HoldGranted)
 		healthy := h.hold("cy", "node-2")
 		h.pass(time.Minute)
@@ -328,7 +329,7 @@ func TestANodeBehindASilentAgentIsNotHeldBesideAnother(t *testing.T) {
 		first := h.granted("ann", "node-1")
 		second := h.hold("bo", "node-2")
 		h.pass(5 * time.Second)
-		h.switchOff("node-2") // its datastore may well serve
+		h.switchOff("node-2") // its datastore may still be serving
 		h.pass(time.Minute)
 		h.want(second, record.HoldWaiting, "held by ann")
 		h.free(first)
@@ -343,7 +344,7 @@ func TestANodeThatBecomesThePrimaryAfterItHasLeftHandsOverBeforeTheGrant(t *test
 			h.keys = map[string][]string{"node-2": {record.ActionHandOver, record.ActionLeave, record.ActionRejoin}}
 			h.report("node-2", "HEALTHY", role, "")
 			one := h.hold("ann", "node-2")
-			time.Sleep(2 * time.Second) // it leaves, and its holder has not asked yet
+			time.Sleep(2 * time.Second) // the node leaves service before the holder polls again
 			h.report("node-1", "UNAVAILABLE", "", "")
 			h.report("node-2", "UNHEALTHY", "PRIMARY", "")
 			time.Sleep(4 * time.Second)
@@ -352,7 +353,7 @@ func TestANodeThatBecomesThePrimaryAfterItHasLeftHandsOverBeforeTheGrant(t *test
 			_, before := h.fleet.starts()
 			h.report("node-1", "HEALTHY", "SECONDARY", "")
 			h.pass(15 * time.Second)
-			h.want(one, record.HoldGranted) // although it is still the primary: some stop in place
+			h.want(one, record.HoldGranted) // granted although the node is still the primary, because some datastores stop without a switchover
 			if _, after := h.fleet.starts(); after["node-2"] != before["node-2"]+2 {
 				t.Errorf("it was %s: want hand_over and leave once more; got %d actions after %d", role, after["node-2"], before["node-2"])
 			}
@@ -376,7 +377,7 @@ func TestANodeThatOnlyItsAgentHasSeenHealthyCountsWhileItIsDown(t *testing.T) {
 	})
 }
 
-// leaveFor lets a node's agent and its key say that it has left service for the hold of a run. With "", it has rejoined.
+// leaveFor makes a node report that it has left service for the hold of a run. An empty run ID means that the node has rejoined.
 func (h *holds) leaveFor(node, run string) {
 	key := h.key(node)
 	key.Node.Status, key.Node.WasHealthy, key.Node.Upkeep = "UNHEALTHY", true, &record.Upkeep{LeftFor: run}
@@ -390,7 +391,7 @@ func (h *holds) leaveFor(node, run string) {
 	synctest.Wait()
 }
 
-// wantHolds checks what each hold that has its node replaces.
+// wantHolds checks the Replaces field of each hold that has locked its node.
 func (h *holds) wantHolds(want map[string]string) {
 	h.t.Helper()
 	open, err := store.Holds(h.t.Context(), h.store, "c")
@@ -407,7 +408,7 @@ func TestAHoldThatOnlyItsAgentRemembersKeepsItsNodeUntilAPersonReleasesIt(t *tes
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		const lost = "has left service for a hold that the control plane has lost; make sure that its work has ended, then run: replictl node release"
 		h.leaveFor("node-1", "lost-1")
-		h.leaveFor("node-2", "lost-2") // no limit keeps a hold from a node that is out already
+		h.leaveFor("node-2", "lost-2") // limits do not block a hold on a node that is already out of service
 		h.pass(5 * time.Second)
 		h.kill()
 		h.lead()
@@ -485,7 +486,7 @@ func TestARestoredHoldThatMayHaveBeenGrantedSinceDoesNotLetItsNodeRejoin(t *test
 		h.witness, h.keys = &notebook{}, map[string][]string{"node-1": {record.ActionLeave, record.ActionRejoin}}
 		h.lead()
 		waiting := h.hold("ann", "node-1")
-		waiting.dead = true // it has its grant, which the backup lacks
+		waiting.dead = true // the hold was granted after the backup
 		h.pass(5 * time.Second)
 		later := h.hold("bo", "node-2")
 		later.dead = true
@@ -527,7 +528,7 @@ func TestANodeHoldsItselfOnlyIfItsClusterAllowsIt(t *testing.T) {
 		h.setDown("node-2", true)
 		silent := h.hold("c/node-2", "node-2", record.HoldRequest{ByNode: true})
 		h.pass(time.Minute)
-		h.want(silent, record.RunFailed, "did not answer") // its datastore may well serve
+		h.want(silent, record.RunFailed, "did not answer") // its datastore may still be serving
 		h.setDown("node-2", false)
 		h.granted("c/node-1", "node-1", record.HoldRequest{ByNode: true})
 	})
@@ -552,7 +553,7 @@ func TestAHoldIsGrantedBetweenBatchesAndItsNodeIsNotRemovedFromTheRun(t *testing
 		h.pass(15 * time.Second)
 		h.want(behind, record.HoldGranted)
 		h.report("node-1", "UNAVAILABLE", "", "")
-		h.pass(10 * time.Minute) // longer than a node that has passed may be down
+		h.pass(10 * time.Minute) // longer than a node may stay down after it has passed its health check
 		h.report("node-1", "HEALTHY", "SECONDARY", "")
 		h.free(behind)
 		h.pass(time.Minute)
@@ -699,7 +700,7 @@ func TestNeverTwoNodesAreOutWhateverHoldersAndLeadersDo(t *testing.T) {
 	}
 }
 
-// It takes real time, because its hook is a real server.
+// This test runs in real time, because its hook is a real server.
 func TestAHoldCallsAPersonOnlyWhenItIsOverdue(t *testing.T) {
 	t.Parallel()
 	told := make(chan string, 8)
@@ -732,7 +733,7 @@ func TestAHoldCallsAPersonOnlyWhenItIsOverdue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.start(record.Request{}, record.RunRequest{}) // its wait for the hold calls nobody
+	h.start(record.Request{}, record.RunRequest{}) // a run that waits for the hold triggers no notification
 	if first := <-told; !strings.Contains(first, "has expired") || !strings.Contains(first, "replictl node release node-1 -c c") {
 		t.Errorf("want the expiry and its cure; got %s", first)
 	}

@@ -40,13 +40,13 @@ func TestOpenRunsPauseOnceIfTheStoreLacksTheLastCommit(t *testing.T) {
 		first := h.start(record.Request{}, record.RunRequest{}).ID
 		h.await(first, record.RunRunning)
 		h.kill()
-		h.lead() // a takeover is no restore
+		h.lead() // a takeover alone must not count as a restore
 		time.Sleep(90 * time.Second)
 		h.await(first, record.RunRunning)
 		later := h.start(record.Request{}, record.RunRequest{}).ID
 		time.Sleep(time.Second)
 		h.kill()
-		h.memory.Delete(later) // as a backup from before its start would
+		h.memory.Delete(later) // simulate restoring a backup that is older than this run
 
 		h.lead()
 		if run := h.await(first, record.RunPaused); run.Error.Code != record.CodeRestored {
@@ -62,7 +62,7 @@ func TestOpenRunsPauseOnceIfTheStoreLacksTheLastCommit(t *testing.T) {
 	})
 }
 
-// silentWitness takes no note.
+// silentWitness is a Witness whose writes never succeed.
 type silentWitness struct{ notebook }
 
 func (*silentWitness) Write(ctx context.Context, _ []byte) error {

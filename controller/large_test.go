@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/store/sqlite"
 )
 
-// weighed is a store that keeps how large the largest commit was, in bytes of node records.
+// weighed is a store that records the size of the largest commit, in bytes of node records.
 type weighed struct {
 	store.Store
 	largest atomic.Int64

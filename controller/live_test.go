@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// shownNodes are the states of the nodes of a run as its readers are shown them.
+// shownNodes returns the node states of a run that its readers see.
 func shownNodes(t *testing.T, run *live.Run) map[string]record.NodeState {
 	t.Helper()
 	_, data, _ := strings.Cut(string(run.After(0).Text), "data: ")

@@ -13,7 +13,7 @@ func requestBy(caller record.Caller) record.Request {
 	return record.Request{Actor: caller.Actor(), Caller: caller}
 }
 
-// onBehalf is a program that asks for a user.
+// onBehalf simulates a program that makes requests on behalf of a user.
 func onBehalf(program record.Caller, user string) record.Caller {
 	program.OnBehalfOf = user
 	return program
@@ -21,7 +21,7 @@ func onBehalf(program record.Caller, user string) record.Caller {
 
 func user(name string) record.Caller { return record.Caller{Name: name, Kind: record.CallerUser} }
 
-// approve approves a run, or the stage of it that waits, and checks whether that counts.
+// approve approves a run or its waiting stage, and checks whether the approval is accepted.
 func (h *installation) approve(id string, caller record.Caller, counts bool) {
 	h.t.Helper()
 	_, err := h.current.Command(h.t.Context(), requestBy(caller), id, record.Command{Verb: record.VerbApprove})
@@ -45,7 +45,7 @@ func TestNobodyApprovesARunThatTheyHaveRequested(t *testing.T) {
 			counts              bool
 		}{
 			{alice, alice, false}, {alice, forAlice, false}, {forAlice, alice, false}, {ci, ci, false},
-			{forAlice, chat, false}, // which would approve what it has sent
+			{forAlice, chat, false}, // the program would approve its own request
 			{forAlice, forBob, true},
 			{user("bob"), alice, true}, {user("bob"), forAlice, true}, {alice, ci, true}, {user("ci"), ci, true}, {address, address, true},
 		} {

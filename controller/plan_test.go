@@ -115,15 +115,15 @@ func TestAPlanNamesNodesThatDoNotAnswer(t *testing.T) {
 		if err != nil || len(plan.Undecided) != 1 || plan.Undecided[0].Node != "node-2" || plan.Undecided[0].Error.Code != record.CodeUnreachable || !plan.Stages[0].Stops {
 			t.Errorf("want node-2 undecided as unreachable, where the stage stops; got %+v, %v", plan, err)
 		}
-		if took := time.Since(before); took > lookTime {
+		if took := time.Since(before); took > statusCheckTime {
 			t.Errorf("the plan waits for %s as a run would", took)
 		}
 		h.kill()
 	})
 }
 
-// lookTime is more than a look at agents takes.
-const lookTime = 11 * time.Second
+// statusCheckTime is longer than any status check.
+const statusCheckTime = 11 * time.Second
 
 func TestAPlanNamesTheFreezeThatWouldRefuseItsStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

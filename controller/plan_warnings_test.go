@@ -31,11 +31,11 @@ func TestPlanAndStartSayWhatARunMayCostTheCluster(t *testing.T) {
 			}
 			return plan
 		}
-		well := plan()
-		if codes := codesOf(well.Warnings); !slices.Contains(codes, record.CodeNoSpareCopy) || !slices.Contains(codes, record.CodePrimaryFirst) || well.WouldWait != nil {
-			t.Errorf("want no_spare_copy, primary_first and no wait; got %v, %+v", codes, well.WouldWait)
+		healthy := plan()
+		if codes := codesOf(healthy.Warnings); !slices.Contains(codes, record.CodeNoSpareCopy) || !slices.Contains(codes, record.CodePrimaryFirst) || healthy.WouldWait != nil {
+			t.Errorf("want no_spare_copy, primary_first and no wait; got %v, %+v", codes, healthy.WouldWait)
 		}
-		if st := well.Stages[0]; len(st.Batches) != 2 || st.Steps[0].Effect != record.EffectRestart || !st.Steps[0].Guessed {
+		if st := healthy.Stages[0]; len(st.Batches) != 2 || st.Steps[0].Effect != record.EffectRestart || !st.Steps[0].Guessed {
 			t.Errorf("want the nodes one by one, and a guessed restart; got %+v", st)
 		}
 

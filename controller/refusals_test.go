@@ -38,7 +38,7 @@ func (s refusingStore) Claim(ctx context.Context, term int64, id string) (record
 	return s.Store.Claim(ctx, term, id)
 }
 
-// badPayload is the node of a commit whose record has a payload with a bad key; empty for none.
+// badPayload returns the node in a commit whose payload has a bad key, or "".
 func badPayload(commit *record.Commit) string {
 	for _, n := range commit.Nodes {
 		for _, a := range n.Actions {
@@ -50,8 +50,8 @@ func badPayload(commit *record.Commit) string {
 	return ""
 }
 
-// TestARecordThatCannotBeStoredEndsItsOwnNode, or where the store cannot name it, its run, and nothing else: not the other runs of the
-// cluster, and the store is not blamed for not answering.
+// If the store cannot name the node, the whole run ends. Other runs of the cluster continue, and the store is not reported as
+// unavailable.
 func TestARecordThatCannotBeStoredEndsItsOwnNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		err   func(node string) error
@@ -122,7 +122,7 @@ func TestARecordThatCannotBeStoredEndsItsOwnNode(t *testing.T) {
 	}
 }
 
-// TestACommandIsCarriedOutAlthoughANodeIsRefusedWithIt: it comes while a commit takes long, with the end of an action.
+// The command and the end of an action both arrive during a slow commit, so they share the next commit.
 func TestACommandIsCarriedOutAlthoughANodeIsRefusedWithIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 3, "  stages: [{name: s, max_failures: 1, health: none, steps: [{name: a, action: x/a, args: {delay: 100ms}}]}]\n")
@@ -157,7 +157,7 @@ func TestACommandIsCarriedOutAlthoughANodeIsRefusedWithIt(t *testing.T) {
 	})
 }
 
-// TestARunThatCannotEvenBeEndedIsLeft, and its cluster's nodes with it; runs of other clusters continue, and the leader leads.
+// The run keeps its nodes locked. The leader stays in office, and runs in other clusters continue.
 func TestARunThatCannotEvenBeEndedIsLeft(t *testing.T) {
 	for _, what := range []string{"Commit", "Claim"} {
 		t.Run(what, func(t *testing.T) {

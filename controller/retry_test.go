@@ -14,8 +14,8 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// TestAFailedCanaryIsRetriedToItsEnd has a canary fail, repairs the node, and retries the stamped run, with a takeover in the middle and a run
-// that is in the way. No step is done twice on a node.
+// A canary fails. The test repairs the node, and retries the finished run. During the retry the leader changes, and another run
+// is in the way. No node may repeat a completed step.
 func TestAFailedCanaryIsRetriedToItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 5, slow)
@@ -71,7 +71,7 @@ func TestAFailedCanaryIsRetriedToItsEnd(t *testing.T) {
 	})
 }
 
-// failedRun has a run of revision 1 do k1.1 and fail on k1.2. Then it applies revision 2, with these params.
+// failedRun runs revision 1, which succeeds on k1.1 and fails on k1.2. Then it applies revision 2 with the given params.
 func (h *campaigns) failedRun(params string) record.Run {
 	const stages = `stages: [{name: s, health: none, batch_pause: 2s, steps: [{name: t, action: x/t}]}]`
 	h.document("Playbook", "test", `params: [{name: grace, type: string, default: none}, {name: size, type: string, default: s}], `+stages)

@@ -53,7 +53,7 @@ func TestThePlanOfARunUsesItsResultsAndSaysWhatHasChanged(t *testing.T) {
 			t.Errorf("the stage that needs its results: %+v", st)
 		}
 
-		h.kill() // the next leader compares with the same
+		h.kill() // the next leader uses the same baselines
 		h.lead()
 		if err := h.applyDocuments(record.Documents{Playbooks: []record.Playbook{{Name: "test", Spec: record.Document{}, Digest: "another"}}}); err != nil {
 			t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestAHookIsToldOfAStartThatWasSkippedAlsoByTheNextLeader has the hook take nothing from the first leader.
+// The hook rejects all notifications from the first leader.
 func TestAHookIsToldOfAStartThatWasSkippedAlsoByTheNextLeader(t *testing.T) {
 	h := newInstallation(t, 2, slow)
 	asked, taken, takes := make(chan string, 100), make(chan string, 100), make(chan struct{})

@@ -52,7 +52,7 @@ func (h *installation) runs() []record.Run {
 	return runs
 }
 
-// results are what became of due times, the oldest first: "01:00 STARTED", "02:00 SKIPPED late".
+// results returns the results of the due times, oldest first, such as "01:00 STARTED" or "02:00 SKIPPED late".
 func results(schedule record.Schedule) string {
 	var all []string
 	for i := range schedule.Results {
@@ -104,8 +104,8 @@ func TestAScheduleStartsItsRunWhenItIsDue(t *testing.T) {
 	})
 }
 
-// TestARunThatIsDueWhileTheLeaderIsKilledStartsOnce kills leaders before the due time, between the creation of the run and the
-// schedule's record of it, and after both.
+// The test kills the leader at three points: before the due time, between storing the run and storing the schedule's result, and
+// after both writes.
 func TestARunThatIsDueWhileTheLeaderIsKilledStartsOnce(t *testing.T) {
 	for _, after := range []string{"before", "Create", "SaveSchedule"} {
 		t.Run(after, func(t *testing.T) {
@@ -186,8 +186,7 @@ func TestALongAbsenceKeepsOnlyTheLastResults(t *testing.T) {
 	})
 }
 
-// TestAScheduleThatIsChangedWhileItsRunStartsHasItsNewTimes has the change known to the scheduler only after the result that is stored on
-// top of it.
+// The scheduler learns of the change only after it has stored a result on top of the changed schedule.
 func TestAScheduleThatIsChangedWhileItsRunStartsHasItsNewTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 2, slow)
@@ -238,7 +237,7 @@ func TestASuspendedScheduleDoesNotStartAndMakesNothingUp(t *testing.T) {
 		suspend("a", true)
 		time.Sleep(time.Hour)
 		suspend("b", false)
-		suspend("a", true) // repeated under its key: nothing more happens
+		suspend("a", true) // the same idempotency key again has no effect
 		h.wantResults("")
 		time.Sleep(time.Hour)
 		h.wantResults("02:00 STARTED")
@@ -279,12 +278,12 @@ func TestAScheduleSkipsOrQueuesWhileARunIsInTheWay(t *testing.T) {
 	}
 }
 
-// named is a schedule of the test's playbook at a full hour of its own name.
+// named returns a schedule of the test's playbook with its own name.
 func named(name, cron string) record.Schedule {
 	return hourly(func(s *record.Schedule) { s.Name, s.Spec.Cron = name, cron })
 }
 
-// lasting is a stage whose run lasts for a time.
+// lasting returns a stage that takes the given time.
 func lasting(delay string) string {
 	return "  stages: [{name: a, batch: '100%', steps: [{name: a, action: x/a, timeout: 10h, args: {delay: " + delay + "}}]}]\n"
 }
@@ -399,7 +398,7 @@ func TestAScheduleForASingleRunStartsItOnceAndExpiresWithIt(t *testing.T) {
 	})
 }
 
-// TestSchedulesThatWaitAskNothingWhileNothingChanges counts what is asked of the store for hundreds of them.
+// The test counts the store requests that hundreds of waiting schedules cause.
 func TestSchedulesThatWaitAskNothingWhileNothingChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 2, lasting("50m"))
@@ -520,7 +519,7 @@ func TestAClockThatIsSetStartsNoRunTwice(t *testing.T) {
 		h.kill()
 		h.lead()
 		defer func() { h.kill() }()
-		step.Store(int64(50 * time.Minute)) // at 00:00: it is seen within a minute
+		step.Store(int64(50 * time.Minute)) // at 00:00; the scheduler notices the jump within a minute
 		time.Sleep(9 * time.Minute)
 		h.wantResults("")
 		time.Sleep(2 * time.Minute)
@@ -576,7 +575,7 @@ func TestSchedulesStartOnceOnSQLite(t *testing.T) {
 		h.kill()
 	}
 	runs := h.runs()
-	if len(runs) < 1 || len(runs) > 2 || runs[len(runs)-1].ID == "" || h.schedule().LastRunID != runs[0].ID { // 2 where an hour begins meanwhile
+	if len(runs) < 1 || len(runs) > 2 || runs[len(runs)-1].ID == "" || h.schedule().LastRunID != runs[0].ID { // two runs if a new hour has begun meanwhile
 		t.Errorf("%d runs; results %s", len(runs), results(h.schedule()))
 	}
 }

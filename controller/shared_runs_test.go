@@ -16,8 +16,9 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// TestChaosShared runs shared and exclusive runs under pauses, cancels, kills of the leader, commits in doubt, agents and nodes that come
-// and go, for N seeds (20) from FROM (environment).
+// TestChaosShared runs shared and exclusive runs under random faults: pauses, cancels, killed leaders, commits with unknown
+// outcomes, and nodes that come and go. The environment variables FROM and N set the first seed and the number of seeds (default
+// 20).
 func TestChaosShared(t *testing.T) {
 	from, _ := strconv.Atoi(os.Getenv("FROM"))
 	n, err := strconv.Atoi(os.Getenv("N"))

@@ -11,25 +11,26 @@ import (
 
 // Stats counts what a leader works on.
 type Stats struct {
-	Runs map[record.RunState]int // that have not ended, as their last commits left them
-	// Campaigns are not among Runs, but their children are. WaitingChildren are those that wait for a person.
+	Runs map[record.RunState]int // runs that have not ended, by their committed state
+	// Campaigns are counted apart from Runs, but their children count as Runs. WaitingChildren is the number of children that wait
+	// for a person.
 	Campaigns       map[record.RunState]int
 	WaitingChildren int
-	// Waiting is, for each thing that runs wait for, since when the one waits that has waited longest.
+	// Waiting has the start of the longest current wait, for each wait reason.
 	Waiting  map[record.WaitReason]time.Time
-	Clusters map[string]cluster.Stats // of known nodes
-	// Unsettled counts actions, of all runs, that may still be running although their ends are not known.
+	Clusters map[string]cluster.Stats // node counts, by cluster
+	// Unsettled counts the actions of all runs whose outcome is unknown and that may still be running.
 	Unsettled int
-	// DelayedRuns have a commit that the store does not take; DelayReason is why the last of them says so.
+	// DelayedRuns counts the runs whose next commit waits for the store. DelayReason is the store's error for one of those runs.
 	DelayedRuns int
 	DelayReason error
 
 	Hooks           map[string]notify.Stats
-	Runners         run.Stats // of all runs
-	DispatcherQueue int       // calls to agents that wait for the limit of simultaneous ones
+	Runners         run.Stats // summed over all runners
+	DispatcherQueue int       // requests to agents that are queued because of the concurrency limit
 }
 
-// Stats counts now, from memory. False while this controller does not lead.
+// Stats returns the current counts from memory. It returns false if this controller does not lead.
 func (c *Controller) Stats() (Stats, bool) {
 	t, err := c.current()
 	if err != nil {
@@ -37,7 +38,7 @@ func (c *Controller) Stats() (Stats, bool) {
 	}
 	stats := Stats{Runs: map[record.RunState]int{}, Waiting: map[record.WaitReason]time.Time{}, DispatcherQueue: t.shared.Limiter.Len(),
 		Campaigns: map[record.RunState]int{}, Hooks: t.notifier.Stats()}
-	for _, r := range t.all() {
+	for _, r := range t.runners.All() {
 		state, waiting, unsettled := r.Counted()
 		if !state.Final() {
 			if campaign := r.Campaign(); campaign != nil {

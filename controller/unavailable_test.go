@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// limited is a run beside others that takes so many nodes out at most, and leaves what it has acted on as it is.
+// limited describes a shared run with a limit on the nodes that may be out of service.
 const limited = `  concurrency: shared
   stages:
     - name: restart
@@ -20,8 +20,8 @@ const limited = `  concurrency: shared
       steps: [{name: a, action: x/a, args: {delay: 300ms}}]
 `
 
-// TestTwoRunsNeverTakeTwoNodesOutTogetherWhoeverLeads judges by what the agents did: a node is out from when an action starts on it until
-// half a second after it has ended. One of the runs waits for the health of its nodes, the other does not.
+// The test uses the agents' own records. A node counts as out of service from the start of an action until half a second after
+// its end. Only one of the two runs waits for its nodes to become healthy.
 func TestTwoRunsNeverTakeTwoNodesOutTogetherWhoeverLeads(t *testing.T) {
 	for seed := range uint64(10) {
 		synctest.Test(t, func(t *testing.T) {

@@ -15,10 +15,10 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// unsettledStage has a step whose end nobody knows when its agent goes away.
+// unsettledStage has a step whose outcome becomes unknown if its agent goes away.
 const unsettledStage = "  stages: [{name: s, max_failures: 1, health: none, steps: [{name: a, action: x/a, timeout: 10s, args: {delay: 1h}}]}]\n"
 
-// endUnsettled is a run that has ended while an action on node-1 may still be running: its agent has gone away.
+// endUnsettled makes a run end while its action on node-1 may still be running, because the agent has gone away.
 func (h *installation) endUnsettled() record.Run {
 	h.t.Helper()
 	id := h.start(record.Request{}, record.RunRequest{}).ID
@@ -132,7 +132,7 @@ func TestForgettingANodeWritesOffWhatMayStillRunOnIt(t *testing.T) {
 	})
 }
 
-// TestANodeWithAnUnsettledActionStaysKnown: it is not forgotten by itself, so that an operator can forget it and with it the action.
+// The node does not expire, so that an operator can still forget it and thereby write off the action.
 func TestANodeWithAnUnsettledActionStaysKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 3, unsettledStage)
@@ -157,7 +157,7 @@ func TestANodeWithAnUnsettledActionStaysKnown(t *testing.T) {
 	})
 }
 
-// TestANodeOfABatchThatIsFreeAgainIsTaken: the other nodes of the batch did not wait for it.
+// The other nodes of the batch have gone ahead without the blocked node.
 func TestANodeOfABatchThatIsFreeAgainIsTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 3, unsettledStage)
@@ -175,7 +175,7 @@ func TestANodeOfABatchThatIsFreeAgainIsTaken(t *testing.T) {
 	})
 }
 
-// TestARunThatIsGoneFromTheStoreIsOver: somebody deletes a run, in whatever state it is. Nothing else must notice.
+// The test deletes runs in various states. Nothing else may be affected.
 func TestARunThatIsGoneFromTheStoreIsOver(t *testing.T) {
 	over := map[string]func(h *installation) string{
 		"running": func(h *installation) string {

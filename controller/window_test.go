@@ -38,7 +38,7 @@ func TestARunOpensItsNextBatchInAWindowAlsoUnderTheNextLeader(t *testing.T) {
 func TestARunThatWaitsForItsFirstWindowLetsOtherPlaybooksPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 2, "  stages: [{name: a, health: none, steps: [{name: a, action: x/a, timeout: 1h, args: {delay: 20m}}]}]\n")
-		h.apply("nightly", "  windows: [{cron: '30 0 * * *', for: 4h}]\n"+minutes) // a bubble begins at midnight
+		h.apply("nightly", "  windows: [{cron: '30 0 * * *', for: 4h}]\n"+minutes) // the clock of synctest starts at midnight
 		h.lead()
 		defer func() { h.kill() }()
 		nightly := h.start(record.Request{}, record.RunRequest{Playbook: "nightly"}).ID

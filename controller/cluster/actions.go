@@ -10,8 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// AskActions asks the agents of nodes which kinds of actions they know, until ctx ends. A node that has no answer by then, or whose agent
-// does not know the question, is not in what it returns.
+// AskActions asks the agents of nodes which actions they know. The result omits nodes whose agents do not support the request, or
+// do not respond before ctx ends.
 func (v *Inventory) AskActions(ctx context.Context, nodes []record.Node) map[string][]string {
 	return askEach(ctx, v, nodes, func(agent wire.Agent) ([]string, bool) {
 		info, err := v.Agents.ActionsInfo(ctx, agent)
@@ -19,7 +19,8 @@ func (v *Inventory) AskActions(ctx context.Context, nodes []record.Node) map[str
 	})
 }
 
-// AskArguments is AskActions for the arguments that some kinds of actions declare, by node, kind and name.
+// AskArguments asks agents which arguments the given actions declare. The result is indexed by node, action and argument name. It
+// omits nodes that do not respond.
 func (v *Inventory) AskArguments(ctx context.Context, nodes []record.Node, kinds []string) map[string]map[string]map[string]wire.Argument {
 	return askEach(ctx, v, nodes, func(agent wire.Agent) (map[string]map[string]wire.Argument, bool) {
 		info, err := v.Agents.ActionsInfo(ctx, agent)
@@ -28,7 +29,8 @@ func (v *Inventory) AskArguments(ctx context.Context, nodes []record.Node, kinds
 	})
 }
 
-// AskDigests is AskActions for the digests of some kinds of actions.
+// AskDigests asks agents for the digests of the given actions. The result is indexed by node and action. It omits nodes that do
+// not respond.
 func (v *Inventory) AskDigests(ctx context.Context, nodes []record.Node, kinds []string) map[string]map[string]wire.Digest {
 	return askEach(ctx, v, nodes, func(agent wire.Agent) (map[string]wire.Digest, bool) {
 		info, err := v.Agents.DigestsInfo(ctx, agent, kinds)
@@ -40,7 +42,7 @@ func (v *Inventory) AskDigests(ctx context.Context, nodes []record.Node, kinds [
 	})
 }
 
-// askEach puts a question to the agents of nodes, and returns the answers by node.
+// askEach sends a request to the agent of each node, and returns the responses by node.
 func askEach[T any](ctx context.Context, v *Inventory, nodes []record.Node, ask func(wire.Agent) (answer T, ok bool)) map[string]T {
 	var mu sync.Mutex
 	answers := map[string]T{}

@@ -7,65 +7,66 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Capacity grants what the runs of a cluster share: which of them may begin, and which has a node locked. All that it knows follows
-// from the records of the open runs, so a new leader restores it before any of them continues. It is safe for concurrent use.
+// Capacity has the run queue and the node locks of each cluster. Its state follows from the records of the open runs, so a new
+// leader rebuilds it before any run continues. It is safe for concurrent use.
 type Capacity struct {
 	clock record.Clock // of the term
-	// Left is told that a run has given its place in a cluster up, or lets others pass; it is set before any run has one, and may be nil. It must not block.
+	// Left is called when a run leaves a cluster's queue, or begins to let other runs pass. Set it before any run is queued. It may
+	// be nil, and must not block.
 	Left func(cluster string)
 
-	// mu is taken before the locks of those who are told something, who do not call back.
+	// mu is taken before the locks of runs' mailboxes. The mailboxes never call back.
 	mu       sync.Mutex
-	clusters map[string]*capacity
-	queued   time.Time // the place in the queue that was given last
+	clusters map[string]*clusterState
+	queued   time.Time // the timestamp of the latest queue position
 }
 
-// capacity is what is granted in one cluster.
-type capacity struct {
+// clusterState has the queue and the locks of one cluster.
+type clusterState struct {
 	places     []*place // by queued_ts and id
 	locks      map[string]*lock
 	waiters    []*waiter            // in the order in which they began to wait
-	freed      map[string]time.Time // when nodes were last given back
+	freed      map[string]time.Time // when each node was last unlocked
 	turnsSince time.Time            // when holds last got a turn
 }
 
-// run is a run as capacity sees it. Its methods must not block.
+// run receives notifications from a Capacity. Its methods must not block.
 type run interface {
-	// Queued tells the run that it is queued behind another one, or, if there is none, that it may begin.
+	// Queued tells the run which run it waits for. An empty value means that the run may begin.
 	Queued(behind Before)
-	// Unlocked tells it that a node which it could not lock is worth another try.
+	// Unlocked tells the run to try again to lock a node.
 	Unlocked(node string)
-	// Holds tells it all holds of the cluster that have locked their nodes.
+	// Holds tells the run which holds have locked nodes in its cluster.
 	Holds([]*record.Hold)
 }
 
-// NewCapacity makes a capacity of which nothing is granted.
+// NewCapacity returns a Capacity without runs or locks.
 func NewCapacity(clock record.Clock) *Capacity {
-	return &Capacity{clock: clock, clusters: map[string]*capacity{}}
+	return &Capacity{clock: clock, clusters: map[string]*clusterState{}}
 }
 
-// of is the capacity of a cluster. The caller holds mu.
-func (c *Capacity) of(cluster string) *capacity {
+// of returns the state of a cluster, and creates it if necessary. The caller holds mu.
+func (c *Capacity) of(cluster string) *clusterState {
 	if c.clusters[cluster] == nil {
-		c.clusters[cluster] = &capacity{locks: map[string]*lock{}, freed: map[string]time.Time{}}
+		c.clusters[cluster] = &clusterState{locks: map[string]*lock{}, freed: map[string]time.Time{}}
 	}
 	return c.clusters[cluster]
 }
 
-// tidy drops a cluster of which nothing is granted. The caller holds mu.
+// tidy drops the state of a cluster if it is empty. The caller holds mu.
 func (c *Capacity) tidy(cluster string) {
-	if one := c.clusters[cluster]; one != nil && len(one.places) == 0 && len(one.locks) == 0 && len(one.waiters) == 0 {
+	if state := c.clusters[cluster]; state != nil && len(state.places) == 0 && len(state.locks) == 0 && len(state.waiters) == 0 {
 		delete(c.clusters, cluster)
 	}
 }
 
-// locked are the nodes of a cluster that runs have locked.
+// locked returns the nodes of a cluster that runs have locked.
 func (c *Capacity) locked(cluster string) map[string]bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	nodes := map[string]bool{}
-	if one := c.clusters[cluster]; one != nil {
-		for node := range one.locks {
+	if state := c.clusters[cluster]; state != nil {
+		for node := range state.locks {
 			nodes[node] = true
 		}
 	}

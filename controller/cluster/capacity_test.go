@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// fakeRun keeps what it was told.
+// fakeRun records its notifications.
 type fakeRun struct {
 	admitted bool
 	behind   string
@@ -158,7 +158,7 @@ func TestNodesAreLockedAllOrNone(t *testing.T) {
 	if held := lockNodes(c, "three", []string{"y"}, three); held != nil {
 		t.Fatalf("held: %v", held)
 	}
-	c.Unlock("c", "two", []string{"b"}) // it is not theirs
+	c.Unlock("c", "two", []string{"b"}) // this run does not have the lock
 	c.Unlock("c", "one", []string{"b"})
 	if !slices.Equal(two.unlocked, []string{"b"}) {
 		t.Fatalf("told %v", two.unlocked)
@@ -184,8 +184,8 @@ func TestNodesAreLockedAllOrNone(t *testing.T) {
 	}
 }
 
-// TestARunThatWantsOtherNodesKeepsNoOther: those that wait after it for what it wanted are told, and so is a run that took other nodes than
-// those that an unsettled action keeps from it.
+// When a run no longer wants some nodes, the later waiters for those nodes are notified. A run that has skipped a node because of
+// an unsettled action is notified when that node becomes free.
 func TestARunThatWantsOtherNodesKeepsNoOther(t *testing.T) {
 	for name, next := range map[string][]string{"and waits again": {"a"}, "and has them": {"z"}} {
 		c, one, two, three := NewCapacity(record.StartClock()), &fakeRun{}, &fakeRun{}, &fakeRun{}

@@ -3,10 +3,12 @@ package cluster
 import (
 	"maps"
 	"slices"
+
+	"github.com/replicante-io/playbooks/record"
 )
 
-// Disabled are the nodes of a cluster that an operator keeps out. Runs leave them out, and nothing waits for them. So it is with those of the other
-// nodes that an operator has forgotten.
+// Disabled returns the nodes of a cluster that an operator has disabled. Runs skip these nodes, and never wait for them. The
+// result also includes each node in others that has been forgotten.
 func (v *Inventory) Disabled(cluster string, others ...string) map[string]bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -24,9 +26,14 @@ func (v *Inventory) Disabled(cluster string, others ...string) map[string]bool {
 	return disabled
 }
 
-// Enabled are the ids of the other known nodes, sorted.
+// Enabled returns the sorted IDs of the known nodes that are not disabled.
 func (v *Inventory) Enabled(cluster string) []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.nodes[cluster])), func(id string) bool { return v.nodes[cluster][id].Disabled })
+}
+
+// EnabledNodes returns the known nodes of a cluster that are not disabled, sorted by ID.
+func (v *Inventory) EnabledNodes(cluster string) []record.Node {
+	return slices.DeleteFunc(v.Known(cluster), func(n record.Node) bool { return n.Disabled })
 }

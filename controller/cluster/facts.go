@@ -18,21 +18,22 @@ import (
 )
 
 const (
-	// askTimeout bounds one question to an agent that does not report how long its probe may take, maxAskTimeout one to any agent.
+	// askTimeout limits a query if the agent does not report its probe timeout. maxAskTimeout caps the time allowed for any agent's
+	// probes.
 	askTimeout    = 15 * time.Second
 	maxAskTimeout = 10 * time.Minute
-	// callMargin is what a question takes beside the probe.
+	// callMargin is the time allowed for a query in addition to the probe.
 	callMargin = 5 * time.Second
-	// refusedPatience is for how long an agent that refuses connections is tried again.
-	refusedPatience = 2 * time.Second
+	// reconnectTimeout is how long to retry an agent that refuses connections.
+	reconnectTimeout = 2 * time.Second
 	// keepEvery is how often unchanged facts are saved with a new observed_ts.
 	keepEvery = 30 * time.Second
 )
 
-// askNode fills in what the node's agent says now. What could not be had is absent. Called is since when the agent is being called;
-// nil while this process cannot call any.
+// askNode queries a node's agent, and updates n with the response. Facts that the agent does not report are cleared. The time of
+// the call is stored in called, which is nil while this process cannot call any agent.
 func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.Pointer[time.Time]) {
-	timeout, now := timeoutOf(n), v.Clock.Now() // the facts are not older than the question
+	timeout, now := timeoutOf(n), v.Clock.Now() // the facts are dated at the start of the query
 	info, err := v.nodeInfo(ctx, agentOf(n), timeout, called)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -57,7 +58,7 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	n.StartID, n.BootID = record.CleanText(info.StartID, record.MaxName), record.CleanText(info.BootID, record.MaxName)
 	n.NoProbe, n.Upkeep = info.NoProbe, upkeepOf(info.Upkeep)
 	takeSafety(n, info.UnsafeToStop, info.MinHealthyCopies, info.Hangs)
-	if info.JournalID != "" { // others than the agent may have written the key
+	if info.JournalID != "" { // prefer the agent's value, because a third party may have written the key
 		n.JournalID = record.CleanText(info.JournalID, record.MaxName)
 	}
 	attributes := map[string]any{}
@@ -101,7 +102,8 @@ func agentOf(n *record.Node) wire.Agent {
 	return wire.Agent{URL: n.AgentURL, Cluster: n.ClusterID, Node: n.NodeID}
 }
 
-// timeoutOf bounds one question to a node's agent. It may have to wait for a probe that runs already before it starts another one.
+// timeoutOf returns the timeout for a query to a node's agent. It allows for two probes, because the agent may have to finish a
+// running probe first.
 func timeoutOf(n *record.Node) time.Duration {
 	probe, err := time.ParseDuration(n.ProbeTimeout)
 	if err != nil {
@@ -110,7 +112,8 @@ func timeoutOf(n *record.Node) time.Duration {
 	return max(askTimeout, 2*min(probe, maxAskTimeout/2)+callMargin)
 }
 
-// askRest asks an agent that does not answer with everything at once for the facts of its store and for its shards.
+// askRest fetches the datastore's attributes and shards separately, from an agent that does not include them in its first
+// response.
 func (v *Inventory) askRest(ctx context.Context, n *record.Node, attributes map[string]any) {
 	missing := func(what string, err error) {
 		reason := "the agent does not report " + what + ": " + err.Error()
@@ -132,7 +135,7 @@ func (v *Inventory) askRest(ctx context.Context, n *record.Node, attributes map[
 	}
 }
 
-// shards is nil if they are not known.
+// shards converts the shards in an agent's response. It returns nil if they are unknown.
 func shards(published []wire.Shard) []record.Shard {
 	if published == nil {
 		return nil
@@ -147,11 +150,13 @@ func shards(published []wire.Shard) []record.Shard {
 	return shards
 }
 
-// Acted says that an action has just ended. It may have changed other nodes, as a switchover does, so no answer may be older from now on.
+// Acted records that an action has just ended. Later queries accept no facts cached before this time, because an action such as a
+// switchover can change other nodes.
 func (v *Inventory) Acted() { v.acted.Store(new(time.Now())) }
 
-// nodeInfo tries again while nothing is listening: an agent that restarts is back within a second; and for as long as this process
-// cannot call any agent, which says nothing about this one.
+// nodeInfo asks an agent for its node's status. It retries briefly if the connection is refused, because a restarting agent is
+// back within a second. It also retries for as long as this process cannot call any agent, because that is not this agent's
+// fault.
 func (v *Inventory) nodeInfo(ctx context.Context, agent wire.Agent, timeout time.Duration, called *atomic.Pointer[time.Time]) (wire.NodeInfo, error) {
 	backoff := retry.New(200*time.Millisecond, time.Second)
 	for begun := time.Now(); ; {
@@ -170,15 +175,17 @@ func (v *Inventory) nodeInfo(ctx context.Context, agent wire.Agent, timeout time
 				continue
 			}
 		}
-		if err == nil || !errors.Is(err, wire.ErrNotSent) || errors.Is(err, wire.ErrBadURL) || time.Since(begun) > refusedPatience || !backoff.Wait(ctx) {
+		if err == nil || !errors.Is(err, wire.ErrNotSent) || errors.Is(err, wire.ErrBadURL) || time.Since(begun) > reconnectTimeout || !backoff.Wait(ctx) {
 			return info, err
 		}
 	}
 }
 
-// keep takes over the facts that agents of a cluster gave, and tells the runs of the cluster what changed: the nodes' keys may say it later,
-// or not at all. A node whose key cannot be read stays one without a key, whatever its agent says: its answer says why too. An answer is
-// older than what is known if the node's key, or another answer, came after the agent was asked: it is dropped.
+// keep updates the inventory with agents' responses. It tells the cluster's runs what has changed, because the nodes' keys may
+// show the change late or never.
+//
+// A response is dropped as stale if the node's key or another response arrived after the query was sent. A node with an
+// unreadable key is not updated either, and the reason is added to its response.
 func (v *Inventory) keep(cluster string, answers []*record.Node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -223,7 +230,7 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 	}
 }
 
-// isNews reports whether runs have to learn at once that a node is no longer as it was known.
+// isNews reports whether a node has changed in a way that runs must learn of at once.
 func isNews(now, known *record.Node) bool {
 	return now.Status != known.Status || now.Role != known.Role || now.StartID != known.StartID || now.BootID != known.BootID ||
 		now.UnsafeToStop != known.UnsafeToStop || now.Hangs != known.Hangs || now.Upkeep.Urgency() != known.Upkeep.Urgency()

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// answers is an agent. What it has no answer to fails.
+// answers is a fake agent. A request without a configured response fails.
 type answers struct {
 	node   wire.NodeInfo
 	store  *wire.StoreInfo
@@ -95,7 +95,7 @@ func TestWhatAnotherAgentDoesNotReportIsAbsent(t *testing.T) {
 	if n.Shards == nil || len(n.Shards) != 0 {
 		t.Errorf("a node without shards: %+v", n)
 	}
-	healthy.OneProbe = true // and it could not say which shards there are
+	healthy.OneProbe = true // the probe could not list the shards
 	if n = ask(&answers{node: healthy}); n.Shards != nil {
 		t.Errorf("shards that are not known: %+v", n)
 	}
@@ -108,7 +108,7 @@ func TestANodeThatCannotBeAskedHasAReason(t *testing.T) {
 	}
 }
 
-func TestAQuestionWaitsForASlowProbeThatItsAgentReports(t *testing.T) {
+func TestAQueryWaitsForASlowProbeThatItsAgentReports(t *testing.T) {
 	for reported, want := range map[string]time.Duration{
 		"": askTimeout, "nonsense": askTimeout, "1s": askTimeout, "1m": 2*time.Minute + callMargin, "24h": maxAskTimeout + callMargin, "-1h": askTimeout,
 	} {
@@ -127,7 +127,7 @@ func TestANodeIsNotUnreachableBecauseThisReplicaCannotCall(t *testing.T) {
 	})
 }
 
-// silence is agents of which those with silent in their URL do not answer.
+// silence simulates agents. An agent with "silent" in its URL never responds.
 type silence struct{ answers }
 
 func (s *silence) NodeInfo(ctx context.Context, agent wire.Agent) (wire.NodeInfo, error) {
@@ -154,10 +154,10 @@ func TestNodesAreAskedAtOnceBesideAClusterThatDoesNotAnswer(t *testing.T) {
 		}
 		silent, three := names("silent", 2000), names("trio", 3)
 		asked := make(chan []record.Node)
-		go func() { asked <- v.NewLook("silent").Round(t.Context(), silent) }()
+		go func() { asked <- v.NewStatusCheck("silent").Round(t.Context(), silent) }()
 		synctest.Wait()
 		begun := time.Now()
-		for _, n := range v.NewLook("trio").Round(t.Context(), three) {
+		for _, n := range v.NewStatusCheck("trio").Round(t.Context(), three) {
 			if n.Status != record.StatusHealthy {
 				t.Errorf("%s: %s", n.NodeID, n.Status)
 			}

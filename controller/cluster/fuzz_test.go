@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 )
 
-// FuzzFactsOfNodes: whatever a node's key says, the store takes what is known of the node.
+// FuzzFactsOfNodes checks that any key of a node results in a record that can be stored.
 func FuzzFactsOfNodes(f *testing.F) {
 	f.Add([]byte(`{"agent_url": "http://db-1", "status": "HEALTHY", "attributes": {"a": {"b": [1, "\u0000"]}}, "shards": [{"id": "s"}]}`))
 	f.Add([]byte(`{"agent_url": "http://db-1:99999", "status": "well", "role": "\u0000", "probe_timeout": "1h"}`))

@@ -7,80 +7,82 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A hold has a place that conflicts with none, so it stands outside the queue. It meets runs only at their locks:
+// A hold never waits in the queue. It competes with runs only for node locks, by two rules:
 //
-//   - It gets none while a run is unbroken, and no run becomes so while a hold has one.
-//   - When a batch ends, the holds that wait for nodes get a turn: no further batch opens until they have tried.
+//   - A hold gets no lock while a run is "unbroken", which means that it is in maintenance or runs stages together.
+//     Likewise, no run becomes unbroken while a hold has a lock.
+//   - When a batch ends, the waiting holds get a turn. No further batch opens until they have tried to lock their nodes.
 
-// turnLasts is how long after the last open batch has ended holds keep their turn. Those that are still blocked then wait for the next.
+// turnLasts is how long holds keep their turn after the last open batch has ended. A hold that is still blocked then waits for
+// the next turn.
 const turnLasts = 5 * time.Second
 
-// precedes reports whether a run has to go before another one's next batch, because one of them is a hold.
-func (one *capacity) precedes(other, p *place) bool {
+// precedes reports whether the rules for holds make p wait for other before it locks nodes.
+func (state *clusterState) precedes(other, p *place) bool {
 	if p.hold != nil {
 		return other.unbroken && !p.hold.IsReplacement()
 	}
-	return other.hold != nil && (other.turn && p.request.Yields && !p.unbroken || p.request.Unbroken && one.has(other))
+	return other.hold != nil && (other.turn && p.request.Yields && !p.unbroken || p.request.Unbroken && state.has(other))
 }
 
 // has reports whether a hold has locked its node.
-func (one *capacity) has(p *place) bool {
-	held := one.locks[p.hold.Node]
+func (state *clusterState) has(p *place) bool {
+	held := state.locks[p.hold.Node]
 	return held != nil && held.runID == p.id
 }
 
 // giveTurns lets the holds that wait for nodes go next.
-func (one *capacity) giveTurns(now time.Time) {
-	for _, p := range one.places {
-		if p.hold != nil && p.wantsTurn && p.run != nil && !one.has(p) {
-			p.turn, one.turnsSince = true, now
+func (state *clusterState) giveTurns(now time.Time) {
+	for _, p := range state.places {
+		if p.hold != nil && p.wantsTurn && p.run != nil && !state.has(p) {
+			p.turn, state.turnsSince = true, now
 			p.run.Unlocked(p.hold.Node)
 		}
 	}
 }
 
-// batchOpen reports whether a run that is no hold takes a node out of service.
-func (one *capacity) batchOpen() bool {
-	for _, held := range one.locks {
-		if p := one.place(held.runID); !held.idle && !held.unsettled && p != nil && p.hold == nil {
+// batchOpen reports whether a run other than a hold has taken a node out of service.
+func (state *clusterState) batchOpen() bool {
+	for _, held := range state.locks {
+		if p := state.place(held.runID); !held.idle && !held.unsettled && p != nil && p.hold == nil {
 			return true
 		}
 	}
 	return false
 }
 
-// Decided takes note that a run has decided something, and whether it is unbroken now: see reservation.Request. A hold decides whenever its
-// holder asks, so its turn ends without a timer.
+// Decided is called after each decision of a run, and records whether the run is unbroken now (see reservation.Request). It also
+// ends a hold's expired turn. That needs no timer, because a hold makes a decision whenever its holder polls.
 func (c *Capacity) Decided(cluster, runID string, unbroken bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.clusters[cluster]
-	if one == nil || one.place(runID) == nil {
+	state := c.clusters[cluster]
+	if state == nil || state.place(runID) == nil {
 		return
 	}
-	p := one.place(runID)
-	turn := p.turn && p.wantsTurn && (c.clock.Now().Sub(one.turnsSince) < turnLasts || one.batchOpen())
+	p := state.place(runID)
+	turn := p.turn && p.wantsTurn && (c.clock.Now().Sub(state.turnsSince) < turnLasts || state.batchOpen())
 	if p.unbroken != unbroken || p.turn != turn {
 		p.unbroken, p.turn = unbroken, turn
-		one.wake()
+		state.wake()
 	}
 }
 
-// wantsTurn reports whether a run is a hold that only other nodes may be keeping from its grant.
+// wantsTurn reports whether r is a waiting hold that might be granted once other nodes are back in service.
 func wantsTurn(r *record.Run) bool {
 	w := r.Waiting
 	return r.Hold.Is(record.HoldWaiting) && r.Running() && (w == nil || w.For == record.WaitNode || w.For == record.WaitQueue || w.For == record.WaitGuard)
 }
 
-// wake tells each run what has changed for it: the holds that have their nodes, and that nobody is ahead of it any longer.
-func (one *capacity) wake() {
+// wake notifies each run if the holds with locks have changed, or if no other run is ahead of it any more.
+func (state *clusterState) wake() {
 	var holds []*record.Hold
-	for _, p := range one.places {
-		if p.hold != nil && one.has(p) {
+	for _, p := range state.places {
+		if p.hold != nil && state.has(p) {
 			holds = append(holds, p.hold)
 		}
 	}
-	for _, p := range one.places {
+	for _, p := range state.places {
 		if p.run == nil {
 			continue
 		}
@@ -88,7 +90,7 @@ func (one *capacity) wake() {
 			p.knows = holds
 			p.run.Holds(holds)
 		}
-		if len(p.wants) > 0 && one.ahead(p) == nil {
+		if len(p.wants) > 0 && state.ahead(p) == nil {
 			for _, node := range p.wants {
 				p.run.Unlocked(node)
 			}
@@ -101,8 +103,8 @@ func (one *capacity) wake() {
 func (c *Capacity) LockedBy(node record.NodeKey) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if one := c.clusters[node.Cluster]; one != nil && one.locks[node.Node] != nil {
-		return one.locks[node.Node].runID
+	if state := c.clusters[node.Cluster]; state != nil && state.locks[node.Node] != nil {
+		return state.locks[node.Node].runID
 	}
 	return ""
 }

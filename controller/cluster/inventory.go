@@ -1,8 +1,9 @@
-// Package cluster holds what the runs of a leader share: the inventory of nodes, which asks agents for facts, and the capacity
-// of clusters, which grants who may act on which node and which run may begin.
+// Package cluster has the state that the runs of a leader share. The Inventory knows the nodes, and asks their agents for facts.
+// The Capacity decides which run may begin, and which run may act on a node.
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// agents is what is asked of agents about their nodes; agent/client does it. Its errors are those of agent/wire.
+// agents is the client that asks agents about their nodes. Package agent/client implements it, and agent/wire defines its errors.
 type agents interface {
 	NodeInfo(ctx context.Context, agent wire.Agent) (wire.NodeInfo, error)
 	StoreInfo(ctx context.Context, agent wire.Agent) (wire.StoreInfo, error)
@@ -29,40 +30,40 @@ type agents interface {
 	DigestsInfo(ctx context.Context, agent wire.Agent, kinds []string) (wire.DigestsInfo, error)
 }
 
-// InventoryConfig is what an inventory works with.
+// InventoryConfig has the dependencies and settings of an Inventory.
 type InventoryConfig struct {
 	Store       store.Store
 	Agents      agents
 	Term        int64
 	Clock       record.Clock  // of the term
-	ForgetAfter time.Duration // how long a known node may have no key
-	Concurrency int           // bounds the nodes that are asked for facts at one time
+	ForgetAfter time.Duration // how long a node stays known after its key in etcd is gone
+	Concurrency int           // limits the concurrent queries to agents
 	Log         hclog.Logger
-	// Changed is told which nodes of a cluster have a live key, and which of these are no longer as they were known; with complete, all that
-	// have one. It is called with the inventory's lock, and must not block.
+	// Changed is called when nodes of a cluster appear, change or lose their keys. If complete is set, present lists all nodes with a
+	// live key. Changed is called under the inventory's lock, and must not block.
 	Changed func(cluster string, complete bool, present []record.Node, gone []string)
 }
 
-// Inventory is the one maker of what is known of nodes: from their keys, and from their agents' answers. It is safe for concurrent
-// use.
+// Inventory is the leader's only source of node records. It builds them from the nodes' keys in etcd and from the responses of
+// their agents. It is safe for concurrent use.
 type Inventory struct {
 	InventoryConfig
-	limiter *Limiter                  // of nodes that are asked
+	limiter *Limiter                  // limits the queries to agents
 	acted   atomic.Pointer[time.Time] // see Acted
 
 	mu         sync.Mutex
 	nodes      map[string]map[string]*record.Node // by cluster, by node
-	unreadable map[record.NodeKey]string          // nodes whose keys cannot be read or do not count, with why
-	kinds      []string                           // of the node that appeared last: most nodes have the same
-	effects    map[string]record.Effect           // likewise
-	took       map[record.NodeKey]time.Duration   // for how long a look waits for an agent whose last answer was unusual
-	due        map[record.NodeKey]time.Time       // when Refresh asks an agent next; zero while it is asked
+	unreadable map[record.NodeKey]string          // the reason why a node's key is unreadable or ignored
+	kinds      []string                           // the actions of the latest node, which most nodes can share
+	effects    map[string]record.Effect           // the effects of the latest node, shared in the same way
+	took       map[record.NodeKey]time.Duration   // how long a status check waits for a slow or unresponsive agent
+	due        map[record.NodeKey]time.Time       // when Refresh polls an agent next; zero during the query
 	dirty      map[record.NodeKey]struct{}
 	save       chan struct{} // holds one signal
-	writing    chan struct{} // holds who writes known nodes to the store
+	writing    chan struct{} // a lock that is held while nodes are written to the store
 	ready      chan struct{} // closed by the first complete snapshot
 	once       sync.Once
-	shared     sharedLooks
+	shared     sharedChecks
 }
 
 // NewInventory makes an inventory that knows no node yet.
@@ -75,7 +76,7 @@ func NewInventory(config InventoryConfig) *Inventory {
 	}
 }
 
-// Ready is closed once it is known which nodes have a live key.
+// Ready returns a channel that is closed once the inventory knows which nodes have a live key.
 func (v *Inventory) Ready() <-chan struct{} { return v.ready }
 
 // Load reads the nodes that earlier leaders knew.
@@ -93,7 +94,7 @@ func (v *Inventory) Load(ctx context.Context) error {
 	return nil
 }
 
-// cluster is the nodes of a cluster. The caller holds mu.
+// cluster returns the nodes of a cluster, and creates the map if necessary. The caller holds mu.
 func (v *Inventory) cluster(id string) map[string]*record.Node {
 	nodes := v.nodes[id]
 	if nodes == nil {
@@ -103,7 +104,7 @@ func (v *Inventory) cluster(id string) map[string]*record.Node {
 	return nodes
 }
 
-// Known is the nodes of a cluster, by id.
+// Known returns the nodes of a cluster, sorted by ID.
 func (v *Inventory) Known(cluster string) []record.Node {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -128,7 +129,7 @@ func (v *Inventory) LeftForHolds() (left []record.NodeKey) {
 	return left
 }
 
-// unsorted is Known in any order. It keeps the lock for a shorter time.
+// unsorted returns the nodes of a cluster in any order. It holds the lock for less time than Known.
 func (v *Inventory) unsorted(cluster string) []record.Node {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -139,8 +140,8 @@ func (v *Inventory) unsorted(cluster string) []record.Node {
 	return known
 }
 
-// WithPresent calls do with the nodes of a cluster that have a live key. Changed is not called meanwhile, so that no change is
-// missed between the two.
+// WithPresent calls do with the nodes of a cluster that have a live key. Changed is not called until do returns, so the caller
+// misses no change.
 func (v *Inventory) WithPresent(cluster string, do func(present []record.Node)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -153,7 +154,7 @@ func (v *Inventory) WithPresent(cluster string, do func(present []record.Node)) 
 	do(present)
 }
 
-// Deliver takes in what membership saw.
+// Deliver applies an update of the nodes' keys in etcd.
 func (v *Inventory) Deliver(update membership.Update) error {
 	now := v.Clock.Now()
 	present := map[string][]record.Node{}
@@ -215,8 +216,10 @@ func (v *Inventory) Deliver(update membership.Update) error {
 	return nil
 }
 
-// Forget removes a node from the store and from what is known, and disables it if disabled is not nil. One that has a live key again
-// meanwhile stays known, and is saved again. request may be nil. The errors are the store's; after ErrNotFound the node is not known either.
+// Forget removes a node from the store and from the inventory, and disables it if disabled is not nil. A node that has regained
+// its key in the meantime stays known, and is saved again. The request may be nil.
+//
+// Forget returns the store's errors. After store.ErrNotFound, it still removes the node from the inventory.
 func (v *Inventory) Forget(ctx context.Context, key record.NodeKey, disabled *record.DisabledNode, request *record.RequestRecord) error {
 	select {
 	case v.writing <- struct{}{}: // a save that began before would bring the node back
@@ -268,9 +271,22 @@ func (v *Inventory) Clusters() (clusters []string) {
 	return clusters
 }
 
-// Names are the ids of a cluster's known nodes, sorted.
+// Names returns the sorted IDs of a cluster's known nodes.
 func (v *Inventory) Names(cluster string) []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return slices.Sorted(maps.Keys(v.nodes[cluster]))
+}
+
+// Unhealthy returns the enabled nodes of a cluster that were once HEALTHY but are not now, sorted by ID. It asks no agent.
+func (v *Inventory) Unhealthy(cluster string) (nodes []record.Node) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, n := range v.nodes[cluster] {
+		if n.Status != record.StatusHealthy && !n.Disabled && !n.NeverHealthy {
+			nodes = append(nodes, *n)
+		}
+	}
+	slices.SortFunc(nodes, func(a, b record.Node) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	return nodes
 }

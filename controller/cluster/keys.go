@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// nodeOf is what a node's key says. What of it cannot be stored is absent, and named by its status_reason.
+// nodeOf converts a node's key in etcd to a record. It drops facts that cannot be stored, and explains that in StatusReason.
 func nodeOf(n *membership.Node) record.Node {
 	node := record.Node{
 		NodeID: n.NodeID, ClusterID: n.ClusterID, AgentURL: n.AgentURL, JournalID: n.JournalID, AgentVersion: n.AgentVersion,
@@ -59,7 +59,7 @@ func nodeOf(n *membership.Node) record.Node {
 	return node
 }
 
-// effectsOf returns the effects of a node's actions by their full kinds. An effect of a later version counts as not declared.
+// effectsOf returns the effects of a node's actions, by full action name. It ignores effects that this version does not know.
 func effectsOf(n *membership.Node) map[string]record.Effect {
 	effects := map[string]record.Effect{}
 	for _, kind := range []string{wire.KindSuccess, wire.KindFail, wire.KindLoop} {
@@ -81,13 +81,13 @@ func effectsOf(n *membership.Node) map[string]record.Effect {
 	return effects
 }
 
-// takeSafety gives a node that has its status what its key or its agent says about taking it out of service.
+// takeSafety sets the facts that decide whether a node may be taken out of service. The node's Status must already be set.
 func takeSafety(n *record.Node, unsafeToStop string, minHealthyCopies int, hangs bool) {
 	n.UnsafeToStop, n.MinHealthyCopies = record.CleanText(unsafeToStop, record.MaxName), max(0, minHealthyCopies)
 	n.Hangs = hangs && n.Status == record.StatusUnknown
 }
 
-// takeFacts gives a node its attributes, and checks all of its facts. What is wrong with them is the error.
+// takeFacts sets a node's attributes, and validates all its facts.
 func takeFacts(n *record.Node, attributes map[string]any) error {
 	normal, err := record.Normalize(attributes)
 	if err != nil {
@@ -98,7 +98,7 @@ func takeFacts(n *record.Node, attributes map[string]any) error {
 	return n.CheckFacts()
 }
 
-// plain returns a text that was printed for a terminal as one line, without colour codes. Any other text stays as it is.
+// plain turns a text with terminal colour codes into a single line without them. It returns any other text unchanged.
 func plain(text string) string {
 	if !strings.Contains(text, "\x1b[") {
 		return text
@@ -106,7 +106,7 @@ func plain(text string) string {
 	return record.FirstLine(strings.Join(strings.Fields(text), " "), len(text))
 }
 
-// uncoloured makes all texts in a value plain, in place.
+// uncoloured removes colour codes from all strings in a value, in place.
 func uncoloured(value any) any {
 	switch value := value.(type) {
 	case string:
@@ -123,7 +123,7 @@ func uncoloured(value any) any {
 	return value
 }
 
-// checkAddress says why nothing can be sent to the agent of a node by what its key says.
+// checkAddress returns an error if a node's key has no usable agent address.
 func checkAddress(n *record.Node) error {
 	if err := n.CheckAddress(); err != nil {
 		return err
@@ -134,7 +134,7 @@ func checkAddress(n *record.Node) error {
 	return nil
 }
 
-// appear takes in what a live key says. The caller holds mu.
+// appear updates a node from its live key. The caller holds mu.
 func (v *Inventory) appear(fresh record.Node, now time.Time) *record.Node {
 	known := v.cluster(fresh.ClusterID)[fresh.NodeID]
 	if known == nil {
@@ -144,7 +144,7 @@ func (v *Inventory) appear(fresh record.Node, now time.Time) *record.Node {
 	v.followKey(fresh.Key(), fresh.Status != "" && !fresh.NoLease, fresh.AgentURL != known.AgentURL)
 	fresh.Present, fresh.ObservedTS, fresh.Kinds = true, known.ObservedTS, v.sharedKinds(fresh.Kinds)
 	fresh.Refused, fresh.Effects = known.Refused, v.sharedEffects(fresh.Effects)
-	remember(&fresh, known) // before it gets the known status: a key without one takes nothing back
+	remember(&fresh, known) // call this before the old status is copied, so that a key without a status clears nothing
 	switch {
 	case fresh.Status != "":
 		fresh.ObservedTS = &now
@@ -177,7 +177,7 @@ func (v *Inventory) ByMachine() map[string][]record.NodeKey {
 	return machines
 }
 
-// sharedKinds is the same list of kinds, in the memory of the one before if both are equal. The caller holds mu.
+// sharedKinds saves memory by returning the previous node's list if it equals kinds. The caller holds mu.
 func (v *Inventory) sharedKinds(kinds []string) []string {
 	if !slices.Equal(v.kinds, kinds) {
 		v.kinds = kinds
@@ -188,7 +188,7 @@ func (v *Inventory) sharedKinds(kinds []string) []string {
 	return v.kinds
 }
 
-// sharedEffects is sharedKinds for effects. The caller holds mu.
+// sharedEffects saves memory by returning the previous node's map if it equals effects. The caller holds mu.
 func (v *Inventory) sharedEffects(effects map[string]record.Effect) map[string]record.Effect {
 	if !maps.Equal(v.effects, effects) {
 		v.effects = effects
@@ -211,8 +211,8 @@ func (v *Inventory) vanish(key record.NodeKey, now time.Time) {
 	v.unreachable(known, reason, now)
 }
 
-// disable notes that a node is disabled. One that has no key is not made known by that. Of what its key says, only its role and what it
-// holds count, and that it is or has been HEALTHY. The caller holds mu.
+// disable marks a node as disabled. It ignores an unknown node without a key. From the key, it uses only the role, the shards,
+// the required copies, and whether the node has ever been HEALTHY. The caller holds mu.
 func (v *Inventory) disable(fresh *record.Node, reason string, gone bool, now time.Time) {
 	key := fresh.Key()
 	if gone && v.nodes[key.Cluster][key.Node] == nil {
@@ -228,7 +228,7 @@ func (v *Inventory) disable(fresh *record.Node, reason string, gone bool, now ti
 	known.LastRole, known.MinHealthyCopies = cmp.Or(fresh.Role, known.LastRole), cmp.Or(fresh.MinHealthyCopies, known.MinHealthyCopies)
 }
 
-// setAside notes that a node has a key that does not count. The node is one without a key. The caller holds mu.
+// setAside ignores a node's key for the given reason, and treats the node as if it had no key. The caller holds mu.
 func (v *Inventory) setAside(key record.NodeKey, reason string, now time.Time) {
 	known := v.cluster(key.Cluster)[key.Node]
 	if known == nil {
@@ -240,7 +240,7 @@ func (v *Inventory) setAside(key record.NodeKey, reason string, now time.Time) {
 	v.unreachable(known, v.unreadable[key], now)
 }
 
-// unreachable makes a node one without a key, since now or since it is one. The caller holds mu.
+// unreachable marks a node as having no key. If the key was already gone, GoneTS stays unchanged. The caller holds mu.
 func (v *Inventory) unreachable(known *record.Node, reason string, now time.Time) {
 	if known.Present || known.GoneTS == nil {
 		known.Present, known.GoneTS = false, &now
@@ -249,10 +249,10 @@ func (v *Inventory) unreachable(known *record.Node, reason string, now time.Time
 	v.dirty[known.Key()] = struct{}{}
 }
 
-// maxRefused bounds the refused agents that are known of one node.
+// maxRefused limits the refused agents that are recorded per node.
 const maxRefused = 8
 
-// refuse takes in which agents are refused. The caller holds mu.
+// refuse records the agents that were refused because another agent has their node ID. The caller holds mu.
 func (v *Inventory) refuse(update *membership.Update) {
 	before := map[record.NodeKey][]record.RefusedAgent{}
 	if update.Complete {

@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
-// pickyStore does not take a node with a bad attribute, as MongoDB does not take one with a NUL in a key.
+// pickyStore refuses a node with a bad attribute, as MongoDB does if a key contains NUL.
 type pickyStore struct {
 	store.Store
 	refused map[string]bool
@@ -56,12 +56,12 @@ func deep(levels int) any {
 	return value
 }
 
-// TestABadKeyOfANodeIsNamedAndStopsNoOther: every kind of bad value, in the key of one node among good ones.
+// The test puts each kind of bad value into one node's key. The other nodes have valid keys.
 func TestABadKeyOfANodeIsNamedAndStopsNoOther(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(n *membership.Node)
 		want   string
-		gone   bool // without an address nothing can be asked of it
+		gone   bool // the node counts as gone, because it has no usable address
 	}{
 		"NUL in an attribute's name":   {change: func(n *membership.Node) { n.Attributes["a\x00b"] = "x" }, want: "attributes: a key of it contains a NUL"},
 		"NUL in an attribute":          {change: func(n *membership.Node) { n.Attributes["a"] = "x\x00" }, want: `attributes: "a" contains a NUL`},
@@ -121,7 +121,7 @@ func TestABadKeyOfANodeIsNamedAndStopsNoOther(t *testing.T) {
 	}
 }
 
-// TestANodeWhoseKeyCannotBeReadSaysSoUntilItIsCorrected also where its agent still answers.
+// The reason stays even if the node's agent still responds.
 func TestANodeWhoseKeyCannotBeReadSaysSoUntilItIsCorrected(t *testing.T) {
 	v, _ := inventoryOn(t, func(s store.Store) store.Store { return s })
 	v.Agents = &answers{node: wire.NodeInfo{NodeStatus: json.RawMessage(`"HEALTHY"`), OneProbe: true}}
@@ -138,7 +138,7 @@ func TestANodeWhoseKeyCannotBeReadSaysSoUntilItIsCorrected(t *testing.T) {
 	if known := deliver(unreadable); known.Present || !strings.Contains(known.StatusReason, "cannot be read: no JSON") {
 		t.Errorf("want it absent, since its key cannot be read; got %+v", known)
 	}
-	asked := v.NewLook("c").Round(t.Context(), []string{"n"})
+	asked := v.NewStatusCheck("c").Round(t.Context(), []string{"n"})
 	if asked[0].Status != record.StatusHealthy || !strings.Contains(asked[0].StatusReason, "cannot be read: no JSON") {
 		t.Errorf("asked: %+v", asked)
 	}
@@ -186,7 +186,7 @@ func TestABadAnswerOfAnAgentIsNamed(t *testing.T) {
 	}
 }
 
-// TestANodeThatTheStoreRefusesIsSavedWithoutItsFacts beside all the others, by few writes.
+// All other nodes are saved too, and it takes only a few writes.
 func TestANodeThatTheStoreRefusesIsSavedWithoutItsFacts(t *testing.T) {
 	writes := 0
 	refused := map[string]bool{"n-17": true, "n-400": true}
@@ -218,7 +218,7 @@ func TestANodeThatTheStoreRefusesIsSavedWithoutItsFacts(t *testing.T) {
 	}
 }
 
-// TestANodeNamesTheAgentsThatAreRefused, and so does the log, once each time that one is.
+// Each refusal is also logged once.
 func TestANodeNamesTheAgentsThatAreRefused(t *testing.T) {
 	v, memory := inventoryOn(t, func(s store.Store) store.Store { return s })
 	var log bytes.Buffer

@@ -8,19 +8,19 @@ import (
 )
 
 const (
-	// share is how many times as many calls as could still be made at once a cluster may have in progress: one cluster alone has three
-	// quarters of the limit, and the more clusters have calls in progress, the less each may have. The rule is that of dynamic
-	// thresholds for shared memory switches (Choudhury and Hahne, 1998).
+	// A cluster may have share times as many calls in flight as there are free slots. So a single cluster gets three quarters of the
+	// limit, and each cluster gets less as more become busy. This is the dynamic threshold rule for shared memory switches (Choudhury
+	// and Hahne, 1998).
 	share = 3
-	// floors is how many times a cluster's floor is in the limit: so many calls it may have in progress whatever others have,
-	// until all together have mostLimits times the limit.
+	// Each cluster is guaranteed limit/floors calls in flight, however busy the others are. The guarantee ends when the total reaches
+	// mostLimits times the limit.
 	floors     = 32
 	mostLimits = 4
 )
 
-// Limiter bounds how many short calls to agents are made at one time, those of one cluster in the order in which they came. A cluster
-// whose agents do not answer, so that each call takes until its timeout, keeps no other waiting. A call that waits costs no goroutine:
-// thousands may, when a large batch starts.
+// Limiter limits the concurrent short calls to agents. The calls of each cluster start in order of arrival. A cluster whose calls
+// all time out does not block other clusters. A queued call needs no goroutine, which matters because a large batch queues
+// thousands.
 type Limiter struct {
 	limit int
 	floor int
@@ -29,22 +29,22 @@ type Limiter struct {
 	busy     int
 	workers  sync.WaitGroup
 	clusters map[string]*calls
-	waiting  []*calls // those of which calls wait
+	waiting  []*calls // the clusters that have queued calls
 }
 
-// calls are those of one cluster.
+// calls tracks the running and queued calls of one cluster.
 type calls struct {
 	cluster string
 	busy    int
 	waiting []func()
 }
 
-// NewLimiter makes a limiter of so many calls at one time, and a few more for clusters that could else make none.
+// NewLimiter returns a Limiter for limit concurrent calls. It allows a few more for clusters that would otherwise starve.
 func NewLimiter(limit int) *Limiter {
 	return &Limiter{limit: limit, floor: max(1, limit/floors), clusters: map[string]*calls{}}
 }
 
-// Len is how many calls wait.
+// Len returns the number of queued calls.
 func (l *Limiter) Len() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,12 +55,12 @@ func (l *Limiter) Len() int {
 	return count
 }
 
-// Do has call made when there is room for it, or never called if ctx ends before. It does not block.
-func (l *Limiter) Do(ctx context.Context, cluster string, call, never func()) {
+// Do queues call, and returns at once. If ctx ends before a slot is free, the limiter runs cancelled instead of call.
+func (l *Limiter) Do(ctx context.Context, cluster string, call, cancelled func()) {
 	var taken atomic.Bool
 	stop := context.AfterFunc(ctx, func() {
 		if taken.CompareAndSwap(false, true) {
-			never()
+			cancelled()
 		}
 	})
 	l.add(cluster, func() {
@@ -86,7 +86,7 @@ func (l *Limiter) add(cluster string, call func()) {
 	l.start()
 }
 
-// Wait makes call when there is room for it and returns when it is over, or when ctx has ended before.
+// Wait queues call, and blocks until it has finished. Wait returns early if ctx ends before the call starts.
 func (l *Limiter) Wait(ctx context.Context, cluster string, call func()) {
 	over := make(chan struct{})
 	l.Do(ctx, cluster, func() {
@@ -96,10 +96,10 @@ func (l *Limiter) Wait(ctx context.Context, cluster string, call func()) {
 	<-over
 }
 
-// Finish waits until no call is being made and none waits. Nothing may be added meanwhile.
+// Finish waits for all running and queued calls. No call may be added meanwhile.
 func (l *Limiter) Finish() { l.workers.Wait() }
 
-// start makes the calls for which there is room. The caller holds mu.
+// start starts queued calls while there are free slots. The caller holds mu.
 func (l *Limiter) start() {
 	for {
 		c, call := l.next()
@@ -110,7 +110,7 @@ func (l *Limiter) start() {
 	}
 }
 
-// work makes call, and then other calls, of any cluster.
+// work runs call, and then continues with queued calls of any cluster.
 func (l *Limiter) work(c *calls, call func()) {
 	for call != nil {
 		call()
@@ -122,7 +122,7 @@ func (l *Limiter) work(c *calls, call func()) {
 	}
 }
 
-// over gives back what a call of c had. The caller holds mu.
+// over frees the slot of a finished call. The caller holds mu.
 func (l *Limiter) over(c *calls) {
 	l.busy--
 	c.busy--
@@ -131,8 +131,8 @@ func (l *Limiter) over(c *calls) {
 	}
 }
 
-// next takes the call that waits longest of the cluster that has the fewest in progress; nil when none may be made now. The caller
-// holds mu.
+// next picks the cluster with the fewest calls in flight, and dequeues its oldest call. It returns nil if no call may start now.
+// The caller holds mu.
 func (l *Limiter) next() (*calls, func()) {
 	at := -1
 	for i, c := range l.waiting {
@@ -156,7 +156,7 @@ func (l *Limiter) next() (*calls, func()) {
 	return c, call
 }
 
-// room reports whether a cluster may have one more call in progress. If it may not, one with more may not either.
+// room reports whether a cluster may start another call. If not, no busier cluster may either.
 func (l *Limiter) room(c *calls) bool {
 	if c.busy < l.floor {
 		return l.busy < mostLimits*l.limit

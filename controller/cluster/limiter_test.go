@@ -60,7 +60,7 @@ func TestCallWhoseContextEndsWhileItWaitsIsNeverMadeAndHoldsUpNoOther(t *testing
 	})
 }
 
-// TestAClusterThatDoesNotAnswerDelaysNoOther: its calls take until their timeouts.
+// All calls to the unresponsive cluster time out.
 func TestAClusterThatDoesNotAnswerDelaysNoOther(t *testing.T) {
 	for _, silent := range []int{1, 5, 50} {
 		synctest.Test(t, func(t *testing.T) {
@@ -77,7 +77,7 @@ func TestAClusterThatDoesNotAnswerDelaysNoOther(t *testing.T) {
 			}
 			synctest.Wait()
 			begun := time.Now()
-			for step := range 5 { // of a run over three nodes, at any time while the others wait
+			for step := range 5 { // the steps of a run on three nodes, while the other calls hang
 				time.Sleep(time.Duration(7*step) * time.Second)
 				at := time.Now()
 				var three sync.WaitGroup

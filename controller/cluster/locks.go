@@ -5,42 +5,44 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/record"
 )
 
-// lock is a node that a run has for a batch, or as long as an action on it may still be running.
+// lock reserves a node for a run. It lasts for a batch, or for as long as an action may still be running on the node.
 type lock struct {
 	runID string
-	// unsettled is true when the run has nothing more to do on the node, and only an action that may still be running holds it.
+	// unsettled is true if the run is done with the node, but keeps the lock because an action may still be running.
 	unsettled bool
 	// idle is true when the run does not take the node out of service.
 	idle bool
 }
 
-// waiter is a run that could not lock its nodes. Earlier ones come first: nobody takes a node that an earlier one wants. One that waits for
-// fewer nodes to be out wants none before others.
+// waiter is a run that could not lock its nodes. Waiters are served in order, so no run can take a node that an earlier waiter
+// wants. A run that waits because too many nodes are out of service reserves no nodes.
 type waiter struct {
 	runID string
 	nodes []string
 	run   run
-	// unsettled are nodes that an action of another run keeps from it. It has other nodes meanwhile, and is told when one of these is free.
+	// unsettled lists the wanted nodes that are blocked by another run's unsettled action. The run works on other nodes meanwhile,
+	// and is notified when a blocked node becomes free.
 	unsettled []string
 }
 
-// Lock locks nodes for a run. If it does not, the run is told by Unlocked when it is worth another try.
+// Lock locks nodes for a run. If that is not possible now, the run gets a call of Unlocked when it should try again.
 //
-// A run gets all nodes of a batch or none: two runs that each had some and waited for more would deadlock. It keeps them for the whole batch.
-// With a lock for each action, one shared run could stop a node between another's stop and start. Locks are here because the engine of one run
-// cannot see other runs.
+// A run gets all nodes of a batch or none, because two runs that each had some and waited for more would deadlock. The run keeps
+// the locks for the whole batch. With a lock per action, a shared run could stop a node between another run's stop and start.
+// Locks are in this package because the engine of one run cannot see other runs.
 func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by run) reservation.Answer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.of(cluster)
+	state := c.of(cluster)
 	defer c.tidy(cluster)
-	nodes, place := request.Nodes, one.place(runID)
+	nodes, place := request.Nodes, state.place(runID)
 	if place != nil {
 		place.request.Yields, place.request.Unbroken = request.Yields, request.Unbroken
 	}
-	if ahead := one.ahead(place); ahead != nil {
+	if ahead := state.ahead(place); ahead != nil {
 		holders := make(map[string]reservation.Holder, len(nodes))
 		for _, node := range nodes {
 			holders[node] = reservation.Holder{RunID: ahead.id, Ahead: true, Hold: ahead.hold}
@@ -49,45 +51,45 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 		return reservation.Answer{Holders: holders}
 	}
 	if request.Limit != nil {
-		fit, outdated := one.fit(nodes, request.Limit)
+		fit, outdated := state.fit(nodes, request.Limit)
 		if fit == 0 {
-			one.wait(&waiter{runID: runID, run: by}, nil)
-			return reservation.Answer{Out: one.listOut(request.Limit), Outdated: outdated}
+			state.wait(&waiter{runID: runID, run: by}, nil)
+			return reservation.Answer{Out: state.listOut(request.Limit), Outdated: outdated}
 		}
 		nodes = nodes[:fit]
 	}
 	if request.Admit != nil {
-		beside := one.outOfService()
+		beside := state.outOfService()
 		fit := request.Admit(nodes, beside)
 		if fit == 0 {
-			one.wait(&waiter{runID: runID, run: by}, nil)
+			state.wait(&waiter{runID: runID, run: by}, nil)
 			return reservation.Answer{Beside: beside}
 		}
 		nodes = nodes[:fit]
 	}
-	if holders := one.holders(runID, nodes); len(holders) > 0 {
-		one.wait(&waiter{runID: runID, nodes: nodes, run: by}, holders)
+	if holders := state.holders(runID, nodes); len(holders) > 0 {
+		state.wait(&waiter{runID: runID, nodes: nodes, run: by}, holders)
 		return reservation.Answer{Holders: holders}
 	}
 	for _, node := range nodes {
-		one.lock(node, runID)
-		one.locks[node].idle = request.Idle
+		state.lock(node, runID)
+		state.locks[node].idle = request.Idle
 	}
 	if place != nil {
 		place.touched, place.turn, place.unbroken = true, false, place.unbroken || request.Unbroken
 		if place.hold != nil {
-			one.wake()
+			state.wake()
 		}
 	}
-	if at := one.waiting(runID); at >= 0 {
-		w := one.waiters[at]
+	if at := state.waiting(runID); at >= 0 {
+		w := state.waiters[at]
 		dropped := without(w.nodes, nodes)
 		w.nodes = nil
-		w.unsettled = slices.DeleteFunc(w.unsettled, func(node string) bool { return one.locks[node] == nil || one.locks[node].runID == runID })
+		w.unsettled = slices.DeleteFunc(w.unsettled, func(node string) bool { return state.locks[node] == nil || state.locks[node].runID == runID })
 		if len(w.unsettled) == 0 {
-			one.waiters = slices.Delete(one.waiters, at, at+1)
+			state.waiters = slices.Delete(state.waiters, at, at+1)
 		}
-		tell(one.waiters[at:], dropped)
+		tell(state.waiters[at:], dropped)
 	}
 	return reservation.Answer{Locked: nodes}
 }
@@ -100,10 +102,10 @@ func (c *Capacity) OutOfService(cluster string) map[string]reservation.Holder {
 	return c.of(cluster).outOfService()
 }
 
-// outOfService are the nodes that runs have locked and take out of service.
-func (one *capacity) outOfService() map[string]reservation.Holder {
-	nodes := make(map[string]reservation.Holder, len(one.locks))
-	for node, held := range one.locks {
+// outOfService returns the locked nodes that runs take out of service.
+func (state *clusterState) outOfService() map[string]reservation.Holder {
+	nodes := make(map[string]reservation.Holder, len(state.locks))
+	for node, held := range state.locks {
 		if !held.idle {
 			nodes[node] = reservation.Holder{RunID: held.runID, Unsettled: held.unsettled}
 		}
@@ -111,48 +113,48 @@ func (one *capacity) outOfService() map[string]reservation.Holder {
 	return nodes
 }
 
-// waiting is the place of a run among those that wait; -1 if it does not.
-func (one *capacity) waiting(runID string) int {
-	return slices.IndexFunc(one.waiters, func(w *waiter) bool { return w.runID == runID })
+// waiting returns the index of a run in waiters, or -1.
+func (state *clusterState) waiting(runID string) int {
+	return slices.IndexFunc(state.waiters, func(w *waiter) bool { return w.runID == runID })
 }
 
-// without are the nodes that are not among others.
+// without returns the nodes that are not in others.
 func without(nodes, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return slices.Contains(others, node) })
 }
 
-// holders are the other runs that have nodes locked, or want them before this one.
-func (one *capacity) holders(runID string, nodes []string) map[string]reservation.Holder {
+// holders returns, by node, the other run that has locked the node or has waited longer for it.
+func (state *clusterState) holders(runID string, nodes []string) map[string]reservation.Holder {
 	holders := map[string]reservation.Holder{}
-	for _, w := range one.waiters {
+	for _, w := range state.waiters {
 		if w.runID == runID {
 			break
 		}
 		for _, node := range w.nodes {
-			if one.locks[node] == nil && slices.Contains(nodes, node) {
+			if state.locks[node] == nil && slices.Contains(nodes, node) {
 				holders[node] = reservation.Holder{RunID: w.runID}
 			}
 		}
 	}
 	for _, node := range nodes {
-		if held := one.locks[node]; held != nil && held.runID != runID {
+		if held := state.locks[node]; held != nil && held.runID != runID {
 			holders[node] = reservation.Holder{RunID: held.runID, Unsettled: held.unsettled}
 		}
 	}
 	return holders
 }
 
-// wait keeps the run's place among those that wait. One that is kept by unsettled actions alone has none: it can wait for so long
-// that it must not keep others.
-func (one *capacity) wait(w *waiter, holders map[string]reservation.Holder) {
-	at := one.waiting(w.runID)
+// wait adds a waiter, or updates it and keeps its position. A run that is blocked only by unsettled actions reserves no nodes,
+// because it could block other runs for a very long time.
+func (state *clusterState) wait(w *waiter, holders map[string]reservation.Holder) {
+	at := state.waiting(w.runID)
 	if at < 0 {
-		one.waiters = append(one.waiters, w)
-		at = len(one.waiters) - 1
+		state.waiters = append(state.waiters, w)
+		at = len(state.waiters) - 1
 	}
-	before := one.waiters[at].nodes
-	w.unsettled = one.waiters[at].unsettled
-	one.waiters[at] = w
+	before := state.waiters[at].nodes
+	w.unsettled = state.waiters[at].unsettled
+	state.waiters[at] = w
 	busy := false
 	for node, holder := range holders {
 		if !holder.Unsettled {
@@ -164,42 +166,42 @@ func (one *capacity) wait(w *waiter, holders map[string]reservation.Holder) {
 	if !busy {
 		w.nodes = nil
 	}
-	tell(one.waiters[at+1:], without(before, w.nodes)) // it wants them no longer
+	tell(state.waiters[at+1:], without(before, w.nodes)) // the run no longer wants these nodes
 }
 
-func (one *capacity) lock(node, runID string) {
-	if one.locks[node] == nil {
-		one.locks[node] = &lock{runID: runID}
+func (state *clusterState) lock(node, runID string) {
+	if state.locks[node] == nil {
+		state.locks[node] = &lock{runID: runID}
 	}
 }
 
-// Unlock gives nodes back, and tells those who wait for them.
+// Unlock releases nodes, and notifies the waiting runs.
 func (c *Capacity) Unlock(cluster, runID string, nodes []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.of(cluster)
+	state := c.of(cluster)
 	for _, node := range nodes {
-		one.unlock(node, runID, c.clock.Now())
+		state.unlock(node, runID, c.clock.Now())
 	}
-	if p := one.place(runID); p != nil && p.hold != nil {
-		one.wake()
+	if p := state.place(runID); p != nil && p.hold != nil {
+		state.wake()
 	} else {
-		one.giveTurns(c.clock.Now())
+		state.giveTurns(c.clock.Now())
 	}
 	c.tidy(cluster)
 }
 
-func (one *capacity) unlock(node, runID string, now time.Time) {
-	held := one.locks[node]
+func (state *clusterState) unlock(node, runID string, now time.Time) {
+	held := state.locks[node]
 	if held == nil || held.runID != runID {
 		return
 	}
-	delete(one.locks, node)
-	one.freed[node] = now
-	tell(one.waiters, []string{node})
+	delete(state.locks, node)
+	state.freed[node] = now
+	tell(state.waiters, []string{node})
 }
 
-// tell tells those who wait, in their order, that nodes are worth another try.
+// tell notifies waiters, in order, that they should try again to lock nodes.
 func tell(waiters []*waiter, nodes []string) {
 	for _, w := range waiters {
 		for _, node := range nodes {
@@ -208,47 +210,47 @@ func tell(waiters []*waiter, nodes []string) {
 	}
 }
 
-// Withdraw takes back what a run waits for: it is paused or ends.
+// Withdraw cancels a run's pending lock request when the run pauses or ends.
 func (c *Capacity) Withdraw(cluster, runID string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.of(cluster)
-	one.withdraw(runID)
+	state := c.of(cluster)
+	state.withdraw(runID)
 	c.tidy(cluster)
 }
 
-func (one *capacity) withdraw(runID string) {
-	at := one.waiting(runID)
+func (state *clusterState) withdraw(runID string) {
+	at := state.waiting(runID)
 	if at < 0 {
 		return
 	}
-	nodes := one.waiters[at].nodes
-	one.waiters = slices.Delete(one.waiters, at, at+1)
-	tell(one.waiters[at:], nodes)
+	nodes := state.waiters[at].nodes
+	state.waiters = slices.Delete(state.waiters, at, at+1)
+	tell(state.waiters[at:], nodes)
 }
 
-// RestoreLocks makes the nodes that a claimed run has locked exactly those that its records need. Unsettled are those of them that only
-// an action holds which may still be running. What an earlier runner of the run waited for is taken back.
+// RestoreLocks sets the locks of a claimed run to exactly the nodes in busy. Unsettled lists the busy nodes that are locked only
+// because an action may still be running. Any lock request of the run's previous runner is cancelled.
 func (c *Capacity) RestoreLocks(cluster, runID string, busy, unsettled []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.of(cluster)
-	one.withdraw(runID)
+	state := c.of(cluster)
+	state.withdraw(runID)
 	keep := make(map[string]bool, len(busy))
 	for _, node := range busy {
 		keep[node] = true
-		one.lock(node, runID)
+		state.lock(node, runID)
 	}
-	for node, held := range one.locks {
+	for node, held := range state.locks {
 		if held.runID == runID && !keep[node] {
-			one.unlock(node, runID, c.clock.Now())
+			state.unlock(node, runID, c.clock.Now())
 		}
 	}
-	one.markUnsettled(runID, unsettled)
+	state.markUnsettled(runID, unsettled)
 	c.tidy(cluster)
 }
 
-// MarkUnsettled says that a run has nothing more to do on nodes, and only actions that may still be running hold them.
+// MarkUnsettled records that a run is done with nodes, but keeps their locks because actions may still be running.
 func (c *Capacity) MarkUnsettled(cluster, runID string, nodes []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -256,19 +258,19 @@ func (c *Capacity) MarkUnsettled(cluster, runID string, nodes []string) {
 	c.tidy(cluster)
 }
 
-func (one *capacity) markUnsettled(runID string, nodes []string) {
+func (state *clusterState) markUnsettled(runID string, nodes []string) {
 	for _, node := range nodes {
-		if held := one.locks[node]; held != nil && held.runID == runID && !held.unsettled {
+		if held := state.locks[node]; held != nil && held.runID == runID && !held.unsettled {
 			held.unsettled = true
-			tell(one.waiters, []string{node})
+			tell(state.waiters, []string{node})
 		}
 	}
 }
 
-// lockedBy are the nodes that a run has locked. The caller holds mu.
-func (one *capacity) lockedBy(runID string) []string {
+// lockedBy returns the nodes that a run has locked. The caller holds mu.
+func (state *clusterState) lockedBy(runID string) []string {
 	var nodes []string
-	for node, held := range one.locks {
+	for node, held := range state.locks {
 		if held.runID == runID {
 			nodes = append(nodes, node)
 		}
@@ -276,12 +278,20 @@ func (one *capacity) lockedBy(runID string) []string {
 	return nodes
 }
 
-// Ended gives up what an ended run waits for: what it has locked is held only by unsettled actions.
+// Ended cancels the pending lock request of an ended run, and marks its remaining locks as unsettled.
 func (c *Capacity) Ended(cluster, runID string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.of(cluster)
-	one.withdraw(runID)
-	one.markUnsettled(runID, one.lockedBy(runID))
+	state := c.of(cluster)
+	state.withdraw(runID)
+	state.markUnsettled(runID, state.lockedBy(runID))
 	c.tidy(cluster)
+}
+
+// InBatch reports whether a run has locked a node for an open batch.
+func (c *Capacity) InBatch(node record.NodeKey) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	state := c.clusters[node.Cluster]
+	return state != nil && state.locks[node.Node] != nil && !state.locks[node.Node].unsettled
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// place is a run's place in the queue of its cluster, from before it is created until it has ended.
+// place is a run's entry in the queue of its cluster. It exists from just before the run is stored until the run ends.
 type place struct {
 	id          string
 	queued      time.Time
@@ -17,17 +17,18 @@ type place struct {
 	run         run // nil until it is attached
 	needs       record.WaitReason
 	playbook    string
-	// yields is true while the run has touched nothing and waits for the calendar. Runs of other playbooks pass it.
+	// yields is true while the run has touched no node and waits for a window or the end of a freeze. Runs of other playbooks may
+	// pass it.
 	yields bool
-	// touched is true once it has locked nodes. Of two admitted runs that conflict, the first to do so goes ahead.
+	// touched is true once the run has locked nodes. If two admitted runs conflict, the first to lock nodes goes ahead.
 	touched bool
 	wants   []string // nodes that it could not lock because another run is ahead
 
 	// See holds.go.
-	request         struct{ Yields, Unbroken bool } // of its last reservation.Request
+	request         struct{ Yields, Unbroken bool } // copied from the run's last reservation.Request
 	unbroken        bool
-	knows           []*record.Hold // what its run was last told
-	hold            *record.Hold   // nil if it is none
+	knows           []*record.Hold // the holds that were last reported to the run
+	hold            *record.Hold   // nil if the run is not a hold
 	wantsTurn, turn bool
 }
 
@@ -40,8 +41,8 @@ func yields(r *record.Run) bool {
 	return r.State == record.RunRunning && w != nil && (w.For == record.WaitWindow || w.For == record.WaitFreeze) && !r.Touched()
 }
 
-// Before is the run that keeps another one in the queue. Needs is what it waits for if an operator has to act on it: record.WaitPause or
-// record.WaitApproval; else "".
+// Before identifies the run that blocks a queued run. If the blocking run waits for an operator, Needs is record.WaitPause or
+// record.WaitApproval. Otherwise it is empty.
 type Before struct {
 	Run   string
 	Needs record.WaitReason
@@ -56,20 +57,19 @@ func (p *place) conflicts(other *place) bool {
 	return p.hold == nil && other.hold == nil && (p.concurrency != record.Shared || other.concurrency != record.Shared)
 }
 
-// Enter gives a new run the last place in the queue of its cluster and sets its QueuedTS. Places are in the order of this leader's own
-// sequence, whatever its clock does. With ifFree the run is refused, and the run that is in the way returned, if it would
-// have to wait.
+// Enter appends a new run to the queue of its cluster, and sets its QueuedTS. These timestamps always increase, even if the clock
+// goes back. If ifFree is set and the run would have to wait, Enter returns the blocking run instead.
 //
-// CreatedTS or ids would not do: the clocks of replicas differ, and two requests can be admitted in another order than they arrived. A new
-// leader that sorted by them could find the waiting run ahead of the running one, and admit both.
+// The queue cannot be ordered by CreatedTS or by ID. The clocks of replicas differ, and two requests can be admitted in a
+// different order than they arrived. A new leader could then find the waiting run ahead of the running one, and admit both.
 func (c *Capacity) Enter(r *record.Run, ifFree bool) (inTheWay string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.of(r.Cluster)
+	state := c.of(r.Cluster)
 	p := newPlace(r, c.nextPlace())
-	one.places = append(one.places, p)
-	if by := one.blocking(p); by != nil && ifFree {
-		one.places = one.places[:len(one.places)-1]
+	state.places = append(state.places, p)
+	if by := state.blocking(p); by != nil && ifFree {
+		state.places = state.places[:len(state.places)-1]
 		return by.id
 	}
 	r.QueuedTS = &p.queued
@@ -80,9 +80,9 @@ func (c *Capacity) Enter(r *record.Run, ifFree bool) (inTheWay string) {
 func (c *Capacity) Admit(r *record.Run) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.of(r.Cluster)
-	p := one.place(r.ID)
-	if p == nil || one.blocking(p) != nil {
+	state := c.of(r.Cluster)
+	p := state.place(r.ID)
+	if p == nil || state.blocking(p) != nil {
 		return false
 	}
 	p.admitted = true
@@ -94,15 +94,15 @@ func (c *Capacity) Admit(r *record.Run) bool {
 func (c *Capacity) Reenter(r *record.Run, tell run) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.of(r.Cluster)
+	state := c.of(r.Cluster)
 	last := newPlace(r, c.nextPlace())
 	last.run = tell
-	one.places = append(slices.DeleteFunc(one.places, func(p *place) bool { return p.id == r.ID }), last)
-	one.admit()
+	state.places = append(slices.DeleteFunc(state.places, func(p *place) bool { return p.id == r.ID }), last)
+	state.admit()
 	return last.queued
 }
 
-// nextPlace returns a place after all that this leader has given or restored. The caller holds mu.
+// nextPlace returns a timestamp after all queue positions that this leader has assigned or restored. The caller holds mu.
 func (c *Capacity) nextPlace() time.Time {
 	next := c.clock.Now()
 	if after := c.queued.Add(time.Millisecond); next.Before(after) {
@@ -112,16 +112,16 @@ func (c *Capacity) nextPlace() time.Time {
 	return next
 }
 
-// Restore gives a claimed run the place that it had. A run that has begun keeps what it was granted.
+// Restore puts a claimed run back at its previous queue position. A run that has begun stays admitted.
 func (c *Capacity) Restore(r *record.Run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.restore(r)
 }
 
-// restore is Restore. The caller holds mu.
+// restore inserts a run into the queue by its QueuedTS. The caller holds mu.
 func (c *Capacity) restore(r *record.Run) {
-	one := c.of(r.Cluster)
+	state := c.of(r.Cluster)
 	p := newPlace(r, r.CreatedTS)
 	p.admitted, p.needs, p.yields, p.touched = r.State != record.RunPending, r.NeedsOperator(), yields(r), r.Touched()
 	p.unbroken = p.admitted && p.hold == nil // until its runner says otherwise
@@ -131,23 +131,23 @@ func (c *Capacity) restore(r *record.Run) {
 	if p.queued.After(c.queued) {
 		c.queued = p.queued
 	}
-	at, _ := slices.BinarySearchFunc(one.places, p, (*place).compare)
-	one.places = slices.Insert(one.places, at, p)
+	at, _ := slices.BinarySearchFunc(state.places, p, (*place).compare)
+	state.places = slices.Insert(state.places, at, p)
 }
 
-// Enqueue gives a run the place that its QueuedTS says, unless it has it, and tells it about it.
+// Enqueue inserts a run by its QueuedTS, unless it is already queued. It then tells the run whether it may begin.
 func (c *Capacity) Enqueue(r *record.Run, tell run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.of(r.Cluster)
-	if one.place(r.ID) == nil {
+	state := c.of(r.Cluster)
+	if state.place(r.ID) == nil {
 		c.restore(r)
 	}
-	one.place(r.ID).run, one.place(r.ID).knows = tell, nil
-	one.admit()
+	state.place(r.ID).run, state.place(r.ID).knows = tell, nil
+	state.admit()
 }
 
-// InTheWay is a run that a new run would have to wait for now; "" if there is none.
+// InTheWay returns the ID of a run that r would have to wait for now, or "".
 func (c *Capacity) InTheWay(r *record.Run) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -158,15 +158,15 @@ func (c *Capacity) InTheWay(r *record.Run) string {
 	return ""
 }
 
-// blocking is the place of a run that keeps the one at p from beginning; nil when none does. Whatever was admitted does, wherever it is in the queue;
-// else whatever is before it, so that shared runs cannot starve an exclusive one.
-func (one *capacity) blocking(p *place) (by *place) {
+// blocking returns the place of a conflicting run that keeps p from beginning, or nil. An admitted run blocks p from anywhere in
+// the queue. A waiting run blocks p if it is ahead, so that shared runs cannot starve an exclusive run.
+func (state *clusterState) blocking(p *place) (by *place) {
 	before := true
-	for _, other := range one.places {
+	for _, other := range state.places {
 		switch {
 		case other == p:
 			before = false
-		case !p.conflicts(other), other.playbook != p.playbook && one.yielding(other):
+		case !p.conflicts(other), other.playbook != p.playbook && state.yielding(other):
 		case other.admitted:
 			return other
 		case before && by == nil:
@@ -176,77 +176,77 @@ func (one *capacity) blocking(p *place) (by *place) {
 	return by
 }
 
-// yielding reports whether a run yields, or is queued behind one of its own playbook that does.
-func (one *capacity) yielding(p *place) bool {
-	return p.yields || !p.admitted && slices.ContainsFunc(one.places, func(other *place) bool { return other.yields && other.playbook == p.playbook })
+// yielding reports whether a run yields, or is queued behind a yielding run of the same playbook.
+func (state *clusterState) yielding(p *place) bool {
+	return p.yields || !p.admitted && slices.ContainsFunc(state.places, func(other *place) bool { return other.yields && other.playbook == p.playbook })
 }
 
 // place returns the place of a run, or nil.
-func (one *capacity) place(id string) *place {
-	if at := slices.IndexFunc(one.places, func(p *place) bool { return p.id == id }); at >= 0 {
-		return one.places[at]
+func (state *clusterState) place(id string) *place {
+	if at := slices.IndexFunc(state.places, func(p *place) bool { return p.id == id }); at >= 0 {
+		return state.places[at]
 	}
 	return nil
 }
 
-// ahead returns the run that goes before the next batch of an admitted one, which may be nil: it has passed that one and has the cluster now, or
-// precedes it. It returns nil if none does.
-func (one *capacity) ahead(p *place) *place {
-	for _, other := range one.places {
-		if p != nil && (!p.touched && other.touched && p.conflicts(other) || one.precedes(other, p)) {
+// ahead returns the run that the admitted run p must wait for before its next batch. That run has either passed p and locked
+// nodes first, or has priority by the rules for holds. The result is nil if there is no such run, or if p is nil.
+func (state *clusterState) ahead(p *place) *place {
+	for _, other := range state.places {
+		if p != nil && (!p.touched && other.touched && p.conflicts(other) || state.precedes(other, p)) {
 			return other
 		}
 	}
 	return nil
 }
 
-// Attach says whom to tell about the place of a run, and tells it.
+// Attach registers the receiver of a run's notifications, and tells it whether the run may begin.
 func (c *Capacity) Attach(cluster, id string, r run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.of(cluster)
-	for _, p := range one.places {
+	state := c.of(cluster)
+	for _, p := range state.places {
 		if p.id == id {
 			p.run, p.knows = r, nil
 		}
 	}
-	one.admit()
+	state.admit()
 	c.tidy(cluster)
 }
 
-// Leave gives the place of a run up.
+// Leave removes a run from the queue.
 func (c *Capacity) Leave(cluster, id string) {
 	if c.Left != nil {
 		defer c.Left(cluster)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.of(cluster)
-	one.places = slices.DeleteFunc(one.places, func(p *place) bool { return p.id == id })
-	one.admit()
+	state := c.of(cluster)
+	state.places = slices.DeleteFunc(state.places, func(p *place) bool { return p.id == id })
+	state.admit()
 	c.tidy(cluster)
 }
 
 // admit admits the runs that may begin, and tells the others which run they wait for. The caller holds mu.
-func (one *capacity) admit() {
-	for _, p := range one.places {
+func (state *clusterState) admit() {
+	for _, p := range state.places {
 		if p.run == nil {
 			continue
 		}
 		behind := Before{}
 		if !p.admitted {
-			if by := one.blocking(p); by != nil {
+			if by := state.blocking(p); by != nil {
 				behind = Before{Run: by.id, Needs: by.needs}
 			}
 		}
 		p.admitted = behind.Run == ""
 		p.run.Queued(behind)
 	}
-	one.wake()
+	state.wake()
 }
 
-// Committed takes note of how a run is now. It tells those that wait for it if an operator has to act on it or has done so, and admits
-// those that may pass it.
+// Committed updates the queue after a commit of r. It tells the runs behind r whether r waits for an operator, and admits the
+// runs that may now pass r.
 func (c *Capacity) Committed(r *record.Run) {
 	if c.committed(r) && c.Left != nil {
 		c.Left(r.Cluster)
@@ -258,16 +258,16 @@ func (c *Capacity) committed(r *record.Run) (yielded bool) {
 	needs, yields := r.NeedsOperator(), yields(r)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.clusters[r.Cluster]
-	if one == nil {
+	state := c.clusters[r.Cluster]
+	if state == nil {
 		return false
 	}
-	if p := one.place(r.ID); p != nil && p.hold != nil {
+	if p := state.place(r.ID); p != nil && p.hold != nil {
 		p.hold, p.wantsTurn = r.Hold, wantsTurn(r)
-		one.wake()
+		state.wake()
 	} else if p != nil && (p.needs != needs || p.yields != (yields && !p.touched)) {
 		yielded, p.needs, p.yields = yields && !p.touched && !p.yields, needs, yields && !p.touched
-		one.admit()
+		state.admit()
 	}
 	return yielded
 }

@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// refreshEvery is how often an agent is asked whose node's key does not follow the node: its facts are not older than about that.
+	// refreshEvery is the polling interval for a node whose key in etcd does not track its status.
 	refreshEvery = time.Minute
-	// dueEvery is how often it is looked which agents are due.
+	// dueEvery is how often Refresh checks which agents are due.
 	dueEvery = time.Second
 )
 
-// Refresh asks the agents of nodes whose keys others keep, until ctx ends (nil). Such a key has no status, or no lease: then it outlives
-// the agent. Our agents keep the status in their keys up to date, and are not asked.
+// Refresh polls the nodes whose keys are written by third parties, and returns nil when ctx ends. Such a key has no status, or
+// has no lease and so outlives the agent. Our own agents keep their keys up to date, and are not polled.
 func (v *Inventory) Refresh(ctx context.Context) error {
 	var asked sync.WaitGroup
 	defer asked.Wait()
@@ -43,7 +43,7 @@ func (v *Inventory) Refresh(ctx context.Context) error {
 	}
 }
 
-// followKey notes whether the agent of a node has to be asked again and again. The caller holds mu.
+// followKey records whether Refresh has to poll a node. Follows is true if the node's key tracks its status. The caller holds mu.
 func (v *Inventory) followKey(key record.NodeKey, follows, moved bool) {
 	if follows {
 		delete(v.due, key)

@@ -32,7 +32,7 @@ func (a *endingAgent) NodeInfo(context.Context, wire.Agent) (wire.NodeInfo, erro
 	return wire.NodeInfo{NodeStatus: json.RawMessage(`"HEALTHY"`), OneProbe: true}, nil
 }
 
-// TestANodeWhoseKeyDoesNotFollowItIsAskedAgain: its facts do not grow old, and the end of its agent is seen although its key stays.
+// The node's facts stay fresh, and the leader notices that the agent has stopped although the key remains.
 func TestANodeWhoseKeyDoesNotFollowItIsAskedAgain(t *testing.T) {
 	for name, c := range map[string]struct {
 		change membership.Change

@@ -7,15 +7,15 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// remember completes what is known of a node now by what was known before: the node's role and what it held while those are not
-// known, which start of its datastore was the last one while the datastore does not answer, and whether the node has ever been HEALTHY.
+// remember fills the gaps in a node's current facts from its previous facts. It keeps the last role and shards while they are
+// unknown, and the last start ID while the datastore does not respond. It also tracks whether the node has ever been HEALTHY.
 func remember(now, before *record.Node) {
 	now.NeverHealthy = neverHealthy(now, before)
 	if now.StartID == "" && isSilent(now.Status) {
 		now.StartID = before.StartID
 	}
 	switch {
-	case now.Shards != nil, now.Status == record.StatusNotInCluster: // what it held then belongs to nothing
+	case now.Shards != nil, now.Status == record.StatusNotInCluster: // the previous shards no longer apply
 		now.LastShards = nil
 	case before.Shards != nil:
 		now.LastShards = withoutLags(before.Shards)
@@ -30,8 +30,8 @@ func neverHealthy(now, before *record.Node) bool {
 	return before.NeverHealthy && now.NeverHealthy && now.Status != record.StatusHealthy
 }
 
-// lastRole returns the role that a node had before, unless its role is known. A node that is HEALTHY without a role, or whose shards
-// have different ones, is known to have none.
+// lastRole returns a node's previous role if its current role is unknown, and otherwise "". A node is known to have no role if it
+// is HEALTHY without one, or if its shards have different roles.
 func lastRole(now, before *record.Node) string {
 	if now.Role != "" || now.Status == record.StatusHealthy || now.Status == record.StatusNotInCluster ||
 		slices.ContainsFunc(now.Shards, func(s record.Shard) bool { return s.Role != "" }) {
@@ -40,25 +40,26 @@ func lastRole(now, before *record.Node) string {
 	return cmp.Or(before.Role, before.LastRole)
 }
 
-// clusterNeed returns how many healthy nodes the cluster needs by this node. Only a HEALTHY node can take the need back by not stating it.
+// clusterNeed returns how many healthy nodes the cluster needs, according to this node. If the node stops reporting a number, the
+// previous number applies until the node is HEALTHY.
 func clusterNeed(now, before *record.Node) int {
 	switch {
 	case now.Shards != nil, now.Status == record.StatusNotInCluster:
 		return 0
 	case now.Status == record.StatusHealthy:
 		return now.MinHealthyCopies
-	case len(now.LastShards) > 0: // the number is the default of shards that the probe cannot list now
+	case len(now.LastShards) > 0: // the reported number is only a default for shards, which the probe cannot list now
 		return before.MinHealthyCopies
 	}
 	return cmp.Or(now.MinHealthyCopies, before.MinHealthyCopies)
 }
 
-// isSilent reports whether a node with this status has a datastore that does not say what it is like.
+// isSilent reports whether a status means that the datastore does not report its state.
 func isSilent(status record.Status) bool {
 	return status == record.StatusUnavailable || status == record.StatusUnknown || status == record.StatusUnreachable || status == ""
 }
 
-// withoutLags copies shards only if one of them has a lag.
+// withoutLags returns the shards with their lags cleared. It makes a copy only if a shard has a lag.
 func withoutLags(shards []record.Shard) []record.Shard {
 	if !slices.ContainsFunc(shards, func(s record.Shard) bool { return s.Lag != nil }) {
 		return shards
@@ -70,7 +71,7 @@ func withoutLags(shards []record.Shard) []record.Shard {
 	return shards
 }
 
-// Unreachable returns a node of which it is not known what it is like now, with why.
+// Unreachable returns a copy of a node that is marked as UNREACHABLE for the given reason.
 func Unreachable(known record.Node, reason string) record.Node {
 	n := known
 	n.Status, n.StatusReason = record.StatusUnreachable, record.CleanText(reason, record.MaxReason)

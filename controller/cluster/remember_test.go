@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
-// answersOf are agents by their URLs.
+// answersOf maps URLs to fake agents.
 type answersOf map[string]wire.NodeInfo
 
 func (a answersOf) NodeInfo(_ context.Context, agent wire.Agent) (wire.NodeInfo, error) {
@@ -52,7 +52,7 @@ func deliver(t *testing.T, v *Inventory, change membership.Change) record.Node {
 	return v.Known("c")[0]
 }
 
-// answer has the agent of node n answer a look, or fail without a status.
+// answer runs a status check to which node n responds with a status. If the status is empty, the query fails.
 func answer(t *testing.T, v *Inventory, status string, shards ...wire.Shard) record.Node {
 	t.Helper()
 	info := wire.NodeInfo{NodeID: "n", NodeStatus: wire.FormatStatus(status, ""), OneProbe: true, Shards: shards}
@@ -60,7 +60,7 @@ func answer(t *testing.T, v *Inventory, status string, shards ...wire.Shard) rec
 		info.NodeID = "another"
 	}
 	v.Agents = &answers{node: info}
-	return v.NewLook("c").Round(t.Context(), []string{"n"})[0]
+	return v.NewStatusCheck("c").Round(t.Context(), []string{"n"})[0]
 }
 
 func TestWhatANodeHeldIsKnownUntilItSaysWhatItHolds(t *testing.T) {
@@ -191,7 +191,7 @@ func TestTheLastStartOfADatastoreIsKnownWhileItIsDown(t *testing.T) {
 	}
 }
 
-// TestRunsLearnWhatAnAnswerChanges before the key of the node says so, once, and nothing of other nodes.
+// Runs learn of a change once, before the node's key shows it. Unchanged nodes are not reported.
 func TestRunsLearnWhatAnAnswerChanges(t *testing.T) {
 	v, _ := inventoryOn(t, func(s store.Store) store.Store { return s })
 	v.Clock = record.StartClock()
@@ -207,14 +207,14 @@ func TestRunsLearnWhatAnAnswerChanges(t *testing.T) {
 	deliver(t, v, other)
 	deliver(t, v, keyOf("HEALTHY"))
 	info := wire.NodeInfo{NodeStatus: json.RawMessage(`"HEALTHY"`), OneProbe: true}
-	look := func() []record.Node {
+	check := func() []record.Node {
 		t.Helper()
 		told = nil
 		v.Agents = answersOf{"http://n": info, "http://other": {NodeStatus: json.RawMessage(`"HEALTHY"`), OneProbe: true}}
-		v.NewLook("c").Round(t.Context(), []string{"n", "other"})
+		v.NewStatusCheck("c").Round(t.Context(), []string{"n", "other"})
 		return told
 	}
-	if told := look(); len(told) > 0 {
+	if told := check(); len(told) > 0 {
 		t.Errorf("nothing has changed: %+v", told)
 	}
 	for name, change := range map[string]func(){
@@ -225,24 +225,24 @@ func TestRunsLearnWhatAnAnswerChanges(t *testing.T) {
 		"boot_id":        func() { info.BootID = "2" },
 	} {
 		change()
-		if told := look(); len(told) != 1 || told[0].NodeID != "n" || !told[0].Present {
+		if told := check(); len(told) != 1 || told[0].NodeID != "n" || !told[0].Present {
 			t.Errorf("another %s: %+v", name, told)
 		}
-		if told := look(); len(told) > 0 {
+		if told := check(); len(told) > 0 {
 			t.Errorf("the same %s: %+v", name, told)
 		}
 	}
 	info.Hangs = true
-	if told := look(); len(told) != 1 || !told[0].Hangs {
+	if told := check(); len(told) != 1 || !told[0].Hangs {
 		t.Errorf("a node that hangs now: %+v", told)
 	}
 	info.Attributes = map[string]any{"n": 1}
-	if told := look(); len(told) > 0 {
+	if told := check(); len(told) > 0 {
 		t.Errorf("another attribute: %+v", told)
 	}
 	deliver(t, v, goneKey)
 	info.Role = "SECONDARY"
-	if told := look(); len(told) > 0 {
+	if told := check(); len(told) > 0 {
 		t.Errorf("a node without a key: %+v", told)
 	}
 }

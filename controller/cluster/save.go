@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// saveEvery is how often known nodes are saved at most; saveMax and saveBytes how many by one write, and about how large.
+	// saveEvery is the minimum interval between saves. One write has at most saveMax nodes, and about saveBytes bytes at most.
 	saveEvery = 100 * time.Millisecond
 	saveMax   = 1000
 	saveBytes = 4 << 20
-	// forgetEvery is how often nodes are looked for that have had no key for too long.
+	// forgetEvery is the interval between checks for nodes that have had no key for too long.
 	forgetEvery = time.Minute
 )
 
@@ -27,8 +27,8 @@ func (v *Inventory) wakeSaver() {
 	}
 }
 
-// Save writes known nodes as they change, many by one write, until ctx ends (nil). It tries again while the store does not
-// answer; any other error makes leading pointless.
+// Save writes changed nodes to the store in batches, and returns nil when ctx ends. It retries failed writes, and returns an
+// error only if a later term has begun.
 func (v *Inventory) Save(ctx context.Context) error {
 	for {
 		select {
@@ -72,7 +72,7 @@ func (v *Inventory) saveDirty(ctx context.Context) error {
 
 // saveSome saves nodes that have changed, and returns how many it tried.
 func (v *Inventory) saveSome(ctx context.Context) (int, error) {
-	v.writing <- struct{}{} // whoever holds it ends with the term, as ctx does
+	v.writing <- struct{}{} // cannot block for ever, because any holder of the lock ends with the term
 	defer func() { <-v.writing }()
 	batch := v.takeDirty()
 	if len(batch) == 0 {
@@ -85,7 +85,7 @@ func (v *Inventory) saveSome(ctx context.Context) (int, error) {
 	return len(batch), err
 }
 
-// saveBatch saves nodes. One that cannot be stored keeps no other from being saved: it is saved without its facts.
+// saveBatch saves nodes. If the store refuses a node, that node is saved without its facts, so that it does not block the others.
 func (v *Inventory) saveBatch(ctx context.Context, batch []record.Node) error {
 	err := v.Store.SaveNodes(ctx, v.Term, batch)
 	if !errors.Is(err, store.ErrNotStorable) {
@@ -132,9 +132,10 @@ func (v *Inventory) putBack(batch []record.Node) {
 	}
 }
 
-// Expire forgets nodes that have had no key for longer than ForgetAfter, until ctx ends (nil). Those that a run has locked stay known: an
-// action may still be running on them. So do those that are disabled, for whoever wants to enable them, and those that hold a copy:
-// without them, a shard that has lost one would look complete.
+// Expire forgets nodes that have had no key for longer than ForgetAfter, and returns nil when ctx ends.
+//
+// It keeps locked nodes, because an action may still be running on them. It keeps disabled nodes, so that an operator can enable
+// them. It also keeps nodes that hold a copy of a shard, because the shard would otherwise appear to have all its copies.
 func (v *Inventory) Expire(ctx context.Context, capacity *Capacity) error {
 	ticker := time.NewTicker(forgetEvery)
 	defer ticker.Stop()

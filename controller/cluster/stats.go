@@ -6,7 +6,7 @@ import "github.com/replicante-io/playbooks/record"
 type Stats struct {
 	Status  map[record.Status]int
 	Present int // with a live key
-	// OutOfService counts those that a run has locked, or that are not HEALTHY.
+	// OutOfService counts the nodes that are locked by a run or are not HEALTHY.
 	OutOfService int
 }
 

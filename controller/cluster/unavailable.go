@@ -7,21 +7,22 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// outNodes are the nodes that are out. To act on one that is free makes no other node unavailable.
+// outNodes has the nodes that count as out of service. A run can act on the nodes in free without making more nodes unavailable.
 type outNodes struct {
 	all  map[string]bool
 	free map[string]bool
-	// outdated is how many a run gave back after they were observed: they count whatever was seen, because it may have left them in any state.
+	// outdated counts the nodes that were unlocked after their last status check. They count as out of service regardless of that
+	// status, because the run may have left them in any state.
 	outdated int
 }
 
-func (one *capacity) out(limit *reservation.Limit) outNodes {
+func (state *clusterState) out(limit *reservation.Limit) outNodes {
 	out := outNodes{map[string]bool{}, map[string]bool{}, 0}
 	for node, seen := range limit.Known {
-		if one.locks[node] != nil {
+		if state.locks[node] != nil {
 			continue
 		}
-		freed, ever := one.freed[node]
+		freed, ever := state.freed[node]
 		outdated := ever && seen.ObservedTS != nil && freed.After(*seen.ObservedTS)
 		down := seen.Status != record.StatusHealthy
 		if outdated || down {
@@ -31,16 +32,16 @@ func (one *capacity) out(limit *reservation.Limit) outNodes {
 			out.outdated++
 		}
 	}
-	for node := range one.locks {
+	for node := range state.locks {
 		out.all[node], out.free[node] = true, true
 	}
 	return out
 }
 
-// fit is how many of nodes, from the first, can be locked within the limit. If it is none, outdated is whether a newer observation may
-// allow some.
-func (one *capacity) fit(nodes []string, limit *reservation.Limit) (fit int, outdated bool) {
-	out := one.out(limit)
+// fit returns the length of the longest prefix of nodes that can be locked within the limit. If that is 0, outdated reports
+// whether a fresh status check might allow more.
+func (state *clusterState) fit(nodes []string, limit *reservation.Limit) (fit int, outdated bool) {
+	out := state.out(limit)
 	for i, node := range nodes {
 		before, counted := len(out.all), out.all[node]
 		out.all[node] = true
@@ -52,15 +53,15 @@ func (one *capacity) fit(nodes []string, limit *reservation.Limit) (fit int, out
 	return len(nodes), false
 }
 
-// listOut are the nodes that are out, those first that no run has locked.
-func (one *capacity) listOut(limit *reservation.Limit) []reservation.Out {
+// listOut returns the nodes that are out of service, with the unlocked nodes first.
+func (state *clusterState) listOut(limit *reservation.Limit) []reservation.Out {
 	var list []reservation.Out
-	for node := range one.out(limit).all {
+	for node := range state.out(limit).all {
 		o := reservation.Out{Node: node}
 		if seen := limit.Known[node]; seen != nil {
 			o.Status = seen.Status
 		}
-		if held := one.locks[node]; held != nil {
+		if held := state.locks[node]; held != nil {
 			o.Holder = reservation.Holder{RunID: held.runID, Unsettled: held.unsettled}
 		}
 		list = append(list, o)

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// seenNow is how nodes are now: HEALTHY, or as down says.
+// seenNow returns freshly observed nodes. They are HEALTHY unless they are listed in down.
 func seenNow(c *Capacity, most int, down map[string]record.Status, nodes ...string) *reservation.Limit {
 	now := c.clock.Now()
 	limit := &reservation.Limit{Most: most, Known: map[string]*record.Node{}}
@@ -60,7 +60,7 @@ func TestALimitCountsEveryRunAndWhatIsDown(t *testing.T) {
 	})
 }
 
-// TestARunThatWaitsForFewerNodesToBeOutKeepsNoNodeFromOthers: what keeps it may be there for long.
+// The run may wait for a long time, so it must not reserve nodes.
 func TestARunThatWaitsForFewerNodesToBeOutKeepsNoNodeFromOthers(t *testing.T) {
 	c, one, two, three := NewCapacity(record.StartClock()), &fakeRun{}, &fakeRun{}, &fakeRun{}
 	lockNodes(c, "one", []string{"a"}, one)
@@ -77,7 +77,7 @@ func TestARunThatWaitsForFewerNodesToBeOutKeepsNoNodeFromOthers(t *testing.T) {
 	}
 }
 
-// TestANodeThatWasGivenBackIsOutUntilItIsObservedAgain: its run may have left it down, after it was observed HEALTHY.
+// The run may have left the node down after it was last observed HEALTHY.
 func TestANodeThatWasGivenBackIsOutUntilItIsObservedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, one, two := NewCapacity(record.StartClock()), &fakeRun{}, &fakeRun{}
@@ -101,7 +101,7 @@ func TestANodeThatWasGivenBackIsOutUntilItIsObservedAgain(t *testing.T) {
 	})
 }
 
-// TestRunsNeverTakeMoreNodesOutTogetherThanTheLimit: whatever runs ask for, on facts however old, and whatever state they leave nodes in.
+// The limit must hold for any lock requests, any age of facts, and any state in which runs leave their nodes.
 func TestRunsNeverTakeMoreNodesOutTogetherThanTheLimit(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		synctest.Test(t, func(*testing.T) {
@@ -117,7 +117,7 @@ func TestRunsNeverTakeMoreNodesOutTogetherThanTheLimit(t *testing.T) {
 				time.Sleep(time.Duration(rapid.IntRange(1, 3).Draw(rt, "ms")) * time.Millisecond)
 				i := rapid.IntRange(0, len(runs)-1).Draw(rt, "run")
 				switch rapid.IntRange(0, 2).Draw(rt, "what") {
-				case 0: // it observes
+				case 0: // the run checks the status of the nodes
 					limits[i] = seenNow(c, most, down, all...)
 				case 1: // its batch ends
 					for node, by := range locked {
@@ -149,7 +149,7 @@ func TestRunsNeverTakeMoreNodesOutTogetherThanTheLimit(t *testing.T) {
 							rt.Fatalf("run %d takes %s: %v are out", i, node, out)
 						}
 					}
-					for _, node := range answer.Locked { // what a run does takes a node down, or repairs it
+					for _, node := range answer.Locked { // a run's work either takes a node down or repairs it
 						if delete(down, node); rapid.Bool().Draw(rt, "down") {
 							down[node] = record.StatusUnhealthy
 						}

@@ -12,37 +12,39 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// children is how the runner of a campaign reaches other runs. Each call retries while the store does not answer, until its context ends.
+// children gives the runner of a campaign access to its child runs. Each call retries while the store is unavailable, until its
+// context ends.
 type children interface {
 	campaign.Fleet
-	// Prepare loads what Hold needs to know of revisions.
+	// Prepare loads the playbook revisions that Hold needs.
 	Prepare(ctx context.Context, revisions map[string]int64) error
-	// Read returns those of some runs that exist, as they were last committed.
+	// Read returns the committed state of the given runs, and skips runs that do not exist.
 	Read(ctx context.Context, ids []string) ([]record.Run, error)
-	// Carry carries an order out.
+	// Carry carries out an order for a child run, such as a start or a pause.
 	Carry(ctx context.Context, parent record.Run, order campaign.Order) (campaign.Result, error)
 	// Review reads what an ended child has done.
 	Review(ctx context.Context, review campaign.Review) (campaign.Findings, error)
-	// Keep keeps children from expiring, or lets them go.
+	// Keep protects child runs from expiring, or lets them expire if kept is false.
 	Keep(ctx context.Context, ids []string, kept bool) error
 }
 
-// news is what only the runner of a campaign is told.
+// news is an input that only the runner of a campaign receives.
 type news struct {
 	children []record.Run
 	result   *campaign.Result
 	findings *campaign.Findings
-	kept     *int64 // the end of a call of Keep: see keeping
+	kept     *int64 // set when a call of Keep has finished; becomes keeping.done
 	err      error  // ends the runner
 }
 
-// keeping is what the runner knows of whether its children are kept.
+// keeping tracks the calls of Keep, which protect a campaign's children from expiring or release them.
 type keeping struct {
-	done     *int64 // the endOf the run for which Keep has last ended; nil: not known
+	done     *int64 // the value of endOf for the last finished call; nil if no call has finished
 	changing bool
 }
 
-// endOf tells the ends of a run apart: each needs its own release of the children. It is 0 while the run has not ended.
+// endOf returns a number that identifies the run's latest end, or 0 if the run has not ended. A retried campaign ends more than
+// once, and must release its children each time.
 func endOf(run *record.Run) int64 {
 	if run.State.Final() {
 		return run.Seq
@@ -52,7 +54,7 @@ func endOf(run *record.Run) int64 {
 
 func (k *keeping) fits(run *record.Run) bool { return k.done != nil && *k.done == endOf(run) }
 
-// runCampaign is Run for a campaign.
+// runCampaign is the main loop of a campaign's runner.
 func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []record.RunNode) error {
 	engine, err := campaign.Load(run, r.spec, clusters, r.Children)
 	if err != nil {
@@ -112,7 +114,7 @@ func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []rec
 	}
 }
 
-// report does work beside the runner, and tells it the result.
+// report runs work in a goroutine, and posts the result to the mailbox.
 func (r *Runner) report(ctx context.Context, work func() news) {
 	r.work.Go(func() {
 		if result := work(); ctx.Err() == nil {
@@ -121,7 +123,8 @@ func (r *Runner) report(ctx context.Context, work func() news) {
 	})
 }
 
-// campaignInputs sorts posts into the inputs of a campaign. It returns the posts again, those of the commands first and in their order.
+// campaignInputs converts posts to the inputs of a campaign. It also returns all posts, with the commands first so that their
+// indexes match in.Commands.
 func campaignInputs(posts []post, keep *keeping) (in campaign.Inputs, commands []post, err error) {
 	var others []post
 	for _, p := range posts {
@@ -160,13 +163,13 @@ func (r *Runner) Child(child record.Run) {
 	})
 }
 
-// Wake has the runner of a campaign look at its clusters again. It does not block.
+// Wake makes the runner of a campaign check its clusters again. It does not block.
 func (r *Runner) Wake() { r.mailbox.merge(func(w *merged) { w.wake = true }) }
 
-// IsCampaign reports whether the run is that of a campaign.
+// IsCampaign reports whether the run is a campaign.
 func (r *Runner) IsCampaign() bool { return r.isCampaign }
 
-// campaignNews returns what was merged for a campaign as a post.
+// campaignNews returns the merged updates of child runs as one post.
 func (w *merged) campaignNews() post {
 	return post{input: policy.Tick{}, news: &news{children: slices.Collect(maps.Values(w.children))}}
 }

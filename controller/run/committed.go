@@ -10,13 +10,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// committed is a run as its last commit left it: what is shown while the store cannot be asked. What an engine has decided and
-// is not stored is never in it. A node's record in it does not change, it is replaced.
+// committed is the state of a run as of its last commit. The API shows it while the store is unavailable. It never contains a
+// decision that has not been stored. Its node records are replaced, never changed in place.
 type committed struct {
 	mu      sync.Mutex
 	run     record.Run
-	nodes   []record.RunNode // by name
-	waiting time.Time        // since when the next commit waits for the store; zero: none waits
+	nodes   []record.RunNode // sorted by name
+	waiting time.Time        // when the next commit began to wait for the store; zero if no commit waits
 	reason  error
 }
 
@@ -24,14 +24,14 @@ func newCommitted(run record.Run, nodes []record.RunNode) *committed {
 	return &committed{run: Snapshot(run), nodes: separateAll(nodes)}
 }
 
-// whole is the run and its node records, to be changed by an engine.
+// whole returns copies of the run and its node records, which an engine may change.
 func (c *committed) whole() (record.Run, []record.RunNode) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return Snapshot(c.run), separateAll(c.nodes)
 }
 
-// take notes a commit that is stored.
+// take applies a commit that has been stored.
 func (c *committed) take(commit *record.Commit) {
 	run := Snapshot(commit.Run)
 	c.mu.Lock()
@@ -56,29 +56,28 @@ func (c *committed) delayed(reason error) {
 	c.reason = reason
 }
 
-// Committed is the run as its last commit left it.
+// Committed returns the run as of its last commit.
 func (r *Runner) Committed() record.Run {
 	r.committed.mu.Lock()
 	defer r.committed.mu.Unlock()
 	return Snapshot(r.committed.run)
 }
 
-// Counted is what metrics count of that run: its state, what it waits for, and how many of its actions are unsettled.
+// Counted returns the fields of the committed run that the metrics need.
 func (r *Runner) Counted() (state record.RunState, waiting *record.Wait, unsettled int) {
 	r.committed.mu.Lock()
 	defer r.committed.mu.Unlock()
 	return r.committed.run.State, r.committed.run.Waiting, r.committed.run.Unsettled
 }
 
-// Nodes are the run's node records as its last commit left them, by name. They must not be changed.
+// Nodes returns the committed node records, sorted by name. The caller must not change them.
 func (r *Runner) Nodes() []record.RunNode {
 	r.committed.mu.Lock()
 	defer r.committed.mu.Unlock()
 	return slices.Clone(r.committed.nodes)
 }
 
-// Unsettled reports whether an action of the run may still be running on a node although its end is not known, as the last commit
-// left it.
+// Unsettled reports whether the committed run has an action on the node whose outcome is unknown and that may still be running.
 func (r *Runner) Unsettled(node string) bool {
 	r.committed.mu.Lock()
 	defer r.committed.mu.Unlock()
@@ -86,14 +85,14 @@ func (r *Runner) Unsettled(node string) bool {
 	return found && r.committed.nodes[at].Unsettled()
 }
 
-// Delayed is since when the run's next commit waits for the store, zero when none does, and why.
+// Delayed returns when and why the run's next commit began to wait for the store. The time is zero if no commit waits.
 func (r *Runner) Delayed() (since time.Time, reason error) {
 	r.committed.mu.Lock()
 	defer r.committed.mu.Unlock()
 	return r.committed.waiting, r.committed.reason
 }
 
-// Snapshot is a copy of what an engine continues to change.
+// Snapshot returns a copy of a run that the engine's later changes do not affect.
 func Snapshot(run record.Run) record.Run {
 	run.Counts = maps.Clone(run.Counts)
 	run.Stages = slices.Clone(run.Stages)
@@ -112,7 +111,8 @@ func separateAll(nodes []record.RunNode) []record.RunNode {
 	return out
 }
 
-// separate is a record that shares nothing with the engine that the engine changes: a history is only added to.
+// separate returns a copy of a node record that the engine's later changes do not affect. History can be shared, because it is
+// append-only.
 func separate(n record.RunNode) record.RunNode {
 	n.Stages, n.Actions, n.History = slices.Clone(n.Stages), slices.Clone(n.Actions), slices.Clip(n.History)
 	n.Children = slices.Clone(n.Children)
@@ -121,9 +121,16 @@ func separate(n record.RunNode) record.RunNode {
 
 func byName(n record.RunNode, name string) int { return cmp.Compare(n.Node, name) }
 
-// Campaign is what only the run of a campaign has, as the last commit left it; nil for another run. It must not be changed.
+// Campaign returns the committed campaign state, or nil if the run is not a campaign. The caller must not change it.
 func (r *Runner) Campaign() *record.Campaign {
 	r.committed.mu.Lock()
 	defer r.committed.mu.Unlock()
 	return r.committed.run.Campaign
+}
+
+// Records returns the run and its node records as of the same commit. The nodes must not be changed.
+func (r *Runner) Records() (record.Run, []record.RunNode) {
+	r.committed.mu.Lock()
+	defer r.committed.mu.Unlock()
+	return Snapshot(r.committed.run), slices.Clone(r.committed.nodes)
 }

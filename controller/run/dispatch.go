@@ -20,27 +20,30 @@ import (
 
 const (
 	callTimeout = 5 * time.Second
-	// cancelTimeout is longer: an agent holds its answer while it stops what runs.
+	// cancelTimeout is longer than callTimeout, because an agent delays its response while it stops the action.
 	cancelTimeout = 15 * time.Second
-	// quickWait is how long an agent may hold its answer to a POST: most short actions end within it, and need one request.
+	// quickWait is how long an agent may delay its response to a POST. Most short actions end within this time, and so need only one
+	// request.
 	quickWait = 20 * time.Millisecond
-	// holdWait is how long an agent may hold an answer; so long an agent that is cut off can be taken for one whose action runs.
+	// holdWait is the duration of a long poll. For this long, an unreachable agent looks the same as an agent whose action is still
+	// running.
 	holdWait = 10 * time.Second
-	// maxPayload, maxTail, maxMessage and maxCode bound, in bytes, what an agent's answer puts into a record.
+	// These constants limit the parts of an agent's response that are stored, in bytes.
 	maxPayload = 256 << 10
 	maxTail    = 32 << 10
 	maxMessage = 4 << 10
 	maxCode    = 64
-	// silentAfter is after how long the run is told that an agent does not answer.
+	// silentAfter is how long an agent may fail to respond before the run is told.
 	silentAfter = 3 * time.Second
-	// firstPoll and maxPoll are how often an agent is asked that does not hold its answers, or does not answer: the timeout of its step runs
-	// meanwhile. maxBackoff is how often one is asked that does not stop an action.
+	// firstPoll and maxPoll are the first and the longest polling interval for an agent that does not support long polls, or does not
+	// respond. The step's timeout keeps running meanwhile. maxBackoff is the longest interval between requests to stop an action.
 	firstPoll  = 50 * time.Millisecond
 	maxPoll    = 2 * time.Second
 	maxBackoff = 5 * time.Second
 )
 
-// Agents' codes are those of records: a policy knows no others. This does not compile if one differs.
+// The error codes of package wire must equal those of package record, because the engine knows only the latter. If a code
+// differs, this map has a duplicate key and does not compile.
 var _ = map[bool]struct{}{
 	false: {},
 	record.CodeTimeout == wire.CodeTimeout && record.CodeCancelled == wire.CodeCancelled && record.CodeExit == wire.CodeExit &&
@@ -48,7 +51,7 @@ var _ = map[bool]struct{}{
 		record.CodeSecret == wire.CodeSecret && record.FeatureSecrets == wire.FeatureSecrets: {},
 }
 
-// agents is what is asked of agents about actions; agent/client does it. Its errors are those of agent/wire.
+// agents is the client that sends actions to agents. Package agent/client implements it, and agent/wire defines its errors.
 type agents interface {
 	Post(ctx context.Context, agent wire.Agent, action wire.ActionRequest, wait time.Duration) (wire.Action, error)
 	Get(ctx context.Context, agent wire.Agent, id string, wait time.Duration) (wire.Action, error)
@@ -56,8 +59,8 @@ type agents interface {
 	NodeInfo(ctx context.Context, agent wire.Agent) (wire.NodeInfo, error)
 }
 
-// dispatcher sends one action to its agent and follows it until its end is known, or, with a stopCode, has its agent stop it.
-// It never sends what it was not given.
+// dispatcher sends one action to its agent, and follows the action until its outcome is known. If stopCode is set, it asks the
+// agent to stop the action instead. It never sends any other action.
 type dispatcher struct {
 	policy.ActionOrder
 	stopCode     string
@@ -67,28 +70,30 @@ type dispatcher struct {
 	runID        string
 	term         int64
 	installation string
-	// patience is how long an agent is tried to which the action was certainly never sent.
-	patience time.Duration
+	// connectTimeout is how long to retry an unreachable agent while the action has certainly never been sent.
+	connectTimeout time.Duration
 	// sent is true once the agent may have the action.
 	sent       bool
 	accepted   bool
 	existed    bool                    // the agent had an action with this ID before it was first sent
-	identified bool                    // the agent is that of the node, as far as it says
-	report     func(policy.Input) bool // false: stop
-	higherTerm func(term int64) bool   // the agent has seen a higher term; false: it is not believed
+	identified bool                    // the agent has confirmed that it belongs to the node
+	report     func(policy.Input) bool // sends an input to the run; returns false if the dispatcher should stop
+	higherTerm func(term int64) bool   // reports that the agent has seen a higher term; returns false if the leader ignores it
 
-	asked   time.Time     // when the agent was asked last
-	held    time.Duration // for how long it may hold its answer
-	failing time.Time     // since when the agent has not answered
+	asked   time.Time     // when the last request was sent
+	held    time.Duration // how long the agent may delay its response to that request
+	failing time.Time     // when the agent stopped responding
 	silent  bool
 	waiting string // what the action waits for, as last reported
-	// replaces is true until the first answer if an earlier dispatcher of the action may have reported its agent silent.
+	// replaces is true if an earlier dispatcher of this action may have reported the agent as silent. The first response clears it.
 	replaces bool
 	backoff  *retry.Backoff
 }
 
-// Start does the work until the end of the action is reported or ctx ends, and then calls done. It does not block, and has no goroutine
-// before there is room for its first call, nor after it if the action ends at once.
+// Start works in the background until the action's outcome is reported or ctx ends, and then calls done.
+//
+// The first request waits in the limiter without a goroutine. An action that ends within that request never needs its own
+// goroutine.
 func (d *dispatcher) Start(ctx context.Context, done func()) {
 	d.backoff = retry.New(firstPoll, maxPoll)
 	d.accepted = d.Action.State == record.ActionRunning
@@ -126,7 +131,7 @@ func (d *dispatcher) metadata() map[string]string {
 	return metadata
 }
 
-// deliver tries again until the agent has the action. It is false when there is nothing to follow.
+// deliver retries until the agent has the action. It returns false if there is no running action to follow.
 func (d *dispatcher) deliver(ctx context.Context) bool {
 	for d.backoff.Wait(ctx) {
 		var done, follow bool
@@ -138,7 +143,8 @@ func (d *dispatcher) deliver(ctx context.Context) bool {
 	return false
 }
 
-// tryDeliver is one try. done: there is no need for another; follow: the agent has the action.
+// tryDeliver makes one try to send the action. Done means that no further try is needed. Follow means that the agent has the
+// action and has not finished it.
 func (d *dispatcher) tryDeliver(ctx context.Context) (done, follow bool) {
 	if d.sent {
 		switch action, err := d.get(ctx, 0); {
@@ -167,7 +173,7 @@ func (d *dispatcher) tryDeliver(ctx context.Context) (done, follow bool) {
 		d.sent = true
 		failpoint.Point(failpoint.Sent)
 		d.answered()
-		if action.State.Phase == "" && time.Since(d.asked) < quickWait { // the agent does not hold its answer to a POST
+		if action.State.Phase == "" && time.Since(d.asked) < quickWait { // the agent does not support long polls on POST
 			action, err = d.get(ctx, quickWait)
 		}
 		if err == nil && action.State.Phase != "" && d.reportEnd(action) {
@@ -179,7 +185,7 @@ func (d *dispatcher) tryDeliver(ctx context.Context) (done, follow bool) {
 		}
 		return true, follow
 	case errors.Is(err, wire.ErrExists):
-		d.existed, d.sent = d.existed || !d.sent, true // what it has is looked at by the next try
+		d.existed, d.sent = d.existed || !d.sent, true // the next try fetches the existing action
 		return false, false
 	case errors.As(err, &rejected):
 		d.end(record.ActionFailed, record.CodeRejected, false, record.Document{"agent_url": d.URL, "error": record.CleanText(rejected.Reason, maxMessage)})
@@ -194,7 +200,7 @@ func (d *dispatcher) tryDeliver(ctx context.Context) (done, follow bool) {
 		d.failed(err)
 	case errors.Is(err, wire.ErrNotSent):
 		d.failed(err)
-		if !d.sent && time.Since(d.failing) > d.patience {
+		if !d.sent && time.Since(d.failing) > d.connectTimeout {
 			d.unreachable(err)
 			return true, false
 		}
@@ -205,7 +211,7 @@ func (d *dispatcher) tryDeliver(ctx context.Context) (done, follow bool) {
 	return false, false
 }
 
-// reportAccepted reports, once, that the agent has the action. It is false when there is nothing to follow.
+// reportAccepted tells the run, once, that the agent has the action. It returns false if the dispatcher should stop.
 func (d *dispatcher) reportAccepted() bool {
 	if d.accepted {
 		return true
@@ -214,7 +220,7 @@ func (d *dispatcher) reportAccepted() bool {
 	return d.report(policy.Accepted{Node: d.Node, ActionID: d.Action.ID})
 }
 
-// neverSent reports whether no leader can have sent the action: no agent can be called at its URL.
+// neverSent reports whether the action's agent URL is invalid, so that no leader can have sent the action.
 func (d *dispatcher) neverSent(err error) bool {
 	return errors.Is(err, wire.ErrBadURL) && d.URL == d.Action.AgentURL
 }
@@ -247,13 +253,13 @@ func (d *dispatcher) post(ctx context.Context) (wire.Action, error) {
 	}, quickWait)
 }
 
-// secretRefs are the places of secrets in args, for the agent.
+// secretRefs encodes the positions of secrets in the arguments, for the agent.
 func secretRefs(named []record.SecretRef) string {
 	refs := make([]wire.SecretRef, len(named))
 	for i, ref := range named {
 		refs[i] = wire.SecretRef(ref)
 	}
-	raw, _ := json.Marshal(refs) // has only texts and numbers
+	raw, _ := json.Marshal(refs) // cannot fail for strings and numbers
 	return string(raw)
 }
 
@@ -264,7 +270,8 @@ func (d *dispatcher) get(ctx context.Context, wait time.Duration) (wire.Action, 
 	return d.agents.Get(ctx, d.agent(), d.Action.ID, wait)
 }
 
-// fenced decides what an agent's refusal means. It is true when there is nothing more to do.
+// fenced handles a request that the agent has refused because of its term or journal ID. It returns true if there is nothing more
+// to do.
 func (d *dispatcher) fenced(fenced *wire.Fenced) bool {
 	switch {
 	case fenced.Reason == wire.FencedJournal:
@@ -278,7 +285,8 @@ func (d *dispatcher) fenced(fenced *wire.Fenced) bool {
 	return true
 }
 
-// refused ends an action that its agent refuses for good. What was sent before may run.
+// refused ends an action that its agent refuses permanently. If an earlier try may have reached the agent, the outcome is
+// unknown.
 func (d *dispatcher) refused(code string, data record.Document) {
 	data["sent"] = d.sent
 	if d.sent {
@@ -288,12 +296,12 @@ func (d *dispatcher) refused(code string, data record.Document) {
 	}
 }
 
-// forgotten is reported of an agent that had accepted the action and does not know it.
+// forgotten ends an action that its agent had accepted but no longer knows.
 func (d *dispatcher) forgotten() {
 	d.end(record.ActionUnknown, record.CodeForgotten, true, record.Document{})
 }
 
-// follow learns the action's end: by a held request, or by asking more and more rarely if the agent does not hold.
+// follow waits for the action to end. It uses long polls, or polls with backoff if the agent does not support them.
 func (d *dispatcher) follow(ctx context.Context) {
 	poll := retry.New(firstPoll, maxPoll)
 	for ctx.Err() == nil {
@@ -317,8 +325,8 @@ func (d *dispatcher) follow(ctx context.Context) {
 	}
 }
 
-// stop makes the agent stop the action, or never start it, until it says that the action has ended. An answer does not make the next try
-// come sooner: an agent that cannot stop actions answers at once, each time.
+// stop asks the agent to stop the action, or never to start it, until the agent reports that the action has ended. A response
+// does not reset the backoff, because an agent that cannot stop actions always responds at once.
 func (d *dispatcher) stop(ctx context.Context) {
 	tries := retry.New(firstPoll, maxBackoff)
 	for !d.tryStop(ctx) && tries.Wait(ctx) {
@@ -336,7 +344,7 @@ func (d *dispatcher) tryStop(ctx context.Context) bool {
 	case err == nil && answer.State.Phase.Ended():
 		return d.reportEnd(wire.Action{ID: d.Action.ID, Kind: d.Action.Kind, State: answer.State})
 	case errors.As(err, &fenced) && fenced.Reason == wire.FencedJournal && !d.Action.State.InFlight():
-		d.failed(fenced) // this agent cannot know whether the action has ended; the one that can may come back
+		d.failed(fenced) // only the agent with the original journal knows the outcome, and that agent may come back
 		return false
 	case errors.As(err, &fenced):
 		return d.stopRefused(ctx, fenced)
@@ -349,9 +357,10 @@ func (d *dispatcher) tryStop(ctx context.Context) bool {
 			return false
 		}
 	}
-	// It is stopping, or the agent cannot cancel, which agents that others wrote say in many ways: its end is known in time.
-	action, lookErr := d.get(ctx, 2*time.Second)
-	if lookErr != nil {
+	// Either the action is stopping, or the agent cannot cancel it. Third-party agents report the latter in many ways. In both cases,
+	// polling eventually gets the outcome.
+	action, getErr := d.get(ctx, 2*time.Second)
+	if getErr != nil {
 		return false
 	}
 	ended := d.reportEnd(action)
@@ -364,12 +373,13 @@ func (d *dispatcher) tryStop(ctx context.Context) bool {
 	return ended
 }
 
-// cannotStop reports whether an agent that knows the action has answered a cancel as one does that has no such request.
+// cannotStop reports whether err means that the agent does not support cancel requests. It assumes that the agent knows the
+// action.
 func cannotStop(err error) bool {
 	return errors.Is(err, wire.ErrCannotStop) || errors.Is(err, wire.ErrNotFound) || errors.Is(err, wire.ErrRejected)
 }
 
-// stopRefused looks at an action that its agent does not stop. It is true when there is nothing more to do.
+// stopRefused handles a cancel request that the agent has fenced off. It returns true if there is nothing more to do.
 func (d *dispatcher) stopRefused(ctx context.Context, fenced *wire.Fenced) bool {
 	if fenced.Reason == wire.FencedTerm || fenced.Reason == wire.FencedTermJump {
 		if action, err := d.get(ctx, 0); err == nil && d.reportEnd(action) {
@@ -386,7 +396,8 @@ func (d *dispatcher) stopRefused(ctx context.Context, fenced *wire.Fenced) bool 
 	return d.fenced(fenced)
 }
 
-// reportEnd reports an end that the agent knows. While there is none, it reports what the action waits for, and returns false.
+// reportEnd reports the outcome of an ended action to the run, and returns true. If the action has not ended, it reports what the
+// action waits for, and returns false.
 func (d *dispatcher) reportEnd(action wire.Action) bool {
 	if why := action.State.Waiting; !action.State.Phase.Ended() && (why != d.waiting || d.replaces) {
 		d.waiting = why
@@ -422,7 +433,8 @@ func (d *dispatcher) reportEnd(action wire.Action) bool {
 	return true
 }
 
-// replayed reports whether the agent's action is older than the saved one. Only a store that has been restored saves an ID twice.
+// replayed reports whether the agent's action is older than the stored action with the same ID. IDs repeat only after a restore
+// of the store.
 func (d *dispatcher) replayed(action *wire.Action) bool {
 	term, err := strconv.ParseInt(action.Metadata[wire.MetaTerm], 10, 64)
 	return err == nil && (term < d.Action.Term || d.existed && !action.CreatedTime.Equal(d.Action.StartTS))
@@ -435,7 +447,8 @@ func (d *dispatcher) end(state record.ActionState, code string, unsettled bool, 
 	})
 }
 
-// payload is an agent's payload as a document; what is no object stands under "value". The error says why it cannot be stored.
+// payload converts an agent's payload to a document. A value that is not an object is put under the key "value". It returns an
+// error if the payload cannot be stored.
 func payload(raw json.RawMessage) (record.Document, error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil, nil
@@ -466,7 +479,8 @@ func payload(raw json.RawMessage) (record.Document, error) {
 	return object, nil
 }
 
-// failure is an agent's error as records have it: the agent's words are data. Agents of others put anything there.
+// failure converts an agent's error to a record.Error, with the agent's message in Data. It accepts any value, because
+// third-party agents use their own formats.
 func failure(raw json.RawMessage) *record.Error {
 	var known wire.Error
 	if json.Unmarshal(raw, &known) == nil && known.Code != "" {
@@ -492,7 +506,7 @@ func agentWords(text string) record.Document {
 // failed notes that the agent did not answer, and reports it after a while.
 func (d *dispatcher) failed(err error) {
 	if errors.Is(err, wire.ErrCannotCall) {
-		d.failing = time.Time{} // it is no silence of the agent
+		d.failing = time.Time{} // the fault is in the control plane, not in the agent
 		return
 	}
 	if d.failing.IsZero() {

@@ -17,11 +17,11 @@ import (
 
 // oneAgent is the agent of one action.
 type oneAgent struct {
-	post   func(wait time.Duration) wire.Action // nil: it does not hold its answer
-	refuse func() error                         // of a POST; nil: it is accepted
+	post   func(wait time.Duration) wire.Action // nil if the agent does not support long polls on POST
+	refuse func() error                         // the error for a POST; nil to accept it
 	get    func(ctx context.Context) (wire.Action, error)
 	cancel func(request wire.CancelRequest) (wire.CancelAnswer, error)
-	info   func() (wire.NodeInfo, error) // nil: it does not name its node
+	info   func() (wire.NodeInfo, error) // nil if the agent does not report its node ID
 }
 
 func (a *oneAgent) NodeInfo(context.Context, wire.Agent) (wire.NodeInfo, error) {
@@ -79,7 +79,7 @@ func TestARunIsSoonToldThatAnAgentIsCutOffAfterItAccepted(t *testing.T) {
 		if len(reported) != 2 {
 			t.Fatalf("within 6s it reported %+v", reported)
 		}
-		// An acceptance says that the agent answers: what it does after that has to be reported after it.
+		// Accepted implies that the agent responds. So a later silence must be reported after Accepted, not before.
 		if _, ok := reported[0].(policy.Accepted); !ok {
 			t.Errorf("the first report is %+v", reported[0])
 		}
@@ -104,7 +104,7 @@ func TestAReplicaThatCannotCallBlamesNoAgent(t *testing.T) {
 			},
 		}
 		action := policy.ActionOrder{Node: "n", Action: record.Action{ID: "a", State: record.ActionSaved}}
-		reported := dispatchFor(t, agent, dispatcher{ActionOrder: action, patience: 30 * time.Second}, 10*time.Minute)
+		reported := dispatchFor(t, agent, dispatcher{ActionOrder: action, connectTimeout: 30 * time.Second}, 10*time.Minute)
 		if len(reported) != 1 {
 			t.Fatalf("it reported %+v", reported)
 		}
@@ -135,7 +135,7 @@ func TestAnAgentThatCannotCancelIsAskedForTheEnd(t *testing.T) {
 	}
 }
 
-// TestAnAgentThatDoesNotStopAnActionIsAskedMoreAndMoreRarely: it answers each question at once, and says that the action runs.
+// The agent responds to each request at once, and reports that the action is still running.
 func TestAnAgentThatDoesNotStopAnActionIsAskedMoreAndMoreRarely(t *testing.T) {
 	for name, refusal := range map[string]error{
 		"no such path": errors.New("status 404 Not Found: 404 page not found"), "an unknown action": wire.ErrNotFound,
@@ -299,7 +299,7 @@ func TestAQuickActionIsOneRequest(t *testing.T) {
 	}
 }
 
-// TestAnActionWhoseURLIsNotValidIsNeverUnknown: no leader can have sent it, and whatever is done about it ends it at once.
+// No leader can have sent the action, so any try to send or stop it ends it at once.
 func TestAnActionWhoseURLIsNotValidIsNeverUnknown(t *testing.T) {
 	cause := fmt.Errorf("%w: %w", wire.ErrNotSent, wire.ErrBadURL)
 	for name, d := range map[string]dispatcher{"sent": {}, "sent by an earlier leader": {sent: true}, "stopped": {stopCode: record.CodeTimeout, sent: true}} {
@@ -310,7 +310,7 @@ func TestAnActionWhoseURLIsNotValidIsNeverUnknown(t *testing.T) {
 				cancel: func(wire.CancelRequest) (wire.CancelAnswer, error) { return wire.CancelAnswer{}, cause },
 			}
 			d.ActionOrder = policy.ActionOrder{Node: "n", Action: record.Action{ID: "a", State: record.ActionSaved, JournalID: "j"}}
-			d.patience = time.Hour
+			d.connectTimeout = time.Hour
 			reported := dispatchFor(t, agent, d, time.Minute)
 			if len(reported) != 1 {
 				t.Fatalf("%s: it reported %+v", name, reported)
@@ -323,7 +323,7 @@ func TestAnActionWhoseURLIsNotValidIsNeverUnknown(t *testing.T) {
 	}
 }
 
-// TestAnActionIsSentToNoAgentOfAnotherNode: without a journal only the agent's answer says whose it is, and it is asked first.
+// Without a journal ID, the dispatcher must first ask the agent for its node ID.
 func TestAnActionIsSentToNoAgentOfAnotherNode(t *testing.T) {
 	says := func(node string) func() (wire.NodeInfo, error) {
 		return func() (wire.NodeInfo, error) { return wire.NodeInfo{NodeID: node}, nil }
@@ -350,7 +350,7 @@ func TestAnActionIsSentToNoAgentOfAnotherNode(t *testing.T) {
 				return wire.Action{State: wire.State{Phase: wire.PhaseDone}}, nil
 			}}
 			action := policy.ActionOrder{Node: "n", URL: "http://n", Action: record.Action{ID: "a", State: record.ActionSaved, JournalID: c.journal}}
-			reported := dispatchFor(t, agent, dispatcher{ActionOrder: action, sent: c.sent, patience: 10 * time.Second}, time.Minute)
+			reported := dispatchFor(t, agent, dispatcher{ActionOrder: action, sent: c.sent, connectTimeout: 10 * time.Second}, time.Minute)
 			ended, ok := reported[len(reported)-1].(policy.Ended)
 			if !ok || ended.State != c.want || posted != (c.want == record.ActionDone) || ended.Unsettled != (c.want == record.ActionUnknown) {
 				t.Errorf("%s: posted %v, %+v", name, posted, reported)

@@ -12,8 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// execute begins to carry out effects and returns what the cluster's capacity answered. It never blocks. With resumed, agents may have
-// what is to be started: another leader may have sent it.
+// execute starts the effects without blocking, and returns the results of lock requests. Resumed means that an earlier leader may
+// already have sent the actions.
 func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bool) (answers []policy.Input) {
 	r.Capacity.Decided(r.cluster, r.id, effects.Unbroken)
 	if effects.WithdrawLocks {
@@ -25,7 +25,7 @@ func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bo
 	if effects.EnterQueue {
 		run := r.engine.Run()
 		r.Capacity.Enqueue(&run, r.mailbox)
-		r.Inventory.WithPresent(r.cluster, func(present []record.Node) { r.mailbox.Members(true, present, nil) }) // an ended run does not follow them
+		r.Inventory.WithPresent(r.cluster, func(present []record.Node) { r.mailbox.Members(true, present, nil) }) // a retried run has ignored membership changes since it ended
 	}
 	if len(effects.UnlockNodes) > 0 {
 		r.Capacity.Unlock(r.cluster, r.id, effects.UnlockNodes)
@@ -70,7 +70,8 @@ func (r *Runner) stopDispatch(node string) {
 	}
 }
 
-// startDispatch has an action sent and followed, or, with a code, stopped, instead of what was done about the node's action before.
+// startDispatch starts a dispatcher that sends and follows an action, or stops the action if stopCode is set. It replaces the
+// node's previous dispatcher.
 func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, stopCode string, resumed bool) {
 	before := r.dispatch[order.Node]
 	r.stopDispatch(order.Node)
@@ -79,7 +80,7 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 	node := record.NodeKey{Cluster: r.cluster, Node: order.Node}
 	d := &dispatcher{
 		ActionOrder: order, stopCode: stopCode, agents: r.Agents, limiter: r.Limiter, cluster: r.cluster, runID: r.id, term: r.Term.Term,
-		installation: r.Term.Installation, patience: r.engine.Grace(), sent: resumed || before.actionID == order.Action.ID,
+		installation: r.Term.Installation, connectTimeout: r.engine.Grace(), sent: resumed || before.actionID == order.Action.ID,
 		replaces:   before.actionID == order.Action.ID,
 		higherTerm: func(term int64) bool { return r.HigherTerm(node, term) },
 		report: func(input policy.Input) bool {
@@ -98,18 +99,18 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 	})
 }
 
-// askForFacts asks agents until the engine needs their answers no longer.
+// askForFacts polls the status of nodes until the engine cancels the request.
 func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
-	round, every := r.Inventory.NewLook(r.cluster).See, max(request.Every, 100*time.Millisecond)
+	round, every := r.Inventory.NewStatusCheck(r.cluster).Poll, max(request.Every, 100*time.Millisecond)
 	ctx = wire.WithMaxAge(ctx, every) // else a short interval would get the same cached facts several times
-	look := func() cluster.Seen { return round(ctx, request.Nodes) }
+	check := func() cluster.CheckResult { return round(ctx, request.Nodes) }
 	if request.All {
 		share := r.Inventory.Share(r.cluster)
 		defer share.Leave()
-		look = func() cluster.Seen { return share.Round(ctx) }
+		check = func() cluster.CheckResult { return share.Round(ctx) }
 	}
 	for {
-		seen := look()
+		seen := check()
 		facts := policy.Facts{Key: request.Key, ID: request.ID, Nodes: seen.Nodes, Round: seen.Round}
 		if request.Key.Purpose == policy.ForStop {
 			facts.Locked = r.Capacity.OutOfService(r.cluster)
@@ -134,8 +135,8 @@ func (r *Runner) Members(complete bool, present []record.Node, gone []string) {
 // Rules tells the run the rules of its cluster. It does not block.
 func (r *Runner) Rules(rules choose.Rules) { r.mailbox.merge(func(w *merged) { w.rules = &rules }) }
 
-// Post gives the run what an operator wants, also before it runs, and returns what waits for the commit. A command that the run's
-// state does not allow is a *record.RejectedError. ErrClosed means that the runner has ended first.
+// Post sends an input to the run, and returns a function that waits for the resulting commit. It may be called before Run. The
+// function returns a *record.RejectedError if the run's state does not allow a command, and ErrClosed if the runner ended first.
 func (r *Runner) Post(ctx context.Context, input policy.Input) (wait func(ctx context.Context) (record.Run, error)) {
 	p := post{input: input, answer: make(chan answer, 1)}
 	err := r.mailbox.Put(ctx, p)
@@ -147,8 +148,8 @@ func (r *Runner) Post(ctx context.Context, input policy.Input) (wait func(ctx co
 	}
 }
 
-// AwaitEffects returns once the effects of all earlier commits have been carried out, or the runner or ctx has ended. Others learn of a commit
-// before its effects: a run can have ended, and still have its place in the queue.
+// AwaitEffects blocks until the effects of all earlier commits have been carried out, or until the runner or ctx ends. A commit
+// is visible before its effects. For example, an ended run can briefly keep its place in the queue.
 func (r *Runner) AwaitEffects(ctx context.Context) {
 	_, _ = r.Post(ctx, policy.Tick{})(ctx) // an error means that the runner or ctx has ended
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// logEvents reports what happened in about one line per batch.
+// logEvents logs the important events, which comes to about one line per batch.
 func logEvents(log hclog.Logger, events []record.Event) {
 	for i := range events {
 		e := &events[i]
@@ -44,7 +44,7 @@ func pairs(e *record.Event, with ...string) []any {
 	return args
 }
 
-// logged is a value of an event's data for the log: an object or a list is JSON in every format of the log.
+// logged wraps objects and lists so that every log format prints them as JSON.
 func logged(value any) any {
 	switch value.(type) {
 	case map[string]any, record.Document, []any:

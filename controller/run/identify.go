@@ -7,11 +7,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// identifyTimeout bounds the question whose node an agent is of.
+// identifyTimeout limits the request for an agent's node ID.
 const identifyTimeout = 5 * time.Second
 
-// identify asks an agent whose node it is of before it is sent the action, if no journal says so: a key may have the URL of another
-// node's agent. It is true when the action has ended instead.
+// identify verifies the agent's node ID before the action is sent, because a key in etcd may have the URL of another node's
+// agent. The check is not needed if the action has a journal ID. It returns true if it has ended the action.
 func (d *dispatcher) identify(ctx context.Context) (ended bool) {
 	if d.Action.JournalID != "" || d.identified {
 		return false
@@ -31,5 +31,5 @@ func (d *dispatcher) identify(ctx context.Context) (ended bool) {
 		d.unreachable(err)
 		return true
 	}
-	return false // who cannot say whose it is may still be the right one; whether it can be reached, the POST tells
+	return false // it may still be the right agent, and the POST will show whether it is reachable
 }

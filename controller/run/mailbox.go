@@ -12,13 +12,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxWaiting bounds the inputs that wait in a mailbox; whoever puts one more waits for room.
+// maxWaiting limits the unread inputs in a mailbox. Put blocks while the mailbox is full.
 const maxWaiting = 4 * maxDrain
 
-// ErrClosed means that the runner has ended, and nothing enters its mailbox any longer.
+// ErrClosed means that the runner has ended, and accepts no more inputs.
 var ErrClosed = errors.New("the runner has ended")
 
-// post is one input and, for a command, where its answer goes.
+// post is one input. For a command, it also has the channel for the reply.
 type post struct {
 	input  policy.Input
 	answer chan answer // nil or buffered
@@ -30,8 +30,8 @@ type answer struct {
 	err error
 }
 
-// mailbox holds the inputs that a runner has not read yet. What other parts of the leader tell it (members, its place in the queue,
-// unlocked nodes) is merged, so that telling it never blocks and a slow run holds up nobody.
+// mailbox holds the inputs that a runner has not read yet. Updates from other parts of the leader, such as membership changes and
+// unlocked nodes, are merged instead of queued. Sending them never blocks, so a slow run delays nobody else.
 type mailbox struct {
 	mu      sync.Mutex
 	queue   []post
@@ -128,12 +128,12 @@ func (m *mailbox) Unlocked(node string) {
 	})
 }
 
-// Queued tells the run behind which run it is queued, or, if there is none, that it may begin.
+// Queued tells the run which run it waits for. An empty value means that the run may begin.
 func (m *mailbox) Queued(behind cluster.Before) {
 	m.merge(func(w *merged) { w.admit, w.behind, w.queued = behind.Run == "", behind, behind.Run != "" })
 }
 
-// Holds tells the run the holds of its cluster that have locked their nodes.
+// Holds tells the run which holds have locked nodes in its cluster.
 func (m *mailbox) Holds(holds []*record.Hold) {
 	m.merge(func(w *merged) { w.holds = new(policy.Holds(holds)) })
 }
@@ -180,8 +180,11 @@ func (w *merged) take() []post {
 	return posts
 }
 
-// Drain waits for the first input and takes what is there: the merged inputs and at most maxDrain others, of which weight, in bytes, makes
-// one commit. At wake (nil: never), or at once with now, it returns a Tick if there is nothing else. It is false when ctx ended.
+// Drain waits for an input, and then returns the inputs for one commit. These are the merged inputs and up to maxDrain others.
+// Weight estimates the bytes that an input adds to the commit.
+//
+// If there is no input, Drain returns a Tick at the time wake, or at once if now is set. Wake may be nil. Drain returns false
+// when ctx ends.
 func (m *mailbox) Drain(ctx context.Context, clock record.Clock, wake *time.Time, now bool, weight func(policy.Input) int) ([]post, bool) {
 	var due <-chan time.Time
 	if wake != nil {
@@ -231,14 +234,14 @@ func (m *mailbox) take(weight func(policy.Input) int) []post {
 	return posts
 }
 
-// Len is how many inputs wait, the merged ones not counted.
+// Len returns the number of queued inputs. Merged inputs are not counted.
 func (m *mailbox) Len() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.queue)
 }
 
-// Close lets nothing more in. What waited is answered with ErrClosed.
+// Close rejects all further inputs. Waiting commands get ErrClosed.
 func (m *mailbox) Close() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

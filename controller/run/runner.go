@@ -1,7 +1,8 @@
-// Package run executes one run: it feeds a policy with inputs, commits what that decides, and only then carries out the effects.
+// Package run executes one run. It passes inputs to the policy engine, commits the engine's decisions, and only then carries out
+// their effects.
 //
-// A crash therefore repeats a request but never loses or invents one. One Runner is the only writer of its run's records; others
-// reach it through its mailbox, and read what it has committed.
+// A crash can therefore repeat a request to an agent, but never lose or invent one. A Runner is the only writer of its run's
+// records. Other goroutines send inputs to its mailbox, and read the committed state.
 //
 // Effects follow from the records alone, never from the input that changed them, so a takeover needs no second code path. Under load, many
 // inputs share one commit. The price is that nothing starts while the store is unavailable: a late restart does less damage than one that
@@ -27,13 +28,13 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// maxDrain bounds the inputs of one commit; policy.CommitBytes bounds what they add to it.
+// maxDrain limits the number of inputs in one commit. policy.CommitBytes limits their size.
 const maxDrain = 1024
 
-// CommitTimeout bounds one try of a commit; a try that is in doubt is repeated.
+// CommitTimeout limits one try of a commit. A try whose outcome is unknown is repeated.
 const CommitTimeout = 10 * time.Second
 
-// Shared is what the runners of a term share.
+// Shared has the dependencies that all runners of a term share.
 type Shared struct {
 	Store     store.Store
 	Agents    agents
@@ -41,28 +42,28 @@ type Shared struct {
 	Inventory *cluster.Inventory
 	Capacity  *cluster.Capacity
 	Term      record.Term
-	// Rules returns those of a cluster. A runner reads them when it begins; after that its method Rules is called.
+	// Rules returns the rules of a cluster. A runner calls it once at its start, and receives later changes through Runner.Rules.
 	Rules func(cluster string) choose.Rules
-	// Children serves campaigns. ChildCommitted is called after each commit of a run that has a Parent, and must not block.
+	// Children manages the child runs of campaigns. ChildCommitted is called after each commit of a child run, and must not block.
 	Children       children
 	ChildCommitted func(child record.Run)
-	// Clock measures the whole term: elapsed time is the leader's own.
+	// Clock is used for the whole term, so that durations depend only on this leader's own clock.
 	Clock record.Clock
 	Pulse *Pulse
 	// Stored is called after each commit of a run, and must not block. It may be nil.
 	Stored func(run *record.Run)
-	// HigherTerm is told of a term that a node's agent knows and that is later than Term. It is false if the leader continues
-	// without this agent. It must not block.
+	// HigherTerm is called when an agent has seen a later term than Term. It returns false if the leader continues without this
+	// agent. It must not block.
 	HigherTerm func(node record.NodeKey, term int64) bool
 }
 
-// Config is what a runner works with.
+// Config has the dependencies of a Runner, and the records of its run.
 type Config struct {
 	Shared
 	Policy policy.Config
 	Run    record.Run
-	Nodes  []record.RunNode // by name
-	Spec   *playbook.Spec   // of Run; nil: the runner parses it
+	Nodes  []record.RunNode // sorted by name
+	Spec   *playbook.Spec   // the parsed playbook of Run; if nil, the runner parses it
 	Log    hclog.Logger
 }
 
@@ -77,11 +78,11 @@ type Runner struct {
 	log        hclog.Logger
 	mailbox    *mailbox
 	committed  *committed
-	actions    atomic.Int64 // that are being sent, followed or stopped
-	requests   atomic.Int64 // for facts, that are being asked
+	actions    atomic.Int64 // the number of actions being sent, followed or stopped
+	requests   atomic.Int64 // the number of active requests for facts
 	stalls     stalls
 
-	// Of Run, which alone uses them.
+	// Only the goroutine of Run uses the following fields.
 	engine   *policy.Engine
 	ended    bool // the cluster's capacity knows that the run has ended
 	stamped  bool
@@ -90,13 +91,13 @@ type Runner struct {
 	work     sync.WaitGroup
 }
 
-// dispatched is what is being done about a node's action.
+// dispatched identifies the dispatcher of a node's current action, and can stop it.
 type dispatched struct {
 	actionID string
 	stop     context.CancelFunc
 }
 
-// New makes the runner of a run as a claim has read it, or as it was created.
+// New returns the runner for a run that has just been claimed or created.
 func New(config Config) *Runner {
 	r := &Runner{
 		Shared: config.Shared, id: config.Run.ID, cluster: config.Run.Cluster, isCampaign: config.Run.Campaign != nil, policy: config.Policy, spec: config.Spec,
@@ -107,15 +108,17 @@ func New(config Config) *Runner {
 	return r
 }
 
-// ID is the run's.
+// ID returns the ID of the run.
 func (r *Runner) ID() string { return r.id }
 
-// Cluster is the run's.
+// Cluster returns the cluster of the run.
 func (r *Runner) Cluster() string { return r.cluster }
 
-// Run advances the run until it is finished and nothing is left to do for it (nil), ctx ends (nil), or a later leader has
-// claimed it (store.ErrStaleTerm). Any other error leaves the engine in doubt: drop the runner, claim, read again. After
-// store.ErrNotStorable, the next engine must know what was refused, or it decides the same again.
+// Run advances the run. It returns nil when the run needs no more work or ctx ends, and store.ErrStaleTerm if a later leader has
+// claimed the run.
+//
+// After any other error, the engine's state may differ from the store. The caller must then drop the runner and claim the run
+// again. After store.ErrNotStorable, it must also tell the next engine what was refused, or that engine repeats the decision.
 func (r *Runner) Run(ctx context.Context) error {
 	defer r.mailbox.Close()
 	run, nodes := r.committed.whole()
@@ -131,7 +134,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	if r.isCampaign {
 		return r.runCampaign(ctx, run, nodes)
 	}
-	if run.Parent != nil { // the runner before may have stored a commit without learning of it
+	if run.Parent != nil { // the previous runner may have stored a commit without getting the store's response
 		r.ChildCommitted(Snapshot(run))
 	}
 	config, rules := r.policy, r.Shared.Rules(r.cluster)
@@ -170,7 +173,7 @@ func (r *Runner) loop(ctx context.Context) error {
 		commit, next, rejected := r.apply(inputs)
 		if err := r.commit(ctx, commit); err != nil {
 			if errors.As(err, new(*store.RecordError)) {
-				answerAll(posts, answer{err: ErrClosed}) // it is a node's fault: the next runner can carry the commands out
+				answerAll(posts, answer{err: ErrClosed}) // only a node's record was refused, so the next runner can carry out the commands
 			} else {
 				answerAll(posts, answer{err: err})
 			}
@@ -183,8 +186,8 @@ func (r *Runner) loop(ctx context.Context) error {
 	}
 }
 
-// carryOut commits, and carries out the effects. What the cluster's capacity answers to them is given to the engine at once. It returns
-// the last effects, of which WakeAt and Continue are still to be heeded.
+// carryOut stores a commit and carries out its effects. It passes the results of lock requests straight back to the engine, and
+// repeats. It returns the last effects, whose WakeAt and Continue the caller must handle.
 func (r *Runner) carryOut(ctx context.Context, commit record.Commit, effects policy.Effects, resumed bool) (policy.Effects, error) {
 	for {
 		if err := r.commit(ctx, commit); err != nil {
@@ -199,7 +202,7 @@ func (r *Runner) carryOut(ctx context.Context, commit record.Commit, effects pol
 	}
 }
 
-// apply is the engine's Apply, which first learns of a stall.
+// apply passes inputs to the engine. It adds a Stalled input if the control plane has stalled since the last call.
 func (r *Runner) apply(inputs []policy.Input) (record.Commit, policy.Effects, map[int]*record.RejectedError) {
 	if stall := r.stalls.take(r.Pulse); stall > 0 {
 		inputs = append(inputs, policy.Stalled{For: stall})
@@ -207,8 +210,8 @@ func (r *Runner) apply(inputs []policy.Input) (record.Commit, policy.Effects, ma
 	return r.engine.Apply(r.Clock.Now(), inputs)
 }
 
-// stampIfFinished gives up the place of a run that has ended, stamps the records of one that is finished, and reports whether nothing is
-// left to do for it.
+// stampIfFinished removes an ended run from the queue, and stamps the records of a finished run so that they can expire. It
+// reports whether the runner can exit.
 func (r *Runner) stampIfFinished(ctx context.Context, run *record.Run) (bool, error) {
 	if run.State.Final() && !r.ended && !r.isCampaign {
 		r.ended = true
@@ -236,7 +239,7 @@ func (r *Runner) stampIfFinished(ctx context.Context, run *record.Run) (bool, er
 	return r.mailbox.CloseIfEmpty(), nil
 }
 
-// commit stores a decision. If that queues the run, the run takes its place first.
+// commit stores a decision. If the decision queues the run, commit reserves the queue position first.
 func (r *Runner) commit(ctx context.Context, commit record.Commit) error {
 	if !r.engine.NeedsPlace() {
 		return r.commitWithRetry(ctx, commit)
@@ -249,7 +252,7 @@ func (r *Runner) commit(ctx context.Context, commit record.Commit) error {
 	return err
 }
 
-// commitWithRetry commits, and repeats the same commit while the store does not answer: no effect is carried out before.
+// commitWithRetry stores a commit, and retries while the store is unavailable. No effect is carried out in the meantime.
 func (r *Runner) commitWithRetry(ctx context.Context, commit record.Commit) error {
 	if commit.Empty() {
 		return nil
@@ -290,7 +293,7 @@ func (r *Runner) commitWithRetry(ctx context.Context, commit record.Commit) erro
 	return nil
 }
 
-// answerEach answers posts with a run, or with the refusal at their index.
+// answerEach replies to each post with the run, or with the rejection that has the post's index.
 func answerEach(posts []post, run record.Run, rejected map[int]*record.RejectedError) {
 	for i, p := range posts {
 		if p.answer == nil {

@@ -7,21 +7,22 @@ import (
 )
 
 const (
-	// beat is how often a Pulse looks at the clock.
+	// beat is how often a Pulse reads the clock.
 	beat = time.Second
-	// leastStall is the shortest time that counts as a stall. One beat of each is not given back, so that a control plane which is always
-	// slow still reaches its deadlines.
+	// leastStall is the shortest delay that counts as a stall. A stall extends deadlines by its length minus one beat, so that
+	// deadlines still expire on a control plane that is always slow.
 	leastStall = 3 * time.Second
 )
 
-// Pulse notices when this process has stood still, as a frozen or swapping one does. The zero value is ready, and nil notices nothing.
+// Pulse detects that this process has stalled, for example because it was frozen or swapping. The zero value is ready to use. A
+// nil Pulse detects nothing.
 type Pulse struct {
 	mu    sync.Mutex
 	last  time.Time // zero until Run
 	stood time.Duration
 }
 
-// Run beats until ctx ends.
+// Run reads the clock once per beat until ctx ends.
 func (p *Pulse) Run(ctx context.Context) {
 	ticker := time.NewTicker(beat)
 	defer ticker.Stop()
@@ -38,7 +39,8 @@ func (p *Pulse) Run(ctx context.Context) {
 	}
 }
 
-// total returns how long the process has stood still so far. It counts as a beat, because the caller may wake before Run does.
+// total returns how long the process has stalled so far. It also reads the clock itself, because after a stall the caller may
+// wake before Run does.
 func (p *Pulse) total() time.Duration {
 	if p == nil {
 		return 0
@@ -54,8 +56,8 @@ func (p *Pulse) total() time.Duration {
 	return p.stood
 }
 
-// stalls collects the time in which a run could not ask its agents or hear them: the store did not answer, an agent could not be called,
-// or the process stood still. Those that end before the same decision overlap, so the longest counts.
+// stalls measures the time during which a run could not talk to its agents. The cause may be an unavailable store, a failure to
+// make calls, or a stalled process. Stalls that end before the same decision overlap, so only the longest counts.
 type stalls struct {
 	mu      sync.Mutex
 	longest time.Duration
@@ -69,7 +71,7 @@ func (s *stalls) add(length time.Duration) {
 	s.longest = max(s.longest, length)
 }
 
-// take returns the time to give back before the next decision.
+// take returns the time by which to extend the run's deadlines, and resets the measurement.
 func (s *stalls) take(pulse *Pulse) time.Duration {
 	total := pulse.total()
 	s.mu.Lock()

@@ -2,17 +2,15 @@ package run
 
 // Stats counts what a runner has to do.
 type Stats struct {
-	MailboxInputs int // that it has not read
-	Actions       int // that are being sent, followed or stopped
-	FactRequests  int // that are being asked
+	MailboxInputs int // unread inputs
+	Actions       int // actions being sent, followed or stopped
+	FactRequests  int // active requests for facts
 }
 
-// Stats counts now.
+// Stats returns the current counts.
 func (r *Runner) Stats() Stats {
-
 	return Stats{MailboxInputs: r.mailbox.Len(), Actions: int(r.actions.Load()), FactRequests: int(r.requests.Load())}
-
 }
 
-// Close ends a runner whose Run is not called: commands that wait are answered with ErrClosed.
+// Close discards a runner that was never started. Waiting commands get ErrClosed.
 func (r *Runner) Close() { r.mailbox.Close() }

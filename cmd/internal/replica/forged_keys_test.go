@@ -135,7 +135,7 @@ func TestForgedKeysMakeNodesUnreachableAndNothingElse(t *testing.T) {
 	nodes := make([]record.Node, len(asked))
 	var asking sync.WaitGroup
 	for i, of := range asked { // each alone: among others, a slow answer is not waited for
-		asking.Go(func() { nodes[i] = inventory.NewLook(of.Cluster).Round(t.Context(), []string{of.Node})[0] })
+		asking.Go(func() { nodes[i] = inventory.NewStatusCheck(of.Cluster).Round(t.Context(), []string{of.Node})[0] })
 	}
 	asking.Wait()
 	for _, n := range nodes {

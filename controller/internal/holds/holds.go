@@ -1,0 +1,242 @@
+// Package holds handles requests to acquire, renew and release holds, and replaces holds that have lost their runs. A hold is a run
+// that lets another tool take one node out of service. The policy engine decides when a hold is granted.
+package holds
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/controller/cluster"
+	"github.com/replicante-io/playbooks/controller/internal/rules"
+	"github.com/replicante-io/playbooks/controller/internal/runners"
+	"github.com/replicante-io/playbooks/controller/internal/start"
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+)
+
+const (
+	// maxHolds bounds the open holds of one node.
+	maxHolds = 8
+	// supersedeAfter is how long a node has to recover after a release, before the next holder may take it as it is.
+	supersedeAfter = 30 * time.Second
+)
+
+// Config has the dependencies of a Manager.
+type Config struct {
+	Store     store.Store
+	Inventory *cluster.Inventory
+	Capacity  *cluster.Capacity
+	Rules     *rules.Cache
+	Starter   *start.Starter
+	Runners   *runners.Pool
+	Clock     record.Clock
+	Log       hclog.Logger
+}
+
+// Manager handles the holds of one term. It is safe for concurrent use.
+type Manager struct {
+	Config
+	holding  store.OpenKeys // a lock per node, so that a holder who asks twice gets only one hold
+	nodeLeft chan struct{}  // wakes WatchStranded
+}
+
+// New returns a Manager.
+func New(config Config) *Manager {
+	return &Manager{Config: config, nodeLeft: make(chan struct{}, 1)}
+}
+
+// Acquire returns the run under which the caller may work on a node. It starts a new hold unless the caller already has one, or
+// is inside a run that has locked the node.
+func (m *Manager) Acquire(ctx context.Context, request record.Request, node record.NodeKey, ask record.HoldRequest, lasts time.Duration, written *record.RequestRecord) (record.Run, error) {
+	if err := m.replaceStranded(ctx, node); err != nil {
+		return record.Run{}, err
+	}
+	done, err := m.holding.Lock(ctx, node.Cluster+"/"+node.Node)
+	if err != nil {
+		return record.Run{}, err
+	}
+	defer done()
+	if outer, inside := m.encloses(node, ask.Inside); inside {
+		if !ask.Reboot || outer.Hold == nil || !outer.Hold.Command { // a reboot must not free a hold that outlasts the command
+			return outer, nil
+		}
+		return m.askAgain(ctx, outer.Hold, outer.Hold.HoldTerms, true, written)
+	}
+	if rules := m.Rules.For(node.Cluster).Document; ask.ByNode && (rules == nil || !rules.NodesMayHold) {
+		return record.Run{}, &record.RejectedError{Code: record.CodeHoldNotAllowed, Data: record.Document{"cluster": node.Cluster, "node": node.Node}}
+	}
+	hold := record.Hold{Cluster: node.Cluster, Node: node.Node, Actor: request.Actor, Holder: cmp.Or(ask.Holder, request.Actor), Reason: ask.Reason,
+		ByNode: ask.ByNode, HoldTerms: record.HoldTerms{ForMS: lasts.Milliseconds(), Command: ask.Command}, State: record.HoldWaiting}
+	open := m.OpenOn(node)
+	if own := ownHold(open, hold.Actor, hold.Holder); own != nil && !own.Is(record.HoldReleased) {
+		hold.Command = hold.Command && own.Command
+		return m.askAgain(ctx, own, hold.HoldTerms, ask.Reboot, written)
+	}
+	if len(open) >= maxHolds {
+		return record.Run{}, &record.RejectedError{Code: record.CodeHeld, Data: record.Document{"hold": open[0].Data(), "count": int64(len(open))}}
+	}
+	id, err := uuid.NewV7()
+	if err == nil && ask.Reboot {
+		hold.BootID, err = m.bootBefore(ctx, node)
+	}
+	if err != nil {
+		return record.Run{}, err
+	}
+	hold.RunID = id.String()
+	return m.Starter.Start(ctx, start.Request{Origin: request, RunID: hold.RunID, Hold: &hold, RunRequest: record.RunRequest{
+		Playbook: record.HoldPlaybook, Cluster: node.Cluster, Nodes: []string{node.Node}, Reason: ask.Reason, OverrideFreeze: ask.OverrideFreeze, Override: ask.Override,
+	}}, written)
+}
+
+// encloses returns a run, and reports whether the run's actions or its holder may work on a node now.
+func (m *Manager) encloses(node record.NodeKey, runID string) (record.Run, bool) {
+	r, _ := m.Runners.Get(runID)
+	if r == nil || m.Capacity.LockedBy(node) != runID {
+		return record.Run{}, false
+	}
+	run := r.Committed()
+	return run, run.Hold == nil || run.Hold.Is(record.HoldGranted) || slices.ContainsFunc(r.Nodes(), func(n record.RunNode) bool {
+		return n.Node == node.Node && len(n.Actions) > 0 && n.Actions[len(n.Actions)-1].State.InFlight()
+	})
+}
+
+// askAgain updates the terms of an existing hold, such as its duration.
+func (m *Manager) askAgain(ctx context.Context, h *record.Hold, terms record.HoldTerms, reboot bool, written *record.RequestRecord) (_ record.Run, err error) {
+	if reboot {
+		if terms.BootID, err = m.bootBefore(ctx, record.NodeKey{Cluster: h.Cluster, Node: h.Node}); err != nil {
+			return record.Run{}, err
+		}
+	}
+	return m.Runners.Tell(ctx, h.RunID, policy.Asked{Terms: &terms, Request: written})
+}
+
+// bootBefore returns the present boot id of a node's machine. It refuses a machine that builtin.reboot would refuse.
+func (m *Manager) bootBefore(ctx context.Context, node record.NodeKey) (string, error) {
+	known := slices.DeleteFunc(m.Inventory.EnabledNodes(node.Cluster), func(n record.Node) bool { return n.NodeID != node.Node })
+	if len(known) == 0 {
+		return "", &record.RejectedError{Code: record.CodeUnknownNodes, Data: record.Document{"cluster": node.Cluster, "nodes": []any{node.Node}, "count": int64(1)}}
+	}
+	reboots := &playbook.Spec{Stages: []playbook.Stage{{Steps: []playbook.Step{{Action: record.ActionReboot}}}}}
+	n := m.Starter.WithNeighbours(reboots, m.Inventory.CheckOnce(ctx, node.Cluster, known))[0]
+	for _, caveat := range n.Upkeep.AllCaveats() {
+		if caveat.Forbids(&record.Run{}) && slices.Contains(caveat.Actions, record.ActionReboot) {
+			return "", &record.RejectedError{Code: caveat.Code, Data: record.Document{"node": node.Node, "why": caveat.Message, "count": int64(1)}}
+		}
+	}
+	if n.Status == record.StatusUnreachable || n.BootID == "" {
+		return "", &record.RejectedError{Code: record.CodeNoBootID, Data: choose.WithStatus(record.Document{"node": node.Node}, &n)}
+	}
+	return n.BootID, nil
+}
+
+// OpenOn returns the holds on a node whose runs are not ending, oldest first.
+func (m *Manager) OpenOn(node record.NodeKey) (holds []*record.Hold) {
+	for _, r := range m.Runners.All() {
+		if r.Cluster() != node.Cluster {
+			continue
+		}
+		if run := r.Committed(); run.Hold != nil && run.Hold.Node == node.Node && run.Running() {
+			holds = append(holds, run.Hold)
+		}
+	}
+	slices.SortFunc(holds, func(a, b *record.Hold) int { return cmp.Compare(a.RunID, b.RunID) })
+	return holds
+}
+
+// withoutWaiting returns the holds that have been granted, including those that have been released since.
+func withoutWaiting(holds []*record.Hold) []*record.Hold {
+	return slices.DeleteFunc(slices.Clone(holds), func(h *record.Hold) bool { return h.Is(record.HoldWaiting) })
+}
+
+// ownHold returns the newest hold of a holder, or nil.
+func ownHold(holds []*record.Hold, actor, holder string) *record.Hold {
+	for _, h := range slices.Backward(holds) {
+		if h.Actor == actor && h.Holder == holder {
+			return h
+		}
+	}
+	return nil
+}
+
+// Renew returns the run of a hold. If actor is the holder, it also tells the run that the holder is still alive.
+func (m *Manager) Renew(ctx context.Context, actor string, node record.NodeKey, runID string) (record.Run, error) {
+	run, err := m.holdRun(ctx, node, runID)
+	if err != nil || run.State.Final() || run.Hold.Actor != actor {
+		return run, err
+	}
+	if run.Hold.Is(record.HoldWaiting) {
+		if err := m.supersede(ctx, node); err != nil {
+			return record.Run{}, err
+		}
+	}
+	return m.Runners.Tell(ctx, runID, policy.Asked{})
+}
+
+// holdRun returns the run of a hold on a node. It starts no runner for a run that has ended.
+func (m *Manager) holdRun(ctx context.Context, node record.NodeKey, runID string) (run record.Run, err error) {
+	r, err := m.Runners.Get(runID)
+	if r != nil {
+		run = r.Committed()
+	} else if err == nil {
+		run, err = m.Store.Run(ctx, runID)
+	}
+	if err == nil && (run.Hold == nil || run.Cluster != node.Cluster || run.Hold.Node != node.Node) {
+		err = store.ErrNotFound
+	}
+	if err != nil {
+		return record.Run{}, fmt.Errorf("read hold %s: %w", runID, err)
+	}
+	return run, nil
+}
+
+// supersede ends a released hold whose node is unhealthy. The hold would keep the node locked until the node is repaired, but the
+// next holder may need the node to repair it.
+func (m *Manager) supersede(ctx context.Context, node record.NodeKey) error {
+	for _, h := range m.OpenOn(node) {
+		if h.Is(record.HoldReleased) && m.Clock.Now().Sub(*h.ExpiresTS) >= supersedeAfter-choose.ReturnPatience &&
+			slices.ContainsFunc(m.Inventory.EnabledNodes(node.Cluster), func(n record.Node) bool { return n.NodeID == node.Node && n.Status != record.StatusHealthy }) {
+			_, err := m.Runners.Tell(ctx, h.RunID, policy.Superseded{})
+			return err
+		}
+	}
+	return nil
+}
+
+// Release finds the hold that a request refers to, and ends it if the caller is allowed to. It returns the hold's run.
+func (m *Manager) Release(ctx context.Context, request record.Request, node record.NodeKey, release record.ReleaseRequest, written *record.RequestRecord) (record.Run, error) {
+	if err := m.replaceStranded(ctx, node); err != nil {
+		return record.Run{}, err
+	}
+	open := m.OpenOn(node)
+	if own := ownHold(open, request.Actor, cmp.Or(release.Holder, request.Actor)); own != nil {
+		release.RunID = cmp.Or(release.RunID, own.RunID)
+	}
+	if h := m.strandedFor(node, open, release); h != nil {
+		return record.Run{}, &record.RejectedError{Code: record.CodeHeld, Data: record.Document{"hold": h.Data(), "verb": "release"}}
+	}
+	if granted := withoutWaiting(open); len(granted) > 0 && !release.Own {
+		release.RunID = cmp.Or(release.RunID, granted[0].RunID)
+	}
+	if release.RunID == "" {
+		return record.Run{}, &record.RejectedError{Code: record.CodeNotHeld, Data: record.Document{"cluster": node.Cluster, "node": node.Node, "own": release.Own}}
+	}
+	run, err := m.holdRun(ctx, node, release.RunID)
+	if err != nil || !run.Running() || run.Hold.Is(record.HoldReleased) {
+		return run, err
+	}
+	h := run.Hold
+	own := h.Actor == request.Actor && h.Holder == cmp.Or(release.Holder, request.Actor)
+	if !own && (h.Overdue == "" && !release.Force || request.Caller.Kind == record.CallerNode && !h.ByNode) {
+		return record.Run{}, &record.RejectedError{Code: record.CodeHeld, Data: record.Document{"hold": h.Data(), "verb": "release"}}
+	}
+	return m.Runners.Tell(ctx, h.RunID, policy.Release{Actor: request.Actor, Reason: release.Reason, Request: written})
+}

@@ -1,0 +1,93 @@
+// Package plan reports what a requested or an open run would do. It collects the current state of the cluster, has package preview
+// simulate the run, and adds warnings.
+package plan
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/internal/runners"
+	"github.com/replicante-io/playbooks/controller/internal/start"
+	"github.com/replicante-io/playbooks/controller/preview"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+)
+
+// Planner makes plans. It changes no run, and is safe for concurrent use.
+type Planner struct {
+	Store    store.Store
+	Fleet    *start.Fleet
+	Selector *start.NodeSelector
+	Starter  *start.Starter
+	Runners  *runners.Pool
+}
+
+// planTime limits the simulation for a plan. After this time, the plan shows only the part simulated so far.
+const planTime = 12 * time.Second
+
+// ForRequest returns the plan of the run that a request would start.
+func (p *Planner) ForRequest(ctx context.Context, req start.Request) (record.Plan, error) {
+	d, err := p.Starter.DryRun(ctx, req)
+	if err != nil {
+		return record.Plan{}, err
+	}
+	if d.CampaignPlan != nil {
+		return campaignPlan(d), nil
+	}
+	create, known := d.Commit, d.Nodes
+	behind := p.Fleet.Capacity.InTheWay(&create.Run)
+	simulation, err := preview.New(create, d.Spec, p.Fleet.Rules.For(req.Cluster).Document, known, p.Fleet.Grace)
+	if err != nil {
+		return record.Plan{}, err
+	}
+	plan, err := p.simulate(ctx, simulation, d.Spec, known)
+	if err != nil {
+		return record.Plan{}, err
+	}
+	plan.Behind, plan.Warnings = behind, slices.Concat(plan.Warnings, create.Run.Warnings, p.differences(ctx, &plan, d.Spec, known))
+	plan.WouldWait = p.Fleet.FirstWait(req.RunRequest, d.Spec, known, true)
+	return plan, nil
+}
+
+// simulate runs a simulation to its end, and adds the current state of the cluster to the resulting plan.
+func (p *Planner) simulate(ctx context.Context, simulation *preview.Simulation, spec *playbook.Spec, known []record.Node) (_ record.Plan, err error) {
+	simulating, cancel := context.WithTimeout(ctx, planTime)
+	defer cancel()
+	var stopped *record.Error
+	for simulation.Step() {
+		if simulating.Err() != nil {
+			stopped = &record.Error{Code: record.CodePlanTime, Data: record.Document{"within": planTime.String()}}
+			break
+		}
+	}
+	if ctx.Err() != nil {
+		return record.Plan{}, runners.ErrNotLeading // a caller that is still waiting should ask the next leader
+	}
+	plan := simulation.Plan(stopped)
+	for i := range known {
+		if known[i].NoProbe {
+			plan.NoProbe = append(plan.NoProbe, known[i].NodeID)
+		}
+	}
+	if plan.Disabled, err = p.Selector.DisabledNodes(ctx, plan.Cluster); err != nil {
+		return record.Plan{}, err
+	}
+	plan.Warnings = append(planWarnings(spec, known), primaryFirst(&plan, spec, known)...)
+	if held, until := p.Fleet.Rules.ActiveFreeze(plan.Cluster); held != nil {
+		plan.Freeze = &record.PlanFreeze{Name: held.Name, Reason: held.Spec.Reason, Until: until}
+	}
+	return plan, nil
+}
+
+// campaignPlan returns the plan of a campaign.
+func campaignPlan(d *start.Draft) record.Plan {
+	r := &d.Commit.Run
+	return record.Plan{
+		Cluster: r.Cluster, Playbook: record.PlanPlaybook{Name: r.Playbook.Name, Version: r.Playbook.Version, Revision: r.Playbook.Revision},
+		Params: r.Params, Where: r.Where, Only: r.Nodes, ObservedTS: r.CreatedTS, Stages: []record.PlanStage{}, Campaign: d.CampaignPlan, Error: d.CampaignError,
+		Warnings: r.Warnings,
+		Approval: d.Spec.Approval.Planned(playbook.Vars{"params": r.Params}),
+	}
+}

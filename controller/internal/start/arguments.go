@@ -1,0 +1,69 @@
+package start
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/internal/cmdline"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// argumentsTimeout is how long a start waits for agents to report the arguments that their actions declare.
+const argumentsTimeout = 3 * time.Second
+
+// checkArguments refuses a new run if an agent would reject one of its arguments. Otherwise the run would fail on that node,
+// perhaps after changing other nodes. An agent that does not respond in time causes no refusal, because it validates each action anyway.
+func (s *Starter) checkArguments(ctx context.Context, create *record.Commit, spec *playbook.Spec, known []record.Node, selected map[string]bool) error {
+	var kinds []string
+	for _, step := range spec.AllSteps {
+		kinds = append(kinds, step.Action)
+	}
+	var declaring []record.Node
+	for i := range known {
+		if n := &known[i]; selected[n.NodeID] && n.Present && declaresAny(n, kinds) {
+			declaring = append(declaring, *n)
+		}
+	}
+	if len(declaring) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, argumentsTimeout)
+	defer cancel()
+	declared := s.fleet.Inventory.AskArguments(ctx, declaring, kinds)
+	declares := func(node, action string) bool { return len(declared[node][action]) > 0 }
+	for f := range policy.ForeseeArgs(create, spec, s.fleet.Rules.For(create.Run.Cluster).Document, known, declares) {
+		if err := refusedArgument(&f, declared[f.Node][f.Step.Action]); err != nil {
+			return &record.RejectedError{Code: record.CodeArgumentRefused, Data: record.Document{
+				"node": f.Node, "stage": f.Stage, "step": f.Step.Name, "error": record.CleanText(err.Error(), record.MaxReason)}}
+		}
+	}
+	return nil
+}
+
+// declaresAny reports whether a node's key says that one of these actions declares arguments.
+func declaresAny(n *record.Node, kinds []string) bool {
+	return slices.ContainsFunc(n.Kinds, func(reported string) bool {
+		kind, declares := wire.KindWithArgs(reported)
+		return declares && slices.Contains(kinds, kind)
+	})
+}
+
+func refusedArgument(f *policy.Foreseen, declared map[string]wire.Argument) error {
+	for _, name := range slices.Sorted(maps.Keys(declared)) {
+		if slices.Contains(f.Later, name) {
+			continue
+		}
+		given, _ := json.Marshal(f.Args[name]) // a Document has only JSON values
+		secret := slices.ContainsFunc(f.Secrets, func(ref record.SecretRef) bool { return ref.Path == "/"+name })
+		if _, err := cmdline.Argument(declared[name]).Value(name, given, secret); err != nil {
+			return err
+		}
+	}
+	return nil
+}

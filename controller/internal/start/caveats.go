@@ -1,0 +1,130 @@
+package start
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// checkCaveats refuses a new run if one of its nodes has a caveat that forbids the run. Other caveats become warnings of the run.
+func (s *Starter) checkCaveats(create *record.Commit, spec *playbook.Spec, known []record.Node) error {
+	known = withOldAgents(s.WithNeighbours(spec, known))
+	if !anyCaveat(known) {
+		return nil
+	}
+	for _, met := range policy.Caveats(create, spec, known) {
+		data := record.Document{"node": met.Nodes[0], "why": met.Message, "count": int64(len(met.Nodes))}
+		var others []any
+		for _, id := range met.Nodes[1:min(len(met.Nodes), MaxListed)] {
+			others = append(others, id)
+		}
+		if others != nil {
+			data["others"] = others
+		}
+		if met.Forbids(&create.Run) {
+			return &record.RejectedError{Code: met.Code, Data: data}
+		}
+		create.Run.Warnings = append(create.Run.Warnings, record.Error{Code: met.Code, Data: data})
+	}
+	return nil
+}
+
+// checkAllowed refuses a new run if a targeted node does not allow one of its built-in actions. Otherwise the run would fail on
+// that node after changing others.
+func checkAllowed(create *record.Commit, spec *playbook.Spec, known []record.Node) error {
+	for _, stage := range spec.Stages {
+		for _, step := range stage.Steps {
+			nodes := policy.NotAllowing(create, spec, known, &stage, &step)
+			if len(nodes) == 0 {
+				continue
+			}
+			var named []any
+			for _, id := range nodes[:min(len(nodes), MaxNamed)] {
+				named = append(named, id)
+			}
+			return &record.RejectedError{Code: record.CodeUnknownAction, Data: record.Document{"cluster": known[0].ClusterID, "known": []any{}, "too_old": beforeBuiltins(known),
+				"unknown": []any{map[string]any{"action": step.Action, "stage": stage.Name, "step": step.Name, "nodes": named, "count": int64(len(nodes)), "of": int64(len(known))}}}}
+		}
+	}
+	return nil
+}
+
+func anyCaveat(nodes []record.Node) bool {
+	return slices.ContainsFunc(nodes, func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) > 0 })
+}
+
+// WithNeighbours returns the nodes, and adds a caveat to each node that shares its machine with another node of any cluster.
+// Agents cannot detect that themselves.
+func (s *Starter) WithNeighbours(spec *playbook.Spec, known []record.Node) []record.Node {
+	var machines map[string][]record.NodeKey
+	for i := range known {
+		n := known[i]
+		if n.MachineKey() == "" {
+			continue
+		}
+		caveats := machineCaveats(spec, &n)
+		if len(caveats) == 0 {
+			continue
+		}
+		if machines == nil {
+			machines, known = s.fleet.Inventory.ByMachine(), slices.Clone(known)
+		}
+		var names []string
+		for _, other := range machines[n.MachineKey()] {
+			if other != n.Key() && len(names) < MaxNamed {
+				names = append(names, "node "+other.Node+" of cluster "+other.Cluster)
+			}
+		}
+		if len(names) == 0 {
+			continue
+		}
+		for c := range caveats {
+			caveats[c].Message = "the machine also has " + strings.Join(names, ", ")
+		}
+		addCaveats(&known[i], caveats...)
+	}
+	return known
+}
+
+// withOldAgents returns the nodes, and adds a caveat to each node whose agent is too old to report failures of apt.
+func withOldAgents(known []record.Node) []record.Node {
+	isOld := func(n record.Node) bool { return slices.ContainsFunc(record.AptActions, n.HidesAptFailures) }
+	if !slices.ContainsFunc(known, isOld) {
+		return known
+	}
+	known = slices.Clone(known)
+	for i := range known {
+		if isOld(known[i]) {
+			addCaveats(&known[i], record.Caveat{Code: record.CodeHidesAptFailures, Actions: record.AptActions,
+				Message: "the run can end DONE although apt has failed there; upgrade the agent first"})
+		}
+	}
+	return known
+}
+
+// addCaveats adds caveats to a copy of a node. It replaces Upkeep instead of changing it, because the inventory shares that
+// value.
+func addCaveats(n *record.Node, caveats ...record.Caveat) {
+	upkeep := record.Upkeep{}
+	if n.Upkeep != nil {
+		upkeep = *n.Upkeep
+	}
+	upkeep.Caveats = slices.Concat(caveats, upkeep.Caveats)
+	n.Upkeep = &upkeep
+}
+
+// machineCaveats returns the caveats that apply to a playbook's steps if n shares its machine. The caller adds the messages.
+func machineCaveats(spec *playbook.Spec, n *record.Node) (caveats []record.Caveat) {
+	for _, step := range spec.AllSteps {
+		if slices.Contains(record.MachineActions, step.Action) {
+			caveats = append(caveats, record.Caveat{Code: record.CodeSharedMachine, Actions: []string{step.Action}})
+		} else if effect, _ := choose.EffectOf(step, n); effect == record.EffectReboot {
+			caveats = append(caveats, record.Caveat{Code: record.CodeSharedReboot, Actions: []string{step.Action}})
+		}
+	}
+	return caveats
+}

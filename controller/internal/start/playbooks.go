@@ -1,0 +1,86 @@
+package start
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/replicante-io/playbooks/controller/internal/runners"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+)
+
+// Playbooks reads and parses the revisions of playbooks. It is safe for concurrent use.
+type Playbooks struct {
+	store         store.Store
+	knownToOthers func(context.Context, record.Documents) error
+
+	mu    sync.Mutex                  // no other lock is taken under it
+	specs map[revision]*playbook.Spec // the revisions that campaigns use
+}
+
+// NewPlaybooks returns a reader of the playbooks in s. The function knownToOthers rejects playbooks that another replica does not support.
+func NewPlaybooks(s store.Store, knownToOthers func(context.Context, record.Documents) error) *Playbooks {
+	return &Playbooks{store: s, knownToOthers: knownToOthers, specs: map[revision]*playbook.Spec{}}
+}
+
+type revision struct {
+	playbook string
+	number   int64
+}
+
+// read returns a revision of a playbook from the store, or the latest revision if number is 0. It rejects a playbook that this
+// replica or another replica does not support.
+func (p *Playbooks) read(ctx context.Context, name string, number int64) (record.Playbook, *playbook.Spec, error) {
+	applied, err := p.store.Playbook(ctx, name, number)
+	if errors.Is(err, store.ErrNotFound) {
+		data := record.Document{"playbook": name}
+		if number != 0 {
+			data["revision"] = number
+		}
+		return applied, nil, &record.RejectedError{Code: record.CodePlaybookNotFound, Data: data}
+	}
+	if err != nil {
+		return applied, nil, fmt.Errorf("read playbook %s: %w", name, err)
+	}
+	spec, err := playbook.Load(applied.Spec)
+	if rejected := runners.UnknownFeature(err, record.Document{"playbook": applied.Name, "revision": applied.Revision}); rejected != nil {
+		return applied, nil, rejected
+	}
+	if err != nil {
+		return applied, nil, fmt.Errorf("load playbook %s revision %d: %w", applied.Name, applied.Revision, err)
+	}
+	return applied, spec, p.knownToOthers(ctx, record.Documents{Playbooks: []record.Playbook{applied}})
+}
+
+// Spec returns a parsed revision of a playbook, and caches it. It retries while the store is unavailable.
+func (p *Playbooks) Spec(ctx context.Context, name string, number int64) (*playbook.Spec, error) {
+	spec := p.loaded(name, number)
+	if spec != nil {
+		return spec, nil
+	}
+	var applied record.Playbook
+	err := store.RetryUnavailable(ctx, func() (err error) {
+		applied, err = p.store.Playbook(ctx, name, number)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read playbook %s revision %d: %w", name, number, err)
+	}
+	if spec, err = playbook.Load(applied.Spec); err != nil {
+		spec = &playbook.Spec{} // a start of this revision is refused later, with the parse error
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.specs[revision{name, number}] = spec
+	return spec, nil
+}
+
+// loaded returns a cached revision, or nil.
+func (p *Playbooks) loaded(name string, number int64) *playbook.Spec {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.specs[revision{name, number}]
+}
