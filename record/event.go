@@ -167,4 +167,6 @@ type Event struct {
 	Actor    string     `json:"actor,omitempty"`
 	FinishTS *time.Time `json:"finish_ts,omitempty"`
 	Text     string     `json:"text,omitempty"` // a readable one-line summary; added by the API, never stored
+	// Explanation words the error or the wait that the event reports. The API adds it.
+	Explanation *Explanation `json:"explanation,omitempty"`
 }

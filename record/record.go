@@ -22,6 +22,8 @@ type Error struct {
 	Code    string   `json:"code"`
 	Message string   `json:"message,omitempty"`
 	Data    Document `json:"data,omitempty"`
+	// Explanation says the same as Message, in three parts. The API adds it.
+	Explanation *Explanation `json:"explanation,omitempty"`
 }
 
 // Source says where a playbook's text is kept.

@@ -130,6 +130,8 @@ type Wait struct {
 	Message string     `json:"message,omitempty"`
 	// Brief is Message without the suggested commands. It is set only if Message suggests any.
 	Brief string `json:"brief,omitempty"`
+	// Explanation says the same as Message, in three parts. The API adds it.
+	Explanation *Explanation `json:"explanation,omitempty"`
 }
 
 // IsConfirmation reports whether a wait, which may be nil, is for a confirmation.

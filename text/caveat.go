@@ -27,25 +27,29 @@ func caveatRejection(e *record.RejectedError) string {
 	return text + ", unless the rule " + e.Code + " is overridden"
 }
 
-// notAllowedText is the text of unknown_action if all those actions are built-in ones, and otherwise "".
-func notAllowedText(v values) string {
-	var words []string
-	var first values
-	unknown, _ := v["unknown"].([]any)
+// notAllowed returns the first unknown action, and the words of datastore.allow that would enable all unknown actions.
+// It returns nil if any of the actions is not built in.
+func notAllowed(v values) (first values, words []string) {
+	unknown := v.objects("unknown")
 	for _, item := range unknown {
-		one, _ := item.(map[string]any)
-		action := values(one).text("action")
+		action := item.text("action")
 		word := record.AllowedBy[action]
 		switch {
 		case word == "":
-			return ""
-		case action == record.ActionHandOver && len(unknown) > 1: // each of the others brings it
+			return nil, nil
+		case action == record.ActionHandOver && len(unknown) > 1: // allowing any other action also allows the hand-over
 		case first == nil:
-			first, words = one, []string{word}
+			first, words = item, []string{word}
 		case !slices.Contains(words, word):
 			words = append(words, word)
 		}
 	}
+	return first, words
+}
+
+// notAllowedText returns the text of unknown_action for built-in actions, and "" for other actions.
+func notAllowedText(v values) string {
+	first, words := notAllowed(v)
 	if first == nil {
 		return ""
 	}

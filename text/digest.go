@@ -24,12 +24,17 @@ func differentParts(v values) string {
 	return "different commands or settings"
 }
 
-func nodesDifferText(v values) string {
+// differingAction returns the short name of the action in which nodes differ, and a phrase for the difference.
+func differingAction(v values) (action, difference string) {
 	action, command := strings.CutPrefix(v.text("action"), record.CommandPrefix)
-	what := differentParts(v)
 	if !command && v.text("part") == "program" {
-		what = "different agent versions or programs"
+		return action, "different agent versions or programs"
 	}
+	return action, differentParts(v)
+}
+
+func nodesDifferText(v values) string {
+	action, what := differingAction(v)
 	return "nodes have " + what + " for action " + action + ": " + v.first("groups", v.number("count"), "; ", func(group values) string {
 		return group.text("digest") + " on " + group.names("nodes", group.number("count"))
 	})

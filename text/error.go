@@ -22,6 +22,8 @@ func Error(e *record.Error) string {
 		text = of(v)
 	} else if of := outcomeTexts[e.Code]; of != nil {
 		text = of(v)
+	} else if explainers[e.Code] != nil {
+		return explainError(e).oneLine()
 	} else if v.text("message") != "" { // an agent's own code
 		text = v.text("message")
 	} else {

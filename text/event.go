@@ -35,9 +35,27 @@ func ForEvent(stored record.Event) record.Event {
 
 // ForListedEvent is ForEvent for the API, which also sends the event's line, as text.
 func ForListedEvent(e record.Event, campaign bool) record.Event {
+	e.Explanation = event{&e, values(e.Data), campaign}.explain().done()
 	e = ForEvent(e)
 	e.Text = EventLine(&e, campaign)
 	return e
+}
+
+// explain words the wait or the error that an event reports. The draft is empty if the event's line is complete without it.
+func (e event) explain() draft {
+	switch {
+	case e.text("message") != "" || e.text("reason") != "":
+		return draft{}
+	case e.Type == record.EventRunWaiting:
+		return explainWait(e.wait())
+	case e.Type == record.EventBatchUnhealthy:
+		return explainGate(waitValues(&record.Wait{Stage: e.Stage, Data: e.about()}))
+	case e.Type == record.EventMaintenanceStuck:
+		return explainStuck(e.values)
+	case e.text("code") == "" || e.Step != "":
+		return draft{}
+	}
+	return explainError(&record.Error{Code: e.text("code"), Data: e.about()})
 }
 
 func (e event) message() string {
@@ -109,6 +127,16 @@ func EventLine(listed *record.Event, campaign bool) string {
 	default:
 		return e.fill(wording.line, e.text)
 	}
+}
+
+// EventParts returns the line of an event with only the headline of its message, and the details that go below that line.
+func EventParts(listed record.Event, campaign bool) (line string, details []string) {
+	if listed.Explanation != nil {
+		details = listed.Explanation.Details()
+		listed.Data = record.Document(values(listed.Data).with("message", listed.Explanation.Headline))
+		delete(listed.Data, "until") // the advice has the deadline
+	}
+	return EventLine(&listed, campaign), details
 }
 
 func (e event) raw() string {

@@ -120,8 +120,13 @@ func (e event) waitMessage() string {
 	if e.text("for") == "" {
 		return ""
 	}
+	return waitText(e.wait())
+}
+
+// wait returns the wait that an event of type EventRunWaiting reports.
+func (e event) wait() *record.Wait {
 	since := cmp.Or(e.time("since"), &time.Time{})
-	return waitText(&record.Wait{For: record.WaitReason(e.text("for")), Stage: e.Stage, Node: e.Node, Data: e.about(), Since: *since, Until: e.time("until")})
+	return &record.Wait{For: record.WaitReason(e.text("for")), Stage: e.Stage, Node: e.Node, Data: e.about(), Since: *since, Until: e.time("until")}
 }
 
 func (e event) freezesAre() string {

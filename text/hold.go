@@ -9,34 +9,49 @@ import (
 
 // ForHold returns what a holder may know of a run, with its texts. If the node has failed, the error is that node's.
 func ForHold(run record.Run) record.HoldStatus {
-	if run.Error != nil && run.Error.Code == record.CodeMaxFailures {
-		run.Error = &record.Error{Code: run.Error.Code, Message: values(run.Error.Data).first("named", 1, "", func(n values) string { return n.nested("error") })}
-	} else {
-		run.Error = ForError(run.Error)
-	}
 	shown := ForRun(record.Run{Waiting: run.Waiting, Warnings: run.Warnings})
-	if h := run.UnsettledHold(); h != nil && run.Error != nil {
-		run.Error.Message += "; " + Hold(h)
-	} else if h != nil && shown.Waiting != nil {
-		shown.Waiting.Message = Hold(h)
-	} else if shown.Waiting != nil {
-		shown.Waiting.Message += besideUnsettled(shown.Waiting)
+	failure, wait := holdFailure(run.Error), shown.Waiting
+	switch unsettled := run.UnsettledHold(); {
+	case unsettled != nil && failure != nil:
+		explained := draft{Explanation: *failure.Explained()}
+		explained.Advice = ""
+		failure.Explanation = explained.causedBy(explainHold(unsettled.Data())).done()
+		failure.Message += "; " + Hold(unsettled)
+	case unsettled != nil && wait != nil:
+		wait.Explanation = explainHold(unsettled.Data()).done()
+		wait.Message = Hold(unsettled)
+	case wait != nil && unsettledInTheWay(wait) != nil:
+		wait.Explanation = adviseResolve(explainWait(wait), unsettledInTheWay(wait)).done()
+		wait.Message += "; " + resolveText(unsettledInTheWay(wait))
 	}
-	return record.HoldStatus{RunID: run.ID, State: run.State, Hold: run.Hold, Waiting: shown.Waiting, Error: run.Error, Warnings: shown.Warnings}
+	return record.HoldStatus{RunID: run.ID, State: run.State, Hold: run.Hold, Waiting: wait, Error: failure, Warnings: shown.Warnings}
 }
 
-// besideUnsettled tells a holder how to free a node that an unsettled action of another run keeps. It is "" if the wait names no such node.
-func besideUnsettled(w *record.Wait) string {
-	if run := values(w.Data).text("run"); w.For == record.WaitUnsettled && run != "" {
-		return "; " + resolveText(values{"run": run, "node": w.Node})
+// holdFailure returns the error of a hold's run, with its texts. A hold has only one node, so max_failures is worded as that node's error.
+func holdFailure(e *record.Error) *record.Error {
+	if e == nil || e.Code != record.CodeMaxFailures {
+		return ForError(e)
 	}
-	named, _ := w.Data["named"].([]any)
-	for _, item := range named {
-		if one, _ := item.(map[string]any); one["unsettled"] == true {
-			return "; " + resolveText(one)
+	failure := &record.Error{Code: e.Code}
+	if named := values(e.Data).objects("named"); len(named) > 0 {
+		failure.Message = named[0].nested("error")
+		failure.Explanation = named[0].inner("error").done()
+	}
+	return failure
+}
+
+// unsettledInTheWay returns the run and the node of another run's unsettled action that causes a wait, or nil.
+func unsettledInTheWay(w *record.Wait) values {
+	v := values(w.Data)
+	if w.For == record.WaitUnsettled && v.text("run") != "" {
+		return values{"run": v["run"], "node": w.Node}
+	}
+	for _, node := range v.objects("named") {
+		if node["unsettled"] == true {
+			return node
 		}
 	}
-	return ""
+	return nil
 }
 
 // resolveText says how to write off the unsettled action of a run on a node. With FAILED, an open run repeats the step.
@@ -49,10 +64,7 @@ func resolveText(v values) string {
 func Hold(h *record.Hold) string { return holdText(h.Data()) }
 
 // hold returns what the data says of a hold; it is empty if there is none.
-func (v values) hold() values {
-	hold, _ := v["hold"].(map[string]any)
-	return hold
-}
+func (v values) hold() values { return v.object("hold") }
 
 // holdText is Hold for the data of a wait or an error.
 func holdText(h values) string {

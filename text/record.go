@@ -14,6 +14,7 @@ func ForError(e *record.Error) *record.Error {
 	}
 	text := *e
 	text.Message = nodeErrorText(e)
+	text.Explanation = explainError(e).done()
 	return &text
 }
 
@@ -23,7 +24,9 @@ func ofNode(e *record.Error) *record.Error {
 	if e.Message != "" || node == "" {
 		return ForError(e)
 	}
-	return &record.Error{Code: e.Code, Message: "node " + node + ": " + Error(e), Data: e.Data}
+	explained := explainError(e)
+	explained.Headline = "node " + node + ": " + explained.Headline
+	return &record.Error{Code: e.Code, Message: "node " + node + ": " + Error(e), Data: e.Data, Explanation: explained.done()}
 }
 
 // ForWait returns the wait with its text.
@@ -33,6 +36,7 @@ func ForWait(w *record.Wait) *record.Wait {
 	}
 	text := *w
 	text.Message = waitText(w)
+	text.Explanation = explainWait(w).done()
 	text.Brief = briefText(&text)
 	if w.For == record.WaitGate {
 		text.Data = namedWithTexts(w.Data)
@@ -137,7 +141,7 @@ func ForNode(n record.RunNode) record.RunNode {
 	n.Actions = slices.Clone(n.Actions)
 	for i := range n.Actions {
 		if e := n.Actions[i].Error; e != nil {
-			n.Actions[i].Error = &record.Error{Code: e.Code, Message: Error(e), Data: e.Data}
+			n.Actions[i].Error = &record.Error{Code: e.Code, Message: Error(e), Data: e.Data, Explanation: explainError(e).done()}
 		}
 	}
 	if n.Before != nil {

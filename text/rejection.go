@@ -1,6 +1,7 @@
 package text
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -86,7 +87,7 @@ func Rejection(e *record.RejectedError) string {
 	case record.CodeNotLeading:
 		return "the leader is changing: try again in a moment"
 	}
-	return e.Error()
+	return cmp.Or(explainRejection(e).oneLine(), e.Error())
 }
 
 // unknownFeatureText says what needs something that a replica does not know, and which to upgrade.

@@ -11,7 +11,8 @@ func ForSchedule(schedule record.Schedule) record.Schedule {
 	schedule.Results = slices.Clone(schedule.Results)
 	for i := range schedule.Results {
 		if reason := schedule.Results[i].Reason; reason != nil {
-			schedule.Results[i].Reason = &record.Error{Code: reason.Code, Message: scheduleReasonText(reason), Data: reason.Data}
+			schedule.Results[i].Reason = &record.Error{Code: reason.Code, Message: scheduleReasonText(reason), Data: reason.Data,
+				Explanation: explainNotStarted(reason).done()}
 		}
 	}
 	schedule.Waiting = waitingNow(&schedule)

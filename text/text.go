@@ -1,5 +1,8 @@
-// Package text makes the sentences that people read from the codes and data that records hold. Sentences are never stored, so they can change
-// between versions.
+// Package text makes the sentences that people read from the codes and data that records hold. Sentences are never stored.
+//
+// An error, a warning or a wait has two forms. Its explanation has a headline, a cause and advice, and is what the terminal and the page show;
+// the files explain*.go word it. Its message is one line, for logs, table cells and hooks. Released messages keep their text, because
+// people's alerts match them. A new code needs only an explanation, from which its message is joined.
 //
 // The functions whose names begin with For return a copy of a record with its texts filled in. They never change their argument, which may be shared.
 package text

@@ -18,6 +18,22 @@ func (v values) text(key string) string {
 	return ""
 }
 
+// object returns the object under key, or nil.
+func (v values) object(key string) values {
+	object, _ := v[key].(map[string]any)
+	return object
+}
+
+// objects returns the objects in the list under key.
+func (v values) objects(key string) []values {
+	items, _ := v[key].([]any)
+	objects := make([]values, len(items))
+	for i, item := range items {
+		objects[i], _ = item.(map[string]any)
+	}
+	return objects
+}
+
 // nested returns the text of the error under key.
 func (v values) nested(key string) string {
 	data, ok := v[key].(map[string]any)
@@ -54,8 +70,10 @@ func (v values) or(key, otherwise string) string {
 }
 
 // list joins the texts under key, as "a, b or c".
-func (v values) list(key, last string) string {
-	all := v.strings(key)
+func (v values) list(key, last string) string { return joinWith(v.strings(key), last) }
+
+// joinWith joins words with commas, and the last two with a conjunction.
+func joinWith(all []string, last string) string {
 	if len(all) < 2 {
 		return strings.Join(all, "")
 	}

@@ -18,7 +18,7 @@ func waitText(w *record.Wait) string {
 		return holdText(v.hold()) + "; if it stays unwell, another hold may take it 30s after the release"
 	case w.For == record.WaitQueue || v.text("code") == record.CauseLocked:
 		return holdText(v.hold())
-	case v.text("code") == record.CauseMaxUnavailable && v.number("out") == 1 && w.Node == v.hold().text("node"): // nothing else is in the way
+	case onlyHoldBlocks(w):
 		return heldText(v) + holdText(v.hold())
 	case w.For == record.WaitNode:
 		return heldText(v) + Error(&record.Error{Code: v.text("code"), Data: w.Data}) + "; " + holdText(v.hold())
@@ -99,6 +99,9 @@ func reasonText(w *record.Wait, v values) string {
 	case record.WaitStore:
 		text := "the primary store has not answered since " + Time(w.Since)
 		return text + optional(": ", Shorten(v.text("error"))) + "; work continues by itself when it answers again"
+	}
+	if explain := waitExplainers[w.For]; explain != nil {
+		return explain(waitValues(w)).oneLine()
 	}
 	return string(w.For) + optional(" of stage ", w.Stage) + optional(" on node ", w.Node) + until(w)
 }

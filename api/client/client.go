@@ -26,6 +26,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // ErrNoServer means that no server could answer. A write may have been carried out.
@@ -38,6 +39,8 @@ type Error struct {
 	Message  string    `json:"detail"`
 	Problems []Problem `json:"problems"`
 	TooOld   bool      `json:"-"` // the replica is of a version that does not know the call
+	// Explanation says the same as Message, in three parts. Only rejected starts and commands have it.
+	Explanation *record.Explanation `json:"explanation,omitempty"`
 }
 
 func (e *Error) Error() string { return e.Message }

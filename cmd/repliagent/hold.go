@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/internal/flags"
@@ -94,9 +95,11 @@ func (f *holdFlags) connect(cmd *cobra.Command, defaultName string) (*holder.Hol
 		return nil, err
 	}
 	replicas, err := clientOfReplicas(c, own.peers, nil)
-	return &holder.Holder{Client: replicas, Cluster: c.Node.Cluster, Node: c.Node.ID, Name: cmp.Or(f.holder, defaultName), Say: func(format string, args ...any) {
+	say := func(format string, args ...any) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "repliagent: "+format+"\n", args...)
-	}}, err
+	}
+	return &holder.Holder{Client: replicas, Cluster: c.Node.Cluster, Node: c.Node.ID, Name: cmp.Or(f.holder, defaultName),
+		Say: say, OnTerminal: term.IsTerminal(int(os.Stderr.Fd()))}, err
 }
 
 // checkReboot refuses a reboot for what only this machine shows. The control plane knows whether it has other nodes.

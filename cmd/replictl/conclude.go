@@ -23,6 +23,9 @@ func flagWords(message string) string {
 		"query.permission: expected value to be", "PERMISSION must be", "body.role: expected value to be", "ROLE must be").Replace(message)
 }
 
+// errorText returns the lines for an error that exists only as text. Its advice gets a line of its own.
+func errorText(message string) string { return "replictl: " + text.ExplainLine(message).String() }
+
 // conclude prints the error that cmd ended with, suggests what to type next, and returns the exit code.
 func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int {
 	if err == nil {
@@ -31,7 +34,7 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 	var chosen *exit.Status
 	if errors.As(err, &chosen) {
 		if chosen.Err != nil {
-			t.NoteWrapped("replictl: " + chosen.Err.Error())
+			t.NoteWrapped(errorText(chosen.Err.Error()))
 		}
 		t.Suggest(chosen.Next...)
 		return chosen.Code
@@ -55,7 +58,7 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 		t.conn.NoteProxy()
 		return exit.NoServer
 	case !answered:
-		t.NoteWrapped("replictl: " + flagWords(err.Error()))
+		t.NoteWrapped(errorText(flagWords(err.Error())))
 		return exit.Error
 	}
 	for _, p := range answer.Problems {
@@ -64,7 +67,11 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 		}
 	}
 	corrected := t.find.Correct(ctx, cmd, answer.Code)
-	t.NoteWrapped("replictl: " + corrected.Apply(flagWords(err.Error())))
+	if message := corrected.Apply(err.Error()); answer.Explanation != nil && message == answer.Message {
+		t.NoteWrapped(flagWords(strings.Join(render.Message("replictl: ", answer.Explanation), "\n")))
+	} else { // the server's explanation would lack what replictl has added
+		t.NoteWrapped(errorText(flagWords(message)))
+	}
 	if answer.Code == "" { // errors of the API have a code, so a proxy may have answered
 		t.conn.NoteProxy()
 	}

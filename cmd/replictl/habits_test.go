@@ -101,7 +101,7 @@ func TestAFreezeIsCreatedWithFlags(t *testing.T) {
 	}
 	d.fails(exit.Error, "exists already", "freeze", "create", "incident", "--for", "1h")
 	d.fails(exit.Usage, "not a valid name", "freeze", "create", "Big One")
-	d.fails(exit.Usage, "give a later end", "freeze", "create", "x", "--for", "0")
+	d.fails(exit.Usage, "Give a later end", "freeze", "create", "x", "--for", "0")
 	d.fails(exit.Usage, "cannot select by !=", "freeze", "create", "x", "-l", "env!=live")
 }
 
@@ -139,7 +139,7 @@ func TestPlanTakesTheNameFromTheFile(t *testing.T) {
 	d.ok("plan", "-f", d.file)
 	d.fails(exit.Usage, "PLAYBOOK is missing", "plan")
 	d.write(d.file, apitest.Playbook+"---\n"+apitest.Campaign)
-	d.fails(exit.Usage, "has restart, everywhere; name one", "plan", "-f", d.file)
+	d.fails(exit.Usage, "has restart, everywhere\n  Name one", "plan", "-f", d.file)
 	d.write(d.file, strings.Replace(apitest.Playbook, "steps:", "stepz:", 1))
 	d.fails(exit.Error, "stepz: unknown key", "plan", "-f", d.file)
 }

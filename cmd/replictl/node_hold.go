@@ -35,7 +35,7 @@ func (f *holdFlags) connect(ctx context.Context, t *tool, node string) (*holder.
 		return nil, exit.Usagef("--timeout cannot be negative")
 	}
 	c, cluster, err := t.clientOfCluster(ctx)
-	return &holder.Holder{Client: c, Cluster: cluster, Node: node, Name: f.holder, Say: t.Note}, err
+	return &holder.Holder{Client: c, Cluster: cluster, Node: node, Name: f.holder, Say: t.Note, OnTerminal: t.DrawsErr}, err
 }
 
 // holdExit returns an error, which may be nil, with the exit code that belongs to it.

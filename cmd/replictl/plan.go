@@ -80,7 +80,7 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 	if err != nil {
 		return err
 	}
-	return t.Show(plan, render.Plan(&plan, t.Width(render.PlainWidth)))
+	return t.printPlan(plan)
 }
 
 // readDraft reads the file of plan --file. It returns the file, the name of the playbook or campaign in it, and the cluster to plan for.
@@ -138,8 +138,17 @@ requested. The plan assumes that the run goes on now, and that nothing fails. Wh
 			if err != nil {
 				return err
 			}
-			return t.Show(plan, render.Plan(&plan, t.Width(render.PlainWidth)))
+			return t.printPlan(plan)
 		})}
 	cmd.Flags().BoolVar(&fresh, "fresh", false, "ask all agents first; it needs the right to approve or to start the run")
 	return t.complete.Args(cmd, lookup.Runs)
+}
+
+// printPlan prints a plan. Only -o wide shows the expressions of a built-in playbook.
+func (t *tool) printPlan(plan record.Plan) error {
+	shown := &plan
+	if t.Format != "wide" {
+		shown = render.WithoutBuiltinConditions(plan)
+	}
+	return t.Show(plan, render.Plan(shown, t.Width(render.PlainWidth)))
 }

@@ -54,7 +54,7 @@ They print both streams to standard output, and lines that begin with ==> to sta
 						return err
 					}
 				}
-				return t.Show(logs, render.Logs(logs))
+				return t.Show(logs, render.Logs(logs, t.Format == "wide"))
 			})
 		}}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "print the output of NODE as it is written, until the run is done with the node")

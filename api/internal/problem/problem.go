@@ -23,12 +23,13 @@ import (
 
 // Failure is the body of every answer that is not a success: an RFC 9457 problem with a stable code.
 type Failure struct {
-	Type     string           `json:"type,omitempty"`
-	Title    string           `json:"title"`
-	Status   int              `json:"status"`
-	Detail   string           `json:"detail"`
-	Code     string           `json:"code" doc:"Stable, for programs."`
-	Problems []record.Problem `json:"problems,omitempty" doc:"Where in the request the problems are."`
+	Type        string              `json:"type,omitempty"`
+	Title       string              `json:"title"`
+	Status      int                 `json:"status"`
+	Detail      string              `json:"detail"`
+	Code        string              `json:"code" doc:"Stable, for programs."`
+	Problems    []record.Problem    `json:"problems,omitempty" doc:"Where in the request the problems are."`
+	Explanation *record.Explanation `json:"explanation,omitempty" doc:"The detail in three parts: headline, cause and advice."`
 
 	retryAfter int // seconds
 }
@@ -163,6 +164,7 @@ var codesByStatus = map[int]string{
 func Rejection(e *record.RejectedError) *Failure {
 	f := New(rejectionStatus(e.Code), e.Code, text.Rejection(e))
 	f.Problems = e.Problems
+	f.Explanation = text.ExplainRejection(e)
 	return f
 }
 

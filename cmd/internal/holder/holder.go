@@ -48,6 +48,8 @@ type Holder struct {
 	Name          string // "" stands for the caller
 	// Say prints a line for people.
 	Say func(format string, args ...any)
+	// OnTerminal shows messages in three parts. Otherwise each stays on one line, because the Ansible role and scripts parse them.
+	OnTerminal bool
 
 	said       string
 	quietUntil time.Time
@@ -108,7 +110,7 @@ func (h *Holder) acquire(ctx context.Context, ask record.HoldRequest, timeout ti
 			return status, err
 		}
 		for _, warning := range status.Warnings {
-			h.Say("warning: %s", warning.Message)
+			h.Say("warning: %s", h.message(warning.Message, warning.Explanation, ""))
 		}
 		status, err = h.awaitGrant(ctx, status, noWait)
 		if err != nil {
@@ -118,7 +120,7 @@ func (h *Holder) acquire(ctx context.Context, ask record.HoldRequest, timeout ti
 			return status, err
 		}
 		if status.Error == nil || status.Error.Data["why"] != "silent" { // else the control plane could not hear this holder for a while
-			return status, fmt.Errorf("the hold was not granted: %s", why(&status))
+			return status, fmt.Errorf("the hold was not granted: %s", h.why(&status))
 		}
 	}
 }
@@ -127,13 +129,23 @@ func granted(s *record.HoldStatus) bool {
 	return s.State == record.RunRunning && s.Hold.Is(record.HoldGranted)
 }
 
+// message returns the form of a message that suits the output. Suffix follows the line or the headline.
+func (h *Holder) message(line string, explanation *record.Explanation, suffix string) string {
+	if !h.OnTerminal || explanation == nil {
+		return line + suffix
+	}
+	shown := *explanation
+	shown.Headline += suffix
+	return shown.String()
+}
+
 // why says how a run has ended, or what it waits for.
-func why(s *record.HoldStatus) string {
+func (h *Holder) why(s *record.HoldStatus) string {
 	switch {
 	case s.Error != nil:
-		return s.Error.Message + " (run " + s.RunID + ")"
+		return h.message(s.Error.Message, s.Error.Explanation, " (run "+s.RunID+")")
 	case s.Waiting != nil:
-		return s.Waiting.Message
+		return h.message(s.Waiting.Message, s.Waiting.Explanation, "")
 	}
 	return "run " + s.RunID + " is " + string(s.State)
 }
@@ -173,7 +185,7 @@ func (h *Holder) awaitGrant(ctx context.Context, status record.HoldStatus, noWai
 		case s.State != record.RunRunning || !s.Hold.Is(record.HoldWaiting):
 			return true, nil
 		case noWait && s.Waiting != nil && time.Since(handedOver) > noWaitPatience:
-			return true, fmt.Errorf("%w: %s", ErrBusy, s.Waiting.Message)
+			return true, fmt.Errorf("%w: %s", ErrBusy, h.message(s.Waiting.Message, s.Waiting.Explanation, ""))
 		}
 		return false, nil
 	})
@@ -185,7 +197,7 @@ func (h *Holder) follow(ctx context.Context, status record.HoldStatus, done func
 		pause, last := slowly, ""
 		switch next, err := h.renew(ctx, status.RunID); {
 		case err == nil:
-			status, last = next, why(&next)
+			status, last = next, h.why(&next)
 			if over, err := done(&status); over {
 				return status, err
 			}
@@ -197,7 +209,7 @@ func (h *Holder) follow(ctx context.Context, status record.HoldStatus, done func
 		case refused(err):
 			return status, err
 		case ctx.Err() != nil:
-			last = why(&status)
+			last = h.why(&status)
 		default:
 			last = err.Error()
 			h.progress("waiting for the control plane: " + last)
@@ -343,7 +355,7 @@ func (h *Holder) End(ctx context.Context, release record.ReleaseRequest, timeout
 		case s.State == record.RunDone:
 			h.Say("node %s is healthy", h.Node)
 		case s.State.Final() && !s.Hold.Is(record.HoldWaiting):
-			return true, fmt.Errorf("the node is not known to be healthy: %s", why(s))
+			return true, fmt.Errorf("the node is not known to be healthy: %s", h.why(s))
 		}
 		return s.State.Final(), nil
 	})

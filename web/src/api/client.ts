@@ -36,7 +36,7 @@ export async function call<T>(method: string, path: string, timeout: number, bod
   }
   if (!answer.ok) {
     const problem = await problemOf(answer)
-    problem.message = restamp({detail: problem.message}, utc.peek()).detail
+    problem.message = restamp({detail: problem.message, explanation: problem.explanation}, utc.peek()).detail
     if (problem.code === 'unauthenticated') loggedOut.value = true
     throw problem
   }

@@ -1,4 +1,12 @@
-import type {Failure, Finding} from './types'
+import type {Explanation, Failure, Finding} from './types'
+
+/** Explained is anything that has a message. The server adds the explanation to errors, warnings and waits. */
+export interface Explained {
+  message?: string | undefined
+  explanation?: Explanation | undefined
+}
+
+export const headlineOf = (of: Explained | undefined): string => of?.explanation?.headline ?? of?.message ?? ''
 
 /** Problem is an answer of the API that is not a success, or none at all (status 0). */
 export class Problem extends Error {
@@ -7,6 +15,7 @@ export class Problem extends Error {
     readonly code: string,
     message: string,
     readonly details: Finding[] = [],
+    readonly explanation?: Explanation,
   ) {
     super(message)
   }
@@ -20,7 +29,7 @@ export class Problem extends Error {
 export async function problemOf(answer: Response): Promise<Problem> {
   try {
     const body: Partial<Failure> = await answer.json()
-    return new Problem(answer.status, body.code ?? '', body.detail ?? answer.statusText, body.problems ?? [])
+    return new Problem(answer.status, body.code ?? '', body.detail ?? answer.statusText, body.problems ?? [], body.explanation)
   } catch {
     if ([502, 503, 504].includes(answer.status)) return problemFrom(answer) // of a proxy that reaches no replica
     return new Problem(answer.status, '', `the server answered ${answer.status} ${answer.statusText}`)

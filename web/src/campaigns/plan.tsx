@@ -3,6 +3,7 @@ import type {CampaignPlan, CampaignStage, Plan} from '../api/types'
 import {pathOf} from '../clusters/links'
 import {count} from '../data/runs'
 import {pairs} from '../ui/facts'
+import {Message} from '../ui/message'
 import {Table} from '../ui/table'
 
 /** taken is how many clusters get a run. */
@@ -31,7 +32,7 @@ export function CampaignPlanView({plan, campaign, children}: {plan: Plan; campai
           ? 'These nodes fit now. At its turn, each of these clusters takes those that fit then. The first failure ends the campaign.'
           : 'The plan uses the labels that the clusters have now, and assumes that every run succeeds.'}
       </p>
-      {[plan.error, ...(plan.warnings ?? [])].map((one, i) => one && <p key={i} class="warning">{one.message}</p>)}
+      {[plan.error, ...(plan.warnings ?? [])].map((one, i) => one && <p key={i} class="warning"><Message of={one} /></p>)}
       <LeftOut why="No stage selects" clusters={campaign.unselected} />
       <LeftOut why="Without nodes, and so skipped:" clusters={campaign.without_nodes} />
       <ol class="stages">
@@ -86,7 +87,7 @@ export function PlannedClusters({stage}: {stage: CampaignStage}): JSX.Element {
           stage.clusters.some((one) => one.nodes)
             ? {name: 'Nodes', cell: ({nodes = [], selected = 0}) => nodes.join(', ') + (selected > nodes.length ? ` and ${selected - nodes.length} more` : ''), grows: true}
             : {name: 'Params', cell: (one) => pairs(one.params), wide: true},
-          {name: 'Could it begin now?', cell: (one) => (one.error ? <span class="problem">{one.error.message}</span> : one.waiting ? (one.waiting.message ?? 'no: ' + one.waiting.for) : 'yes'), grows: true},
+          {name: 'Could it begin now?', cell: (one) => (one.error ? <span class="problem"><Message of={one.error} /></span> : one.waiting ? (one.waiting.message ?? 'no: ' + one.waiting.for) : 'yes'), grows: true},
         ]}
       />
     </>

@@ -2,12 +2,12 @@ import type {JSX} from 'preact'
 import {useEffect, useMemo, useState} from 'preact/hooks'
 import type {Plan, Run} from '../api/types'
 import {Live} from '../data/live'
-import {isFinal, sentence, total} from '../data/runs'
+import {isFinal, messageOf, total} from '../data/runs'
 import {StageBar} from '../now/progress'
 import {shownState} from '../run/figures'
 import {followedStage, plannedBatches, useAhead} from '../run/plan'
 import {Fold} from '../ui/fold'
-import {Said} from '../ui/said'
+import {Message} from '../ui/message'
 import {State} from '../ui/state'
 import {Drawing, useKeptUp, usePicture} from './picture'
 
@@ -70,7 +70,7 @@ function Followed({run, again, setNext}: Omit<LineProps, 'id'> & {run: Run}): JS
       <StageBar run={run} />
       <div>
         <Fold>
-          <Said text={sentence(run)} />
+          <Message of={messageOf(run)} />
         </Fold>
       </div>
     </>

@@ -1,3 +1,4 @@
+import {type Explained, headlineOf} from '../api/problem'
 import type {Counts, Run} from '../api/types'
 import {scopeOf} from '../clusters/selector'
 
@@ -49,11 +50,17 @@ export function openStage(run: Run): Run['stages'][number] | undefined {
   return run.stages.findLast((stage) => stage.state === 'RUNNING')
 }
 
-/** sentence says what a run does, or waits for, or how it ended. */
-export function sentence(run: Run): string {
-  if (run.activity === 'FAILING' && run.error?.message) return [run.error.message, run.waiting?.message].filter(Boolean).join('; ')
-  if (run.waiting?.message) return run.waiting.message
-  if (run.error?.message) return run.error.message
+/** messageOf says what a run is doing or waiting for, or how it ended. A failing run leads with its error, and adds its wait. */
+export function messageOf(run: Run): Explained {
+  const {error, waiting} = run
+  if (run.activity === 'FAILING' && error && waiting) {
+    const cause = [...(error.explanation?.cause ?? []), `Now ${headlineOf(waiting)}.`, ...(waiting.explanation?.cause ?? [])]
+    return {message: `${error.message}; ${waiting.message}`, explanation: {...waiting.explanation, headline: headlineOf(error), cause}}
+  }
+  return waiting ?? error ?? {message: progressOf(run)}
+}
+
+function progressOf(run: Run): string {
   if (isFinal(run)) return outcome(run.counts, unitOf(run))
   const stage = openStage(run)
   const main = run.stages.filter(({pass}) => pass === 'main')

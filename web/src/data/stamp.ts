@@ -31,7 +31,7 @@ const serverSpan = /(?<=^|\s)(?:(\d+)h(?=\d+m))?(?:(\d+)m)?(\d+)s(?=$|[\s)]|[,;:
 export const spans = (text: string): string =>
   text.replace(serverSpan, (_, h, m, s) => [+h && h + ' h', +m && m + ' min', +s && s + ' s'].filter(Boolean).join(' ') || '0 s')
 
-const sentences = new Set(['message', 'consequence', 'detail'])
+const sentences = new Set(['message', 'consequence', 'detail', 'headline', 'advice'])
 /** Below these keys is what people or agents wrote. */
 const verbatim = new Set(['args', 'payload', 'attributes', 'approval'])
 /** What is below these keys is edited, or sent back: each of its characters counts. */
@@ -48,7 +48,8 @@ export function restamp<T>(answer: T, inUTC: boolean, isOurs = true): T {
   for (const key of (Array.isArray(answer) ? answer.keys() : Object.keys(answer)) as Iterable<string>) {
     const value = fields[key]
     if (exact.has(key)) continue
-    if (typeof value !== 'string') restamp(value, inUTC, isOurs && !verbatim.has(key))
+    if (isOurs && key === 'cause' && Array.isArray(value)) fields[key] = value.map((message) => restamp({message}, inUTC).message)
+    else if (typeof value !== 'string') restamp(value, inUTC, isOurs && !verbatim.has(key))
     else if (isOurs && sentences.has(key)) fields[key] = spans(withoutCodes(value)).replace(serverTime, (ts) => (Number.isNaN(Date.parse(ts)) ? ts : stamp(ts, inUTC)))
     else if (value.includes('\x1b')) fields[key] = withoutCodes(value)
   }

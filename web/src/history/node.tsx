@@ -5,6 +5,7 @@ import {placeAt} from '../data/history'
 import {usePages} from '../data/pages'
 import {count} from '../data/runs'
 import {CommandLine} from '../ui/command_line'
+import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
 import {State, wordsOf} from '../ui/state'
 import {durationOf, roughly} from './figures'
@@ -34,7 +35,7 @@ export function NodeHistory({cluster, node}: {cluster: string; node: string}): J
               </a>
               <When ts={one.start_ts ?? one.created_ts} />
               <p>{stepsOf(one)}</p>
-              {one.error?.message && <p class="problem">{one.error.message}</p>}
+              {one.error?.message && <p class="problem"><Message of={one.error} /></p>}
               <p class="soft">{[one.requested_by && 'by ' + one.requested_by, one.reason].filter(Boolean).join(': ')}</p>
             </li>
           ))}

@@ -4,12 +4,12 @@ import type {List, Run, RunNode} from '../api/types'
 import {RunLink} from '../campaigns/mark'
 import {pathOf} from '../clusters/links'
 import {useLoaded} from '../data/load'
-import {count, isFinal, needsApproval, needsConfirmation, placeOf, sentence, unitOf} from '../data/runs'
+import {count, isFinal, needsApproval, needsConfirmation, placeOf, messageOf, unitOf} from '../data/runs'
 import {isOwn} from '../data/status'
 import {go} from '../router'
 import {shownState} from '../run/figures'
 import {Fold} from '../ui/fold'
-import {Said} from '../ui/said'
+import {Message} from '../ui/message'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
 import {Ago} from '../ui/time'
@@ -60,8 +60,8 @@ function Why({run, open, needs, named}: {run: Run; open: Run[]; needs: boolean |
         </div>
       )}
       <Fold>
-        <Said text={sentence(run)} />
-        {waiting > 0 && `; ${waiting} of its runs ${waiting === 1 ? 'waits' : 'wait'}`}
+        <Message of={messageOf(run)} />
+        {waiting > 0 && <span class="cause"> {waiting} of its runs {waiting === 1 ? 'waits' : 'wait'}</span>}
       </Fold>
     </>
   )

@@ -1,6 +1,7 @@
 import type {JSX} from 'preact'
 import type {Problem} from '../api/client'
 import type {Param} from '../api/types'
+import {Message} from '../ui/message'
 import {Field} from './field'
 
 /** Refusal is why the server has refused a request. */
@@ -95,7 +96,7 @@ export function Refused({by, params}: {by: Problem; params: Param[]}): JSX.Eleme
   const unsaid = others.filter(({message}) => !by.message.includes(message))
   return (
     <div class="problem" role="alert">
-      {others.length === by.details.length && by.message}
+      {others.length === by.details.length && <Message of={by} />}
       {(others.length === by.details.length ? unsaid : others).map(({line, message}) => (
         <div key={message}>
           {line ? `line ${line}: ` : ''}

@@ -4,11 +4,11 @@ import type {Cancel, Offer, Resume, Retry, Run} from '../api/types'
 import {flagsOf, isVariant, Variant} from '../campaigns/variant'
 import type {Live} from '../data/live'
 import {useLast} from '../data/load'
-import {count, isFinal, placeOf, sentence, unitOf, unwellStates} from '../data/runs'
+import {count, isFinal, placeOf, messageOf, unitOf, unwellStates} from '../data/runs'
 import {useAsked} from '../jump/asked'
 import {go} from '../router'
 import {Confirm} from '../ui/confirm'
-import {Said} from '../ui/said'
+import {Message} from '../ui/message'
 import {State} from '../ui/state'
 import {Approval} from './approval'
 import {mostChosen, type Choice} from './choice'
@@ -138,7 +138,7 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
         [run.campaign ? 'selects from' : 'cluster', <b>{placeOf(run)}</b>],
         ['state', <State of={shownState(run)} />],
         ...(given.stage ? ([['stage', given.stage]] as [string, string][]) : []),
-        ...(offer.override ? ([['blocked by', <Said text={sentence(run)} />]] as [string, JSX.Element][]) : []),
+        ...(offer.override ? ([['blocked by', <Message of={messageOf(run)} />]] as [string, JSX.Element][]) : []),
         ['concerns', !answers(offer) && offer.verb !== 'retry' ? undefined : nodes ? `${concerned}: ${nodes.slice(0, shownNames).join(', ')}${nodes.length > shownNames ? ' …' : ''}` : plannedFor(given, run, fresh.plan ? fresh : ahead) ?? concerned],
       ]}
       consequence={some && given.latest ? withLatest(run, concerned) : given.consequence}

@@ -13,6 +13,7 @@ import {AttemptOutput} from '../output/attempt'
 import {showBatchOf} from '../output/batch'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
+import {Message} from '../ui/message'
 import {Panel} from '../ui/panel'
 import {Problems} from '../ui/problems'
 import {State} from '../ui/state'
@@ -43,7 +44,7 @@ export function NodePanel({live, run, node, close}: {live: Live; run: Run; node:
               <LabelLinks of={n.labels} />
             </p>
           )}
-          {!run.campaign && (n.error?.message ?? stage?.waiting?.message) && <p class={n.error ? 'problem' : undefined}>{n.error?.message ?? stage?.waiting?.message}</p>}
+          {!run.campaign && (n.error?.message ?? stage?.waiting?.message) && <p class={n.error ? 'problem' : undefined}><Message of={n.error ?? stage?.waiting} /></p>}
           <div class="commands">
             {offers.value.value?.items.filter((offer) => !offer.latest).map((offer) => (
               <button key={offer.verb} type="button" class={offer.state ? undefined : 'main'} onClick={() => setChosen(offer)}>

@@ -6,6 +6,7 @@ import {pathOf} from '../clusters/links'
 import {isFinal, needsApproval, needsConfirmation} from '../data/runs'
 import {isOwn} from '../data/status'
 import {Ago} from '../ui/time'
+import {Message} from '../ui/message'
 import {Maintenance} from './maintenance'
 
 /** Notes add to the sentence about a run: what holds it, what has started it, and its maintenance. */
@@ -30,9 +31,9 @@ export function Notes({run}: {run: Run}): JSX.Element {
       )}
       {run.warnings
         ?.filter(({code}) => code === 'ran_differently' || code === 'action_warns')
-        .map(({message}) => (
-          <p key={message} class="warning">
-            {message}
+        .map((warning) => (
+          <p key={warning.message} class="warning">
+            <Message of={warning} />
           </p>
         ))}
       <Hint run={run} />

@@ -4,8 +4,8 @@ import {capital, count, total, unitOf} from '../data/runs'
 import {setQuery} from '../router'
 import {batchesText} from '../start/stage'
 import {Fold} from '../ui/fold'
+import {Message} from '../ui/message'
 import {Bar} from '../ui/progress'
-import {Said} from '../ui/said'
 import {Sign, State} from '../ui/state'
 import {Table} from '../ui/table'
 import {Lasting} from '../ui/time'
@@ -80,7 +80,6 @@ function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'pla
   const groups = (stage.groups ?? []).filter((group) => group.state !== 'IDLE' || group.waiting)
   const failed = failuresOf(stage)
   const parts = [
-    why && !said.includes(why) && why,
     stage.state === 'PENDING' && toCome(run, stage, plan, spec),
     failed > 0 && (!why || said.includes(why)) && `${count(failed, unitOf(run))} failed${stage.accepted_failures ? `, ${stage.accepted_failures} accepted` : stage.state === 'DONE' ? ', which the stage allows' : ''}`,
     stage.resolved && `${count(stage.resolved, unitOf(run))} failed, and accepted as done`,
@@ -88,7 +87,8 @@ function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'pla
   return (
     <>
       <Fold>
-        <Said text={parts.filter(Boolean).join('; ')} />
+        {why && !said.includes(why) && <Message of={stage.waiting ?? stage.error} />}
+        {parts.filter(Boolean).join('; ')}
       </Fold>
       {groups.slice(0, shownGroups).map((group) => (
         <div key={group.key}>
@@ -96,7 +96,7 @@ function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'pla
           {group.batch ? 'batch ' + group.batch : 'no batch yet'}
           {group.state === 'OPEN' && group.size ? ` with ${count(group.size, 'node')}` : ''}
           {group.state === 'CHECKING' && run.state !== 'PAUSED' ? ', health is checked' : ''}
-          {group.waiting?.message && group.waiting.message !== said ? <Said text={`: ${group.waiting.message}`} /> : ''}
+          {group.waiting?.message && group.waiting.message !== said && <Message of={group.waiting} />}
         </div>
       ))}
       {groups.length > shownGroups && <div class="soft">and {groups.length - shownGroups} more groups</div>}

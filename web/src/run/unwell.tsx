@@ -4,6 +4,7 @@ import type {List, Run, RunNode} from '../api/types'
 import {useLoaded} from '../data/load'
 import {capital, count, unitOf, unwellStates} from '../data/runs'
 import {Fold} from '../ui/fold'
+import {Message} from '../ui/message'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
 import {useBoxes, type Choice} from './choice'
@@ -45,7 +46,7 @@ function UnwellNodes({run, number, choice, open, selected}: Props & {number: num
             ...boxes,
             {name: 'State', cell: (node) => <State of={node.state} />},
             {name: capital(unitOf(run)), cell: (node) => <b>{node.node}</b>},
-            {name: 'Why', cell: (node) => <Fold>{node.error?.message}</Fold>, grows: true},
+            {name: 'Why', cell: (node) => <Fold><Message of={node.error} /></Fold>, grows: true},
           ]}
         />
       )}

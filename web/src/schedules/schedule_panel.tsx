@@ -12,6 +12,7 @@ import {Confirm} from '../ui/confirm'
 import {Facts, pairs} from '../ui/facts'
 import {Foreseen} from '../ui/foreseen'
 import {Mark} from '../ui/mark'
+import {Message} from '../ui/message'
 import {Panel} from '../ui/panel'
 import {Problems} from '../ui/problems'
 import {Said} from '../ui/said'
@@ -66,7 +67,7 @@ export function SchedulePanel({schedule, again, close}: Props): JSX.Element {
           columns={[
             {name: 'Due', cell: (result) => <Time ts={result.due_ts} />},
             {name: 'Result', cell: (result) => <Result {...result} />},
-            {name: 'Why', cell: (result) => <Said text={result.reason?.message} />, grows: true},
+            {name: 'Why', cell: (result) => <Message of={result.reason} />, grows: true},
           ]}
         />
       )}

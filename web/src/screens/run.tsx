@@ -6,7 +6,7 @@ import {CampaignTable} from '../campaigns/table'
 import {Scope} from '../clusters/links'
 import {RunPicture} from '../clusters/run_in_picture'
 import {Live} from '../data/live'
-import {placeOf, sentence} from '../data/runs'
+import {placeOf, messageOf} from '../data/runs'
 import {Usually} from '../history/usually'
 import {BatchOutput} from '../output/batch'
 import {query, setQuery} from '../router'
@@ -25,8 +25,8 @@ import {Stages} from '../run/stages'
 import {Unwell} from '../run/unwell'
 import {CopyReport} from '../timeline/report'
 import {Timeline} from '../timeline/timeline'
+import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
-import {Said} from '../ui/said'
 import {lookOf, State} from '../ui/state'
 import {useSubject} from '../ui/title'
 import type {Screen} from './screen'
@@ -71,7 +71,7 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
         <div class={'card run-lead ' + lookOf(shownState(run)).tone}>
           <div class="run-reason">
             <p class="sentence">
-              <State of={shownState(run)} /> <span><Said text={sentence(run)} /></span>
+              <State of={shownState(run)} /> <span><Message of={messageOf(run)} /></span>
             </p>
             <Notes run={run} />
           </div>
@@ -95,7 +95,7 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
             {!run.campaign && <Unwell run={run} choice={choice} open={open} selected={node} />}
             <RunPicture run={run} plan={ahead.plan} open={open} selected={node} />
             {!run.campaign && <Nodes live={live} run={run} stage={stage} plan={ahead.plan} choice={choice} states={states} open={open} selected={node} />}
-            <Stages run={run} said={sentence(run)} shown={stage} plan={ahead.plan} specOf={specOf} />
+            <Stages run={run} said={messageOf(run).message ?? ''} shown={stage} plan={ahead.plan} specOf={specOf} />
             <BatchOutput live={live} run={run} />
             <WhatWillHappen run={run} ahead={ahead} />
           </>

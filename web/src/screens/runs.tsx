@@ -6,7 +6,7 @@ import {RunLink} from '../campaigns/mark'
 import {placeAt} from '../data/history'
 import {useLast} from '../data/load'
 import {usePages} from '../data/pages'
-import {placeOf, sentence} from '../data/runs'
+import {placeOf, messageOf} from '../data/runs'
 import {argsOf, filterInAddress, forAPI, RunFilter, type Filter} from '../history/filter'
 import {When} from '../history/when'
 import {StageBar} from '../now/progress'
@@ -14,8 +14,8 @@ import {StartLink} from '../playbooks/start_link'
 import {go} from '../router'
 import {shownState} from '../run/figures'
 import {CommandLine} from '../ui/command_line'
+import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
-import {Said} from '../ui/said'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
 import {Lasting} from '../ui/time'
@@ -98,10 +98,10 @@ function Place({run, filter}: {run: Run; filter: Filter}): JSX.Element {
 }
 
 function Outcome({run}: {run: Run}): JSX.Element {
-  const text = sentence(run)
+  const text = messageOf(run).message
   return (
     <span class="outcome" title={run.reason ? `${text}\nreason: ${run.reason}` : text}>
-      <span><Said text={text} /></span> {run.reason && <q>{run.reason}</q>}
+      <span><Message of={messageOf(run)} /></span> {run.reason && <q>{run.reason}</q>}
     </span>
   )
 }

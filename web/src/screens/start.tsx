@@ -12,6 +12,7 @@ import {go, query, setQuery} from '../router'
 import {PlanView, touched} from '../start/plan'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
+import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
 import {Said} from '../ui/said'
 import {Time} from '../ui/time'
@@ -239,7 +240,7 @@ function StartDialog({plan, request, lifted: {freeze, rule}, close}: {plan: Plan
         [campaign ? 'selects from' : 'cluster', <b>{scopeOf([request.cluster])}</b>],
         [campaign ? 'campaign' : 'playbook', `${request.playbook} revision ${request.revision}`],
         ['concerns', campaign ? concerned(campaign) : count(touched(plan), 'node')],
-        [rule ? 'blocked by' : 'would wait', plan.would_wait?.message],
+        [rule ? 'blocked by' : 'would wait', plan.would_wait && <Message of={plan.would_wait} />],
       ]}
       consequence={
         rule ? rule.consequence

@@ -2,6 +2,7 @@ import type {ComponentChildren, JSX} from 'preact'
 import type {Plan, PlanStep} from '../api/types'
 import {Rules} from '../clusters/rules'
 import {count} from '../data/runs'
+import {Message} from '../ui/message'
 import {Said} from '../ui/said'
 import {Time} from '../ui/time'
 import {batchesText, PlannedStage} from './stage'
@@ -66,13 +67,13 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
     plan.freeze && `The cluster is frozen by ${plan.freeze.name}${plan.freeze.reason ? ': ' + plan.freeze.reason : ''}.`,
     plan.windows?.opens_ts && 'No window of the playbook is open now: no batch opens before the next window.',
     rules?.windows?.opens_ts && 'No window of the cluster is open now: no batch opens before the next window.',
-    rules?.guard?.holds === false && `The guard of the cluster is not true now: ${rules.guard.error?.message}`,
-    plan.error && plan.error.message,
-    ...(plan.warnings ?? []).map((one) => one.message),
+    rules?.guard?.holds === false && <Message label="The guard of the cluster is not true now: " of={rules.guard.error} />,
+    plan.error && <Message of={plan.error} />,
+    ...(plan.warnings ?? []).map((one) => <Message of={one} />),
     ...(plan.disabled ?? []).map((one) => `${one.node_id} is disabled${one.disabled_by ? ' by ' + one.disabled_by : ''}${one.reason ? ': ' + one.reason : ''}. The run leaves it out.`),
     plan.no_probe?.length && `The health of ${namesOf(plan.no_probe)} is not known: there is no probe.`,
-    ...(plan.undecided ?? []).map((one) => `${one.node}${one.stage ? ` in stage ${one.stage}` : ''}: ${one.error.message}`),
-  ].filter(Boolean) as string[]
+    ...(plan.undecided ?? []).map((one) => <Message label={`Node ${one.node}${one.stage ? ` in stage ${one.stage}` : ''}: `} of={one.error} />),
+  ].filter(Boolean)
   return (
     <>
       {plan.behind && (
@@ -80,9 +81,9 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
           <Said text={`The run ${plan.behind} on this cluster has to end first.`} />
         </p>
       )}
-      {warnings.slice(0, 20).map((text) => (
-        <p key={text} class="warning">
-          <Said text={text} />
+      {warnings.slice(0, 20).map((warning, i) => (
+        <p key={i} class="warning">
+          {warning}
         </p>
       ))}
       {warnings.length > 20 && <p class="warning">and {warnings.length - 20} more</p>}

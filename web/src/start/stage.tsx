@@ -3,6 +3,7 @@ import {useState} from 'preact/hooks'
 import type {PlanStage, PlanStep} from '../api/types'
 import {count} from '../data/runs'
 import {nameOf} from '../run/figures'
+import {Message} from '../ui/message'
 
 type Batch = PlanStage['batches'][number]
 
@@ -31,9 +32,9 @@ export function PlannedStage({stage, begun}: {stage: PlanStage; begun?: boolean}
           {stage.max_failures > 0 && `, at most ${stage.max_failures} may fail`}
         </span>
       </h3>
-      {stage.guard?.holds === false && <p class="warning">Its guard is not true now: {stage.guard.error?.message}</p>}
-      {stage.health?.holds === false && !begun && <p class="warning">Its health check is not true now: {stage.health.error?.message}</p>}
-      {stage.error && <p class="warning">{stage.error.message}</p>}
+      {stage.guard?.holds === false && <p class="warning"><Message label="Its guard is not true now: " of={stage.guard.error} /></p>}
+      {stage.health?.holds === false && !begun && <p class="warning"><Message label="Its health check is not true now: " of={stage.health.error} /></p>}
+      {stage.error && <p class="warning"><Message of={stage.error} /></p>}
       <ol class="planned-steps" aria-label={'Steps of ' + stage.name}>
         {stage.steps.map((step) => (
           <Step key={step.name} step={step} batches={stage.batches} />
@@ -62,7 +63,7 @@ function Step({step, batches}: {step: PlanStep; batches: Batch[]}): JSX.Element 
   const complete = nodes.every(({steps}) => steps.length > 0)
   const only = taken.length === 0 ? 'now on no node' : taken.length <= 3 ? 'now only on ' + taken.map(({node}) => node).join(', ') : `now on ${count(taken.length, 'node')}`
   const notes = [
-    step.when && 'when ' + step.when,
+    step.when && 'if its condition is true',
     complete && taken.length < parts.length && only,
     step.wait_for && `${step.action ? 'then ' : ''}waits for ${step.wait_for}`,
     step.sleep && `sleeps for ${step.sleep}`,
@@ -73,7 +74,7 @@ function Step({step, batches}: {step: PlanStep; batches: Batch[]}): JSX.Element 
     <li>
       <span>{step.name}</span>
       <div>
-        {step.action && <code title={step.action}>{[actionName(step.action), !differ && args[0]].filter(Boolean).join(' ')}</code>} <span class="soft">{notes.filter(Boolean).join('; ')}</span>
+        {step.action && <code title={step.action}>{[actionName(step.action), !differ && args[0]].filter(Boolean).join(' ')}</code>} <span class="soft" title={step.when}>{notes.filter(Boolean).join('; ')}</span>
         {differ && (
           <details>
             <summary>

@@ -5,6 +5,7 @@ import {patience, Sending} from '../api/sending'
 import {CommandLine} from './command_line'
 import {Dialog} from './dialog'
 import {Facts} from './facts'
+import {Message} from './message'
 import {notice} from './notice'
 import {span} from './time'
 
@@ -84,7 +85,7 @@ export function Confirm({title, facts, consequence, action, danger, reason: want
         <CommandLine args={line(reason.trim())} />
         {problem && (
           <p class="problem" role="alert">
-            {problem.passes ? `Given up after ${span(patience)}: ${problem.message}. ${fate()}` : problem.message}
+            {problem.passes ? `Given up after ${span(patience)}: ${problem.message}. ${fate()}` : <Message of={problem} />}
           </p>
         )}
         {command.delay.value && (

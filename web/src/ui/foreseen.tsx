@@ -2,6 +2,7 @@ import type {JSX} from 'preact'
 import {ask} from '../api/client'
 import type {Consequence} from '../api/types'
 import {useLast, useLoaded} from '../data/load'
+import {Message} from './message'
 
 interface Props {
   /** The path of the command, and what is sent with it as far as it matters. */
@@ -18,7 +19,7 @@ export function Foreseen({path, body}: Props): JSX.Element {
   if (problem.passes) return <>The effect of this command is not known: {problem.message}</>
   return (
     <span class="problem">
-      {problem.message}
+      <Message of={problem} />
       {problem.details.map(({line, message}) => (
         <span key={line + message}>
           {line ? `line ${line}: ` : ''}

@@ -10,10 +10,13 @@ import (
 	"strings"
 	"testing"
 
+	goredis "github.com/redis/go-redis/v9"
+
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // once has one attempt of a built-in action, and no rule that would keep it from a node.
@@ -229,9 +232,27 @@ func TestSentinelHasToBeNamedAndAFailedHandOverLeavesNothingPaused(t *testing.T)
 
 	f.AwaitWell()
 	f.AwaitNode(l.servers[2], "may hand its role over", func(n record.Node) bool { return n.Role == record.RolePrimary && n.UnsafeToStop == "" })
+	l.awaitFailoverEnded(2)
 	l.allow(2, "-config|rewrite")
 	f.Apply(once("hand_over"))
 	says(f, 0, "run start once --node redis-3 --yes --wait", "CONFIG REWRITE has failed", "NOPERM")
+}
+
+// awaitFailoverEnded waits until the Sentinel of a new primary could fail over again. At the end of a failover, Sentinel rebuilds its list of
+// replicas, and cannot promote any until it has reconnected to them. The built-in playbooks retry; a single attempt would fail.
+func (l *lab) awaitFailoverEnded(primary int) {
+	wait.For(l, "Sentinel has reconnected to the replicas", func() error {
+		replicas := goredis.NewMapStringStringSliceCmd(l.Context(), "SENTINEL", "REPLICAS", "orders")
+		if err := l.sentinels[primary].Process(l.Context(), replicas); err != nil {
+			return err
+		}
+		for _, replica := range replicas.Val() {
+			if replica["flags"] != "slave" || replica["master-port"] != strconv.Itoa(l.ports[primary]) {
+				return fmt.Errorf("it lists %v", replica)
+			}
+		}
+		return nil
+	})
 }
 
 func TestAClusterKeepsPrioritiesAndKnowsOfServersWithoutAnAgent(t *testing.T) {

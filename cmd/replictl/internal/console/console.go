@@ -154,6 +154,11 @@ func (c *Console) NoteWrapped(text string) {
 	}
 }
 
+// NoteMessage prints a message in its three parts, beside the output.
+func (c *Console) NoteMessage(label string, e *record.Explanation) {
+	c.NoteWrapped(strings.Join(render.Message(label, e), "\n"))
+}
+
 // NoteLines prints lines beside the output.
 func (c *Console) NoteLines(lines []string) {
 	for _, line := range lines {
@@ -173,7 +178,7 @@ func (c *Console) Warn(warnings []record.Error) {
 	for _, w := range warnings {
 		if !slices.Contains(c.warned, w.Message) {
 			c.warned = append(c.warned, w.Message)
-			c.NoteWrapped("warning: " + w.Message)
+			c.NoteMessage("warning: ", w.Explained())
 		}
 	}
 }

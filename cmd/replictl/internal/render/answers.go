@@ -14,10 +14,10 @@ import (
 func Started(run *record.Run, width int) string {
 	out := fmt.Sprintf("run %s of %s revision %d on %s: %s\n", run.ID, run.Playbook.Name, run.Playbook.Revision, Place(run.Cluster), run.State)
 	if run.Error != nil { // it ended at once
-		out += "  " + run.Error.Message + "\n"
+		out += layout.Lines(Message("  ", run.Error.Explained())...)
 	}
 	if !hasBegun(run) && run.Waiting != nil {
-		out += "  " + waitingLine(run) + "\n"
+		out += layout.Lines(waitingLines("  waiting: ", run)...)
 	}
 	if waitsForApproval(run) {
 		out += Suggestions(width, AfterRun(View{Run: *run})...)
@@ -52,7 +52,7 @@ func Question(runID string, w *record.Wait) string {
 func Commanded(run *record.Run) string {
 	out := fmt.Sprintf("run %s of %s on %s: %s\n", run.ID, run.Playbook.Name, Place(run.Cluster), run.State) + layout.Lines(maintenanceLines(run)...)
 	if run.Waiting != nil {
-		out += WaitingText(run.Waiting.Message) + "\n"
+		out += layout.Lines(Message("waiting: ", run.Waiting.Explained())...)
 	}
 	return out
 }

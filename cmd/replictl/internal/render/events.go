@@ -10,10 +10,12 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// EventPrinter prints events, one per line. Untouched nodes that end in the same way share a line.
+// EventPrinter prints events, one per line, with the cause and the advice of an error or a wait indented below.
+// Untouched nodes that end in the same way share a line.
 type EventPrinter struct {
 	To       io.Writer
 	Campaign bool           // its nodes are clusters
+	OneLine  bool           // keep the whole message on the event's line, for scripts
 	kept     []record.Event // events that will share the next line
 }
 
@@ -30,11 +32,18 @@ func (p *EventPrinter) Print(event record.Event) {
 }
 
 func (p *EventPrinter) write(event record.Event) {
-	line := text.Time(event.TS) + "  " + text.EventLine(&event, p.Campaign)
+	if p.OneLine {
+		event.Explanation = nil
+	}
+	line, details := text.EventParts(event, p.Campaign)
+	stamp := text.Time(event.TS) + "  "
 	if event.Actor != "" {
 		line += " (by " + event.Actor + ")"
 	}
-	_, _ = fmt.Fprintln(p.To, layout.Cut(line, maxEventLine))
+	_, _ = fmt.Fprintln(p.To, layout.Cut(stamp+line, maxEventLine))
+	for _, detail := range details {
+		_, _ = fmt.Fprintln(p.To, layout.Cut(strings.Repeat(" ", len(stamp)+2)+layout.OneLine(detail), maxEventLine))
+	}
 }
 
 // maxEventLine is the greatest width of an event's line.

@@ -37,8 +37,8 @@ func LogsOf(node *record.RunNode) []ActionLog {
 	return logs
 }
 
-// Logs shows how actions have ended, with their output.
-func Logs(logs []ActionLog) string {
+// Logs shows how actions have ended, with their output. If wide is set, it also shows their digests.
+func Logs(logs []ActionLog, wide bool) string {
 	w := new(strings.Builder)
 	if len(logs) == 0 {
 		fmt.Fprintln(w, "no action has been started")
@@ -56,7 +56,7 @@ func Logs(logs []ActionLog) string {
 			line += ": " + layout.OneLine(log.Error.Message)
 		}
 		fmt.Fprintln(w, line)
-		if digest := text.Digest(log.Digest); digest != "" {
+		if digest := text.Digest(log.Digest); digest != "" && wide {
 			fmt.Fprintln(w, "  digest: "+digest)
 		}
 		if followed(logs, i) {

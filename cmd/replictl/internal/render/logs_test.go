@@ -16,7 +16,7 @@ func TestTheLogsSayThatAnEarlierAttemptKeepsNoOutput(t *testing.T) {
 			Data: record.Document{"exit_code": int64(3)}}},
 		{Node: "a", Stage: "s", Step: "one", Attempt: 2, State: record.ActionDone},
 		{Node: "a", Stage: "s", Step: "two", Attempt: 1, State: record.ActionDone, Stdout: "x\n"},
-	})
+	}, false)
 	want := "a  s/one  attempt 1  FAILED: exit code 3: \"no\"\n  its output is not kept: attempt 2 followed\n" +
 		"a  s/one  attempt 2  DONE\na  s/two  attempt 1  DONE\n  stdout:\n    x\n"
 	if out != want {
@@ -28,7 +28,7 @@ func TestLogsNodesAndThePictureShowDigests(t *testing.T) {
 	node := record.RunNode{Node: "a", Actions: []record.Action{{Digest: record.Digest{Action: "77ab", Program: "3fa9"}}, {}}}
 	run := record.Run{Warnings: []record.Error{{Code: record.CodeRanDifferently, Message: "they differ"}}}
 	for want, got := range map[string]string{
-		"\n  digest: program 3fa9, action 77ab\n": Logs(LogsOf(&node)),
+		"\n  digest: program 3fa9, action 77ab\n": Logs(LogsOf(&node), true),
 		" 3fa9\n":              RunNodes([]record.RunNode{node}, &run)(layout.Style{}),
 		"warning: they differ": strings.Join(Picture(View{Run: run}, PlainWidth, MaxReasonLines, time.Now()), "\n"),
 	} {

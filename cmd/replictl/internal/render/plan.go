@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,6 +25,33 @@ func Plan(plan *record.Plan, width int) string {
 		lines = append(lines, layout.Wrap(line, width, layout.Unbounded)...)
 	}
 	return layout.Lines(lines...)
+}
+
+// WithoutBuiltinConditions hides the expressions in the plan of a built-in playbook, which the user has not written.
+// Conditional steps then run "when needed", and the checks of a guard appear by name.
+func WithoutBuiltinConditions(plan record.Plan) *record.Plan {
+	if !record.IsBuiltin(plan.Playbook.Name) {
+		return &plan
+	}
+	plan.Stages = slices.Clone(plan.Stages)
+	for i := range plan.Stages {
+		steps := slices.Clone(plan.Stages[i].Steps)
+		for j := range steps {
+			if steps[j].When != "" {
+				steps[j].When = "needed"
+			}
+		}
+		plan.Stages[i].Steps = steps
+		if guard := plan.Stages[i].Guard; guard != nil {
+			byName := *guard
+			byName.Checks = nil
+			for _, check := range guard.Checks {
+				byName.Checks = append(byName.Checks, record.PlanCheck{Check: cmp.Or(check.Name, check.Check)})
+			}
+			plan.Stages[i].Guard = &byName
+		}
+	}
+	return &plan
 }
 
 // planLines returns the lines of a plan. It fits tables to width, and leaves other lines unwrapped.
@@ -57,7 +85,7 @@ func planLines(plan *record.Plan, width int) []string {
 		add("queue: it would wait for run %s, which is in the way now", plan.Behind)
 	}
 	if plan.WouldWait != nil {
-		add("would wait now: %s", plan.WouldWait.Message)
+		lines = append(lines, Message("would wait now: ", plan.WouldWait.Explained())...)
 	}
 	if f := plan.Freeze; f != nil {
 		line := "freeze: the start would be refused now: " + f.Name
@@ -81,7 +109,7 @@ func planLines(plan *record.Plan, width int) []string {
 		add("together: nothing stops between the stages %s", strings.Join(stages, ", "))
 	}
 	for i := range plan.Warnings {
-		add("warning: %s", errorLine(&plan.Warnings[i]))
+		lines = append(lines, Message("warning: ", plan.Warnings[i].Explained())...)
 	}
 	lines = append(lines, planMaintenanceLines(plan.Maintenance)...)
 	for i := range plan.Stages {
@@ -93,7 +121,7 @@ func planLines(plan *record.Plan, width int) []string {
 	lines = append(lines, planNodeLines(plan)...)
 	if plan.Error != nil {
 		add("")
-		add("error: %s", errorLine(plan.Error))
+		lines = append(lines, Message("error: ", plan.Error.Explained())...)
 	}
 	return lines
 }
@@ -193,7 +221,7 @@ func ruleLines(rules *record.PlanRules) []string {
 		lines = append(lines, "  unavailable: at most "+text.Plural(rules.MaxUnavailable, "node"))
 	}
 	if rules.Guard != nil {
-		lines = append(lines, "  guard before each batch: "+guardLine(rules.Guard))
+		lines = append(lines, guardLines(rules.Guard)...)
 	}
 	return lines
 }

@@ -46,7 +46,7 @@ func planStageLines(st *record.PlanStage, width int) []string {
 		add("pick: %s", pickLine(st))
 	}
 	if st.Guard != nil {
-		add("guard before each batch: %s", guardLine(st.Guard))
+		lines = append(lines, guardLines(st.Guard)...)
 	}
 	if st.MaxUnavailable > 0 {
 		add("unavailable: a batch opens only where it leaves at most %s of the cluster out", text.Plural(st.MaxUnavailable, "node"))
@@ -65,7 +65,7 @@ func planStageLines(st *record.PlanStage, width int) []string {
 		add("step %s", planStepLine(st, &st.Steps[i]))
 	}
 	if st.Health != nil {
-		add("gate after each batch: %s", gateLine(st.Health))
+		lines = append(lines, gateLines(st.Health)...)
 	}
 	if st.BatchPause != "" {
 		add("pause between batches: %s", st.BatchPause)
@@ -80,7 +80,7 @@ func planStageLines(st *record.PlanStage, width int) []string {
 		add("%s cannot be decided about now: if that stays so, the run stops here (%s)", text.Plural(st.Undecided, "node"), st.OnFailure)
 	}
 	if st.Error != nil {
-		add("error: %s", errorLine(st.Error))
+		lines = append(lines, Message("  error: ", st.Error.Explained())...)
 	}
 	return append(lines, planBatchLines(st, width)...)
 }
@@ -229,16 +229,16 @@ func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
 	return line
 }
 
-// guardLine describes a guard, and says whether it holds now.
-func guardLine(g *record.PlanGuard) string {
-	line := checksLine(g.Checks) + " within " + g.Timeout + " (else " + g.OnTimeout + ")"
+// guardLines describes a guard, and says whether it is true now.
+func guardLines(g *record.PlanGuard) []string {
+	line := "  guard before each batch: " + checksLine(g.Checks) + " within " + g.Timeout + " (else " + g.OnTimeout + ")"
 	switch {
 	case g.Holds == nil:
-		return line + "; known at run time"
+		return []string{line + "; known at run time"}
 	case *g.Holds:
-		return line + "; it is true now"
+		return []string{line + "; it is true now"}
 	}
-	return line + "; it is not true now, so the run would wait: " + errorLine(g.Error)
+	return append([]string{line}, Message("    not true now, so the run would wait: ", g.Error.Explained())...)
 }
 
 func checksLine(list []record.PlanCheck) string {
@@ -252,20 +252,20 @@ func checksLine(list []record.PlanCheck) string {
 	return strings.Join(checks, "; ")
 }
 
-func gateLine(health *record.PlanHealth) string {
+func gateLines(health *record.PlanHealth) []string {
 	line := "the nodes are HEALTHY"
 	if len(health.Checks) > 0 {
 		line = checksLine(health.Checks)
 	}
-	line += " within " + health.Timeout
+	line = "  gate after each batch: " + line + " within " + health.Timeout
 	if health.Settle != "" || len(health.LaterSettles) > 0 {
 		line += ", and stay so for " + strings.Join(append([]string{cmp.Or(health.Settle, "0s")}, health.LaterSettles...), ", then ")
 	}
 	switch {
 	case health.Holds == nil:
-		return line
+		return []string{line}
 	case *health.Holds:
-		return line + "; it is true now"
+		return []string{line + "; it is true now"}
 	}
-	return line + "; it is not true now: " + errorLine(health.Error)
+	return append([]string{line}, Message("    not true now: ", health.Error.Explained())...)
 }

@@ -14,7 +14,7 @@ func unwellLines(v View) []string {
 	lines := []string{""}
 	for _, nodes := range [][]record.RunNode{v.Unwell, v.Resolved} {
 		for i := range nodes {
-			lines = append(lines, fmt.Sprintf("  %s %s: %s", nodes[i].Node, nodes[i].State, nodeReason(&nodes[i])))
+			lines = append(lines, Message(fmt.Sprintf("  %s %s: ", nodes[i].Node, nodes[i].State), explainNode(&nodes[i]))...)
 		}
 	}
 	total, states := 0, []string{}
@@ -28,6 +28,14 @@ func unwellLines(v View) []string {
 		lines = append(lines, fmt.Sprintf("  and %d more: replictl run nodes %s --state %s", more, v.Run.ID, strings.Join(states, ",")))
 	}
 	return lines
+}
+
+// explainNode says why a node is in its state. Only the error of a node that has ended has three parts.
+func explainNode(node *record.RunNode) *record.Explanation {
+	if node.State.Final() && node.State != record.NodeDone && node.Error != nil {
+		return node.Error.Explained()
+	}
+	return &record.Explanation{Headline: nodeReason(node)}
 }
 
 // gateReasons says why each node is not healthy yet. It covers only the nodes that the run's open health gates name.

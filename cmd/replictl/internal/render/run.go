@@ -101,11 +101,11 @@ func headLines(v View, now time.Time) []string {
 		lines = append(lines, "reason: "+run.Reason)
 	}
 	if run.Error != nil {
-		lines = append(lines, "error: "+headError(v))
+		lines = append(lines, Message("error: ", headError(v))...)
 	}
 	for _, w := range run.Warnings {
 		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns { // the start has shown the others
-			lines = append(lines, "warning: "+w.Message)
+			lines = append(lines, Message("warning: ", w.Explained())...)
 		}
 	}
 	lines = append(lines, maintenanceLines(run)...)
@@ -118,7 +118,7 @@ func headLines(v View, now time.Time) []string {
 	if v.StreamWaits != "" {
 		lines = append(lines, WaitingText(v.StreamWaits))
 	} else if run.Waiting != nil {
-		lines = append(lines, waitingLine(run))
+		lines = append(lines, waitingLines("waiting: ", run)...)
 	}
 	if v.Lost != nil {
 		lines = append(lines, "connection lost, connecting again: "+v.Lost.Error())
@@ -126,29 +126,13 @@ func headLines(v View, now time.Time) []string {
 	return lines
 }
 
-// headError returns the run's error, without the reasons that the lines of its nodes show below.
-func headError(v View) string {
-	message := v.Run.Error.Message
+// headError returns the run's error, without the causes that the lines of its nodes show below.
+func headError(v View) *record.Explanation {
+	explained := v.Run.Error.Explained()
 	for i := range v.Unwell {
-		message = withoutReason(message, v.Unwell[i].Node, nodeReason(&v.Unwell[i]))
+		explained = withoutRepeats(explained, explainNode(&v.Unwell[i]), "Node "+v.Unwell[i].Node+": ")
 	}
-	return message
-}
-
-// withoutReason removes a node's reason from message: "node (reason)" becomes "node". The reason may have grown since message was made.
-func withoutReason(message, node, reason string) string {
-	before, rest, found := strings.Cut(message, node+" (")
-	if !found {
-		return message
-	}
-	same := 0
-	for same < min(len(rest), len(reason)) && rest[same] == reason[same] {
-		same++
-	}
-	if same == 0 || same == len(rest) || rest[same] != ')' || same < len(reason) && reason[same] != ';' {
-		return message
-	}
-	return before + node + rest[same+1:]
+	return explained
 }
 
 // rollbackLine says how far the rollback of a run has got, or how it ended.
@@ -176,13 +160,13 @@ func commandLine(c *record.LastCommand) string {
 	return line + " at " + text.Time(c.TS) + optional(": ", c.Reason)
 }
 
-// waitingLine says what a run waits for. It leaves out the run's error, which has a line of its own.
-func waitingLine(run *record.Run) string {
-	message := run.Waiting.Message
+// waitingLines says what a run waits for. It leaves out the run's error, which has lines of its own.
+func waitingLines(label string, run *record.Run) []string {
+	explained := run.Waiting.Explained()
 	if run.Error != nil {
-		message = strings.TrimSuffix(message, ": "+run.Error.Message)
+		explained = withoutRepeats(explained, run.Error.Explained(), "")
 	}
-	return layout.OneLine(text.Waiting(message, run.Waiting.Until))
+	return Message(label, explained)
 }
 
 // WaitingText returns the line for the message of a wait. An empty message means that the run continues.
@@ -222,7 +206,7 @@ func age(run *record.Run, now time.Time) string {
 func Summary(run record.Run) string {
 	line := fmt.Sprintf("run %s %s%s: %s", run.ID, run.State, age(&run, run.UpdateTS), counts(run.Counts))
 	if run.Error != nil {
-		line += ": " + run.Error.Message
+		line += ": " + run.Error.Explained().Headline
 	}
 	return layout.OneLine(line)
 }

@@ -2,6 +2,7 @@ package render
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/replicante-io/playbooks/tests/golden"
+	"github.com/replicante-io/playbooks/text"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/record"
@@ -241,15 +243,24 @@ func TestANodeThatIsDoneHasNoReason(t *testing.T) {
 }
 
 func TestAReasonThatIsShownBelowIsNotRepeatedInTheError(t *testing.T) {
-	for _, c := range []struct{ message, reason, want string }{
-		{"1 of 2 nodes failed: a (no answer); max is 0", "no answer", "1 of 2 nodes failed: a; max is 0"},
-		{"1 of 2 nodes failed: a (no answer); max is 0", "no answer; resolved FAILED by ann: x", "1 of 2 nodes failed: a; max is 0"},
-		{"1 of 2 nodes failed: a (no answer (x)); max is 0", "no answer (x)", "1 of 2 nodes failed: a; max is 0"},
-		{"1 of 2 nodes failed: a (no answer); max is 0", "resolved DONE by ann", "1 of 2 nodes failed: a (no answer); max is 0"},
-		{"1 of 2 nodes failed: a (no answer); max is 0", "", "1 of 2 nodes failed: a (no answer); max is 0"},
+	exit := map[string]any{"step": "stop", "exit_code": int64(3), "last_stderr_line": "disk full"}
+	run := record.Run{State: record.RunFailed, Error: text.ForError(&record.Error{Code: record.CodeMaxFailures, Data: record.Document{
+		"stage": "s", "failed": int64(1), "nodes": int64(2),
+		"named": []any{map[string]any{"node": "a", "error": map[string]any{"code": record.CodeExit, "data": exit}}}}})}
+	grown := maps.Clone(exit)
+	grown["always_left"] = []any{"start"}
+	for name, ofNode := range map[string]*record.Error{
+		"the same reason":         {Code: record.CodeExit, Data: exit},
+		"a reason that has grown": {Code: record.CodeExit, Data: grown},
+		"another reason":          {Code: record.CauseResolved},
+		"no reason":               nil,
 	} {
-		if got := withoutReason(c.message, "a", c.reason); got != c.want {
-			t.Errorf("%q with %q: %q", c.message, c.reason, got)
+		view := View{Run: run, Unwell: []record.RunNode{{Node: "a", State: record.NodeFailed, Error: text.ForError(ofNode)}}}
+		picture := strings.Join(Picture(view, PlainWidth, MaxReasonLines, started), "\n")
+		for _, part := range []string{"error: 1 of 2 nodes failed in stage s\n", "exit code 3", "disk full", "Read the step's output", "allows no failure"} {
+			if strings.Count(picture, part) != 1 {
+				t.Errorf("the node has %s: want %q once; got\n%s", name, part, picture)
+			}
 		}
 	}
 }

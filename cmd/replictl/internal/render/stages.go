@@ -92,8 +92,10 @@ func stageErrorLines(run *record.Run) []string {
 			if i < retried {
 				when = "before the retry, "
 			}
-			message := strings.TrimPrefix(stage.Error.Message, "stage "+stage.Name+": ")
-			lines = append(lines, "  "+when+"stage "+stageName(stage)+": "+message)
+			explained := *stage.Error.Explained()
+			explained.Headline = strings.TrimSuffix(explained.Headline, " in stage "+stage.Name)
+			explained.Advice = "" // the run has moved on
+			lines = append(lines, Message("  "+when+"stage "+stageName(stage)+": ", &explained)...)
 		}
 	}
 	return lines

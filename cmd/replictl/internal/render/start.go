@@ -145,7 +145,7 @@ func (s *Start) OfCampaign(plan *record.Plan) (lines []string) {
 		add("left out:  %s", text.List(out))
 	}
 	for i := range plan.Warnings {
-		add("warning:   %s", plan.Warnings[i].Message)
+		lines = append(lines, Message("warning:   ", plan.Warnings[i].Explained())...)
 	}
 	if s.OverrideFreeze {
 		add("freezes:   are overridden in all these clusters")

@@ -1,0 +1,36 @@
+package render
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Message returns the lines of a message: the label with the headline, then the cause and the advice, indented below the label.
+func Message(label string, e *record.Explanation) []string {
+	indent := label[:len(label)-len(strings.TrimLeft(label, " "))] + "  "
+	lines := []string{label + layout.OneLine(e.Headline)}
+	for _, detail := range e.Details() {
+		lines = append(lines, indent+layout.OneLine(detail))
+	}
+	return lines
+}
+
+// withoutRepeats returns e without the sentences that another message on the same screen already shows.
+// In e, the other message's headline may be a cause, after the given label.
+func withoutRepeats(e, other *record.Explanation, label string) *record.Explanation {
+	rest := *e
+	at := slices.IndexFunc(e.Cause, func(line string) bool { return strings.EqualFold(line, label+other.Headline+".") })
+	if at < 0 {
+		return e
+	}
+	end := at + 1
+	for end < len(e.Cause) && slices.Contains(other.Cause, e.Cause[end]) {
+		end++
+	}
+	rest.Cause = slices.Concat(e.Cause[:at], e.Cause[end:])
+	rest.Advice = strings.TrimSpace(strings.TrimPrefix(e.Advice, other.Advice))
+	return &rest
+}

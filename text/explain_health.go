@@ -1,0 +1,152 @@
+package text
+
+import (
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const repairAndRetry = "Check the datastore's log on the node, fix the cause, and retry."
+
+// healthExplainers word health checks, guards and other expressions. They show the values that an expression read, but not its source.
+func healthExplainers() map[string]explainer {
+	return map[string]explainer{
+		record.CodeHealthTimeout: explainHealthTimeout,
+		record.CodeHealthLost: func(v values) draft {
+			if restartedWell(v) {
+				return v.headline("the node keeps restarting").cause("It passed stage {stage}, then restarted and did not settle within {timeout}.").
+					advice(repairAndRetry)
+			}
+			return v.headline("the node did not stay healthy").cause("It passed stage {stage}, and was then {status} for longer than {timeout}.").
+				reported("status_reason").defaultAdvice(repairAndRetry)
+		},
+		record.CodeNoEffect: func(v values) draft {
+			return v.headline("step {step} did not take effect within {timeout}").cause(sentence(missingEffectClause(v))).
+				causeLines(v.inner("why").lines("")...).advice("Check the node. If it only needs more time, raise the step's timeout.")
+		},
+		record.CodeCannotObserve: func(v values) draft {
+			d := v.headline("step {step} was not started").cause("The step waits for a {wait_for}, but the node does not report the {fact} that would show it.")
+			return d.advice(when(v.text("fact") == "boot_id", "Upgrade the agent.")).defaultAdvice("Add {fact} to the probe.")
+		},
+		record.CodeGuardTimeout: func(v values) draft {
+			return v.with("Guard", guardOf(v.text("stage"), v)).headline("{Guard} was not true within {timeout}").
+				causeLines(v.inner("why").lines("")...).advice("Repair the cluster, or correct the guard.", afterTimeout(v))
+		},
+		record.CodeExpression:  func(v values) draft { return explainUndecided(v).advice("Correct the expression.") },
+		record.CodeFactsAbsent: func(v values) draft { return explainUndecided(v).advice(supplyFact) },
+		record.CodeUndecidable: func(v values) draft { return explainUndecided(v).advice("Repair or disable the node, then retry.") },
+
+		record.CauseCheckFalse: explainFalse,
+		record.CauseStatus:     func(v values) draft { return v.headline("the node is {status}").reported("status_reason") },
+		record.CauseNotInEffect: func(v values) draft {
+			return v.headline("the node is {status}", "the node reports no change").reported("status_reason")
+		},
+		record.CauseNoAnswer:     parts("the agent did not answer in time", "", ""),
+		record.CauseNotRestarted: parts("no restart has been seen yet", "The run waits up to {timeout} for the restart.", ""),
+		record.CauseNotEnded:     parts("the agent has not reported the end of the step", "", ""),
+		record.CauseNotSettled:   parts("the node has not been healthy for long enough", "", ""),
+	}
+}
+
+const supplyFact = "Check that the node's driver or probe reports this fact."
+
+func explainHealthTimeout(v values) draft {
+	d := v.with("Relapses", Plural(v.number("relapses"), "time")).headline(
+		when(v.text("step") == "", "the node did not stay healthy for {settle} within {timeout}"),
+		when(blamesOthers(errorOf(v.object("why"))), "the batch did not pass its health check within {timeout}"),
+		"the node was not healthy within {timeout}")
+	return d.cause("The outcome of step {step} is unknown, so the node's health had to decide.",
+		when(v.number("relapses") > 0, "The node restarted or became unhealthy {Relapses}.")).
+		causedBy(v.inner("why")).defaultAdvice(repairAndRetry)
+}
+
+// explainFalse says which check is false, and which values it read.
+func explainFalse(v values) draft {
+	d := v.with("Readings", readingsText(v)).with("Others", v.list("also_false", "and")).headline("check {part} is false", "the check is false")
+	if len(v.objects("false_for")) == 0 {
+		d = d.cause("Values: {Readings}.").causeLines(statusLines(v)...)
+	}
+	return d.causeLines(v.eachLine("false_for", v.number("false_for_total"), func(node values) []string {
+		return append([]string{sentence("it is false for node " + node.text("node") + optional(", where ", readingsText(node)))}, statusLines(node)...)
+	})...).cause("Other checks that are false: {Others}.")
+}
+
+// explainUndecided says why an expression is neither true nor false.
+func explainUndecided(v values) draft {
+	d := v.with("Decision", decisionText(v)).headline("cannot evaluate {Decision}")
+	switch v.text("what") {
+	case "check":
+		d = v.headline("cannot evaluate check {part}", "cannot evaluate the check")
+	case "when", "wait_for":
+		d = v.headline(`cannot evaluate the "{what}" condition of step {step} on node {node}`, `cannot evaluate the "{what}" condition of step {step}`)
+	}
+	return d.cause("Reason: {error}.").causeLines(statusLines(v)...).causeLines(v.eachLine("undecided_for", 0, statusLines)...).
+		cause("The run waited {waited} for this fact.")
+}
+
+func missingEffectClause(v values) string {
+	switch playbook.Effect(v.text("wait_for")) {
+	case playbook.EffectRestart:
+		return "the datastore has not restarted"
+	case playbook.EffectReboot:
+		return "the machine has not rebooted"
+	}
+	return "the step's wait_for condition is not true"
+}
+
+func explainEffectWait(v values) draft {
+	return v.headline("step {step} has not taken effect on {Nodes} yet").
+		cause(when(v["in_doubt"] == true, "The step was cut off. It counts as done if the machine reboots."), sentence(missingEffectClause(v))).
+		causeLines(v.inner("error").lines("")...).advice("The step times out at {Until}.")
+}
+
+// explainGate words the wait for the health check of a batch.
+func explainGate(v values) draft {
+	const deadline = "The health check times out at {Until}."
+	named := v.objects("named")
+	switch {
+	case v.text("step") != "":
+		return v.headline("the outcome of step {step} on {Nodes} is unknown").causeLines(v.inner("error").lines("")...).
+			advice("The step counts as done if the node becomes healthy.", deadline)
+	case len(named) == 0:
+		return v.headline("the batch has to stay healthy for {settle}", "the batch has to stay healthy").
+			cause("The health check of stage {Stage} is true.").advice(deadline)
+	}
+	total := v.number("unhealthy")
+	for _, item := range named { // an item may stand for several nodes
+		total -= max(1, item.number("nodes")) - 1
+	}
+	d := v.headline("the health check of stage {Stage} is not true yet")
+	if node := named[0].text("node"); total == 1 && node != "" {
+		d = v.with("Node", node).headline("node {Node} is not healthy yet").causeLines(named[0].inner("error").lines("")...)
+	} else {
+		d = d.causeLines(v.eachLine("named", total, nodeErrorLines)...)
+	}
+	return d.causeLines(v.eachLine("also_down", 0, func(node values) []string {
+		return node.sentences("Node {node} passed earlier, and is {status} now.")
+	})...).advice(deadline)
+}
+
+// nodeErrorLines words an item that has a node and its error.
+func nodeErrorLines(item values) []string {
+	if item.object("error") == nil {
+		return item.sentences("Node {node} failed.")
+	}
+	return item.inner("error").lines(optional("Node ", item.text("node")))
+}
+
+// explainRelapse words the wait for nodes that passed a stage and are no longer healthy.
+func explainRelapse(v values) draft {
+	switch {
+	case v["campaign"] == true:
+		return explainWorseWait(v)
+	case restartedWell(v):
+		return v.headline("{Nodes} restarted after passing stage {Stage}").advice("The run waits until {Until} for the node to stay healthy.")
+	}
+	return v.headline("{Nodes} became unhealthy after passing stage {Stage}").causeLines(statusLines(v.with("node", v["Node"]))...).
+		advice("Repair the node if it does not recover by itself.", "It counts as failed at {Until}.")
+}
+
+func explainGuardWait(v values) draft {
+	return v.with("Guard", guardOf(v.text("Stage"), v)).headline("{Guard} is not true").causeLines(v.inner("error").lines("")...).
+		cause(blockedStep).advice("The run continues by itself once the guard is true.", atDeadline(v))
+}

@@ -1,0 +1,99 @@
+package text
+
+import "github.com/replicante-io/playbooks/record"
+
+const releaseCommand = "replictl node release {node} -c {cluster}"
+
+// explainHold says who holds a node, and what to do if the hold does not end.
+func explainHold(h values) draft {
+	const reason, checkAndRelease = `The holder's reason is "{Reason}".`, "Make sure that the work on the node has ended, then release the node."
+	h = h.with("Reason", Shorten(h.text("reason")))
+	if since := h.time("granted_ts"); since != nil {
+		h["Since"] = Time(*since)
+	}
+	switch state, overdue := record.HoldState(h.text("state")), h.text("overdue"); {
+	case overdue == string(record.OverdueUnsettled):
+		return adviseResolve(h.headline("an action of a hold may still be running on node {node}").
+			cause("The hold belongs to {holder}.", reason, "The node's agent is gone or has lost its journal."), h)
+	case state == record.HoldGranted && h.text("replaces") != "":
+		return h.headline("node {node} is out of service for a lost hold").cause("The agent remembers a hold of which the control plane has no record.").
+			advice(checkAndRelease).command(releaseCommand)
+	case state == record.HoldWaiting:
+		return h.headline("node {node} is about to be held by {holder}").cause(reason)
+	case state == record.HoldReleased && overdue == "":
+		return h.headline("node {node} is returning from a hold").cause("{holder} has released the node, but it has not been healthy for long enough.")
+	case state == record.HoldReleased:
+		return h.headline("node {node} has not become healthy after a hold").cause("{holder} has released the node.", reason).
+			advice("Repair the node, or give up the hold.").command("replictl run cancel --kill {run}")
+	}
+	d := h.headline("node {node} is held by {holder}").cause("The hold began at {Since}.", reason)
+	switch h.text("overdue") {
+	case "":
+		return d.cause(when(h["reboot"] == true, "The hold lasts until the machine has rebooted.")).
+			advice("Wait for the holder. If the holder is gone, release the node.").command(releaseCommand + " --force --reason WHY")
+	case string(record.OverdueSilent):
+		d = d.cause("The holder is gone, but its command may still be running.")
+	default:
+		d = d.cause("The hold has expired.")
+	}
+	return d.advice(checkAndRelease).command(releaseCommand)
+}
+
+// adviseResolve replaces the advice by how to write off an unsettled action. Action has its run and its node.
+func adviseResolve(d draft, action values) draft {
+	d.Advice = "Make sure that the action has ended, then resolve the node as FAILED."
+	d.Command, _ = action.fill("replictl run resolve {run} {node} FAILED --reason WHY")
+	return d
+}
+
+// onlyHoldBlocks reports whether the hold in the data of a wait is all that is in the way.
+func onlyHoldBlocks(w *record.Wait) bool {
+	v := values(w.Data)
+	if v.text("code") == record.CauseMaxUnavailable {
+		return v.number("out") == 1 && w.Node == v.hold().text("node")
+	}
+	return w.For == record.WaitQueue || v.text("code") == record.CauseLocked
+}
+
+func explainHoldInTheWay(v values) draft {
+	released := v.text("code") == record.CauseLocked && v.hold().text("state") == string(record.HoldReleased)
+	return explainHold(v.hold()).causeLines(v.sentences(blockedStep)...).
+		cause(when(released, "If the node stays unhealthy, another hold may take it 30s after the release."))
+}
+
+// explainOwnHold words the wait of a hold's own run.
+func explainOwnHold(v values) draft {
+	h := v.hold()
+	switch {
+	case h.text("overdue") != "":
+		return explainHold(h).causeLines(statusLines(v)...)
+	case h.text("state") == string(record.HoldReleased):
+		return v.headline("the hold is released").cause("The agent of node {Node} has to answer next.")
+	}
+	return v.with("Holder", h["holder"]).headline("node {Node} is held by {Holder}").
+		cause(when(h["reboot"] == true, "The hold lasts until the machine has rebooted.")).advice("The hold expires at {Until}.")
+}
+
+func explainWithdrawn(v values) draft {
+	switch v.text("why") {
+	case "silent":
+		return v.headline("the hold was withdrawn").cause("The holder stopped answering before the hold was granted.")
+	case "superseded":
+		return v.headline("another hold has taken over the node").cause("The node did not become healthy after the release.")
+	}
+	return v.headline("the hold was withdrawn").cause("The holder gave up before the hold was granted.")
+}
+
+// explainHeld says why a hold blocks a request.
+func explainHeld(v values) draft {
+	h := v.hold()
+	switch {
+	case v.number("count") > 0:
+		return h.with("Holds", Plural(v.number("count"), "hold")).headline("node {node} already has {Holds}").causedBy(explainHold(h))
+	case v.text("verb") != "release":
+		return v.headline("{verb} is not possible during a hold").causedBy(explainHold(h))
+	case h.text("replaces") != "" || h.text("overdue") == string(record.OverdueUnsettled):
+		return explainHold(h)
+	}
+	return v.headline("only the holder may release a hold").causedBy(explainHold(h))
+}

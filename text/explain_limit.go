@@ -1,0 +1,120 @@
+package text
+
+import (
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const blockedStep = "Step {step} on node {next} is blocked."
+
+// limitExplainers word why the cluster cannot spare a node.
+func limitExplainers() map[string]explainer {
+	return map[string]explainer{
+		record.CauseMaxUnavailable: explainUnavailable,
+		record.CauseCopies: func(v values) draft {
+			return v.with("Shard", shardText(v)).headline("{Shard} cannot spare node {next}", "{Shard} cannot spare a copy").
+				cause("It has {healthy} of {copies} copies healthy and needs {needed}.").causeLines(v.eachLine("named", 0, outLines)...).
+				cause(byClusterRule(v)).advice(repairDown(v))
+		},
+		record.CauseFailover: explainFailover,
+		record.CauseUnsafeToStop: func(v values) draft {
+			return v.headline("node {next} is not safe to stop now").reported("why").defaultAdvice("Fix the cause if it does not pass by itself.")
+		},
+		record.CauseKeyGone: parts("the agent is no longer registered", "", checkAgent),
+		record.CauseLocked:  parts("another run is working on the node", "Run {run} has the node locked for a batch.", ""),
+		record.CodeLimitTimeout: func(v values) draft {
+			return v.headline("stage {stage} could not take a node out of service within {timeout}").causedBy(v.inner("why")).advice(afterTimeout(v))
+		},
+	}
+}
+
+func explainUnavailable(v values) draft {
+	limit := "At most {max_unavailable} of {All} may be out of service."
+	if v["default"] == true && v[clusterRule] != true {
+		limit = "At most {Most} may be down at a time."
+	}
+	v = v.with("All", Plural(v.number("nodes"), "node")).with("Most", Plural(v.number("max_unavailable"), "node")+optional(" of group ", v.text("group")))
+	if named := v.objects("named"); len(named) == 1 && v.number("out") == 1 {
+		v = v.with("Only", named[0]["node"])
+	}
+	return v.headline("no other node may stop while {Only} is out of service", "too many nodes are out of service").
+		causeLines(v.eachLine("named", v.number("out"), outLines)...).cause(limit, byClusterRule(v)).
+		advice(repairDown(v), when(unlimitedText(v) != "" && repairDown(v) != "", `If the steps take nothing out of service, give the stage "health: none".`))
+}
+
+// outLines says why a node counts as out of service.
+func outLines(node values) []string {
+	lines := statusLines(node)
+	if node["disabled"] == true {
+		lines = node.sentences("Node {node} is disabled.")
+	} else if restartedWell(node) {
+		lines = node.sentences("Node {node} has restarted, and has not been healthy for long enough.")
+	}
+	if node["unsettled"] == true {
+		lines = append(lines, node.sentences("An action of run {run} may still be running on node {node}.")...)
+	} else {
+		lines = append(lines, node.sentences("Run {run} is working on node {node}.")...)
+	}
+	if len(lines) == 0 {
+		return node.sentences("Node {node} is out of service.")
+	}
+	return lines
+}
+
+// repairDown advises a repair if a named node is down although no run is working on it.
+func repairDown(v values) string {
+	for _, node := range v.objects("named") {
+		if node.text("status") != "" && !restartedWell(node) && node.text("run") == "" {
+			return "Repair the nodes that are down."
+		}
+	}
+	return ""
+}
+
+func explainFailover(v values) draft {
+	why := "Node {next} stays in service, because the failover needs it."
+	if v.text("next") == v.text("primary") {
+		why = "The run does not start {primary}, because starting a primary before its failover can lose writes."
+	}
+	if at := v.time("goes_on_ts"); at != nil {
+		v = v.with("GoesOn", Time(*at))
+	}
+	return v.with("Shard", shardText(v)).headline("the primary of {Shard} is down and has not failed over").
+		causeLines(statusLines(v.with("node", v["primary"]))...).cause(why).
+		advice("Promote another node if the datastore does not fail over by itself.", "Without a failover, the run goes on at {GoesOn}.")
+}
+
+// explainNodeWait words the wait for a node that is locked or gone, or that the cluster cannot spare.
+func explainNodeWait(v values) draft {
+	switch v.text("code") {
+	case record.CauseLocked:
+		return v.headline("another run is working on node {Node}").cause("Run {run} has the node locked for a batch.").advice(continuesAfterwards)
+	case record.CauseKeyGone, "":
+		return v.headline("the agent of node {Node} is no longer registered").advice(checkAgent, "The node counts as removed at {Until}.")
+	}
+	d := explainError(&record.Error{Code: v.text("code"), Data: record.Document(v)}).cause(blockedStep)
+	if v.text("goes_on_ts") != "" {
+		return d
+	}
+	return d.advice(atDeadline(v)).defaultAdvice("The run continues by itself once that has changed.")
+}
+
+func byClusterRule(v values) string {
+	return when(v[clusterRule] == true, "This is a rule of the cluster.")
+}
+
+// atDeadline returns the template that says what happens if a wait times out.
+func atDeadline(v values) string {
+	if v.text("on_timeout") == "" {
+		return "The run waits until {Until}."
+	}
+	return "If nothing changes, the run " + onTimeoutText(v) + " at {Until}."
+}
+
+// afterTimeout says how to go on after a wait has timed out.
+func afterTimeout(v values) string {
+	if v.text("on_timeout") == string(playbook.TimeoutPause) {
+		return "After a resume, the run waits again."
+	}
+	return "Retry the run when the cluster has recovered."
+}

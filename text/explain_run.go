@@ -1,0 +1,126 @@
+package text
+
+import (
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// runExplainers word why a stage or a run has failed or paused.
+func runExplainers() map[string]explainer {
+	return map[string]explainer{
+		record.CodeCancelled: func(v values) draft {
+			return v.headline("step {step} was cancelled", "cancelled by {actor}", "cancelled").cause("Reason: {reason}.").
+				causeLines(v.inner("before").lines("Before that")...)
+		},
+		record.CodeMaxFailures: func(v values) draft {
+			return withFailures(v.with("Failed", failedCount(v)).headline("{Failed} failed in stage {stage}")).causeLines(sentence(budgetText(v)))
+		},
+		record.CodeNodesFailed: func(v values) draft {
+			return withFailures(v.with("Failed", failedCount(v)).headline("{Failed} failed"))
+		},
+		record.CodePickTooFew: func(v values) draft {
+			return withFailures(v.with("All", Plural(v.number("nodes"), "node")).headline("stage {stage} cannot pick enough nodes").
+				cause("It needs at least {at_least} of its {All}, and can pick {picked}."))
+		},
+		record.CodeNodesLeft: func(v values) draft {
+			return v.with("Left", Plural(v.number("nodes"), "node")).headline("the run ended with {Left} not done").advice("Retry the run to do the rest.")
+		},
+		record.CodeNoTargets: func(v values) draft {
+			d := v.headline("stage {stage} has no target")
+			if v.text("targets") == "" {
+				return d.cause("No node is left in the run.").advice("Check that the cluster's nodes are enabled and their agents are running.")
+			}
+			return d.cause("No remaining node matches the stage's targets.").advice("Compare the targets with the roles and attributes of the nodes.")
+		},
+		record.CodeNoCopies: parts("stage {stage} cannot count copies", "It sets min_healthy_copies, but no node reports shards.",
+			"Add shards to the probes, or remove min_healthy_copies."),
+		record.CodeRunTimeout: parts("the run has taken longer than its timeout of {timeout}", "", "Resume the run to give it another {timeout}."),
+		record.CodeRestored: parts("the store was restored from a backup", "The run knows nothing of actions and commands that came after the backup.",
+			"Check its nodes, then resume or cancel the run."),
+		record.CodeApprovalRejected: func(v values) draft {
+			return v.with("What", approvalOf(v)).headline("{What} was rejected by {actor}", "{What} was rejected").cause("Reason: {reason}.")
+		},
+		record.CodeApprovalTimeout: func(v values) draft {
+			return v.with("What", approvalOf(v)).with("Approved", approvedText(v)).headline("nobody {Approved} {What} within {timeout}").
+				advice("Start a new run if the work is still needed.")
+		},
+		record.CodeNodeAdded: func(v values) draft {
+			return v.headline("node {node} appeared during the run").cause("The playbook sets membership.added to {policy}.").
+				advice(when(v.text("policy") == "pause", "Resume the run to include the node.")).defaultAdvice("Start a new run to include the node.")
+		},
+		record.CodeNodeRemoved: func(v values) draft {
+			return v.headline("node {node} is gone").cause("The playbook sets membership.removed to {policy}.").
+				advice(when(v.text("policy") == "pause", "Resume the run to continue without the node.")).defaultAdvice(checkAgent)
+		},
+		record.CodeHoldWithdrawn: explainWithdrawn,
+
+		record.CodeMaintenanceFailed: func(v values) draft {
+			return v.headline("maintenance could not begin").causeLines(switchLines(v)...).advice("Fix the cause, then retry.")
+		},
+		record.CodeMaintenanceLeftOn: explainLeftOn,
+		record.CodeMaintenanceTimeout: func(v values) draft {
+			return v.headline("node {node} went down during maintenance").cause("It was not back within {timeout}.").
+				causeLines(v.inner("why").lines("")...).advice("Repair or disable the node.",
+				when(v.text("on_timeout") == string(playbook.TimeoutPause), "A resume enters maintenance even if the node is still down."))
+		},
+	}
+}
+
+// failedCount returns "1 of 3 nodes". After a retry of some nodes, earlier failures count too, so there is no total to compare with.
+func failedCount(v values) string {
+	if v.number("failed") > v.number("nodes") {
+		return Plural(v.number("failed"), "node")
+	}
+	return v.text("failed") + " of " + Plural(v.number("nodes"), "node")
+}
+
+// withFailures adds the errors of the named nodes, and the advice for the first of them.
+func withFailures(d draft) draft {
+	if named := d.data.objects("named"); len(named) > 0 {
+		d = d.adviceText(named[0].inner("error").Advice)
+	}
+	return d.causeLines(d.data.eachLine("named", d.data.number("failed"), nodeErrorLines)...).defaultAdvice("Check the nodes, then retry.")
+}
+
+// switchLines says why an attempt to enter or exit maintenance has failed.
+func switchLines(v values) []string {
+	if v.object("error") == nil {
+		return []string{"Too few nodes can run the maintenance steps."}
+	}
+	return nodeErrorLines(v)
+}
+
+func explainLeftOn(v values) draft {
+	d := v.headline("maintenance may still be on")
+	switch {
+	case v["restored"] == true:
+		return d.cause("The store was restored from a backup.").advice("Resume or retry the run, or " + endByHand + ".")
+	case v.number("rounds") > 0:
+		d = d.cause("The run has given up trying to exit maintenance.").causeLines(switchLines(v)...)
+	default:
+		d = d.cause("An action of maintenance.enter finished after the run had ended.")
+	}
+	return d.causeLines(v.inner("before").lines("Before that")...).advice("Fix the cause and retry the run, or " + endByHand + ".")
+}
+
+func explainMaintenanceWait(v values) draft {
+	var d draft
+	switch state := record.MaintenanceState(v.text("maintenance")); {
+	case state == record.MaintenanceEntering:
+		d = v.headline("maintenance has to begin before the next step")
+	case state == record.MaintenanceExiting && v.number("rounds") > 0:
+		return explainStuck(v)
+	case state == record.MaintenanceExiting:
+		d = v.headline("maintenance has to end first")
+	default:
+		return v.headline("node {Node} went down during maintenance").causeLines(statusLines(v)...).
+			advice("No step starts until the node is repaired or disabled.", atDeadline(v))
+	}
+	return d.cause(when(v.text("wait_for") != "", "The wait_for condition of a maintenance step is not true yet.")).
+		causeLines(v.inner("error").lines("Node " + v.text("node"))...)
+}
+
+func explainStuck(v values) draft {
+	return v.with("Rounds", Plural(v.number("rounds"), "round")).headline("maintenance has not ended after {Rounds}").causeLines(switchLines(v)...).
+		advice("The run keeps trying. Fix the cause, or " + endByHand + ".")
+}

@@ -1,0 +1,157 @@
+package text
+
+import "github.com/replicante-io/playbooks/record"
+
+const continuesAfterwards = "This run continues by itself afterwards."
+
+// waitExplainers has the wording of each wait. Besides the wait's data, an explainer gets the values that waitValues adds.
+var waitExplainers = map[record.WaitReason]explainer{
+	record.WaitQueue:       explainQueue,
+	record.WaitPause:       explainPause,
+	record.WaitApproval:    explainApproval,
+	record.WaitUnsettled:   explainUnsettled,
+	record.WaitAction:      explainActions,
+	record.WaitTogether:    explainTogether,
+	record.WaitGuard:       explainGuardWait,
+	record.WaitGate:        explainGate,
+	record.WaitEffect:      explainEffectWait,
+	record.WaitHealth:      explainRelapse,
+	record.WaitNode:        explainNodeWait,
+	record.WaitMaintenance: explainMaintenanceWait,
+	record.WaitHold:        explainOwnHold,
+	record.WaitCluster:     explainClusterWait,
+	record.WaitChild:       explainChildWait,
+
+	record.WaitSleep: parts("step {step} on {Nodes} sleeps for {sleep}", "", "The run continues at {Until}."),
+	record.WaitAfter: parts("stage {Stage} begins {wait_after} after stage {after}", "", "The campaign continues at {Until}."),
+	record.WaitWindow: func(v values) draft {
+		return v.headline(when(v[clusterRule] == true, "no window of the cluster is open"), "no window of the playbook is open").
+			cause(blockedStep).advice("The run continues at {Until}.")
+	},
+	record.WaitFreeze: func(v values) draft {
+		return v.with("Next", nextText(v)).headline(when(v.text("Stage") != "", "freeze {freeze} blocks {Next}"), "freeze {freeze} blocks the start of the run").
+			cause("Reason: {why}.").advice("The run continues at {Until}.").defaultAdvice("The run waits until the freeze is deleted.")
+	},
+	record.WaitAgent: func(v values) draft {
+		return v.with("Error", v.agentCause()).headline(when(v.number("nodes") > 1, "the agents of {Nodes} do not answer"), "the agent of {Nodes} does not answer").
+			cause("Last error: {Error}.").advice(checkAgent, atDeadline(v))
+	},
+	record.WaitFacts: func(v values) draft { return explainUndecided(v).advice(supplyFact, atDeadline(v)) },
+	record.WaitStep: func(v values) draft {
+		return v.headline("step {step} waits on {Nodes}").reported("why").advice("The step continues by itself afterwards.")
+	},
+	record.WaitRetry: func(v values) draft {
+		failure := explainError(&record.Error{Code: v.text("code"), Data: record.Document(v.object("about").with("step", v["step"]))})
+		return v.with("Next", v.number("attempt")+1).headline("step {step} will be tried again on {Nodes}").
+			causeLines(failure.lines("Attempt " + v.text("attempt"))...).advice("Attempt {Next} of {attempts} starts at {Until}.")
+	},
+	record.WaitLeader: func(v values) draft {
+		if v.text("code") == record.CodeNotStorable {
+			return v.headline("the leader can neither advance nor end the run").cause("The store reports: {error}.").advice(seeNotStorable)
+		}
+		return v.headline("the leader is too old for this run").cause("It cannot read the playbook: {error}.").
+			advice("Upgrade all replicas, or let a newer replica lead.")
+	},
+	record.WaitStore: func(v values) draft {
+		return v.with("Error", Shorten(v.text("error"))).headline("the primary store has not answered since {Since}").cause("Last error: {Error}.").
+			advice("Repair the store. Runs then continue by themselves.")
+	},
+}
+
+// waitValues returns the data of a wait together with its fields. Nodes is a phrase such as "node db-1 and 2 more nodes".
+func waitValues(w *record.Wait) values {
+	v := values(w.Data).with("Node", w.Node)
+	v["Nodes"] = "node " + w.Node + others(v)
+	v["Stage"] = w.Stage
+	v["Since"] = Time(w.Since)
+	if w.Until != nil {
+		v["Until"] = Time(*w.Until)
+	}
+	return v
+}
+
+// explainWait words a wait. The draft is empty for a reason that this version does not know.
+func explainWait(w *record.Wait) draft {
+	explain, v := waitExplainers[w.For], waitValues(w)
+	switch {
+	case explain == nil:
+		return draft{}
+	case v.hold() == nil || w.For == record.WaitHold:
+		return explain(v)
+	case onlyHoldBlocks(w):
+		return explainHoldInTheWay(v)
+	}
+	return explain(v).causedBy(explainHold(v.hold()))
+}
+
+func explainQueue(v values) draft {
+	return v.with("Needs", needsText(v)).headline(when(v["unbroken"] == true, "run {run} must not be interrupted"), "run {run} of the same cluster has to end first").
+		cause(when(v["unbroken"] == true, "That run has the cluster in maintenance, or is in stages that run together."),
+			when(v.text("needs") != "", "That run {Needs}.")).advice(decideAbout(v)).defaultAdvice(continuesAfterwards)
+}
+
+// decideAbout says what a person has to do about another run that is in the way.
+func decideAbout(v values) string {
+	switch record.WaitReason(v.text("needs")) {
+	case record.WaitPause:
+		return "Resume or cancel that run."
+	case record.WaitApproval:
+		return "Approve or reject that run."
+	}
+	return ""
+}
+
+func explainPause(v values) draft {
+	if v.text("Until") != "" {
+		return v.headline("the pause between batches of stage {Stage} ends at {Until}")
+	}
+	left := v.eachLine("named", v.number("nodes"), func(node values) []string {
+		return node.with("Steps", node.list("always_left", "and")).sentences("Steps marked always still have to run on node {node}: {Steps}.")
+	})
+	return v.headline("an operator has to resume or cancel the run").causedBy(v.inner("error")).causeLines(left...).
+		advice(when(len(left) > 0, "The steps marked always run after a resume, or after a cancel without kill."))
+}
+
+func explainApproval(v values) draft {
+	v = v.with("What", approvalOf(values{"stage": v["Stage"]})).with("Then", "rejected")
+	if v.text("on_timeout") == "approve" {
+		v["Then"] = approvedText(v)
+	}
+	return v.headline(when(v["confirmation"] == true, "an operator has to confirm {What}"), "an approver has to approve or reject {What}").
+		cause("{message}").advice("Without a decision, {What} is {Then} at {Until}.")
+}
+
+func explainUnsettled(v values) draft {
+	const advice = "Wait for the agent's report. If you know that the action has ended, resolve the node."
+	switch {
+	case v.number("actions") > 0:
+		return v.with("More", Plural(v.number("actions")-1, "more action")).headline("step {step} may still be running on node {Node}").
+			cause("The run has ended, but the agent has not reported the end of the step.", when(v["cannot_stop"] == true, "This agent cannot stop actions."),
+				when(v.number("actions") > 1, "The same applies to {More}.")).advice(advice)
+	case v.text("run") != "":
+		return v.headline("an action of run {run} may still be running on {Nodes}").
+			advice("If you know that the action has ended, resolve the node in that run.", "This run waits until {Until}.")
+	}
+	return v.headline("step {step} may still be running on {Nodes}").cause("The agent has not reported the end of the step.").advice(advice, atDeadline(v))
+}
+
+// explainActions words the wait for actions in flight, before a run pauses or ends.
+func explainActions(v values) draft {
+	then := record.RunState(v.text("then"))
+	d := v.with("Unstoppable", v.list("cannot_stop", "and")).headline(
+		when(then == record.RunRollingBack, "the run is rolled back once its running actions have ended"),
+		when(then == record.RunPaused, "the run is paused once its running actions have ended"),
+		when(v["kill"] == true, "the run ends {then} once its running actions have been stopped"),
+		"the run ends {then} once its running actions have ended")
+	return d.causeLines(v.eachLine("named", v.number("nodes"), func(action values) []string {
+		return action.sentences("Step {step} is running on node {node}.")
+	})...).cause("The agent of {Unstoppable} cannot stop actions, so they have to end by themselves.").advice("The run waits until {Until} at most.")
+}
+
+func explainTogether(v values) draft {
+	cancelled := v.text("then") == string(record.RunCancelled)
+	return v.with("Stages", v.list("together", "and")).
+		headline(when(cancelled, "the run is cancelled once stage {Stage} has ended"), "the run is paused once stage {Stage} has ended").
+		cause("Stages {Stages} run together, so the run does not stop between them.").
+		advice(when(cancelled, "Their work will not be undone. To end the run now, cancel it with kill."))
+}

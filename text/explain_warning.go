@@ -1,0 +1,103 @@
+package text
+
+import (
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// warningExplainers word the warnings of plans, starts and runs, and the plans that are not complete.
+func warningExplainers() map[string]explainer {
+	const quietHour = "Choose a time at which clients can tolerate that."
+	return map[string]explainer{
+		record.CodeDowntime:         caveat("clients will notice the stop of node {Node}", quietHour),
+		record.CodeNoHandOver:       caveat("node {Node} is left out", "Move the primary's role to another node, then run the playbook on this node."),
+		record.CodeKeepsRole:        caveat("node {Node} would stop as the primary", "Move the primary's role to another node first."),
+		record.CodeSharedReboot:     caveat("the reboot of node {Node} takes other nodes down too", "Make sure that their clusters can spare those nodes."),
+		record.CodeDataLoss:         caveat("node {Node} would lose data", "Fix the cause first."),
+		record.CodeSharedMachine:    caveat("node {Node} is not alone on its machine", "Make sure that the other servers may be interrupted."),
+		record.CodeUnsupported:      caveat("the built-in actions are not safe on node {Node}", "Change the set-up, or use a playbook with your own actions."),
+		record.CodeHidesAptFailures: caveat("the agent of node {Node} hides failures of apt", "Upgrade the agent first."),
+		record.CodeActionWarns:      caveat("a step on node {Node} succeeded with a warning", "Check the node."),
+
+		record.CodeUnseenRole: func(v values) draft {
+			return v.with("Roles", v.list("roles", "and")).headline("no node has the role {role}").
+				cause("The playbook uses that role in {path}.", "The nodes have these roles: {Roles}.").advice("Check the spelling of the role.")
+		},
+		record.CodeUnseenStart: func(v values) draft {
+			return v.with("Names", v.names("nodes", v.number("count"))).headline("stage {stage} may miss a slow restart").
+				cause("No start_id is reported by {Names}.", "If a restart begins more than {settle} after its command, the run moves on too early.").
+				advice("Add start_id to the probe, or wait_for to the step.")
+		},
+		record.CodeNoSpareCopy: func(v values) draft {
+			v = v.with("Shard", shardText(v)).with("More", Plural(v.number("count")-1, "more shard"))
+			return v.headline("{Shard} will be unavailable during stage {stage}").
+				cause("It has no copy to spare (it has {copies} and needs {needs}).", when(v.number("count") > 1, "The same applies to {More}.")).advice(quietHour)
+		},
+		record.CodePrimaryDown: func(v values) draft {
+			return v.with("Names", v.names("nodes", v.number("count"))).headline("a primary is down and has not failed over").
+				cause("No other node has taken over from {Names}.",
+					"The run waits up to {wait} for a failover. Then it works on the primary anyway, which loses the primary's unsaved writes.").
+				advice("Promote another node first.")
+		},
+		record.CodePrimaryFirst: parts("stage {stage} takes the primary {node} before the other nodes", "",
+			`To take the primary last, give the stage order_by: 'node.role == "PRIMARY"'`),
+		record.CodeNodesDiffer: explainNodesDiffer,
+		record.CodeRanDifferently: func(v values) draft {
+			return v.with("Different", differentParts(v)).headline("step {step} of stage {stage} ran {Different}").cause(
+				when(v.text("node") != v.text("other_node"), "Node {node} differs from node {other_node}."),
+				when(v.text("node") == v.text("other_node"), "The action changed between two attempts on node {node}.")).
+				advice("Check that the difference is intended.")
+		},
+		record.CodeOldDefaults: explainOldDefaults,
+		record.CodeNotRetried:  explainNotRetried,
+		record.CodeAlreadyRetried: parts("node {node} is not retried", "Run {run} of revision {revision} was already started on it, and is {state}.",
+			"To do the node once more, start a new run."),
+
+		record.CodePlanTime: parts("the plan is not complete", "Planning reached its time limit of {within}.", "Plan for fewer nodes to see the rest."),
+		record.CodePlanEndless: func(v values) draft {
+			d := v.headline("the plan is not complete").cause("The simulated run did not end after {steps} decisions.", "It was still in stage {stage}.")
+			if w := v.object("wait"); len(w) > 0 {
+				wait := record.Wait{For: record.WaitReason(w.text("for")), Stage: w.text("stage"), Node: w.text("node"), Data: record.Document(w.object("data"))}
+				return d.causedBy(explainWait(&wait))
+			}
+			return d
+		},
+		record.CodePlanUndecided: func(v values) draft {
+			return v.with("Undecided", Plural(v.number("undecided"), "node")).headline("stage {stage} may not find enough nodes").
+				cause("The plan cannot decide about {Undecided} now.", when(v.number("at_least") == 0, "No other node matches."),
+					when(v.number("at_least") > 0, "The stage needs {at_least}, and can pick {picked} of the other nodes.")).
+				advice("Plan again when those nodes report their facts.")
+		},
+	}
+}
+
+// caveat words what the agents of some nodes say about an action. Advice is used unless the agent gives its own.
+func caveat(headline, advice string) explainer {
+	return func(v values) draft {
+		reason := ExplainLine(v.text("why"))
+		v = v.with("Node", v.or("node", v.text("next"))).with("Reason", reason.Headline).with("Others", v.names("others", v.number("count")-1))
+		return v.headline(headline).cause("Reason: {Reason}.", "This also concerns {Others}.").adviceText(reason.Advice).defaultAdvice(advice)
+	}
+}
+
+func explainNodesDiffer(v values) draft {
+	action, different := differingAction(v)
+	variant := "One variant"
+	groups := v.eachLine("groups", v.number("count"), func(group values) []string {
+		line := variant + " is on " + group.names("nodes", group.number("count")) + "."
+		variant = "Another"
+		return []string{line}
+	})
+	return v.with("Different", different).with("Action", action).headline("nodes have {Different} for action {Action}").causeLines(groups...).
+		advice("Make the action the same on all nodes, unless the difference is intended.")
+}
+
+func explainOldDefaults(v values) draft {
+	lacks, _ := v["lacks"].([]any)
+	first := values{"lacks": lacks[:min(len(lacks), maxLacksNamed)]}
+	return v.headline("playbook {playbook} revision {revision} has older, less safe defaults").
+		causeLines(first.eachLine("lacks", int64(len(lacks)), func(lack values) []string { return lack.sentences("In {message}.") })...).
+		advice("To get the current defaults, "+strings.Replace(GetDefaults, "its spec", "the playbook's spec", 1)+".",
+			when(v["pinned"] == true, "Then name the new revision in the schedule."))
+}
