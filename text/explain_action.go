@@ -99,8 +99,13 @@ func explainUnreachable(v values) draft {
 		return v.with("Agent", "agent"+v.agentAt()).headline("the node's address leads to the wrong agent").
 			cause("The {Agent} belongs to node {other_node}.", whetherSent(v)).advice("Correct agent_url in the node's key in etcd.")
 	}
-	return v.with("Error", v.agentCause()).headline("the agent cannot be reached").
+	return v.with("Error", lastError(v)).headline("the agent cannot be reached").
 		cause("Last error: {Error}.", "The run waited {waited} for the agent.").advice(checkAgent)
+}
+
+// lastError returns why an agent does not answer, or "" if only its address is known.
+func lastError(v values) string {
+	return when(v.or("error", v.text("status_reason")) != "", v.agentCause())
 }
 
 func explainTermRefused(v values) draft {

@@ -76,6 +76,9 @@ func explainUndecided(v values) draft {
 	switch v.text("what") {
 	case "check":
 		d = v.headline("cannot evaluate check {part}", "cannot evaluate the check")
+	case "targets", "groups", "order_by":
+		d = v.with("Noun", v.noun()).headline("cannot evaluate {what} of stage {stage} for {Noun} {node}", "cannot evaluate {what} of stage {stage}",
+			"cannot evaluate the stage's {what}")
 	case "when", "wait_for":
 		d = v.headline(`cannot evaluate the "{what}" condition of step {step} on node {node}`, `cannot evaluate the "{what}" condition of step {step}`)
 	}

@@ -33,7 +33,7 @@ var waitExplainers = map[record.WaitReason]explainer{
 			cause("Reason: {why}.").advice("The run continues at {Until}.").defaultAdvice("The run waits until the freeze is deleted.")
 	},
 	record.WaitAgent: func(v values) draft {
-		return v.with("Error", v.agentCause()).headline(when(v.number("nodes") > 1, "the agents of {Nodes} do not answer"), "the agent of {Nodes} does not answer").
+		return v.with("Error", lastError(v)).headline(when(v.number("nodes") > 1, "the agents of {Nodes} do not answer"), "the agent of {Nodes} does not answer").
 			cause("Last error: {Error}.").advice(checkAgent, atDeadline(v))
 	},
 	record.WaitFacts: func(v values) draft { return explainUndecided(v).advice(supplyFact, atDeadline(v)) },
@@ -53,7 +53,8 @@ var waitExplainers = map[record.WaitReason]explainer{
 			advice("Upgrade all replicas, or let a newer replica lead.")
 	},
 	record.WaitStore: func(v values) draft {
-		return v.with("Error", Shorten(v.text("error"))).headline("the primary store has not answered since {Since}").cause("Last error: {Error}.").
+		return v.with("Error", Shorten(v.text("error"))).headline("the primary store does not answer").
+			cause("It has not answered since {Since}.", "Last error: {Error}.").
 			advice("Repair the store. Runs then continue by themselves.")
 	},
 }

@@ -89,7 +89,7 @@ func TestALongErrorFitsTheTerminalOnWhichItIsPrinted(t *testing.T) {
 	for _, draws := range []bool{true, false} {
 		s := d.runAt(t.Context(), console.Terminal{DrawsErr: draws, Size: func() (int, int) { return 60, 30 }}, "run", "start", "restart", "--cluster", "demo")
 		message, _, _ := strings.Cut(s.err, "\n  to see the actions")
-		if s.code != exit.Error || !strings.Contains(message, "no node knows") || strings.Contains(message, "\n") != draws {
+		if s.code != exit.Error || !strings.Contains(message, "No node knows") || (strings.Count(message, "\n") > 2) != draws {
 			t.Errorf("exit %d:\n%s", s.code, s.err)
 		}
 		for _, line := range strings.Split(message, "\n") {

@@ -157,7 +157,7 @@ func (t *tool) runEvents() *cobra.Command {
 				return err
 			}
 			var lines strings.Builder
-			(&render.EventPrinter{To: &lines, Campaign: run.Campaign != nil}).PrintAll(items)
+			(&render.EventPrinter{To: &lines, Campaign: run.Campaign != nil, OneLine: !t.Draws}).PrintAll(items)
 			return t.Show(items, lines.String())
 		})}
 	cmd.Flags().Int64Var(&after, "after", 0, "only the events after this `number`")

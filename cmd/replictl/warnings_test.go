@@ -12,9 +12,9 @@ func TestWhoStartsAPlaybookWithEarlierDefaultsIsToldTheCure(t *testing.T) {
 	d.StoreOld(apitest.Playbook)
 	d.write(d.file, "apiVersion: replicante.io/v1\nkind: Schedule\nmetadata: {name: nightly}\nspec: {playbook: restart, cluster: demo, cron: '0 2 * * *'}\n")
 	d.ok("apply", "-f", d.file)
-	const warning = "warning: playbook restart revision 1 keeps the defaults with which it was applied (stage restart: batches open however many nodes are down; "
+	const warning = "warning: playbook restart revision 1 has older, less safe defaults\n  In stage restart: batches open however many nodes are down."
 	for _, args := range [][]string{{"run", "start", "restart", "--cluster", "demo"}, {"schedule", "list"}} {
-		if s := d.run(args...); s.code != 0 || !strings.HasPrefix(s.err, warning) || strings.Count(s.err, "\n") != 1 {
+		if s := d.run(args...); s.code != 0 || !strings.HasPrefix(s.err, warning) || strings.Count(s.err, "warning: ") != 1 || !strings.Contains(s.err, "To get the current defaults") {
 			t.Errorf("%v: exit %d, beside the output %q", args, s.code, s.err)
 		}
 	}

@@ -80,7 +80,7 @@ func TestThePageAboutAgentsIsTrue(t *testing.T) {
 	wait.ForText(r.t, strings.Repeat("begun\n", before+1), func() string { return r.read(r.begun) })
 	agent.Kill()
 	agent = r.start("agent", r.agent)
-	wait.ForText(r.t, "step backup has an unknown end", func() string { return r.output(last) })
+	wait.ForText(r.t, "the outcome of step backup is unknown", func() string { return r.output(last) })
 	r.release()
 	if now := strings.Count(r.read(r.begun), "begun"); now != before+1 {
 		t.Errorf("a backup began %d times", now-before)

@@ -19,7 +19,7 @@ func TestTheProgramThatIsTooOldForACommandIsNamed(t *testing.T) {
 		}
 	}
 	for _, line := range []string{"node hold node-01", "node invite", "playbook list --builtin"} {
-		fails(line, "is too old for this command; upgrade all replicas")
+		fails(line, "is too old for this command Upgrade all replicas")
 	}
 	for _, line := range []string{"plan builtin.restart", "run start builtin.restart"} {
 		fails(line, "replicore is too old for built-in playbooks")
@@ -29,7 +29,7 @@ func TestTheProgramThatIsTooOldForACommandIsNamed(t *testing.T) {
 	}
 
 	in.upgradeReplicas()
-	fails("run start builtin.restart", "repliagent is too old for built-in actions on node-01 (bfc36b1)")
+	fails("run start builtin.restart", "(bfc36b1) are too old for built-in actions")
 	fails("run start builtin.restrat", "did you mean")
 	for _, agent := range in.Agents {
 		in.replace(agent, in.this)

@@ -47,7 +47,15 @@ export interface Error {
   data?: {
     [k: string]: unknown
   }
+  explanation?: Explanation
   message?: string
+}
+
+export interface Explanation {
+  advice?: string
+  cause?: string[]
+  command?: string
+  headline: string
 }
 
 export interface SecretRef {
@@ -520,6 +528,7 @@ export interface Wait {
   data?: {
     [k: string]: unknown
   }
+  explanation?: Explanation
   for: string
   message?: string
   node?: string
@@ -923,6 +932,7 @@ export interface Event {
   data?: {
     [k: string]: unknown
   }
+  explanation?: Explanation
   finish_ts?: string
   node?: string
   run_id: string
@@ -978,7 +988,7 @@ export interface FailingNode {
   cluster: string
   last: LastFailure
   node: string
-  /** The number of runs in which it failed. */
+  /** The number of runs in which the node failed. */
   runs: number
 }
 
@@ -1004,6 +1014,7 @@ export interface Failure {
   /** Stable, for programs. */
   code: string
   detail: string
+  explanation?: Explanation
   /** Where in the request the problems are. */
   problems?: Problem[]
   status: number
@@ -1080,15 +1091,15 @@ export interface Health {
 }
 
 export interface HoldRequest {
-  /** The node asks for itself, which its cluster has to allow. A node's certificate implies it. */
+  /** The node requests the hold for itself, which requires nodes_may_hold in the cluster's document. Always true if the caller uses a node certificate. */
   by_node?: boolean
-  /** The holder renews the hold until it releases it. If it stops, the hold is overdue. */
+  /** The holder promises to renew the hold until the release. If the renewals stop, the hold becomes overdue. */
   command?: boolean
-  /** When it expires after its grant, such as 2h. By default it is 1h. */
+  /** How long the hold lasts after it is granted, such as 2h. The default is 1h. */
   for?: string
   /** The holder's name. By default it is the caller's. */
   holder?: string
-  /** The run in whose action or hold the caller runs. If that run has the node, no hold is made. */
+  /** The ID of a run, if the caller is running inside that run's action or hold. If that run already has the node, no new hold is created. */
   inside?: string
   override?: string[]
   override_freeze?: boolean
@@ -1140,15 +1151,15 @@ export interface Issued {
 }
 
 export interface JoinAnswer {
-  /** PEM, with those of the authorities above it, the root last. A check has none. */
+  /** The node's certificate chain as PEM, with the root last. It is absent if the request only checks the invitation. */
   certificate?: string
   cluster: string
-  /** Why the node has joined disabled. */
+  /** Why the node was disabled as it joined. */
   disabled?: string
   node: string
   /** This machine has joined with the invitation before. */
   repeated?: boolean
-  /** Of the node, once it has joined and its agent is connected. */
+  /** The node's status, once it has joined and its agent is connected. */
   status?: string
   status_reason?: string
 }
@@ -1158,17 +1169,17 @@ export interface JoinRequest {
   alone?: boolean
   /** The driver of the node's agent. */
   driver?: string
-  /** A value that only this machine can repeat. A request with the same node and machine uses nothing up. */
+  /** A value that only this machine can reproduce. Repeating a request with the same node and machine does not count as another use of the invitation. */
   machine: string
   /**
-   * What identifies the node's datastore.
+   * Values that identify the node's datastore.
    *
    * @maxItems 64
    */
   marks?: string[]
   /** The name that the node wants. An invitation for one node overrides it. */
   node: string
-  /** A certificate request (PKCS #10, DER) for an ECDSA key on P-256. A check needs none. */
+  /** A certificate request (PKCS #10, DER) for an ECDSA key on P-256. It is not needed to check an invitation. */
   request?: string
   token: string
 }
@@ -2012,20 +2023,20 @@ export interface PlanUndecided {
 
 export interface PlaybookStats {
   cancelled: number
-  /** Only runs on this cluster count. */
+  /** If set, the statistics cover only runs on this cluster. */
   cluster?: string
   done: number
   failed: number
   /** The share of the runs that failed, from 0 to 1. */
   failed_share: number
-  /** The nodes that failed in most runs. Those of a campaign are clusters. */
+  /** The nodes that failed in the largest number of runs. For a campaign, these are clusters. */
   nodes: FailingNode[]
   playbook: string
-  /** The runs that the figures are made of, newest first. */
+  /** The runs that the statistics cover, newest first. */
   runs: RunSummary[]
-  /** The steps that failed in most runs. */
+  /** The steps that failed in the largest number of runs. */
   steps: FailingStep[]
-  /** A run had more failed nodes than steps and nodes count. */
+  /** True if steps and nodes are incomplete, because a run had too many failed nodes to count. */
   truncated?: boolean
   usual?: UsualDuration
 }
@@ -2051,7 +2062,7 @@ export interface RunSummary {
 export interface UsualDuration {
   longest_ms: number
   median_ms: number
-  /** The number of runs that count. */
+  /** The number of runs that these durations are based on. */
   runs: number
   shortest_ms: number
 }
@@ -2059,12 +2070,12 @@ export interface UsualDuration {
 export interface ReleaseRequest {
   /** Release somebody else's hold although it is not overdue. It needs a reason. */
   force?: boolean
-  /** As in the request for the hold. */
+  /** The holder's name, as given when the hold was requested. */
   holder?: string
-  /** Release only the hold of this holder, and never an overdue one of another. */
+  /** Release only this holder's own hold, never another holder's overdue hold. */
   own?: boolean
   reason?: string
-  /** The hold. By default it is the holder's, or else the one that has the node. */
+  /** The run ID of the hold to release. The default is the holder's own hold, or else the hold that currently has the node. */
   run_id?: string
 }
 

@@ -1,0 +1,90 @@
+package text
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/golden"
+)
+
+func TestEveryCodeAndWaitHasAHeadlineOfOneClause(t *testing.T) {
+	all := codes(t, "Code")
+	maps.Copy(all, codes(t, "Cause"))
+	delete(all, "CodeBadParams") // these two are lists of problems
+	delete(all, "CodeBadWhere")
+	headlines := map[string]string{}
+	for name, code := range all {
+		headlines[name] = explainRejection(&record.RejectedError{Code: code}).Headline
+	}
+	for name, reason := range constants(t, "../record/wait.go", "Wait") {
+		headlines[name] = explainWait(&record.Wait{For: record.WaitReason(reason)}).Headline
+	}
+	for name, headline := range headlines {
+		if headline == "" || strings.ContainsAny(headline, ":;.{") {
+			t.Errorf("record.%s: want a headline of one clause; got %q", name, headline)
+		}
+	}
+}
+
+// The errors and waits in testdata/samples.jsonl were produced by the engine, in its tests.
+func TestExplanations(t *testing.T) {
+	samples, err := os.ReadFile("testdata/samples.jsonl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all strings.Builder
+	for line := range strings.Lines(string(samples)) {
+		var sample struct {
+			Error *record.Error
+			Wait  *record.Wait
+		}
+		if err := json.Unmarshal([]byte(line), &sample); err != nil {
+			t.Fatal(err)
+		}
+		if sample.Wait != nil {
+			fmt.Fprintf(&all, "wait %s: %s\n", sample.Wait.For, ForWait(sample.Wait).Explanation)
+		} else {
+			fmt.Fprintf(&all, "%s: %s\n", sample.Error.Code, ForError(sample.Error).Explanation)
+		}
+	}
+	golden.Compare(t, "explanations.txt", all.String())
+}
+
+func TestExplanationsShowNoHashesAndNoExpressions(t *testing.T) {
+	const raw = "3fa9c1d2e0b4"
+	data := record.Document{"digest": raw, "other_digest": raw, "check": raw, "expect": raw, "targets": raw, "where": raw,
+		"groups": []any{map[string]any{"digest": raw, "nodes": []any{"a"}}}}
+	for code := range explainers {
+		if got := ForError(&record.Error{Code: code, Data: data}).Explanation.String(); strings.Contains(got, raw) {
+			t.Errorf("%s: want it without %s; got %s", code, raw, got)
+		}
+	}
+}
+
+func TestBracesInDataAreNotTakenForPlaceholders(t *testing.T) {
+	got := ForError(&record.Error{Code: record.CodeFailed, Data: record.Document{"step": "s", "message": "bad {step} {x}; remove {step} first"}})
+	if want := "step s failed\n  The agent reports: bad {step} {x}.\n  Remove {step} first."; got.Explanation.String() != want {
+		t.Errorf("want %q; got %q", want, got.Explanation)
+	}
+}
+
+func TestAdviceIsSplitOffAOneLineError(t *testing.T) {
+	for line, want := range map[string]string{
+		"the disk is full; make room":          "the disk is full\n  Make room.",
+		"no token; run replictl login":         "no token\n  Run replictl login",
+		"it is down; nothing was stopped":      "it is down; nothing was stopped",
+		`it printed "a; run b"; check the log`: "it printed \"a; run b\"\n  Check the log.",
+		"it failed (a; see b)":                 "it failed (a; see b)",
+		"a; add b\nc; add d":                   "a; add b\nc; add d",
+		"":                                     "",
+	} {
+		if got := ExplainLine(line).String(); got != want {
+			t.Errorf("%q: want %q; got %q", line, want, got)
+		}
+	}
+}
