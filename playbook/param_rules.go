@@ -92,7 +92,7 @@ func (w *walk) paramPattern(o *object) *regexp.Regexp {
 	return nil
 }
 
-// paramBound reads min or max. It returns nil if v is wrong.
+// paramBound reads min or max. It returns nil if v is invalid.
 func (w *walk) paramBound(v yamltree.Value, p Param) any {
 	if p.Type != expr.ParamString && p.Type != expr.ParamList {
 		return w.paramValue(v, p)

@@ -64,7 +64,7 @@ func (w *walk) param(v yamltree.Value, names map[string]int) Param {
 	return p
 }
 
-// paramValue reads a value of the param's type, in the form that a run stores. It returns nil if v is wrong.
+// paramValue reads a value of the param's type, in the form that a run stores. It returns nil if v is invalid.
 func (w *walk) paramValue(v yamltree.Value, p Param) any {
 	switch p.Type {
 	case expr.ParamString:

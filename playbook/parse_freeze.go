@@ -103,7 +103,7 @@ func (w *walk) clusterPattern(v yamltree.Value) string {
 	return text
 }
 
-// time reads a time with its offset from UTC. Quotes are optional. It returns nil if v is not given or wrong.
+// time reads a time with its offset from UTC. Quotes are optional. It returns nil if v is missing or invalid.
 func (w *walk) time(v yamltree.Value) *time.Time {
 	if !v.Given() {
 		return nil

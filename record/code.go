@@ -235,7 +235,7 @@ const (
 	// The params are not valid for the playbook: see `problems`. This includes an empty required param, a key without a value, and
 	// an unescaped invisible character.
 	CodeBadParams = "bad_params"
-	// Stopping a node would lose data, as with a Redis primary that has neither persistence nor a replica. If the risk arises
+	// Stopping a node would lose data, as with a standalone Redis server that has persistence switched off. If the risk arises
 	// during a run, the step waits. `--override data_loss` turns the refusal into a warning.
 	// Data: node, why, others (some more nodes), count.
 	CodeDataLoss = "data_loss"

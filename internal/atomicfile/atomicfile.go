@@ -1,5 +1,5 @@
-// Package atomicfile replaces a file in one step. A reader sees the old content or the new, and a loss of power does not undo a write that
-// has returned. If the path is a link, the link is replaced.
+// Package atomicfile replaces files atomically. A reader sees either the old or the new content, and a completed write survives a
+// power failure. If the path is a symbolic link, the link itself is replaced.
 package atomicfile
 
 import (
@@ -10,18 +10,19 @@ import (
 	"path/filepath"
 )
 
-// Write makes or replaces a file. It belongs to the caller, and has the mode whatever the umask is.
+// Write creates or replaces a file. The file is owned by the calling user, and gets the given mode regardless of the umask.
 func Write(path string, content []byte, mode fs.FileMode) error {
 	return WritePrepared(path, content, mode, func(string) error { return nil })
 }
 
-// WritePrepared is Write, but first calls prepare with the path of the draft, for instance to give it an owner.
+// WritePrepared creates or replaces a file. Before the rename, it calls prepare with the path of the temporary file, for example to
+// set the owner.
 func WritePrepared(path string, content []byte, mode fs.FileMode, prepare func(draft string) error) error {
 	draft, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(draft.Name()) // it is gone after the rename
+	defer os.Remove(draft.Name()) // does nothing after a successful rename
 	_, err = draft.Write(content)
 	if err := errors.Join(err, prepare(draft.Name()), draft.Chmod(mode), draft.Sync(), draft.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)

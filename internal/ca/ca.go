@@ -1,5 +1,5 @@
-// Package ca is the built-in certificate authority, for installations that have none of their own: a root, whose key may stay
-// offline, and an issuing key, with which replicas issue short-lived certificates for replicas and agents.
+// Package ca is the built-in certificate authority, for installations that do not have their own. It consists of a root, whose key
+// may stay offline, and an issuing key. Replicas use the issuing key to sign short-lived certificates for replicas and agents.
 package ca
 
 import (
@@ -36,13 +36,13 @@ type Authority struct {
 	key   *ecdsa.PrivateKey
 }
 
-// Subject is what a certificate proves, besides a key.
+// Subject is the identity that a certificate is issued for.
 type Subject struct {
 	// Path is the identity in the installation: /controller/NAME or /node/CLUSTER/NODE. It is stored as spiffe://INSTALLATION/….
 	Path string
-	// Hosts are the host names and addresses under which it is reached.
+	// Hosts lists the subject's host names and IP addresses.
 	Hosts []string
-	// Enrolled is when the machine became the node that Path names: see the function Enrolled. It is zero for a replica.
+	// Enrolled is when the machine enrolled as the node in Path. It is zero for a replica.
 	Enrolled time.Time
 }
 
@@ -97,8 +97,8 @@ func sign(template *x509.Certificate, by *Authority, key *ecdsa.PublicKey) (*x50
 	return x509.ParseCertificate(signed)
 }
 
-// Issue returns a certificate for the key of a request, as PEM, with those of the authorities above it. Nothing but its key is taken
-// from the request: whoever issues decides what subject is.
+// Issue signs a certificate for subject, and returns the full chain as PEM. It takes only the public key from the request, so the
+// requester cannot choose its own identity.
 func (a *Authority) Issue(request *x509.CertificateRequest, subject Subject, life time.Duration, now time.Time) ([]byte, error) {
 	if err := request.CheckSignature(); err != nil {
 		return nil, fmt.Errorf("the certificate request is not signed by its key: %w", err)
@@ -154,7 +154,7 @@ func (a *Authority) IssuePair(subject Subject, life time.Duration, now time.Time
 // Root is the certificate that others have to trust.
 func (a *Authority) Root() *x509.Certificate { return a.chain[len(a.chain)-1] }
 
-// Installation is the name of the installation that the authority is for; "" if it has none.
+// Installation returns the installation name from the authority's certificate, or "" if there is none.
 func (a *Authority) Installation() string {
 	for _, name := range a.chain[0].URIs {
 		if name.Scheme == scheme {
@@ -164,16 +164,16 @@ func (a *Authority) Installation() string {
 	return ""
 }
 
-// Certificate is the authority's own.
+// Certificate returns the authority's own certificate.
 func (a *Authority) Certificate() *x509.Certificate { return a.chain[0] }
 
-// Pin identifies the key of a certificate: the SHA-256 of its public key, 43 characters.
+// Pin returns the SHA-256 of a certificate's public key, as 43 characters of base64.
 func Pin(certificate *x509.Certificate) string {
 	sum := sha256.Sum256(certificate.RawSubjectPublicKeyInfo)
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// NewRequest makes a key, as PEM, and a request for a certificate for it, as DER.
+// NewRequest generates a private key (PEM) and a matching certificate request (DER).
 func NewRequest() (key, request []byte, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -186,7 +186,7 @@ func NewRequest() (key, request []byte, err error) {
 	return key, request, err
 }
 
-// EncodeCertificates is certificates as PEM.
+// EncodeCertificates encodes certificates as PEM.
 func EncodeCertificates(certificates ...*x509.Certificate) []byte {
 	var text []byte
 	for _, c := range certificates {
@@ -203,7 +203,7 @@ func encodeKey(key *ecdsa.PrivateKey) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw}), nil
 }
 
-// ParseCertificates reads the certificates of a PEM file. There is at least one.
+// ParseCertificates parses the certificates in PEM text. It fails if there are none.
 func ParseCertificates(text []byte) ([]*x509.Certificate, error) {
 	var certificates []*x509.Certificate
 	for {

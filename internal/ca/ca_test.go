@@ -26,7 +26,7 @@ func authority(t *testing.T) (root, issuing *ca.Authority) {
 	return root, issuing
 }
 
-// issue makes a pair of files in dir and returns their paths.
+// issue writes a certificate and its key, and returns their paths.
 func issue(t *testing.T, a *ca.Authority, subject ca.Subject) (certificate, key string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -108,7 +108,7 @@ func TestACertificateIsRenewedForItsSubjectAtTwoThirdsOfItsLife(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		root, old := authority(t)
 		certificate, key := issue(t, old, ca.Subject{Path: "/controller/core-1", Hosts: []string{"core-1"}})
-		issuing := must(root.NewIssuing(time.Now())) // replaced meanwhile
+		issuing := must(root.NewIssuing(time.Now())) // the issuing key has been replaced meanwhile
 		before, keyBefore := read(t, certificate), must(os.ReadFile(key))
 		var away atomic.Bool
 		away.Store(true)

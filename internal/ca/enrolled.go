@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// enrolledFormat is how Subject.Enrolled stands in the attribute serialNumber of a certificate's subject. NotBefore cannot serve: it has only
-// seconds, lies some minutes back, and moves with each renewal.
+// enrolledFormat is the format of Subject.Enrolled in the serialNumber attribute of a certificate's subject. NotBefore is not
+// suitable for this time: it has only whole seconds, is backdated by a few minutes, and changes with each renewal.
 const enrolledFormat = "enrolled 2006-01-02T15:04:05.000Z"
 
-// Enrolled returns when a machine got the first certificate of those that have led to c by renewals. For a certificate of another authority
-// or of an earlier version, it returns the start of its validity.
+// Enrolled returns when the certificate's machine enrolled. Renewals preserve this time. For a certificate from another authority
+// or an earlier version, it returns NotBefore.
 func Enrolled(c *x509.Certificate) time.Time {
 	if at, err := time.Parse(enrolledFormat, c.Subject.SerialNumber); err == nil {
 		return at
@@ -19,7 +19,7 @@ func Enrolled(c *x509.Certificate) time.Time {
 	return c.NotBefore
 }
 
-// CheckNotReplaced fails if the certificate of a node is from before the node was replaced. The zero time refuses none.
+// CheckNotReplaced fails if a node's certificate predates the replacement of the node. If replaced is zero, it always succeeds.
 func CheckNotReplaced(c *x509.Certificate, replaced time.Time) error {
 	if enrolled := Enrolled(c); enrolled.Before(replaced) {
 		return fmt.Errorf("the node was replaced at %s, and this certificate is an older one, from %s",

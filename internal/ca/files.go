@@ -19,7 +19,7 @@ const (
 	IssuingKey         = "issuing.key"
 )
 
-// Load reads an authority: its certificate followed by those above it, and its key.
+// Load reads an authority from its key file and its certificate chain. The authority's own certificate must come first.
 func Load(certificateFile, keyFile string) (*Authority, error) {
 	text, err := os.ReadFile(certificateFile)
 	if err != nil {
@@ -63,7 +63,7 @@ func loadKey(path string) (*ecdsa.PrivateKey, error) {
 	return key, nil
 }
 
-// Save writes an authority's certificates and key under names of a directory, neither of which may exist, unless replace is set.
+// Save writes the authority's certificate chain and key to dir. Unless replace is set, it fails if either file exists.
 func (a *Authority) Save(dir, certificateName, keyName string, replace bool) error {
 	key, err := encodeKey(a.key)
 	if err != nil {
@@ -81,13 +81,13 @@ func (a *Authority) Save(dir, certificateName, keyName string, replace bool) err
 	}
 	mode := fs.FileMode(0o600)
 	if keyName == IssuingKey {
-		mode = 0o640 // the directory may belong to the group of the control plane, which has to read this key
+		mode = 0o640 // the replica may need to read this key through its group
 	}
 	return savePair(filepath.Join(dir, certificateName), EncodeCertificates(a.chain...), filepath.Join(dir, keyName), key, mode)
 }
 
-// SavePair writes a key, which only its owner can read, and its certificate. A reader that comes in between sees a pair that does not
-// match, and has to read again.
+// SavePair writes a private key, readable only by its owner, and then its certificate. A concurrent reader may see a mismatched
+// pair, and must then retry.
 func SavePair(certificateFile string, certificate []byte, keyFile string, key []byte) error {
 	return savePair(certificateFile, certificate, keyFile, key, 0o600)
 }
@@ -99,8 +99,7 @@ func savePair(certificateFile string, certificate []byte, keyFile string, key []
 	return WriteFile(certificateFile, certificate, 0o644)
 }
 
-// AddRoot makes a certificate one of those in a file of trusted ones, which it makes if there is none: old and new roots are trusted
-// side by side.
+// AddRoot adds root to a file of trusted certificates, creating the file if needed. Existing roots stay trusted.
 func AddRoot(path string, root *x509.Certificate) error {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

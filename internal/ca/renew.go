@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// lookEvery is how often it is looked at least whether a certificate is due: files are replaced, clocks are set.
-	lookEvery = time.Hour
-	// tryEvery is how often a renewal that failed is tried again.
-	tryEvery = time.Minute
+	// checkInterval is the longest time between two checks of the certificate. The file or the clock may change at any time.
+	checkInterval = time.Hour
+	// retryInterval is the delay before a failed renewal is retried.
+	retryInterval = time.Minute
 )
 
-// Renewal keeps the certificate in a file valid. Its key stays: only one file changes, in one step, so that a crash leaves a pair that
-// matches.
+// Renewal renews the certificate in a file before it expires. It reuses the key and replaces only the certificate file, atomically,
+// so a crash never leaves a mismatched pair.
 type Renewal struct {
 	CertificateFile, KeyFile string
-	// Issue has a certificate issued for a request (DER) in the place of the present one. Its answer is PEM.
+	// Issue obtains a replacement for the present certificate. It takes a request as DER, and returns the new chain as PEM.
 	Issue func(ctx context.Context, present *x509.Certificate, request []byte) ([]byte, error)
 	Log   hclog.Logger
 }
@@ -45,7 +45,7 @@ func (r *Renewal) Run(ctx context.Context) {
 
 // IfExpired renews the certificate if it has expired.
 func (r *Renewal) IfExpired(ctx context.Context) {
-	text, _ := os.ReadFile(r.CertificateFile) // whoever uses it reports that
+	text, _ := os.ReadFile(r.CertificateFile) // the code that loads the certificate reports read errors
 	if present, err := ParseCertificates(text); err == nil && time.Now().After(present[0].NotAfter) {
 		if _, err := r.renewIfDue(ctx, time.Now()); err != nil {
 			r.Log.Warn("certificate not renewed", "file", r.CertificateFile, "error", err)
@@ -53,56 +53,57 @@ func (r *Renewal) IfExpired(ctx context.Context) {
 	}
 }
 
-// renewIfDue returns in how long to look again.
+// renewIfDue renews the certificate if it is due, and returns the delay until the next check.
 func (r *Renewal) renewIfDue(ctx context.Context, now time.Time) (next time.Duration, err error) {
 	text, err := os.ReadFile(r.CertificateFile)
 	if err != nil {
-		return tryEvery, err
+		return retryInterval, err
 	}
 	present, err := ParseCertificates(text)
 	if err != nil {
-		return tryEvery, fmt.Errorf("read %s: %w", r.CertificateFile, err)
+		return retryInterval, fmt.Errorf("read %s: %w", r.CertificateFile, err)
 	}
 	if left := due(present[0]).Sub(now); left > 0 {
-		return min(left, lookEvery), nil
+		return min(left, checkInterval), nil
 	}
 	key, err := loadKey(r.KeyFile)
 	if err != nil {
-		return tryEvery, err
+		return retryInterval, err
 	}
 	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
-		return tryEvery, err
+		return retryInterval, err
 	}
 	issued, err := r.Issue(ctx, present[0], request)
 	if err != nil {
-		return tryEvery, err
+		return retryInterval, err
 	}
 	renewed, err := ParseCertificates(issued)
 	if err != nil {
-		return tryEvery, fmt.Errorf("the new certificate: %w", err)
+		return retryInterval, fmt.Errorf("the new certificate: %w", err)
 	}
 	if !key.PublicKey.Equal(renewed[0].PublicKey) || !renewed[0].NotAfter.After(present[0].NotAfter) {
-		return tryEvery, fmt.Errorf("the new certificate is for another key, or does not last longer than %s", present[0].NotAfter.Format(time.RFC3339))
+		return retryInterval, fmt.Errorf("the new certificate is for another key, or does not last longer than %s", present[0].NotAfter.Format(time.RFC3339))
 	}
 	if err := WriteFile(r.CertificateFile, issued, 0o644); err != nil {
-		return tryEvery, err
+		return retryInterval, err
 	}
 	r.Log.Info("certificate renewed", "file", r.CertificateFile, "expires", renewed[0].NotAfter)
-	return lookEvery, nil
+	return checkInterval, nil
 }
 
-// due is when two thirds of a certificate's life are over.
+// due returns the time at which two thirds of a certificate's lifetime have passed.
 func due(c *x509.Certificate) time.Time {
 	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 3 * 2)
 }
 
-// Renew issues a certificate for the same subject as a present one of this authority, or of an earlier one below the same root.
+// Renew issues a new certificate with the same subject as present. The present certificate must chain to this authority's root,
+// possibly through an earlier issuing key.
 func (a *Authority) Renew(present *x509.Certificate, above []*x509.Certificate, request []byte, now time.Time) ([]byte, error) {
 	return a.renew(present, above, request, now, now)
 }
 
-// RenewOwn is Renew for somebody who has the authority's key anyway. The present certificate may have expired.
+// RenewOwn renews a certificate even if it has expired. It is only for callers that hold the authority's key themselves.
 func (a *Authority) RenewOwn(present *x509.Certificate, request []byte, now time.Time) ([]byte, error) {
 	validAt := now
 	if now.After(present.NotAfter) {
@@ -128,7 +129,7 @@ func (a *Authority) renew(present *x509.Certificate, above []*x509.Certificate, 
 	return a.Issue(parsed, subjectOf(present), Life, now)
 }
 
-// subjectOf is whom a certificate is for.
+// subjectOf returns the identity in a certificate.
 func subjectOf(c *x509.Certificate) Subject {
 	subject := Subject{Hosts: c.DNSNames}
 	for _, ip := range c.IPAddresses {
@@ -139,7 +140,7 @@ func subjectOf(c *x509.Certificate) Subject {
 			subject.Path = name.Path
 		}
 	}
-	if strings.HasPrefix(subject.Path, "/node/") { // a renewal must not make a replaced machine look new
+	if strings.HasPrefix(subject.Path, "/node/") { // keep the enrolment time, or a replaced machine could regain access by renewing
 		subject.Enrolled = Enrolled(c)
 	}
 	return subject

@@ -10,8 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 )
 
-// WriteFile writes a file in one step, which a loss of power does not undo. A file that exists keeps its mode and owner. A new one gets the
-// owner of its directory when root writes it: the service that the directory belongs to has to be able to read it.
+// WriteFile writes a file atomically and durably. An existing file keeps its mode and owner. If root creates a new file, the file
+// gets the owner of its directory, so that the service that owns the directory can read it.
 func WriteFile(path string, content []byte, mode fs.FileMode) error {
 	like := filepath.Dir(path)
 	if before, err := os.Stat(path); err == nil {
@@ -20,8 +20,8 @@ func WriteFile(path string, content []byte, mode fs.FileMode) error {
 	return atomicfile.WritePrepared(path, content, mode, func(draft string) error { return GiveOwner(draft, like) })
 }
 
-// MakeDirectory makes a directory that is missing, and those above it. Each gets the owner of the one above it when root makes it, and lets the
-// group in if that one does; it lets nobody else in.
+// MakeDirectory creates a directory and any missing parents. Each new directory inherits its parent's read and search permissions
+// for the group, and is closed to other users. If root creates it, it also inherits its parent's owner.
 func MakeDirectory(path string) error {
 	above := filepath.Dir(path)
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) || above == path {
@@ -40,7 +40,7 @@ func MakeDirectory(path string) error {
 	return GiveOwner(path, above)
 }
 
-// GiveOwner gives a file of root the owner and the group of another one.
+// GiveOwner copies the owner and group of the file "like" to path. It does nothing unless the process runs as root.
 func GiveOwner(path, like string) error {
 	if os.Geteuid() != 0 {
 		return nil
@@ -50,7 +50,7 @@ func GiveOwner(path, like string) error {
 		return err
 	}
 	owner, err := ownerOf(like)
-	if err != nil || now == owner { // on some network disks root can give nothing away, and makes files for others
+	if err != nil || now == owner { // avoid a needless chown: some network file systems map root to another user and forbid it
 		return err
 	}
 	return os.Lchown(path, owner.uid, owner.gid)
@@ -63,6 +63,6 @@ func ownerOf(path string) (owner, error) {
 	if err != nil {
 		return owner{}, err
 	}
-	status := info.Sys().(*syscall.Stat_t) // as on every Unix
+	status := info.Sys().(*syscall.Stat_t) // succeeds on every Unix
 	return owner{int(status.Uid), int(status.Gid)}, nil
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestFilesThatRootWritesBelongToTheOwnerOfTheirDirectory, who is the user of a service, or whose group is.
+// TestFilesThatRootWritesBelongToTheOwnerOfTheirDirectory covers directories owned by a service's user, and by its group.
 func TestFilesThatRootWritesBelongToTheOwnerOfTheirDirectory(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can write files for others")
@@ -37,7 +37,7 @@ func TestFilesThatRootWritesBelongToTheOwnerOfTheirDirectory(t *testing.T) {
 		return dir
 	}
 
-	configuration := directory(0, 0o750) // as /etc/replicante
+	configuration := directory(0, 0o750) // like /etc/replicante
 	root, issuing, err := New("test", time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -54,13 +54,13 @@ func TestFilesThatRootWritesBelongToTheOwnerOfTheirDirectory(t *testing.T) {
 	check(filepath.Join(authority, IssuingKey), 0, service, 0o640)
 	check(filepath.Join(authority, IssuingCertificate), 0, service, 0o644)
 
-	state := directory(service, 0o700) // as /var/lib/replicante
+	state := directory(service, 0o700) // like /var/lib/replicante
 	tls := filepath.Join(state, "a/tls")
 	if err := MakeDirectory(tls); err != nil {
 		t.Fatal(err)
 	}
 	certificate, key := filepath.Join(tls, "core.crt"), filepath.Join(tls, "core.key")
-	for range 2 { // the second one replaces the first
+	for range 2 { // the second write replaces the first
 		if err := SavePair(certificate, []byte("c"), key, []byte("k")); err != nil {
 			t.Fatal(err)
 		}

@@ -64,7 +64,7 @@ func TestACronComesAtItsTimesAlsoWhenClocksChange(t *testing.T) {
 		{"0 2 15,L * *", "UTC", "2026-08-01T00:00:00Z", "2026-08-15T02:00:00Z 2026-08-31T02:00:00Z"},
 		{"0 2 * * 7", "UTC", "2026-08-01T00:00:00Z", "2026-08-02T02:00:00Z 2026-08-09T02:00:00Z"},
 		{"0 2 * * 6-7", "UTC", "2026-08-01T12:00:00Z", "2026-08-02T02:00:00Z 2026-08-08T02:00:00Z"},
-		{"0 0 1 * 1", "UTC", "2026-08-01T00:00:00Z", "2026-08-03T00:00:00Z"}, // a day of either
+		{"0 0 1 * 1", "UTC", "2026-08-01T00:00:00Z", "2026-08-03T00:00:00Z"}, // either day field may match
 		{"0 0 */10 * 1", "UTC", "2026-08-01T00:00:00Z", "2026-08-03T00:00:00Z 2026-08-10T00:00:00Z 2026-08-11T00:00:00Z"},
 		{"@daily", "UTC", "2026-08-01T00:00:00Z", "2026-08-02T00:00:00Z"},
 	} {
@@ -79,10 +79,10 @@ func TestACronComesAtItsTimesAlsoWhenClocksChange(t *testing.T) {
 	}
 }
 
-// TestTimeZonesAreThoseOfTheProgram: replicas on machines with other databases must start schedules at the same times.
+// TestTimeZonesAreThoseOfTheProgram checks that the machine's time zone database is ignored, so that all replicas agree on due times.
 func TestTimeZonesAreThoseOfTheProgram(t *testing.T) {
 	if os.Getenv("ZONEINFO") == "" {
-		dir := t.TempDir() // in which Rome is in Tokyo
+		dir := t.TempDir() // a fake database in which Rome has Tokyo's offset
 		tokyo, err := calendar.ParseZone("Asia/Tokyo")
 		if err != nil || tokyo.String() != "Asia/Tokyo" {
 			t.Fatal(tokyo, err)
@@ -139,8 +139,8 @@ func TestABadCronOrTimeZoneIsRefused(t *testing.T) {
 	}
 }
 
-// oracle finds what a cron with an hour does, minute by minute, as a clock on the wall shows it: it shows minutes from to, and those that
-// it leaves out come with the first that follows.
+// oracle is a brute-force reference for cron expressions with fixed hours. It steps through the wall clock minute by minute. A
+// skipped minute fires at the next minute that exists.
 type oracle struct {
 	minutes, hours []int
 	zone           *time.Location
@@ -156,7 +156,7 @@ func (o oracle) due(from, to time.Time) []time.Time {
 	last := wall(from.Add(-time.Minute))
 	for t := from; t.Before(to); t = t.Add(time.Minute) {
 		now := wall(t)
-		for w := last.Add(time.Minute); !w.After(now); w = w.Add(time.Minute) { // more than one where clocks are put forward
+		for w := last.Add(time.Minute); !w.After(now); w = w.Add(time.Minute) { // loops more than once if the clocks jump forward
 			if slices.Contains(o.minutes, w.Minute()) && slices.Contains(o.hours, w.Hour()) && !shown[w.String()] {
 				shown[w.String()] = true
 				if len(due) == 0 || !due[len(due)-1].Equal(t) {
@@ -195,7 +195,7 @@ func TestACronComesWhenAClockOnTheWallShowsItsTime(t *testing.T) {
 		for next, found := cron.Next(from.Add(-time.Second)); found && next.Before(to); next, found = cron.Next(next) {
 			got = append(got, next)
 		}
-		want := o.due(from.Add(-26*time.Hour), to) // what was shown before from does not come again
+		want := o.due(from.Add(-26*time.Hour), to) // start early, so that a repeated wall-clock time does not fire again
 		want = slices.DeleteFunc(want, func(t time.Time) bool { return t.Before(from) })
 		if !slices.EqualFunc(got, want, time.Time.Equal) {
 			t.Fatalf("%s in %s from %s:\n%v, not\n%v", text, change.zone, from, got, want)

@@ -1,7 +1,7 @@
-// Package calendar says when recurring times come: those of a cron expression in a time zone, and windows that open at them.
+// Package calendar evaluates cron expressions in a time zone, and recurring windows that are based on them.
 //
-// Nothing here reads a clock: every question names its moment. Every search is bounded. A program that uses the package has a
-// database of time zones in it, which counts more than that of its machine.
+// The package never reads the clock: callers pass the time. Every search is bounded. The package embeds a time zone database, which
+// takes precedence over the machine's database.
 package calendar
 
 import (
@@ -13,17 +13,19 @@ import (
 	"github.com/robfig/cron/v3"
 )
 
-// searchDays bounds a search: February 29 comes after 8 years at most.
+// searchDays limits the search for the next match. The rarest date, February 29, recurs within 8 years.
 const searchDays = 9 * 366
 
-// starBit is set by the parser in a field that is a star.
+// starBit is the bit that the parser sets in a field written as "*".
 const starBit = 1 << 63
 
-// Cron is a cron expression in a time zone. Times have full minutes.
+// Cron is a cron expression in a time zone. It fires on whole minutes.
 //
-// A time that does not exist, because clocks are put forward over it, comes once, right after the gap. One that exists twice, because clocks
-// are put back, comes once, the first time. An expression whose hour is a star goes by hours that pass, as in Debian's cron: it comes
-// in both of them, and not for an hour that is left out.
+// If daylight saving time skips a matching time, the expression fires once, right after the gap. If a matching time occurs twice,
+// it fires only the first time.
+//
+// An expression whose hour field is "*" follows elapsed time instead, as in Debian's cron. It fires in both occurrences of a
+// repeated hour, and does not make up for a skipped hour.
 type Cron struct {
 	text string
 	spec cron.SpecSchedule
@@ -39,12 +41,11 @@ func (c *Cron) Zone() string { return c.zone.String() }
 
 var parser = cron.NewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor)
 
-// ErrNever is what is wrong with a cron expression that has no times.
+// ErrNever means that a cron expression matches no date.
 var ErrNever = errors.New("never comes")
 
-// ParseCron reads an expression of five fields (minute, hour, day of month, month, day of week) or one of @hourly, @daily, @weekly, @monthly
-// and @yearly. Beside what cron knows, a day of the month may be L, the last one, and a day of the week SAT#1 or SATL, the first or last Saturday
-// of a month; 7 is Sunday, too.
+// ParseCron parses five fields (minute, hour, day of month, month, day of week), or one of @hourly, @daily, @weekly, @monthly and @yearly.
+// It also accepts L for the last day of the month, SAT#1 for the first Saturday, and SATL for the last Saturday. Both 0 and 7 mean Sunday.
 func ParseCron(text string, zone *time.Location) (*Cron, error) {
 	if strings.Contains(text, "TZ=") {
 		return nil, errors.New("cannot name a time zone; use time_zone")
@@ -92,7 +93,8 @@ var cronFields = [...]struct{ name, values string }{
 	{"minute", "0 to 59"}, {"hour", "0 to 23"}, {"day of month", "1 to 31 or L"}, {"month", "1 to 12 or JAN to DEC"}, {"day of week", "0 to 7 or SUN to SAT"},
 }
 
-// wrongField says why the parser has refused an expression. It takes the fields as they were written, and as the parser got them.
+// wrongField explains why the parser rejected an expression. written holds the original fields, and parsed holds the rewritten
+// fields that were passed to the parser.
 func wrongField(written, parsed []string) string {
 	const form = "write minute, hour, day of month, month and day of week, or one of @hourly, @daily, @weekly, @monthly and @yearly"
 	if len(written) != len(cronFields) {
@@ -108,10 +110,10 @@ func wrongField(written, parsed []string) string {
 	return form
 }
 
-// Next is the first time after another one. It is false if there is none for years.
+// Next returns the first matching time after the given time. It returns false if there is none within searchDays.
 func (c *Cron) Next(after time.Time) (time.Time, bool) {
 	local := after.In(c.zone)
-	// The day before, too: a time of it that does not exist may come after its end.
+	// Start a day early, because a time that daylight saving skipped on that day may fire after midnight.
 	first := time.Date(local.Year(), local.Month(), local.Day()-1, 0, 0, 0, 0, time.UTC)
 	for i := range searchDays {
 		day := first.AddDate(0, 0, i)
@@ -125,8 +127,8 @@ func (c *Cron) Next(after time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// matchesDay reports whether a day is one of the month and one of the week. If both fields restrict the days, one of them is enough. Unlike in
-// Debian's cron, */2 restricts them.
+// matchesDay reports whether a date matches the expression. If both the day of month and the day of week are restricted, matching
+// either is enough. Unlike in Debian's cron, */2 counts as a restriction.
 func (c *Cron) matchesDay(day time.Time) bool {
 	if c.spec.Month&(1<<uint(day.Month())) == 0 {
 		return false
@@ -139,7 +141,7 @@ func (c *Cron) matchesDay(day time.Time) bool {
 	return ofMonth || ofWeek
 }
 
-// nextOn is the first time of a day that is after another time. Day has the date, at midnight in UTC.
+// nextOn returns the first matching time on day that is later than after. day is a date, given as midnight UTC.
 func (c *Cron) nextOn(day, after time.Time) (time.Time, bool) {
 	if c.spec.Hour&starBit != 0 {
 		return c.nextMinute(day, after)
@@ -164,13 +166,13 @@ func (c *Cron) nextOn(day, after time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// nextMinute is nextOn if every hour that passes matches.
+// nextMinute returns the next matching minute on day, for expressions that match every hour.
 func (c *Cron) nextMinute(day, after time.Time) (time.Time, bool) {
 	t, end := instant(day, c.zone), instant(day.AddDate(0, 0, 1), c.zone)
 	if next := after.Truncate(time.Minute).Add(time.Minute); next.After(t) {
 		t = next
 	}
-	for ; t.Before(end); t = t.Add(time.Minute) { // a minute that matches comes within some hours
+	for ; t.Before(end); t = t.Add(time.Minute) { // finds a match within a few hours at most
 		if c.spec.Minute&(1<<uint(t.In(c.zone).Minute())) != 0 {
 			return t, true
 		}
@@ -178,14 +180,14 @@ func (c *Cron) nextMinute(day, after time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// instant is when clocks of a zone show a time for the first time or, if they never do, when they have gone past it. Shown is that
-// time, as if it were in UTC.
+// instant converts a wall-clock time in zone to an absolute time. shown holds the wall-clock time as if it were UTC. For a repeated
+// time, instant returns the first occurrence. For a skipped time, it returns the end of the gap.
 func instant(shown time.Time, zone *time.Location) time.Time {
 	const most = 26 * time.Hour // no zone is that far from UTC
 	t := shown.Add(-most).In(zone)
 	for {
 		start, end := t.ZoneBounds()
-		if !end.IsZero() && !end.After(t) { // Go gives every year 365 days: on the last day of a leap year, the end is the one of the day before
+		if !end.IsZero() && !end.After(t) { // ZoneBounds assumes 365 days per year, so end is a day early on the last day of a leap year
 			end = end.Add(24 * time.Hour)
 		}
 		_, offset := t.Zone()

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// days are the days of an expression that the fields of cron cannot say: the last one of a month, and the first, second or last Saturday.
+// days holds the day rules that standard cron cannot express, such as the last day or the first Saturday of a month.
 type days struct {
 	lastOfMonth bool
 	ofWeek      []weekdayOfMonth
 }
 
-// weekdayOfMonth is the nth such day of a month; 0 is the last one.
+// weekdayOfMonth is the nth occurrence of a weekday in a month. If nth is 0, it is the last occurrence.
 type weekdayOfMonth struct {
 	day time.Weekday
 	nth int
@@ -22,8 +22,8 @@ type weekdayOfMonth struct {
 
 var weekdays = []string{"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}
 
-// takeDays takes from the day fields of an expression what the parser does not know, and writes Sunday as 0. A field of which nothing is left
-// is empty.
+// takeDays removes the L and # rules from the day fields and returns them, because the parser does not support them. It also
+// rewrites Sunday as 0. A field may be empty afterwards.
 func takeDays(fields []string) (days, error) {
 	var d days
 	const ofMonth, ofWeek = 2, 4
@@ -70,7 +70,8 @@ func weekday(text string) (time.Weekday, bool) {
 	return time.Weekday(n % 7), err == nil && n >= 0 && n <= 7
 }
 
-// sundayIsZero rewrites an item for the parser, which knows Sunday only as 0: every crontab takes 7 for it too, and lets a range end on it.
+// sundayIsZero rewrites a day-of-week item for the parser, which accepts Sunday only as 0. Crontabs also accept 7, and ranges that
+// end on Sunday.
 func sundayIsZero(item string) string {
 	if item == "7" {
 		return "0"
@@ -98,7 +99,7 @@ func sundayIsZero(item string) string {
 	return strings.Join(days, ",")
 }
 
-// matchesMonth reports whether a day is one of the month that the fields cannot say.
+// matchesMonth reports whether day matches the rule L, the last day of the month.
 func (d *days) matchesMonth(day time.Time) bool {
 	return d.lastOfMonth && day.AddDate(0, 0, 1).Day() == 1
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// EitherDay says on which days an expression comes that restricts both the day of the month and the day of the week, and how to write what was
-// probably meant. It is "" for any other expression: who writes 1-7 and SAT most often means the first Saturday, and gets every Saturday too.
+// EitherDay returns a warning with a suggested fix if the expression restricts both the day of month and the day of week. Otherwise
+// it returns "". For example, 1-7 with SAT usually means the first Saturday, but fires on days 1 to 7 and on every Saturday.
 func (c *Cron) EitherDay() string {
 	if c.spec.Dom&starBit != 0 || c.spec.Dow&starBit != 0 {
 		return ""
@@ -30,7 +30,7 @@ func (c *Cron) EitherDay() string {
 	return text + "for a certain weekday of the month write * and, for example, SAT#1, the first Saturday"
 }
 
-// daysOfMonth are the days of the month that the expression names, such as: days 1 to 7 and 15.
+// daysOfMonth describes the matching days of the month, such as "days 1 to 7 and 15".
 func (c *Cron) daysOfMonth() string {
 	var parts []string
 	for day := 1; day <= 31; day++ {
@@ -62,7 +62,7 @@ func (c *Cron) daysOfMonth() string {
 	return and(text)
 }
 
-// daysOfWeek are the days of the week that the expression names, such as: every Saturday.
+// daysOfWeek describes the matching days of the week, such as "every Saturday".
 func (c *Cron) daysOfWeek() string {
 	var parts []string
 	for day := range weekdays {

@@ -9,12 +9,14 @@ import (
 
 var moment = regexp.MustCompile(`^(\d{4}-\d{2}-\d{2})(?:[Tt]|\s+)(\d{1,2}:\d{2})(:\d{2})?(\.\d+)?\s*([Zz]|[+-]\d{2}(?::?\d{2})?)?$`)
 
-// ErrMoment is what is wrong with a text that ParseMoment cannot read.
+// ErrMoment is the error that ParseMoment returns for invalid input.
 var ErrMoment = errors.New("is not a valid time; write for example 2026-12-29T03:00:00+01:00 or \"2026-12-29 03:00\"")
 
-// ParseMoment reads a date with a time of day: with its offset from UTC, or as clocks of a zone show it. One that they never show, because they are
-// put forward over it, is right after the gap; one that they show twice is the first time. The date and the time may be divided by T or a blank, and the
-// seconds left out. The result has the offset that was written, or is in the zone.
+// ParseMoment parses a date and a time of day, separated by T or a space. The seconds and the UTC offset are optional. The result
+// keeps the written offset.
+//
+// A time without an offset is interpreted in zone. If daylight saving time skips it, the result is the end of the gap. If it occurs
+// twice, the result is the first occurrence.
 func ParseMoment(text string, zone *time.Location) (time.Time, error) {
 	part := moment.FindStringSubmatch(strings.TrimSpace(text))
 	if part == nil {

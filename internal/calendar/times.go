@@ -2,9 +2,9 @@ package calendar
 
 import "time"
 
-// Times are when something is due: those of a Cron, or Once.
+// Times is a sequence of due times. Cron and Once implement it.
 type Times interface {
-	// Next is the first time after another one. It is false if there is none.
+	// Next returns the first due time after the given time, or false if there is none.
 	Next(after time.Time) (time.Time, bool)
 }
 

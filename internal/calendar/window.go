@@ -2,19 +2,19 @@ package calendar
 
 import "time"
 
-// Window opens at each time of Cron and stays open for For.
+// Window opens whenever Cron fires, and stays open for the duration in For.
 type Window struct {
 	Cron *Cron
 	For  time.Duration
 }
 
-// Windows are open while one of them is. They may overlap.
+// Windows is a set of windows, which may overlap. The set is open while any of its windows is open.
 type Windows []Window
 
 // maxSteps bounds the search for the end of windows that follow each other without a gap.
 const maxSteps = 1000
 
-// Open reports whether a window is open. A window is open at the moment at which it opens, and not at the one at which it closes.
+// Open reports whether any window is open at the given time. A window includes its start and excludes its end.
 func (ws Windows) Open(at time.Time) bool {
 	for _, w := range ws {
 		if opened, found := w.Cron.Next(at.Add(-w.For)); found && !opened.After(at) {
@@ -24,7 +24,7 @@ func (ws Windows) Open(at time.Time) bool {
 	return false
 }
 
-// Opens is when the next window opens after a moment at which none is open.
+// Opens returns when the next window opens. No window may be open at the given time.
 func (ws Windows) Opens(after time.Time) (opens time.Time, found bool) {
 	for _, w := range ws {
 		if next, ok := w.Cron.Next(after); ok && (!found || next.Before(opens)) {
@@ -34,8 +34,8 @@ func (ws Windows) Opens(after time.Time) (opens time.Time, found bool) {
 	return opens, found
 }
 
-// Closes is the end of the time for which windows are open without a gap, from a moment at which one is. If that is too far
-// away, it is a moment before.
+// Closes returns the next time at which all windows are closed. A window must be open at from. If the search exceeds maxSteps,
+// Closes returns the time that it has reached, which is too early.
 func (ws Windows) Closes(from time.Time) time.Time {
 	end := from
 	for range maxSteps {
@@ -52,7 +52,7 @@ func (ws Windows) Closes(from time.Time) time.Time {
 	return end
 }
 
-// lastOpening is the last time at which a window that is open at a moment has opened.
+// lastOpening returns when the window last opened. It returns false if the window is not open at the given time.
 func (w Window) lastOpening(at time.Time) (opened time.Time, found bool) {
 	low, high := at.Add(-w.For), at
 	opened, found = w.Cron.Next(low)
@@ -73,8 +73,8 @@ func (w Window) lastOpening(at time.Time) (opened time.Time, found bool) {
 	return opened, true
 }
 
-// Period is a time of the calendar: while Windows are open or, if there are none, from From until To. It has no beginning without From, and
-// no end without To.
+// Period is either a set of recurring Windows or, if there are none, the single range between From and To. A nil From or To leaves
+// that end of the range open.
 type Period struct {
 	From, To *time.Time
 	Windows  Windows
@@ -88,7 +88,7 @@ func (p Period) Holds(at time.Time) bool {
 	return p.Windows.Open(at)
 }
 
-// Ends is when a period that holds ends; nil for never.
+// Ends returns when a currently active period ends, or nil if it never ends.
 func (p Period) Ends(at time.Time) *time.Time {
 	if len(p.Windows) == 0 {
 		return p.To
@@ -97,7 +97,7 @@ func (p Period) Ends(at time.Time) *time.Time {
 	return &end
 }
 
-// Begins is when a period that does not hold begins next; nil for never.
+// Begins returns when a currently inactive period next begins, or nil if it never does.
 func (p Period) Begins(after time.Time) *time.Time {
 	if len(p.Windows) == 0 {
 		if p.From != nil && p.From.After(after) {

@@ -8,10 +8,11 @@ import (
 	"time"
 )
 
-// maxNamedTimes is how many times of a day, or minutes of an hour, Words names one by one.
+// maxNamedTimes is the maximum number of times or day ranges that Words lists individually.
 const maxNamedTimes = 4
 
-// Words says the expression in English, such as "Monday to Friday at 22:00 Europe/Rome". It is "" for one that is too odd for words.
+// Words describes the expression in English, such as "Monday to Friday at 22:00 Europe/Rome". It returns "" if the expression is
+// too irregular to describe.
 func (c *Cron) Words() string {
 	days := c.daysInWords()
 	times, repeats := c.timesInWords()
@@ -65,7 +66,7 @@ func (c *Cron) daysInWords() string {
 	return days
 }
 
-// timesInWords says the times of a day. Repeats is true if it names their interval instead.
+// timesInWords describes the matching times of day. repeats is true if the description is an interval, such as "every hour".
 func (c *Cron) timesInWords() (words string, repeats bool) {
 	minutes, hours := members(c.spec.Minute, 0, 59), members(c.spec.Hour, 0, 23)
 	clock := func(hour, minute int) string { return fmt.Sprintf("%02d:%02d", hour, minute) }
@@ -115,7 +116,7 @@ func members(field uint64, least, most int) (set []int) {
 	return set
 }
 
-// step returns the distance of values that are spread evenly over a whole cycle, or 0.
+// step returns the interval between the values if they are evenly spaced over the whole cycle, and 0 otherwise.
 func step(set []int, cycle int) int {
 	by := set[0] + cycle - set[len(set)-1]
 	for i := 1; i < len(set); i++ {
@@ -126,7 +127,7 @@ func step(set []int, cycle int) int {
 	return by
 }
 
-// ranges names rising values. Three or more in a row become "first to last".
+// ranges formats ascending values. Three or more consecutive values become "first to last".
 func ranges(set []int, name func(int) string) (parts []string) {
 	for len(set) > 0 {
 		n := 1
@@ -142,7 +143,7 @@ func ranges(set []int, name func(int) string) (parts []string) {
 	return parts
 }
 
-// Length says a duration in English units, such as "1 h 30 min".
+// Length formats a duration for display, such as "1 h 30 min".
 func Length(d time.Duration) string {
 	units := []struct {
 		name string

@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-// zoneinfo is the database of time zones that Go has, in lib/time. Each replica of a version has it: the packages of their machines may differ, and
-// time.LoadLocation prefers those to what time/tzdata puts into a program.
+// zoneinfo is a copy of Go's time zone database. Embedding it makes all replicas of a version agree, even if their machines have
+// different tzdata packages. Importing time/tzdata is not enough, because time.LoadLocation prefers the machine's database.
 //
 //go:generate cp $GOROOT/lib/time/zoneinfo.zip zoneinfo.zip
 //go:embed zoneinfo.zip
 var zoneinfo []byte
 
-// ErrZone is what is wrong with the name of a time zone.
+// ErrZone means that a time zone name is unknown.
 var ErrZone = errors.New("is not a known time zone; use a name such as Europe/Rome or UTC")
 
-// zones are the files of the database, by the names of their zones.
+// zones maps each zone name to its file in the embedded database.
 var zones = readIndex()
 
 func readIndex() map[string]*zip.File {
@@ -39,10 +39,10 @@ func readIndex() map[string]*zip.File {
 // ZoneNames returns the names of the time zones in the program's database, sorted.
 func ZoneNames() []string { return slices.Sorted(maps.Keys(zones)) }
 
-// ParseZone finds a time zone by its IANA name. One that only the machine knows is taken from there.
+// ParseZone returns the time zone with an IANA name. If the embedded database lacks the zone, it falls back to the machine's database.
 func ParseZone(name string) (*time.Location, error) {
 	switch name {
-	case "", "Local": // Local is another zone on each machine
+	case "", "Local": // Local differs from machine to machine
 		return nil, ErrZone
 	case "UTC":
 		return time.UTC, nil

@@ -1,5 +1,5 @@
-// Package cmdline puts the arguments of a step into the command line of an action, without a shell. The agent's file declares which values
-// each may have. The agent enforces that, and the control plane applies the same rule before it starts a run.
+// Package cmdline substitutes a step's arguments into the command line of an action, without a shell. The agent's config file declares the
+// allowed values of each argument. The agent enforces the declarations, and the control plane also checks them before it starts a run.
 package cmdline
 
 import (
@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// maxValue bounds a value, and maxPattern a pattern, in bytes.
+	// maxValue and maxPattern are the maximum lengths of a value and a pattern, in bytes.
 	maxValue   = 4096
 	maxPattern = 1024
 	// maxListed is how many choices an error names.
@@ -30,13 +30,13 @@ var (
 // Argument declares the values that an argument may have. Its tags are for package config.
 type Argument struct {
 	Choices []string `key:"choices" usage:"the allowed values"`
-	Pattern string   `key:"pattern" usage:"or a regular expression for the whole value"`
+	Pattern string   `key:"pattern" usage:"a regular expression that the whole value must match; use it instead of choices"`
 }
 
-// Arguments are the declarations of one command, by name. A command without any has no placeholders: its words stay as they are.
+// Arguments holds the argument declarations of one command, by name. If a command declares none, nothing is substituted in it.
 type Arguments map[string]Argument
 
-// Check returns what is wrong with the declarations, or with the places that the command has for them.
+// Check validates the declarations, and the positions of their placeholders in command.
 func (declared Arguments) Check(command []string) error {
 	if len(declared) == 0 {
 		return nil
@@ -88,11 +88,12 @@ func compile(pattern string) (*regexp.Regexp, error) {
 	if err != nil {
 		return nil, fmt.Errorf("has a pattern that is not a regular expression: %w", err)
 	}
-	compiled.Longest() // so that it finds the whole value if that matches
+	compiled.Longest() // so that FindString returns the whole value if the whole value matches
 	return compiled, nil
 }
 
-// checkWord has the rules that no declaration lifts. An empty value would let what follows it begin the word.
+// checkWord applies the rules that hold regardless of the declaration. It rejects an empty value, because "${args.a}-x" would then
+// turn into the option -x.
 func checkWord(value string) error {
 	switch {
 	case value == "":
@@ -107,9 +108,10 @@ func checkWord(value string) error {
 	return nil
 }
 
-// Value returns the text of a value, or why it is refused. Given is its JSON, or nil. Secret is true if it names a secret.
+// Value validates an argument's value and returns it as a string. given is the value as JSON, or nil if it is missing. secret is
+// true if the value refers to a secret.
 func (a Argument) Value(name string, given json.RawMessage, secret bool) (string, error) {
-	value := string(given) // a number or a boolean stays as JSON writes it
+	value := string(given) // numbers and booleans keep their JSON form
 	switch {
 	case secret:
 		return "", fmt.Errorf("argument %s cannot contain a secret, because every user of the machine can read a command line", name)
@@ -149,8 +151,8 @@ func (a Argument) rule() string {
 	return "must be one of " + strings.Join(a.Choices, ", ")
 }
 
-// Fill returns the command with the values of args, a JSON object, in its placeholders. It never looks for placeholders in a value.
-// Secrets has the JSON Pointers of the texts in args that name a secret.
+// Fill returns command with its placeholders replaced by the values in args, a JSON object. Placeholders inside a value are not
+// expanded. secrets lists the JSON Pointers of the strings in args that refer to a secret.
 func (declared Arguments) Fill(command []string, args json.RawMessage, secrets []string) ([]string, error) {
 	if len(declared) == 0 {
 		return command, nil

@@ -10,7 +10,8 @@ import (
 	"unicode"
 )
 
-// No list can know every program that runs its arguments. These catch the usual ones, so that a file does not offer a shell by accident.
+// These patterns match common programs that execute their arguments. They cannot be complete, but they keep a config file from
+// exposing a shell by accident.
 var (
 	shell = regexp.MustCompile(`^(a|ba|c|da|fi|k|mk|rba|tc|z)?sh$`)
 	// runner matches programs whose first operand is code, or another program.
@@ -26,7 +27,7 @@ var (
 
 const viaShell = `to give a shell a value, write [sh, -c, 'program "$1"', sh, "${args.NAME}"]`
 
-// checkPlace refuses a word of a command as the place of a value if that value would be code, or choose a program.
+// checkPlace returns an error if a value substituted into command[at] would be run as code, or would choose the program to run.
 func checkPlace(command []string, at int) error {
 	if at == 0 {
 		return errors.New("cannot be in the program; name the program itself")
@@ -34,8 +35,8 @@ func checkPlace(command []string, at int) error {
 	if strings.ContainsFunc(command[at], unicode.IsSpace) {
 		return errors.New("cannot be in a word with spaces, which is probably a script; " + viaShell)
 	}
-	wrapped := false // the program runs another, which any later word may name
-	inShell := false // the last such program is a shell
+	wrapped := false // a wrapper such as sudo was seen, so any later word may name a program
+	inShell := false // the last wrapper was a shell
 	for i, word := range command[:at] {
 		name := filepath.Base(word)
 		isZero := inShell && i > 2 && scriptFlag.MatchString(command[i-2]) // the $0 of sh -c SCRIPT sh
@@ -53,8 +54,8 @@ func checkPlace(command []string, at int) error {
 	return nil
 }
 
-// endOfCode returns the index of the last of a program's words that may say what it runs, or -1 if it runs none of them. It knows no
-// options, and so assumes that each takes a value.
+// endOfCode returns the index of the last argument that may determine what program executes. It returns -1 if program does not
+// execute its arguments. It does not know the program's options, so it assumes that every option takes a value.
 func endOfCode(program string, words []string) int {
 	operands := 1
 	switch {

@@ -1,5 +1,5 @@
-// Package command says which commands a run takes. It is pure, and reads only records: the engines ask it before they obey, and the API and
-// replictl before they offer a command.
+// Package command decides which commands a run accepts. It is pure, and reads only records. The engines call it before they carry
+// out a command. The API and replictl call it before they offer a command.
 package command
 
 import (
@@ -17,16 +17,16 @@ type Node struct {
 	Present bool
 }
 
-// Run is a run with those of its nodes that the caller has read. The counts of the run stand in for the others. Answers are exact if Nodes has
-// those that a command names, and all that are in one of the states of Doubtful.
+// Run is a run together with the node records that the caller has loaded. For all other nodes, its methods rely on the run's counts. Their
+// results are exact if Nodes includes every node that the command names, and every node in a state that Doubtful returns.
 type Run struct {
 	*record.Run
 	Nodes []Node
-	// Outdated is true if the playbook has a later revision. Only Offers asks.
+	// Outdated is true if the playbook has a later revision. Only Offers uses it.
 	Outdated bool
 }
 
-// With returns a run with some of its nodes. None of them counts as present.
+// With combines a run with some of its node records. It leaves Present false for every node.
 func With(run *record.Run, nodes ...record.RunNode) Run {
 	r := Run{Run: run}
 	for i := range nodes {
@@ -35,10 +35,10 @@ func With(run *record.Run, nodes ...record.RunNode) Run {
 	return r
 }
 
-// Takes reports whether the run takes a command now.
+// Takes reports whether the run accepts a command now.
 func (r Run) Takes(c record.Command) bool { return r.Refusal(c) == nil }
 
-// Refusal returns why the run does not take a command now, or nil. Who gives the command is not its concern: see record.Run.AskedFor.
+// Refusal returns why the run does not accept a command now, or nil. It does not check who sends the command: see record.Run.AskedFor.
 func (r Run) Refusal(c record.Command) *record.RejectedError {
 	campaign := r.Campaign != nil
 	refuse := map[record.Verb]func(record.Command) *record.RejectedError{
@@ -54,7 +54,7 @@ func (r Run) Refusal(c record.Command) *record.RejectedError {
 		return r.Rejection(record.CodeHeld, record.Document{"hold": r.Hold.Data(), "verb": string(c.Verb)})
 	case !campaign && c.All:
 		return r.Rejection(record.CodeNotForCampaign, record.Document{"what": "all", "campaign": false})
-	case campaign && (c.OverrideLimit || len(c.Override) > 0): // a rule holds a child, and is overridden there
+	case campaign && (c.OverrideLimit || len(c.Override) > 0): // rules block child runs, so they must be overridden on the child run
 		return r.Rejection(record.CodeNotForCampaign, record.Document{"what": "override_limit"})
 	}
 	return refuse(c)
@@ -63,7 +63,7 @@ func (r Run) Refusal(c record.Command) *record.RejectedError {
 // Rejection returns a refusal that names the run.
 func (r Run) Rejection(code string, data record.Document) *record.RejectedError {
 	data["run"] = r.ID
-	if r.Campaign != nil { // its text says cluster for node
+	if r.Campaign != nil { // the message then says "cluster" instead of "node"
 		data["campaign"] = true
 	}
 	return &record.RejectedError{Code: code, Data: data}
@@ -104,7 +104,8 @@ func (r Run) pause(c record.Command) *record.RejectedError {
 	return r.WrongState(c.Verb, record.RunRunning)
 }
 
-// resume is also for a run that is not paused, if it overrides a rule that holds the run, or continues the children of a campaign.
+// resume checks a resume command. A run that is not paused also accepts it, either to override a blocking rule or to resume a
+// campaign's paused child runs.
 func (r Run) resume(c record.Command) *record.RejectedError {
 	_, why := r.HeldBy()
 	overrides := r.State == record.RunRunning && (c.OverrideLimit && r.HeldByLimit() != nil || len(c.Override) > 0 && why != nil)
@@ -114,7 +115,7 @@ func (r Run) resume(c record.Command) *record.RejectedError {
 	return r.WrongState(c.Verb, record.RunPaused, record.RunPausing)
 }
 
-// cancel ends the run. Once it is cancelled, rolling back or cleaning up, only a first kill changes anything.
+// cancel checks a cancel command. A run that is already cancelling, rolling back or cleaning up accepts only a kill, and only once.
 func (r Run) cancel(c record.Command) *record.RejectedError {
 	switch ending := r.State == record.RunCancelling || r.Pass.AfterOutcome(); {
 	case !r.State.Final() && (!ending || c.Kill && !r.Kill):
@@ -125,7 +126,7 @@ func (r Run) cancel(c record.Command) *record.RejectedError {
 	return r.WrongState(c.Verb, record.RunPendingApprove, record.RunPending, record.RunRunning, record.RunPausing, record.RunPaused)
 }
 
-// Approval reports whether the run waits for an approval, and of which stage. An empty name stands for the run itself.
+// Approval reports whether the run waits for an approval, and for which stage. The stage is empty if the whole run needs the approval.
 func (r Run) Approval() (stage string, waits bool) {
 	for i := range r.Stages {
 		if st := &r.Stages[i]; r.Running() && st.Waiting != nil && st.Waiting.For == record.WaitApproval {
@@ -135,7 +136,7 @@ func (r Run) Approval() (stage string, waits bool) {
 	return "", r.State == record.RunPendingApprove
 }
 
-// NeedsConfirmation reports whether what Approval names is a confirmation. In doubt it is an approval.
+// NeedsConfirmation reports whether the pending approval is only a confirmation. If in doubt, it returns false.
 func (r Run) NeedsConfirmation() bool {
 	stage, waits := r.Approval()
 	if stage == "" {
@@ -144,7 +145,8 @@ func (r Run) NeedsConfirmation() bool {
 	return slices.ContainsFunc(r.Stages, func(st record.RunStage) bool { return st.Name == stage && st.Waiting.IsConfirmation() })
 }
 
-// answer approves or rejects an approval, or confirms a confirmation: these need different rights. If it names a stage, that must be the one that waits.
+// answer checks an approve, reject or confirm command. Approvals and confirmations need different permissions, so the verb must
+// match what the run waits for. If the command names a stage, it must be the waiting stage.
 func (r Run) answer(c record.Command) *record.RejectedError {
 	if stage, waits := r.Approval(); waits && cmp.Or(c.Stage, stage) == stage {
 		if r.NeedsConfirmation() == (c.Verb == record.VerbConfirm) {
@@ -177,8 +179,8 @@ func (r Run) answer(c record.Command) *record.RejectedError {
 	return &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "stage", "allowed": names}}
 }
 
-// resolve takes an operator's word for how an UNKNOWN action ended, or that a FAILED node is well. A cluster can only be DONE: one that has
-// failed, has got worse, or still waits for its turn.
+// resolve checks a resolve command. With it, an operator states how an UNKNOWN action ended, or that a FAILED node is healthy. In a
+// campaign, a cluster can only be resolved as DONE. The cluster must have failed, have become unhealthy, or still be waiting for its turn.
 func (r Run) resolve(c record.Command) *record.RejectedError {
 	n := r.node(c.Node)
 	if n == nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Offers returns the commands that the run takes now: first what it waits for, last what ends it. It leaves out a variant that would do the same
-// as the plain command.
+// Offers returns the commands that the run accepts now. The commands that it is waiting for come first, and cancel comes last.
+// Variants that would have the same effect as the plain command are left out.
 func (r Run) Offers() (offers []record.Command) {
 	add := func(differs bool, c record.Command) {
 		if differs && r.Takes(c) {
@@ -39,7 +39,8 @@ func (r Run) Offers() (offers []record.Command) {
 	return offers
 }
 
-// OffersFor returns the commands that the run takes for one of its Nodes. A resolve that may name either state names none.
+// OffersFor returns the commands that the run accepts for one node. If the node can be resolved as either DONE or FAILED, the
+// resolve command has an empty State.
 func (r Run) OffersFor(node string) []record.Command {
 	retry, resolve := record.Command{Verb: record.VerbRetry, Nodes: []string{node}}, record.Command{Verb: record.VerbResolve, Node: node, State: record.NodeFailed}
 	offers := []record.Command{retry}
@@ -50,7 +51,7 @@ func (r Run) OffersFor(node string) []record.Command {
 	either := r.Takes(resolve)
 	resolve.State = record.NodeDone
 	offers = slices.DeleteFunc(append(offers, resolve), func(c record.Command) bool { return !r.Takes(c) })
-	if either { // a person has to look at the node first
+	if either { // an operator has to check the node before choosing the state
 		resolve.State = ""
 		return append([]record.Command{resolve}, offers[:len(offers)-1]...)
 	}
@@ -59,11 +60,11 @@ func (r Run) OffersFor(node string) []record.Command {
 
 // Children counts the open children of a campaign.
 type Children struct {
-	Moving     int // a pause with all stops them
-	PausedWith int // a resume with all continues them
+	Moving     int // runs that "pause --all" would pause
+	PausedWith int // runs that "resume --all" would resume
 }
 
-// Children counts those among Nodes.
+// Children counts the open child runs of the clusters in r.Nodes.
 func (r Run) Children() (open Children) {
 	for _, n := range r.Nodes {
 		switch child := n.Child(); {

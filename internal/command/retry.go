@@ -9,13 +9,14 @@ import (
 
 // Why a node cannot be retried.
 const (
-	WhyState     = "state"     // a retry is not for nodes in its state
+	WhyState     = "state"     // nodes in this state are not retried
 	WhyUnsettled = "unsettled" // an action may still be running on it
 	WhyRemoved   = "removed"   // it was removed, and has not returned
 	WhyStage     = "stage"     // it did not fail in the open stage of the paused run
 )
 
-// Doubtful returns the states of the nodes that the run's counts cannot stand in for.
+// Doubtful returns the node states for which the run's counts are not enough. Callers must load the nodes in these states to get
+// exact results.
 func Doubtful(run *record.Run) []record.NodeState {
 	return slices.DeleteFunc(slices.Clone(record.NodeStates), func(state record.NodeState) bool {
 		switch {
@@ -30,7 +31,7 @@ func Doubtful(run *record.Run) []record.NodeState {
 	})
 }
 
-// WhyNoRetry returns why a retry cannot take a node, or "" if it can. It takes a cluster whose child is paused, too.
+// WhyNoRetry returns why a node cannot be retried, or "" if it can. In a campaign, a cluster with a paused child run can also be retried.
 func (r Run) WhyNoRetry(n Node) string {
 	switch removed := n.State == record.NodeRemoved; {
 	case r.Campaign != nil && (n.State.Retried() || n.NeedsPerson() && n.Child().State == record.RunPaused):
@@ -53,7 +54,7 @@ func (r Run) failedInOpenStage(entry *record.NodeStage) bool {
 		!entry.Cause.AboutTargets() && entry.State != record.NodeStageNotReached
 }
 
-// Chooses returns which nodes a retry asks for: those that it names, those that have failed, or all.
+// Chooses returns a filter for the nodes that a retry command selects: the named nodes, the failed nodes, or all nodes.
 func Chooses(c record.Command) func(*record.RunNode) bool {
 	named := make(map[string]bool, len(c.Nodes))
 	for _, id := range c.Nodes {
@@ -83,7 +84,7 @@ func (r Run) Retries(c record.Command) (counts map[record.NodeState]int, total i
 	return counts, total
 }
 
-// unread estimates how many nodes a retry takes besides those in Nodes. A count may be negative.
+// unread estimates, by state, how many nodes a retry would take among the nodes that were not loaded. A count may be negative.
 func (r Run) unread() map[record.NodeState]int {
 	counts := map[record.NodeState]int{}
 	switch st := r.OpenStage(); {
@@ -113,7 +114,7 @@ func (r Run) unread() map[record.NodeState]int {
 	return counts
 }
 
-// retry needs a run that is paused or has ended. A campaign takes it while it runs, too.
+// retry checks a retry command. A run must be paused or have ended. A campaign may also be running.
 func (r Run) retry(c record.Command) *record.RejectedError {
 	data := record.Document{"state": string(r.State)}
 	switch campaign := r.Campaign != nil; {
@@ -121,22 +122,22 @@ func (r Run) retry(c record.Command) *record.RejectedError {
 		return r.WrongState(c.Verb, record.RunRunning, record.RunPaused, record.RunFailed, record.RunCancelled)
 	case !campaign && !r.State.Final() && (r.State != record.RunPaused || r.Outcome != ""):
 		return r.WrongState(c.Verb, record.RunPaused, record.RunFailed, record.RunCancelled, record.RunDone)
-	case r.StartTS == nil: // it may not even have been approved
+	case r.StartTS == nil: // the run never began, and may not even have been approved
 		data["begun"] = false
 		return r.Rejection(record.CodeNothingToRetry, data)
 	}
 	rejected := r.CheckNodes(c)
 	switch {
 	case rejected == nil || rejected.Code != record.CodeNothingToRetry:
-	case r.Maintenance != nil && r.Maintenance.State == record.MaintenanceLeftOn: // there is exit to retry
+	case r.Maintenance != nil && r.Maintenance.State == record.MaintenanceLeftOn: // the exit from maintenance can be retried
 		return nil
-	case r.Campaign != nil && r.State == record.RunFailed && !c.Failed: // a stage is to be tried again, or people have resolved all that had failed
+	case r.Campaign != nil && r.State == record.RunFailed && !c.Failed: // a stage can be retried, or operators have resolved all failures
 		return nil
 	}
 	return rejected
 }
 
-// CheckNodes refuses a retry that names a node which it cannot take, or that would take none.
+// CheckNodes refuses a retry if it names a node that cannot be retried, or if it would retry no nodes.
 func (r Run) CheckNodes(c record.Command) *record.RejectedError {
 	byID, unsettled := make(map[string]Node, len(r.Nodes)), int64(0)
 	for _, n := range r.Nodes {

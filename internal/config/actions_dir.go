@@ -16,7 +16,7 @@ import (
 	"syscall"
 )
 
-// ActionsDir is the name of the folder of actions beside an agent's file.
+// ActionsDir is the default folder for actions, next to the agent's config file.
 const ActionsDir = "actions.d"
 
 const (
@@ -25,9 +25,9 @@ const (
 )
 
 var (
-	// leftOver matches what editors, package managers and people leave in a folder.
+	// leftOver matches files to ignore, such as READMEs and the backups of editors and package managers.
 	leftOver = regexp.MustCompile(`(?i)^[.#]|^readme(\.|$)|~$|:zone\.identifier$|\.(dpkg-[a-z]+|ucf-[a-z]+|rpm(new|save|orig)|sw[a-p]|save(\.\d+)?|bak|old|orig|rej|tmp|disabled|md)$`)
-	// A file with one of these endings gives its action the name without it.
+	// These extensions are removed from a file name to get the name of its action.
 	scriptEnding   = regexp.MustCompile(`(?i)\.(sh|bash|py|pl|rb)$`)
 	settingsEnding = regexp.MustCompile(`(?i)\.ya?ml$`)
 	hiddenEnding   = regexp.MustCompile(`(?i)\.(ya?ml|sh)\.txt$`) // Notepad adds .txt
@@ -37,13 +37,13 @@ var (
 type folder struct {
 	*source
 	path   string
-	owners []uint32 // who may write there
-	// programs and settings have the paths of the executables and of the YAML files, by action. plain has those of all other files.
+	owners []uint32 // the user IDs that may own the folder and its files
+	// programs and settings map each action to its executable and its YAML file. plain lists the paths of all other files.
 	programs, settings map[string]string
 	plain              []string
 }
 
-// readActionsDir adds the actions of the folder to those of the file.
+// readActionsDir adds the actions from actions_dir to the actions from the config file.
 func (a *Agent) readActionsDir(s *source) {
 	if s.file == "" {
 		return
@@ -54,7 +54,7 @@ func (a *Agent) readActionsDir(s *source) {
 		path = filepath.Join(beside, path)
 	}
 	f := &folder{source: s, path: filepath.Clean(path), owners: []uint32{0, uint32(os.Geteuid())}, programs: map[string]string{}, settings: map[string]string{}}
-	if info, err := os.Stat(s.file); err == nil { // its owner chooses commands anyway, and may be the agent's user while root checks the file
+	if info, err := os.Stat(s.file); err == nil { // trust the config file's owner, who can define commands anyway; root may be checking the file for that user
 		f.owners = append(f.owners, ownerOf(info))
 	}
 	names, err := f.list()
@@ -97,9 +97,9 @@ func (a *Agent) addActions(f *folder) {
 	}
 }
 
-// list returns the names in the folder, sorted, without those that are left over.
+// list returns the sorted file names in the folder, except the names that match leftOver.
 func (f *folder) list() ([]string, error) {
-	dir, err := os.Open(f.path + "/") // the slash refuses anything but a folder
+	dir, err := os.Open(f.path + "/") // the trailing slash makes Open fail unless the path is a folder
 	if err != nil {
 		return nil, err
 	}
@@ -113,13 +113,13 @@ func (f *folder) list() ([]string, error) {
 	}
 	slices.Sort(names)
 	names = slices.DeleteFunc(names, leftOver.MatchString)
-	if len(names) == 0 { // the package makes the folder, which must not stop an agent that does not use it
+	if len(names) == 0 { // the package creates an empty folder, whose permissions must not stop the agent
 		return nil, nil
 	}
 	return names, checkWriters(f.path, f.owners)
 }
 
-// sort adds a file to programs, settings or plain. Subfolders are for what the scripts need.
+// sort adds a file to programs, settings or plain. It ignores subfolders, where scripts can keep their helper files.
 func (f *folder) sort(file string) error {
 	path := filepath.Join(f.path, file)
 	info, err := os.Stat(path)
@@ -153,7 +153,8 @@ func (f *folder) sort(file string) error {
 	return nil
 }
 
-// action returns an action of the folder. If that is wrong, it reports why, and returns one that causes no further reports.
+// action builds the named action from the folder. If the action is invalid, it reports the problem and returns a placeholder that
+// causes no further errors.
 func (f *folder) action(name string) Command {
 	program, settings, owners := f.programs[name], f.settings[name], f.owners
 	var c Command
@@ -163,7 +164,7 @@ func (f *folder) action(name string) Command {
 		if len(s.problems) == 0 {
 			f.complete(s, name, &c)
 		}
-		for _, warning := range s.warnings { // no earlier version has accepted these files
+		for _, warning := range s.warnings { // treat warnings as errors: no earlier version read these files, so compatibility is no concern
 			s.problems = append(s.problems, errors.New(warning))
 		}
 		f.problems = append(f.problems, s.problems...)
@@ -186,7 +187,7 @@ func (f *folder) action(name string) Command {
 	return c
 }
 
-// complete checks what a NAME.yaml says. In its command, ./ stands for the folder.
+// complete validates the settings from NAME.yaml. It resolves words of the command that start with ./ against the folder.
 func (f *folder) complete(s *source, name string, c *Command) {
 	for i, word := range c.Command {
 		if strings.HasPrefix(word, "./") {

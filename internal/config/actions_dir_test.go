@@ -116,7 +116,7 @@ func TestAFileThatOthersGetLaterIsNotRun(t *testing.T) {
 	if err != nil || agent.Actions["a"].Check() != nil {
 		t.Fatalf("want the action accepted; got %v", err)
 	}
-	if os.Chown(dir+"/a", 12345, -1) != nil { // only root can
+	if os.Chown(dir+"/a", 12345, -1) != nil { // only root may chown
 		_ = os.Chmod(dir+"/a", 0o757)
 	}
 	if err := agent.Actions["a"].Check(); err == nil || !strings.Contains(err.Error(), "could then choose what the agent runs") {

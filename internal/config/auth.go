@@ -10,40 +10,40 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Auth configures who callers are, and what they may do.
+// Auth configures authentication and authorization.
 type Auth struct {
-	Bindings []Binding `key:"bindings" only:"file" usage:"roles that always apply, besides those that replictl auth bind gives"`
+	Bindings []Binding `key:"bindings" only:"file" usage:"role bindings that always apply, in addition to the bindings created with replictl auth bind"`
 	OIDC     OIDC      `key:"oidc" usage:"the OpenID provider where people log in"`
 	// TrustedProxies are networks, or single addresses.
 	TrustedProxies []string       `key:"trusted_proxies" only:"file" usage:"networks or addresses of the reverse proxies whose X-Forwarded-For header is trusted"`
-	JWT            map[string]JWT `key:"jwt" only:"file" usage:"programs that log in with an issuer's signed tokens, such as CI jobs; bindings use the name as token"`
+	JWT            map[string]JWT `key:"jwt" only:"file" usage:"programs, such as CI jobs, that log in with a JWT from a trusted issuer. To give such a program a role, use the entry's name as the token of a binding"`
 }
 
-// Binding gives a role to one of a user, a group and the tokens of a name.
+// Binding grants a role. Exactly one of User, Group and Token must be set.
 type Binding struct {
-	User      string   `key:"user" usage:"the user who has the role"`
-	Group     string   `key:"group" usage:"the group whose users have it"`
-	Token     string   `key:"token" usage:"the name of the tokens that have it"`
+	User      string   `key:"user" usage:"the user who gets the role"`
+	Group     string   `key:"group" usage:"the group whose members get the role"`
+	Token     string   `key:"token" usage:"the name of the tokens that get the role"`
 	Role      string   `key:"role" need:"write for example role: viewer" choices:"viewer operator approver author admin delegate" usage:"viewer, operator, approver, author, admin or delegate"`
-	Clusters  []string `key:"clusters" usage:"patterns of the clusters that it applies to (default: all)"`
-	Playbooks []string `key:"playbooks" usage:"patterns of the playbooks that it applies to (default: all)"`
+	Clusters  []string `key:"clusters" usage:"the clusters to which the role applies, as names or patterns (default: all)"`
+	Playbooks []string `key:"playbooks" usage:"the playbooks to which the role applies, as names or patterns (default: all)"`
 }
 
-// OIDC is the OpenID provider where people log in; without an issuer there is none.
+// OIDC configures the OpenID provider where people log in. It is disabled if Issuer is empty.
 type OIDC struct {
 	Issuer           string   `key:"issuer" usage:"URL of the OpenID provider where people log in"`
-	ClientID         string   `key:"client_id" usage:"id of this installation at the provider"`
+	ClientID         string   `key:"client_id" usage:"client ID of this installation at the provider"`
 	ClientSecretFile string   `key:"client_secret_file" usage:"file with the client secret, if the provider gave one"`
-	RedirectURL      string   `key:"redirect_url" usage:"URL that the provider sends browsers back to, as registered there (default: api.advertise with /login/callback)"`
+	RedirectURL      string   `key:"redirect_url" usage:"redirect URL that is registered at the provider (default: api.advertise with /login/callback)"`
 	Scopes           []string `key:"scopes" usage:"scopes to ask for besides openid"`
-	UserClaim        string   `key:"user_claim" usage:"the claim that names a user (default: email, which the provider must say is verified)"`
+	UserClaim        string   `key:"user_claim" usage:"the claim that holds the user name (default: email, if the provider has verified the address)"`
 	GroupsClaim      string   `key:"groups_claim" usage:"the claim with a user's groups: a list, or an object whose keys are the groups"`
 }
 
-// JWT is which signed tokens are a program's.
+// JWT describes the signed tokens that identify one program.
 type JWT struct {
 	Issuer   string            `key:"issuer" need:"write the URL of the issuer of the tokens" usage:"URL of the issuer of the tokens"`
-	Audience string            `key:"audience" need:"write the audience that the tokens are made for" usage:"the audience that the tokens must be for"`
+	Audience string            `key:"audience" need:"write the audience that the tokens are made for" usage:"the audience (aud) that a token must have"`
 	Claims   map[string]string `key:"claims" need:"write for example {sub: \"repo:my/project:ref:refs/heads/main\"}" usage:"the claims that a token must have, with their values"`
 }
 
@@ -57,7 +57,7 @@ func (a *Auth) complete() {
 	}
 }
 
-// Records are the bindings as the control plane has them.
+// Records converts the bindings to record.Binding.
 func (a Auth) Records() []record.Binding {
 	bindings := make([]record.Binding, len(a.Bindings))
 	for i, b := range a.Bindings {
@@ -132,7 +132,7 @@ func (o OIDC) check(s *source) {
 	}
 }
 
-// checkIssuer refuses an issuer whose answers others could change on the way.
+// checkIssuer validates an issuer URL. It requires HTTPS, except on loopback, so that responses cannot be tampered with.
 func checkIssuer(s *source, key, issuer string) {
 	u, ok := webURL(issuer)
 	switch {

@@ -49,7 +49,7 @@ func (c *Core) check(s *source) {
 	c.Log.check(s)
 }
 
-// maxEffects is how many effects a node's key may have.
+// maxEffects limits how many actions may declare an effect, because the effects are stored in the node's etcd key.
 const maxEffects = 1000
 
 func (a *Agent) check(s *source) {
@@ -118,7 +118,7 @@ func (a *Agent) check(s *source) {
 	a.Log.check(s)
 }
 
-// checkSettings checks the keys beside the command, whose paths begin with prefix.
+// checkSettings validates all keys of an action except "command". Messages put prefix before each key.
 func (c Command) checkSettings(s *source, prefix string) {
 	if c.Timeout < 0 {
 		s.invalid(prefix+"timeout", "must not be negative")
@@ -176,7 +176,7 @@ func (c Secret) check(s *source, key, name string) {
 
 var actionName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,126}[A-Za-z0-9])?$`)
 
-// prefixHint says how the name of a command and the action of a playbook belong together, for a name with a slash.
+// prefixHint suggests the short name for an action that was written with a prefix, such as example.com/restart. Otherwise it returns "".
 func prefixHint(name string) string {
 	prefix, short := name[:strings.LastIndexByte(name, '/')+1], name[strings.LastIndexByte(name, '/')+1:]
 	if prefix == "" || !actionName.MatchString(short) {
@@ -253,7 +253,7 @@ func splitListen(listen string) (host, port string, ok bool) {
 	return host, port, err == nil && n >= 0 && n < 1<<16
 }
 
-// Loopback reports whether an address to listen on can be reached from this machine only.
+// Loopback reports whether a listen address is reachable only from this machine.
 func Loopback(listen string) bool {
 	host, _, ok := splitListen(listen)
 	return ok && loopback(host)
@@ -369,7 +369,7 @@ func (p *Probe) checkVariables(s *source, path string, secrets map[string]Secret
 		}
 	}
 	for variable, name := range p.Secrets {
-		if _, known := secrets[name]; !known { // the message leaves out what may be a password
+		if _, known := secrets[name]; !known { // do not quote the value, which may be a password
 			s.invalid(path+".secrets", "%s must be the name of an entry of secrets, not a value", variable)
 		}
 	}

@@ -1,9 +1,10 @@
 // Package config reads the configuration of the control plane and of agents.
 //
-// A file is decoded strictly, with the rules for values that playbooks have: everything that is wrong with it is reported
-// at once, each problem with file, line, column and key. A key that is a single value or a list of strings can also be
-// set by a flag or an environment variable. A flag has precedence over the environment, the environment over the file,
-// the file over the default. The configuration that is returned is complete and checked.
+// Config files are decoded strictly, with the same YAML rules as playbooks. All problems are reported at once, each with its file,
+// line, column and key. The returned configuration is validated, and has its defaults filled in.
+//
+// A key with a single value or a list of strings can also be set by a flag or an environment variable. The order of precedence is
+// flag, environment, file, default.
 package config
 
 import (
@@ -28,8 +29,8 @@ type Core struct {
 	TLS        TLS        `key:"tls" usage:"the certificate of the replica, and the roots that it trusts"`
 	CA         CA         `key:"ca" usage:"the built-in certificate authority, with which nodes enrol"`
 	Metrics    Metrics    `key:"metrics" usage:"where the program serves its metrics"`
-	Auth       Auth       `key:"auth" usage:"who callers are, and what they may do"`
-	Etcd       Etcd       `key:"etcd" usage:"the etcd to use"`
+	Auth       Auth       `key:"auth" usage:"authentication and authorization"`
+	Etcd       Etcd       `key:"etcd" usage:"the connection to etcd"`
 	Store      Store      `key:"store" usage:"the primary store to use"`
 	Runs       Runs       `key:"runs" usage:"how long runs are kept"`
 	Audit      Audit      `key:"audit" usage:"how long audit entries are kept"`
@@ -40,30 +41,28 @@ type Core struct {
 
 // API is where a program serves HTTP, and the URL under which others reach it.
 type API struct {
-	Listen    string `key:"listen" usage:"address to serve HTTP on"`
-	Advertise string `key:"advertise" usage:"URL that replicas use to reach this program (default: the listen address, with https:// where tls is set)"`
-	Insecure  bool   `key:"insecure" usage:"allow a listen address that other machines can reach, without tls"`
-	// Hosts are names under which clients reach the address besides that of Advertise: of a load balancer, for example.
-	Hosts []string `key:"hosts" usage:"more host names that clients may use, such as a load balancer's"`
+	Listen    string   `key:"listen" usage:"address to serve HTTP on"`
+	Advertise string   `key:"advertise" usage:"URL that replicas use to reach this program (default: the listen address, with https:// if tls is set)"`
+	Insecure  bool     `key:"insecure" usage:"allow serving without TLS on an address that other machines can reach"`
+	Hosts     []string `key:"hosts" usage:"more host names that clients may use, such as a load balancer's"`
 }
 
-// ListenNone is the api.listen of an agent that opens no port. It is reached through the connection that it holds to a replica.
+// ListenNone is the value of api.listen for an agent that opens no port. Such an agent is reached through its own connection to a replica.
 const ListenNone = "none"
 
-// TLS names the files with what a program proves itself with to others of its installation, and whom it trusts. If one is set, all
-// are.
+// TLS names the files for mutual TLS between replicas and agents. Either all three files are set, or none.
 type TLS struct {
 	CertFile string `key:"cert_file" usage:"file with the program's certificate, followed by its intermediate certificates"`
 	KeyFile  string `key:"key_file" usage:"file with the key of the certificate"`
 	CAFile   string `key:"ca_file" usage:"file with the trusted root certificates"`
-	Mode     string `key:"mode" choices:"required optional" usage:"required, or optional during a change to TLS; optional also accepts plain connections and callers without a login"`
+	Mode     string `key:"mode" choices:"required optional" usage:"required accepts only TLS. Use optional while you migrate to TLS: it also accepts plain connections and callers without a login"`
 }
 
-// Files are those for connections to a server of others. None has to be set.
+// Files names the TLS files for connecting to an external server, such as etcd or MongoDB. All are optional.
 type Files struct {
 	CertFile string `key:"cert_file" usage:"file with the client certificate, if the server asks for one"`
 	KeyFile  string `key:"key_file" usage:"file with the key of the certificate"`
-	CAFile   string `key:"ca_file" usage:"file with the trusted root certificates (default: those of the system)"`
+	CAFile   string `key:"ca_file" usage:"file with the trusted root certificates (default: the system's roots)"`
 }
 
 // CA names the files of the authority that issues and renews certificates. Both are set, or neither.
@@ -72,31 +71,31 @@ type CA struct {
 	KeyFile  string `key:"key_file" usage:"file with the issuing key: issuing.key"`
 }
 
-// Metrics is where a program serves its metrics besides its API.
+// Metrics configures an additional listen address for metrics.
 type Metrics struct {
 	Listen string `key:"listen" usage:"second address, which serves only /metrics, /healthz and /readyz, without TLS"`
 }
 
-// Etcd is the etcd to use, and the prefix of keys in it.
+// Etcd configures the connection to etcd.
 type Etcd struct {
-	Endpoints    []string      `key:"endpoints" usage:"URLs of etcd 3.4 or newer; without any, a replica with SQLite embeds one"`
-	Prefix       string        `key:"prefix" usage:"prefix of every key in etcd; one per installation"`
+	Endpoints    []string      `key:"endpoints" usage:"URLs of etcd 3.4 or newer (a replica with SQLite runs an embedded etcd if there are none)"`
+	Prefix       string        `key:"prefix" usage:"prefix of every key in etcd; installations that share an etcd need different prefixes"`
 	LeaseTTL     time.Duration `key:"lease_ttl" usage:"how long etcd keeps the keys of a program that has stopped answering"`
 	Username     string        `key:"username" usage:"user name for etcd"`
 	PasswordFile string        `key:"password_file" usage:"file with the password for etcd"`
-	TLS          Files         `key:"tls" usage:"the files for etcd, if its URLs begin with https:// (default: those of tls)"`
+	TLS          Files         `key:"tls" usage:"TLS files for connecting to etcd, if its URLs begin with https:// (default: the files in tls)"`
 }
 
 // Store is the primary store to use.
 type Store struct {
 	URL      string `key:"url" usage:"URL of the primary store: mongodb://…?replicaSet=…, or sqlite:///… for a single replica"`
 	Database string `key:"database" usage:"name of the database in MongoDB"`
-	TLS      Files  `key:"tls" usage:"the files for MongoDB, if its URL has tls=true (default: those of tls)"`
+	TLS      Files  `key:"tls" usage:"TLS files for connecting to MongoDB, if its URL has tls=true (default: the files in tls)"`
 }
 
 // Runs configures how long runs are kept.
 type Runs struct {
-	FinishedTTL time.Duration `key:"finished_ttl" usage:"how long a run is kept after its finish_ts; at least 1h"`
+	FinishedTTL time.Duration `key:"finished_ttl" usage:"how long a finished run is kept, counted from its finish_ts; at least 1h"`
 }
 
 // Audit configures how long the audit is kept.
@@ -107,35 +106,34 @@ type Audit struct {
 // Membership configures what happens to nodes that disappear.
 type Membership struct {
 	Grace       time.Duration `key:"grace" usage:"how long a node may be gone before it counts as removed"`
-	ForgetAfter time.Duration `key:"forget_after" usage:"how long a node may be gone before it is forgotten, unless it has a copy"`
+	ForgetAfter time.Duration `key:"forget_after" usage:"how long a node may be gone before it is forgotten. A node that holds a copy of the data is never forgotten automatically"`
 }
 
 // Log configures what is logged, and in which format.
 type Log struct {
 	Level  string `key:"level" choices:"trace debug info warn error" usage:"trace, debug, info, warn or error"`
 	Format string `key:"format" choices:"text json" usage:"text or json"`
-	// Warnings are what is wrong with the configuration although a program starts with it, since earlier versions did. Logger logs them.
+	// Warnings lists configuration problems that are tolerated because earlier versions accepted them. Logger logs them.
 	Warnings []string
 }
 
 // Agent configures the agent of one node.
 type Agent struct {
-	Node Node `key:"node" usage:"the node that the agent runs on"`
-	API  API  `key:"api" usage:"where the program serves HTTP"`
-	TLS  TLS  `key:"tls" usage:"the certificate of the agent, and the roots that it trusts"`
-	// Replicas are where the agent gets its certificate, and the next ones.
-	Replicas   []string           `key:"replicas" usage:"URLs of the replicas that issue the agent's certificate"`
-	Etcd       Etcd               `key:"etcd" usage:"the etcd to use"`
+	Node       Node               `key:"node" usage:"the node that the agent runs on"`
+	API        API                `key:"api" usage:"where the program serves HTTP"`
+	TLS        TLS                `key:"tls" usage:"the certificate of the agent, and the roots that it trusts"`
+	Replicas   []string           `key:"replicas" usage:"URLs of the replicas that the agent connects to and gets its certificate from"`
+	Etcd       Etcd               `key:"etcd" usage:"the connection to etcd"`
 	DataDir    string             `key:"data_dir" usage:"directory of the agent's journal; never copy or restore it"`
-	Actions    map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the commands that the agent runs, besides those in actions_dir; a step names one as its action"`
+	Actions    map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the commands that the agent may run, by name, in addition to the commands in actions_dir. A step refers to a command by this name"`
 	ActionsDir string             `key:"actions_dir" only:"file" usage:"folder with more actions, one for each executable file or NAME.yaml (default: actions.d beside this file)"`
-	Secrets    map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks name as ${secret('NAME')}, by name; only this node's commands get their values"`
+	Secrets    map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks can refer to as ${secret('NAME')}. Only commands on this node get their values"`
 	Output     Output             `key:"output" usage:"how much of the output of commands is kept in data_dir"`
-	Probe      *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"`                              // nil: none
-	Datastore  *Datastore         `key:"datastore" only:"file" usage:"the datastore of the node: its driver, and what the agent may do to it"` // nil: none
-	Health     *Health            `key:"health" only:"file" usage:"readings, and the expressions that make facts of them"`                     // nil: none
+	Probe      *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"`                                    // nil if not configured
+	Datastore  *Datastore         `key:"datastore" only:"file" usage:"the datastore of the node: its driver, and what the agent may do to it"`       // nil if not configured
+	Health     *Health            `key:"health" only:"file" usage:"derives the node's facts from readings: HTTP responses, command output or files"` // nil if not configured
 	Log        Log                `key:"log" usage:"what is logged"`
-	// Notes name the files in ActionsDir that may be meant as actions, and are none.
+	// Notes warn about files in ActionsDir that may be meant as actions, but are not executable.
 	Notes []string
 }
 
@@ -143,41 +141,41 @@ type Agent struct {
 type Node struct {
 	ID         string         `key:"id" pattern:"id" usage:"id of the node, unique in its cluster"`
 	Cluster    string         `key:"cluster" pattern:"id" usage:"id of the cluster"`
-	Attributes map[string]any `key:"attributes" only:"file" usage:"any mapping; expressions see it as node.attributes"`
+	Attributes map[string]any `key:"attributes" only:"file" usage:"custom attributes of the node, such as its zone. Expressions read them as node.attributes"`
 }
 
 // Command is a command that an agent may run.
 type Command struct {
 	Command []string      `key:"command" need:"write for example command: [/path/to/program, argument]" usage:"the program, with its arguments"`
-	Timeout time.Duration `key:"timeout" usage:"how long it may take (default: the timeout of the step)"`                                                                                                                                                                         // 0: the timeout of the request
-	User    string        `key:"user" usage:"the user that it runs as, by name or number; the agent must then run as root. Only /etc/passwd and /etc/group are read: for users and groups from LDAP or SSSD, begin the command with runuser instead (default: the agent's user)"` // "": the agent's own user
-	Effect  string        `key:"effect" choices:"none restart reboot stop" empty:"unset" usage:"what it does to the node's service: none, restart (the datastore), reboot (the machine) or stop (the datastore stays down). Without it, runs guess from the action's name"`
-	Daemon  bool          `key:"daemon" usage:"the command starts a server: the action ends with the command, and the server stays"`
+	Timeout time.Duration `key:"timeout" usage:"how long the command may take (default: the timeout of the step)"`
+	User    string        `key:"user" usage:"the user to run the command as, by name or ID. This requires the agent to run as root. The agent reads only /etc/passwd and /etc/group, so for users and groups from LDAP or SSSD, begin the command with runuser instead (default: the agent's user)"`
+	Effect  string        `key:"effect" choices:"none restart reboot stop" empty:"unset" usage:"how the command affects the node: none (it stays in service), restart (the datastore restarts), reboot (the machine reboots) or stop (the datastore stays down). Without this key, runs guess the effect from the action's name"`
+	Daemon  bool          `key:"daemon" usage:"set this if the command starts a server in the background. The action ends when the command exits, and the server keeps running"`
 
-	Args     cmdline.Arguments `key:"args" pattern:"argument" usage:"the arguments that the command has as ${args.NAME}"`
-	ReadOnly bool              `key:"read_only" usage:"it changes nothing, so replictl exec may run it"`
-	// Check refuses a command from actions_dir whose files others can write by now. It is nil for other commands.
+	Args     cmdline.Arguments `key:"args" pattern:"argument" usage:"declares the arguments that the command uses as ${args.NAME}, and their allowed values"`
+	ReadOnly bool              `key:"read_only" usage:"declares that the command changes nothing, so that replictl exec may run it"`
+	// Check fails if the command's files have become writable by other users. It is set only for commands from actions_dir.
 	Check func() error
 }
 
-// Secret is where the value of a secret is: exactly one of its fields is set.
+// Secret says where to read the value of a secret. Exactly one field is set.
 type Secret struct {
 	File       string `key:"file" usage:"a file with the value, read whenever a command starts"`
-	Env        string `key:"env" usage:"an environment variable of the agent with the value; no command inherits it"`
-	Credential string `key:"credential" usage:"a systemd credential with the value: LoadCredential= in the unit of the agent"`
+	Env        string `key:"env" usage:"an environment variable of the agent that holds the value. Commands do not inherit this variable"`
+	Credential string `key:"credential" usage:"the ID of a systemd credential that holds the value, as set by LoadCredential= in the agent's unit"`
 }
 
 // Probe is the command that reports the state of the node.
 type Probe struct {
 	Command  []string          `key:"command" need:"write for example command: [/path/to/program, argument]" usage:"the program, with its arguments"`
 	Interval time.Duration     `key:"interval" usage:"the longest time between two probes (default: 5s)"`
-	Timeout  time.Duration     `key:"timeout" usage:"how long it may take (default: 10s)"`
-	Env      map[string]string `key:"env" usage:"variables for the command"`
-	Secrets  map[string]string `key:"secrets" usage:"more variables, each with the name of the secret that is its value; the values are hidden in what the command prints"`
+	Timeout  time.Duration     `key:"timeout" usage:"how long the probe may take (default: 10s)"`
+	Env      map[string]string `key:"env" usage:"environment variables for the command"`
+	Secrets  map[string]string `key:"secrets" usage:"environment variables that get their values from secrets, written as VARIABLE: secret-name. The values are redacted from the command's output"`
 }
 
-// LoadCore reads the configuration of a replica from a file, the environment (REPLICORE_…) and the flags of CoreFlags. The
-// file may be "" and flags nil. The error lists everything that is wrong.
+// LoadCore reads a replica's configuration from a file, the environment (REPLICORE_…) and the flags from CoreFlags. file may be
+// empty, and flags may be nil. The error lists all problems.
 func LoadCore(file string, flags *pflag.FlagSet) (Core, error) {
 	core := defaultCore()
 	s := &source{file: file, env: "REPLICORE_", flags: flags}
@@ -213,7 +211,7 @@ func defaultCore() Core {
 	}
 }
 
-// LoadStore is LoadCore for programs that use only the primary store: the rest may be missing or wrong.
+// LoadStore reads a replica's configuration for commands that use only the primary store. Unrelated settings may be missing or invalid.
 func LoadStore(file string, flags *pflag.FlagSet) (Core, error) {
 	core := defaultCore()
 	s := &source{file: file, env: "REPLICORE_", flags: flags}
@@ -229,7 +227,7 @@ func LoadStore(file string, flags *pflag.FlagSet) (Core, error) {
 	return core, s.err()
 }
 
-// LoadAgent is LoadCore for the configuration of an agent. Its environment variables start with REPLIAGENT_.
+// LoadAgent reads an agent's configuration from a file, the environment (REPLIAGENT_…) and the flags from AgentFlags.
 func LoadAgent(file string, flags *pflag.FlagSet) (Agent, error) {
 	agent := defaultAgent()
 	s := &source{file: file, env: "REPLIAGENT_", flags: flags}
@@ -263,10 +261,10 @@ func defaultAgent() Agent {
 	}
 }
 
-// CoreFlags adds the flags of a replica: store.url is --store-url.
+// CoreFlags adds a replica's flags, such as --store-url for the key store.url.
 func CoreFlags(flags *pflag.FlagSet) { addFlags(flags, defaultCore()) }
 
-// CheckAgent is LoadAgent, which also refuses what an agent starts with only because earlier versions did.
+// CheckAgent validates an agent's configuration. Unlike LoadAgent, it treats warnings as errors.
 func CheckAgent(file string, flags *pflag.FlagSet) error {
 	agent, err := LoadAgent(file, flags)
 	if err == nil && len(agent.Log.Warnings) > 0 {
@@ -293,7 +291,7 @@ func (e Etcd) Password() (string, error) {
 // EmbedsEtcd reports whether the replica runs an etcd of its own.
 func (c *Core) EmbedsEtcd() bool { return len(c.Etcd.Endpoints) == 0 && c.Store.File() != "" }
 
-// File returns the file of a store in SQLite, or "" for another store.
+// File returns the path of the SQLite database, or "" if the store is not SQLite.
 func (c Store) File() string {
 	u, err := url.Parse(c.URL)
 	if err != nil || u.Scheme != "sqlite" {

@@ -204,7 +204,7 @@ const withTLS = "tls: {cert_file: /a, key_file: /b, ca_file: /c}\n"
 
 func TestWithTLSItsFilesAreThoseForEtcdAndMongoDBToo(t *testing.T) {
 	own := config.Files{CertFile: "/a", KeyFile: "/b", CAFile: "/c"}
-	for text, want := range map[string][2]config.Files{ // for etcd, and the store
+	for text, want := range map[string][2]config.Files{ // the expected files for etcd and for the store
 		"etcd: {endpoints: [https://a:1]}\nstore: {url: 'mongodb://a/?ssl=true'}\n":              {own, own},
 		"etcd: {endpoints: [https://a:1]}\nstore: {url: 'mongodb+srv://a/'}\n":                   {own, own},
 		"etcd: {endpoints: [https://a:1]}\nstore: {url: 'mongodb://a/?tls=true&tlsCAFile=/x'}\n": {own, {}},

@@ -15,42 +15,43 @@ import (
 type Datastore struct {
 	Driver   string            `key:"driver" need:"write for example driver: redis" usage:"the kind of datastore, such as redis or postgresql"`
 	Address  string            `key:"address" usage:"where the server on this machine listens: HOST:PORT, or the path of a socket"`
-	User     string            `key:"user" usage:"the driver's user in the datastore, also on the other members"`
-	Password *Secret           `key:"password" usage:"where that user's password is"`
-	TLS      *DatastoreTLS     `key:"tls" usage:"turns TLS on, also for the other members; {} trusts the system's roots"`
+	User     string            `key:"user" usage:"the database user that the driver logs in as, on this server and on the other members"`
+	Password *Secret           `key:"password" usage:"where to read the user's password"`
+	TLS      *DatastoreTLS     `key:"tls" usage:"enables TLS for connections to this server and to the other members. Write {} to trust the system's roots"`
 	Sentinel *Sentinel         `key:"sentinel" usage:"a Sentinel that watches this Redis server"`
-	Options  map[string]string `key:"options" usage:"settings of one driver; its page lists them"`
-	MaxLag   time.Duration     `key:"max_lag" usage:"a HEALTHY replica has applied what its primary had this long ago (default: 10s)"`
-	Interval time.Duration     `key:"interval" usage:"the longest time between two looks (default: 5s)"`
-	Timeout  time.Duration     `key:"timeout" usage:"how long a look may take (default: 5s)"`
+	Options  map[string]string `key:"options" usage:"driver-specific settings, which the driver's page in the manual lists"`
+	MaxLag   time.Duration     `key:"max_lag" usage:"how far a replica may lag behind its primary and still be HEALTHY. With 10s, the replica must have applied everything that the primary had 10 seconds ago (default: 10s)"`
+	Interval time.Duration     `key:"interval" usage:"the longest time between two status checks (default: 5s)"`
+	Timeout  time.Duration     `key:"timeout" usage:"how long a status check may take (default: 5s)"`
 
-	Unit       string   `key:"unit" usage:"the systemd unit that contains the server"`
-	Packages   []string `key:"packages" usage:"the datastore's packages: upgrade installs them, and patch leaves them out; [none] if it has none"`
+	Unit       string   `key:"unit" usage:"the systemd unit that runs the server"`
+	Packages   []string `key:"packages" usage:"the datastore's packages. The upgrade action installs them, and the patch action leaves them alone. Write [none] if the datastore was not installed from packages"`
 	Allow      []string `key:"allow" usage:"the built-in actions that runs may use: restart, upgrade, patch, reboot, hand_over (default: none)"`
-	Primary    string   `key:"primary" choices:"in_place elected" usage:"in_place allows the stop of a primary that cannot hand its role over. Write it only if nothing fails over by itself. With the driver service, elected says that the others take over without loss"`
-	Replace    Replace  `key:"replace" usage:"entries of actions that do the work of built-in actions"`
-	BeforeStop string   `key:"before_stop" usage:"an entry of actions that runs before the datastore stops, for example to take it out of a load balancer"`
-	AfterStart string   `key:"after_start" usage:"an entry of actions that runs once the datastore is well again; the node is not HEALTHY until it has succeeded"`
+	Primary    string   `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if the driver is service and the other members choose a new primary without losing writes"`
+	Replace    Replace  `key:"replace" usage:"your own actions to run instead of built-in actions"`
+	BeforeStop string   `key:"before_stop" usage:"the name of an action to run before the datastore stops, for example to take the node out of a load balancer"`
+	AfterStart string   `key:"after_start" usage:"the name of an action to run once the datastore is healthy again. The node is not HEALTHY until this action has succeeded"`
 }
 
-// PrimaryElected is the datastore.primary of a datastore whose other members elect a new primary, and lose no acknowledged write.
+// PrimaryElected is a value of datastore.primary. It declares that the other members elect a new primary without losing
+// acknowledged writes.
 const PrimaryElected = "elected"
 
-// Sentinel is a Sentinel of Redis.
+// Sentinel configures the connection to a Redis Sentinel.
 type Sentinel struct {
-	Address  string  `key:"address" need:"write for example address: 127.0.0.1:26379" usage:"where it listens: HOST:PORT"`
-	Name     string  `key:"name" usage:"the name under which it watches this server's primary (default: its only one)"`
-	User     string  `key:"user" usage:"the driver's user in Sentinel"`
-	Password *Secret `key:"password" usage:"where that user's password is (default: Sentinel has none)"`
+	Address  string  `key:"address" need:"write for example address: 127.0.0.1:26379" usage:"the Sentinel's address, as HOST:PORT"`
+	Name     string  `key:"name" usage:"the master name under which Sentinel monitors this server's primary (default: the only name that it monitors)"`
+	User     string  `key:"user" usage:"the user that the driver logs in to Sentinel as"`
+	Password *Secret `key:"password" usage:"where to read the Sentinel password (default: no password)"`
 }
 
 // Replace names the commands that do the work of built-in actions.
 type Replace struct {
-	HandOver string `key:"hand_over" usage:"makes another member the primary"`
-	Restart  string `key:"restart" usage:"restarts the datastore"`
-	Upgrade  string `key:"upgrade" usage:"installs the datastore's packages; the argument version may be empty"`
-	Patch    string `key:"patch" usage:"installs the system's updates"`
-	Reboot   string `key:"reboot" usage:"reboots the machine"`
+	HandOver string `key:"hand_over" usage:"the name of your own action that makes another member the primary"`
+	Restart  string `key:"restart" usage:"the name of your own action that restarts the datastore"`
+	Upgrade  string `key:"upgrade" usage:"the name of your own action that installs the datastore's packages. It gets a version argument, which may be empty"`
+	Patch    string `key:"patch" usage:"the name of your own action that installs operating system updates"`
+	Reboot   string `key:"reboot" usage:"the name of your own action that reboots the machine"`
 }
 
 // Allows reports whether the file allows any of these built-in actions.
@@ -58,7 +59,7 @@ func (d *Datastore) Allows(words ...string) bool {
 	return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(d.Allow, word) })
 }
 
-// driver returns "" for nil.
+// driver returns the name of the driver, or "" if d is nil.
 func (d *Datastore) driver() string {
 	if d == nil {
 		return ""
@@ -66,17 +67,17 @@ func (d *Datastore) driver() string {
 	return d.Driver
 }
 
-// complete sets the defaults. D may be nil.
+// complete sets the defaults. The receiver may be nil.
 func (d *Datastore) complete(s *source) {
 	if d == nil {
 		return
 	}
 	for key, value := range map[string]struct {
-		field     *time.Duration
-		otherwise time.Duration
+		field    *time.Duration
+		fallback time.Duration
 	}{"max_lag": {&d.MaxLag, 10 * time.Second}, "interval": {&d.Interval, 5 * time.Second}, "timeout": {&d.Timeout, 5 * time.Second}} {
 		if !s.given("datastore." + key) {
-			*value.field = value.otherwise
+			*value.field = value.fallback
 		} else if *value.field < 100*time.Millisecond {
 			s.invalid("datastore."+key, "must be at least 100ms, not %s", yamltree.FormatDuration(*value.field))
 		}
@@ -95,7 +96,7 @@ var (
 	packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]*[a-z0-9+]$`)
 )
 
-// check checks what is the same for all drivers. D may be nil.
+// check validates the settings that all drivers share. The receiver may be nil.
 func (d *Datastore) check(s *source, a *Agent) {
 	if d == nil {
 		return
@@ -132,13 +133,13 @@ func (d *Datastore) check(s *source, a *Agent) {
 	}
 }
 
-// actions returns the names of the actions that the datastore uses, by key; "" for a key that is not set.
+// actions maps each datastore key that can name an action to its value. Unset keys map to "".
 func (d *Datastore) actions() map[string]string {
 	return map[string]string{"before_stop": d.BeforeStop, "after_start": d.AfterStart, "replace.hand_over": d.Replace.HandOver,
 		"replace.restart": d.Replace.Restart, "replace.upgrade": d.Replace.Upgrade, "replace.patch": d.Replace.Patch, "replace.reboot": d.Replace.Reboot}
 }
 
-// Passwords returns where the passwords of the driver are, by key.
+// Passwords returns the sources of the driver's passwords, by config key.
 func (d *Datastore) Passwords() map[string]Secret {
 	passwords := map[string]Secret{}
 	if d.Password != nil {

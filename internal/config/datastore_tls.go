@@ -7,15 +7,15 @@ import (
 	"os"
 )
 
-// DatastoreTLS is how a driver or a reading uses TLS.
+// DatastoreTLS holds the TLS settings of a driver or a reading.
 type DatastoreTLS struct {
-	CAFile   string `key:"ca_file" usage:"the roots to trust (default: the system's)"`
-	CertFile string `key:"cert_file" usage:"the driver's certificate, if servers ask for one"`
-	KeyFile  string `key:"key_file" usage:"the key of that certificate"`
-	Verify   string `key:"verify" choices:"full ca" usage:"full: a server's certificate must have its address. ca: it must only come from ca_file (default: full)"`
+	CAFile   string `key:"ca_file" usage:"file with the trusted root certificates (default: the system's roots)"`
+	CertFile string `key:"cert_file" usage:"file with the client certificate, if the servers ask for one"`
+	KeyFile  string `key:"key_file" usage:"file with the key of the client certificate"`
+	Verify   string `key:"verify" choices:"full ca" usage:"how to verify a server's certificate. With full, it must be trusted and match the server's address. With ca, it only has to be signed by a root in ca_file (default: full)"`
 }
 
-// check checks the keys below key. T may be nil.
+// check validates the settings, which are at the path key in the config file. The receiver may be nil.
 func (t *DatastoreTLS) check(s *source, key string) {
 	if t == nil {
 		return
@@ -28,7 +28,7 @@ func (t *DatastoreTLS) check(s *source, key string) {
 	}
 }
 
-// Load reads the files. It returns nil for nil.
+// Load reads the files and returns a TLS configuration. It returns nil if t is nil.
 func (t *DatastoreTLS) Load() (*tls.Config, error) {
 	if t == nil {
 		return nil, nil
@@ -52,7 +52,7 @@ func (t *DatastoreTLS) Load() (*tls.Config, error) {
 		}
 	}
 	if t.Verify == "ca" {
-		c.InsecureSkipVerify = true // Go cannot skip the name alone, so the chain is checked here
+		c.InsecureSkipVerify = true // Go cannot skip only the host name check, so verify the chain below
 		c.VerifyConnection = func(state tls.ConnectionState) error {
 			chain := x509.VerifyOptions{Roots: c.RootCAs, Intermediates: x509.NewCertPool()}
 			for _, certificate := range state.PeerCertificates[1:] {

@@ -18,9 +18,10 @@ const (
 	maxList = 1000    // items of a list
 )
 
-// decode reads the file into root, a struct. It sets the keys that only the file can give, and returns the values of the
-// others as strings, for viper. viper lower-cases keys and splits them on dots, so keys that the operator chooses
-// (attributes, actions) must not pass through it. With fileOnly it sets all keys. The file may have limit bytes.
+// decode reads the config file, of at most limit bytes, into the struct root. It sets file-only keys directly, and returns all
+// other values as strings for viper. If fileOnly is true, it sets every key directly.
+//
+// Names that the operator chooses (attributes, actions) must not pass through viper, which lower-cases keys and splits them on dots.
 func (s *source) decode(root reflect.Value, limit int, fileOnly bool) map[string]any {
 	if s.file == "" {
 		return nil
@@ -32,7 +33,7 @@ func (s *source) decode(root reflect.Value, limit int, fileOnly bool) map[string
 	}
 	reader, documents := yamltree.Parse(s.file, data, limit)
 	reader.FullPaths = true
-	reader.Newer = reader.Fresh() // a program starts with what earlier versions accepted
+	reader.Newer = reader.Fresh() // newer checks only warn, so that files that earlier versions accepted still load
 	d := decoder{Reader: reader, keys: map[string]yamltree.Value{}}
 	s.keys = d.keys
 	var scalars map[string]any
@@ -52,7 +53,7 @@ func (s *source) decode(root reflect.Value, limit int, fileOnly bool) map[string
 	return scalars
 }
 
-// readFile reads a file, but little more than is allowed of a larger one.
+// readFile reads up to maxFile+1 bytes of a file, which is enough to detect that it is too large.
 func readFile(name string) ([]byte, error) {
 	file, err := os.Open(name)
 	if err != nil {
@@ -95,7 +96,7 @@ func (d *decoder) structure(v yamltree.Value, into reflect.Value, fileOnly bool)
 	return scalars
 }
 
-// named is the value of a key, which may be written by an earlier name of it, and the name by which it is.
+// named returns the value of a key, which the file may set under one of its earlier names. It also returns the name that the file used.
 func (d *decoder) named(object *yamltree.Object, key string, earlier []string) (value yamltree.Value, written string) {
 	value, written = object.Get(key), key
 	if slices.Contains(earlier, "true") {
@@ -114,7 +115,7 @@ func (d *decoder) named(object *yamltree.Object, key string, earlier []string) (
 	return value, written
 }
 
-// field reads a value into target. If only is false, scalars are not set but returned.
+// field decodes a value into target. Unless the key is file-only, scalars are returned for viper instead of being set.
 func (d *decoder) field(v yamltree.Value, target reflect.Value, only bool) any {
 	switch kind := target.Kind(); {
 	case kind == reflect.Struct:
@@ -190,7 +191,7 @@ func (d *decoder) structures(v yamltree.Value, target reflect.Value) {
 	}
 }
 
-// notAValue refuses a secret that is written out. The usual message would quote it.
+// notAValue rejects a secret whose value is written in the config file. The usual type error would quote the secret.
 func (d *decoder) notAValue(v yamltree.Value, name string) {
 	d.Add(v, yamltree.CodeWrongType, "must say where the value is, not what it is; write for example {file: /etc/replicante/%s}", name)
 }

@@ -14,7 +14,7 @@ import (
 
 const examples = "../../deploy/examples/"
 
-// loadReplica loads an example, with a password that exists.
+// loadReplica loads an example configuration, with a password file that exists.
 func loadReplica(t *testing.T, file string) config.Core {
 	t.Helper()
 	text, err := os.ReadFile(file)

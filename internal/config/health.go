@@ -13,27 +13,27 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// maxReadings bounds the readings of an agent, and maxAttributes the expressions for its attributes.
+// The maximum numbers of readings and of attribute expressions in an agent's configuration.
 const (
 	maxReadings   = 20
 	maxAttributes = 100
 )
 
-// Health has the readings of an agent, and the expressions that make facts of them.
+// Health defines an agent's readings, and the expressions that derive the node's facts from them.
 type Health struct {
-	Readings map[string]Reading `key:"readings" pattern:"reading" usage:"what expressions see, by name"`
-	Interval time.Duration      `key:"interval" usage:"the longest time between two looks (default: 5s)"` // 0 if it is not given
+	Readings map[string]Reading `key:"readings" pattern:"reading" usage:"the URLs, commands and files to read, by name. Each name is a variable in the expressions of this section"`
+	Interval time.Duration      `key:"interval" usage:"the longest time between two status checks (default: 5s)"` // 0 if it is not given
 	Timeout  time.Duration      `key:"timeout" usage:"how long a reading may take (default: 5s)"`
 
-	Status           string            `key:"status" usage:"a status, or whether the node is healthy"`
-	UnsafeToStop     string            `key:"unsafe_to_stop" usage:"why, or whether, it must not stop"`
-	Role             string            `key:"role" usage:"as from a probe"`
-	Shards           string            `key:"shards" usage:"as from a probe"`
-	MinHealthyCopies Count             `key:"min_healthy_copies" usage:"as from a probe"`
-	StartID          string            `key:"start_id" usage:"as from a probe"`
-	StoreID          string            `key:"store_id" usage:"as from a probe"`
-	StoreVersion     string            `key:"store_version" usage:"as from a probe"`
-	Attributes       map[string]string `key:"attributes" usage:"an expression for each name"`
+	Status           string            `key:"status" usage:"an expression for the node's status. It returns the name of a status, or true if the node is healthy and false if not"`
+	UnsafeToStop     string            `key:"unsafe_to_stop" usage:"an expression that returns true, or a reason, if the node must not be stopped now"`
+	Role             string            `key:"role" usage:"an expression for the node's role, such as PRIMARY"`
+	Shards           string            `key:"shards" usage:"an expression for the list of the node's shards, in the format that a probe prints"`
+	MinHealthyCopies Count             `key:"min_healthy_copies" usage:"how many healthy copies the cluster needs, as a number or an expression"`
+	StartID          string            `key:"start_id" usage:"an expression whose value changes whenever the datastore starts"`
+	StoreID          string            `key:"store_id" usage:"an expression for the datastore's own name for this member"`
+	StoreVersion     string            `key:"store_version" usage:"an expression for the datastore's version"`
+	Attributes       map[string]string `key:"attributes" usage:"custom attributes of the node, with an expression for each name"`
 
 	// Facts are the compiled expressions. The status is first, if there is one.
 	Facts []Fact
@@ -44,25 +44,25 @@ type Count string
 
 // Fact is the expression for one fact.
 type Fact struct {
-	Key  string // in health, such as role or attributes.zone
+	Key  string // the key below "health", such as role or attributes.zone
 	Expr *expr.Expr
 }
 
 // Reading is one source of values: exactly one of URL, Command and File is set.
 type Reading struct {
-	URL      string            `key:"url" usage:"what to GET"`
-	Headers  map[string]string `key:"headers" usage:"headers without secrets"`
-	User     string            `key:"user" usage:"for basic authentication"`
-	Password *Secret           `key:"password" usage:"where that user's password is"`
-	Token    *Secret           `key:"token" usage:"where a bearer token is"`
-	TLS      *DatastoreTLS     `key:"tls" usage:"the files for a URL with https://"`
+	URL      string            `key:"url" usage:"the URL to fetch with an HTTP GET"`
+	Headers  map[string]string `key:"headers" usage:"additional request headers. Do not put secrets here"`
+	User     string            `key:"user" usage:"the user name for HTTP basic authentication"`
+	Password *Secret           `key:"password" usage:"where to read the user's password"`
+	Token    *Secret           `key:"token" usage:"where to read a bearer token"`
+	TLS      *DatastoreTLS     `key:"tls" usage:"the TLS settings for an https:// URL"`
 
 	Command []string          `key:"command" usage:"the program, with its arguments"`
-	Env     map[string]string `key:"env" usage:"as for a probe"`
-	Secrets map[string]string `key:"secrets" usage:"as for a probe"`
-	AnyCode bool              `key:"any_code" usage:"use the text also after an error code"`
+	Env     map[string]string `key:"env" usage:"environment variables for the command"`
+	Secrets map[string]string `key:"secrets" usage:"environment variables that get their values from secrets, written as VARIABLE: secret-name"`
+	AnyCode bool              `key:"any_code" usage:"use the output even if the HTTP status is not 2xx, or the command's exit code is not 0"`
 
-	File string `key:"file" usage:"an absolute path"`
+	File string `key:"file" usage:"the absolute path of a file to read"`
 }
 
 func (r *Reading) origin() expr.Origin {
@@ -75,11 +75,11 @@ func (r *Reading) origin() expr.Origin {
 	return expr.FromCommand
 }
 
-// factKeys are the keys of health that have one expression.
+// factKeys lists the keys below "health" whose value is a single expression.
 var factKeys = []struct {
 	name   string
 	kind   expr.Kind
-	beside bool // it may stand beside a driver or a probe
+	beside bool // the key may be combined with a driver or a probe
 }{
 	{"status", expr.ForStatus, true}, {"unsafe_to_stop", expr.ForObjection, true},
 	{"role", expr.ForText, false}, {"shards", expr.ForShards, false}, {"min_healthy_copies", expr.ForCount, false},
@@ -103,7 +103,7 @@ func (h *Health) compile(d *decoder, v yamltree.Value) {
 	}
 	reader := &expr.Reader{Scope: expr.NewReadingScope(origins), YAML: d.Reader, Newer: d.Reader}
 	add := func(key string, value yamltree.Value, kind expr.Kind) {
-		if value.IsString() || value.IsInt() && kind == expr.ForCount { // any other has been reported
+		if value.IsString() || value.IsInt() && kind == expr.ForCount { // the decoder has already reported other types
 			h.Facts = append(h.Facts, Fact{key, reader.Fact(value, kind)})
 		}
 	}
@@ -118,10 +118,11 @@ func (h *Health) compile(d *decoder, v yamltree.Value) {
 	}
 }
 
-// ReadingsReport reports whether the facts of the node come from its readings. Otherwise these, if there are any, stand beside a driver or a probe.
+// ReadingsReport reports whether the readings are the main source of the node's facts. If not, any readings only supplement a
+// driver or a probe.
 func (a *Agent) ReadingsReport() bool { return a.Health != nil && a.reporter() == "" }
 
-// reporter names what reports the facts of the node in the place of readings, or returns "".
+// reporter names the driver or probe that reports the node's facts, for use in messages. It returns "" if the readings report the facts.
 func (a *Agent) reporter() string {
 	switch {
 	case a.Probe != nil:
@@ -136,7 +137,7 @@ func (a *Agent) reporter() string {
 	return ""
 }
 
-// Passwords returns where the passwords and tokens of the readings are, as NAME/password and NAME/token. H may be nil.
+// Passwords returns the sources of the readings' passwords and tokens, keyed by NAME/password and NAME/token. The receiver may be nil.
 func (h *Health) Passwords() map[string]Secret {
 	passwords := map[string]Secret{}
 	if h == nil {
@@ -152,14 +153,14 @@ func (h *Health) Passwords() map[string]Secret {
 	return passwords
 }
 
-// complete sets the defaults. H may be nil.
+// complete sets the defaults. The receiver may be nil.
 func (h *Health) complete(s *source) {
 	if h != nil && !s.given("health.timeout") {
 		h.Timeout = 5 * time.Second
 	}
 }
 
-// check checks all but the expressions. H may be nil.
+// check validates everything except the expressions. The receiver may be nil.
 func (h *Health) check(s *source, a *Agent) {
 	if h == nil {
 		return
@@ -212,7 +213,7 @@ func (r Reading) check(s *source, key string, secrets map[string]Secret) {
 
 func (r Reading) checkRequest(s *source, key string) {
 	switch u, ok := webURL(r.URL); {
-	case !ok || strings.ContainsAny(r.URL, " #"): // the message leaves out what may have a password
+	case !ok || strings.ContainsAny(r.URL, " #"): // do not quote the URL, which may contain a password
 		s.invalid(key+".url", "is not a valid URL; write for example http://127.0.0.1:8080/health, with %%20 for a space and %%23 for #")
 	case u.User != nil:
 		s.invalid(key+".url", "contains a user name; use user and password instead")

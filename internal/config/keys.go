@@ -14,12 +14,12 @@ import (
 	"github.com/replicante-io/playbooks/internal/keys"
 )
 
-// CoreKeys are the keys of the configuration of a replica. None of those that a flag or the environment can give is required.
+// CoreKeys returns the table of keys for a replica's config file. Keys that a flag or the environment can set are never marked as required.
 func CoreKeys() *keys.Mapping {
 	return document("replicore.yaml", "The configuration of a replica of the control plane.", defaultCore())
 }
 
-// AgentKeys are the keys of the configuration of an agent.
+// AgentKeys returns the table of keys for an agent's config file.
 func AgentKeys() *keys.Mapping {
 	return document("repliagent.yaml", "The configuration of the agent of a node.", defaultAgent())
 }
@@ -30,20 +30,20 @@ func document(title, about string, defaults any) *keys.Mapping {
 	return table
 }
 
-// patterns are those that the tag of a field names.
+// patterns maps the values of the struct tag "pattern" to regular expressions.
 var patterns = map[string]*regexp.Regexp{"id": validID, "action": actionName, "reading": expr.ReadingName, "size": validSize, "argument": cmdline.ValidName}
 
-// secretKeys are the same wherever a secret stands.
+// secretKeys is the table of keys that all Secret fields share.
 var secretKeys = &keys.Mapping{}
 
 func init() { *secretKeys = *tableOf(reflect.ValueOf(Secret{})) }
 
-// notEmpty is what the text of a required key is.
+// notEmpty is the default pattern for required strings.
 var notEmpty = regexp.MustCompile(`.`)
 
 func choicesOf(field reflect.StructField) []string { return strings.Fields(field.Tag.Get("choices")) }
 
-// tableOf are the keys of a struct, from the tags by which it is decoded, with its values as defaults.
+// tableOf builds a table of keys from the tags of a struct. The struct's values become the defaults.
 func tableOf(defaults reflect.Value) *keys.Mapping {
 	table := &keys.Mapping{}
 	for i := range defaults.NumField() {
@@ -70,7 +70,7 @@ func tableOf(defaults reflect.Value) *keys.Mapping {
 	return table
 }
 
-// earlierNames are further names of a key, which files may still have.
+// earlierNames returns the former names of a key, which config files may still use.
 func earlierNames(field reflect.StructField) []string { return strings.Fields(field.Tag.Get("was")) }
 
 func typeOf(field reflect.StructField, value reflect.Value) keys.Type {

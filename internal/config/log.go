@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Logger returns a logger as configured, which writes to w. It begins with the warnings about the configuration.
+// Logger returns a logger that writes to w with the configured level and format. It first logs the configuration's warnings.
 func (l Log) Logger(name string, w io.Writer) hclog.Logger {
 	log := hclog.New(&hclog.LoggerOptions{
 		Name: name, Level: hclog.LevelFromString(l.Level), JSONFormat: l.Format == "json", Output: w,

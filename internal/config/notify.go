@@ -11,20 +11,19 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Hook is where events of runs are sent.
+// Hook configures a receiver for the events of runs.
 type Hook struct {
 	Name       string `key:"name" need:"write for example name: dba-chat" pattern:"id" usage:"name of the hook, as logs, metrics and replictl show it"`
 	Format     string `key:"format" choices:"cloudevents slack pagerduty alertmanager" empty:"unset" usage:"cloudevents, slack, pagerduty or alertmanager (default: cloudevents)"`
 	URLFile    string `key:"url_file" need:"write the path of a file with the URL of the receiver" usage:"file with the receiver's URL and nothing else; it is read for each message"`
 	SecretFile string `key:"secret_file" usage:"file with the signing secret for cloudevents, or the integration key for pagerduty"`
-	CAFile     string `key:"ca_file" usage:"file with the root certificates that verify the receiver (default: those of the system)"`
-	// Events was called on, which YAML 1.1, and so Ansible, takes for the boolean true.
-	Events    []string `key:"events" was:"on true" usage:"the event types to send (default: run.finished, run.waiting and schedule.not_started)"`
-	Clusters  []string `key:"clusters" usage:"patterns of the clusters whose events are sent (default: all)"`
-	Children  bool     `key:"children" usage:"whether the events of the runs that campaigns start are sent too; always true for a hook with clusters"`
-	Addresses []string `key:"addresses" usage:"networks where the receiver may be (default: all except link-local addresses and the metadata services of clouds)"`
-	// Matchers are of the silences in Alertmanager.
-	Matchers map[string]string `key:"matchers" usage:"the alerts that alertmanager silences: a regular expression for each label, in which {cluster} and {node} stand for the names (default: {cluster: '{cluster}', node: '{node}'})"`
+	CAFile     string `key:"ca_file" usage:"file with the root certificates that verify the receiver (default: the system's roots)"`
+	// Events also accepts its former name "on", and "true", because YAML 1.1 tools such as Ansible read "on" as a boolean.
+	Events    []string          `key:"events" was:"on true" usage:"the event types to send (default: run.finished, run.waiting and schedule.not_started)"`
+	Clusters  []string          `key:"clusters" usage:"patterns of the clusters whose events are sent (default: all)"`
+	Children  bool              `key:"children" usage:"also send the events of runs that a campaign has started. This is always on if the hook sets clusters"`
+	Addresses []string          `key:"addresses" usage:"the networks that the hook may connect to (default: all except link-local addresses and cloud metadata services)"`
+	Matchers  map[string]string `key:"matchers" usage:"selects the alerts to silence in Alertmanager, with a regular expression for each label. {cluster} and {node} are replaced by the names of the cluster and the node (default: {cluster: '{cluster}', node: '{node}'})"`
 }
 
 // The formats of hooks.
@@ -35,7 +34,7 @@ const (
 	formatAlertmanager = "alertmanager"
 )
 
-// defaultEvents are those that a hook is for that does not say which.
+// defaultEvents lists the event types that a hook gets unless it sets "events".
 var defaultEvents = []string{string(record.EventRunFinished), string(record.EventRunWaiting), string(record.EventScheduleNotStarted)}
 
 func (h *Hook) complete() {
@@ -50,10 +49,10 @@ func (h *Hook) complete() {
 	}
 }
 
-// Networks are the addresses where the receiver may be.
+// Networks returns the networks that the hook may connect to.
 func (h *Hook) Networks() []netip.Prefix { return networksOf(h.Addresses) }
 
-// networksOf reads networks that were checked.
+// networksOf parses networks that have already been validated.
 func networksOf(texts []string) []netip.Prefix {
 	var networks []netip.Prefix
 	for _, text := range texts {
@@ -134,10 +133,10 @@ func (h *Hook) check(s *source, key string) {
 	}
 }
 
-// labelName is what Prometheus takes for the name of a label.
+// labelName matches a valid Prometheus label name.
 var labelName = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]*$`)
 
-// checkSilences refuses what would silence too much, or nothing.
+// checkSilences validates an Alertmanager hook. It rejects matchers that would silence too many alerts, or none.
 func (h *Hook) checkSilences(s *source, key string) {
 	if len(h.Events) > 0 {
 		s.invalid(key+".events", "is not for Alertmanager: nodes are silenced while their batch is open; remove it")

@@ -22,7 +22,7 @@ func (o Output) MaxBytes() int64 {
 	if parts == nil {
 		return 0
 	}
-	n, _ := strconv.ParseInt(parts[1], 10, 64) // it has six digits at most
+	n, _ := strconv.ParseInt(parts[1], 10, 64) // cannot fail on at most six digits
 	if parts[2] == "GiB" {
 		return n << 30
 	}

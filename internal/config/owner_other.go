@@ -4,5 +4,5 @@ package config
 
 import "io/fs"
 
-// ownerOf lets replictl be built here. No agent runs here.
+// ownerOf is a stub that lets replictl build on non-Unix systems. Agents do not run on those systems.
 func ownerOf(fs.FileInfo) uint32 { return 0 }

@@ -13,23 +13,23 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Hangups receives the signals SIGHUP. From the call on they no longer end the program.
+// Hangups returns a channel that receives SIGHUP. After this call, SIGHUP no longer terminates the program.
 func Hangups() <-chan os.Signal {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	return hangups
 }
 
-// Reload sets the level of log to that of the configuration at each hangup, and has further files read again, until ctx ends. read
-// reads the configuration.
-func Reload(ctx context.Context, hangups <-chan os.Signal, log hclog.Logger, read func() (Log, error), further func()) {
+// Reload handles each SIGHUP until ctx ends. It first calls reloadFiles. Then it calls read to load the configuration, and applies
+// the log level.
+func Reload(ctx context.Context, hangups <-chan os.Signal, log hclog.Logger, read func() (Log, error), reloadFiles func()) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-hangups:
 		}
-		further()
+		reloadFiles()
 		configured, err := read()
 		if err != nil {
 			log.Error("configuration cannot be read again; the earlier one stays in use", "error", err)
@@ -40,11 +40,11 @@ func Reload(ctx context.Context, hangups <-chan os.Signal, log hclog.Logger, rea
 	}
 }
 
-// reloaded are the keys of an agent that need no restart.
+// reloaded lists the agent's keys that take effect without a restart.
 var reloaded = []string{"actions", "actions_dir", "secrets", "probe", "health", "log.level"}
 
-// ReloadAs returns the keys that differ in next and need a restart, for an agent that was started with a. The error is why the actions,
-// the probe and the readings of next do not fit the datastore that the agent has until then.
+// ReloadAs compares the running configuration with next, and returns the changed keys that need a restart. The datastore settings
+// stay in effect until that restart. ReloadAs returns an error if the actions, probe or readings in next conflict with them.
 func (a *Agent) ReloadAs(next *Agent) (restart []string, err error) {
 	if a.Datastore != nil {
 		for key, name := range a.Datastore.actions() {

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// source is where a configuration comes from. It collects what is wrong, each problem with its origin.
+// source combines a config file, the environment and flags. It collects problems, each with the origin of the bad value.
 type source struct {
 	file  string
 	env   string // prefix of environment variables
@@ -24,7 +24,7 @@ type source struct {
 	layered  map[string]bool           // the keys that environment and flags can give
 	keys     map[string]yamltree.Value // the keys that the file gives
 	problems []error
-	warnings []string // what is refused by rules that earlier versions did not have
+	warnings []string // problems that are tolerated because earlier versions accepted them
 }
 
 func (s *source) err() error { return errors.Join(s.problems...) }
@@ -80,8 +80,8 @@ func (s *source) variable(key string) string {
 
 func flagName(key string) string { return strings.NewReplacer(".", "-", "_", "-").Replace(key) }
 
-// load lays the file, the environment and the flags over the defaults in config, a pointer to a struct. After an error
-// the values in config are incomplete and need no further checks.
+// load applies the file, the environment and the flags on top of the defaults in config, a pointer to a struct. After an error,
+// config is incomplete and should not be validated further.
 func (s *source) load(config any) error {
 	root := reflect.ValueOf(config).Elem()
 	layers := viper.New()
@@ -120,15 +120,15 @@ func (s *source) load(config any) error {
 	return s.err()
 }
 
-// scalar is a key that environment and flags can give.
+// scalar is a key that can also be set by an environment variable or a flag.
 type scalar struct {
 	path    string
 	index   []int
 	usage   string
-	choices []string // nil: any
+	choices []string // nil if any value is allowed
 }
 
-// scalarsOf lists the keys of the struct t that not only the file can give.
+// scalarsOf lists the keys of the struct t, except file-only keys.
 func scalarsOf(t reflect.Type) []scalar {
 	var keys []scalar
 	for i := range t.NumField() {
@@ -148,7 +148,7 @@ func scalarsOf(t reflect.Type) []scalar {
 	return keys
 }
 
-// addFlags adds a flag for each key, and says which default it has.
+// addFlags adds a flag for each key, and appends the default value to its help text.
 func addFlags(flags *pflag.FlagSet, defaults any) {
 	root := reflect.ValueOf(defaults)
 	for _, k := range scalarsOf(root.Type()) {
@@ -164,7 +164,7 @@ func addFlags(flags *pflag.FlagSet, defaults any) {
 		}
 		if value.Kind() == reflect.Bool {
 			flags.Bool(flagName(k.path), false, usage)
-		} else { // without a default, since that would hide the value in the file
+		} else { // the flag has no default, which would override the value in the file
 			flags.String(flagName(k.path), "", usage)
 		}
 	}
@@ -172,7 +172,7 @@ func addFlags(flags *pflag.FlagSet, defaults any) {
 
 var durationType = reflect.TypeFor[time.Duration]()
 
-// format is a value as parse reads it.
+// format converts a value to the string form that parse accepts.
 func format(v reflect.Value) string {
 	if list, ok := v.Interface().([]string); ok {
 		return strings.Join(list, ",")
@@ -183,7 +183,7 @@ func format(v reflect.Value) string {
 	return fmt.Sprint(v.Interface())
 }
 
-// parse sets v to the value that text has for its type.
+// parse parses text according to the type of v, and stores the result in v.
 func parse(v reflect.Value, text string) error {
 	switch {
 	case v.Type() == durationType:

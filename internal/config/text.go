@@ -9,7 +9,7 @@ import (
 
 var (
 	userInURL   = regexp.MustCompile(`(://).*@`)
-	cutURL      = regexp.MustCompile(`(://)[^"]*…`) // the end of which may have been cut off before an @
+	cutURL      = regexp.MustCompile(`(://)[^"]*…`) // a truncated URL, which may have been cut off before its @
 	secretInURL = regexp.MustCompile(`(?i)([?&](?:[^=&]*password|authMechanismProperties)=)[^&#]*`)
 )
 
@@ -23,10 +23,10 @@ func hideSecrets(text string) string {
 // String is the URL without credentials.
 func (c Store) String() string { return hideSecrets(c.URL) }
 
-// String lists the keys with their values, one per line, without credentials and without keys that only the file can give.
+// String lists the keys and their values, one per line. It omits credentials and file-only keys.
 func (c Core) String() string { return list(reflect.ValueOf(c)) }
 
-// String is like Core.String.
+// String lists the keys and their values, one per line. It omits credentials and file-only keys.
 func (a Agent) String() string { return list(reflect.ValueOf(a)) }
 
 func list(root reflect.Value) string {

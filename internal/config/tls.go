@@ -18,7 +18,7 @@ const (
 // Used reports whether the program has a certificate.
 func (t TLS) Used() bool { return t.files() != Files{} }
 
-// Scheme begins the URL of a server of the program.
+// Scheme returns the prefix of the program's own URL: "https://" or "http://".
 func (t TLS) Scheme() string {
 	if t.Used() && t.Mode != TLSOptional {
 		return "https://"
@@ -26,7 +26,8 @@ func (t TLS) Scheme() string {
 	return "http://"
 }
 
-// Credentials are those for other replicas and agents; nil if there are none. self checks who the certificate is for.
+// Credentials loads the credentials for talking to replicas and agents, or returns nil if TLS is off. The callback self validates
+// the identity in the program's own certificate.
 func (t TLS) Credentials(self func(transport.Peer) error, log hclog.Logger) (*transport.Credentials, error) {
 	if !t.Used() {
 		return nil, nil
@@ -36,7 +37,7 @@ func (t TLS) Credentials(self func(transport.Peer) error, log hclog.Logger) (*tr
 	}, log)
 }
 
-// Credentials are those for a server of others; nil if there are none.
+// Credentials loads the credentials for an external server, or returns nil if no files are set.
 func (f Files) Credentials(log hclog.Logger) (*transport.Credentials, error) {
 	if f == (Files{}) {
 		return nil, nil
@@ -63,17 +64,17 @@ func (t TLS) check(s *source) {
 	}
 }
 
-// check checks the files for a server of others. uses is what has to be true for them to be used, if it is not.
-func (f Files) check(s *source, key, uses string) {
+// check validates the TLS files for an external server. whyUnused says why the connection does not use TLS, and is empty if it does.
+func (f Files) check(s *source, key, whyUnused string) {
 	if (f.CertFile == "") != (f.KeyFile == "") {
 		s.invalid(key, "has only one of cert_file and key_file; set both or neither")
 	}
-	if uses != "" && f != (Files{}) {
-		s.invalid(key, "is set, but not used: %s", uses)
+	if whyUnused != "" && f != (Files{}) {
+		s.invalid(key, "is set, but not used: %s", whyUnused)
 	}
 }
 
-// Used reports whether the program has the authority.
+// Used reports whether the built-in certificate authority is configured.
 func (c CA) Used() bool { return c != CA{} }
 
 func (c CA) check(s *source, t TLS) {
@@ -95,14 +96,14 @@ func (c *Store) complete(t TLS) {
 	}
 }
 
-// UsesTLS reports whether the URL of a store in MongoDB says that its connections have TLS.
+// UsesTLS reports whether the MongoDB URL enables TLS.
 func (c Store) UsesTLS() bool {
 	scheme, _, _ := strings.Cut(c.URL, "://")
 	tls := strings.ToLower(c.option("tls") + c.option("ssl"))
 	return scheme == "mongodb" && tls == "true" || scheme == "mongodb+srv" && tls != "false"
 }
 
-// hasOwnFiles reports whether the URL itself names files for TLS, as that of MongoDB may.
+// hasOwnFiles reports whether the MongoDB URL names TLS files in its options.
 func (c Store) hasOwnFiles() bool {
 	return c.option("tlsCAFile")+c.option("tlsCertificateKeyFile")+c.option("tlsCertificateFile") != ""
 }

@@ -1,6 +1,6 @@
 // Package duration reads durations as people write them: in flags, documents and configuration files.
 //
-// Earlier versions know no days and weeks. So what is stored or sent is written in hours, as time.Duration does.
+// Earlier versions cannot parse days and weeks. Durations are therefore stored and sent in hours, in the format of time.Duration.
 package duration
 
 import (
@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// Day is the length of the unit d. A week, w, has seven.
+// Day is the length of the unit "d". The unit "w" is seven days.
 const Day = 24 * time.Hour
 
 const units = `(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))`
 
-// Plain matches the durations that time.ParseDuration reads, and Long those with weeks or days.
+// Plain matches the durations that time.ParseDuration accepts. Long matches durations with weeks or days.
 var (
 	Plain = regexp.MustCompile(`^[-+]?(0|` + units + `+)$`)
 	Long  = regexp.MustCompile(`^([-+]?)(?:([0-9]{1,5})w(?:([0-9]{1,6})d)?|([0-9]{1,6})d)(` + units + `*)$`)
 )
 
-// ErrInvalid follows the text that is no duration.
+// ErrInvalid is the error for an invalid duration. Callers put the invalid text before its message.
 var ErrInvalid = errors.New("is not a valid duration; write for example 500ms, 30s, 1h30m or 7d")
 
 // Parse reads a duration such as 90s, 1h30m, 1d12h or 2w.
@@ -31,7 +31,7 @@ func Parse(text string) (time.Duration, error) {
 	return time.Duration(days)*Day + rest, err
 }
 
-// Split is Parse for calendars, whose days can have 23 or 25 hours. It returns the days that the text names, and the rest.
+// Split parses a duration into whole days and a remainder. It is for calendar arithmetic, where a day can have 23 or 25 hours.
 func Split(text string) (days int, rest time.Duration, err error) {
 	part := Long.FindStringSubmatch(text)
 	if part == nil {

@@ -1,4 +1,4 @@
-// Package escape makes foreign text safe to print on a terminal.
+// Package escape makes untrusted text safe to print on a terminal.
 package escape
 
 import (
@@ -34,10 +34,10 @@ func Text(text string) string {
 // Needed reports whether a character has to be escaped.
 func Needed(r rune) bool { return !unicode.IsPrint(r) }
 
-// Lines is Text that keeps line breaks.
+// Lines escapes unprintable characters, but keeps line breaks.
 func Lines(text string) string { return between(text, "\n", Text) }
 
-// Columns is Text that keeps tabs.
+// Columns escapes unprintable characters, but keeps tabs.
 func Columns(text string) string { return between(text, "\t", Text) }
 
 func between(text, separator string, escape func(string) string) string {

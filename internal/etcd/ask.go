@@ -11,15 +11,17 @@ import (
 
 const quickAnswer = 500 * time.Millisecond
 
-// Ask calls ask, which may be repeated, once for each member, until one answers. Calls go to the members in turn, and one that is gone is not
-// known to be for some seconds: each has quickAnswer, at most a quarter of the timeout, and the last call all of it.
+// Ask calls ask until an etcd member responds, at most once per member. The request must be idempotent.
+//
+// The client sends calls to the members in turn, and takes several seconds to notice a dead member. So each attempt gets only
+// quickAnswer, or a quarter of timeout if that is shorter. The last attempt gets the full timeout.
 func Ask(ctx context.Context, client *clientv3.Client, timeout time.Duration, ask func(ctx context.Context) error) error {
 	for left := len(client.Endpoints()); ; left-- {
-		patience := min(quickAnswer, timeout/4)
+		attemptTimeout := min(quickAnswer, timeout/4)
 		if left <= 1 {
-			patience = timeout
+			attemptTimeout = timeout
 		}
-		asking, cancel := context.WithTimeout(ctx, patience)
+		asking, cancel := context.WithTimeout(ctx, attemptTimeout)
 		err := ask(asking)
 		silent := asking.Err() != nil || status.Code(err) == codes.Unavailable
 		cancel()

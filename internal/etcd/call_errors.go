@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// reportErrors returns options that call onError for every call and every stream that fails. A caller that gave up, and
-// a key or lease that does not exist, are no failures.
+// reportErrors returns options that call onError for every failed call or stream. Cancellations and missing keys or leases do not
+// count as failures.
 func reportErrors(onError func(method, code string)) []grpc.DialOption {
 	report := func(ctx context.Context, method string, err error) {
 		if err == nil || errors.Is(err, io.EOF) || errors.Is(ctx.Err(), context.Canceled) {

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// certificatesAge is how old the answer of MemberCertificates may be.
+	// certificatesAge is how long MemberCertificates caches its result.
 	certificatesAge = 10 * time.Minute
-	// handshakeTimeout bounds how long a member is asked for its certificate.
+	// handshakeTimeout limits the TLS handshake that fetches a member's certificate.
 	handshakeTimeout = 2 * time.Second
 )
 
-// MemberCertificates finds out until when the certificates of etcd's members are valid. When they expire, the members no longer accept each
-// other, and nobody can lead.
+// MemberCertificates tracks the expiry of the etcd members' certificates. If they expire, the members reject each other and no
+// replica can lead.
 type MemberCertificates struct {
 	Endpoints []string
 	TLS       func() *tls.Config // as in DialConfig
@@ -29,8 +29,8 @@ type MemberCertificates struct {
 	expires map[string]*x509.Certificate
 }
 
-// Expire returns by endpoint the certificate that expires first of those that a member shows. It asks the members again when the last answer is ten
-// minutes old. One that does not answer keeps its last answer.
+// Expire returns, for each endpoint, the certificate in its chain that expires first. Results are cached for certificatesAge. If a
+// member does not respond, its previous result is kept.
 func (m *MemberCertificates) Expire(ctx context.Context) map[string]*x509.Certificate {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -57,7 +57,7 @@ func (m *MemberCertificates) Expire(ctx context.Context) map[string]*x509.Certif
 	return maps.Clone(m.expires)
 }
 
-// ask returns nil for a member without TLS, and for one that does not answer.
+// ask fetches the member's certificate that expires first. It returns nil if the member has no TLS or does not respond.
 func (m *MemberCertificates) ask(ctx context.Context, endpoint string) *x509.Certificate {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Scheme != "https" {
@@ -67,7 +67,7 @@ func (m *MemberCertificates) ask(ctx context.Context, endpoint string) *x509.Cer
 	if m.TLS != nil {
 		config = m.TLS().Clone()
 	}
-	// An expired certificate has to be seen, too. Nothing is sent on this connection.
+	// Skip verification, so that expired certificates can be read too. No data is sent on this connection.
 	config.InsecureSkipVerify, config.VerifyPeerCertificate, config.VerifyConnection = true, nil, nil
 	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", hostPort(u))
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
-// TestTheCertificatesOfMembersAreSeen also where they have expired: no client accepts them then.
+// TestTheCertificatesOfMembersAreSeen includes expired certificates, which a normal client would reject.
 func TestTheCertificatesOfMembersAreSeen(t *testing.T) {
 	authority := transporttest.NewAuthority(t, "etcd")
 	serve := func(expires time.Time) (endpoint string) {
@@ -46,7 +46,7 @@ func TestTheCertificatesOfMembersAreSeen(t *testing.T) {
 	}
 	defer func() { _ = silent.Close() }()
 	members := &etcd.MemberCertificates{Endpoints: []string{valid, expired, "https://" + silent.Addr().String(), "http://127.0.0.1:1"}}
-	for range 2 { // the second answer is remembered
+	for range 2 { // the second result comes from the cache
 		got := members.Expire(t.Context())
 		if len(got) != 2 || !got[valid].NotAfter.Equal(now.Add(time.Hour)) || !got[expired].NotAfter.Equal(now.Add(-time.Minute)) {
 			t.Errorf("%v; now is %s", got, now)

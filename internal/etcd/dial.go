@@ -25,18 +25,19 @@ type DialConfig struct {
 	Endpoints []string // all http or all https
 	Username  string   // "" for none
 	Password  string
-	// TLS is for one connection to endpoints that are https; nil: the roots of the system are trusted.
+	// TLS returns the configuration for each new HTTPS connection. If it is nil, the system's roots are trusted.
 	TLS func() *tls.Config
-	// KeepAlive is after how much silence the kernel makes sure that a member's machine is there, in whole seconds; 0: after hours.
+	// KeepAlive is the idle time before the kernel sends TCP keepalive probes, in whole seconds. If it is 0, the system default of
+	// hours applies.
 	KeepAlive time.Duration
-	// Dialer makes the connections, if they are not those of the network. It may be nil.
+	// Dialer replaces the default network dialer. It may be nil.
 	Dialer func(ctx context.Context, address string) (net.Conn, error)
-	// OnError is called for every call that etcd did not carry out, with the method's name and gRPC's code. It may be nil.
+	// OnError is called for every failed etcd call, with the method name and the gRPC code. It may be nil.
 	OnError func(method, code string)
 }
 
-// Dial returns a client. It does not wait for etcd, except to log in with a user name. A member that hangs is noticed
-// within seconds; one that has recovered is tried again within two.
+// Dial returns a client. It does not wait for etcd, except to log in if Username is set. The client detects a hung member within
+// seconds, and reconnects to a recovered member within two seconds.
 func Dial(c DialConfig) (*clientv3.Client, error) {
 	config := clientv3.Config{
 		Endpoints:            c.Endpoints,
@@ -44,8 +45,8 @@ func Dial(c DialConfig) (*clientv3.Client, error) {
 		Password:             c.Password,
 		DialTimeout:          5 * time.Second,
 		DialKeepAliveTime:    3 * time.Second,
-		DialKeepAliveTimeout: 2 * time.Second, // also for the other machine to acknowledge what is sent to it
-		Logger:               zap.NewNop(),    // what matters is returned as an error
+		DialKeepAliveTimeout: 2 * time.Second, // also the TCP timeout for unacknowledged data
+		Logger:               zap.NewNop(),    // relevant failures are returned as errors
 		DialOptions: []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
 			// The library's default grows to two minutes.
 			Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 2 * time.Second},
@@ -79,8 +80,9 @@ func Dial(c DialConfig) (*clientv3.Client, error) {
 	return client, nil
 }
 
-// logInWithoutToken has each login use a connection of its own. On that of the client it would carry the client's last token, which etcd 3.4
-// checks first; and if that is from an etcd that was set up again since, it waits until the new one has had as many changes as the old.
+// logInWithoutToken makes each login use a separate connection. On the client's own connection, the login would carry the previous
+// token, which etcd 3.4 checks first. If etcd has been recreated since it issued that token, the check blocks until the new etcd
+// has had as many changes as the old one.
 func logInWithoutToken(config clientv3.Config) grpc.DialOption {
 	config.Username, config.Password = "", ""
 	config.DialOptions = slices.Clone(config.DialOptions)
@@ -98,7 +100,7 @@ func logInWithoutToken(config clientv3.Config) grpc.DialOption {
 	})
 }
 
-// connector are credentials by which each connection is made with those that are current then.
+// connector is a set of gRPC transport credentials that uses the latest TLS configuration for each new connection.
 type connector struct {
 	credentials.TransportCredentials
 	latest    func() credentials.TransportCredentials

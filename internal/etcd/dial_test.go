@@ -13,11 +13,11 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
-// logins is an etcd that accepts logins, and refuses every token.
+// logins is a fake etcd that accepts logins and rejects every token.
 type logins struct {
 	pb.UnimplementedAuthServer
 	pb.UnimplementedKVServer
-	tokens [][]string // that came with each login
+	tokens [][]string // the tokens sent with each login
 }
 
 func (l *logins) Authenticate(ctx context.Context, _ *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {

@@ -1,3 +1,3 @@
-// Package etcd holds what the election and the membership both need of etcd: a client, a Follower that misses no change
-// of the keys it follows, and Hold, which keeps a lease whose end is known without asking etcd.
+// Package etcd provides the etcd primitives that election and membership share. Dial creates a client. Follower watches keys
+// without missing changes. Hold keeps a lease alive, and knows when the lease may expire without asking etcd.
 package etcd

@@ -26,8 +26,8 @@ var (
 	errOtherCluster      = errors.New("another etcd cluster answers")
 )
 
-// Batch is what happened to the followed keys. Complete means that Events hold, as puts, every key that exists at
-// Revision: a key that was known before and is not among them is gone.
+// Batch is a set of changes to the followed keys. If Complete is true, it is a snapshot: Events has a put for every key that exists
+// at Revision, and any other key is gone.
 type Batch struct {
 	Complete bool
 	Revision int64
@@ -40,19 +40,18 @@ type Follower struct {
 	Key    string
 	Prefix bool
 	Log    hclog.Logger
-	// SilenceTimeout is how long a watch may be silent before etcd is asked whether the stream still works, and how long
-	// etcd may take to answer one call; 0: 5s.
+	// SilenceTimeout is how long a watch may be idle before the Follower checks that the stream still works. It is also the timeout
+	// of each etcd call. The default is 5s.
 	SilenceTimeout time.Duration
 }
 
-// Run delivers a complete batch, then every change in order, until ctx ends (nil) or deliver fails (its error). After
-// every loss of continuity (a lost connection, a restart, a compaction, a restored etcd) it delivers a complete batch
-// again. deliver is never called concurrently.
+// Run delivers a complete batch, and then every change in order. It delivers another complete batch whenever it may have missed
+// changes: after a lost connection, a restart, a compaction or a restore. It never calls deliver concurrently. Run returns nil when
+// ctx ends, or the error from deliver.
 //
-// The client library would resume a broken watch by itself, from the revision it had reached; when etcd was restored
-// from an older snapshot in between, that revision lies in the future of another history, and changes are missed
-// silently. So each watch here has one stream only, begins before the listing instead of at the listing's revision,
-// and is replaced, with a new listing, when its stream ends.
+// The client library would resume a broken watch from the last revision that it saw. If etcd was restored from an older snapshot
+// meanwhile, that revision lies in the future, and the watch would silently miss changes. So Run never resumes a watch. When a
+// stream ends, Run starts a new watch first, and then lists all keys again.
 func (f *Follower) Run(ctx context.Context, deliver func(Batch) error) error {
 	var deliverErr error
 	var last int64
@@ -115,7 +114,7 @@ func (f *Follower) session(ctx context.Context, deliver func(Batch) error) error
 
 	silence := time.NewTimer(f.silenceTimeout())
 	defer silence.Stop()
-	asked := false // for a sign that the stream works
+	asked := false // a progress request is outstanding
 	for {
 		select {
 		case <-ctx.Done():
@@ -202,11 +201,11 @@ func (f *Follower) list(ctx context.Context, s *stream) (Batch, error) {
 // stream is the progress of one watch stream.
 type stream struct {
 	cluster uint64
-	listed  int64 // revision of the listing: events up to it are in it
+	listed  int64 // revision of the listing, which already includes all events up to it
 	seen    int64 // revision of the newest event received
 }
 
-// merge makes one batch of a response and those already queued behind it. The batch is valid even beside an error.
+// merge combines a response with any queued responses into one batch. The batch is valid even if merge also returns an error.
 func (s *stream) merge(ctx context.Context, r clientv3.WatchResponse, ok bool, more clientv3.WatchChan) (Batch, error) {
 	var batch Batch
 	for {
@@ -250,7 +249,7 @@ func watchError(ctx context.Context, r clientv3.WatchResponse, ok bool) error {
 	return r.Err()
 }
 
-// singleStream opens one stream and no second one: the library then closes the watch instead of resuming it.
+// singleStream refuses to open a second stream. That makes the client library close a broken watch instead of resuming it.
 type singleStream struct {
 	pb.WatchClient
 	opened bool

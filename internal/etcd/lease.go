@@ -15,29 +15,30 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// ErrLeaseLost is why the context of held work ended: the lease is gone, or could not be renewed in time.
+// ErrLeaseLost is the cause with which Hold cancels its work if the lease is gone or could not be renewed in time.
 var ErrLeaseLost = errors.New("the etcd lease is lost")
 
-// ErrLeaseLeft is the cause of a context whose end leaves the lease to expire.
+// ErrLeaseLeft is a cancellation cause that tells Hold to let the lease expire instead of revoking it.
 var ErrLeaseLeft = errors.New("the etcd lease is left to expire")
 
 const (
-	// maxGrantTimeout bounds the request of a lease, however long that is to be.
+	// maxGrantTimeout caps the timeout for requesting a lease, regardless of its TTL.
 	maxGrantTimeout = 5 * time.Second
-	// revokeTimeout bounds the attempts to revoke a lease, revokeAttempt one of them; revokePause is between them.
+	// The timeout for revoking a lease, the timeout of each attempt, and the pause between attempts.
 	revokeTimeout = 3 * time.Second
 	revokeAttempt = 500 * time.Millisecond
 	revokePause   = 50 * time.Millisecond
 )
 
-// Hold gets a lease and calls work with a context that ends when ctx ends, as soon as etcd reports that the lease is
-// gone, and in any case before the lease can expire: at the time of sending its last successful renewal + TTL −
-// Margin(TTL), by the monotonic clock, whether or not etcd answers. In the latter two cases its cause is ErrLeaseLost.
+// Hold acquires a lease and calls work while it keeps the lease alive. It returns the result of work, or an error if it cannot
+// acquire the lease. The TTL is rounded up to whole seconds. If etcd grants a different TTL, that TTL applies.
 //
-// The lease is renewed until work has returned, even if the context ended before, and then revoked: the keys on it are
-// gone when Hold returns, or, if etcd cannot be reached or the cause of ctx is ErrLeaseLeft, a TTL later. Hold returns what work returned, or an error
-// without calling it. A lease is counted in whole seconds: ttl is rounded up, and if etcd grants another length,
-// that one counts.
+// The context passed to work ends when ctx ends. It is also cancelled, with the cause ErrLeaseLost, if etcd reports the lease gone
+// or the lease is about to expire. That deadline is TTL − Margin(TTL) after the last successful renewal was sent. It uses the
+// monotonic clock, and does not depend on a response from etcd.
+//
+// Hold renews the lease until work returns, even after the context has ended. Then it revokes the lease, so the lease's keys are
+// gone when Hold returns. If etcd is unreachable, or the cause of ctx is ErrLeaseLeft, the keys expire a TTL later instead.
 func Hold(ctx context.Context, client *clientv3.Client, ttl time.Duration,
 	work func(ctx context.Context, id clientv3.LeaseID) error) error {
 	granting, cancel := context.WithTimeout(ctx, min(max(ttl/2, time.Second), maxGrantTimeout))
@@ -57,7 +58,7 @@ func Hold(ctx context.Context, client *clientv3.Client, ttl time.Duration,
 	return err
 }
 
-// Margin is how long before the end of a lease its holder stops, to allow for late timers and clocks that differ.
+// Margin returns how long before a lease expires its holder must stop. It allows for late timers and clock drift.
 func Margin(ttl time.Duration) time.Duration { return max(ttl/5, 300*time.Millisecond) }
 
 // keeper renews one lease.
@@ -70,8 +71,8 @@ type keeper struct {
 	expiry *time.Timer
 	lose   context.CancelCauseFunc
 	gone   bool
-	stream pb.Lease_LeaseKeepAliveClient // nil: none is open
-	end    context.CancelFunc            // of the stream
+	stream pb.Lease_LeaseKeepAliveClient // nil if no stream is open
+	end    context.CancelFunc            // closes the stream
 }
 
 // hold calls work while it renews the lease, and returns what work returned.
@@ -91,8 +92,8 @@ func (k *keeper) hold(ctx context.Context, work func(ctx context.Context, id cli
 	return work(held, k.id)
 }
 
-// keep renews until ctx ends or the lease is gone. Every attempt has its own short time, so that a member that
-// hangs costs one attempt and not the lease.
+// keep renews the lease until ctx ends or the lease is gone. Each attempt has a short timeout, so a hung member costs only one
+// attempt rather than the lease.
 func (k *keeper) keep(ctx context.Context) {
 	defer k.closeStream()
 	pause := k.length / 3
@@ -109,15 +110,15 @@ func (k *keeper) keep(ctx context.Context) {
 		default:
 			k.length = time.Duration(ttl) * time.Second
 			pause = k.length / 3
-			if k.expiry.Stop() { // once it has fired, the lease stays lost
+			if k.expiry.Stop() { // once the timer has fired, the lease stays lost
 				k.expiry.Reset(time.Until(sent.Add(k.length - Margin(k.length))))
 			}
 		}
 	}
 }
 
-// renew asks on the stream of the attempt before, or on a new one, which may go to another member. A stream that did
-// not answer in time is not used again: its answer could be taken for that of a later attempt.
+// renew sends one keepalive. It reuses the previous stream, or opens a new stream that may reach another member. A stream that
+// timed out is discarded, because its late response could be mistaken for the response to a later attempt.
 func (k *keeper) renew(ctx context.Context) (ttl int64, err error) {
 	if k.stream == nil {
 		streaming, end := context.WithCancel(ctx)

@@ -14,13 +14,13 @@ import (
 
 const length = 9 * time.Second
 
-// leases is an etcd that knows one lease. answer is what it answers to each renewal; an error that is errHangs means that
-// the renewal is never answered.
+// leases is a fake etcd with one lease. The field answer gives the response to each renewal. If it returns errHangs, the renewal
+// gets no response.
 type leases struct {
 	pb.LeaseClient
 	answer  func(streams, renewals int) (ttl int64, err error)
 	streams int
-	sent    []time.Time // of each renewal
+	sent    []time.Time // when each renewal was sent
 }
 
 var errHangs = errors.New("never answered")
@@ -53,14 +53,14 @@ func (r *renewals) Recv() (*pb.LeaseKeepAliveResponse, error) {
 
 func renewed() (int64, error) { return int64(length / time.Second), nil }
 
-// held is how the context of held work ended.
+// held records how the context of the lease holder's work ended.
 type held struct {
 	after time.Duration
 	cause error
 	gone  bool
 }
 
-// hold holds a lease whose grant was requested now, until the context of its work ends.
+// hold keeps a newly granted lease until the context of its work ends.
 func hold(ctx context.Context, l *leases) held {
 	granted := time.Now()
 	k := &keeper{client: l, length: length, sent: granted}

@@ -9,18 +9,18 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// NewBackoff spaces the tries of something that etcd did not carry out.
+// NewBackoff returns the backoff for retrying failed etcd calls.
 func NewBackoff() *retry.Backoff { return retry.New(50*time.Millisecond, 2*time.Second) }
 
-// reasonsLogged bounds the lines of one outage, whose errors may have numbers that change.
+// reasonsLogged limits the log lines per outage. Errors may contain changing numbers, which makes each error distinct.
 const reasonsLogged = 5
 
-// OutageLog logs one line for each reason why something fails and one when it works again. It is not safe for concurrent use.
+// OutageLog logs each distinct error of an outage once, and logs the recovery. It is not safe for concurrent use.
 type OutageLog struct {
 	Log      hclog.Logger
-	Down, Up string // the two messages
+	Down, Up string // the messages for a failure and for the recovery
 	since    time.Time
-	reasons  map[string]bool // logged since then
+	reasons  map[string]bool // the errors logged during this outage
 }
 
 // Failed is called after every failure.

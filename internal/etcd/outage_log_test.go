@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// TestAnOutageNamesEachReasonOnce and not all of those that have changing numbers.
+// TestAnOutageNamesEachReasonOnce also checks that errors with changing numbers do not flood the log.
 func TestAnOutageNamesEachReasonOnce(t *testing.T) {
 	var printed bytes.Buffer
 	outage := OutageLog{Log: hclog.New(&hclog.LoggerOptions{Output: &printed}), Down: "down", Up: "up"}

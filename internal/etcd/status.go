@@ -12,16 +12,17 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Status is how the member at one endpoint is.
+// Status is the status of the etcd member at one endpoint.
 type Status struct {
 	Endpoint     string
-	Err          error // why it does not serve
+	Err          error // why the member is not serving
 	Version      string
 	Bytes, Quota int64 // the quota is 0 before etcd 3.6, and negative if there is none
 	Alarms       []string
 }
 
-// Statuses asks each endpoint, until ctx ends. Some versions tell their status only to root: such a member has no error, and no facts.
+// Statuses queries all endpoints, and waits until they respond or ctx ends. Some etcd versions report their status only to root.
+// For such a member, only Endpoint is set.
 func Statuses(ctx context.Context, client *clientv3.Client) []Status {
 	all := make([]Status, len(client.Endpoints()))
 	for i, endpoint := range client.Endpoints() {
@@ -57,10 +58,10 @@ func (s *Status) ask(ctx context.Context, client *clientv3.Client) {
 	}
 }
 
-// Uncompacted returns how many revisions etcd has, if it still has its first one. It reads a key that the client may read. It returns 0 if etcd has
-// been compacted, or does not answer.
+// Uncompacted returns etcd's number of revisions if it has never been compacted. It returns 0 if etcd has been compacted or does
+// not respond. The client must have permission to read key.
 func Uncompacted(ctx context.Context, client *clientv3.Client, key string, timeout time.Duration) (uncompacted int64) {
-	_ = Ask(ctx, client, timeout, func(ctx context.Context) error { // Statuses tells who does not answer
+	_ = Ask(ctx, client, timeout, func(ctx context.Context) error { // Statuses already reports unreachable members
 		answer, err := client.Get(ctx, key, clientv3.WithRev(1), clientv3.WithCountOnly(), clientv3.WithSerializable())
 		if err == nil {
 			uncompacted = answer.Header.Revision

@@ -10,19 +10,19 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// RootRole may do everything; etcd has it from the start. It is also the name of the user without which users cannot be enabled.
+// RootRole is etcd's built-in role with all permissions. A user of the same name must exist before authentication can be enabled.
 const RootRole = "root"
 
 // User is a user of etcd.
 type User struct {
 	Name     string
-	Password string // "": the common name of its certificate is Name
+	Password string // empty if the user logs in with a certificate whose common name is Name
 	Role     string
-	Prefix   string // Role may read and write the keys below it, and nothing else; "" for RootRole
+	Prefix   string // Role may read and write only keys with this prefix; empty for RootRole
 }
 
-// EnsureUser creates a user and its role, or corrects what differs. What is as it should be is not written again: etcd has all clients log
-// in again whenever something about its users changes.
+// EnsureUser creates or updates a user and its role. It writes only the settings that differ, because any change to users makes all
+// etcd clients log in again.
 func EnsureUser(ctx context.Context, client *clientv3.Client, u User) error {
 	if u.Role != RootRole {
 		if err := ensureRole(ctx, client, u.Role, u.Prefix); err != nil {
@@ -45,7 +45,7 @@ func ensureUser(ctx context.Context, client *clientv3.Client, u User) error {
 	case err != nil:
 		return err
 	case u.Password != "":
-		if _, err := client.Authenticate(ctx, u.Name, u.Password); err != nil { // also while users are not enabled: nothing tells then
+		if _, err := client.Authenticate(ctx, u.Name, u.Password); err != nil { // also fails while auth is disabled, when the password cannot be checked
 			if _, err := client.UserChangePassword(ctx, u.Name, u.Password); err != nil {
 				return err
 			}
@@ -62,7 +62,7 @@ func ensureUser(ctx context.Context, client *clientv3.Client, u User) error {
 	return err
 }
 
-// ensureRole has a role read and write the keys below a prefix, and no others.
+// ensureRole gives a role read and write access to the keys with a prefix, and revokes its other permissions.
 func ensureRole(ctx context.Context, client *clientv3.Client, role, prefix string) error {
 	known, err := client.RoleGet(ctx, role)
 	if errors.Is(err, rpctypes.ErrRoleNotFound) {

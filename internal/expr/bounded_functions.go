@@ -13,8 +13,8 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 )
 
-// boundedCalls replaces some functions of CEL with ones that refuse too much work. These are the functions whose result can be larger than
-// their arguments, and those that compare everything with everything.
+// boundedCalls replaces some CEL functions with versions that reject expensive calls. It covers functions whose result can be
+// larger than their arguments, and functions that compare all pairs of items.
 func boundedCalls(p *patterns) []cel.ProgramOption {
 	//lint:ignore SA1019 only a program option can put bounded functions in the place of an extension's own
 	return []cel.ProgramOption{cel.Functions(boundedFunctions...), cel.Functions(
@@ -83,7 +83,7 @@ func checkCall(name string, args ...ref.Val) error {
 	return nil
 }
 
-// comparisonWork returns the work of a function that compares everything with everything.
+// comparisonWork estimates the cost of a function that sorts, searches, or compares all pairs of items.
 func comparisonWork(name string, args []ref.Val) int {
 	switch name {
 	case "sort", "@sortByAssociatedKeys":
@@ -111,7 +111,7 @@ func allWork(args []ref.Val) int {
 	return sum
 }
 
-// add implements +, and bounds strings and bytes. It leaves lists to CEL, which grows the result of a macro in place.
+// add implements + with a size limit for strings and bytes. It leaves lists to CEL, which appends to the result of a macro in place.
 func add(a, b ref.Val) ref.Val {
 	switch a := a.(type) {
 	case types.String:

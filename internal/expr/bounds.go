@@ -22,10 +22,10 @@ import (
 // encoding one would use all memory. So there are three more bounds:
 //
 //   - Every list and map is measured when an expression builds it (measured).
-//   - A call that may work or grow far beyond its arguments is checked before it is made (bounded_functions.go).
-//   - Every call costs as much as it has worked through (cost.go).
+//   - A call that may be very slow or return a huge result is checked in advance (bounded_functions.go).
+//   - Every call is charged for the amount of data that it processes (cost.go).
 const (
-	maxHeld = 2_000_000 // work in one value that an expression builds; 10,000 nodes have a few hundred thousand
+	maxHeld = 2_000_000 // size of one value that an expression builds, as counted by work; 10,000 nodes are a few hundred thousand
 	maxText = 1 << 20   // bytes of a string that an expression builds
 )
 
@@ -51,7 +51,7 @@ func bounds(checked *ast.AST) ([]cel.ProgramOption, error) {
 			if call, is := i.(interpreter.InterpretableCall); is && call.Function() == overloads.Matches {
 				return &opaque{i}, nil
 			}
-			// A selection from a watched part has the same ID, and must not be wrapped.
+			// A field selection on a measured subexpression has the same ID, and must not be wrapped.
 			if _, selection := i.(interpreter.InterpretableAttribute); selection || !watched[i.ID()] {
 				return i, nil
 			}
@@ -60,7 +60,7 @@ func bounds(checked *ast.AST) ([]cel.ProgramOption, error) {
 		})), nil
 }
 
-// opaque hides a call of matches from CEL's optimizer, which would replace our function with its own.
+// opaque hides a call of matches() from CEL's optimizer, which would replace the bounded function with its own.
 type opaque struct{ interpreter.InterpretableV2 }
 
 // plain reports whether an expression only selects, compares and calculates, so that its length bounds its cost. Counting
@@ -101,7 +101,7 @@ func text(checked *ast.AST, x ast.Expr) bool {
 	return checked.GetType(x.ID()).Kind() == types.StringKind
 }
 
-// makers returns the IDs of the parts that build lists and maps.
+// makers returns the IDs of the subexpressions that build lists and maps.
 func makers(checked *ast.AST) map[int64]bool {
 	watched := map[int64]bool{}
 	accumulators := map[string]bool{}
@@ -110,7 +110,7 @@ func makers(checked *ast.AST) map[int64]bool {
 			accumulators[x.AsComprehension().AccuVar()] = true
 		}
 	}))
-	growing := map[int64]bool{} // the parts that add one item to the result of a macro, which is measured as a whole
+	growing := map[int64]bool{} // appends to a macro's result; skipped because the finished result is measured
 	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		if x.Kind() == ast.CallKind && x.AsCall().FunctionName() == operators.Add {
 			args := x.AsCall().Args()
@@ -138,10 +138,10 @@ func hasVariables(x ast.Expr) bool {
 	return slices.ContainsFunc(parts(x), func(x ast.Expr) bool { return x.Kind() == ast.IdentKind })
 }
 
-// measured is a part of an expression that fails if its result is too large. Measuring costs steps too.
+// measured wraps a subexpression, and fails if its result is too large. The measurement itself counts towards the cost.
 type measured struct {
 	interpreter.InterpretableV2
-	sum bool // the part is a +
+	sum bool // the subexpression is an addition
 }
 
 func (m *measured) Exec(frame *interpreter.ExecutionFrame) ref.Val {
@@ -152,11 +152,11 @@ func (m *measured) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	}
 	if costs := frame.CostTracker(); costs != nil {
 		for range held / 4 {
-			costs.Qualify(m.ID()) // one step: the tracker has no call that only counts
+			costs.Qualify(m.ID()) // charges one step; the tracker has no method for adding cost directly
 		}
 	}
 	if list, ok := result.(traits.Lister); ok && m.sum {
-		// Copy the sum. CEL's own only points to both lists, so reading an item of a sum of 100 lists would take 100 steps.
+		// Flatten the concatenation. CEL only links the two lists, so reading an item of 100 concatenated lists would take 100 steps.
 		return types.NewMutableList(types.DefaultTypeAdapter).Add(list).(traits.MutableLister).ToImmutableList()
 	}
 	return result
@@ -166,14 +166,15 @@ func (m *measured) Eval(vars interpreter.Activation) ref.Val {
 	return interpreter.EvalActivation(vars, m.Exec)
 }
 
-// work counts the values in v, plus one for each 16 bytes of a string. It stops counting above most.
+// work returns the size of v: one for each value, plus one for each 16 bytes of a string. It stops counting once it exceeds the
+// given limit.
 func work(v any, most int) int {
 	left := most
 	weigh(v, &left, 0)
 	return most - left
 }
 
-// weigh subtracts the work of v from left, and stops when that is below 0.
+// weigh subtracts the size of v from *left, and stops once *left is negative.
 func weigh(v any, left *int, depth int) {
 	*left--
 	if depth > 2*yamltree.MaxDepth {

@@ -21,28 +21,28 @@ var statuses = []string{string(record.StatusHealthy), string(record.StatusUnheal
 // otherStatuses maps the status names of other tools to ours.
 var otherStatuses = map[string][]record.Status{
 	"UP": healthy, "ONLINE": healthy, "READY": healthy, "OK": healthy, "RUNNING": healthy, "ALIVE": healthy, "ACTIVE": healthy, "AVAILABLE": healthy, "GREEN": healthy,
-	"DOWN": away, "OFFLINE": away, "DEAD": away, "STOPPED": away, "INACTIVE": away, "LOST": away,
-	"FAILED": unwell, "DEGRADED": unwell, "SICK": unwell, "YELLOW": unwell, "RED": unwell, "NOT_READY": unwell, "NOTREADY": unwell,
+	"DOWN": down, "OFFLINE": down, "DEAD": down, "STOPPED": down, "INACTIVE": down, "LOST": down,
+	"FAILED": unhealthy, "DEGRADED": unhealthy, "SICK": unhealthy, "YELLOW": unhealthy, "RED": unhealthy, "NOT_READY": unhealthy, "NOTREADY": unhealthy,
 	"STARTING": joining, "SYNCING": joining, "RECOVERING": joining, "BOOTSTRAPPING": joining,
 }
 
 var (
-	healthy = []record.Status{record.StatusHealthy}
-	unwell  = []record.Status{record.StatusUnhealthy}
-	joining = []record.Status{record.StatusJoining}
-	away    = []record.Status{record.StatusUnavailable, record.StatusUnreachable} // the datastore or the agent does not answer
+	healthy   = []record.Status{record.StatusHealthy}
+	unhealthy = []record.Status{record.StatusUnhealthy}
+	joining   = []record.Status{record.StatusJoining}
+	down      = []record.Status{record.StatusUnavailable, record.StatusUnreachable} // the datastore or the agent does not answer
 )
 
 // otherRoles are roles that people mistake for statuses.
 var otherRoles = []string{"PRIMARY", "SECONDARY", "MASTER", "REPLICA", "SLAVE", "LEADER", "FOLLOWER", "STANDBY", "ARBITER"}
 
-// source says which fact of a node a part of an expression yields.
+// source says which node fact a subexpression evaluates to.
 type source struct {
-	fact string   // status or role; "": neither
-	also []string // other texts that it may yield, such as "none" in has(node.role) ? node.role : "none"
+	fact string   // "status", "role", or empty for anything else
+	also []string // other possible results, such as "none" in has(node.role) ? node.role : "none"
 }
 
-// comparison compares a fact of a node with a text.
+// comparison is a comparison between a node fact and a string literal.
 type comparison struct {
 	fact     string
 	with     string
@@ -63,7 +63,7 @@ func comparisons(checked *ast.AST) []comparison {
 	return c.found
 }
 
-// visit looks for comparisons in a part. Vars says which facts the variables of the enclosing macros stand for.
+// visit finds the comparisons in a subexpression. vars maps the variables of the enclosing macros to the facts that they hold.
 func (c *comparer) visit(x ast.Expr, vars map[string]source) {
 	switch x.Kind() {
 	case ast.CallKind:
@@ -96,7 +96,7 @@ func (c *comparer) visit(x ast.Expr, vars map[string]source) {
 	}
 }
 
-// compare notes the texts that a call compares with a fact: one text, the items of a list, or the keys of a map.
+// compare records the string literals that a call compares with a fact. They can be a single string, list items or map keys.
 func (c *comparer) compare(call ast.CallExpr, vars map[string]source) {
 	function, args := call.FunctionName(), call.Args()
 	switch function {
@@ -106,7 +106,7 @@ func (c *comparer) compare(call ast.CallExpr, vars map[string]source) {
 	case operators.In:
 		c.note(function, args[0], c.source(args[0], vars), textsOf(args[1])...)
 		c.note(function, args[1], c.items(args[1], vars), args[0])
-	case operators.Index: // of a map such as {"HEALTHY": 0}
+	case operators.Index: // indexing a map such as {"HEALTHY": 0}
 		c.note(function, args[1], c.source(args[1], vars), textsOf(args[0])...)
 	}
 }
@@ -146,7 +146,7 @@ func literalText(x ast.Expr) (string, bool) {
 	return string(text), ok
 }
 
-// source returns the fact that a part yields.
+// source returns the fact that a subexpression evaluates to.
 func (c *comparer) source(x ast.Expr, vars map[string]source) source {
 	switch x.Kind() {
 	case ast.IdentKind:
@@ -189,7 +189,7 @@ func (c *comparer) items(x ast.Expr, vars map[string]source) source {
 	case ast.ComprehensionKind:
 		loop := x.AsComprehension()
 		step := loop.LoopStep()
-		if step.Kind() == ast.CallKind && step.AsCall().FunctionName() == operators.Conditional { // with a filter
+		if step.Kind() == ast.CallKind && step.AsCall().FunctionName() == operators.Conditional { // the macro has a filter
 			step = step.AsCall().Args()[1]
 		}
 		if step.Kind() != ast.CallKind || step.AsCall().FunctionName() != operators.Add {
@@ -206,14 +206,14 @@ func (c *comparer) items(x ast.Expr, vars map[string]source) source {
 	return source{}
 }
 
-// never explains why no node can have the compared status. It returns "" if a node can.
-func (c comparison) never() string {
+// whyImpossible explains why no node can have the compared status. It returns "" if a node can.
+func (c comparison) whyImpossible() string {
 	if c.fact != "status" || slices.Contains(statuses, c.with) {
 		return ""
 	}
 	name := strings.ToUpper(strings.TrimSpace(c.with))
 	message := "there is no status " + yamltree.Quote(c.with)
-	of, selected := strings.CutSuffix(c.left, ".status") // unlike the variable of a macro over statuses
+	of, selected := strings.CutSuffix(c.left, ".status") // false for a macro variable that iterates over statuses
 	meant := otherStatuses[strings.NewReplacer(" ", "_", "-", "_").Replace(name)]
 	switch {
 	case name == "" && selected:
@@ -238,7 +238,7 @@ func (c comparison) never() string {
 	return message + yamltree.DidYouMean(c.with, statuses)
 }
 
-// Roles returns the texts that the expression compares with the role of a node, each once.
+// Roles returns the distinct strings that the expression compares with the role of a node.
 func (e *Expr) Roles() []string {
 	if e == nil {
 		return nil
@@ -252,14 +252,14 @@ func (e *Expr) Roles() []string {
 	return roles
 }
 
-// never returns an issue for each comparison with a status that does not exist.
-func (e *Expr) never() []issue {
+// unknownStatuses returns an issue for each comparison with a status that does not exist.
+func (e *Expr) unknownStatuses() []issue {
 	var issues []issue
 	for _, c := range e.compared {
-		if len(issues) == maxNever {
+		if len(issues) == maxUnknownStatuses {
 			break
 		}
-		if message := c.never(); message != "" {
+		if message := c.whyImpossible(); message != "" {
 			issues = append(issues, issue{character(e.text, e.ast.SourceInfo().GetStartLocation(c.text)), CodeUnknownStatus, message})
 		}
 	}

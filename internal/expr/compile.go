@@ -18,9 +18,9 @@ import (
 
 // Problems of playbooks and schedules.
 const (
-	CodeUnknownParam  = "unknown_param"  // An expression uses a param that is not declared, or a value is given for one.
+	CodeUnknownParam  = "unknown_param"  // An expression or a request uses a param that the playbook does not declare.
 	CodeBadExpression = "bad_expression" // An expression or a template does not compile.
-	CodeUnknownStatus = "unknown_status" // An expression compares a status with one that no node can have. A warning if already stored.
+	CodeUnknownStatus = "unknown_status" // An expression tests for a node status that does not exist, such as `HELTHY`. In a document that is already stored, this is only a warning.
 )
 
 // issue is a problem at one character of an expression, counted from 0.
@@ -55,7 +55,7 @@ func (s *Scope) compile(text string, k Kind, stage int) (*Expr, []issue) {
 		return nil, s.explain(text, bad.Errors(), k)
 	}
 	if !k.allows(checked.OutputType()) {
-		return nil, []issue{{0, yamltree.CodeWrongType, fmt.Sprintf("must be %s, but the expression returns %s", wantedOf[k], a(cel.FormatCELType(checked.OutputType())))}}
+		return nil, []issue{{0, yamltree.CodeWrongType, fmt.Sprintf("must be %s, but the expression returns %s", wantedOf[k], withArticle(cel.FormatCELType(checked.OutputType())))}}
 	}
 	e := &Expr{text: text, ast: checked.NativeRep(), readings: k.overReadings()}
 	if k == forMessage {
@@ -79,7 +79,7 @@ func (s *Scope) compile(text string, k Kind, stage int) (*Expr, []issue) {
 	return e, nil
 }
 
-// plan returns the bounded program of a checked expression.
+// plan builds the program for a checked expression, with limits on time and memory.
 func plan(env *cel.Env, checked *ast.AST) (cel.Program, error) {
 	options, err := bounds(checked)
 	if err != nil {
@@ -88,7 +88,7 @@ func plan(env *cel.Env, checked *ast.AST) (cel.Program, error) {
 	return env.PlanProgram(checked, append(options, cel.EvalOptions(cel.OptOptimize))...)
 }
 
-// refuse returns an issue for each part of an expression for which why returns a message.
+// refuse calls why on every subexpression, and returns an issue for each non-empty message.
 func refuse(text string, tree *ast.AST, why func(ast.Expr) string) (issues []issue) {
 	for _, x := range parts(tree.Expr()) {
 		if message := why(x); message != "" {
@@ -129,7 +129,7 @@ func character(text string, place common.Location) int {
 	return before + max(0, place.Column())
 }
 
-// beyondMessage refuses facts in a message. They would be out of date when a person reads it.
+// beyondMessage rejects the variables "nodes" and "results" in a message. Their values would be stale by the time a person reads it.
 func beyondMessage(x ast.Expr) string {
 	if name := x.AsIdent(); name == "nodes" || name == "results" {
 		return "the message of an approval sees params and run only, not " + name
@@ -142,7 +142,7 @@ func (e *Expr) newlyWrong() []issue {
 	if e == nil {
 		return nil
 	}
-	return append(misleading(e.text), e.never()...)
+	return append(misleading(e.text), e.unknownStatuses()...)
 }
 
 // quotedTwice matches a string literal with typographic quotes just inside its own quotes.
@@ -170,9 +170,9 @@ const (
 	forArgs                // for the args of a step
 	ForExpect              // a condition about an ended action: it sees result, node.id and node.cluster
 	forMessage             // for messages, which see only params and run
-	ForEffect              // a condition about a node after an action: it also sees before
+	ForEffect              // a condition about a node after an action; it can also use the variable "before"
 
-	// These are for the facts in an agent's file. They need a NewReadingScope.
+	// These kinds are for the health expressions in an agent's config file. They need a scope from NewReadingScope.
 	ForStatus
 	ForObjection
 	ForText

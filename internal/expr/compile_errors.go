@@ -26,8 +26,8 @@ func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 	var issues []issue
 	for _, e := range errors {
 		at := min(character(text, e.Location), utf8.RuneCountInString(text))
-		if slip, found := dashedKey(text, at); found { // other errors only follow from this one
-			return []issue{slip}
+		if mistake, found := dashedKey(text, at); found { // other errors only follow from this one
+			return []issue{mistake}
 		}
 		code, message := CodeBadExpression, e.Message
 		if m := undefinedField.FindStringSubmatch(message); m != nil {
@@ -46,8 +46,8 @@ func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 			message = fmt.Sprintf("the operator or function %s cannot be applied to %s", strings.Trim(m[1], "_"), m[2])
 		} else if syntax, ok := strings.CutPrefix(message, "Syntax error: "); ok {
 			syntax, _, _ = strings.Cut(syntax, " expecting {")
-			if slip := syntaxSlip(text, at); slip != "" { // later errors only follow from this one
-				return append(issues, issue{at, code, "syntax error: " + slip})
+			if mistake := syntaxMistake(text, at); mistake != "" { // later errors only follow from this one
+				return append(issues, issue{at, code, "syntax error: " + mistake})
 			}
 			message = "syntax error: " + strings.ReplaceAll(syntax, "<EOF>", "the end of the expression")
 			if strings.Contains(syntax, "'<EOF>'") {
@@ -62,8 +62,9 @@ func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 // keyAfterDot matches a key of a map that has a dash. CEL reads the dash as a minus.
 var keyAfterDot = regexp.MustCompile(`(has\(\s*)?((?:\w+\.)+(?:labels|attributes|payload))\.(\w+(?:-\w+)+)([.(]?)`)
 
-// dashedKey explains an error at a character if that is in a key such as cost-center in cluster.labels.cost-center.
-func dashedKey(text string, at int) (slip issue, found bool) {
+// dashedKey explains an error inside a key that contains a dash, such as cluster.labels.cost-center. It returns false if the error
+// is elsewhere.
+func dashedKey(text string, at int) (mistake issue, found bool) {
 	offset := len(string([]rune(text)[:at]))
 	for _, m := range keyAfterDot.FindAllStringSubmatchIndex(text, -1) {
 		of, key := text[m[4]:m[5]], text[m[6]:m[7]]
@@ -76,11 +77,11 @@ func dashedKey(text string, at int) (slip issue, found bool) {
 		}
 		return issue{utf8.RuneCountInString(text[:m[6]]), CodeBadExpression, "the - in " + key + " is read as a minus; write " + form}, true
 	}
-	return slip, false
+	return mistake, false
 }
 
-// syntaxSlip explains a common mistake at a character: an operator or a quote from another language. It returns "" for other mistakes.
-func syntaxSlip(text string, at int) string {
+// syntaxMistake explains a common mistake at a character: an operator or a quote from another language. It returns "" for other mistakes.
+func syntaxMistake(text string, at int) string {
 	before, rest := string([]rune(text)[:at]), string([]rune(text)[at:])
 	word := regexp.MustCompile(`^\w*`).FindString(rest)
 	switch r, _ := utf8.DecodeRuneInString(rest); {
@@ -157,8 +158,8 @@ func (s *Scope) unknownName(text, name string, k Kind) string {
 	return "unknown name " + yamltree.Quote(name) + yamltree.DidYouMean(name, known)
 }
 
-// a returns the name of a CEL type with its article.
-func a(name string) string {
+// withArticle returns the name of a CEL type with its article, such as "an int".
+func withArticle(name string) string {
 	switch {
 	case strings.HasPrefix(name, "a "), strings.HasPrefix(name, "an "), strings.HasPrefix(name, "the "):
 		return name

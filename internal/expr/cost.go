@@ -18,10 +18,10 @@ const (
 	zoneSteps = 1000
 )
 
-// costs makes each call cost as much as the data that it works through, nested values included.
+// costs returns options that charge each call for the data that it processes, including nested values.
 func costs(checked *ast.AST, p *patterns) []cel.ProgramOption {
 	model := costModel{p}
-	var own []cost.TrackerOption // an extension may have costs of its own, which these override
+	var own []cost.TrackerOption // these override any costs that an extension defines
 	seen := map[string]bool{}
 	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		if x.Kind() != ast.CallKind || seen[x.AsCall().FunctionName()] {
@@ -78,7 +78,7 @@ func (p costModel) steps(function string, args []ref.Val, result ref.Val) int {
 	return steps
 }
 
-// searched returns the work of looking for an item.
+// searched returns the cost of the operator "in".
 func searched(item, in ref.Val) int {
 	if _, object := in.(traits.Mapper); object {
 		return 1
@@ -93,7 +93,7 @@ func searched(item, in ref.Val) int {
 	return each * length(in)
 }
 
-// sized returns the work of size, which has to count the characters of a string.
+// sized returns the cost of size(), which has to count the characters of a string.
 func sized(v ref.Val) int {
 	if _, text := v.(types.String); text {
 		return work(v, maxCost)

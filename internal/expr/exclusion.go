@@ -9,31 +9,31 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// This file finds out whether two conditions exclude each other by a fact that can change, as node.role == "primary" and node.role !=
-// "primary" do.
+// This file detects two conditions that are mutually exclusive because of a fact that can change. An example is node.role ==
+// "primary" and node.role != "primary".
 
 // changing lists the facts of a node that may change before the next stage begins.
 var changing = []string{"status", "role", "shards", "store_version", "store_id"}
 
-// maxTests bounds the tests in all cases of a condition. A larger condition is not analysed.
+// maxTests limits the total number of tests in a condition's cases. A larger condition is not analysed.
 const maxTests = 200
 
 // Case is one way in which a condition can be true: all of its tests hold.
 type Case []test
 
-// test says that a part of an expression has one of some values or, with not, none of them.
+// test requires a subexpression to have one of the listed values. If the field "not" is set, it must have none of them.
 type test struct {
 	part   string
 	values []string
 	not    bool
-	fact   string // the first fact in part that may change, such as node.role; "": none
+	fact   string // the first changeable fact in part, such as node.role; empty if there is none
 }
 
-// isAbsent stands for the value of an absent part. Neither == nor != holds for it.
+// isAbsent represents the value of an absent subexpression. Neither == nor != is true for it.
 const isAbsent = "absent"
 
-// DividingFact returns the changing fact by which two conditions exclude each other. It returns "" if both can be true of one node, or if only
-// facts that never change keep them apart.
+// DividingFact returns the changeable fact that makes two conditions mutually exclusive. It returns "" if one node can satisfy both
+// conditions, or if only constant facts separate them.
 func DividingFact(a, b []Case) string {
 	by := ""
 	for _, x := range a {
@@ -50,8 +50,8 @@ func DividingFact(a, b []Case) string {
 	return by
 }
 
-// excludes reports whether two cases cannot both hold, and names the changing fact that keeps them apart. The fact is "" if one that never
-// changes does so too.
+// excludes reports whether two cases are mutually exclusive, and returns the changeable fact that separates them. The fact is empty
+// if a constant fact also separates them.
 func excludes(a, b Case) (fact string, excluded bool) {
 	for _, x := range a {
 		for _, y := range b {
@@ -90,7 +90,7 @@ type caseFinder struct {
 	left int
 }
 
-// cases returns all ways in which a condition can have the value want.
+// cases returns all ways in which a condition can evaluate to want.
 func (c *caseFinder) cases(x ast.Expr, want bool) []Case {
 	c.left--
 	if c.left < 0 || x.Kind() == ast.LiteralKind && x.AsLiteral() == types.Bool(!want) {
@@ -129,7 +129,7 @@ func (c *caseFinder) both(first, second []Case) []Case {
 	return all
 }
 
-// test returns what must hold for a condition without && and || to have the value want.
+// test converts a simple condition, without && or ||, to the test under which it evaluates to want.
 func (e *Expr) test(x ast.Expr, want bool) test {
 	t := test{part: e.unparse(x), values: []string{"true"}, not: !want, fact: e.changingFact(x)}
 	switch x.Kind() {
@@ -175,7 +175,7 @@ func (e *Expr) test(x ast.Expr, want bool) test {
 
 func (e *Expr) unparse(x ast.Expr) string { return unparse(e.ast, x, fmt.Sprint("part ", x.ID())) }
 
-// changingFact returns the first fact in a part that may change, or "".
+// changingFact returns the first changeable fact that a subexpression reads, or "".
 func (e *Expr) changingFact(part ast.Expr) string {
 	fact := ""
 	ast.PostOrderVisit(part, ast.NewExprVisitor(func(x ast.Expr) {

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	maxReadings    = 8   // values in an explanation, and for each of its nodes
+	maxReadings    = 8   // values per explanation, and per node in it
 	maxNodes       = 3   // nodes that an explanation names
 	maxReadingText = 200 // bytes of a value, and of its name
 	maxShownItems  = 5   // items of a list
@@ -29,11 +29,11 @@ const (
 
 // Explanation lists the values that decided a condition.
 type Explanation struct {
-	// Nodes are the first nodes that decided a condition over nodes, such as those that fail the test of nodes.all. NodeCount counts all of
-	// them.
+	// Nodes lists the first few nodes that determined the result, such as the nodes that fail the test in nodes.all. NodeCount
+	// counts all such nodes.
 	Nodes     []NodeReadings
 	NodeCount int
-	Readings  []Reading // what was read apart from Nodes
+	Readings  []Reading // values that do not belong to one of these nodes
 }
 
 // NodeReadings are the values that an expression read about one node.
@@ -49,13 +49,13 @@ type Reading struct {
 	Value any
 }
 
-// Explain says why a condition is true, false or neither. It follows only the operands of && and || that decided.
+// Explain says why a condition is true, false or undecided. For && and ||, it covers only the operands that determined the result.
 //
-// Left is a budget of steps that several explanations may share. If it is used up, the explanation is empty.
+// *left is a cost budget that several explanations may share. If it is used up, the explanation is empty.
 func (e *Expr) Explain(v Vars, left *int) Explanation {
 	x := &explainer{expr: e, left: left, labels: map[string]string{}}
 	x.into = &x.found.Readings
-	x.because(e.ast.Expr(), variables(v), x.outcome(e.ast.Expr(), variables(v)))
+	x.explainOutcome(e.ast.Expr(), variables(v), x.outcome(e.ast.Expr(), variables(v)))
 	return x.found
 }
 
@@ -82,11 +82,11 @@ type explainer struct {
 	expr   *Expr
 	left   *int
 	found  Explanation
-	into   *[]Reading        // where readings go
-	labels map[string]string // names for the variables of macros that stand for items other than nodes
+	into   *[]Reading        // the list that new readings are appended to
+	labels map[string]string // display names for macro variables that iterate over items other than nodes
 }
 
-// bound is an activation with the variable of a macro.
+// bound is a CEL activation extended with the loop variable of a macro.
 type bound struct {
 	cel.Activation
 	name  string
@@ -119,7 +119,7 @@ func (x *explainer) eval(part ast.Expr, vars cel.Activation) (ref.Val, error) {
 	return result, err
 }
 
-// partProgram returns the program of a part of the expression, and caches it.
+// partProgram compiles a subexpression, and caches the program.
 func (e *Expr) partProgram(part ast.Expr) (cel.Program, error) {
 	if known, ok := e.parts.Load(part.ID()); ok {
 		return known.(cel.Program), nil
@@ -144,27 +144,27 @@ func (x *explainer) outcome(condition ast.Expr, vars cel.Activation) outcome {
 	return isNeither
 }
 
-// because notes why a condition has the outcome what.
-func (x *explainer) because(condition ast.Expr, vars cel.Activation, what outcome) {
+// explainOutcome records the values that gave a condition its outcome.
+func (x *explainer) explainOutcome(condition ast.Expr, vars cel.Activation, what outcome) {
 	switch condition.Kind() {
 	case ast.CallKind:
 		args := condition.AsCall().Args()
 		switch condition.AsCall().FunctionName() {
 		case operators.LogicalAnd, operators.LogicalOr:
 			for _, arg := range args {
-				if x.outcome(arg, vars) == what { // it decided
-					x.because(arg, vars, what)
+				if x.outcome(arg, vars) == what { // this operand determined the result
+					x.explainOutcome(arg, vars, what)
 				}
 			}
 			return
 		case operators.LogicalNot:
-			x.because(args[0], vars, what.not())
+			x.explainOutcome(args[0], vars, what.not())
 			return
 		case operators.Conditional:
 			chosen := x.outcome(args[0], vars)
-			x.because(args[0], vars, chosen)
+			x.explainOutcome(args[0], vars, chosen)
 			if chosen != isNeither {
-				x.because(args[2-int(chosen)], vars, what)
+				x.explainOutcome(args[2-int(chosen)], vars, what)
 			}
 			return
 		}
@@ -181,7 +181,7 @@ func (x *explainer) because(condition ast.Expr, vars cel.Activation, what outcom
 	x.read(condition, vars)
 }
 
-// test returns the condition that all, exists or exists_one applies to each item. It returns nil for any other macro.
+// test returns the condition that the macro all(), exists() or exists_one() applies to each item. It returns nil for other macros.
 func (x *explainer) test(macro ast.Expr) ast.Expr {
 	call, ok := x.expr.ast.SourceInfo().GetMacroCall(macro.ID())
 	if !ok || macro.AsComprehension().HasIterVar2() || macro.AsComprehension().LoopStep().Kind() != ast.CallKind {
@@ -197,8 +197,8 @@ func (x *explainer) test(macro ast.Expr) ast.Expr {
 	return nil
 }
 
-// size explains a condition such as nodes.filter(…).size() >= 2. If too few items pass the filter, it notes those that fail. If too many pass,
-// it notes those that pass. It returns false for any other kind of condition.
+// size explains a condition such as nodes.filter(…).size() >= 2. If too few items pass the filter, it records the failing items. If
+// too many pass, it records the passing items. It returns false for any other kind of condition.
 func (x *explainer) size(condition ast.CallExpr, vars cel.Activation) bool {
 	function, args := condition.FunctionName(), condition.Args()
 	if !slices.Contains([]string{operators.Greater, operators.GreaterEquals, operators.Less, operators.LessEquals, operators.Equals}, function) {
@@ -216,7 +216,7 @@ func (x *explainer) size(condition ast.CallExpr, vars cel.Activation) bool {
 		if !ok || !ok2 {
 			return false
 		}
-		atLimit := (function == operators.Greater || function == operators.LessEquals) == (i == 0) // one more item would change it
+		atLimit := (function == operators.Greater || function == operators.LessEquals) == (i == 0) // one more item would change the result
 		what := isTrue
 		if have < limit || have == limit && atLimit {
 			what = isFalse
@@ -227,7 +227,7 @@ func (x *explainer) size(condition ast.CallExpr, vars cel.Activation) bool {
 	return false
 }
 
-// filterIn returns the filter of a part such as list.filter(…).size(), or nil for any other part.
+// filterIn returns the filter call in a subexpression such as list.filter(…).size(), or nil for any other subexpression.
 func (x *explainer) filterIn(part ast.Expr) ast.Expr {
 	if part.Kind() != ast.CallKind || part.AsCall().FunctionName() != "size" {
 		return nil
@@ -242,7 +242,7 @@ func (x *explainer) filterIn(part ast.Expr) ast.Expr {
 	return of
 }
 
-// items notes the items that decided a condition over a list.
+// items records the list items that determined the outcome of a macro.
 func (x *explainer) items(macro, test ast.Expr, vars cel.Activation, what outcome) {
 	loop := macro.AsComprehension()
 	list, err := x.eval(loop.IterRange(), vars)
@@ -284,11 +284,11 @@ func (x *explainer) items(macro, test ast.Expr, vars cel.Activation, what outcom
 	}
 }
 
-// node notes why the test has the outcome what for one node.
+// node records the values that gave the test its outcome for one node.
 func (x *explainer) node(test ast.Expr, b bound, what outcome) {
 	of := NodeReadings{Node: itemName(b.value, 0)}
 	x.into = &of.Readings
-	x.because(test, b, what)
+	x.explainOutcome(test, b, what)
 	x.into = &x.found.Readings
 	x.found.Nodes = append(x.found.Nodes, of)
 }
@@ -297,7 +297,7 @@ func (x *explainer) item(test ast.Expr, b bound, what outcome, label string) {
 	labels := x.labels
 	x.labels = maps.Clone(labels)
 	x.labels[b.name] = label
-	x.because(test, b, what)
+	x.explainOutcome(test, b, what)
 	x.labels = labels
 }
 
@@ -314,7 +314,7 @@ func (x *explainer) isNodes(list ast.Expr) bool {
 	return t.Kind() == types.ListKind && len(t.Parameters()) == 1 && t.Parameters()[0].TypeName() == typeNode
 }
 
-// read notes the values that a part refers to. The result of a macro counts as one value.
+// read records the values that a subexpression refers to. The result of a macro counts as one value.
 func (x *explainer) read(part ast.Expr, vars cel.Activation) {
 	switch {
 	case isPath(part), part.Kind() == ast.ComprehensionKind, part.Kind() == ast.SelectKind && part.AsSelect().IsTestOnly():
@@ -351,7 +351,7 @@ func (x *explainer) note(part ast.Expr, vars cel.Activation) {
 	*x.into = append(*x.into, r)
 }
 
-// isPath reports whether a part is a variable, or a field or item of one.
+// isPath reports whether a subexpression is a variable, optionally followed by field selections and indexes.
 func isPath(part ast.Expr) bool {
 	switch part.Kind() {
 	case ast.IdentKind:
@@ -365,7 +365,7 @@ func isPath(part ast.Expr) bool {
 	return false
 }
 
-// name returns what the expression calls a part.
+// name returns the display name of a subexpression.
 func (x *explainer) name(part ast.Expr) string {
 	switch {
 	case part.Kind() == ast.IdentKind && x.labels[part.AsIdent()] != "":

@@ -1,11 +1,11 @@
 // Package expr compiles and evaluates the expressions and templates of playbooks, and the expressions over an agent's readings. It is the
 // only package that knows CEL.
 //
-// A Scope says what the expressions of one document can refer to, and a Reader compiles them from its YAML. No evaluation takes time or
-// memory without bound: see bounds.go. An expression over an absent fact is neither true nor false: see ErrAbsent.
+// A Scope defines what the expressions of one document can refer to, and a Reader compiles them from YAML. Every evaluation has
+// limits on time and memory: see bounds.go. An expression that depends on an absent fact is neither true nor false: see ErrAbsent.
 //
-// Package playbook exports some of these types by alias, so their exported methods are released. What only the parser needs of them is
-// a function. The tests are in playbook, because they write expressions into playbooks, and in agent/health.
+// Package playbook re-exports some of these types as aliases, so their exported methods are public API. Helpers that only the parser needs
+// are therefore functions, not methods. The tests are in agent/health and in playbook, because they embed expressions in documents.
 package expr
 
 import (
@@ -27,10 +27,10 @@ import (
 )
 
 const (
-	MaxLength      = 4096   // characters of an expression
-	maxExpressions = 20_000 // expressions in a playbook
-	maxNever       = 20     // impossible comparisons that are reported for one expression
-	maxErrorText   = 1024   // bytes of an error from CEL, which may quote values
+	MaxLength          = 4096   // characters of an expression
+	maxExpressions     = 20_000 // expressions in a playbook
+	maxUnknownStatuses = 20     // impossible comparisons that are reported for one expression
+	maxErrorText       = 1024   // bytes of an error from CEL, which may quote values
 	// maxCost bounds one evaluation, in steps. A filter over 10,000 nodes costs a few hundred thousand.
 	maxCost = 5_000_000
 	// maxValue bounds the result of an expression. Each value and each byte of a string counts as one.
@@ -64,10 +64,10 @@ type Expr struct {
 	runtime  bool
 	before   bool
 	compared []comparison
-	readings bool // it is over the readings of an agent, which are all facts
+	readings bool // the expression uses an agent's readings, so every missing value is an absent fact
 
 	env   *cel.Env
-	parts sync.Map // the programs of its parts by their IDs in ast, for explanations
+	parts sync.Map // caches the programs of subexpressions by AST ID, for Explain
 }
 
 // String returns the expression as written.
@@ -126,7 +126,7 @@ func (e *Expr) eval(v Vars, within *Steps) (ref.Val, error) {
 	return nil, e.failure(err)
 }
 
-// failure words an error of CEL. If a bound stopped the evaluation, it names the part that went too far.
+// failure turns a CEL error into a readable error. If a limit stopped the evaluation, it names the offending subexpression.
 func (e *Expr) failure(err error) error {
 	var cancelled interpreter.EvalCancelledError
 	if errors.As(err, &cancelled) && cancelled.Cause == interpreter.CostLimitExceeded {
@@ -145,14 +145,14 @@ func (e *Expr) failure(err error) error {
 	return fmt.Errorf("expression %s: %w", yamltree.Quote(e.text), err)
 }
 
-// written returns the text of the part that failed.
+// written returns the source text of the subexpression that failed.
 func (e *Expr) written(failure *types.Err) string { return unparse(e.ast, e.place(failure), e.text) }
 
-// unparse returns a part of an expression as text, or otherwise if CEL cannot write it.
-func unparse(tree *ast.AST, part ast.Expr, otherwise string) string {
+// unparse returns the source text of a subexpression, or fallback if CEL cannot produce it.
+func unparse(tree *ast.AST, part ast.Expr, fallback string) string {
 	text, err := parser.Unparse(part, tree.SourceInfo())
 	if err != nil {
-		return otherwise
+		return fallback
 	}
 	return text
 }
@@ -192,8 +192,8 @@ func (v variables) ResolveName(name string) (any, bool) {
 
 func (v variables) Parent() cel.Activation { return nil }
 
-// missingFact returns the absent fact that made an evaluation fail, or "" if it failed for another reason. A missing key or index in node,
-// nodes or results is a fact that may still come. In params it is a mistake.
+// missingFact returns the absent fact that made an evaluation fail, or "" if it failed for another reason. A missing key or index
+// in node, nodes or results counts as an absent fact, because it may appear later. A missing key in params is a real error.
 func (e *Expr) missingFact(failure *types.Err) string {
 	// CEL does not export the types of these errors.
 	text := failure.Error()

@@ -7,24 +7,24 @@ import (
 	"cel.dev/cel-go/common/ast"
 )
 
-// AwaitsResults reports whether the expression, which may be nil, may read the results of one of these stages.
-// Any use of results that does not name its stage counts for all of them.
+// AwaitsResults reports whether the expression may read the results of any of these stages. A use of "results" that names no stage
+// counts as reading all stages. The receiver may be nil.
 func (e *Expr) AwaitsResults(stages []string) bool {
 	return e.KnownAtRunTime() && len(stages) > 0 && e.mayRead("results", stages...)
 }
 
-// AwaitsResults reports whether an expression of the template, which may be nil, may read the results of one of these stages.
+// AwaitsResults reports whether the template may read the results of any of these stages. The receiver may be nil.
 func (t *Template) AwaitsResults(stages []string) bool {
 	return t.any(func(e *Expr) bool { return e.AwaitsResults(stages) })
 }
 
-// MentionsNode reports whether the expression mentions node. Its value may then differ from node to node.
+// MentionsNode reports whether the expression uses the variable "node", so that its value may differ between nodes.
 func (e *Expr) MentionsNode() bool { return e != nil && e.node }
 
 // NeedsFacts reports whether the expression reads more than node.id and node.cluster from node.
 func (e *Expr) NeedsFacts() bool { return e != nil && e.facts }
 
-// NeedsAllNodes reports whether the expression mentions nodes.
+// NeedsAllNodes reports whether the expression uses the variable "nodes".
 func (e *Expr) NeedsAllNodes() bool { return e != nil && e.allNodes }
 
 // MentionsRole reports whether the expression may read the role of a node or a shard.
@@ -32,7 +32,7 @@ func (e *Expr) MentionsRole() bool {
 	return (e.NeedsFacts() || e.NeedsAllNodes()) && strings.Contains(e.text, "role")
 }
 
-// MentionsBefore reports whether the expression mentions before, which is the node before the first attempt of its step.
+// MentionsBefore reports whether the expression uses the variable "before", which holds the node's facts from before the step.
 func (e *Expr) MentionsBefore() bool { return e != nil && e.before }
 
 // KnownAtRunTime reports whether the expression mentions results or the id of the run. Neither exists before the run starts.
@@ -40,7 +40,7 @@ func (e *Expr) KnownAtRunTime() bool { return e != nil && e.runtime }
 
 // mentions records which variables the expression needs.
 func (e *Expr) mentions() {
-	uses, cheap := map[string]int{}, 0 // cheap uses of node need no facts
+	uses, cheap := map[string]int{}, 0 // cheap counts node.id and node.cluster, which need no facts
 	for _, x := range parts(e.ast.Expr()) {
 		uses[x.AsIdent()]++
 		if field := fieldOf(x, "node"); field == "id" || field == "cluster" {
@@ -54,7 +54,8 @@ func (e *Expr) mentions() {
 // ReadsVerdict reports whether the expression may read result.exit_code or result.error.
 func ReadsVerdict(e *Expr) bool { return e.mayRead("result", "exit_code", "error") }
 
-// mayRead reports whether the expression may read one of these fields of a variable. Every use counts, unless it selects another field.
+// mayRead reports whether the expression may read any of these fields of a variable. Every use of the variable counts, unless it
+// selects a different field.
 func (e *Expr) mayRead(variable string, fields ...string) bool {
 	uses, otherFields := 0, 0
 	for _, x := range parts(e.ast.Expr()) {
@@ -72,7 +73,7 @@ func MentionsResultsOf(e *Expr, stage string) bool {
 	return stage != "" && slices.ContainsFunc(parts(e.ast.Expr()), func(x ast.Expr) bool { return fieldOf(x, "results") == stage })
 }
 
-// parts returns x and everything in it, each part after the parts that it contains.
+// parts returns x and all its subexpressions, in post-order.
 func parts(x ast.Expr) (all []ast.Expr) {
 	ast.PostOrderVisit(x, ast.NewExprVisitor(func(x ast.Expr) { all = append(all, x) }))
 	return all

@@ -13,7 +13,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 )
 
-// maxPattern bounds the instructions of a compiled regular expression. A match takes that number times the length of the text.
+// maxPattern limits the instructions in a compiled regular expression. A match costs up to the instructions times the length of the text.
 const maxPattern = 5_000
 
 // ErrLongPattern is the error of a pattern that would take too long to match.
@@ -28,9 +28,9 @@ type Pattern struct {
 
 // patterns are the regular expressions of one expression.
 type patterns struct {
-	fixed map[string]*Pattern // the literals
+	fixed map[string]*Pattern // patterns written as string literals
 	mu    sync.Mutex
-	last  *Pattern // the latest computed one
+	last  *Pattern // caches the last pattern that was computed at run time
 }
 
 // fixedPatterns compiles the patterns that are literals in an expression.
@@ -69,7 +69,7 @@ func CompilePattern(text string) (*Pattern, error) {
 	return &Pattern{text, size, compiled}, nil
 }
 
-// instructions estimates the size of a compiled regular expression. The compiler copies repetitions.
+// instructions estimates the size of a compiled regular expression. The compiler expands a repetition such as x{5} into copies.
 func instructions(r *syntax.Regexp) int {
 	size := 1 + len(r.Rune)
 	for _, sub := range r.Sub {
@@ -115,10 +115,10 @@ func (p *patterns) matches(text, by ref.Val) ref.Val {
 	return types.Bool(compiled.MatchString(string(in)))
 }
 
-// steps returns the work of matching a text: each byte may meet each instruction.
+// steps returns the worst-case cost of matching text, in which every instruction runs for every byte.
 func (p *Pattern) steps(text types.String) int { return p.size + p.size*len(text)/textStep }
 
-// steps returns the work of a finished call of matches.
+// steps returns the cost of a finished call of matches().
 func (p *patterns) steps(args []ref.Val) int {
 	text, ok1 := args[0].(types.String)
 	written, ok2 := args[1].(types.String)

@@ -11,18 +11,19 @@ import (
 // Reader compiles the expressions and templates in the YAML of one document.
 type Reader struct {
 	Scope *Scope
-	// YAML gets the problems. Newer gets those that earlier versions did not report, which are only warnings in a stored document.
+	// YAML collects the problems. Newer collects the problems that earlier versions did not detect, which are only warnings in a
+	// stored document.
 	YAML, Newer *yamltree.Reader
-	Roles       []ComparedRole // of all expressions so far
+	Roles       []ComparedRole // collected from all expressions read so far
 }
 
-// ComparedRole is a text that an expression compares with the role of a node.
+// ComparedRole is a string that an expression compares with the role of a node.
 type ComparedRole struct {
 	Role string
 	Path string // of the expression, such as spec.stages[0].targets
 }
 
-// Expr reads an expression of the stage with this index. It returns nil if v is not given or wrong.
+// Expr reads an expression of the stage with this index. It returns nil if v is missing or invalid.
 func (r *Reader) Expr(v yamltree.Value, k Kind, stage int) *Expr {
 	if !v.Given() {
 		return nil
@@ -44,7 +45,7 @@ func (r *Reader) Expr(v yamltree.Value, k Kind, stage int) *Expr {
 	return r.compile(v, text, 0, k, stage)
 }
 
-// compile compiles an expression inside v. From is the index of its first character there.
+// compile compiles the expression text, which starts at character index "from" within v.
 func (r *Reader) compile(v yamltree.Value, text string, from int, k Kind, stage int) *Expr {
 	e, issues := r.Scope.compile(text, k, stage)
 	for _, i := range issues {
@@ -59,7 +60,8 @@ func (r *Reader) compile(v yamltree.Value, text string, from int, k Kind, stage 
 	return e
 }
 
-// Where compiles the condition that selects the nodes of a run. Unless it is stored, it must also pass the checks that earlier versions lacked.
+// Where compiles the condition that selects the nodes of a run. A stored condition is exempt from checks that earlier versions did
+// not have.
 func (s *Scope) Where(text string, stored bool) (*Expr, record.Problems) {
 	e, issues := s.compile(text, ForNode, 0)
 	if !stored {

@@ -24,8 +24,8 @@ const (
 	FromFile
 )
 
-// NewReadingScope returns the scope of the expressions in an agent's file. Each reading is a variable, and there is no other. The names must
-// pass CanNameReading. In Vars, a reading is a map of its fields; one that is missing is absent.
+// NewReadingScope returns the scope for the expressions in an agent's config file. The readings are its only variables, and their
+// names must pass CanNameReading. In Vars, each reading is a map of fields. A missing field counts as an absent fact.
 func NewReadingScope(readings map[string]Origin) *Scope {
 	s := &Scope{shapes: map[string]*shape{}, left: maxExpressions, bytes: record.MaxPlaybookText, missed: map[string]string{}}
 	s.readings = slices.Sorted(maps.Keys(readings))
@@ -41,7 +41,7 @@ func NewReadingScope(readings map[string]Origin) *Scope {
 
 func readingShape(name string, origin Origin) *shape {
 	s := &shape{}
-	add := func(field string, t *types.Type) { // unlike a fact of a node, an empty text is present
+	add := func(field string, t *types.Type) { // unlike in node facts, an empty string counts as present
 		s.add(field, t, nil, notNil, func(map[string]any) (any, error) { return nil, &absent{fact: name + "." + field} })
 	}
 	add("text", cel.StringType)
@@ -84,7 +84,7 @@ func Mentions(e *Expr, reading string) bool {
 	return slices.ContainsFunc(parts(e.ast.Expr()), func(x ast.Expr) bool { return x.AsIdent() == reading })
 }
 
-// Fact reads an expression over readings. A count may be written as a number. It returns nil if v is not given or wrong.
+// Fact reads an expression over readings. A count may be written as a number. It returns nil if v is missing or invalid.
 func (r *Reader) Fact(v yamltree.Value, k Kind) *Expr {
 	if k == ForCount && v.IsInt() {
 		return r.compile(v, fmt.Sprint(v.Decode()), 0, k, 0)
@@ -95,7 +95,7 @@ func (r *Reader) Fact(v yamltree.Value, k Kind) *Expr {
 	}
 	for _, x := range branches(e.ast.Expr()) {
 		status, is := literalText(x)
-		why := comparison{fact: "status", with: status}.never()
+		why := comparison{fact: "status", with: status}.whyImpossible()
 		if status == string(record.StatusUnreachable) {
 			why = "there is no status UNREACHABLE on a node itself; write UNAVAILABLE"
 		}
@@ -106,7 +106,7 @@ func (r *Reader) Fact(v yamltree.Value, k Kind) *Expr {
 	return e
 }
 
-// branches returns the parts of which one is the result of x.
+// branches returns the subexpressions that x can evaluate to, by expanding nested conditionals.
 func branches(x ast.Expr) []ast.Expr {
 	if x.Kind() != ast.CallKind || x.AsCall().FunctionName() != operators.Conditional {
 		return []ast.Expr{x}

@@ -36,7 +36,7 @@ type Stage struct {
 
 // Scope is what the expressions of one playbook can refer to.
 type Scope struct {
-	// Effects are the words that wait_for takes instead of an expression. They are only for hints.
+	// Effects lists the keywords that wait_for accepts instead of an expression. They are used only in error hints.
 	Effects []string
 
 	shapes  map[string]*shape
@@ -54,7 +54,7 @@ type Scope struct {
 	readings []string // the variables of a NewReadingScope
 }
 
-// Hide makes all expressions of the scope refuse these variables. Why is part of the message.
+// Hide forbids these variables in all expressions of the scope. The error message includes why.
 func (s *Scope) Hide(why string, variables ...string) {
 	s.hidden = map[string]string{}
 	for _, name := range variables {
@@ -84,16 +84,16 @@ func NewScope(params []Param, stages []Stage) *Scope {
 		steps := &shape{}
 		for _, step := range stage.Steps {
 			if step != "" && steps.fields[step] == nil {
-				steps.always(step, cel.MapType(cel.StringType, cel.ObjectType(typeResult)), noObject, plainObject)
+				steps.addWithDefault(step, cel.MapType(cel.StringType, cel.ObjectType(typeResult)), noObject, plainObject)
 			}
 		}
 		s.shapes[typeStage+stage.Name] = steps
-		results.always(stage.Name, cel.ObjectType(typeStage+stage.Name), noObject, plainObject)
+		results.addWithDefault(stage.Name, cel.ObjectType(typeStage+stage.Name), noObject, plainObject)
 	}
 	return s
 }
 
-// env returns the environment in which expressions of a kind are compiled. Each is made when it is first needed, because that is slow.
+// env returns the CEL environment for a kind of expression. Environments are slow to build, so each is built on first use.
 func (s *Scope) env(k Kind) *cel.Env {
 	if s.cluster == nil {
 		s.cluster = must(language().Extend(cel.CustomTypeProvider(&provider{scope: s, Provider: language().CELTypeProvider()})))
@@ -110,7 +110,7 @@ func (s *Scope) env(k Kind) *cel.Env {
 	return s.node
 }
 
-// extended returns the environment for one node plus one more variable. It caches the result in env.
+// extended returns the node environment with one additional variable. It caches the result in *env.
 func (s *Scope) extended(env **cel.Env, variable, of string) *cel.Env {
 	if *env == nil {
 		*env = must(s.node.Extend(cel.Variable(variable, cel.ObjectType(of))))
@@ -137,7 +137,7 @@ var core = sync.OnceValue(func() *cel.Env {
 	))
 })
 
-// language adds the variables of playbooks, without the types that differ between them.
+// language extends core with the variables of playbooks. Each Scope supplies the types that depend on its playbook.
 var language = sync.OnceValue(func() *cel.Env {
 	return must(core().Extend(
 		cel.Variable("params", cel.ObjectType(typeParams)),

@@ -35,7 +35,8 @@ type shape struct {
 	fields map[string]*types.FieldType
 }
 
-// add adds a field. Plain, which may be nil, converts its value. If isSet refuses the value, missing says what reading the field gives.
+// add adds a field. The optional function plain converts the field's value. If isSet returns false for the value, reading the field
+// returns the result of missing.
 func (s *shape) add(name string, t *types.Type, plain func(any) any, isSet func(any) bool, missing func(object map[string]any) (any, error)) {
 	if s.fields == nil {
 		s.fields = map[string]*types.FieldType{}
@@ -84,9 +85,9 @@ func (s *shape) fact(of, name string, t *types.Type, plain func(any) any) {
 	})
 }
 
-// always adds a field that has a default.
-func (s *shape) always(name string, t *types.Type, otherwise any, plain func(any) any) {
-	s.add(name, t, plain, notNil, func(map[string]any) (any, error) { return otherwise, nil })
+// addWithDefault adds a field that has a default.
+func (s *shape) addWithDefault(name string, t *types.Type, fallback any, plain func(any) any) {
+	s.add(name, t, plain, notNil, func(map[string]any) (any, error) { return fallback, nil })
 }
 
 func plainObject(v any) any {
@@ -107,8 +108,8 @@ var factShapes = sync.OnceValue(func() map[string]*shape {
 	}
 	node.fact("node", "needs_restart", cel.BoolType, nil)
 	node.fact("node", "needs_reboot", cel.BoolType, nil)
-	node.always("caveats", cel.ListType(cel.StringType), []any{}, nil)
-	node.always("attributes", object, noObject, plainObject)
+	node.addWithDefault("caveats", cel.ListType(cel.StringType), []any{}, nil)
+	node.addWithDefault("attributes", object, noObject, plainObject)
 	node.fact("node", "shards", cel.ListType(cel.ObjectType(typeShard)), nil)
 	shard.fact("shard", "id", cel.StringType, nil)
 	shard.fact("shard", "role", cel.StringType, nil)
@@ -116,22 +117,22 @@ var factShapes = sync.OnceValue(func() map[string]*shape {
 	lag.fact("lag", "value", cel.DynType, nil) // an int, or a double if it has a fraction
 	lag.fact("lag", "unit", cel.StringType, nil)
 	for _, name := range []string{"id", "cluster", "playbook", "requested_by"} {
-		run.always(name, cel.StringType, "", nil)
+		run.addWithDefault(name, cel.StringType, "", nil)
 	}
 	result.fact("result", "state", cel.StringType, nil)
-	result.always("payload", object, noObject, plainObject)
+	result.addWithDefault("payload", object, noObject, plainObject)
 	result.fact("result", "error", cel.ObjectType(typeError), plainObject)
-	end := &shape{} // of an action, as expect sees it
+	end := &shape{} // the variable "result" in a step's expect
 	end.fact("result", "exit_code", cel.IntType, nil)
-	end.always("stdout", cel.StringType, "", nil)
-	end.always("stderr", cel.StringType, "", nil)
-	end.always("payload", object, noObject, plainObject)
+	end.addWithDefault("stdout", cel.StringType, "", nil)
+	end.addWithDefault("stderr", cel.StringType, "", nil)
+	end.addWithDefault("payload", object, noObject, plainObject)
 	end.fact("result", "error", cel.ObjectType(typeError), plainObject)
 	failure.fact("error", "code", cel.StringType, nil)
 	failure.fact("error", "message", cel.StringType, nil)
 	cluster := &shape{}
-	cluster.always("id", cel.StringType, "", nil)
-	cluster.always("labels", cel.MapType(cel.StringType, cel.StringType), newLabels(nil), nil)
+	cluster.addWithDefault("id", cel.StringType, "", nil)
+	cluster.addWithDefault("labels", cel.MapType(cel.StringType, cel.StringType), newLabels(nil), nil)
 	return map[string]*shape{typeCluster: cluster, typeNode: node, typeShard: shard, typeLag: lag, typeRun: run, typeResult: result, typeEnd: end, typeError: failure}
 })
 
@@ -146,7 +147,7 @@ var paramTypes = map[string]*types.Type{
 	ParamMap:      cel.MapType(cel.StringType, cel.DynType),
 }
 
-// plainParam returns a function that converts a param from JSON to the type that expressions see, or nil if none is needed.
+// plainParam returns a function that converts a param from its JSON form to its CEL type. It returns nil if no conversion is needed.
 func plainParam(kind string) func(any) any {
 	switch kind {
 	case ParamDuration:
@@ -174,7 +175,7 @@ func plainParam(kind string) func(any) any {
 	return nil
 }
 
-// ClusterVar returns the variable cluster of expressions.
+// ClusterVar returns the value of the variable "cluster" in expressions.
 func ClusterVar(id string, labels map[string]string) map[string]any {
 	return map[string]any{"id": id, "labels": newLabels(labels)}
 }

@@ -8,28 +8,28 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxStepsInAll bounds evaluations that belong together. It is about ten seconds of processor time.
+// maxStepsInAll is the size of a Steps budget. It corresponds to about ten seconds of CPU time.
 const maxStepsInAll = 50_000_000
 
 var errTooManyInAll = errors.New("needs too many steps in all (more than 50,000,000); simplify it: one that goes through nodes " +
 	"for each node takes a hundred times as long where there are ten times as many")
 
-// Steps is one budget for many evaluations, such as those of one expression for every node of a cluster. The zero value is a full budget. It
-// is not safe for concurrent use.
+// Steps is a cost budget that several evaluations share, for example when one expression is evaluated for every node. The zero
+// value is a full budget. It is not safe for concurrent use.
 type Steps struct{ taken uint64 }
 
-// Bool is Expr.Bool within the budget.
+// Bool evaluates a condition, and charges its cost to the budget.
 func (s *Steps) Bool(e *Expr, v Vars) (bool, error) { return e.truth(v, s) }
 
-// Value is Expr.Value within the budget.
+// Value evaluates an expression, and charges its cost to the budget.
 func (s *Steps) Value(e *Expr, v Vars) (any, error) { return e.value(v, new(maxValue), s) }
 
-// Resolve is Template.Resolve within the budget.
+// Resolve evaluates a template, and charges its cost to the budget.
 func (s *Steps) Resolve(t *Template, v Vars) (record.Document, []record.SecretRef, error) {
 	return t.resolve(v, s)
 }
 
-// Many reports whether the evaluations have taken about a second of processor time. Work that can wait should then wait.
+// Many reports whether the evaluations have used about a second of CPU time. The caller should then defer work that is not urgent.
 func (s *Steps) Many() bool { return s.taken >= maxCost }
 
 // Spent reports whether no steps are left.

@@ -19,12 +19,13 @@ import (
 
 // Template is the args of a step: a Document whose strings may contain ${expressions}.
 //
-// A string that is one whole ${expression} becomes its result, of any type. Other strings have the result inserted: strings as they are,
-// durations as 30s, everything else as JSON. ${secret('name')} stays as it is, for the agent. $${ is a literal ${. Keys are never templates.
+// A string that consists of a single ${expression} is replaced by the result, which may have any type. In other strings, the result
+// is interpolated: strings as they are, durations like 30s, and other values as JSON. ${secret('name')} is left for the agent to
+// resolve. $${ is a literal ${. Keys are never templates.
 type Template struct {
 	root    part
 	exprs   []*Expr
-	secrets int  // how often it names a secret
+	secrets int  // the number of references to secrets
 	kind    Kind // of the expressions
 	written any
 }
@@ -34,7 +35,7 @@ func (t *Template) NeedsFacts() bool {
 	return t.any((*Expr).NeedsFacts)
 }
 
-// NeedsAllNodes reports whether an expression mentions nodes.
+// NeedsAllNodes reports whether any expression uses the variable "nodes".
 func (t *Template) NeedsAllNodes() bool {
 	return t.any((*Expr).NeedsAllNodes)
 }
@@ -51,8 +52,8 @@ func (t *Template) any(is func(*Expr) bool) bool { return t != nil && slices.Con
 
 // Resolve evaluates the expressions. A nil template gives an empty Document. The error is ErrAbsent if the result depends on an absent fact.
 //
-// Secrets lists the places where args name a secret. Anywhere else, a text like ${secret('name')} is only a value. Results share the parts
-// that have no expressions, so callers must not change them.
+// secrets lists the positions at which args refers to a secret. At any other position, ${secret('name')} is plain text. Callers
+// must not modify args, because its constant parts are shared between calls.
 func (t *Template) Resolve(v Vars) (args record.Document, secrets []record.SecretRef, err error) {
 	return t.resolve(v, nil)
 }
@@ -69,7 +70,7 @@ func (t *Template) resolve(v Vars, within *Steps) (record.Document, []record.Sec
 	return record.Document(resolved.(map[string]any)), r.secrets, nil
 }
 
-// resolution is one evaluation of a template. Its bounds hold for all its expressions together.
+// resolution is the state of one evaluation of a template. All expressions in the template share its limits.
 type resolution struct {
 	left    int    // what is left of maxValue
 	within  *Steps // nil: no shared budget
@@ -200,8 +201,8 @@ func asText(v any) (string, error) {
 	return strings.TrimSuffix(b.String(), "\n"), nil
 }
 
-// Known returns the template for a plan. A value that needs a started run stays as it was written. Places lists such values, for example
-// peers[0].url.
+// Known returns a version of the template that a plan can evaluate. Values that depend on a started run are left unevaluated.
+// places lists their paths, such as peers[0].url.
 func (t *Template) Known() (known *Template, places []string) {
 	if t == nil || !t.any((*Expr).KnownAtRunTime) {
 		return t, nil
@@ -286,7 +287,7 @@ func (m *Message) Text(v Vars) string {
 	return text
 }
 
-// Known returns the message for a plan. If it needs a started run, it stays as it was written.
+// Known returns a version of the message that a plan can evaluate. A message that depends on a started run is left unevaluated.
 func (m *Message) Known() *Message {
 	if m == nil {
 		return nil

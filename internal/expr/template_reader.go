@@ -21,7 +21,7 @@ func (r *Reader) Template(v yamltree.Value, stage int) *Template {
 	return t
 }
 
-// part reads a value. Pointer is the JSON Pointer (RFC 6901) to it in the args.
+// part compiles one value of a template. pointer is the value's JSON Pointer (RFC 6901) within the args.
 func (r *Reader) part(v yamltree.Value, stage int, pointer string, t *Template) part {
 	before := len(t.exprs) + t.secrets
 	var built part
@@ -63,7 +63,7 @@ var otherTemplate = regexp.MustCompile(`\{\{-?\s*(params|node|nodes|run|results)
 func (r *Reader) textPart(v yamltree.Value, stage int, pointer string, t *Template) part {
 	var pieces textPart
 	var text strings.Builder
-	rest, at := v.Text(), 0 // at: the character where rest begins
+	rest, at := v.Text(), 0 // at is the character index where rest begins
 	skip := func(size int) {
 		at += utf8.RuneCountInString(rest[:size])
 		rest = rest[size:]
@@ -145,7 +145,8 @@ func exprEnd(s string) int {
 	return -1
 }
 
-// identBefore reports whether an r after s would be part of a name, and not the prefix of a raw string such as r"" or br"".
+// identBefore reports whether s ends in an identifier. A following "r" then belongs to that identifier, and does not start a raw
+// string such as r"" or br"".
 func identBefore(s string) bool {
 	if s == "" {
 		return false
@@ -180,7 +181,7 @@ const maxSecrets = 100
 // secret is a ${secret('name')} in args. Only the agent knows its value, so the text stays as it was written.
 type secret struct {
 	text string
-	ref  record.SecretRef // without At
+	ref  record.SecretRef // At is set when the template is resolved
 }
 
 // pointerEscapes escapes a key for a JSON Pointer.
@@ -191,7 +192,7 @@ var (
 	secretName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,126}[A-Za-z0-9])?$`)
 )
 
-// secret reads secret('name') from source, which starts at character at of v. It returns nil for any other expression.
+// secret parses source as secret('name'), and returns nil for any other expression. "at" is the character index of source within v.
 func (r *Reader) secret(v yamltree.Value, source string, at int, pointer string, t *Template) *secret {
 	call := secretCall.FindStringSubmatch(source)
 	if call == nil || t.kind != forArgs {
@@ -208,7 +209,7 @@ func (r *Reader) secret(v yamltree.Value, source string, at int, pointer string,
 	return &secret{"${" + source + "}", record.SecretRef{Name: name, Path: pointer}}
 }
 
-// misusedSecret returns the message for a call of secret that is not a whole ${…} in args.
+// misusedSecret returns the error message for a call of secret() that is outside args, or is part of a larger expression.
 func misusedSecret(k Kind) string {
 	if k == forArgs {
 		return "secret has to be alone in its ${…}, with the name of the secret in quotes, such as ${secret('admin')}: " +
@@ -217,7 +218,7 @@ func misusedSecret(k Kind) string {
 	return "secret can only be used in the args of a step, as ${secret('admin')}: the agent puts the value there, and no expression sees it"
 }
 
-// Message reads a message. Most limits its characters, both as written and as shown.
+// Message compiles a message. The limit on its characters applies both to the source and to the evaluated text.
 func (r *Reader) Message(v yamltree.Value, most, stage int) *Message {
 	text, ok := r.YAML.String(v, most)
 	if !ok {

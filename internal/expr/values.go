@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// native converts a CEL value to a Go value. It subtracts the size from left, and fails if that is used up.
+// native converts a CEL value to a Go value. It subtracts the value's size from the budget *left, and fails if the budget runs out.
 func native(v ref.Val, left *int, depth int) (any, error) {
 	*left--
 	if *left < 0 || depth > yamltree.MaxDepth {
@@ -78,7 +78,7 @@ func typeName(v ref.Val) string {
 	if v == nil {
 		return "nothing"
 	}
-	return a(v.Type().TypeName())
+	return withArticle(v.Type().TypeName())
 }
 
 // Compare orders two results of an order_by expression: false before true, numbers by size, strings by their bytes, lists
@@ -131,7 +131,7 @@ func truthRank(b bool) int {
 	return 0
 }
 
-// exact converts a number of any type without loss, so that numbers of different types have one order.
+// exact converts a number of any type to a big.Float without loss, so that different types can be compared.
 func exact(v any) (*big.Float, bool) {
 	switch n := v.(type) {
 	case int64:

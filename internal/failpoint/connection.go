@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// link is all connections to a peer. While it is down, reads and writes wait, as when packets are lost; TCP delivers
-// everything once the link is restored.
+// link simulates the network path to a peer. While it is down, reads and writes on all its connections block, as if packets were
+// being dropped. Once it is restored, all data is delivered.
 type link struct {
 	mu       sync.Mutex
 	down     bool
 	restored chan struct{} // closed when the link is up again
 }
 
-var links sync.Map // of *link, by peer
+var links sync.Map // maps each peer to its *link
 
 func linkTo(peer string) *link {
 	l, _ := links.LoadOrStore(peer, &link{})
@@ -48,7 +48,7 @@ func (l *link) wait() <-chan struct{} {
 	return nil
 }
 
-// Dial is dial, which a test can cut off from the peer.
+// Dial wraps a dial function, so that a test can disconnect this process from the peer.
 func Dial(peer string, dial func(context.Context, string, string) (net.Conn, error)) func(context.Context, string, string) (net.Conn, error) {
 	l := linkTo(peer)
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -69,7 +69,7 @@ func Dial(peer string, dial func(context.Context, string, string) (net.Conn, err
 	}
 }
 
-// dialTimeout bounds connecting to a peer that is cut off, if nothing else does.
+// dialTimeout is the longest time that dialing a disconnected peer blocks.
 const dialTimeout = 10 * time.Second
 
 type conn struct {
@@ -128,7 +128,7 @@ func (c *conn) await(deadline *time.Time) error {
 	}
 }
 
-// NetConn is the connection under it, as of a tls.Conn. TCP keepalive does not notice that the link is down.
+// NetConn returns the underlying connection. TCP keepalive on that connection does not notice that the link is down.
 func (c *conn) NetConn() net.Conn { return c.Conn }
 
 func (c *conn) Close() error {

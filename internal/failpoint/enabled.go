@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// armed is what happens at the points, by name.
+// armed holds the pending action for each point, by name.
 var armed = struct {
 	sync.Mutex
 	points map[string]*action
@@ -33,7 +33,7 @@ func init() {
 	if path == "" {
 		return
 	}
-	_ = os.Remove(path) // of an earlier process
+	_ = os.Remove(path) // left over from an earlier process
 	listener, err := net.Listen("unix", path)
 	if err != nil {
 		panic(fmt.Sprintf("REPLICANTE_FAILPOINTS: %v", err))
@@ -80,7 +80,7 @@ func Point(name string) {
 	}
 }
 
-// offset is how far the wall clock of this process is from that of the machine.
+// offset is the difference between this process's wall clock and the machine's.
 var offset atomic.Int64
 
 func step(w http.ResponseWriter, r *http.Request) {
@@ -92,22 +92,22 @@ func step(w http.ResponseWriter, r *http.Request) {
 	offset.Store(int64(by))
 }
 
-// Wall reads the wall clock, which a test can step. As with a step of the machine's own clock, monotonic time is not changed:
-// what Wall returns has none.
+// Wall returns the wall-clock time, shifted by the offset that a test has set. As with a real clock step, the monotonic clock is
+// unaffected. The result carries no monotonic reading.
 func Wall() time.Time { return time.Now().Round(0).Add(time.Duration(offset.Load())) }
 
 var broken = strings.Split(os.Getenv("REPLICANTE_BREAK"), ",")
 
-// Broken reports whether a test wants a promise to be broken.
+// Broken reports whether a test has asked to disable the named guarantee.
 func Broken(promise string) bool { return slices.Contains(broken, promise) }
 
-// replacements are functions from T to T, by the name of the value.
+// replacements maps the name of a value to the func(T) T that replaces it.
 var replacements = map[string]any{}
 
-// Replace has Wrap put with(v) in the place of v. It is for init functions.
+// Replace makes Wrap return with(v) for the named value. Call it only from an init function.
 func Replace[T any](name string, with func(T) T) { replacements[name] = with }
 
-// Wrap is v, or what replaces it.
+// Wrap returns the registered replacement for v, or v if there is none.
 func Wrap[T any](name string, v T) T {
 	if with, replaced := replacements[name]; replaced {
 		return with.(func(T) T)(v)

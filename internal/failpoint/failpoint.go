@@ -1,15 +1,15 @@
-// Package failpoint names the points of production code at which tests act from outside: they kill or stop the process
-// there, cut it off from a peer, or put a weaker implementation in the place of the real one. Only a build with the tag
-// failpoints has them: without it, Point does nothing, and Dial and Wrap return what they are given.
+// Package failpoint lets tests inject faults into production code. A test can kill or stop the process at a named point, disconnect
+// it from a peer, or swap in a weaker implementation. This works only in builds with the tag "failpoints". In other builds, Point
+// does nothing, and Dial and Wrap return their arguments.
 //
 // A build with the tag listens on the Unix socket that REPLICANTE_FAILPOINTS names, and accepts
 //
 //	POST /point?name=NAME&nth=N&do=kill|stop       kill or stop the process the Nth time from now that it passes the point
 //	POST /disconnect?peer=PEER                     drop everything to and from the peer, without closing connections
-//	POST /reconnect?peer=PEER                      deliver it again
-//	POST /clock?by=DURATION                        put the wall clock so far from that of the machine
+//	POST /reconnect?peer=PEER                      resume delivering traffic
+//	POST /clock?by=DURATION                        shift the wall clock by this offset from the machine's clock
 //
-// It breaks the promises that REPLICANTE_BREAK lists, separated by commas.
+// Such a build also disables the guarantees that REPLICANTE_BREAK lists, separated by commas.
 package failpoint
 
 // Points, in the order in which a decision passes them.
@@ -28,7 +28,7 @@ const (
 
 // Points of an agent.
 const (
-	HandingOver = "handing over" // a driver has begun a hand-over, and has not seen its end; it may pass this several times
+	HandingOver = "handing over" // a driver is in the middle of a hand-over; one hand-over may pass this point several times
 	Restarted   = "restarted"    // an action has seen its datastore start again; the action has not ended
 )
 
@@ -42,16 +42,16 @@ const (
 
 // Values that a build with the tag may replace.
 const (
-	EtcdOptions   = "etcd options"   // of the client of etcd
-	StoreOptions  = "store options"  // of the client of MongoDB
+	EtcdOptions   = "etcd options"   // the options of the etcd client
+	StoreOptions  = "store options"  // the options of the MongoDB client
 	StoreCalls    = "store calls"    // the store of a replica
-	LeaderContext = "leader context" // of the work of a leader
+	LeaderContext = "leader context" // the context of the leader's work
 	AgentFence    = "agent fence"    // what an agent reads about the sender of a request
 )
 
-// Promises that tests can break, to prove that they notice.
+// Guarantees that tests can disable, to prove that they detect the violation.
 const (
-	Deadline = "deadline" // a leader stops before its lease can end; broken, it stops seconds after it noticed
-	Fence    = "fence"    // commits and requests of an earlier leader are refused; broken, they are accepted
-	Save     = "save"     // an action is saved before it is sent; broken, it is saved at about the same time
+	Deadline = "deadline" // A leader stops before its lease can expire. If disabled, it stops seconds late.
+	Fence    = "fence"    // Commits and requests from an earlier leader are refused. If disabled, they are accepted.
+	Save     = "save"     // An action is saved before it is sent. If disabled, both happen at about the same time.
 )

@@ -8,21 +8,21 @@ import (
 	"strings"
 )
 
-// Authority issues certificates with the program replicore, all of them for this machine.
+// Authority issues certificates for 127.0.0.1 by running "replicore ca".
 type Authority struct {
-	Dir      string // holds its own files, and those that it has issued
+	Dir      string // holds the authority's files and the issued certificates
 	programs string
 }
 
-// NewAuthority makes the authority of an installation, with the replicore in the directory programs.
+// NewAuthority creates the certificate authority of an installation. programs is the directory that contains replicore.
 func NewAuthority(ctx context.Context, programs, dir, installation string) (*Authority, error) {
 	a := &Authority{Dir: dir, programs: programs}
 	_, err := a.run(ctx, "init", "--installation", installation)
 	return a, err
 }
 
-// Issue makes or replaces the key and the certificate of a replica, and returns the setting that names them. With --node in args, they are for
-// the agent of the node CLUSTER/NODE.
+// Issue creates or replaces a replica's key and certificate, and returns the YAML that configures them. To issue them for an agent,
+// pass --node in args and CLUSTER/NODE as the name.
 func (a *Authority) Issue(ctx context.Context, name string, args ...string) (yaml string, err error) {
 	return a.run(ctx, append([]string{"issue", name, "--out", a.Dir, "--host", "127.0.0.1"}, args...)...)
 }

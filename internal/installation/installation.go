@@ -1,4 +1,4 @@
-// Package installation runs replicas on loopback, each in a process of its own. The processes end with the one that started them.
+// Package installation runs replicas on loopback, each in its own process. The processes exit when their parent does.
 //
 // replibench measures such replicas. The harness in tests/robustness/cluster adds etcd, MongoDB, agents and failpoints.
 package installation
@@ -20,14 +20,14 @@ import (
 
 // Config describes the replicas of an installation.
 type Config struct {
-	Dir      string // for everything that they write
+	Dir      string // directory for all files that the replicas write
 	Programs string // directory of replicore
 	Replicas int
 
 	Store, Database string   // URL of the primary store, and the database in it
 	Endpoints       []string // of etcd
 	LeaseTTL        time.Duration
-	// EtcdYAML is the rest of the key etcd, starting with a comma. ReplicaYAML is the rest of the configuration.
+	// EtcdYAML holds extra entries for the etcd mapping, and must start with a comma. ReplicaYAML is appended to the config file.
 	EtcdYAML, ReplicaYAML string
 	Env                   []string // added to the environment
 	TLS                   bool
@@ -37,16 +37,16 @@ type Config struct {
 type Installation struct {
 	Config
 	Replicas []*Member
-	Client   *http.Client // for requests to them
+	Client   *http.Client // for requests to the replicas
 
-	Peers *Authority // with TLS, it issues for replicas, agents and Tester
-	Token string     // it may do everything: see LogIn. "": nobody needs one
+	Peers *Authority // issues the certificates of replicas, agents and Tester; nil without TLS
+	Token string     // the admin token from LogIn; empty if no login is required
 }
 
-// Tester is the name of a replica's certificate for the program that has started the installation.
+// Tester names a replica certificate that is issued for the program that started the installation.
 const Tester = "tester"
 
-// Start starts the replicas and waits until all serve. After an error none runs.
+// Start starts the replicas and waits until all are serving. If it fails, it stops them all.
 func Start(ctx context.Context, config Config) (*Installation, error) {
 	in := &Installation{Config: config}
 	if err := in.start(ctx); err != nil {
@@ -110,7 +110,7 @@ func (c *Config) URL(port int) string {
 	return fmt.Sprintf("http://127.0.0.1:%d", port)
 }
 
-// NewMember describes a program whose output goes to <dir>/<name>.log. It serves once the path probe answers 200.
+// NewMember describes a program whose output goes to <dir>/<name>.log. The program counts as serving once a GET of probe returns 200.
 func (in *Installation) NewMember(name, program, probe string, port int, args ...string) *Member {
 	m := &Member{Name: name, Port: port, URL: in.URL(port), Client: in.Client,
 		Program: filepath.Join(in.Programs, program), Args: args, Env: in.Env, Log: filepath.Join(in.Dir, name+".log")}
@@ -121,13 +121,13 @@ func (in *Installation) NewMember(name, program, probe string, port int, args ..
 	return m
 }
 
-// Configured is NewMember for a program that reads the configuration yaml. It writes that to <dir>/<name>.yaml.
+// Configured writes yaml to <dir>/<name>.yaml, and returns a Member that runs with this config file.
 func (in *Installation) Configured(name, program, probe string, port int, yaml string, args ...string) (*Member, error) {
 	file := filepath.Join(in.Dir, name+".yaml")
 	return in.NewMember(name, program, probe, port, append(args, "--config", file)...), os.WriteFile(file, []byte(yaml), 0o600)
 }
 
-// StartReplicas starts the replicas and waits until all serve. Prepare may change each before it starts.
+// StartReplicas starts the replicas and waits until all are serving. It calls prepare on each replica before starting it.
 func (in *Installation) StartReplicas(ctx context.Context, prepare func(*Member)) error {
 	for i := range in.Config.Replicas {
 		m, err := in.newReplica(ctx, fmt.Sprintf("core-%d", i+1))
@@ -182,7 +182,7 @@ func (in *Installation) LogIn(ctx context.Context) error {
 	}
 	in.Token = strings.TrimSpace(string(printed))
 	for _, m := range in.Replicas {
-		err := m.Until(ctx, time.Second/2, func() error { // slowly, because replicas count refused logins
+		err := m.Until(ctx, time.Second/2, func() error { // poll slowly, because replicas count refused logins
 			_, err := get(ctx, in.Client, m.URL+"/api/v1/whoami", in.Token)
 			return err
 		})

@@ -11,10 +11,9 @@ import (
 // StartTimeout bounds the start of a server on a busy machine.
 const StartTimeout = 90 * time.Second
 
-// Member is one program of an installation, which can be started again after it has ended. Its methods are for one
-// goroutine at a time.
+// Member is one program of an installation. It can be restarted after it exits. It is not safe for concurrent use.
 type Member struct {
-	*Process // the latest
+	*Process // the most recently started process
 	Name     string
 	Port     int
 	URL      string // of its HTTP interface
@@ -58,7 +57,7 @@ func (m *Member) WaitServing(ctx context.Context) error {
 	return nil
 }
 
-// get returns the body of a 200. The token may be "".
+// get fetches url and returns the response body. Any status but 200 is an error. The token may be empty.
 func get(ctx context.Context, client *http.Client, url, token string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

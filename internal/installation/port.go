@@ -22,7 +22,7 @@ var reserved struct {
 	files []*os.File
 }
 
-// FreePort returns a TCP port on loopback that nothing listens on. No call on this machine returns it again until this process ends.
+// FreePort returns an unused TCP port on loopback. It reserves the port against all other calls on this machine until this process exits.
 func FreePort() (int, error) {
 	folder := filepath.Join(os.TempDir(), fmt.Sprintf("replicante-test-ports-%d", os.Getuid()))
 	if err := os.MkdirAll(folder, 0o700); err != nil {

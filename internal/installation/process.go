@@ -85,7 +85,7 @@ func (p *Process) LogTail() string {
 	return strings.Join(lines[max(0, len(lines)-20):], "\n")
 }
 
-// Running reports whether the program has started and not ended. A frozen program still runs. P may be nil.
+// Running reports whether the program has started and not ended. A frozen program still runs. The receiver may be nil.
 func (p *Process) Running() bool {
 	if p == nil {
 		return false

@@ -1,4 +1,4 @@
-// Package jsonkeys finds keys that a JSON object has twice. Decoders take the last of them, silently: what was meant is not known.
+// Package jsonkeys detects duplicate keys in JSON objects. Decoders silently keep the last value, although the sender's intent is unknown.
 package jsonkeys
 
 import (
@@ -10,34 +10,34 @@ import (
 )
 
 const (
-	// maxName bounds, in bytes, what an error quotes.
+	// maxName is the maximum length, in bytes, of the key path in an error.
 	maxName = 120
-	// fewKeys is how many keys are compared one by one.
+	// fewKeys is the number of keys up to which a linear search is used instead of a map.
 	fewKeys = 16
 )
 
-// level is an object or a list that the walk is in.
+// level is an object or a list that encloses the current position.
 type level struct {
 	object bool
-	value  bool            // of an object: the next text is a value
-	first  int             // how many keys the levels around it have
-	many   map[string]bool // of an object with more than a few keys, those seen
-	index  int             // of a list, the place of the value that is read
+	value  bool            // in an object: the next string is a value, not a key
+	first  int             // the index in walk.keys of this level's first key
+	many   map[string]bool // the keys seen so far, once there are more than fewKeys
+	index  int             // in a list: the index of the current item
 }
 
-// walk is what is known at one place of a text. Agents are asked often, by a run of many batches each of them before each batch: their answers
-// are walked through without a copy.
+// walk is the state of the scanner. It avoids copying the input, because it checks every response from an agent, and a run may
+// query every agent before each batch.
 type walk struct {
 	levels []level
-	keys   [][]byte // of the objects that the walk is in, as they are written; without escapes
+	keys   [][]byte // the unescaped keys of all enclosing objects, in order
 }
 
-// Check reports the first key that an object within a JSON text has twice. A mistake of the syntax is left to the decoder of the text.
+// Check returns an error for the first duplicate key in a JSON text. It leaves syntax errors for the decoder to report.
 func Check(raw []byte) error {
 	w := walk{levels: make([]level, 0, 8), keys: make([][]byte, 0, 2*fewKeys)}
 	for at := 0; at < len(raw); at++ {
 		if in := w.last(); in != nil && in.object && !in.value && (raw[at] == '{' || raw[at] == '[') {
-			return nil // it is where a key has to be
+			return nil // syntax error: a key was expected
 		}
 		switch raw[at] {
 		case '{':
@@ -72,7 +72,7 @@ func Check(raw []byte) error {
 	return nil
 }
 
-// closing is where the text ends that begins at from; -1 if it does not.
+// closing returns the index of the quote that ends the current string, or -1 if the string is not terminated.
 func closing(raw []byte, from int) int {
 	for at := from; at < len(raw); at++ {
 		switch raw[at] {
@@ -85,7 +85,7 @@ func closing(raw []byte, from int) int {
 	return -1
 }
 
-// plain is a key as a decoder reads it.
+// plain returns a key without its quotes and escapes.
 func plain(quoted []byte) []byte {
 	if bytes.IndexFunc(quoted, func(r rune) bool { return r == '\\' || r > '~' }) >= 0 {
 		var text string
@@ -103,7 +103,7 @@ func (w *walk) last() *level {
 	return &w.levels[len(w.levels)-1]
 }
 
-// seen adds a key to those of the object that the walk is in, and reports whether it was one of them.
+// seen records a key of the current object, and reports whether it is a duplicate.
 func (w *walk) seen(in *level, key []byte) bool {
 	before := w.keys[in.first:]
 	w.keys = append(w.keys, key)
@@ -128,7 +128,7 @@ func (w *walk) seen(in *level, key []byte) bool {
 	return false
 }
 
-// place is where the walk is, such as "shards[0].lag.value".
+// place returns the path of the current position, such as "shards[0].lag.value".
 func (w *walk) place() string {
 	var path strings.Builder
 	for i, in := range w.levels {
@@ -147,7 +147,7 @@ func (w *walk) place() string {
 	}
 	text := path.String()
 	if len(text) > maxName {
-		text = "…" + strings.ToValidUTF8(text[len(text)-maxName:], "") // the key is at the end
+		text = "…" + strings.ToValidUTF8(text[len(text)-maxName:], "") // keep the end, which names the key
 	}
 	return strconv.Quote(text)
 }

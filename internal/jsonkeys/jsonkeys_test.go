@@ -19,7 +19,7 @@ func TestAKeyThatIsGivenTwiceIsNamedByItsPlace(t *testing.T) {
 		`[[1,2],[{"a":1,"a":2}]]`:               `"[1][0].a"`,
 		`{"a":"a","b":"b","c":{"a":"c","a":1}}`: `"c.a"`,
 		`{"a":1,"a":`:                           `"a"`,
-		`{"a":1,`:                               "", `}`: "", `{1:2}`: "", `{{"a","a"`: "", `{"b":1,[{"a":1,"a"`: "", // mistakes of the syntax
+		`{"a":1,`:                               "", `}`: "", `{1:2}`: "", `{{"a","a"`: "", `{"b":1,[{"a":1,"a"`: "", // syntax errors
 		`{"a":1} {"a":2}`: "",
 		`{"` + strings.Repeat("x", 1000) + `":{"n":1,"n":2}}`: `x.n"`,
 	} {
@@ -30,7 +30,7 @@ func TestAKeyThatIsGivenTwiceIsNamedByItsPlace(t *testing.T) {
 	}
 }
 
-// document draws a JSON value, and whether an object of it has a key twice.
+// document generates a random JSON value, and reports whether it contains a duplicate key.
 func document(t *rapid.T, depth int) (text string, twice bool) {
 	switch kind := rapid.IntRange(0, 3).Draw(t, "kind"); {
 	case kind == 0 || depth > 3:

@@ -15,7 +15,7 @@ func JSONSchema(m *Mapping) []byte {
 	schema["title"] = m.Title
 	text, err := json.MarshalIndent(schema, "", "  ")
 	if err != nil {
-		panic(err) // of our own tables: a mistake in one of them
+		panic(err) // only a bug in a table of keys can cause this
 	}
 	return append(text, '\n')
 }
@@ -25,7 +25,7 @@ func (m *Mapping) jsonSchema() map[string]any {
 	var required []string
 	for _, k := range m.Keys {
 		property := k.Type.jsonSchema()
-		if k.Type == (Any{}) { // a key has a value
+		if k.Type == (Any{}) { // any value except null
 			property["not"] = map[string]any{"type": "null"}
 		}
 		if k.About != "" {
@@ -139,7 +139,7 @@ func (Any) jsonSchema() map[string]any { return map[string]any{} }
 func (t OneOf) jsonSchema() map[string]any {
 	var alternatives, days []any
 	for _, one := range t {
-		if _, isDuration := one.(Duration); isDuration { // its two forms join the list, and the older one keeps its place
+		if _, isDuration := one.(Duration); isDuration { // flatten its two patterns into the list; the form with days goes last, so released positions stay the same
 			one, days = Text{Pattern: duration.Plain}, []any{Text{Pattern: duration.Long}.jsonSchema()}
 		}
 		alternatives = append(alternatives, one.jsonSchema())

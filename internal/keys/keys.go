@@ -1,5 +1,5 @@
-// Package keys describes the keys of documents: what they are called, which values they take, and what they are for. The
-// parser of a document reads it by such a table, and the JSON Schema of the document is made from the same table.
+// Package keys describes the keys of documents: their names, types and meanings. The same table drives a document's parser and its
+// JSON Schema.
 package keys
 
 import (
@@ -10,36 +10,36 @@ import (
 
 // Mapping is a mapping with fixed keys.
 type Mapping struct {
-	Title   string // of a document; "": none
+	Title   string // set only for the top level of a document
 	About   string
 	Keys    []Key
-	Ignored string   // the prefix of keys that anybody may use; "": none
-	Either  []string // keys of which exactly one has to be given; none: there are no such keys
-	AnyOf   []string // keys of which at least one has to be given
-	Example string   // for who wrote something else than a mapping; "": none
+	Ignored string   // keys with this prefix are accepted and ignored; empty if there is no such prefix
+	Either  []string // if set, exactly one of these keys must be given
+	AnyOf   []string // if set, at least one of these keys must be given
+	Example string   // shown in the error if the value is not a mapping; optional
 }
 
 // Key is one key of a mapping.
 type Key struct {
 	Name     string
 	Type     Type
-	About    string // for people, in a sentence or two
-	Required string // what to write if the key is missing; "": the key is optional
-	Default  any    // as the parser returns it; nil: there is none, or About describes it
-	Of       string // the key of which this is another name; "": none
-	Unset    string // the default in words, if Default does not say it all: "all nodes"
-	Example  string // for the reference: YAML that uses the key, written as in the mapping that its page describes
+	About    string // the description for the manual and the schema
+	Required string // the hint to show if the key is missing; empty for an optional key
+	Default  any    // in the form that the parser returns; nil if there is no fixed default
+	Of       string // if this key is an alias, the name of the main key
+	Unset    string // describes the default in words, such as "all nodes", if Default is not enough
+	Example  string // for the reference: YAML that uses the key, relative to the mapping that the page describes
 	See      string // for the reference: Markdown links to longer explanations
 }
 
-// Type is which values a key takes: one of the types below, or a *Mapping.
+// Type describes the values that a key accepts. It is one of the types below, or a *Mapping.
 type Type interface{ jsonSchema() map[string]any }
 
 // Text is a string.
 type Text struct {
-	Most    int            // characters; 0: without a limit
-	Pattern *regexp.Regexp // nil: any
-	Called  string         // in the reference, such as "expression"; "": string
+	Most    int            // the maximum length in characters; 0 means no limit
+	Pattern *regexp.Regexp // nil if any string is allowed
+	Called  string         // the type's name in the reference, such as "expression"; the default is "string"
 }
 
 // Bool is true or false.
@@ -51,31 +51,31 @@ type Int struct{ Least, Most int }
 // Amount is a count, or a percentage such as "25%".
 type Amount struct {
 	Least, Most int
-	Or          *regexp.Regexp // other texts that it takes; nil: none
+	Or          *regexp.Regexp // matches other allowed strings; optional
 }
 
-// Duration is a text such as 30s. A Most of 0 is without a limit.
+// Duration is a string such as 30s. If Most is 0, there is no upper limit.
 type Duration struct{ Least, Most time.Duration }
 
 // Time is a time with its offset from UTC, such as 2026-11-27T00:00:00Z.
 type Time struct{}
 
-// Choice is one of a few texts.
+// Choice is one of a fixed set of strings.
 type Choice []string
 
-// List is a list of at least one and at most Most items. Items is what they are, in the plural.
+// List is a list with a length from 1 to Most. Items is the plural noun for its items in messages.
 type List struct {
 	Of    Type
 	Items string
 	Most  int
-	Empty bool // it may have no items
+	Empty bool // an empty list is allowed too
 }
 
 // Map is a mapping whose keys the author of the document chooses.
 type Map struct {
 	Of          Type
-	Names       *regexp.Regexp // nil: any
-	Least, Most int            // keys; a Most of 0 is without a limit
+	Names       *regexp.Regexp // the pattern for keys; nil if any key is allowed
+	Least, Most int            // limits on the number of keys; if Most is 0, there is no upper limit
 }
 
 // Any is any value.
@@ -102,7 +102,7 @@ func (m *Mapping) Key(name string) Key {
 	return m.Keys[i]
 }
 
-// As returns the type of a key, or the one of its types that is a T. There must be one.
+// As returns the key's type as a T. For a OneOf, it returns the alternative that is a T. It panics if there is none.
 func As[T Type](k Key) T {
 	if t, ok := find[T](k.Type); ok {
 		return t

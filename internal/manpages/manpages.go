@@ -1,7 +1,7 @@
 // Package manpages writes the man pages and shell completions of a program.
 //
-// The programs link it only with the build tag manpages. make install runs each in that way, on the machine that builds,
-// so the programs that it installs may be for another architecture.
+// The programs include this package only with the build tag "manpages". make install builds and runs that variant for the build
+// machine, so the installed programs can be cross-compiled.
 package manpages
 
 import (
@@ -27,7 +27,7 @@ func Main(root *cobra.Command) {
 	os.Exit(0)
 }
 
-// write dates the pages by SOURCE_DATE_EPOCH, if that is set.
+// write generates the files. The man pages take their date from SOURCE_DATE_EPOCH, if it is set.
 func write(root *cobra.Command, share string) error {
 	man, bash := filepath.Join(share, "man/man1"), filepath.Join(share, "bash-completion/completions")
 	zsh, fish := filepath.Join(share, "zsh/site-functions"), filepath.Join(share, "fish/vendor_completions.d")

@@ -11,7 +11,7 @@ import (
 	"sync"
 )
 
-// Path is where the handler has to be served.
+// Path is the URL path at which the handler must be mounted.
 const Path = "/docs/"
 
 //go:embed page.html style.css moved.js keys.js
@@ -43,11 +43,11 @@ var contents = []struct{ Title, File string }{
 type Manual struct {
 	documents fs.FS
 	version   string
-	// sections are what is searched; they are made by the first search.
+	// sections returns the search index, which is built on first use.
 	sections func() []section
 }
 
-// New makes the manual of documents, which are laid out as in the repository.
+// New returns a Manual that serves documents, which must have the same layout as the repository.
 func New(documents fs.FS, version string) *Manual {
 	m := &Manual{documents: documents, version: version}
 	m.sections = sync.OnceValue(m.allSections)
@@ -59,11 +59,11 @@ type view struct {
 	Title, Version string
 	Menu           []entry
 	Query          string
-	Found          []found       // of a search
-	Searched       bool          // Found is its result
+	Found          []found       // the search results
+	Searched       bool          // the page shows search results
 	Outline        []heading     // of the document
-	Moved          []moved       // headings that the document once had
-	Body           template.HTML // made by goldmark, which escapes HTML of documents
+	Moved          []moved       // headings that have moved to other pages
+	Body           template.HTML // safe, because goldmark does not pass raw HTML through
 }
 
 type entry struct {
@@ -144,10 +144,10 @@ func (m *Manual) show(w http.ResponseWriter, v *view) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'")
 	w.Header().Set("Cache-Control", "no-cache")
-	_ = page.Execute(w, v) // the client has gone
+	_ = page.Execute(w, v) // fails only if the client has disconnected
 }
 
-// urlOf is where a file of the repository is shown: docs/install.md at /docs/install, others below /docs/files.
+// urlOf returns the URL of a repository file. For example, docs/install.md is at /docs/install. Other kinds of files are below /docs/files.
 func urlOf(file string) string {
 	switch {
 	case file == "README.md":
@@ -158,12 +158,12 @@ func urlOf(file string) string {
 	return Path + "files/" + file
 }
 
-// isOwnFile reports whether a name is that of a style or a script of the manual itself.
+// isOwnFile reports whether name is one of the manual's own stylesheets or scripts.
 func isOwnFile(name string) bool {
 	return name == "style.css" || name == "moved.js" || name == "keys.js"
 }
 
-// fileOf is the file that a URL shows.
+// fileOf returns the repository file that is served at a URL.
 func fileOf(url string) string {
 	name := strings.Trim(strings.TrimPrefix(path.Clean(url), strings.TrimSuffix(Path, "/")), "/")
 	switch {

@@ -7,12 +7,12 @@ import (
 	"sync"
 )
 
-// movedText has a line for each page and heading that was released and has moved: its old and its new place below Path.
+// movedText lists the released pages and headings that have moved. Each line has the old and the new location, relative to Path.
 //
 //go:embed moved.txt
 var movedText string
 
-// moved is a heading that stands elsewhere now. An empty ID stands for the whole page.
+// moved is a heading that has moved to URL. An empty ID means the whole page.
 type moved struct{ ID, URL string }
 
 // moves has the moved headings of each file.
@@ -27,8 +27,8 @@ var moves = sync.OnceValue(func() map[string][]moved {
 	return all
 })
 
-// movedFrom returns the moved headings of a file, except those whose names it uses again. A browser does not send the heading of a link,
-// so the page has to list them all; moved.js follows the right one.
+// movedFrom returns the headings that have moved out of a file, except IDs that the file uses again. Browsers do not send the URL
+// fragment, so the page lists all moves and moved.js redirects to the right one.
 func movedFrom(file string, outline []heading) []moved {
 	return slices.DeleteFunc(slices.Clone(moves()[file]), func(m moved) bool {
 		return slices.ContainsFunc(outline, func(h heading) bool { return h.ID == m.ID })

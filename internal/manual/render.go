@@ -17,8 +17,8 @@ import (
 
 var markdown = goldmark.New(goldmark.WithExtensions(extension.GFM), goldmark.WithParserOptions(parser.WithAutoHeadingID()))
 
-// accessible lets a keyboard scroll code and tables, and keeps screen readers from announcing empty headings. The text of a document is
-// escaped, so only tags match.
+// accessible makes code blocks and tables scrollable by keyboard, and keeps screen readers from announcing empty table headers. The
+// document's text is escaped, so the replacements match only real tags.
 var accessible = strings.NewReplacer("<pre>", `<pre tabindex="0">`, "<table>", `<table tabindex="0">`, "<th></th>", "<td></td>")
 
 // document is a Markdown file as HTML.
@@ -28,13 +28,13 @@ type document struct {
 	html    template.HTML
 }
 
-// heading is one of the second or third level.
+// heading is a second-level or third-level heading.
 type heading struct {
 	Text, ID string
 	Level    int
 }
 
-// render makes a page of a file of the repository. Its links lead to other pages.
+// render converts a Markdown file to HTML, and rewrites its links to URLs of the manual.
 func render(file string, source []byte) document {
 	root := markdown.Parser().Parse(text.NewReader(source), parser.WithContext(parser.NewContext(parser.WithIDs(ids{}))))
 	var d document
@@ -61,13 +61,13 @@ func render(file string, source []byte) document {
 	})
 	var html bytes.Buffer
 	if err := markdown.Renderer().Render(&html, source, root); err != nil {
-		panic(err) // a buffer takes everything
+		panic(err) // writing to a buffer cannot fail
 	}
 	d.html = template.HTML(accessible.Replace(html.String()))
 	return d
 }
 
-// linkOf is where a link of a file leads, as a URL of the manual.
+// linkOf converts a link in a file to a URL of the manual.
 func linkOf(file, to string) string {
 	if strings.Contains(to, "://") || strings.HasPrefix(to, "#") {
 		return to
@@ -79,7 +79,7 @@ func linkOf(file, to string) string {
 	return urlOf(path.Join(path.Dir(file), target)) + anchor
 }
 
-// plain is the text in a node.
+// plain returns the text of a Markdown node without its markup.
 func plain(n ast.Node, source []byte) string {
 	var b strings.Builder
 	_ = ast.Walk(n, func(n ast.Node, entering bool) (ast.WalkStatus, error) {
@@ -94,7 +94,7 @@ func plain(n ast.Node, source []byte) string {
 	return b.String()
 }
 
-// ids names headings as GitHub does, so that links lead to them in both places.
+// ids generates heading IDs as GitHub does, so that the same links work here and on GitHub.
 type ids struct{}
 
 var notInIDs = regexp.MustCompile(`[^\p{L}\p{N} _-]`)

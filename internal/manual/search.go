@@ -12,9 +12,9 @@ import (
 
 const (
 	maxFound = 50
-	// around is how many bytes an excerpt shows before and after what was found.
+	// around sets how many bytes of context an excerpt shows around a match.
 	around = 100
-	// maxWords bounds a search.
+	// maxWords limits the number of words in a query.
 	maxWords = 10
 )
 
@@ -24,7 +24,7 @@ type section struct {
 	text, lower            string
 }
 
-// found is a section with all words of a search.
+// found is a section that contains all words of a query.
 type found struct {
 	Document, Heading, URL, Excerpt string
 	score                           int
@@ -48,7 +48,7 @@ func (m *Manual) allSections() []section {
 
 var marks = regexp.MustCompile("(?m)^[ \t]*```.*$|`+|\\*\\*|\\]\\([^)]*\\)|\\[|\\||-{3,}")
 
-// words is Markdown as it is read.
+// words strips the markup from Markdown.
 func words(markdown string) string { return marks.ReplaceAllString(markdown, "") }
 
 func sectionsOf(file, source string) []section {
@@ -81,7 +81,7 @@ func sectionsOf(file, source string) []section {
 	return all
 }
 
-// search finds the sections that have all words, those with more of them in their headings first.
+// search returns the sections that contain all words of the query. Matches in headings rank highest.
 func (m *Manual) search(query string) []found {
 	words := strings.Fields(strings.ToLower(query))
 	words = words[:min(len(words), maxWords)]
@@ -108,7 +108,7 @@ func (m *Manual) search(query string) []found {
 	return all[:min(len(all), maxFound)]
 }
 
-// excerpt is the text around a place.
+// excerpt returns the text around a byte offset.
 func excerpt(text string, at int) string {
 	at = min(max(at, 0), len(text))
 	from, to := max(at-around, 0), min(at+2*around, len(text))

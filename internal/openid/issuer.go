@@ -1,5 +1,5 @@
-// Package openid proves who callers are by OpenID Connect: people who log in at a provider (Provider), and programs by the tokens that
-// their CI systems sign for them (Program).
+// Package openid authenticates callers with OpenID Connect. Provider handles people who log in through a browser. Programs handles
+// tokens that a CI system has signed for its jobs.
 //
 // The sources are https://openid.net/specs/openid-connect-core-1_0.html and RFC 7636 (PKCE).
 package openid
@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// discoverTimeout bounds reading what an issuer says of itself; after a failure it is not asked again for discoverAgain.
+	// discoverTimeout limits OIDC discovery. discoverAgain is the minimum delay before a failed discovery is retried.
 	discoverTimeout = 5 * time.Second
 	discoverAgain   = 3 * time.Second
 )
 
-// ErrUnavailable means that an issuer cannot be asked: the caller may be who it says.
+// ErrUnavailable means that the issuer cannot be reached. The caller's credentials may still be valid.
 var ErrUnavailable = errors.New("the issuer of logins cannot be asked")
 
-// issuer signs tokens. What it says of itself is read when it is first needed, and kept.
+// issuer is an issuer of tokens. Its discovery document is fetched on first use, and cached.
 type issuer struct {
 	url  string
 	http *http.Client
@@ -44,7 +44,7 @@ func (i *issuer) discover(ctx context.Context) (*oidc.Provider, error) {
 	if time.Since(i.failedAt) < discoverAgain {
 		return nil, i.failed
 	}
-	// Whoever asks first may leave: that is no failure for those who come next.
+	// Ignore the caller's cancellation. Otherwise one disconnected client would cache a failure for the next callers.
 	ctx, cancel := context.WithTimeout(oidc.ClientContext(context.WithoutCancel(ctx), i.http), discoverTimeout)
 	defer cancel()
 	provider, err := oidc.NewProvider(ctx, i.url)
@@ -56,10 +56,11 @@ func (i *issuer) discover(ctx context.Context) (*oidc.Provider, error) {
 	return provider, nil
 }
 
-// maxAnswer bounds what is read of an answer.
+// maxAnswer is the maximum size of a response from an issuer, in bytes.
 const maxAnswer = 1 << 20
 
-// bounded is client, but for answers that are longer than maxAnswer: reading them fails. A client without a transport, as tests have, stays as it is.
+// bounded returns a copy of client that fails to read responses larger than maxAnswer. A client without a transport, as used in
+// tests, is returned unchanged.
 func bounded(client *http.Client) *http.Client {
 	if client == nil || client.Transport == nil {
 		return client

@@ -21,7 +21,7 @@ func TestABrowserThatLeavesDoesNotKeepOthersFromLoggingIn(t *testing.T) {
 	provider := openid.NewProvider(openid.ProviderConfig{Issuer: issuer.URL, ClientID: "us", HTTP: issuer.Client()})
 	left, leave := context.WithCancel(t.Context())
 	leave()
-	_, _, _ = provider.Begin(left, "/") // whatever it says, nobody reads it
+	_, _, _ = provider.Begin(left, "/") // the caller has gone, so the result does not matter
 	if _, _, err := provider.Begin(t.Context(), "/"); err != nil {
 		t.Error(err)
 	}

@@ -14,22 +14,22 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 )
 
-// ProgramConfig is which tokens of a CI system, or of another issuer, are for programs of a name.
+// ProgramConfig describes the signed tokens that identify one program, such as a CI job.
 type ProgramConfig struct {
-	Name     string // which bindings name, as that of tokens
+	Name     string // role bindings use it as a token name
 	Issuer   string // URL
 	Audience string
-	// Claims must all be in the token, with these values; one value of a list is enough.
+	// Claims lists the claims that the token must have, with their values. If the token's claim is a list, it must contain the value.
 	Claims map[string]string
 }
 
-// Programs knows programs by their tokens.
+// Programs authenticates programs by their signed tokens.
 type Programs struct {
 	configs []ProgramConfig
 	issuers map[string]*issuer
 }
 
-// NewPrograms makes programs known; it asks no issuer yet.
+// NewPrograms returns an authenticator for the configured programs. It does not contact any issuer yet.
 func NewPrograms(configs []ProgramConfig, client *http.Client) *Programs {
 	p := &Programs{configs: configs, issuers: map[string]*issuer{}}
 	for i := range configs {
@@ -38,14 +38,14 @@ func NewPrograms(configs []ProgramConfig, client *http.Client) *Programs {
 	return p
 }
 
-// maxSigned bounds a signed token.
+// maxSigned is the maximum size of a signed token, in bytes.
 const maxSigned = 16 << 10
 
-// IsSigned reports whether a token has the form of those that Identify takes.
+// IsSigned reports whether token has the form of a JWT. It does not verify the token.
 func IsSigned(token string) bool { return strings.Count(token, ".") == 2 && len(token) <= maxSigned }
 
-// Identify returns the name of the program that a signed token is for, and the token's subject. ErrUnavailable if its issuer does
-// not answer; other errors refuse the token.
+// Identify verifies a signed token, and returns the program's name and the token's subject. It returns ErrUnavailable if the issuer
+// does not respond. Any other error means that the token is rejected.
 func (p *Programs) Identify(ctx context.Context, signed string) (name, subject string, _ error) {
 	claimed := issuerOf(signed)
 	known := p.issuers[claimed]
@@ -86,7 +86,7 @@ func (p *Programs) Identify(ctx context.Context, signed string) (name, subject s
 	return "", "", fmt.Errorf("the token is of no known program: %s", strings.Join(reasons, "; "))
 }
 
-// issuerOf is who a token says has signed it; "" if it cannot be read.
+// issuerOf returns a token's unverified issuer claim, or "" if the token is malformed.
 func issuerOf(signed string) string {
 	parts := strings.Split(signed, ".")
 	if !IsSigned(signed) {
@@ -105,16 +105,16 @@ func issuerOf(signed string) string {
 	return claims.Issuer
 }
 
-// claims are what a token says, as JSON values.
+// claims holds the claims of a token as JSON values.
 type claims map[string]any
 
-// text is the text of a claim, "" if it has none.
+// text returns the value of a claim, or "" if the claim is missing or not a string.
 func (c claims) text(name string) string {
 	text, _ := c[name].(string)
 	return text
 }
 
-// texts are the texts of a claim that is a list of them, or one.
+// texts returns the values of a claim as strings. The claim may be a list or a single value.
 func (c claims) texts(name string) []string {
 	values, isList := c[name].([]any)
 	if !isList {
@@ -134,7 +134,7 @@ func (c claims) texts(name string) []string {
 	return texts
 }
 
-// lacking says which of the claims that are wanted are missing or others; "" if all are there.
+// lacking describes the wanted claims that are missing or have other values. It returns "" if all match.
 func (c claims) lacking(wanted map[string]string) string {
 	var others []string
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {

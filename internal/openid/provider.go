@@ -13,17 +13,17 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// ProviderConfig is how people log in.
+// ProviderConfig configures login through an OpenID provider.
 type ProviderConfig struct {
 	Issuer       string // URL
 	ClientID     string
 	ClientSecret string
-	// RedirectURL is where the provider sends browsers back to, as registered there.
+	// RedirectURL is the callback URL that is registered at the provider.
 	RedirectURL string
-	// Scopes are asked for beside openid; nil: profile and email.
+	// Scopes are requested in addition to openid. The default is profile and email.
 	Scopes []string
-	// UserClaim is the claim with the user's name; "": email, and the provider must say that it is verified. GroupsClaim is the claim with the user's groups; "":
-	// groups.
+	// UserClaim is the claim that holds the user name. The default is "email", which the provider must then mark as verified.
+	// GroupsClaim is the claim that holds the user's groups. Its default is "groups".
 	UserClaim, GroupsClaim string
 	HTTP                   *http.Client
 }
@@ -34,17 +34,17 @@ type Provider struct {
 	issuer issuer
 }
 
-// User is who has logged in.
+// User is a person who has logged in.
 type User struct {
 	Name   string
 	Groups []string
-	// NoGroups is why no groups are known; "" if there are some, or the provider says that there are none.
+	// NoGroups says why the user's groups are unknown. It is empty if the provider sent a list of groups, even an empty list.
 	NoGroups string
-	// Found says which claims the provider has sent, and where; not their values.
+	// Found lists the names of the claims that the provider sent, and their source. It omits their values.
 	Found string
 }
 
-// Attempt is one login under way. The browser that begins it keeps it: only that browser can end it.
+// Attempt is a login in progress. It is stored in the browser that began the login, so only that browser can complete it.
 type Attempt struct {
 	State    string `json:"state"`
 	Nonce    string `json:"nonce"`
@@ -53,7 +53,7 @@ type Attempt struct {
 	Next string `json:"next"`
 }
 
-// NewProvider makes a provider; it asks nobody yet.
+// NewProvider returns a Provider. It does not contact the issuer yet.
 func NewProvider(config ProviderConfig) *Provider {
 	if config.Scopes == nil {
 		config.Scopes = []string{oidc.ScopeProfile, oidc.ScopeEmail}
@@ -66,8 +66,8 @@ func (p *Provider) client(provider *oidc.Provider) *oauth2.Config {
 		Endpoint: provider.Endpoint(), Scopes: append([]string{oidc.ScopeOpenID}, p.config.Scopes...)}
 }
 
-// Begin returns the URL at the provider where a browser logs in, and the attempt that it has to keep. ErrUnavailable if the
-// provider does not answer.
+// Begin starts a login. It returns the provider's login URL, and the attempt that the browser must store. It returns ErrUnavailable
+// if the provider does not respond.
 func (p *Provider) Begin(ctx context.Context, next string) (string, Attempt, error) {
 	provider, err := p.issuer.discover(ctx)
 	if err != nil {
@@ -77,10 +77,10 @@ func (p *Provider) Begin(ctx context.Context, next string) (string, Attempt, err
 	return p.client(provider).AuthCodeURL(attempt.State, oidc.Nonce(attempt.Nonce), oauth2.S256ChallengeOption(attempt.Verifier)), attempt, nil
 }
 
-// RefusedError is a login that the provider has refused, with what it says about that: see RFC 6749, 4.1.2.1.
+// RefusedError is the provider's error response to a login. See RFC 6749, section 4.1.2.1.
 type RefusedError struct{ code, description string }
 
-// Error quotes and bounds what the provider says: anybody may have changed it on its way through the browser.
+// Error quotes and truncates the provider's text. The text is untrusted, because it passed through the browser.
 func (e *RefusedError) Error() string {
 	text := fmt.Sprintf("the provider refuses the login: %.100q", e.code)
 	if e.description != "" {
@@ -89,8 +89,8 @@ func (e *RefusedError) Error() string {
 	return text
 }
 
-// End returns who has logged in, from the query that the provider sent the browser back with. ErrUnavailable if the provider does not
-// answer; other errors refuse the login, *RefusedError if the provider itself does.
+// End completes a login, given the query of the provider's callback, and returns the user. It returns ErrUnavailable if the provider does
+// not respond, and a *RefusedError if the provider refused the login. Any other error also means that the login is rejected.
 func (p *Provider) End(ctx context.Context, attempt Attempt, query url.Values) (User, error) {
 	if attempt.State == "" || subtle.ConstantTimeCompare([]byte(attempt.State), []byte(query.Get("state"))) != 1 {
 		return User{}, errors.New("this browser has not begun this login")

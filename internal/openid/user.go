@@ -13,8 +13,8 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// found is what the provider says about somebody: in the ID token and, only if that lacks something, from its userinfo endpoint. By default
-// providers send the claims of the scopes profile and email from there: see OpenID Connect Core, 5.4.
+// found holds a user's claims from the ID token and from the userinfo endpoint. The endpoint is called only if the token lacks a
+// needed claim. By default, providers return the profile and email claims only there: see OpenID Connect Core, section 5.4.
 type found struct {
 	token, userInfo claims
 	failed          error // why userInfo could not be read
@@ -25,7 +25,7 @@ const emailClaim = "email"
 func (p *Provider) userClaim() string   { return cmp.Or(p.config.UserClaim, emailClaim) }
 func (p *Provider) groupsClaim() string { return cmp.Or(p.config.GroupsClaim, "groups") }
 
-// lacks reports whether the ID token leaves out what a login needs.
+// lacks reports whether the ID token is missing a claim that the login needs.
 func (p *Provider) lacks(token claims) bool {
 	_, verified := token["email_verified"]
 	return token.text(p.userClaim()) == "" || token[p.groupsClaim()] == nil || p.userClaim() == emailClaim && !verified
@@ -33,7 +33,7 @@ func (p *Provider) lacks(token claims) bool {
 
 var errOtherSubject = errors.New("the userinfo endpoint of the provider answers about somebody else than its token")
 
-// userInfo reads the claims of subject from the provider's userinfo endpoint. errOtherSubject if they are another's.
+// userInfo fetches claims from the provider's userinfo endpoint. It returns errOtherSubject if they belong to a different subject.
 func userInfo(ctx context.Context, provider *oidc.Provider, login *oauth2.Token, subject string) (claims, error) {
 	info, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(login))
 	if err != nil {
@@ -57,10 +57,10 @@ func (p *Provider) userOf(found *found) (User, error) {
 	}
 	if claim == emailClaim {
 		verified, known := from["email_verified"]
-		if !known && found.userInfo.text(emailClaim) == user.Name { // it is about the same address only
+		if !known && found.userInfo.text(emailClaim) == user.Name { // trust email_verified from userinfo only for the same address
 			verified, known = found.userInfo["email_verified"]
 		}
-		if verified != true && verified != "true" && (known || p.config.UserClaim == "") { // Cognito sends a text
+		if verified != true && verified != "true" && (known || p.config.UserClaim == "") { // Cognito sends the string "true"
 			return User{}, fmt.Errorf("the provider does not say that it has verified the address %.300q; where it always does, set auth.oidc.user_claim: email", user.Name)
 		}
 	}
@@ -68,7 +68,7 @@ func (p *Provider) userOf(found *found) (User, error) {
 	return user, nil
 }
 
-// groupsOf are the groups that the provider sends, or why it sends none.
+// groupsOf returns the user's groups, or the reason why they are unknown.
 func (p *Provider) groupsOf(found *found) (groups []string, why string) {
 	claim := p.groupsClaim()
 	for _, claims := range []claims{found.token, found.userInfo} {
@@ -90,7 +90,8 @@ func (p *Provider) groupsOf(found *found) (groups []string, why string) {
 	return nil, fmt.Sprintf("the provider sends no claim %s: see auth.oidc.groups_claim and auth.oidc.scopes", claim)
 }
 
-// groupNames are the groups in a claim: a text, a list of texts, or the keys of an object, as Zitadel sends roles.
+// groupNames extracts the groups from a claim. The claim may be a string, a list of strings, or an object keyed by group, which is
+// how Zitadel sends roles.
 func groupNames(value any) (names []string, understood bool) {
 	if object, ok := value.(map[string]any); ok {
 		return slices.Sorted(maps.Keys(object)), true

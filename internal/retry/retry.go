@@ -1,4 +1,4 @@
-// Package retry is the one place that waits between the tries of something that may work later.
+// Package retry provides the backoff that all retry loops use.
 package retry
 
 import (
@@ -8,18 +8,17 @@ import (
 	"github.com/cenkalti/backoff/v5"
 )
 
-// Backoff spaces tries: each wait is about twice as long as the one before, with jitter, up to a longest one. It is not
-// safe for concurrent use.
+// Backoff is an exponential backoff with jitter. The delay doubles after each attempt, up to a maximum. It is not safe for concurrent use.
 type Backoff struct{ policy *backoff.ExponentialBackOff }
 
-// New makes a Backoff whose first wait is about first and whose later ones are at most about most.
+// New returns a Backoff with the given initial and maximum delays. Jitter applies to both.
 func New(first, most time.Duration) *Backoff {
 	policy := backoff.NewExponentialBackOff()
 	policy.InitialInterval, policy.Multiplier, policy.MaxInterval = first, 2, most
 	return &Backoff{policy}
 }
 
-// Next is how long to wait before the next try, for callers that wait for something else at the same time.
+// Next returns the delay before the next attempt. Use it instead of Wait to wait for other events at the same time.
 func (b *Backoff) Next() time.Duration { return b.policy.NextBackOff() }
 
 // Wait waits before the next try. It returns false when ctx ended first.

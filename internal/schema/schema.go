@@ -1,5 +1,5 @@
-// Package schema has the JSON Schema (draft-07) of each kind of file that an operator writes. Each is made from the table of keys by which
-// the file is parsed.
+// Package schema provides the JSON Schema (draft-07) for each kind of file that an operator writes. Each schema is built from the
+// same table of keys as the file's parser.
 package schema
 
 import (
@@ -13,7 +13,7 @@ import (
 // Kinds are the kinds of files, in the order in which they are listed.
 var Kinds = []string{"playbook", "schedule", "freeze", "cluster", "campaign", "replicore", "repliagent"}
 
-// Table returns the table of keys of a kind, or nil if the kind is not known. Documents is playbook.Keys.
+// Table returns the table of keys for a kind, or nil if the kind is unknown. Pass playbook.Keys as documents.
 func Table(kind string, documents func(kind string) *keys.Mapping) *keys.Mapping {
 	switch {
 	case kind == "replicore":
@@ -26,7 +26,7 @@ func Table(kind string, documents func(kind string) *keys.Mapping) *keys.Mapping
 	return nil
 }
 
-// JSON returns the schema of what Table returns, or nil.
+// JSON returns the JSON Schema for a kind, or nil if the kind is unknown.
 func JSON(kind string, documents func(kind string) *keys.Mapping) []byte {
 	if table := Table(kind, documents); table != nil {
 		return keys.JSONSchema(table)

@@ -62,8 +62,8 @@ func written(t tester, document []byte) string {
 	return file
 }
 
-// beyond are the problems about which a schema says nothing: they are of expressions, compare one value with another, or concern
-// what a value stands for.
+// beyond matches the problems that a JSON Schema cannot detect. They concern expressions, relations between values, or the meaning
+// of a value.
 var beyond = regexp.MustCompile(strings.Join([]string{
 	`but the expression returns`, `expression is (empty|longer)`, `there is no `,
 	`is a reserved word`, `at least two stages`, `must be the stage that follows`, `has (an approval|a confirmation), but`,
@@ -91,8 +91,8 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`tls\.\w+ is missing`, `no certificate is`, `only one of cert_file and key_file`, `is set, but not used`, `does not begin with https`,
 }, "|"))
 
-// TestTheParserAndTheSchemaAgreeOnRandomDocuments changes a valid document at random. What the parser accepts is valid by the schema; and what the schema
-// accepts, the parser refuses only for reasons that a schema cannot know.
+// TestTheParserAndTheSchemaAgreeOnRandomDocuments mutates valid documents at random. The schema must accept everything that the
+// parser accepts. The parser may be stricter only in ways that a schema cannot express.
 func TestTheParserAndTheSchemaAgreeOnRandomDocuments(t *testing.T) {
 	for _, kind := range schema.Kinds {
 		t.Run(kind, func(t *testing.T) {
@@ -187,10 +187,10 @@ func emptyEachString(document any, check func()) {
 	}
 }
 
-// beyondCodes are codes of which every problem is beyond a schema.
+// beyondCodes lists the codes of problems that a schema can never detect.
 var beyondCodes = []string{"bad_expression", "unknown_param", "duplicate"}
 
-// messages are the problems of an error, without those that are beyond a schema by their codes.
+// messages returns the messages of an error's problems, except problems with a code in beyondCodes.
 func messages(err error) string {
 	var lines []string
 	var problems record.Problems
@@ -246,13 +246,13 @@ func samplesOf(t *testing.T, kind string) []any {
 	return samples
 }
 
-// others are values that take the place of another one.
+// others lists the replacement values for mutations.
 var others = []any{nil, true, false, int64(0), int64(1), int64(-1), int64(101), int64(2_000_000), 1.5, "", " ", "a", "A b", "true", "node.id", "x == ", "none", "required", "shared", "pause", "rollback",
 	"restart", "reboot", "restart now", "Reboot", int64(2), int64(3),
 	"25%", "0%", "101%", "2", "30s", "0s", "30", "800h", "health", "http://etcd-1:2379", "127.0.0.1:1", "debug", "2026-12-01T00:00:00Z", strings.Repeat("x", 5000),
 	[]any{}, []any{int64(1)}, []any{"a"}, []any{[]any{"a", "b"}}, map[string]any{}, map[string]any{"a": "true"}, map[string]any{"": "b"}, map[string]any{"A": int64(1)}}
 
-// changed is the document with a change at a random place: another value, a key less, or a key more.
+// changed returns the document with one random mutation: a replaced value, a removed key or an added key.
 func changed(t *rapid.T, table *keys.Mapping, value any) any {
 	other := rapid.SampledFrom(append(slices.Clone(others), value))
 	if alike := slices.DeleteFunc(slices.Clone(others), func(o any) bool { return reflect.TypeOf(o) != reflect.TypeOf(value) }); len(alike) > 0 && rapid.Bool().Draw(t, "alike") {
@@ -290,13 +290,13 @@ func changed(t *rapid.T, table *keys.Mapping, value any) any {
 	return other.Draw(t, "other")
 }
 
-// changedAnywhere is the document with another value in one of its places, each of which is as likely: most keys are deep inside.
+// changedAnywhere replaces one value in the document. It chooses uniformly among all values, because most keys are deeply nested.
 func changedAnywhere(t *rapid.T, document any) any {
 	at := rapid.IntRange(0, places(document)-1).Draw(t, "place")
 	return replaced(t, document, &at)
 }
 
-// places is how many values a value has in it, itself included.
+// places counts value and all values nested in it.
 func places(value any) int {
 	count := 1
 	switch value := value.(type) {
@@ -312,7 +312,7 @@ func places(value any) int {
 	return count
 }
 
-// replaced is the value with another one in the place that at counts down to.
+// replaced decrements *at for each nested value, and replaces the value at which the countdown ends.
 func replaced(t *rapid.T, value any, at *int) any {
 	*at--
 	if *at == -1 {
@@ -338,7 +338,7 @@ func replaced(t *rapid.T, value any, at *int) any {
 	return value
 }
 
-// namesOf are the names of all keys of a table, and some that it does not have.
+// namesOf returns all key names in a table, plus some unknown names.
 func namesOf(table *keys.Mapping) []string {
 	names := []string{"x-any", "foo", ""}
 	for _, path := range keystest.Unused(table) {

@@ -1,9 +1,9 @@
-// Package spelling finds the name that was probably meant by one that is not known.
+// Package spelling suggests corrections for misspelled names.
 package spelling
 
 import "strings"
 
-// Nearest is the known name that was probably meant, or "".
+// Nearest returns the known name that is most similar to name, or "" if none is close.
 func Nearest(name string, known []string) string {
 	if len(name) > 64 {
 		return ""
@@ -23,7 +23,7 @@ func Nearest(name string, known []string) string {
 			best, bestDistance = candidate, d
 		}
 	}
-	if best == "" { // timeoutSeconds
+	if best == "" { // try prefixes, so that timeoutSeconds suggests timeout
 		for _, candidate := range known {
 			if other := normalized(candidate); 2*len(other) >= len(plain) && len(other) > len(normalized(best)) && strings.HasPrefix(plain, other) {
 				best = candidate
@@ -33,7 +33,7 @@ func Nearest(name string, known []string) string {
 	return best
 }
 
-// Hint returns the end of a message about an unknown name, "; did you mean NAME?", or "" if no known name is near.
+// Hint returns "; did you mean NAME?" to append to an error message, or "" if no known name is close.
 func Hint(name string, known []string) string {
 	if near := Nearest(name, known); near != "" {
 		return "; did you mean " + near + "?"
@@ -41,14 +41,14 @@ func Hint(name string, known []string) string {
 	return ""
 }
 
-// normalized is the same for maxFailures, max-failures and max_failures.
+// normalized removes case and separators, so that maxFailures, max-failures and max_failures compare equal.
 func normalized(name string) string {
 	return strings.ToLower(separators.Replace(name))
 }
 
 var separators = strings.NewReplacer("_", "", "-", "", " ", "")
 
-// distance counts the letters to insert, delete, replace or swap with their neighbour to get from a to b.
+// distance returns the edit distance between a and b. Swapping two adjacent letters counts as one edit.
 func distance(a, b string) int {
 	var before []int
 	previous, current := make([]int, len(b)+1), make([]int, len(b)+1)

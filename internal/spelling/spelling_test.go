@@ -21,7 +21,7 @@ func TestNearestFindsTheWordThatWasMeant(t *testing.T) {
 	}
 }
 
-// Documents of clusters are compared with the names of thousands of others.
+// The name in a Cluster document may be compared with thousands of cluster names.
 func TestANameCostsLittleForEachKnownOne(t *testing.T) {
 	known := slices.Repeat([]string{"redis-300"}, 1000)
 	if each := testing.AllocsPerRun(3, func() { spelling.Nearest("postgres-100", known) }) / 1000; each > 4 {

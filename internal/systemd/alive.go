@@ -8,9 +8,11 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// Answers returns a check that a daemon is alive: it answers GET of a path on the address that it listens on, whatever the
-// answer. The path must wait for nothing outside the process, or systemd would restart the daemon if that cannot help.
-// Each check uses a new connection: a daemon that accepts none is not alive. tls are the daemon's own; nil: it has none.
+// Answers returns a liveness check that sends a GET for path to the daemon's own address. Any response counts as alive. Each check
+// uses a new connection, to detect a daemon that no longer accepts connections. tls holds the daemon's credentials, or is nil.
+//
+// The handler for path must not depend on anything outside the process. Otherwise systemd would restart the daemon for a failure
+// that a restart cannot fix.
 func Answers(listening net.Addr, path string, tls *transport.Credentials) func(context.Context) bool {
 	client := transport.NewClient(transport.ClientConfig{NewConnections: true, TLS: tls})
 	return func(ctx context.Context) bool {
@@ -27,7 +29,7 @@ func Answers(listening net.Addr, path string, tls *transport.Credentials) func(c
 	}
 }
 
-// Handles is Answers for a program without a port: it calls the handler itself.
+// Handles returns a liveness check for a program without a port. The check calls handler directly.
 func Handles(handler http.Handler, path string) func(context.Context) bool {
 	return func(ctx context.Context) bool {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, path, nil)
@@ -35,7 +37,7 @@ func Handles(handler http.Handler, path string) func(context.Context) bool {
 			return false
 		}
 		handled := make(chan struct{})
-		go func() { // not waited for: if it hangs, systemd ends the program
+		go func() { // may leak if the handler hangs, but systemd then kills the program
 			defer close(handled)
 			handler.ServeHTTP(discarded{}, request)
 		}()
@@ -48,7 +50,7 @@ func Handles(handler http.Handler, path string) func(context.Context) bool {
 	}
 }
 
-// discarded is an answer that nobody reads.
+// discarded is an http.ResponseWriter that discards the response.
 type discarded struct{}
 
 func (discarded) Header() http.Header         { return http.Header{} }

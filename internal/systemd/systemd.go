@@ -9,10 +9,10 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 )
 
-// Notify notifies systemd that the daemon is ready, then feeds its watchdog as long as alive returns true, and notifies it
-// that the daemon stops when ctx ends. Only then it returns.
+// Notify tells systemd that the daemon is ready, and then feeds the watchdog whenever alive returns true. When ctx ends, it tells
+// systemd that the daemon is stopping, and returns.
 func Notify(ctx context.Context, alive func(context.Context) bool) {
-	_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // without it the unit fails to start, which systemd logs
+	_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // if this fails, the unit fails to start and systemd logs that
 	defer func() { _, _ = daemon.SdNotify(false, daemon.SdNotifyStopping) }()
 	interval, err := daemon.SdWatchdogEnabled(false)
 	if err != nil || interval <= 0 {

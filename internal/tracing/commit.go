@@ -10,14 +10,15 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// runSpans is what was sent of a run in this term.
+// runSpans tracks which spans of a run were sent in this term.
 type runSpans struct {
-	since    time.Time            // what ended before was sent by an earlier leader
-	batches  map[string]time.Time // open ones, with when they were opened
-	attempts map[string]bool      // that were sent
+	since    time.Time            // spans that ended before this time were sent by an earlier leader
+	batches  map[string]time.Time // the start time of each open batch
+	attempts map[string]bool      // the IDs of the actions whose spans were sent
 }
 
-// Committed sends spans of what a commit ended. It does not block; if the collector is too slow, spans are dropped.
+// Committed sends spans for the commands, attempts and batches that a commit completes. It never blocks, and drops spans if the
+// collector is too slow.
 func (t *Tracer) Committed(commit *record.Commit) {
 	if t == nil {
 		return

@@ -1,8 +1,10 @@
-// Package tracing sends spans of what runs do to a collector, by OpenTelemetry's protocol (OTLP over HTTP).
+// Package tracing exports traces of runs to an OpenTelemetry collector, using OTLP over HTTP.
 //
-// There is a root span for each command of an operator, each batch and each attempt of a step; their attribute run.id is the run. They are made of what
-// is committed, so that nothing about them has to be remembered for the next leader. The ids of a span follow from what it is about, so every replica
-// gives it the same ones: the command of an action gets them as TRACEPARENT, and continues the trace before the span is sent.
+// Each operator command, batch and step attempt has a root span with the attribute run.id. Spans are built from commits, so no
+// tracing state has to be passed to the next leader.
+//
+// Trace and span IDs are derived from the traced object, so every replica computes the same IDs. An action's command receives them
+// in TRACEPARENT, and can continue the trace before the span is sent.
 package tracing
 
 import (
@@ -25,8 +27,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// complainEvery is how often it is logged that spans cannot be sent.
-const complainEvery = 10 * time.Minute
+// errorLogInterval is the minimum time between two log lines about export errors.
+const errorLogInterval = 10 * time.Minute
 
 // Tracer makes spans. A nil Tracer makes none.
 type Tracer struct {
@@ -56,12 +58,12 @@ func FromEnvironment(ctx context.Context, name, version string, log hclog.Logger
 	if err != nil {
 		return nil, fmt.Errorf("read OTEL_RESOURCE_ATTRIBUTES: %w", err)
 	}
-	otel.SetErrorHandler(&complaints{log: log})
+	otel.SetErrorHandler(&errorLog{log: log})
 	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(from), sdk.WithIDGenerator(ids{}))
 	return &Tracer{provider: provider, tracer: provider.Tracer("github.com/replicante-io/playbooks"), runs: map[string]*runSpans{}}, nil
 }
 
-// Close sends what is left, until ctx ends.
+// Close flushes the remaining spans. It gives up when ctx ends.
 func (t *Tracer) Close(ctx context.Context) error {
 	if t == nil {
 		return nil
@@ -69,12 +71,12 @@ func (t *Tracer) Close(ctx context.Context) error {
 	return t.provider.Shutdown(ctx)
 }
 
-// Parent is the traceparent (W3C Trace Context) for what an action starts; "" if there are no traces. It says whether the attempt's span is sampled.
+// Parent returns the W3C traceparent for an action's command, including the sampled flag. It returns "" if tracing is off.
 func (t *Tracer) Parent(actionID string) string {
 	if t == nil {
 		return ""
 	}
-	_, span := t.tracer.Start(identified(attemptID(actionID)), "attempt", trace.WithNewRoot()) // it never ends, so it is never sent
+	_, span := t.tracer.Start(identified(attemptID(actionID)), "attempt", trace.WithNewRoot()) // this span is never ended, so it is never sent
 	of := span.SpanContext()
 	return "00-" + of.TraceID().String() + "-" + of.SpanID().String() + "-" + of.TraceFlags().String()
 }
@@ -89,10 +91,11 @@ func (t *Tracer) span(id spanID, name string, start, end time.Time, kind trace.S
 	span.End(trace.WithTimestamp(end))
 }
 
-// spanID has the ids of a root span: of its trace, and then its own. Samplers take the bits of a trace id for random, which those of a UUID are not.
+// spanID is a trace ID followed by a span ID. It is a hash rather than a UUID, because samplers assume that all bits of a trace ID
+// are random.
 type spanID [24]byte
 
-// idOf makes the ids of a span of what identifies it.
+// idOf derives the trace ID and span ID from the strings that identify a span.
 func idOf(parts ...string) spanID {
 	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
 	return spanID(sum[:24])
@@ -106,7 +109,7 @@ func identified(id spanID) context.Context {
 	return context.WithValue(context.Background(), idKey{}, id)
 }
 
-// ids takes the ids of a span from its context.
+// ids is an ID generator that takes a span's IDs from its context.
 type ids struct{}
 
 func (ids) NewIDs(ctx context.Context) (trace.TraceID, trace.SpanID) {
@@ -122,17 +125,17 @@ func (g ids) NewSpanID(ctx context.Context, _ trace.TraceID) trace.SpanID {
 	return span
 }
 
-// complaints logs that spans cannot be sent, now and then.
-type complaints struct {
+// errorLog logs export errors, at most once per errorLogInterval.
+type errorLog struct {
 	log  hclog.Logger
 	mu   sync.Mutex
 	last time.Time
 }
 
-func (c *complaints) Handle(err error) {
+func (c *errorLog) Handle(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now := time.Now(); c.last.IsZero() || now.Sub(c.last) > complainEvery {
+	if now := time.Now(); c.last.IsZero() || now.Sub(c.last) > errorLogInterval {
 		c.last = now
 		c.log.Warn("traces cannot be sent; runs continue without them", "error", err)
 	}

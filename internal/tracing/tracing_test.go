@@ -20,7 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// tracer sends to a collector.
+// tracer returns a Tracer that exports to collector.
 func tracer(t *testing.T, collector http.HandlerFunc) *tracing.Tracer {
 	t.Helper()
 	server := httptest.NewServer(collector)
@@ -44,7 +44,7 @@ func TestTracesCanBeSwitchedOffBesideTheirEndpoint(t *testing.T) {
 	}
 }
 
-// ended is a commit with the end of an action.
+// ended returns a commit that completes an action.
 func ended(run string) *record.Commit {
 	now := record.Now()
 	const private = "a-text-that-may-be-private"
@@ -66,7 +66,7 @@ func TestACollectorThatHangsHoldsUpNothing(t *testing.T) {
 		<-over
 	})
 	defer close(over)
-	for i := range 10_000 { // several times what is kept for the collector
+	for i := range 10_000 { // several times the size of the export queue
 		traces.Committed(ended(fmt.Sprint("run-", i)))
 	}
 	stopping, cancel := context.WithCancel(t.Context())
@@ -94,7 +94,8 @@ func TestSpansHaveNoTextsOfActionsAndRuns(t *testing.T) {
 	}
 }
 
-// TestASamplerTakesItsShareOfTheTraces: it takes the trace ids for random. The command of an action is told whether its trace is sampled.
+// TestASamplerTakesItsShareOfTheTraces checks that trace IDs are random enough for a sampler. It also checks that an action's
+// command learns whether its trace is sampled.
 func TestASamplerTakesItsShareOfTheTraces(t *testing.T) {
 	t.Setenv("OTEL_TRACES_SAMPLER", "traceidratio")
 	t.Setenv("OTEL_TRACES_SAMPLER_ARG", "0.25")
@@ -107,7 +108,7 @@ func TestASamplerTakesItsShareOfTheTraces(t *testing.T) {
 		got <- body
 	}
 	traces, other := tracer(t, collect), tracer(t, collect)
-	const actions = 400 // fewer than are sent at once
+	const actions = 400 // fits into one export batch
 	want := map[string]bool{}
 	for i := range actions {
 		commit := ended("run-1")
@@ -139,7 +140,7 @@ func TestASamplerTakesItsShareOfTheTraces(t *testing.T) {
 	}
 }
 
-// TestABatchThatFailedHasASpanThatSaysSo, of whichever leader sends it.
+// TestABatchThatFailedHasASpanThatSaysSo holds regardless of which leader sends the span.
 func TestABatchThatFailedHasASpanThatSaysSo(t *testing.T) {
 	got := make(chan []byte, 1)
 	traces := tracer(t, func(_ http.ResponseWriter, r *http.Request) {

@@ -12,30 +12,30 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// ErrBusy means that a request's body is not read because there was no room for it in time.
+// ErrBusy means that a request timed out while it waited for memory to read its body.
 var ErrBusy = fmt.Errorf("too many large requests are being received: %w", os.ErrDeadlineExceeded)
 
 const (
-	// freeBody is how much of a body is read without waiting for others: commands for runs and actions are smaller.
+	// freeBody is how many bytes of a body are read without reserving memory. Run commands and actions fit within it.
 	freeBody = 16 << 10
-	// largeBodies is how many bodies of the greatest size are read at a time.
+	// largeBodies is how many maximum-size bodies can be read concurrently.
 	largeBodies = 16
-	// unreadTimeout is how long the rest of a body that the handler has not read may take: net/http reads it before it answers.
+	// unreadTimeout limits the time spent draining a body that the handler did not finish. net/http drains it before responding.
 	unreadTimeout = time.Second
 )
 
-// body is a request's body. The part of it above freeBody is read once there is room for it among the bodies of all requests:
-// readers keep what they have read.
+// body wraps a request body to limit memory use, because handlers keep what they read. Before it reads more than freeBody, it
+// reserves the body's size from a budget that all requests share.
 type body struct {
 	io.ReadCloser
 	ctx     context.Context // of the request
 	control *http.ResponseController
 	timeout time.Duration
 	room    *semaphore.Weighted
-	size    int64 // at most
+	size    int64 // upper bound on the body's size
 
 	read  int64
-	held  int64 // of room
+	held  int64 // bytes reserved from room
 	ended bool
 }
 
@@ -48,10 +48,10 @@ func newBody(r *http.Request, control *http.ResponseController, config *ServerCo
 	return b
 }
 
-// extend gives the body's sender its time. Recorders of tests have no deadlines.
+// extend resets the read deadline. It ignores the error, because httptest recorders do not support deadlines.
 func (b *body) extend() { _ = b.control.SetReadDeadline(time.Now().Add(b.timeout)) }
 
-// Read reads the body. The deadline for it must not outlive it: it would end a long answer.
+// Read reads the body. At EOF it clears the read deadline, which would otherwise cut off a long response.
 func (b *body) Read(p []byte) (int, error) {
 	if b.held == 0 && b.size > freeBody {
 		if b.read >= freeBody {
@@ -71,7 +71,7 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// wait waits for room for the whole body, as long as its sender could take to send it.
+// wait reserves memory for the whole body. It waits at most for the body timeout.
 func (b *body) wait() error {
 	ctx, cancel := context.WithTimeout(b.ctx, b.timeout)
 	defer cancel()
@@ -83,7 +83,7 @@ func (b *body) wait() error {
 	return nil
 }
 
-// release gives its room to others, once the handler has returned.
+// release returns the reserved memory to the budget. Call it after the handler has returned.
 func (b *body) release() {
 	b.room.Release(b.held)
 	if !b.ended {

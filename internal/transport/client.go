@@ -16,53 +16,55 @@ import (
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
 
-// ErrTooLarge means that an answer is larger than its reader takes.
+// ErrTooLarge means that a response exceeds the caller's size limit.
 var ErrTooLarge = errors.New("the answer is too large")
 
 // ClientConfig says how a client connects.
 type ClientConfig struct {
-	// Peer is the name in package failpoint of what is connected to; "" for what tests cannot cut off.
+	// Peer is the server's name in package failpoint. It is empty if tests cannot disconnect the server.
 	Peer string
 	// DialTimeout bounds connecting, and the TLS handshake after it.
 	DialTimeout time.Duration
-	// HeaderTimeout bounds the time from a request to the header of its answer; Timeout, everything up to the end of the
-	// answer's body. 0: only the request's context does.
+	// HeaderTimeout limits the wait for the response header. Timeout limits the whole request, including the response body. If they
+	// are 0, only the request's context applies.
 	HeaderTimeout, Timeout time.Duration
-	// IdlePerHost is how many idle connections are kept to a host and port, Idle to all of them together (0: any number),
-	// and IdleTimeout for how long.
+	// IdlePerHost limits the idle connections per host and port. Idle limits their total, with 0 meaning no limit. IdleTimeout is
+	// how long an idle connection is kept.
 	IdlePerHost, Idle int
 	IdleTimeout       time.Duration
-	// Servers is to how many servers connections are kept at all; 0: any number. It needs an IdleTimeout.
+	// Servers limits the number of servers to which idle connections are kept, with 0 meaning no limit. It requires an IdleTimeout.
 	Servers int
-	// PerHost bounds the connections to a host and port; 0 does not.
+	// PerHost limits the connections per host and port, with 0 meaning no limit.
 	PerHost int
-	// KeepSpare leaves the last file descriptors of the process to others: a request then fails with ErrNoDescriptors.
+	// KeepSpare makes a request fail with ErrNoDescriptors rather than use one of the process's last file descriptors.
 	KeepSpare bool
 	// NewConnections gives each request a connection of its own.
 	NewConnections bool
-	// Address is connected to in the place of a URL's host and port, if it is not empty.
+	// Address, if set, is dialed instead of the host and port in the URL.
 	Address string
-	// Refuse returns why an address is not connected to; nil: it is. It is asked for each address that the name of a server stands for,
-	// just before the connection; through a proxy, for the proxy's.
+	// Refuse, if set, can block a connection by returning an error. It is called for each resolved IP address, just before
+	// connecting. If a proxy is used, it gets the proxy's address.
 	Refuse func(netip.Addr) error
-	// TLS is what the client proves itself with and trusts; nil: nothing, and the roots of the system. Each request needs a context
-	// that says whom it is for (ExpectNode, ExpectController), unless ForPeople is set: servers are then proven by their host names.
+	// TLS holds the client's certificate and trusted roots. If it is nil, the client has no certificate and trusts the system's
+	// roots. With TLS, each request's context must name the expected peer (ExpectNode, ExpectController). If ForPeople is set,
+	// servers are verified by host name instead.
 	TLS *Credentials
-	// Foreign is for a server outside the installation, such as a datastore. It takes the place of TLS.
+	// Foreign replaces the field TLS for a server outside the installation, such as a datastore.
 	Foreign *tls.Config
-	// ForPeople uses the proxy that the environment names, and follows redirects of reads.
+	// ForPeople makes the client use the proxy from the environment, and follow redirects of GET and HEAD requests.
 	ForPeople bool
 	// Direct makes ForPeople ignore the proxy.
 	Direct bool
 }
 
-// maxRedirects is how often a read is redirected.
+// maxRedirects limits the redirects of one request.
 const maxRedirects = 10
 
-// connBuffer is the size of both buffers of a connection: a leader keeps one to each agent, and most messages are smaller.
+// connBuffer is the size of a connection's read and write buffers. It is small because a leader keeps a connection to every agent,
+// and most messages fit.
 const connBuffer = 1 << 10
 
-// NewClient makes a client; it connects to nothing yet. A redirected write is never followed: it is answered with the redirect.
+// NewClient returns an HTTP client. The client never follows the redirect of a write request, but returns the redirect response.
 func NewClient(config ClientConfig) *http.Client {
 	dialer := &net.Dialer{Timeout: config.DialTimeout, KeepAlive: 15 * time.Second}
 	dialer.Control = config.control
@@ -80,7 +82,7 @@ func NewClient(config ClientConfig) *http.Client {
 		MaxConnsPerHost:        config.PerHost,
 		IdleConnTimeout:        config.IdleTimeout,
 		DisableKeepAlives:      config.NewConnections,
-		DisableCompression:     true, // a bound on an answer is one on what is sent
+		DisableCompression:     true, // so that size limits apply to the bytes on the wire
 		ReadBufferSize:         connBuffer,
 		WriteBufferSize:        connBuffer,
 	}
@@ -106,7 +108,7 @@ func NewClient(config ClientConfig) *http.Client {
 	return client
 }
 
-// control decides about a connection that is about to be made.
+// control applies Refuse and KeepSpare just before a connection is made.
 func (c *ClientConfig) control(network, address string, connection syscall.RawConn) error {
 	if c.Refuse != nil {
 		to, err := netip.ParseAddrPort(address)
@@ -135,7 +137,7 @@ func redirectReads(_ *http.Request, via []*http.Request) error {
 	return nil
 }
 
-// ReadAll reads an answer's body of at most limit bytes; a larger one is ErrTooLarge.
+// ReadAll reads a response body. It returns ErrTooLarge if the body exceeds limit bytes.
 func ReadAll(body io.Reader, limit int64) ([]byte, error) {
 	content, err := io.ReadAll(io.LimitReader(body, limit+1))
 	if err != nil {

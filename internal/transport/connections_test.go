@@ -9,8 +9,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
-// BenchmarkConnections measures the processor time that both sides of a request use together: on a kept connection, on a new one that resumes the
-// last session, and on one between strangers.
+// BenchmarkConnections measures the combined CPU time of client and server for one request. It compares a reused connection, a
+// resumed TLS session and a full handshake.
 func BenchmarkConnections(b *testing.B) {
 	prod := transporttest.NewAuthority(b, "prod")
 	url := "https://" + listen(b, transport.ServerConfig{TLS: prod.Credentials(b, prod.Node("orders", "redis-1"))})

@@ -19,26 +19,27 @@ import (
 
 // TLSFiles name the files with a program's certificate, its key and the roots that it trusts, all PEM.
 type TLSFiles struct {
-	// CertFile has the certificate and, after it, those that lead to a root; KeyFile, its private key. "" for a client that has none.
+	// CertFile holds the certificate, followed by its intermediates. KeyFile holds the private key. Both are empty for a client
+	// without a certificate.
 	CertFile, KeyFile string
-	// CAFile has the roots; "": those of the system, which prove no peers.
+	// CAFile holds the trusted roots. If it is empty, the system's roots are used, which cannot authenticate replicas or agents.
 	CAFile string
-	// Optional is for an installation that changes to TLS: its servers also accept connections without TLS, and its clients use
-	// TLS wherever the other side does.
+	// Optional is for migrating an installation to TLS. Servers then also accept plain connections, and clients use TLS if the
+	// server supports it.
 	Optional bool
-	// Self checks who the certificate is for. It is needed if peers prove each other, and nil elsewhere.
+	// Self validates the identity in the program's own certificate. It is required for mutual TLS between peers, and nil otherwise.
 	Self func(Peer) error
 }
 
 const (
 	// reloadEvery is how often the files are read again.
 	reloadEvery = 5 * time.Second
-	// maxPEM bounds one of the files.
+	// maxPEM is the maximum size of each file, in bytes.
 	maxPEM = 1 << 20
 )
 
-// Credentials are what a program proves itself with and trusts: what is in its files now. If these change, each new request is
-// sent over a new connection. Nil is for a program without such files.
+// Credentials holds a program's certificate, key and trusted roots, and reloads them from their files. After a change, new requests
+// use new connections. A nil *Credentials means that no TLS files are configured.
 type Credentials struct {
 	files    TLSFiles
 	log      hclog.Logger
@@ -47,17 +48,17 @@ type Credentials struct {
 	replaced atomic.Pointer[func(cluster, node string) time.Time] // see RefuseReplaced
 
 	mu     sync.Mutex // held while the files are read
-	failed string     // why they could not be used when they were read last
+	failed string     // the error from the last reload, if it failed
 }
 
-// material is the content of the files at one time.
+// material is a snapshot of the TLS files.
 type material struct {
 	generation   int // counts the changes
 	contents     [3][]byte
 	certificates []tls.Certificate // one, or none
 	chain        []*x509.Certificate
 	authorities  []*x509.Certificate
-	roots        *x509.CertPool // nil: those of the system
+	roots        *x509.CertPool // nil means the system's roots
 	self         Peer
 	sessions     sessions
 	proofs       proofs
@@ -71,7 +72,7 @@ func NewCredentials(files TLSFiles, log hclog.Logger) (*Credentials, error) {
 		log = hclog.NewNullLogger()
 	}
 	c := &Credentials{files: files, log: log}
-	c.expired, _ = lru.New[Peer, Expired](maxExpired) // it refuses only a size below 1
+	c.expired, _ = lru.New[Peer, Expired](maxExpired) // fails only for a size below 1
 	now, err := c.read()
 	if err != nil {
 		return nil, err
@@ -80,7 +81,7 @@ func NewCredentials(files TLSFiles, log hclog.Logger) (*Credentials, error) {
 	return c, nil
 }
 
-// Watch reads the files again and again until ctx ends.
+// Watch reloads the files periodically until ctx ends.
 func (c *Credentials) Watch(ctx context.Context) {
 	if c == nil {
 		return
@@ -97,7 +98,7 @@ func (c *Credentials) Watch(ctx context.Context) {
 	}
 }
 
-// Reload reads the files now. If they cannot be used, what they had before is kept, with a warning.
+// Reload reads the files now. If they are invalid, it logs a warning and keeps the previous credentials.
 func (c *Credentials) Reload() {
 	if c == nil {
 		return
@@ -119,19 +120,19 @@ func (c *Credentials) Reload() {
 	}
 }
 
-// Self is who the certificate is for; the zero Peer if that does not matter.
+// Self returns the identity in the program's own certificate. It returns the zero Peer if TLSFiles.Self is nil.
 func (c *Credentials) Self() Peer { return c.current.Load().self }
 
-// Proves reports whether all connections are proven. Without credentials, or if these are optional, none has to be.
+// Proves reports whether all connections must use TLS. It returns false if c is nil or TLS is optional.
 func (c *Credentials) Proves() bool { return c != nil && !c.files.Optional }
 
-// Certificate is one of those in the files.
+// Certificate describes a certificate in the TLS files.
 type Certificate struct {
-	Name     string // of its file and, for a root, its subject
+	Name     string // the file name, followed by the subject for a root
 	NotAfter time.Time
 }
 
-// Certificates lists those in the files: our own, with the earliest end of those that lead to its root, and the roots.
+// Certificates lists the program's own certificate and the roots. For the own certificate, NotAfter is the earliest expiry in its chain.
 func (c *Credentials) Certificates() []Certificate {
 	if c == nil {
 		return nil
@@ -147,10 +148,10 @@ func (c *Credentials) Certificates() []Certificate {
 	return list
 }
 
-// expires is when the first certificate of our own chain does.
+// expires returns the earliest expiry in the program's own certificate chain.
 func (m *material) expires() time.Time { return firstToEnd(m.chain).NotAfter }
 
-// read returns what the files have now: the same material as before if they did not change.
+// read loads the files. If they have not changed, it returns the current material.
 func (c *Credentials) read() (*material, error) {
 	fresh := newMaterial()
 	for i, name := range []string{c.files.CertFile, c.files.KeyFile, c.files.CAFile} {
@@ -208,7 +209,7 @@ func readPEM(name string) ([]byte, error) {
 	if bytes.HasPrefix(content, []byte("\xff\xfe")) || bytes.HasPrefix(content, []byte("\xfe\xff")) {
 		return nil, fmt.Errorf("%s is saved as UTF-16; save it as UTF-8", name)
 	}
-	return bytes.TrimPrefix(content, []byte("\ufeff")), err // behind a byte-order mark, the first block would not be found
+	return bytes.TrimPrefix(content, []byte("\ufeff")), err // a byte-order mark would hide the first PEM block
 }
 
 func (m *material) takeRoots(name string) error {
@@ -254,7 +255,7 @@ func (m *material) takePair(files TLSFiles) error {
 	return nil
 }
 
-// takeSelf finds out who the certificate is for, and whether those who trust the same roots accept it.
+// takeSelf extracts the identity from the program's own certificate, and checks that peers with the same roots would accept it.
 func (m *material) takeSelf(files TLSFiles) error {
 	if m.chain == nil || m.roots == nil {
 		return errors.New("a certificate, its key and the roots are all needed for TLS between replicas and agents")

@@ -8,11 +8,10 @@ import (
 	"syscall"
 )
 
-// spareDescriptors is how many file descriptors of a process are kept for those who call it, and for its files, rather than
-// used to call others.
+// spareDescriptors is the number of file descriptors reserved for incoming connections and files. Outgoing connections may not use them.
 const spareDescriptors = 8
 
-// ErrNoDescriptors means that the process has no file descriptor to spare for a connection: nothing is said about the other side.
+// ErrNoDescriptors means that the process has no file descriptor to spare for a connection. It does not imply that the server is down.
 var ErrNoDescriptors = errors.New("this process is out of file descriptors")
 
 // IsNoDescriptors reports whether a call failed because the process, or its machine, is out of file descriptors.
@@ -20,7 +19,7 @@ func IsNoDescriptors(err error) bool {
 	return errors.Is(err, ErrNoDescriptors) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// CheckDescriptors fails with ErrNoDescriptors while the process has none to spare.
+// CheckDescriptors returns ErrNoDescriptors if the process has no file descriptors to spare.
 func CheckDescriptors() error {
 	file, err := os.Open(os.DevNull)
 	if err != nil {
@@ -33,7 +32,7 @@ func CheckDescriptors() error {
 	return checkSpare(file.Fd())
 }
 
-// keepSpare is a net.Dialer's Control that leaves the last descriptors to others.
+// keepSpare is a net.Dialer Control function that refuses to use the reserved descriptors.
 func keepSpare(_, _ string, connection syscall.RawConn) error {
 	var spare error
 	if err := connection.Control(func(descriptor uintptr) { spare = checkSpare(descriptor) }); err != nil {
@@ -51,7 +50,8 @@ func MaxDescriptors() int {
 	return int(min(limit.Cur, math.MaxInt))
 }
 
-// checkSpare judges by a new descriptor, which is the lowest that was free.
+// checkSpare fails if a newly opened descriptor is in the reserved range. The kernel assigns the lowest free number, so all lower
+// descriptors are in use.
 func checkSpare(descriptor uintptr) error {
 	if most := MaxDescriptors(); int(descriptor) >= most-spareDescriptors {
 		return fmt.Errorf("%w: it may have %d", ErrNoDescriptors, most)

@@ -12,10 +12,11 @@ import (
 // maxExpired bounds the peers whose expired certificates are remembered.
 const maxExpired = 100_000
 
-// Validity is when a certificate is valid.
+// Validity is the validity period of a certificate.
 type Validity struct{ NotBefore, NotAfter time.Time }
 
-// Validity returns that of the certificate in our own chain that ends first. It is zero without a certificate. C may be nil.
+// Validity returns the validity period of the first certificate to expire in the program's own chain. It is zero if there is no
+// certificate. The receiver may be nil.
 func (c *Credentials) Validity() Validity {
 	if c == nil {
 		return Validity{}
@@ -31,7 +32,7 @@ func firstToEnd(chain []*x509.Certificate) Validity {
 	return Validity{first.NotBefore, first.NotAfter}
 }
 
-// Contents returns the files, our own chain, and the roots. C may be nil.
+// Contents returns the files, our own chain, and the roots. The receiver may be nil.
 func (c *Credentials) Contents() (files TLSFiles, chain, roots []*x509.Certificate) {
 	if c == nil {
 		return files, nil, nil
@@ -43,10 +44,10 @@ func (c *Credentials) Contents() (files TLSFiles, chain, roots []*x509.Certifica
 // Expired is a certificate that a server has refused only because it has expired.
 type Expired struct {
 	Validity
-	Shown time.Time // when a client last did
+	Shown time.Time // when a client last presented the certificate
 }
 
-// Expired returns the expired certificate with which the agent of a node has last called a server with these credentials. C may be nil.
+// Expired returns the last expired certificate that a node's agent presented to this server. The receiver may be nil.
 func (c *Credentials) Expired(cluster, node string) (Expired, bool) {
 	if c == nil {
 		return Expired{}, false
@@ -54,8 +55,8 @@ func (c *Credentials) Expired(cluster, node string) (Expired, bool) {
 	return c.expired.Peek(Peer{Installation: c.Self().Installation, Cluster: cluster, Node: node})
 }
 
-// noteExpired remembers the certificate of a closed connection's client, if it was refused only because it has expired. The handshake has ended
-// before the client has proven that it has the key, so this may explain why a node is away, and must decide nothing.
+// noteExpired records the client certificate of a closed connection, if it was rejected only for being expired. The handshake failed before
+// the client proved that it has the key. So use the record only to explain why a node is missing, never to make a decision.
 func (c *Credentials) noteExpired(conn net.Conn) {
 	secured, _ := conn.(*tls.Conn)
 	if either, is := conn.(*eitherConn); is {

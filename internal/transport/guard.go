@@ -10,20 +10,18 @@ import (
 	"strings"
 )
 
-// Guard refuses what a web page can make the browser of an operator send: requests under a name that is not the server's (a
-// page whose name was rebound to the server's address), requests from pages of other origins, and bodies of types that a page
-// may send without asking.
+// Guard protects against requests that a malicious web page makes an operator's browser send. It rejects unknown host names (DNS
+// rebinding), cross-origin requests, and content types that a page can send without a CORS preflight.
 type Guard struct {
-	// Names are host names and addresses under which the server is reached; a URL or an address with a port stands for its
-	// host. Names of loopback are always allowed. So is every IP address if the connection does not come through loopback:
-	// only names can be rebound.
+	// Names lists the server's host names and addresses. For a URL or a host:port, only the host counts. Loopback names are always
+	// allowed. On connections that do not arrive on loopback, any IP address is allowed too, because only names can be rebound.
 	Names []string
-	// MediaTypes are the types that a request's body may have; nil: application/json only. A request whose body is empty needs
-	// no type, unless NeedsType says so.
+	// MediaTypes returns the allowed content types of a request. If it is nil, only application/json is allowed. A request with an
+	// empty body needs no content type, unless NeedsType says so.
 	MediaTypes func(*http.Request) []string
-	// NeedsType reports whether a request needs the type of a body though it has none; nil: none does.
+	// NeedsType reports whether a request needs a content type even with an empty body. It may be nil.
 	NeedsType func(*http.Request) bool
-	// Refuse answers a request that is refused.
+	// Refuse writes the response to a rejected request.
 	Refuse func(http.ResponseWriter, Refusal)
 }
 
@@ -33,10 +31,10 @@ type Refusal struct {
 	Code, Message string
 }
 
-// MediaTypeJSON is the type of JSON.
+// MediaTypeJSON is the content type of JSON.
 const MediaTypeJSON = "application/json"
 
-// Handler is handler behind the guard.
+// Handler wraps handler with the guard's checks.
 func (g Guard) Handler(handler http.Handler) http.Handler {
 	names := map[string]bool{}
 	for _, name := range g.Names {
@@ -83,7 +81,7 @@ func (g Guard) checkBody(r *http.Request) *Refusal {
 		what + ": send Content-Type: " + strings.Join(allowed, " or ")}
 }
 
-// hostOf is the host of a URL, of host and port, or of a host alone, in lower case.
+// hostOf returns the lower-case host from a URL, a host:port or a bare host.
 func hostOf(text string) string {
 	if strings.Contains(text, "://") {
 		parsed, err := url.Parse(text)
@@ -104,14 +102,14 @@ func isLoopbackName(host string) bool {
 	return host == "localhost" || ip != nil && (ip.IsLoopback() || ip.IsUnspecified())
 }
 
-// throughLoopback reports whether a request's connection was accepted on an address of loopback.
+// throughLoopback reports whether a request arrived on a loopback address.
 func throughLoopback(r *http.Request) bool {
 	address, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	tcp, ok := address.(*net.TCPAddr)
 	return !ok || tcp.IP.IsLoopback()
 }
 
-// isForeignOrigin reports whether a browser sends a request for a page of another origin. A person may follow a link to a read.
+// isForeignOrigin reports whether a browser sent the request for a page of another origin. Following a link (GET or HEAD) does not count.
 // See https://www.w3.org/TR/fetch-metadata/.
 func isForeignOrigin(r *http.Request) bool {
 	switch r.Header.Get("Sec-Fetch-Site") {
@@ -120,7 +118,7 @@ func isForeignOrigin(r *http.Request) bool {
 	case "":
 		origin := r.Header.Get("Origin")
 		if origin == "" {
-			return false // no browser, or a read of an old one
+			return false // not a browser, or a GET from an old browser
 		}
 		parsed, err := url.Parse(origin)
 		return err != nil || !strings.EqualFold(parsed.Host, r.Host)

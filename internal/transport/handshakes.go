@@ -8,34 +8,36 @@ import (
 	"sync/atomic"
 )
 
-// maxUrgent is how many turns of a connection come before those of new connections. A handshake and its request take about six.
+// maxUrgent is the number of turns for which a connection has priority over new connections. A handshake and its first request take
+// about six turns.
 const maxUrgent = 16
 
-// handshakes bounds how many connections of a server compute their part of a TLS handshake at a time. Strangers who begin thousands would
-// otherwise hold up all other work, such as the renewal of a lease. Waiting for the client takes no turn. Nil is for a server without TLS.
+// handshakes limits how many connections do the CPU work of a TLS handshake at once. Otherwise thousands of unauthenticated clients
+// could starve other work, such as lease renewal. A connection gives up its turn while it waits for the client. A server without
+// TLS has a nil *handshakes.
 //
-// A handshake that has begun goes first, and then the newest connection. In the order of arrival, a server with too many would reach each
-// client just after that has given up, and would never catch up with their retries.
+// Handshakes in progress go first, and then the newest connection. In FIFO order, an overloaded server would reach each client just
+// after the client had timed out, and would never catch up with the retries.
 type handshakes struct {
 	mu      sync.Mutex
 	free    int
-	urgent  list.List // of *turn, the next one first
-	waiting list.List // the same; they get a turn only while none is urgent
+	urgent  list.List // queue of *turn for handshakes in progress
+	waiting list.List // queue of *turn, served only while urgent is empty
 }
 
 func newHandshakes() *handshakes { return &handshakes{free: runtime.GOMAXPROCS(0)} }
 
-// turn is that of one connection, until its first request has come.
+// turn tracks one connection's place in the handshake queues, until its first request arrives.
 type turn struct {
 	of   *handshakes
 	over atomic.Bool
 
-	// Under the mu of handshakes.
+	// Guarded by handshakes.mu.
 	taken   bool
 	count   int
 	queue   *list.List
-	place   *list.Element // in queue; nil unless it waits
-	decided chan struct{} // closed when it has the turn or is over
+	place   *list.Element // the element in queue; nil unless the connection is waiting
+	decided chan struct{} // closed when the connection gets its turn or no longer needs it
 }
 
 // take waits for a turn. It returns false if the connection was closed meanwhile.
@@ -71,7 +73,7 @@ func (t *turn) take() bool {
 	return !t.over.Load()
 }
 
-// leave gives the turn to the next connection, if this one has it. After the last time none is taken.
+// leave passes the turn to the next connection, if this connection has it. If last is true, this connection takes no more turns.
 func (t *turn) leave(last bool) {
 	h := t.of
 	if h == nil || t.over.Load() {
@@ -108,7 +110,7 @@ func (t *turn) wake() {
 	}
 }
 
-// Read takes a turn for what follows from what was read.
+// Read gives up the turn while it blocks, and takes a new turn to process the data.
 func (c *boundedConn) Read(p []byte) (int, error) {
 	c.turn.leave(false)
 	n, err := c.Conn.Read(p)

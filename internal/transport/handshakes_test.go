@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
-// TestHandshakesThatGoNoFurtherKeepNobodyOut has more clients stop in the middle of their handshakes than may compute at a time.
+// TestHandshakesThatGoNoFurtherKeepNobodyOut stalls more handshakes than the server computes concurrently.
 func TestHandshakesThatGoNoFurtherKeepNobodyOut(t *testing.T) {
 	prod := transporttest.NewAuthority(t, "prod")
 	address := listen(t, transport.ServerConfig{TLS: prod.Credentials(t, prod.Node("orders", "redis-1")), Handler: hello})
@@ -53,7 +53,7 @@ func halfHandshake(conn net.Conn) error {
 	}
 }
 
-// silentConn sends what is written first, and nothing after that.
+// silentConn sends the first write, and drops all later writes.
 type silentConn struct {
 	net.Conn
 	sent     bool
@@ -77,7 +77,7 @@ func (c *silentConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// output is what a log has written so far.
+// output collects log output.
 type output struct {
 	mu   sync.Mutex
 	text bytes.Buffer

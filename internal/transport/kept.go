@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// keptServers are those to which a connection is kept after an answer. If more servers are asked in turn than connections may be kept, as for
-// the facts of a large cluster, those that have one keep it: each would find its own closed if the one that was used longest ago had to go.
+// keptServers chooses the servers to which idle connections are kept. Once it is full, the existing servers keep their slots. LRU
+// eviction would fail when a large cluster is polled in turn, because each connection would be closed before its next use.
 type keptServers struct {
 	most int
-	idle time.Duration // after which an unused connection is closed
+	idle time.Duration // the idle timeout of a connection
 
 	mu     sync.Mutex
 	used   map[string]*list.Element
-	latest list.List // of keptServer, the one that was used last first
+	latest list.List // list of keptServer, most recently used first
 }
 
 type keptServer struct {
@@ -27,7 +27,7 @@ func newKeptServers(most int, idle time.Duration) *keptServers {
 	return &keptServers{most: most, idle: idle, used: map[string]*list.Element{}}
 }
 
-// keep reports whether the connection of a request to a server is to be kept.
+// keep reports whether to keep the connection to server open after a request.
 func (k *keptServers) keep(server string, now time.Time) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -47,10 +47,10 @@ func (k *keptServers) keep(server string, now time.Time) bool {
 	return true
 }
 
-// keeping sends requests to servers to which no connection is kept with "Connection: close".
+// keeping is a transport that adds "Connection: close" to requests for servers that have no slot in keptServers.
 type keeping struct {
 	*http.Transport
-	servers *keptServers // nil: connections to all are kept
+	servers *keptServers // nil if connections to all servers are kept
 }
 
 func (k keeping) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// boundedListener bounds how many of the connections that it accepted are open.
+// boundedListener limits the number of open connections.
 type boundedListener struct {
 	net.Listener
 	max int
@@ -15,9 +15,9 @@ type boundedListener struct {
 	handshakes *handshakes
 
 	mu     sync.Mutex
-	room   *sync.Cond // signalled when a connection may be had: one was closed, one waits, the listener is closed
+	room   *sync.Cond // signalled when a connection closes or becomes idle, or the listener closes
 	open   int
-	idle   *list.List // of *boundedConn that no request has come on yet, or no further one; the one that waits the longest first
+	idle   *list.List // list of *boundedConn that wait for a request, longest idle first
 	closed bool
 }
 
@@ -40,8 +40,8 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 	return admitted, nil
 }
 
-// admit waits for room, and makes it by closing an idle connection. It returns false if the listener is closed. A new connection is idle
-// until its first request has come: else strangers who send none would keep everybody out.
+// admit waits for a free slot, and closes the oldest idle connection if necessary. It returns false if the listener is closed. A
+// new connection counts as idle until its first request arrives. Otherwise clients that send nothing could lock everybody out.
 func (l *boundedListener) admit(admitted *boundedConn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -64,7 +64,7 @@ func (l *boundedListener) admit(admitted *boundedConn) bool {
 	return true
 }
 
-// Close ends Accept, also one that waits for room.
+// Close closes the listener, and wakes any Accept that is waiting for a free slot.
 func (l *boundedListener) Close() error {
 	l.mu.Lock()
 	l.closed = true
@@ -73,7 +73,7 @@ func (l *boundedListener) Close() error {
 	return l.Listener.Close()
 }
 
-// observe is the server's ConnState.
+// observe is the http.Server.ConnState hook. It tracks which connections are idle.
 func (l *boundedListener) observe(c net.Conn, state http.ConnState) {
 	conn, ours := c.(*boundedConn)
 	if secured, ok := c.(interface{ NetConn() net.Conn }); ok && !ours {
@@ -83,7 +83,7 @@ func (l *boundedListener) observe(c net.Conn, state http.ConnState) {
 		return
 	}
 	if state == http.StateNew {
-		return // admit has seen to it
+		return // admit has already marked the connection idle
 	}
 	conn.turn.leave(true)
 	l.mu.Lock()
@@ -98,7 +98,7 @@ func (l *boundedListener) observe(c net.Conn, state http.ConnState) {
 	}
 }
 
-// forget takes a connection out of the idle ones. The caller holds mu.
+// forget removes a connection from the idle list. The caller holds mu.
 func (l *boundedListener) forget(conn *boundedConn) {
 	if conn.idle != nil {
 		l.idle.Remove(conn.idle)
@@ -106,7 +106,7 @@ func (l *boundedListener) forget(conn *boundedConn) {
 	}
 }
 
-// release makes room for another connection, once. The caller holds mu.
+// release frees the connection's slot. It is idempotent. The caller holds mu.
 func (l *boundedListener) release(conn *boundedConn) {
 	if !conn.released {
 		conn.released = true
@@ -116,18 +116,18 @@ func (l *boundedListener) release(conn *boundedConn) {
 	}
 }
 
-// boundedConn makes room when it is closed or upgraded.
+// boundedConn is a connection that frees its listener slot when it is closed or upgraded.
 type boundedConn struct {
 	net.Conn
 	listener *boundedListener
 	turn     turn
 
-	// Under the listener's mu.
+	// Guarded by listener.mu.
 	idle     *list.Element // nil while a request is answered
 	released bool
 }
 
-// NetConn is the connection that was accepted, as of a tls.Conn.
+// NetConn returns the underlying connection.
 func (c *boundedConn) NetConn() net.Conn { return c.Conn }
 
 // Close implements net.Conn.

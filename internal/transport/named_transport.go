@@ -5,21 +5,20 @@ import (
 	"sync"
 )
 
-// namedTransport sends requests to servers that are proven by their host names. After the files of its credentials have changed, each new
-// request is sent over a new connection.
+// namedTransport sends requests to servers that are verified by host name. After the TLS files change, new requests use new connections.
 type namedTransport struct {
 	credentials *Credentials
 
 	mu   sync.Mutex
 	http *http.Transport
-	made *material // with which http was made
+	made *material // the TLS material that the field http was built with
 }
 
 func (t *namedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.now().RoundTrip(r)
 }
 
-// now is the transport for what the files have now.
+// now returns the transport for the current TLS files.
 func (t *namedTransport) now() *http.Transport {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -32,5 +31,5 @@ func (t *namedTransport) now() *http.Transport {
 	return t.http
 }
 
-// CloseIdleConnections is for http.Client.
+// CloseIdleConnections is called by http.Client.
 func (t *namedTransport) CloseIdleConnections() { t.now().CloseIdleConnections() }

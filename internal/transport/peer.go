@@ -10,16 +10,16 @@ import (
 	"strings"
 )
 
-// Peer is who a certificate is for: a replica of the control plane, or the agent of a node. A certificate says so by one URI,
-// or else by one DNS name, among its subject alternative names:
+// Peer is the identity in a certificate: a replica of the control plane, or the agent of a node. The certificate states it in one
+// subject alternative name, either a URI or a DNS name:
 //
 //	spiffe://<installation>/controller/<name>            <name>.controller.<installation>
 //	spiffe://<installation>/node/<cluster>/<node>        <node>.<cluster>.node.<installation>
 //
-// DNS names do not distinguish capitals, and a dot in an id would be one between ids: only ids that are lower-case labels
-// have the second form.
+// DNS names are case-insensitive, and use dots as separators. The DNS form is therefore available only if all IDs are lower-case
+// DNS labels.
 type Peer struct {
-	Installation  string // that the certificate was made for: a name, not the id in the store
+	Installation  string // the installation's name, not its ID in the store
 	Controller    string // "" for a node
 	Cluster, Node string // "" for a controller
 }
@@ -36,7 +36,7 @@ func (p Peer) URI() *url.URL {
 	return &url.URL{Scheme: "spiffe", Host: p.Installation, Path: path}
 }
 
-// DNSName is the peer's other name; "" if it has none.
+// DNSName returns the DNS form of the peer's name, or "" if its IDs are not valid DNS labels.
 func (p Peer) DNSName() string {
 	labels := []string{p.Node, p.Cluster, "node", p.Installation}
 	if p.IsController() {
@@ -57,7 +57,7 @@ func (p Peer) String() string {
 	return fmt.Sprintf("node %s of cluster %s of %s", p.Node, p.Cluster, p.Installation)
 }
 
-// Check says why no certificate can name the peer.
+// Check returns an error if the peer's names cannot be used in a certificate.
 func (p Peer) Check() error {
 	if !validInstallation.MatchString(p.Installation) {
 		return fmt.Errorf("%+q is not a valid name of an installation; use lower-case letters, digits, '-' and '.'", p.Installation)
@@ -83,7 +83,7 @@ var (
 // ErrNoPeer means that a certificate names no peer, or several.
 var ErrNoPeer = errors.New("the certificate does not say of which replica or node it is")
 
-// PeerIn is the peer that a certificate names. It does not check who signed the certificate. The error is ErrNoPeer.
+// PeerIn returns the peer that a certificate names, or ErrNoPeer. It does not verify the certificate.
 func PeerIn(certificate *x509.Certificate) (Peer, error) {
 	var found []Peer
 	for _, uri := range certificate.URIs {
@@ -128,7 +128,8 @@ func peerOfDNSName(name string) (Peer, bool) {
 	return peer, peer.Check() == nil && peer.DNSName() == name
 }
 
-// CertificatesOf are those that the client of a request showed, its own first; none without TLS, and in tests of handlers.
+// CertificatesOf returns the certificate chain that the request's client presented, leaf first. It returns nil without TLS, and in
+// handler tests.
 func CertificatesOf(ctx context.Context) []*x509.Certificate {
 	if conn, ok := ctx.Value(clientConnKey{}).(*clientConn); ok {
 		return conn.certificates()
@@ -138,14 +139,15 @@ func CertificatesOf(ctx context.Context) []*x509.Certificate {
 
 type peerKey struct{}
 
-// PeerOf is who made the request of this context, which a Server serves, proven by the certificate of its connection. It is false if
-// the client showed none.
+// PeerOf returns the authenticated peer from the context of a Server's request. It returns false if the client presented no valid
+// certificate.
 func PeerOf(ctx context.Context) (Peer, bool) {
 	peer, ok := ctx.Value(peerKey{}).(Peer)
 	return peer, ok
 }
 
-// WithPeer is a context whose PeerOf is peer. It is for tests of handlers: a Server does it for connections that are proven.
+// WithPeer returns a context for which PeerOf returns peer. Server calls it for authenticated connections, and handler tests call
+// it directly.
 func WithPeer(ctx context.Context, peer Peer) context.Context {
 	return context.WithValue(ctx, peerKey{}, peer)
 }

@@ -13,7 +13,7 @@ import (
 func TestACertificateNamesAtMostOnePeer(t *testing.T) {
 	core := transport.Peer{Installation: "prod", Controller: "core-1"}
 	node := transport.Peer{Installation: "prod", Cluster: "orders", Node: "redis-1"}
-	cases := map[string]transport.Peer{ // by the names in the certificate; URIs have a scheme
+	cases := map[string]transport.Peer{ // keyed by the certificate's names; a name with a scheme is a URI
 		"spiffe://prod/controller/core-1":                                                  core,
 		"spiffe://prod/node/orders/redis-1":                                                node,
 		"spiffe://prod/node/Orders_1/Redis.1.example":                                      {Installation: "prod", Cluster: "Orders_1", Node: "Redis.1.example"},

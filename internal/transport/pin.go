@@ -13,8 +13,8 @@ import (
 // pinTimeout bounds FindRoot.
 const pinTimeout = 10 * time.Second
 
-// FindRoot connects to the replica at a host and port and returns the root of its certificate, if it is the one that is wanted. It is for
-// who knows no more of the root than its pin.
+// FindRoot connects to the replica at address, and returns the root of its certificate chain if wanted accepts that root. It is for
+// clients that know only the root's pin.
 func FindRoot(ctx context.Context, address string, wanted func(*x509.Certificate) bool) (*x509.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, pinTimeout)
 	defer cancel()

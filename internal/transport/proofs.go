@@ -13,14 +13,14 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 )
 
-// maxProofs is of how many peers it is remembered that their certificates were verified: about 300 bytes each.
+// maxProofs is the number of verified certificate chains to cache. Each entry takes about 300 bytes.
 const maxProofs = 1 << 16
 
-// proofs are the latest successes of prove: peers connect again and again, and to verify a signature takes as long as all else that a
-// connection needs if it resumes a session.
+// proofs caches successfully verified certificate chains. Peers reconnect often, and verifying a signature would double the cost of
+// a resumed connection.
 type proofs struct{ byChain *lru.Cache[proven, proof] }
 
-// proven is what was verified.
+// proven is the cache key of a verified chain.
 type proven struct {
 	chain [sha256.Size]byte
 	usage x509.ExtKeyUsage
@@ -28,15 +28,15 @@ type proven struct {
 
 type proof struct {
 	peer  Peer
-	until time.Time // the first certificate expires
+	until time.Time // the earliest expiry in the chain
 }
 
 func newProofs() proofs {
-	byChain, _ := lru.New[proven, proof](maxProofs) // fails for a size of 0
+	byChain, _ := lru.New[proven, proof](maxProofs) // fails only for a size below 1
 	return proofs{byChain}
 }
 
-// prove returns the peer that a chain of certificates belongs to, if a root vouches for it, and it is of our installation.
+// prove verifies a certificate chain and returns its peer. The chain must lead to a trusted root, and belong to this installation.
 func (m *material) prove(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Peer, error) {
 	if len(chain) == 0 {
 		return Peer{}, errors.New("there is no certificate")
@@ -57,7 +57,7 @@ func (m *material) prove(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Pee
 	return peer, err
 }
 
-// verify is prove as of a time, and without its cache. It also returns until when the chain is valid.
+// verify verifies a certificate chain at the given time, bypassing the cache. It returns the peer and the chain's expiry.
 func (m *material) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage, at time.Time) (peer Peer, until time.Time, err error) {
 	intermediates := x509.NewCertPool()
 	for _, certificate := range chain[1:] {
@@ -74,14 +74,16 @@ func (m *material) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage, at 
 	return peer, firstToEnd(verified[0]).NotAfter, err
 }
 
-// Trust says whether the other side of a lasting connection is still trusted. The zero value, of a connection without a certificate, always is.
+// Trust rechecks the peer's certificate on a long-lived connection. The zero value is for a connection without a certificate, and
+// always passes.
 type Trust struct {
 	credentials *Credentials
 	chain       []*x509.Certificate
 	usage       x509.ExtKeyUsage
 }
 
-// Expires returns when the first certificate of a new connection expires, ours included. ok is false if it has none.
+// Expires returns the earliest expiry among the peer's certificates and the program's current certificates. It returns false if the
+// peer has no certificate.
 func (t Trust) Expires() (first time.Time, ok bool) {
 	if t.credentials == nil || len(t.chain) == 0 {
 		return first, false
@@ -91,17 +93,17 @@ func (t Trust) Expires() (first time.Time, ok bool) {
 	}).NotAfter, true
 }
 
-// TrustClient returns the Trust in the client of a connection that a Server has accepted.
+// TrustClient returns a Trust that checks the client of an accepted connection.
 func (c *Credentials) TrustClient(conn net.Conn) Trust {
 	return Trust{c, certificatesOn(conn), x509.ExtKeyUsageClientAuth}
 }
 
-// TrustServer returns the Trust in the server of a connection that a client has dialled.
+// TrustServer returns a Trust that checks the server of a dialled connection.
 func (c *Credentials) TrustServer(conn net.Conn) Trust {
 	return Trust{c, certificatesOn(conn), x509.ExtKeyUsageServerAuth}
 }
 
-// Check fails if the roots that the files have now no longer vouch for the other side.
+// Check returns an error if the peer's certificate no longer verifies against the current roots.
 func (t Trust) Check() error {
 	if t.credentials == nil || len(t.chain) == 0 {
 		return nil
@@ -112,7 +114,7 @@ func (t Trust) Check() error {
 	return nil
 }
 
-// certificatesOn returns the certificates of the other side of conn, or of a connection under it.
+// certificatesOn returns the peer's certificates. It unwraps conn until it finds a TLS connection.
 func certificatesOn(conn net.Conn) []*x509.Certificate {
 	switch conn := conn.(type) {
 	case interface{ ConnectionState() tls.ConnectionState }:

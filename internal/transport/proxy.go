@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// maxHops bounds how many addresses of X-Forwarded-For are looked at.
+// maxHops limits how many addresses in X-Forwarded-For are examined.
 const maxHops = 20
 
-// ClientAddress returns the address from which a request comes, without its port. proxies are those whose header X-Forwarded-For is believed:
-// each appends the address that it was called from, so the last one that is none of them is the client's. What stands before it, the client may
-// have made up.
+// ClientAddress returns the IP address of a request's client. It trusts X-Forwarded-For only from the given proxies. Each proxy
+// appends its caller's address, so the client is the last address that is not a trusted proxy. Earlier entries are ignored, because
+// the client could have forged them.
 func ClientAddress(r *http.Request, proxies []netip.Prefix) string {
 	address := r.RemoteAddr
 	if host, _, err := net.SplitHostPort(address); err == nil {
@@ -26,7 +26,7 @@ func ClientAddress(r *http.Request, proxies []netip.Prefix) string {
 	for _, hop := range slices.Backward(hops[max(0, len(hops)-maxHops):]) {
 		client, ok := hopAddress(strings.TrimSpace(hop))
 		if !ok {
-			break // the proxy after it is all that is known
+			break // fall back to the last trusted proxy
 		}
 		address = client
 		if !isProxy(address, proxies) {

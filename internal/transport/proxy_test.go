@@ -16,10 +16,10 @@ func TestOnlyTrustedProxiesSayForWhomTheyAsk(t *testing.T) {
 		forwarded []string
 		want      string
 	}{
-		{"203.0.113.7:1", []string{"192.0.2.1"}, "203.0.113.7"}, // a client that pretends
+		{"203.0.113.7:1", []string{"192.0.2.1"}, "203.0.113.7"}, // a client that forges the header
 		{"10.0.0.1:1", nil, "10.0.0.1"},
 		{"10.0.0.1:1", []string{"192.0.2.1"}, "192.0.2.1"},
-		{"10.0.0.1:1", []string{"198.51.100.9, 192.0.2.1"}, "192.0.2.1"}, // the first one is the client's own text
+		{"10.0.0.1:1", []string{"198.51.100.9, 192.0.2.1"}, "192.0.2.1"}, // the client wrote the first address itself
 		{"10.0.0.1:1", []string{"198.51.100.9", "192.0.2.1,10.0.0.2"}, "192.0.2.1"},
 		{"10.0.0.1:1", []string{"10.0.0.3, 10.0.0.2"}, "10.0.0.3"},
 		{"10.0.0.1:1", []string{"192.0.2.1, nonsense"}, "10.0.0.1"},
@@ -29,7 +29,7 @@ func TestOnlyTrustedProxiesSayForWhomTheyAsk(t *testing.T) {
 		{"[fd00::1]:1", []string{"[2001:db8::1]:4711"}, "2001:db8::1"},
 		{"[fd00::1]:1", []string{"2001:db8::1"}, "2001:db8::1"},
 		{"[::ffff:10.0.0.1]:1", []string{"::ffff:192.0.2.1"}, "192.0.2.1"},
-		{"10.0.0.1:1", []string{"192.0.2.1" + strings.Repeat(",10.0.0.2", 10000)}, "10.0.0.2"}, // no proxy of ours is that far away
+		{"10.0.0.1:1", []string{"192.0.2.1" + strings.Repeat(",10.0.0.2", 10000)}, "10.0.0.2"}, // more hops than any real chain of proxies
 		{"@", []string{"192.0.2.1"}, "@"},
 	} {
 		r := httptest.NewRequest("GET", "/", nil)

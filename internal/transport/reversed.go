@@ -13,13 +13,13 @@ import (
 // A reversed connection speaks HTTP/2, and the side that dialled is the server.
 
 const (
-	// pingEvery is how long a reversed connection may be silent before its server pings, and pingTimeout how long the answer may take. Pings
-	// notice a program that hangs, and keep proxies from closing an idle connection. The client pings only if the server has not: it has
-	// thousands of connections, and an answer costs half as much as a ping.
+	// The server of a reversed connection sends a ping after pingEvery of silence, and waits pingTimeout for the reply. Pings
+	// detect a hung program, and keep proxies from closing an idle connection. The client pings only if the server has not done so.
+	// The client has thousands of connections, and replying costs half as much as pinging.
 	pingEvery   = 40 * time.Second
 	pingTimeout = 10 * time.Second
 	clientPing  = pingEvery + time.Second
-	// smallestFrame and smallTable keep the buffers of a connection small: a replica holds one for each agent.
+	// smallestFrame and smallTable keep the buffers small, because a replica holds a connection for every agent.
 	smallestFrame = 16 << 10
 	smallTable    = 128
 )
@@ -35,14 +35,14 @@ func reversedConfig(ping time.Duration) *http.HTTP2Config {
 		SendPingTimeout: ping, PingTimeout: pingTimeout}
 }
 
-// ServeReversed answers requests on conn until it is closed. It returns at once. Bodies may have maxBody bytes.
+// ServeReversed serves requests on conn in the background, until conn is closed. It limits request bodies to maxBody bytes.
 func ServeReversed(conn net.Conn, handler http.Handler, maxBody int64) {
 	server := &http.Server{Handler: http.MaxBytesHandler(handler, maxBody), Protocols: reversedProtocols(), HTTP2: reversedConfig(pingEvery),
 		MaxHeaderBytes: maxHeader, ErrorLog: quiet}
-	_ = server.Serve(&onlyConn{conn: conn}) // ends at its second Accept
+	_ = server.Serve(&onlyConn{conn: conn}) // returns when the second Accept fails
 }
 
-// quiet drops what net/http logs of a broken connection: its owner reports that.
+// quiet discards net/http's log messages about broken connections. The connection's owner reports the failure.
 var quiet = log.New(io.Discard, "", 0)
 
 // onlyConn is a listener that accepts one connection.
@@ -71,13 +71,13 @@ var reversed = &http.Transport{
 	},
 }
 
-// CallReversed returns the client of a connection whose other side uses ServeReversed. It never repeats a request, and closes conn when
-// that fails.
+// CallReversed returns an HTTP client for a connection whose other side runs ServeReversed. The client never retries a request, and
+// closes conn if the connection fails.
 func CallReversed(ctx context.Context, conn net.Conn) (*http.ClientConn, error) {
 	return reversed.NewClientConn(context.WithValue(ctx, reversedKey{}, conn), "http", "reversed:80")
 }
 
-// Upgraded is a connection after its upgrade.
+// Upgraded is a connection that has switched from HTTP to another protocol.
 type Upgraded struct {
 	net.Conn
 	received io.Reader
@@ -85,7 +85,7 @@ type Upgraded struct {
 	closed   chan struct{}
 }
 
-// NewUpgraded returns conn, read through received.
+// NewUpgraded returns a connection that reads from received and writes to conn.
 func NewUpgraded(conn net.Conn, received io.Reader) *Upgraded {
 	return &Upgraded{Conn: conn, received: received, closed: make(chan struct{})}
 }
@@ -98,8 +98,8 @@ func (c *Upgraded) Close() error {
 	return c.Conn.Close()
 }
 
-// Closed returns a channel that Close closes.
+// Closed returns a channel that is closed when the connection is closed.
 func (c *Upgraded) Closed() <-chan struct{} { return c.closed }
 
-// NetConn is the connection that was upgraded, as of a tls.Conn.
+// NetConn returns the underlying connection.
 func (c *Upgraded) NetConn() net.Conn { return c.Conn }

@@ -1,5 +1,5 @@
-// Package transport makes every HTTP server and client of the product, so that each has time limits, bounds on memory and
-// connections, and, in the programs built for it, faults that can be injected. It finds out whose certificate a connection has.
+// Package transport builds all of the product's HTTP servers and clients. It gives them timeouts, limits on memory and connections,
+// and fault injection in test builds. It also authenticates peers by their certificates.
 package transport
 
 import (
@@ -16,28 +16,28 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// ServerConfig is what a server serves, and its limits. Those that are 0 have the defaults below.
+// ServerConfig holds a server's handler and limits. A limit of 0 selects the default below.
 type ServerConfig struct {
 	Handler http.Handler
-	// Guard is in front of Handler; nil: none.
+	// Guard, if set, checks each request before Handler gets it.
 	Guard *Guard
-	// MaxBody is how large a request's body may be; reading further is an *http.MaxBytesError. As much memory as a few such bodies
-	// take is used for all that are being received: the others wait.
+	// MaxBody is the maximum size of a request body. Reading beyond it returns an *http.MaxBytesError. All requests share a memory
+	// budget of largeBodies times MaxBody, and wait if it is used up.
 	MaxBody int64
-	// MaxConnections is how many connections may be open at a time. At this bound the connection that has been idle the
-	// longest is closed for a new one; if none is idle, the new one waits.
+	// MaxConnections limits the number of open connections. At the limit, a new connection evicts the connection that has been idle
+	// the longest. If none is idle, the new connection waits.
 	MaxConnections int
-	// HeaderTimeout is how long a client may take to send a request's header; BodyTimeout, its body.
+	// HeaderTimeout and BodyTimeout limit how long a client may take to send a request's header and body.
 	HeaderTimeout, BodyTimeout time.Duration
-	// WriteTimeout is how long a client may take to accept a part of an answer (at most maxWrite bytes). An answer may take
-	// as long as its handler does.
+	// WriteTimeout limits how long a client may take to read each chunk of a response, of up to maxWrite bytes. The response as a
+	// whole has no time limit.
 	WriteTimeout time.Duration
 	// IdleTimeout is how long a connection is kept between two requests.
 	IdleTimeout time.Duration
 	// DrainTimeout is how long requests may take to end once Serve is asked to stop.
 	DrainTimeout time.Duration
-	// TLS is what the server proves itself with, and by which it proves its clients; nil: connections have no TLS. TLS 1.3 is needed;
-	// with ForPeople, 1.2 is enough.
+	// TLS holds the server's certificate and the roots for verifying clients. If it is nil, the server uses plain HTTP. The minimum
+	// version is TLS 1.3, or TLS 1.2 if ForPeople is set.
 	TLS       *Credentials
 	ForPeople bool
 	Log       hclog.Logger
@@ -51,7 +51,7 @@ const (
 	defaultIdleTimeout    = 2 * time.Minute
 	defaultDrainTimeout   = 3 * time.Second
 
-	// maxHeader bounds a header, of requests and of answers; maxWrite, what is written under one write timeout.
+	// maxHeader limits the header size of requests and responses. maxWrite is the size of the chunks that WriteTimeout applies to.
 	maxHeader = 64 << 10
 	maxWrite  = 64 << 10
 )
@@ -60,7 +60,7 @@ const (
 type Server struct {
 	config  ServerConfig
 	handler http.Handler
-	room    *semaphore.Weighted // in bytes, for the bodies of all requests
+	room    *semaphore.Weighted // the memory budget for all request bodies, in bytes
 }
 
 // NewServer makes a server; it starts nothing.
@@ -90,13 +90,14 @@ func NewServer(config ServerConfig) *Server {
 	return s
 }
 
-// Handler is the configured handler with the server's limits on bodies and answers around it, and with the peer in its
-// requests' contexts. It is for servers that tests make.
+// Handler returns the configured handler, wrapped with the server's limits and peer authentication. It is for tests that run their
+// own server.
 func (s *Server) Handler() http.Handler { return s.handler }
 
-// Serve answers on listener until ctx ends (nil), or the listener fails. Requests' contexts end with ctx; what has not been
-// answered within DrainTimeout after that is cut off. It closes listener. Whoever closes it before lets no new connection in:
-// Serve still answers on those that it has until ctx ends.
+// Serve serves on listener until ctx ends or the listener fails, and then closes the listener. When ctx ends, Serve cancels the
+// requests' contexts, waits up to DrainTimeout for their responses, and returns nil.
+//
+// A caller may close the listener early to stop new connections. Serve then keeps serving the existing connections until ctx ends.
 func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	bounded := newBoundedListener(listener, s.config.MaxConnections)
 	if s.config.TLS != nil {
@@ -151,7 +152,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	out := &answer{ResponseWriter: w, control: http.NewResponseController(w), timeout: s.config.WriteTimeout}
+	out := &responseWriter{ResponseWriter: w, control: http.NewResponseController(w), timeout: s.config.WriteTimeout}
 	if s.config.TLS != nil {
 		r = r.WithContext(s.config.TLS.withPeer(r.Context(), w))
 	}
@@ -162,36 +163,36 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, received, s.config.MaxBody)
 	}
 	s.config.Handler.ServeHTTP(out, r)
-	out.extend() // what is buffered is written after the handler
+	out.extend() // buffered data is flushed after the handler returns
 }
 
-// answer gives every part of an answer a deadline of its own.
-type answer struct {
+// responseWriter gives each chunk of a response its own write deadline.
+type responseWriter struct {
 	http.ResponseWriter
 	control  *http.ResponseController
 	timeout  time.Duration
 	hijacked bool
 }
 
-func (a *answer) extend() {
-	if !a.hijacked {
-		_ = a.control.SetWriteDeadline(time.Now().Add(a.timeout))
+func (w *responseWriter) extend() {
+	if !w.hijacked {
+		_ = w.control.SetWriteDeadline(time.Now().Add(w.timeout))
 	}
 }
 
-// Hijack is for http.ResponseController. From then on the connection gets no deadlines of this answer.
-func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	conn, buffered, err := a.control.Hijack()
-	a.hijacked = err == nil
+// Hijack is called by http.ResponseController. After it succeeds, this writer sets no more deadlines on the connection.
+func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, buffered, err := w.control.Hijack()
+	w.hijacked = err == nil
 	return conn, buffered, err
 }
 
-func (a *answer) Write(p []byte) (int, error) {
+func (w *responseWriter) Write(p []byte) (int, error) {
 	written := 0
 	for {
 		part := p[written:min(len(p), written+maxWrite)]
-		a.extend()
-		n, err := a.ResponseWriter.Write(part)
+		w.extend()
+		n, err := w.ResponseWriter.Write(part)
 		written += n
 		if err != nil || written == len(p) {
 			return written, err
@@ -199,11 +200,11 @@ func (a *answer) Write(p []byte) (int, error) {
 	}
 }
 
-// FlushError is for http.ResponseController.
-func (a *answer) FlushError() error {
-	a.extend()
-	return a.control.Flush()
+// FlushError is called by http.ResponseController.
+func (w *responseWriter) FlushError() error {
+	w.extend()
+	return w.control.Flush()
 }
 
-// Unwrap is for http.ResponseController.
-func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+// Unwrap is called by http.ResponseController.
+func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

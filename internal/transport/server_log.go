@@ -10,19 +10,19 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// countFor is for how long handshakes that fail are counted before a line says how many there were.
+// countFor is the interval between log lines that summarize failed handshakes.
 const countFor = time.Minute
 
-// serverLog is what net/http logs to. Strangers can make handshakes fail as often as they like: the first is logged, and then one line a
-// minute while others fail.
+// serverLog receives the log output of net/http, and rate-limits handshake errors because any client can cause them. It logs the
+// first failure, and then one summary per minute.
 type serverLog struct {
 	log  hclog.Logger
 	rest io.Writer
 
 	mu     sync.Mutex
-	timer  *time.Timer // nil while none has failed for a minute
-	failed int         // since the last line
-	last   string      // address and reason
+	timer  *time.Timer // nil if no handshake has failed for a minute
+	failed int         // failures since the last log line
+	last   string      // address and reason of the last failure
 	closed bool
 }
 
@@ -52,7 +52,7 @@ func (l *serverLog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// next ends a minute.
+// next runs at the end of each interval. It logs a summary, or stops the timer if nothing failed.
 func (l *serverLog) next() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -61,20 +61,20 @@ func (l *serverLog) next() {
 	case l.failed == 0:
 		l.timer = nil
 	default:
-		l.tell()
+		l.flush()
 		l.timer.Reset(countFor)
 	}
 }
 
-// tell logs what was counted. The caller holds mu.
-func (l *serverLog) tell() {
+// flush logs the failures counted so far. The caller holds mu.
+func (l *serverLog) flush() {
 	if l.failed > 0 {
 		l.log.Warn("more TLS handshakes have failed", "count", l.failed, "last_error", l.last)
 		l.failed = 0
 	}
 }
 
-// close logs what was counted, and nothing of handshakes after that.
+// close logs the failures counted so far. Later handshake failures are not logged.
 func (l *serverLog) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,5 +82,5 @@ func (l *serverLog) close() {
 	if l.timer != nil {
 		l.timer.Stop()
 	}
-	l.tell()
+	l.flush()
 }

@@ -18,14 +18,14 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// pipes is a listener whose connections are in memory, so that time passes for them as a test wants it to.
+// pipes is a listener with in-memory connections, so that they work with the fake clock of synctest.
 type pipes struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	close  func()
 
 	clients []net.Conn
-	work    sync.WaitGroup // of the clients
+	work    sync.WaitGroup // the client goroutines
 }
 
 func newPipes() *pipes {
@@ -53,7 +53,7 @@ func (p *pipes) dial() net.Conn {
 	return ours
 }
 
-// end closes the clients' connections and waits for what they do.
+// end closes the clients' connections and waits for their goroutines.
 func (p *pipes) end() {
 	for _, conn := range p.clients {
 		_ = conn.Close()
@@ -61,7 +61,7 @@ func (p *pipes) end() {
 	p.work.Wait()
 }
 
-// serve runs a server in a synctest bubble; test ends before it.
+// serve runs test against a server in a synctest bubble, and stops the server afterwards.
 func serve(t *testing.T, config transport.ServerConfig, test func(t *testing.T, listener *pipes)) {
 	synctest.Test(t, func(t *testing.T) {
 		listener := newPipes()
@@ -77,7 +77,7 @@ func serve(t *testing.T, config transport.ServerConfig, test func(t *testing.T, 
 	})
 }
 
-// request writes text as it stands, and reads the answer's header.
+// request writes a raw request, and reads the response header.
 func request(t *testing.T, conn net.Conn, text string) *http.Response {
 	t.Helper()
 	if _, err := io.WriteString(conn, text); err != nil {
@@ -176,7 +176,7 @@ func TestUnfinishedBodiesTakeBoundedMemoryAndSmallOnesDoNotWait(t *testing.T) {
 			conn := listener.dial()
 			listener.work.Go(func() {
 				_, _ = fmt.Fprintf(conn, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", maxBody)
-				for range maxBody/1024 - 1 { // and never the end
+				for range maxBody/1024 - 1 { // never send the end of the body
 					n, err := conn.Write(make([]byte, 1024))
 					if accepted.Add(int64(n)); err != nil {
 						return
@@ -193,7 +193,7 @@ func TestUnfinishedBodiesTakeBoundedMemoryAndSmallOnesDoNotWait(t *testing.T) {
 		if content, _ := io.ReadAll(response.Body); string(content) != "4 <nil>" {
 			t.Errorf("a small body is answered %q", content)
 		}
-		time.Sleep(31 * time.Second) // those that had room are ended, and others have it
+		time.Sleep(31 * time.Second) // the bodies that had reserved memory time out, and others take their place
 		conn := listener.dial()
 		listener.work.Go(func() {
 			_, _ = fmt.Fprintf(conn, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", maxBody, make([]byte, maxBody))
@@ -274,7 +274,7 @@ func TestAnAnswerThatIsHeldAndAStreamOutliveTheTimeouts(t *testing.T) {
 			})
 			serve(t, transport.ServerConfig{Handler: handler}, func(t *testing.T, listener *pipes) {
 				conn := listener.dial()
-				for range 2 { // deadlines of the first must not be left to the second
+				for range 2 { // the second request must not inherit the deadlines of the first
 					response := request(t, conn, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\nbody")
 					content, err := io.ReadAll(response.Body)
 					if err != nil || !strings.HasSuffix(string(content), "end") {
@@ -404,7 +404,7 @@ func TestServeEndsRequestsWithItsContext(t *testing.T) {
 		conn := listener.dial()
 		listener.work.Go(func() { _, _ = io.WriteString(conn, get); _, _ = io.Copy(io.Discard, conn) })
 		<-begun
-		_ = listener.Close() // lets no new connection in, and ends nothing
+		_ = listener.Close() // stops new connections, but keeps the existing ones
 		synctest.Wait()
 		select {
 		case <-ended:

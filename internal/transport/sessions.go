@@ -6,17 +6,17 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 )
 
-// maxSessions is of how many servers the last session is kept: about 4 KiB each.
+// maxSessions is the number of servers whose last TLS session is cached. Each entry takes about 4 KiB.
 const maxSessions = 1 << 16
 
-// sessions has the last session with each server, encoded: with the parsed certificates it would take three times the memory. A
-// connection that resumes one takes a third of the processor time of a new one.
+// sessions caches the last TLS session with each server. Resuming a session takes a third of the CPU time of a full handshake.
+// Sessions are stored encoded, because parsed certificates would take three times the memory.
 type sessions struct{ byServer *lru.Cache[string, session] }
 
 type session struct{ ticket, state []byte }
 
 func newSessions() sessions {
-	byServer, _ := lru.New[string, session](maxSessions) // fails for a size of 0
+	byServer, _ := lru.New[string, session](maxSessions) // fails only for a size below 1
 	return sessions{byServer}
 }
 
@@ -36,7 +36,7 @@ func (s sessions) Get(server string) (*tls.ClientSessionState, bool) {
 	return resumable, err == nil
 }
 
-// Put implements tls.ClientSessionCache: nil forgets the session.
+// Put implements tls.ClientSessionCache. A nil session removes the entry.
 func (s sessions) Put(server string, resumable *tls.ClientSessionState) {
 	s.byServer.Remove(server)
 	if resumable == nil {

@@ -16,11 +16,11 @@ import (
 	"github.com/replicante-io/playbooks/internal/ca"
 )
 
-// errNobodyExpected is a mistake in the program: nothing says whom a request is for.
+// errNobodyExpected indicates a bug: the request's context does not name the expected peer.
 var errNobodyExpected = errors.New("nothing says which peer the request is for")
 
-// ByName is the configuration of a client for a server that is proven by its host name. It is for one connection: later ones may need
-// later certificates. Without credentials, the roots of the system are trusted.
+// ByName returns a client configuration that verifies the server by host name. Call it for each connection, because the
+// certificates may be reloaded. If c is nil, the system's roots are trusted.
 func (c *Credentials) ByName() *tls.Config {
 	if c == nil {
 		return &tls.Config{MinVersion: tls.VersionTLS12}
@@ -32,7 +32,8 @@ func (m *material) byName() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: m.roots, GetClientCertificate: m.clientCertificate, ClientSessionCache: m.sessions}
 }
 
-// clientCertificate is ours whatever the server says that it accepts: it then says why it refuses it.
+// clientCertificate returns the program's certificate, even if the server does not list its issuer. The server can then say why it
+// rejects the certificate.
 func (m *material) clientCertificate(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	if len(m.certificates) == 0 {
 		return &tls.Certificate{}, nil
@@ -42,7 +43,7 @@ func (m *material) clientCertificate(*tls.CertificateRequestInfo) (*tls.Certific
 
 type expectedKey struct{}
 
-// ExpectNode has requests of this context sent only over connections whose other side is the agent of a node.
+// ExpectNode returns a context whose requests are sent only to a server that authenticates as the given node's agent.
 func ExpectNode(ctx context.Context, cluster, node string) context.Context {
 	return context.WithValue(ctx, expectedKey{}, Peer{Cluster: cluster, Node: node})
 }
@@ -53,12 +54,12 @@ func ExpectedNode(ctx context.Context) (cluster, node string) {
 	return peer.Cluster, peer.Node
 }
 
-// ExpectController is ExpectNode for a replica of the control plane, whichever it is.
+// ExpectController returns a context whose requests are sent only to a server that authenticates as a replica.
 func ExpectController(ctx context.Context) context.Context {
 	return context.WithValue(ctx, expectedKey{}, Peer{Controller: anyController})
 }
 
-// ExpectSelf is ExpectNode for this program.
+// ExpectSelf returns a context whose requests are sent only to a server with this program's own identity.
 func (c *Credentials) ExpectSelf(ctx context.Context) context.Context {
 	if c == nil {
 		return ctx
@@ -70,14 +71,15 @@ func (c *Credentials) ExpectSelf(ctx context.Context) context.Context {
 
 type anyServerKey struct{}
 
-// ExpectAnother keeps the first connection, whichever server is behind the address. Otherwise one to a server that cannot resume the last
-// session is dialled again, and a load balancer that takes turns may lead back to the last server.
+// ExpectAnother returns a context for reaching a different server behind the same address. Normally the client dials again if a
+// server cannot resume the last TLS session. A round-robin load balancer could then lead back to the previous server. With this
+// context, the client keeps the first connection.
 func ExpectAnother(ctx context.Context) context.Context {
 	return context.WithValue(ctx, anyServerKey{}, true)
 }
 
-// RefuseReplaced keeps clients with these credentials from calling an agent whose certificate is from before its node was replaced, also over
-// a connection that is open already. The function returns that time, or zero for a node that was never replaced. C may be nil.
+// RefuseReplaced stops clients from calling an agent whose certificate predates the replacement of its node, even over an existing
+// connection. The callback returns when a node was replaced, or the zero time if it never was. The receiver may be nil.
 func (c *Credentials) RefuseReplaced(replaced func(cluster, node string) time.Time) {
 	if c != nil {
 		c.replaced.Store(&replaced)
@@ -86,22 +88,22 @@ func (c *Credentials) RefuseReplaced(replaced func(cluster, node string) time.Ti
 
 const anyController = "*"
 
-// peerTransport sends requests to peers, each over a connection that was proven for whom the request is for. With Optional in its
-// credentials a server without TLS is one of an URL that begins with http://; else every server needs TLS, whatever its URL.
+// peerTransport sends each request over a connection whose server has authenticated as the expected peer. It requires TLS
+// regardless of the URL's scheme. Only if TLS is optional may an http:// URL fall back to a plain connection.
 type peerTransport struct {
 	credentials *Credentials
 	http        keeping
 	dial        func(ctx context.Context, network, address string) (net.Conn, error)
-	timeout     time.Duration // of a handshake; 0: none
+	timeout     time.Duration // the handshake timeout; 0 means no limit
 }
 
-// target is where a request goes. Connections are kept by all of it.
+// target is the destination of a request. All its fields are part of the connection pool's key.
 type target struct {
 	address  string
 	expected Peer
 	material *material
-	plain    bool      // if there is no TLS
-	replaced time.Time // when the expected node was, if ever
+	plain    bool      // fall back to a plain connection if the server has no TLS
+	replaced time.Time // when the expected node was replaced; zero if it never was
 }
 
 func (t *target) String() string {
@@ -110,7 +112,7 @@ func (t *target) String() string {
 
 type targetKey struct{}
 
-// RoundTrip has the connection kept under a name that stands for the target, and not under its address alone.
+// RoundTrip encodes the whole target in the URL's host, so that net/http pools connections by target rather than by address.
 func (t *peerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	expected, ok := r.Context().Value(expectedKey{}).(Peer)
 	if !ok {
@@ -124,7 +126,7 @@ func (t *peerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	sent := r.WithContext(context.WithValue(r.Context(), targetKey{}, to))
 	sent.Host = cmp.Or(r.Host, r.URL.Host)
 	url := *r.URL
-	url.Scheme = "http" // to the library: dialPeer adds TLS
+	url.Scheme = "http" // net/http sees a plain connection, because dialPeer adds TLS
 	url.Host = fmt.Sprintf("%d/%t/%d/%s", to.material.generation, to.plain, to.replaced.UnixMilli(), to)
 	sent.URL = &url
 	response, err := t.http.RoundTrip(sent)
@@ -134,7 +136,7 @@ func (t *peerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// CloseIdleConnections is for http.Client.
+// CloseIdleConnections is called by http.Client.
 func (t *peerTransport) CloseIdleConnections() { t.http.CloseIdleConnections() }
 
 // addressOf is the host and port of a request's URL.
@@ -175,8 +177,9 @@ func (t *peerTransport) dialPeer(ctx context.Context, network, _ string) (net.Co
 // errNotResumed means that a server did not resume the last session, or refused the cheapest key exchange.
 var errNotResumed = errors.New("the server does not resume the session")
 
-// secure makes a connection one with TLS, or closes it. If it only resumes a session, both sides exchange keys by the cheapest method that
-// nearly all servers allow: the session's secret, which is part of the new one, comes from an exchange that quantum computers cannot break.
+// secure performs the TLS handshake on conn, and closes conn if that fails. To resume a session, it uses P-256, the cheapest key
+// exchange that nearly all servers allow. This is still quantum-safe, because the new keys also depend on the secret from the
+// session's post-quantum key exchange.
 func (t *peerTransport) secure(ctx context.Context, conn net.Conn, to *target, resume bool) (*tls.Conn, error) {
 	config := to.config()
 	if resume {
@@ -199,8 +202,8 @@ func (t *peerTransport) secure(ctx context.Context, conn net.Conn, to *target, r
 	return secured, nil
 }
 
-// provenConn is a connection to a peer, which is closed when the certificate expires by which the peer was proven: a request on it then
-// fails, and the next one needs another proof.
+// provenConn is a connection that closes when the peer's certificate expires. A request in flight then fails, and the next request
+// authenticates the peer again.
 type provenConn struct {
 	net.Conn
 	expiry *time.Timer
@@ -210,7 +213,7 @@ func closeAt(conn net.Conn, end time.Time) *provenConn {
 	return &provenConn{conn, time.AfterFunc(time.Until(end), func() { _ = conn.Close() })}
 }
 
-// NetConn is the connection under it, as of a tls.Conn.
+// NetConn returns the underlying connection.
 func (c *provenConn) NetConn() net.Conn { return c.Conn }
 
 // Close implements net.Conn.
@@ -219,13 +222,14 @@ func (c *provenConn) Close() error {
 	return c.Conn.Close()
 }
 
-// isPlain reports whether a handshake failed as it does with a server that does not know TLS.
+// isPlain reports whether a handshake error suggests that the server does not speak TLS.
 func isPlain(err error) bool {
 	return errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// config is that of one connection. Its other side is proven by who it is, not by a host name, and again when a session is resumed.
+// config returns the TLS configuration for one connection. It verifies the server by its peer identity instead of its host name,
+// also on resumed sessions.
 func (t *target) config() *tls.Config {
 	m, peer := t.material, t.expected
 	peer.Installation = m.self.Installation
@@ -249,7 +253,7 @@ func (t *target) config() *tls.Config {
 	}
 }
 
-// sessionsOf are those with one target.
+// sessionsOf is a view of the session cache for one target.
 type sessionsOf struct {
 	cache tls.ClientSessionCache
 	key   string

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// TLSError is why there is no connection with TLS, in plain words.
+// TLSError explains a failed TLS connection in plain words.
 type TLSError struct {
 	text  string
 	cause error
@@ -21,7 +21,7 @@ type TLSError struct {
 func (e *TLSError) Error() string { return e.text }
 func (e *TLSError) Unwrap() error { return e.cause }
 
-// explaining answers with a TLSError if the cause is one.
+// explaining is a transport that converts TLS failures to *TLSError.
 type explaining struct{ http.RoundTripper }
 
 func (e explaining) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -29,7 +29,7 @@ func (e explaining) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, explain(err)
 }
 
-// CloseIdleConnections is for http.Client.
+// CloseIdleConnections is called by http.Client.
 func (e explaining) CloseIdleConnections() {
 	if closer, ok := e.RoundTripper.(interface{ CloseIdleConnections() }); ok {
 		closer.CloseIdleConnections()
@@ -63,7 +63,7 @@ func explain(err error) error {
 	return &TLSError{text: text, cause: err}
 }
 
-// refusal is what the other side reported when it ended the connection with TLS; nil if it did not.
+// refusal returns the TLS alert that the peer sent, or nil if err is not such an alert.
 func refusal(err error) error {
 	var remote *net.OpError
 	if errors.As(err, &remote) && remote.Op == "remote error" {

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Server is the configuration of a server. A client that shows a certificate has to have one that the roots vouch for.
+// Server returns a server's TLS configuration. Client certificates are optional, but are verified against the roots if presented.
 func (c *Credentials) Server(minVersion uint16) *tls.Config {
-	// The session tickets of all connections are made with the keys of this configuration, which changes them each day.
+	// The outer configuration holds the session ticket keys for all connections, and rotates them daily.
 	return &tls.Config{MinVersion: minVersion, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		now := c.current.Load()
 		return &tls.Config{
@@ -21,7 +21,7 @@ func (c *Credentials) Server(minVersion uint16) *tls.Config {
 	}}
 }
 
-// listen accepts connections with TLS on listener, and with Optional also those without.
+// listen wraps listener with TLS. If TLS is optional, the result also accepts plain connections.
 func (c *Credentials) listen(listener net.Listener, minVersion uint16) net.Listener {
 	if c.files.Optional {
 		return &eitherListener{Listener: listener, config: c.Server(minVersion)}
@@ -46,11 +46,11 @@ func (l *eitherListener) Accept() (net.Conn, error) {
 type eitherConn struct {
 	net.Conn
 	config  *tls.Config
-	decided bool // by the first read, before which nothing is written
+	decided bool // set by the first read; nothing is written before that read
 	secured *tls.Conn
 }
 
-// recordHandshake is the first byte of a connection with TLS (RFC 8446, 5.1). No method of HTTP begins with it.
+// recordHandshake is the first byte of a TLS connection (RFC 8446, 5.1). No HTTP method begins with this byte.
 const recordHandshake = 0x16
 
 func (c *eitherConn) Read(p []byte) (int, error) {
@@ -81,10 +81,10 @@ func (c *eitherConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// NetConn is the connection that was accepted, as of a tls.Conn.
+// NetConn returns the underlying connection.
 func (c *eitherConn) NetConn() net.Conn { return c.Conn }
 
-// ConnectionState is that of a tls.Conn.
+// ConnectionState returns the TLS state, or the zero value for a plain connection.
 func (c *eitherConn) ConnectionState() tls.ConnectionState {
 	if c.secured != nil {
 		return c.secured.ConnectionState()
@@ -92,7 +92,7 @@ func (c *eitherConn) ConnectionState() tls.ConnectionState {
 	return tls.ConnectionState{}
 }
 
-// replayedConn is read from its first byte, which has been read before.
+// replayedConn returns the bytes that were already read from a connection, before it reads more.
 type replayedConn struct {
 	net.Conn
 	first []byte
@@ -107,13 +107,13 @@ func (c *replayedConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// clientConn is what is known of the other side of a server's connection.
+// clientConn is an accepted connection, with the cached result of authenticating its client.
 type clientConn struct {
 	net.Conn
-	against *material // by which it was judged
+	against *material // the TLS material that the client was verified against
 	peer    Peer
-	err     error     // why the certificate proves no peer
-	until   time.Time // the certificate is valid; zero: there is none
+	err     error     // why the verification failed
+	until   time.Time // when the client's certificate expires; zero if it has none
 }
 
 type clientConnKey struct{}
@@ -122,15 +122,15 @@ func withClientConn(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, clientConnKey{}, &clientConn{Conn: conn})
 }
 
-// withPeer adds the peer of a request's connection, if it is still one by what the files have now. If it no longer is, the
-// connection is closed after the answer: the client has to prove itself again.
+// withPeer adds the authenticated peer to a request's context, if its certificate is still valid under the current TLS files. If it
+// is not, the connection is closed after the response, so that the client must authenticate again.
 func (c *Credentials) withPeer(ctx context.Context, w http.ResponseWriter) context.Context {
 	conn, ok := ctx.Value(clientConnKey{}).(*clientConn)
 	if !ok {
 		return ctx
 	}
 	if now := c.current.Load(); conn.against != now {
-		conn.judge(now)
+		conn.authenticate(now)
 		if conn.err != nil {
 			c.log.Warn("the certificate of a client proves no peer", "address", conn.RemoteAddr().String(), "error", conn.err)
 		}
@@ -145,7 +145,7 @@ func (c *Credentials) withPeer(ctx context.Context, w http.ResponseWriter) conte
 	return ctx
 }
 
-func (c *clientConn) judge(now *material) {
+func (c *clientConn) authenticate(now *material) {
 	c.against = now
 	if chain := c.certificates(); len(chain) > 0 {
 		c.until = chain[0].NotAfter
@@ -153,7 +153,7 @@ func (c *clientConn) judge(now *material) {
 	}
 }
 
-// certificates are those that the client showed.
+// certificates returns the chain that the client presented.
 func (c *clientConn) certificates() []*x509.Certificate {
 	secured, ok := c.Conn.(interface{ ConnectionState() tls.ConnectionState })
 	if !ok {

@@ -41,7 +41,7 @@ func listen(t testing.TB, config transport.ServerConfig) string {
 	return address
 }
 
-// listenAt is listen at an address, until stop is called.
+// listenAt serves at the given address until stop is called.
 func listenAt(t testing.TB, address string, config transport.ServerConfig) (_ string, stop func()) {
 	t.Helper()
 	listener, err := net.Listen("tcp", address)
@@ -129,7 +129,7 @@ func TestARequestReachesOnlyThePeerThatItIsFor(t *testing.T) {
 	} {
 		address := listen(t, transport.ServerConfig{TLS: c.server})
 		client := clientOf(t, transport.ClientConfig{TLS: core})
-		for _, scheme := range []string{"https://", "http://"} { // TLS does not depend on what somebody wrote
+		for _, scheme := range []string{"https://", "http://"} { // TLS does not depend on the URL's scheme
 			if got := ask(c.expect(t.Context()), client, scheme+address); !strings.Contains(got, c.want) {
 				t.Errorf("%s at %s: %q, want %q", name, scheme, got, c.want)
 			}
@@ -232,7 +232,7 @@ func TestSessionsResume(t *testing.T) {
 	}
 }
 
-// TestOnlyAResumedSessionGetsItsKeysByTheCheapMethod: without the secret of an earlier session, that one would not withstand quantum computers.
+// TestOnlyAResumedSessionGetsItsKeysByTheCheapMethod exists because P-256 is not quantum-safe without the secret of an earlier session.
 func TestOnlyAResumedSessionGetsItsKeysByTheCheapMethod(t *testing.T) {
 	prod := transporttest.NewAuthority(t, "prod")
 	config := transport.ServerConfig{TLS: prod.Credentials(t, prod.Node("orders", "redis-1")), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -283,7 +283,7 @@ func TestAnOptionalServerTakesBothAndAnOptionalClientFindsOut(t *testing.T) {
 	clients := map[string]*transport.Credentials{"none": nil, "optional": optional(core), "needed": prod.Credentials(t, core)}
 	for server, c := range map[string]struct {
 		tls  *transport.Credentials
-		want map[string]string // by the client's TLS, for http:// and, after a bar, https://
+		want map[string]string // keyed by the client's TLS mode; the results for http:// and https://, separated by a bar
 	}{
 		"none":     {nil, map[string]string{"none": "nobody|the server does not speak TLS", "optional": "nobody|does not speak TLS", "needed": "does not speak TLS|does not speak TLS"}},
 		"optional": {optional(node), map[string]string{"none": "nobody|not signed", "optional": "/controller/core-1|/controller/core-1", "needed": "/controller/core-1|/controller/core-1"}},

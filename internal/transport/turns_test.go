@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-// TestABusyServerCompletesBegunHandshakesAndThenTakesTheNewest: the clients of the oldest connections have probably given up.
+// A busy server prefers new connections, because the clients of the oldest connections have probably timed out.
 func TestABusyServerCompletesBegunHandshakesAndThenTakesTheNewest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &handshakes{free: 1}

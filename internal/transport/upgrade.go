@@ -15,11 +15,11 @@ import (
 	"time"
 )
 
-// The protocols to which a connection to a replica can change, besides that of a registration.
+// The protocols that a connection to a replica can be upgraded to. The protocol for registrations is defined elsewhere.
 const (
 	// ProtocolAgent is the tunnel of an agent without a port.
 	ProtocolAgent = "replicante-agent"
-	// ProtocolSecond is a second connection of such an agent, for one answer that may be long.
+	// ProtocolSecond is an extra connection from an agent without a port. It carries one response, which may be long.
 	ProtocolSecond = "replicante-agent-second"
 	// ProtocolLink is a link between two replicas.
 	ProtocolLink = "replicante-link"
@@ -28,22 +28,22 @@ const (
 // ErrBadUpgrade means that a request for an upgrade is not valid.
 var ErrBadUpgrade = errors.New("the upgrade is not valid")
 
-// ServeUpgraded serves a connection until that ends, or ctx does. It closes conn.
+// ServeUpgraded serves conn until the connection or ctx ends. It closes conn.
 type ServeUpgraded func(ctx context.Context, conn *Upgraded) error
 
-// ErrNoUpgrade means that the connection of a request cannot change to another protocol. The request is still to be answered.
+// ErrNoUpgrade means that a request's connection cannot be upgraded. The handler must still write a response.
 var ErrNoUpgrade = errors.New("this connection cannot be upgraded")
 
 type upgradesKey struct{}
 
-// upgrades are the connections of a Server that are no longer HTTP.
+// upgrades tracks the upgraded connections of a Server.
 type upgrades struct {
-	start   func(serve func(context.Context)) // what serves one
+	start   func(serve func(context.Context)) // starts the goroutine that serves a connection
 	running sync.WaitGroup
 }
 
-// withUpgrades lets requests whose contexts are of the one that it returns be upgraded. end ends the connections' contexts and waits for what
-// serves them.
+// withUpgrades returns a base context whose requests can be upgraded. The function end cancels all upgraded connections, and waits
+// for their goroutines.
 func withUpgrades(ctx context.Context) (_ context.Context, end func()) {
 	serving, cancel := context.WithCancel(ctx)
 	u := &upgrades{}
@@ -54,16 +54,19 @@ func withUpgrades(ctx context.Context) (_ context.Context, end func()) {
 	}
 }
 
-// Upgrade changes the connection of a request of a Server to another protocol. The handler is to return then, so that nothing of the request
-// takes memory for as long as the connection lasts. serve has to close it, and to read from received, which begins with what the client has
-// sent already. Its context ends when the Server stops, which waits for serve. The connection no longer counts against MaxConnections:
-// the caller bounds how many it upgrades.
+// Upgrade switches a request's connection to another protocol, and calls serve in a new goroutine. The handler should then return,
+// so that the request's memory is freed.
+//
+// serve must close conn. It must read from received, which starts with any data that was already buffered. When the Server stops,
+// it cancels the context of serve and waits for it to return.
+//
+// Upgraded connections do not count against MaxConnections, so the caller must limit their number.
 func Upgrade(w http.ResponseWriter, r *http.Request, protocol string, serve func(ctx context.Context, conn net.Conn, received io.Reader)) error {
 	u, ok := r.Context().Value(upgradesKey{}).(*upgrades)
 	if !ok || r.Context().Err() != nil {
 		return ErrNoUpgrade
 	}
-	u.running.Add(1) // before Hijack: a Server that stops waits for a request only until then
+	u.running.Add(1) // must precede Hijack, because Shutdown does not wait for hijacked connections
 	defer u.running.Done()
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
@@ -79,18 +82,18 @@ func Upgrade(w http.ResponseWriter, r *http.Request, protocol string, serve func
 	_ = conn.SetDeadline(time.Time{})
 	if err != nil {
 		_ = conn.Close()
-		return nil // nobody is there to be answered
+		return nil // the client is gone, so no response is needed
 	}
 	client, _ := r.Context().Value(clientConnKey{}).(*clientConn)
 	server := r.Context().Value(http.ServerContextKey).(*http.Server)
 	u.start(func(ctx context.Context) {
 		defer func() {
-			if panicked := recover(); panicked != nil { // it ends the connection and not the program, as one in a handler
+			if panicked := recover(); panicked != nil { // as in an HTTP handler, a panic ends only the connection
 				_ = conn.Close()
 				server.ErrorLog.Printf("a panic served %s: %v\n%s", conn.RemoteAddr(), panicked, debug.Stack())
 			}
 		}()
-		if client != nil && !client.until.IsZero() { // then the client has to prove itself again
+		if client != nil && !client.until.IsZero() { // the client must authenticate again when its certificate expires
 			defer time.AfterFunc(time.Until(client.until), func() { _ = conn.Close() }).Stop()
 		}
 		serve(ctx, conn, received)
@@ -98,7 +101,7 @@ func Upgrade(w http.ResponseWriter, r *http.Request, protocol string, serve func
 	return nil
 }
 
-// UpgradeError is the answer of a server that does not change to another protocol.
+// UpgradeError is the response of a server that refused an upgrade.
 type UpgradeError struct {
 	URL    string
 	Status int
@@ -111,7 +114,8 @@ func (e *UpgradeError) Error() string {
 	return fmt.Sprintf("%s answered %d %s: %s", e.URL, e.Status, http.StatusText(e.Status), bytes.TrimSpace(e.Body))
 }
 
-// DialUpgrade connects to url and changes to another protocol. ctx bounds only that. If the server refuses, the error is an *UpgradeError.
+// DialUpgrade connects to url and upgrades to protocol. ctx limits only the setup, not the life of the connection. If the server
+// refuses, the error is an *UpgradeError.
 func DialUpgrade(ctx context.Context, client *http.Client, url, protocol string, header http.Header) (*Upgraded, error) {
 	var used net.Conn
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { used = got.Conn }})

@@ -70,7 +70,7 @@ func TestOnlyAServerUpgradesConnections(t *testing.T) {
 	}
 }
 
-// slowUpgrade has the server asked to stop between the moment when it gives a connection away and that when the connection is served.
+// slowUpgrade stops the server after a connection is hijacked, but before the connection is served.
 type slowUpgrade struct {
 	http.ResponseWriter
 	between func()

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// number is set by the linker of a release: -X github.com/replicante-io/playbooks/internal/version.number=1.2.3
+// number is set at link time in a release build: -X github.com/replicante-io/playbooks/internal/version.number=1.2.3
 var number string
 
-// Text returns the version of a release, otherwise what the Go toolchain recorded for the build.
+// Text returns the release version. In other builds, it returns the module version that the Go toolchain recorded.
 func Text() string {
 	if number != "" {
 		return number

@@ -20,8 +20,8 @@ const (
 	MaxDepth = 64
 )
 
-// check reports what is wrong with a document whatever it is about, and whether it may be walked: a document that loops,
-// or that is too large with its aliases expanded, may not.
+// check runs the checks that apply to all documents, and reports whether the document is safe to walk. It is not safe if its
+// aliases form a cycle or expand to too much data.
 func (r *Reader) check(root *yaml.Node) bool {
 	c := &treeCheck{Reader: r, sizes: map[*yaml.Node]treeSize{}}
 	size := c.visit(root, 0)
@@ -41,7 +41,7 @@ type treeSize struct{ nodes, bytes, height int }
 
 type treeCheck struct {
 	*Reader
-	sizes  map[*yaml.Node]treeSize // of the nodes visited so far; those being visited have 0 nodes
+	sizes  map[*yaml.Node]treeSize // sizes of the visited nodes; zero while a visit is in progress
 	failed bool
 }
 
@@ -50,7 +50,7 @@ func (c *treeCheck) fail(n *yaml.Node, code, format string, args ...any) {
 	c.Add(Value{node: n}, code, format, args...)
 }
 
-// visit checks n and everything in it. Depth is how many lists and mappings n is nested in.
+// visit checks n and its descendants. depth is the nesting level of n.
 func (c *treeCheck) visit(n *yaml.Node, depth int) treeSize {
 	size := treeSize{nodes: 1, bytes: len(n.Value)}
 	if c.failed {
@@ -98,7 +98,7 @@ func (c *treeCheck) tooDeep(n *yaml.Node) {
 	c.fail(n, CodeTooLarge, "lists and mappings are nested more than %d levels deep here", MaxDepth)
 }
 
-// alias checks an alias without visiting again what it refers to.
+// alias checks an alias, using the cached size of its target.
 func (c *treeCheck) alias(n *yaml.Node, depth int) treeSize {
 	known, visited := c.sizes[n.Alias]
 	switch {
@@ -112,7 +112,7 @@ func (c *treeCheck) alias(n *yaml.Node, depth int) treeSize {
 	return known
 }
 
-// keys checks the keys of a mapping: strings, each only once.
+// keys checks that the keys of a mapping are unique strings.
 func (c *treeCheck) keys(n *yaml.Node) {
 	seen := map[string]*yaml.Node{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -150,7 +150,7 @@ const (
 	largeInteger    = "%s is too large for an integer (64 bits); quote it if it is a string"
 )
 
-// number reports numbers that YAML parsers do not agree about, and those that JSON cannot hold.
+// number reports numbers that YAML parsers interpret differently, and numbers that JSON cannot represent.
 func (c *treeCheck) number(n *yaml.Node) {
 	switch n.Tag {
 	case tagInt:
@@ -175,11 +175,11 @@ func (c *treeCheck) number(n *yaml.Node) {
 var (
 	oldBool        = regexp.MustCompile(`(?i)^(y|n|yes|no|on|off)$`)    // booleans in YAML 1.1
 	oldSexagesimal = regexp.MustCompile(`^[-+]?[0-9]+(:[0-5]?[0-9])+$`) // numbers in YAML 1.1
-	trailingZero   = regexp.MustCompile(`^[-+]?[0-9]*\.[0-9]+0$`)       // 7.10 is a version more often than 7.1
+	trailingZero   = regexp.MustCompile(`^[-+]?[0-9]*\.[0-9]+0$`)       // 7.10 is more likely a version than the number 7.1
 )
 
-// CheckUntyped reports the scalars in v that YAML parsers do not agree about, or that lose digits, what CheckText reports, and keys and items
-// without a value. It is for values whose types are not known otherwise.
+// CheckUntyped validates a value that has no declared type. It reports scalars that YAML parsers interpret differently, numbers
+// that would lose digits, and keys or items without a value. It also runs CheckText on every string.
 func (r *Reader) CheckUntyped(v Value) {
 	r.CheckText(v)
 	switch {
@@ -200,18 +200,20 @@ func (r *Reader) CheckUntyped(v Value) {
 	}
 }
 
-// checkWritten reports a value that is null because nothing is written where it should be.
+// checkWritten reports a value that was left blank, as opposed to an explicit null.
 func (r *Reader) checkWritten(place, v Value) {
 	if r.text != nil && v.isNull() && v.Text() == "" && !r.Reported(v) && !r.Reported(place) {
 		r.newer().Add(place, CodeMissing, `has no value; give one ("" is an empty text, null is none), or remove it`)
 	}
 }
 
-// plain reports whether v is text without quotes that was not reported yet.
+// plain reports whether v is unquoted and has no reported problem yet.
 func (r *Reader) plain(v Value) bool { return v.node.Style == 0 && r.text != nil && !r.Reported(v) }
 
-// checkAmbiguous reports a string without quotes that some YAML parsers read as something else, and returns whether it is clear. The hint says what
-// else may be written than a string; without one a string is wanted, and a single letter is clear: only the text of YAML 1.1 says otherwise.
+// checkAmbiguous reports an unquoted string that some YAML parsers read as another type. It returns true if v has no problem.
+//
+// hint suggests an alternative to quoting. An empty hint means that a string is expected. In that case "y" and "n" are accepted,
+// because they are booleans only in the YAML 1.1 specification, not in practice.
 func (r *Reader) checkAmbiguous(v Value, hint string) bool {
 	if !r.plain(v) {
 		return !r.Reported(v)
@@ -239,8 +241,8 @@ func (r *Reader) checkUntypedNumber(v Value) {
 // numberLike matches what some YAML parser could read as a number, a date or a time.
 var numberLike = regexp.MustCompile(`^[-+.]*[0-9][0-9a-fA-FxXoObTZ_.:+-]*$`)
 
-// NeedsQuotes reports whether a string has to be quoted in YAML because parsers disagree about it, or read something else. Other
-// reasons for quotes, such as characters with a meaning, are not considered.
+// NeedsQuotes reports whether some YAML parser would read the unquoted text as a type other than string. It ignores other reasons
+// for quoting, such as special characters.
 func NeedsQuotes(text string) bool {
 	switch strings.ToLower(text) {
 	case "", "~", "null", "true", "false", "=", "<<", ".inf", "-.inf", "+.inf", ".nan":

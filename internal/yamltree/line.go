@@ -11,11 +11,12 @@ import (
 
 const byteOrderMark = '\ufeff'
 
-// maxUTF16 is how many bytes of UTF-16 are decoded. A longer text may have been cut by its reader, and must not shrink to a length that is accepted.
+// maxUTF16 is the size of the longest UTF-16 text that is decoded. A longer text may have been truncated by the caller, and
+// decoding could shrink it enough to pass the caller's size check.
 const maxUTF16 = 32 << 10
 
-// Trim removes what editors, shells and other systems leave around a value: a byte-order mark, line ends and spaces. If the mark is that of
-// UTF-16, which Windows PowerShell writes, it decodes the value.
+// Trim removes byte-order marks and whitespace around a value. If the value has a UTF-16 byte-order mark, as Windows PowerShell
+// writes, Trim decodes it first.
 func Trim(text string) string {
 	return strings.TrimFunc(fromUTF16(text), func(r rune) bool { return r == byteOrderMark || unicode.IsSpace(r) })
 }
@@ -43,8 +44,8 @@ func fromUTF16(text string) string {
 	return text
 }
 
-// TrimVariable is Trim for the value of an environment variable. It refuses quotes around it: a shell removes them, but the file of variables
-// of a container keeps them. The error does not repeat the value, which may be secret.
+// TrimVariable trims the value of an environment variable, and rejects a value in quotes. A shell removes such quotes, but a
+// container's env file keeps them. The error does not include the value, which may be secret.
 func TrimVariable(text string) (string, error) {
 	text = Trim(text)
 	if last := len(text) - 1; last > 0 && text[0] == text[last] && (text[0] == '"' || text[0] == '\'') {
@@ -53,8 +54,8 @@ func TrimVariable(text string) (string, error) {
 	return text, nil
 }
 
-// Line reads a value that is one line, such as a token, a URL or a name, wherever it comes from. It is TrimVariable, and refuses characters that
-// such a value cannot have. The error does not repeat the value.
+// Line trims and validates a single-line value, such as a token, a URL or a name. It rejects surrounding quotes, line breaks and
+// control characters. The error does not include the value.
 func Line(text string) (string, error) {
 	line, err := TrimVariable(text)
 	switch {
@@ -68,8 +69,8 @@ func Line(text string) (string, error) {
 	return line, nil
 }
 
-// CheckVisible refuses a value of a variable or a flag with a character that looks like a space or like nothing, and one in typographic quotes, which
-// no shell removes. The error does not repeat the value.
+// CheckVisible validates the value of an environment variable or a flag. It rejects invisible characters and unusual spaces. It
+// also rejects surrounding typographic quotes, which shells do not remove. The error does not include the value.
 func CheckVisible(text string) error {
 	if at, _ := Invisible(text); at >= 0 {
 		return fmt.Errorf("character %d is a %s: replace it with a space, or remove it", at+1, nameInvisible([]rune(text)[at]))

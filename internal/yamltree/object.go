@@ -13,14 +13,14 @@ import (
 type Object struct {
 	reader  *Reader
 	mapping Value
-	names   []string // of the keys as written, without those that the checks refused
+	names   []string // the keys in source order, except invalid keys
 	keys    map[string]*yaml.Node
 	values  map[string]*yaml.Node
 	asked   []string
-	ignored string // the prefix of keys that anybody may use
+	ignored string // End accepts all keys with this prefix
 }
 
-// Object starts to read a mapping. If v is not a mapping, that is reported, the object is empty and ok is false.
+// Object starts reading a mapping. If v is not a mapping, it reports a problem and returns an empty object and false.
 func (r *Reader) Object(v Value) (o *Object, ok bool) {
 	o = &Object{reader: r, mapping: v, keys: map[string]*yaml.Node{}, values: map[string]*yaml.Node{}}
 	if !v.IsMapping() {
@@ -39,10 +39,10 @@ func (r *Reader) Object(v Value) (o *Object, ok bool) {
 	return o, true
 }
 
-// Keys are the names of the keys that are given, in their order.
+// Keys returns the mapping's keys in source order.
 func (o *Object) Keys() []string { return o.names }
 
-// Get is the value of a key, which may be not given. A key without a value is reported, and is not given.
+// Get returns the value of an optional key. If the value is null, Get reports a problem and treats the key as missing.
 func (o *Object) Get(key string) Value {
 	o.Expect(key)
 	value := o.Untyped(key)
@@ -53,10 +53,10 @@ func (o *Object) Get(key string) Value {
 	return value
 }
 
-// Untyped is the value of a key that may be anything, including null.
+// Untyped returns the value of a key without any checks. The value may be null.
 func (o *Object) Untyped(key string) Value { return Value{o.values[key], join(o.mapping.path, key)} }
 
-// Need is Get for a required key. The hint says what to write.
+// Need returns the value of a required key. If the key is missing, it reports a problem that includes hint.
 func (o *Object) Need(key, hint string) Value {
 	if o.values[key] == nil && o.mapping.IsMapping() {
 		o.reader.Add(o.Key(key), CodeMissing, "is missing; %s", hint)
@@ -64,7 +64,7 @@ func (o *Object) Need(key, hint string) Value {
 	return o.Get(key)
 }
 
-// Key is the place of a key, or of the mapping if the key is not given, with the path of the key.
+// Key returns the position and path of a key. If the key is missing, it uses the position of the mapping.
 func (o *Object) Key(name string) Value {
 	place := o.keys[name]
 	if place == nil {
@@ -73,7 +73,7 @@ func (o *Object) Key(name string) Value {
 	return Value{place, join(o.mapping.path, name)}
 }
 
-// Expect has End accept these keys, even if they are not read. Its message names them in the order in which they are expected.
+// Expect makes End accept these keys even if they are never read. End's error message lists the keys in this order.
 func (o *Object) Expect(keys ...string) {
 	for _, key := range keys {
 		if !slices.Contains(o.asked, key) {
@@ -82,8 +82,8 @@ func (o *Object) Expect(keys ...string) {
 	}
 }
 
-// TrueAsText has a key that is the boolean true count as the text "true". The checks have refused it; that is taken back. Tools that read YAML 1.1,
-// where on is a boolean, write such keys.
+// TrueAsText accepts the boolean key true as the string "true", and withdraws the problem that was reported for it. YAML 1.1 tools
+// produce this key when they rewrite a key named "on".
 func (o *Object) TrueAsText() {
 	if !o.mapping.IsMapping() || o.values["true"] != nil {
 		return
@@ -101,11 +101,11 @@ func (o *Object) TrueAsText() {
 	}
 }
 
-// Ignore has End accept keys that begin with the prefix.
+// Ignore makes End accept all keys that begin with prefix.
 func (o *Object) Ignore(prefix string) { o.ignored = prefix }
 
-// End reports the keys that were neither expected nor read. The hint of a key, if it is not "", ends the message instead of the names that
-// are known; hint may be nil.
+// End reports the keys that were neither expected nor read. The message suggests known keys, unless hint returns better advice for
+// the key. hint may be nil.
 func (o *Object) End(hint func(key string) string) {
 	for _, key := range o.names {
 		if slices.Contains(o.asked, key) || o.ignored != "" && strings.HasPrefix(key, o.ignored) {

@@ -15,9 +15,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Parse reads the documents of a YAML or JSON text of at most limit bytes. It returns the roots of those that may be
-// walked: neither empty documents nor those that the checks refuse as a whole. What is wrong is in the reader's
-// problems. The file name is only used in messages.
+// Parse parses a YAML or JSON text of at most limit bytes, and returns the roots of its documents. It skips documents that are
+// empty or unsafe to walk. Problems are collected in the returned Reader. The file name is used only in messages.
 func Parse(file string, data []byte, limit int) (*Reader, []Value) {
 	r := &Reader{file: file}
 	content, problem := decode(data, limit)
@@ -41,8 +40,8 @@ func Parse(file string, data []byte, limit int) (*Reader, []Value) {
 	return r, walkable
 }
 
-// Load makes the tree that Parse would make of a value written as YAML. The root is not given if the checks refuse it.
-// The problems of its reader have no line and no column.
+// Load builds a tree from a Go value, as if it had been parsed from YAML. If the tree is unsafe to walk, Load returns the zero
+// Value. The Reader's problems have no lines or columns.
 func Load(value any) (*Reader, Value, error) {
 	normal, err := record.Normalize(value)
 	if err != nil {
@@ -113,7 +112,7 @@ func (t *text) documents() ([]*yaml.Node, *record.Problem) {
 	return roots, t.syntaxError(failure)
 }
 
-// syntaxError is the problem for an error of the YAML parser.
+// syntaxError converts an error from the YAML parser to a problem with a position and a hint.
 func (t *text) syntaxError(failure string) *record.Problem {
 	line := t.firstBad(failure)
 	content := t.line(line)
@@ -128,9 +127,9 @@ func (t *text) syntaxError(failure string) *record.Problem {
 	} else if tab := strings.IndexByte(indent, '\t'); tab >= 0 {
 		problem.Message = "YAML cannot be indented with tabs; use spaces"
 		problem.Column = utf8.RuneCountInString(content[:tab]) + 1
-	} else if at, column, hint := t.slip(line); hint != "" {
+	} else if at, column, hint := t.mistake(line); hint != "" {
 		problem.Line, problem.Column, problem.Message = at, column, hint+" (not valid YAML: "+failure+")"
-	} else if at := anchorSlip.FindStringIndex(unquoted(content)); strings.HasPrefix(failure, anchorFailure) && at != nil {
+	} else if at := anchorMistake.FindStringIndex(unquoted(content)); strings.HasPrefix(failure, anchorFailure) && at != nil {
 		problem.Column = utf8.RuneCountInString(content[:at[1]-1]) + 1
 		problem.Message = "text that begins with " + content[at[1]-1:at[1]] + " has to be quoted (not valid YAML: " + failure + ")"
 	} else {
@@ -139,11 +138,11 @@ func (t *text) syntaxError(failure string) *record.Problem {
 	return problem
 }
 
-// linePrefix is how yaml.v3 reports the line. The number cannot be trusted: it may be that of the line before, or of the
-// line where the surrounding list or mapping began.
+// linePrefix matches the line number in an error from yaml.v3. The number is unreliable: it may point to the previous line, or to
+// the start of the enclosing list or mapping.
 var linePrefix = regexp.MustCompile(`^(?:line \d+: )?`)
 
-// scan passes the root of every document to found and returns why it stopped, or "" at the end.
+// scan calls found with the root of each document. It returns the parser's error message, or "" on success.
 func scan(content string, found func(root *yaml.Node)) (failure string) {
 	defer func() {
 		// The parser panics on a few texts with comments in odd places. Such a text must not end the program.
@@ -167,7 +166,8 @@ func scan(content string, found func(root *yaml.Node)) (failure string) {
 	}
 }
 
-// firstBad is the first line with which the text fails this way: the parser reads forward, so later lines do not matter.
+// firstBad finds the line of a syntax error, by searching for the shortest prefix of the text that fails with the same message. The
+// parser only reads forward, so later lines do not matter.
 func (t *text) firstBad(failure string) int {
 	return 1 + sort.Search(len(t.starts)-1, func(i int) bool {
 		return scan(t.content[:t.starts[i+1]], func(*yaml.Node) {}) == failure

@@ -12,7 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
-// String reads a string of at most limit characters that all YAML parsers read as one. If v is not given it is "", without a problem.
+// String reads a string of at most limit characters. It rejects values that some YAML parsers read as another type. If v is
+// missing, it returns "" and reports no problem.
 func (r *Reader) String(v Value, limit int) (s string, ok bool) {
 	if !v.Given() {
 		return "", false
@@ -35,7 +36,7 @@ func (r *Reader) String(v Value, limit int) (s string, ok bool) {
 	return v.Text(), true
 }
 
-// Bool reads true or false. If v is not given it is false, without a problem.
+// Bool reads true or false. If v is missing, it returns false and reports no problem.
 func (r *Reader) Bool(v Value) (b, ok bool) {
 	if !v.Given() {
 		return false, false
@@ -58,7 +59,7 @@ func (r *Reader) Bool(v Value) (b, ok bool) {
 	return false, false
 }
 
-// Int reads an integer from least to most.
+// Int reads an integer in the range [least, most].
 func (r *Reader) Int(v Value, least, most int) (i int, ok bool) {
 	if !v.IsInt() || r.Reported(v) {
 		r.WrongType(v, "an integer")
@@ -72,7 +73,7 @@ func (r *Reader) Int(v Value, least, most int) (i int, ok bool) {
 	return int(number), true
 }
 
-// Duration reads a duration such as 30s. If v is not given it is 0, without a problem.
+// Duration reads a duration such as 30s. If v is missing, it returns 0 and reports no problem.
 func (r *Reader) Duration(v Value) (d time.Duration, ok bool) {
 	if !v.Given() {
 		return 0, false
@@ -102,7 +103,7 @@ func ParseDuration(s string) (time.Duration, error) {
 	return d, nil
 }
 
-// InHours rewrites a duration that has days or weeks, which earlier versions cannot read. It returns any other text as it is.
+// InHours converts days and weeks in a duration to hours, because earlier versions cannot parse them. It returns other text unchanged.
 func InHours(text string) string {
 	if d, err := duration.Parse(text); err == nil && duration.Long.MatchString(text) {
 		return FormatDuration(d)
@@ -110,7 +111,7 @@ func InHours(text string) string {
 	return text
 }
 
-// FormatDuration writes a duration without its parts that are 0: 10m instead of 10m0s.
+// FormatDuration formats a duration without trailing zero units, such as 10m instead of 10m0s.
 func FormatDuration(d time.Duration) string {
 	text := d.String()
 	if strings.HasSuffix(text, "m0s") {
@@ -122,8 +123,8 @@ func FormatDuration(d time.Duration) string {
 	return text
 }
 
-// Choice reads one of a few strings. Anything else is reported and read as the first of them; so is v if it is not given,
-// without a problem.
+// Choice reads one of the given strings, and reports a problem for any other value. If v is invalid or missing, it returns the
+// first choice and false.
 func Choice[T ~string](r *Reader, v Value, choices ...T) (choice T, ok bool) {
 	if !v.Given() {
 		return choices[0], false
@@ -147,8 +148,8 @@ func Choice[T ~string](r *Reader, v Value, choices ...T) (choice T, ok bool) {
 	return T(v.Text()), true
 }
 
-// List passes the items of a list, which must have between 1 and limit of them, to item. If v is not given it has no
-// items, without a problem.
+// List calls item for each element of a list. It reports a problem if the list is empty or longer than limit. If v is missing, it
+// does nothing.
 func (r *Reader) List(v Value, limit int, items string, item func(i int, v Value)) {
 	if !v.Given() {
 		return

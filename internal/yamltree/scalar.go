@@ -7,7 +7,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// scalarReader reads the text of one scalar.
+// scalarReader steps through the source text of a scalar, to map the characters of its value to positions in the file.
 type scalarReader struct {
 	content string
 	at      int
@@ -20,7 +20,7 @@ func (r *scalarReader) rest() string { return r.content[min(r.at, len(r.content)
 
 // begin moves to the first character of the content.
 func (r *scalarReader) begin() bool {
-	for strings.HasPrefix(r.rest(), "&") || strings.HasPrefix(r.rest(), "!") { // anchors and tags come before it
+	for strings.HasPrefix(r.rest(), "&") || strings.HasPrefix(r.rest(), "!") { // skip anchors and tags
 		r.at += len(r.rest()) - len(strings.TrimLeftFunc(r.rest(), func(c rune) bool { return !strings.ContainsRune(" \t\r\n", c) }))
 		r.at += len(r.rest()) - len(strings.TrimLeft(r.rest(), " \t\r\n"))
 	}
@@ -33,7 +33,7 @@ func (r *scalarReader) begin() bool {
 			return false
 		}
 		if header, _, _ := strings.Cut(r.rest()[:end], "#"); strings.ContainsAny(header, "123456789") {
-			return false // an explicit indentation: too rare to follow
+			return false // explicit indentation indicators are too rare to support
 		}
 		r.at += end + 1
 		content := strings.TrimLeft(r.rest(), "\r\n ")
@@ -50,7 +50,7 @@ func (r *scalarReader) skipIndent() {
 	}
 }
 
-// next moves past the text of the value's character c. It returns false if the text is that of another character.
+// next advances past the source text of c, the next character of the value. It returns false if the source does not match c.
 func (r *scalarReader) next(c rune) bool {
 	if r.breaks > 0 {
 		r.breaks--
@@ -88,7 +88,7 @@ func (r *scalarReader) verbatim(c rune) bool {
 	return found == c
 }
 
-// fold moves past line breaks and the blanks around them: one break is a space, and n breaks are n-1 line breaks.
+// fold advances past line breaks and the blanks around them. YAML folds one break into a space, and n breaks into n-1 newlines.
 func (r *scalarReader) fold(c rune) bool {
 	breaks := 0
 	for {

@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// Sources returns the text of each root that Parse has returned, with its comments. A single document has the whole text. Several divide it at the
-// --- before each. A part that is not valid alone, such as one that ends with a directive of the next document, is "".
+// Sources returns the source text, with comments, of each root that Parse returned. A single document gets the whole text.
+// Otherwise the text is split at each "---". A source is empty if it is not valid on its own, for example because it ends with a
+// directive for the next document.
 func (r *Reader) Sources(roots []Value) []string {
 	if len(roots) < 2 {
 		return []string{r.source}[:len(roots)]
 	}
-	written := newText(r.source) // it has the lines of r.text, and also the marks and directives
+	written := newText(r.source) // has the same lines as r.text, but keeps byte order marks and directives
 	sources := make([]string, len(roots))
 	end := len(r.source)
 	for i := len(roots) - 1; i >= 0; i-- {
@@ -40,7 +41,7 @@ func beginsDocument(line string) bool {
 	return found && (rest == "" || rest[0] == ' ' || rest[0] == '\t')
 }
 
-// meansAlone reports whether a text is one document with the value of root.
+// meansAlone reports whether source, parsed on its own, is a single document equal to root.
 func meansAlone(source string, root Value) bool {
 	reader, alone := Parse("", []byte(source), len(source))
 	return len(reader.problems) == 0 && len(alone) == 1 && reflect.DeepEqual(alone[0].Decode(), root.Decode())

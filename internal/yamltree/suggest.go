@@ -20,7 +20,8 @@ func Quote(s string) string {
 	return strconv.Quote(s)
 }
 
-// DidYouMean ends a message about an unknown name: with the known name that was probably meant, or with all known names.
+// DidYouMean returns a hint to append to a message about an unknown name. It suggests the closest known name, or else lists the
+// known names.
 func DidYouMean(name string, known []string) string {
 	if near := spelling.Nearest(name, known); near != "" {
 		return "; did you mean " + near + "?"

@@ -7,7 +7,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// text finds lines and columns in a text. Both count from 1, columns in characters.
+// text maps between byte offsets and positions in a source file. Lines and columns start at 1, and columns count characters.
 type text struct {
 	content string
 	starts  []int // where each line starts, in bytes
@@ -29,7 +29,8 @@ func newText(content string) *text {
 	return t
 }
 
-// lineBreak is the length of the line break that s starts with, or 0. YAML 1.1, which the parser follows, knows five.
+// lineBreak returns the length of the line break at the start of s, or 0. The parser follows YAML 1.1, which has five line break
+// characters.
 func lineBreak(s string) int {
 	switch {
 	case strings.HasPrefix(s, "\r\n"):
@@ -56,7 +57,7 @@ func (t *text) line(number int) string {
 	return strings.TrimRight(t.content[t.starts[number-1]:end], "\r\n\u0085\u2028\u2029")
 }
 
-// place is the line and column of a byte of the text.
+// place returns the line and column of a byte offset.
 func (t *text) place(offset int) (line, column int) {
 	low, high := 0, len(t.starts)
 	for high-low > 1 {
@@ -70,7 +71,7 @@ func (t *text) place(offset int) (line, column int) {
 	return low + 1, utf8.RuneCountInString(t.content[t.starts[low]:offset]) + 1
 }
 
-// reader reads the text of a scalar from its first character on. It is nil if that cannot be found.
+// reader returns a scalarReader positioned at the first character of n, or nil if that character cannot be located.
 func (t *text) reader(n *yaml.Node) *scalarReader {
 	if n.Line < 1 || n.Line > len(t.starts) {
 		return nil
@@ -87,8 +88,8 @@ func (t *text) reader(n *yaml.Node) *scalarReader {
 	return reader
 }
 
-// inside is the place of a character of a scalar's value. It is found by reading the text of the scalar beside the value;
-// if the two differ, it is the place of the scalar.
+// inside returns the position in the file of one character of a scalar's value. It steps through the source and the value together.
+// If they do not match, it returns the position of the scalar.
 func (t *text) inside(n *yaml.Node, character int) (line, column int) {
 	reader := t.reader(n)
 	if reader == nil {

@@ -19,13 +19,13 @@ const (
 	tagMerge  = "!!merge"
 )
 
-// Value is a value in a tree, with its path, such as spec.stages[0].name. One that is not given has only a path.
+// Value is a value in a YAML tree, with its path, such as spec.stages[0].name. A missing value has only a path.
 type Value struct {
 	node *yaml.Node
 	path string
 }
 
-// At is v under another path.
+// At returns v with a different path.
 func (v Value) At(path string) Value { return Value{v.node, path} }
 
 // Path is the path of v.
@@ -62,7 +62,7 @@ func (v Value) isNull() bool { return v.Given() && isNull(v.node) }
 // Text is the text of a scalar.
 func (v Value) Text() string { return v.node.Value }
 
-// Items are the items of a list. Anything else has none.
+// Items returns the items of a list, or nil if v is not a list.
 func (v Value) Items() []Value {
 	if !v.IsList() {
 		return nil
@@ -74,7 +74,7 @@ func (v Value) Items() []Value {
 	return items
 }
 
-// Child is the value of a key, without any checks. Only a mapping has children.
+// Child returns the value of a key without any checks. If v is not a mapping, the result is a missing value.
 func (v Value) Child(key string) Value {
 	child := Value{path: join(v.path, key)}
 	if v.IsMapping() {
@@ -88,7 +88,7 @@ func (v Value) Child(key string) Value {
 	return child
 }
 
-// join is the path of a key of the mapping at path.
+// join appends a key to a path.
 func join(path, key string) string {
 	if path == "" {
 		return key
@@ -96,7 +96,7 @@ func join(path, key string) string {
 	return path + "." + key
 }
 
-// target is n, or what n is an alias of.
+// target resolves n if it is an alias, and returns n otherwise.
 func target(n *yaml.Node) *yaml.Node {
 	for n.Kind == yaml.AliasNode {
 		n = n.Alias
@@ -110,7 +110,7 @@ func isString(n *yaml.Node) bool {
 
 func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == tagNull }
 
-// Decode is v as a value of a record.Document.
+// Decode converts v to the Go types that record.Document uses.
 func (v Value) Decode() any { return decodeNode(v.node) }
 
 func decodeNode(n *yaml.Node) any {
@@ -146,10 +146,10 @@ func decodeNode(n *yaml.Node) any {
 	return n.Value
 }
 
-// Describe names the type of v, and its value if it is short, for a message.
+// Describe describes v for an error message, such as "a list" or "the number 3".
 func (v Value) Describe() string { return describe(v.node) }
 
-// DescribeValue is Describe for a Document's value.
+// DescribeValue describes a value from a record.Document for an error message.
 func DescribeValue(value any) string { return describe(treeOf(value)) }
 
 func describe(n *yaml.Node) string {
@@ -169,7 +169,7 @@ func describe(n *yaml.Node) string {
 	return "the string " + Quote(n.Value)
 }
 
-// treeOf is the tree of a Document's value.
+// treeOf converts a value from a record.Document to a YAML tree.
 func treeOf(value any) *yaml.Node {
 	scalar := func(tag, text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: tag, Value: text} }
 	switch v := value.(type) {

@@ -1,9 +1,10 @@
 // Package yamltree reads YAML and JSON strictly, for playbooks and for configuration files.
 //
-// Parse turns a file into trees of nodes that are safe to walk: aliases cannot loop or expand without bound, keys are
-// unique strings, tags and merge keys are refused, and so are numbers that YAML parsers disagree about. A Reader then
-// reads values of known types out of a tree. It collects everything that is wrong, each problem with its line, its
-// column and what would be right, instead of stopping at the first.
+// Parse turns a file into trees that are safe to walk. Aliases cannot loop or expand without limit, and keys are unique strings.
+// Parse rejects tags, merge keys, and numbers that YAML parsers interpret differently.
+//
+// A Reader then reads typed values from a tree. It does not stop at the first problem, but collects all problems, each with its
+// line, its column and a suggested fix.
 package yamltree
 
 import (
@@ -19,44 +20,44 @@ import (
 
 // Problems in the text of a document.
 //
-// These codes and the following ones are in `problems[].code`.
+// The codes in this section and the following sections appear in `problems[].code`.
 const (
 	CodeYAML       = "yaml"        // The text is not valid YAML, or uses an unsupported feature of YAML.
-	CodeEncoding   = "encoding"    // The text is not UTF-8, or has control or invisible characters. Invisible ones are a warning if already stored.
-	CodeTooLarge   = "too_large"   // Something exceeds a limit.
+	CodeEncoding   = "encoding"    // The text is not UTF-8, or contains control or invisible characters. In a document that is already stored, invisible characters are only a warning.
+	CodeTooLarge   = "too_large"   // The document, or a value in it, exceeds a size limit.
 	CodeUnknownKey = "unknown_key" // The key or name does not exist.
 	CodeWrongType  = "wrong_type"  // A value has the wrong type, such as a list instead of a string.
-	CodeMissing    = "missing"     // Something required is absent, or has no value.
+	CodeMissing    = "missing"     // A required key is missing, or a key has no value.
 	CodeDuplicate  = "duplicate"   // A key or name is given twice.
-	CodeBadName    = "bad_name"    // A name breaks the rules for names.
+	CodeBadName    = "bad_name"    // A name is not valid. The message says what is allowed.
 	CodeBadValue   = "bad_value"   // A value has the right type, but is not allowed.
 )
 
 // maxProblems bounds the problems reported for one file.
 const maxProblems = 500
 
-// Reader reads the values of trees and collects what is wrong with them. A value that is wrong is reported and read as
-// the zero value, so that reading can continue.
+// Reader reads values from YAML trees and collects their problems. For an invalid value, it records a problem and returns the zero
+// value, so that reading can continue.
 type Reader struct {
 	// FullPaths makes messages start with the full path of the value, such as etcd.endpoints, instead of its last part.
 	FullPaths bool
 
-	// Newer gets the problems of rules that earlier versions did not have, where what they accepted has to be read: they are warnings then.
-	// nil: they are problems like others.
+	// Newer, if set, collects the problems that earlier versions did not detect. Callers that must still accept old documents set
+	// it, and treat those problems as warnings. If it is nil, they are ordinary problems.
 	Newer *Reader
 
 	file     string
 	source   string              // as it was written
 	text     *text               // nil for a tree that was not read from text
-	reported map[*yaml.Node]bool // nodes with a problem: their type is not reported again
-	followed int                 // texts that were read beside their values
+	reported map[*yaml.Node]bool // nodes that already have a problem, and get no additional type error
+	followed int                 // the number of strings whose source notVisible has scanned
 	problems record.Problems
 }
 
-// Fresh is a reader of the same text without problems.
+// Fresh returns a new Reader for the same text, with an empty list of problems.
 func (r *Reader) Fresh() *Reader { return &Reader{FullPaths: r.FullPaths, file: r.file, text: r.text} }
 
-// newer is where problems of rules go that earlier versions did not have.
+// newer returns the Reader that collects the problems that earlier versions did not detect.
 func (r *Reader) newer() *Reader {
 	if r.Newer != nil {
 		return r.Newer
@@ -64,10 +65,10 @@ func (r *Reader) newer() *Reader {
 	return r
 }
 
-// Problems are the problems found so far: in the order of the text, each once, bounded in number.
+// Problems returns the problems found so far, in source order, without duplicates, and limited to maxProblems.
 func (r *Reader) Problems() record.Problems {
 	r.problems = Tidy(r.problems)
-	for i := range r.problems { // only now: there may have been very many
+	for i := range r.problems { // add hints only after Tidy has limited the number of problems
 		if p := &r.problems[i]; r.text != nil && !strings.Contains(p.Message, "(U+") {
 			p.Message += r.text.invisibleHint(p.Line)
 		}
@@ -75,7 +76,7 @@ func (r *Reader) Problems() record.Problems {
 	return r.problems
 }
 
-// Problem is a problem at v that is not added to the reader's.
+// Problem returns a problem positioned at v, without recording it.
 func (r *Reader) Problem(v Value, code, format string, args ...any) record.Problem {
 	return record.Problem{File: r.file, Line: v.node.Line, Column: v.node.Column, Path: v.path, Code: code, Message: fmt.Sprintf(format, args...)}
 }
@@ -93,16 +94,17 @@ func (r *Reader) Add(v Value, code, format string, args ...any) {
 	r.problems = append(r.problems, p)
 }
 
-// AddInside is Add for a problem at one character of the scalar v, counted from 0. Among very many problems it is the place of v.
+// AddInside reports a problem at one character of the scalar v, counted from 0. If there are already very many problems, it uses
+// the position of v instead.
 func (r *Reader) AddInside(v Value, character int, code, format string, args ...any) {
 	place := *v.node
-	if r.text != nil && len(r.problems) <= 2*maxProblems { // it costs as much as the line is long
+	if r.text != nil && len(r.problems) <= 2*maxProblems { // limit the work, because each call scans the whole line
 		place.Line, place.Column = r.text.inside(v.node, character)
 	}
 	r.Add(Value{&place, v.path}, code, format, args...)
 }
 
-// addOnce is Add, after which the type of v is not reported as wrong.
+// addOnce reports a problem at v, and suppresses later type errors for v.
 func (r *Reader) addOnce(v Value, code, format string, args ...any) {
 	if r.reported == nil {
 		r.reported = map[*yaml.Node]bool{}
@@ -114,19 +116,19 @@ func (r *Reader) addOnce(v Value, code, format string, args ...any) {
 // Reported reports whether the checks have already found a problem with v itself.
 func (r *Reader) Reported(v Value) bool { return r.reported[v.node] }
 
-// WrongType reports that v is not what is wanted, unless it already has a problem.
+// WrongType reports that v does not have the wanted type, unless v already has a problem.
 func (r *Reader) WrongType(v Value, wanted string) {
 	if !r.Reported(v) {
 		r.Add(v, CodeWrongType, "must be %s, not %s", wanted, v.Describe())
 	}
 }
 
-// Tidy sorts problems by their place in the text, removes repetitions and bounds their number.
+// Tidy sorts problems by position, removes duplicates and limits their number.
 func Tidy(problems record.Problems) record.Problems {
 	slices.SortStableFunc(problems, func(a, b record.Problem) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
 	})
-	// A value behind an anchor is checked wherever it is used, but is one problem.
+	// An anchored value is checked at each alias, but its problem is reported only once.
 	type place struct {
 		line, column  int
 		path, message string

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// logFileSize is the size of each file of etcd's log. It allocates two when it starts.
+	// logFileSize is the size of each WAL file. etcd preallocates two files at startup.
 	logFileSize = 4 << 20
-	// minFreeDisk is what etcd needs to start.
+	// minFreeDisk is the free space, in bytes, that etcd needs to start.
 	minFreeDisk = 2*logFileSize + 1<<20
 )
 
@@ -36,13 +36,13 @@ func checkDisk(dir string) error {
 	return nil
 }
 
-// fatalLogger returns a logger that writes only why etcd ends the process. It does that whenever it cannot write to dir.
+// fatalLogger returns a logger that prints only etcd's fatal errors. etcd terminates the process whenever it cannot write to dir.
 func fatalLogger(dir string) *zap.Logger {
 	core := zapcore.NewCore(zapcore.NewConsoleEncoder(zap.NewProductionEncoderConfig()), os.Stderr, zap.PanicLevel)
 	return zap.New(core, zap.WithPanicHook(diskHook{dir, zapcore.WriteThenPanic}), zap.WithFatalHook(diskHook{dir, zapcore.WriteThenFatal})).Named("etcd")
 }
 
-// diskHook ends the process with a plain message if the disk is full. Otherwise next ends it.
+// diskHook exits with a clear message if the disk is full. It passes other fatal errors to the next hook.
 type diskHook struct {
 	dir  string
 	next zapcore.CheckWriteHook

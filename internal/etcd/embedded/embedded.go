@@ -1,5 +1,5 @@
-// Package embedded runs an etcd of one member inside this process. It keeps nothing: it starts empty, never flushes to the disk,
-// and drops old values within minutes.
+// Package embedded runs a single-member etcd inside this process. It is not durable: it starts empty, never calls fsync, and
+// compacts old revisions within minutes.
 package embedded
 
 import (
@@ -17,19 +17,19 @@ import (
 // startTimeout is how long the embedded etcd may take to start, on a busy machine.
 const startTimeout = 60 * time.Second
 
-// Etcd is a running etcd. Close ends it; Err reports when it ended by itself.
+// Etcd is a running etcd. Close stops it, and Err reports if it stops unexpectedly.
 type Etcd struct {
 	*embed.Etcd
 	Endpoint string // URL for clients
 }
 
-// Start starts an etcd of one member, empty, in dir, that serves on listen. It does not flush to disk: the next start
-// clears it.
+// Start clears dir and starts a single-member etcd there, which serves on listen. It skips fsync, because the next start discards
+// the data anyway.
 func Start(ctx context.Context, dir, listen string) (*Etcd, error) {
 	return startAt(ctx, dir, url.URL{Scheme: "http", Host: listen}, embed.NewConfig())
 }
 
-// StartTLS is Start, for clients with a certificate that the roots in caFile vouch for. All files are PEM.
+// StartTLS starts an embedded etcd that requires client certificates signed by a root in caFile. All files are PEM.
 func StartTLS(ctx context.Context, dir, listen, certFile, keyFile, caFile string) (*Etcd, error) {
 	c := embed.NewConfig()
 	c.ClientTLSInfo.CertFile, c.ClientTLSInfo.KeyFile, c.ClientTLSInfo.TrustedCAFile = certFile, keyFile, caFile
@@ -46,8 +46,8 @@ func startAt(ctx context.Context, dir string, address url.URL, c *embed.Config) 
 	return &Etcd{Etcd: server, Endpoint: address.Scheme + "://" + server.Clients[0].Addr().String()}, nil
 }
 
-// init makes the files of etcd's log small: it allocates two in advance, by default of 64 MB each. Every etcd in the process reads the
-// variable without a lock, so it is set before any can run.
+// init shrinks etcd's WAL files, because etcd preallocates two and they default to 64 MB each. etcd reads the variable without a
+// lock, so it must be set before any etcd starts.
 func init() { wal.SegmentSizeBytes = logFileSize }
 
 func start(ctx context.Context, dir string, c *embed.Config) (*embed.Etcd, error) {
@@ -60,16 +60,16 @@ func start(ctx context.Context, dir string, c *embed.Config) (*embed.Etcd, error
 	c.Name, c.Dir = "embedded", dir
 	c.AdvertisePeerUrls = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}} // there are no peers, and nothing listens for them
 	c.InitialCluster = c.InitialClusterFromName(c.Name)
-	// The gateway of HTTP answers web pages of every origin, and under every name: no client of ours uses it.
+	// Disable the HTTP gateway. It accepts requests from any web origin and for any host name, and our clients do not use it.
 	c.EnableGRPCGateway = false
 	c.HostWhitelist = map[string]struct{}{"127.0.0.1": {}, "localhost": {}, "::1": {}}
 	c.CORS = map[string]struct{}{"http://127.0.0.1": {}}
 	c.UnsafeNoFsync = true
-	c.BcryptCost = 4                 // the least: nobody has these passwords to guess
-	c.TickMs, c.ElectionMs = 20, 200 // nobody else votes
+	c.BcryptCost = 4                 // the minimum, because there are no real passwords to protect
+	c.TickMs, c.ElectionMs = 20, 200 // a single member does not have to wait for votes
 	c.AutoCompactionMode, c.AutoCompactionRetention = "periodic", "1m"
 	c.SnapshotCount, c.SnapshotCatchUpEntries, c.MaxSnapFiles, c.MaxWalFiles = 1000, 100, 1, 1
-	c.QuotaBackendBytes = -1 // none: nobody could clear its alarm
+	c.QuotaBackendBytes = -1 // no quota, because an operator could not clear the alarm
 	c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(fatalLogger(dir))
 	server, err := embed.StartEtcd(c)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 )
 
-// PrivateEndpoint stands for a Private etcd among the endpoints of its client.
+// PrivateEndpoint is the placeholder endpoint for clients of a Private etcd.
 const PrivateEndpoint = "http://embedded"
 
 // Private is an etcd that only this process can reach: it has no port and no socket.
@@ -40,7 +40,7 @@ func StartPrivate(ctx context.Context, dir string) (*Private, error) {
 	return p, nil
 }
 
-// Dial connects to it, whatever the address is.
+// Dial opens an in-memory connection to the etcd. It ignores the address.
 func (p *Private) Dial(ctx context.Context, _ string) (net.Conn, error) {
 	return p.pipes.DialContext(ctx)
 }
@@ -55,7 +55,7 @@ func (p *Private) Wait(ctx context.Context) error {
 	}
 }
 
-// Close ends it, and removes its files.
+// Close stops the etcd and removes its files.
 func (p *Private) Close() error {
 	p.grpc.Stop()
 	p.serving.Wait()

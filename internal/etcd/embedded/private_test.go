@@ -29,7 +29,7 @@ func TestAPrivateEtcdDropsOldValuesAndItsLogByItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	const writes = 8000 // 40 MB, or ten files of the log
+	const writes = 8000 // 40 MB, or ten WAL files
 	for range writes {
 		if _, err := client.Put(t.Context(), "key", strings.Repeat("x", 5<<10)); err != nil {
 			t.Fatal(err)

@@ -8,7 +8,7 @@ actions:
   restart-redis: {command: [/usr/local/sbin/restart-redis, --fast], effect: restart, timeout: 60s, user: redis}
   other: {command: [/bin/true], daemon: true}
   set: {command: [/bin/echo, "${args.key}", "${args.size}"], args: {key: {choices: [a, b]}, size: {pattern: '[0-9]+'}}}
-  look: {command: [/bin/true], read_only: true}
+  inspect: {command: [/bin/true], read_only: true}
 actions_dir: actions.d
 secrets:
   admin: {file: /etc/replicante/admin.pw}

@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-func TestCommonSlipsAreNamedWithTheirPlace(t *testing.T) {
+func TestCommonMistakesAreNamedWithTheirPlace(t *testing.T) {
 	for text, want := range map[string]string{
 		"a: {b: ${params.n}}\n":                    "1:8 has to be quoted here",
 		"a: [1, ${params.n}]\n":                    "1:8 has to be quoted here",
@@ -61,7 +61,7 @@ func TestEachOfJoinedFilesMayHaveAByteOrderMark(t *testing.T) {
 	}
 }
 
-func TestWhatOnlyLooksLikeASlipIsAccepted(t *testing.T) {
+func TestWhatOnlyLooksLikeAMistakeIsAccepted(t *testing.T) {
 	for _, text := range []string{
 		"%YAML 1.2\n---\na: b\n", "# first\n%YAML 1.1 # old\n---\na: b\n...\n%YAML 1.2\n---\nc: d\n",
 		"a: ${params.n}\n", "a: \"{b: ${params.n}} # {{ x }}\"\n", "a: {b: '${x}'}\n", "a: b # ${x} {{ y }}\n",

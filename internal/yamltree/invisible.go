@@ -10,11 +10,11 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// wrapped is a text in quotes of a word processor, of which the first group is the first.
+// wrapped matches a string in typographic quotes, and captures the opening quote.
 var wrapped = regexp.MustCompile(`(?s)^([“”„‘’‚«»]).*[“”„‘’‚«»]$`)
 
-// CheckText reports characters of a string that nobody means: those that look like a space or like nothing, and typographic quotes around a text
-// without others. Whoever means them writes an escape such as "\u00a0", or puts the quotes in quotes.
+// CheckText reports characters that were probably pasted by accident: invisible characters, unusual spaces, and typographic quotes
+// around an unquoted string. An author who wants them can write an escape such as "\u00a0", or quote the string.
 func (r *Reader) CheckText(v Value) {
 	if !v.IsString() || r.Reported(v) {
 		return
@@ -28,18 +28,18 @@ func (r *Reader) CheckText(v Value) {
 	}
 }
 
-// CheckLoneTag reports a string without quotes that begins with ! and a space. YAML takes that for an empty tag and drops it, which would turn
-// an expression into its opposite.
+// CheckLoneTag reports an unquoted string that begins with "! ". YAML reads the "!" as an empty tag and drops it, which would
+// invert an expression.
 func (r *Reader) CheckLoneTag(v Value) {
 	if v.IsString() && r.plain(v) && r.text.loneTagAt(v.node.Line, v.node.Column) {
 		r.newer().Add(v, CodeYAML, "YAML would drop the !; %s", negationHint)
 	}
 }
 
-// loneTag is a ! on its own, with the anchor that may come before it.
+// loneTag matches a standalone "!", optionally preceded by an anchor.
 var loneTag = regexp.MustCompile(`(?:&[\w-]+[ \t]+)?!(?:[ \t]|$)`)
 
-// loneTagAt reports whether a loneTag begins at a place. It searches the text only once.
+// loneTagAt reports whether loneTag matches at a position. It scans the text on the first call, and caches the matches.
 func (t *text) loneTagAt(line, column int) bool {
 	if t.loneTags == nil {
 		t.loneTags = map[[2]int]bool{}
@@ -57,7 +57,7 @@ func (t *text) loneTagAt(line, column int) bool {
 	return t.loneTags[[2]int{line, column}]
 }
 
-// CheckTexts is CheckText for every string in v.
+// CheckTexts runs CheckText on every string in v.
 func (r *Reader) CheckTexts(v Value) {
 	r.CheckText(v)
 	for _, item := range v.Items() {
@@ -71,16 +71,16 @@ func (r *Reader) CheckTexts(v Value) {
 	}
 }
 
-// notVisible is the first character of a string that is not what it looks like, and its index in characters; -1 if there is none.
+// notVisible returns the first unescaped invisible character in a string, and its index in characters. The index is -1 if there is none.
 func (r *Reader) notVisible(v Value) (at int, found rune) {
 	text := v.Text()
 	if at, _ := Invisible(text); at < 0 {
 		return -1, 0
 	}
-	var source *scalarReader // nil: there are no escapes, or they cannot be told from the characters themselves
+	var source *scalarReader // nil if the string has no escapes, or its source cannot be followed
 	if r.text != nil && v.node.Style&yaml.DoubleQuotedStyle != 0 {
 		r.followed++
-		if r.followed > 2*maxProblems { // it costs as much as the line is long
+		if r.followed > 2*maxProblems { // limit the work, because each call scans the whole line
 			return -1, 0
 		}
 		source = r.text.reader(v.node)
@@ -100,8 +100,8 @@ func (r *Reader) notVisible(v Value) (at int, found rune) {
 	return -1, 0
 }
 
-// Invisible finds the first character of a text that looks like a space or like nothing: its index, in characters, and what is wrong. The index is -1
-// if there is none.
+// Invisible finds the first invisible character or unusual space in text. It returns the index in characters, and an error message.
+// The index is -1 if there is none.
 func Invisible(text string) (at int, problem string) {
 	before := rune(0)
 	for i, c := range text {
@@ -118,8 +118,8 @@ func invisibleProblem(c rune) string {
 	return fmt.Sprintf(`has a %s here: replace it with a space, or remove it; if it is meant, write "\u%04x" in double quotes`, nameInvisible(c), c)
 }
 
-// hides reports whether the first character of rest is not what it looks like. After a letter or a symbol beyond ASCII, joiners, selectors and
-// fillers are part of words and of emoji, and a wide space is the usual one.
+// hides reports whether rest begins with an invisible character or an unusual space. Joiners, variation selectors, fillers and wide
+// spaces are allowed after a non-ASCII character, because many scripts and emoji need them.
 func hides(before rune, rest string) bool {
 	const keycap, blankBraille = "\ufe0f\u20e3", 0x2800
 	switch c, _ := utf8.DecodeRuneInString(rest); {

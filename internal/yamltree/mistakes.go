@@ -10,14 +10,14 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// invisible are characters that look like a space or like nothing.
+// invisible holds the names of common invisible characters and unusual spaces.
 var invisible = map[rune]string{
 	0xa0: "no-break space", 0xad: "soft hyphen", 0x2007: "figure space", 0x200b: "zero-width space", 0x200c: "zero-width non-joiner",
 	0x200d: "zero-width joiner", 0x200e: "left-to-right mark", 0x200f: "right-to-left mark", 0x202f: "narrow no-break space",
 	0x2060: "word joiner", 0xfe0f: "variation selector", 0x3000: "ideographic space", 0xfeff: "zero-width no-break space (byte order mark)",
 }
 
-// isInvisible reports whether r looks like a space or like nothing, and is not what it looks like.
+// isInvisible reports whether r is a non-ASCII space or an invisible formatting character.
 func isInvisible(r rune) bool { return r > 0x7f && (unicode.IsSpace(r) || unicode.Is(unicode.Cf, r)) }
 
 // nameInvisible names a character for a message.
@@ -28,8 +28,8 @@ func nameInvisible(r rune) string {
 	return fmt.Sprintf("invisible character (U+%04X)", r)
 }
 
-// invisibleCure says what to do about an invisible character.
-func invisibleCure(r rune) string {
+// invisibleRemedy says what to do about an invisible character.
+func invisibleRemedy(r rune) string {
 	if r == 0xfeff {
 		return "remove it; if two files were joined here, put a line with --- between them"
 	}
@@ -39,7 +39,8 @@ func invisibleCure(r rune) string {
 // innerMark is a byte order mark at the start of a later document, before or after its ---.
 var innerMark = regexp.MustCompile(`(?m)^(---(?:[ \t].*)?\r?\n(?:[ \t]*(?:#.*)?\r?\n)*)\x{feff}|^\x{feff}(---|#|%YAML)`)
 
-// withoutInnerMarks removes the byte order marks of files that were joined. YAML allows one for each document, but the parser does not.
+// withoutInnerMarks removes the byte order marks left by concatenating files. YAML allows a mark before each document, but the
+// parser does not.
 func withoutInnerMarks(content string) string {
 	if !strings.Contains(content, "\ufeff") {
 		return content
@@ -47,7 +48,8 @@ func withoutInnerMarks(content string) string {
 	return innerMark.ReplaceAllString(content, "$1$2")
 }
 
-// invisibleHint names the first invisible character of a line, for a problem in that line: the problem may be that it is there.
+// invisibleHint returns a hint about the first invisible character in a line, or "". Such a character may be the real cause of a
+// problem in that line.
 func (t *text) invisibleHint(line int) string {
 	content := t.line(line)
 	at := strings.IndexFunc(content, isInvisible)
@@ -55,11 +57,11 @@ func (t *text) invisibleHint(line int) string {
 		return ""
 	}
 	r, _ := utf8.DecodeRuneInString(content[at:])
-	return fmt.Sprintf("; column %d of this line is a %s: %s", utf8.RuneCountInString(content[:at])+1, nameInvisible(r), invisibleCure(r))
+	return fmt.Sprintf("; column %d of this line is a %s: %s", utf8.RuneCountInString(content[:at])+1, nameInvisible(r), invisibleRemedy(r))
 }
 
-// checkVisible reports invisible characters of a scalar that is written without quotes, where nobody means them: around the text,
-// and, in a key, anywhere.
+// checkVisible reports invisible characters at the start or end of an unquoted scalar, or anywhere in an unquoted key. They are
+// never intended in those places.
 func (c *treeCheck) checkVisible(n *yaml.Node, key bool) {
 	if c.text == nil || n.Style&(yaml.DoubleQuotedStyle|yaml.SingleQuotedStyle|yaml.LiteralStyle|yaml.FoldedStyle) != 0 {
 		return
@@ -80,7 +82,7 @@ func (c *treeCheck) checkVisible(n *yaml.Node, key bool) {
 	place := *n
 	place.Line, place.Column = c.text.inside(n, utf8.RuneCountInString(text[:first]))
 	c.addOnce(Value{node: n}, CodeEncoding, "column %d of this line is a %s: %s; if it is meant, quote the text",
-		place.Column, nameInvisible(r), invisibleCure(r))
+		place.Column, nameInvisible(r), invisibleRemedy(r))
 }
 
 // checkSpaceAfterColon reports {a:1}, which is a key without a value.
@@ -94,8 +96,8 @@ func (c *treeCheck) checkSpaceAfterColon(key, value *yaml.Node) {
 }
 
 var (
-	expressionSlip = regexp.MustCompile(`\$\{`)
-	templateSlip   = regexp.MustCompile(`\{\{`)
+	expressionMistake = regexp.MustCompile(`\$\{`)
+	templateMistake   = regexp.MustCompile(`\{\{`)
 )
 
 const (
@@ -103,12 +105,12 @@ const (
 	templateHint   = "{{ … }} is not an expression here: write \"${…}\", with the quotes"
 )
 
-// anchorFailure is how the parser says that * or & is not followed by the name of an anchor, and anchorSlip finds it.
+// anchorFailure is the parser's message for a * or & without an anchor name. anchorMistake locates that character.
 const anchorFailure = "did not find expected alphabetic or numeric character"
 
-var anchorSlip = regexp.MustCompile(`(?:^|[\s\[{,:-])[*&]`)
+var anchorMistake = regexp.MustCompile(`(?:^|[\s\[{,:-])[*&]`)
 
-// failureHints are hints for errors of the parser, by how those begin.
+// failureHints pairs prefixes of the parser's error messages with hints.
 var failureHints = []struct{ failure, hint string }{
 	{"mapping values are not allowed in this context", "text that contains a colon and a space has to be quoted"},
 	{"found character that cannot start any token", "text that begins with @, % or ` has to be quoted, and tabs cannot indent"},
@@ -131,15 +133,15 @@ func failureHint(failure string) string {
 	return ""
 }
 
-// quotedPart is a text that only begins with a quoted part, such as "zone" in node.attributes.
+// quotedPart matches a value that begins with a quoted part and continues after it, such as: "zone" in node.attributes.
 var quotedPart = regexp.MustCompile(`(?:: +|- +)("[^"]*"|'[^']*') +[^\s#,:}\]]`)
 
 const quotedPartHint = "text that begins with a quote ends with the next one: put the whole text in quotes of the other kind, as in '\"a\" in node.attributes'"
 
-// invisibleSeparator is an invisible character where a space separates a key from its value, or indents.
+// invisibleSeparator matches an invisible character that is used as indentation, or between a key and its value.
 var invisibleSeparator = regexp.MustCompile(`(^[ \t]*|: *|- *)[\p{Cf}\x{a0}\x{2000}-\x{200a}\x{202f}\x{205f}\x{3000}]`)
 
-// reservedStart is a value that begins with a character that YAML reserves, such as the ! of a negation.
+// reservedStart matches a value that begins with a character that YAML reserves, such as the ! of a negation.
 var reservedStart = regexp.MustCompile(`(?:^ *(?:- +)+|(?:^ *(?:- +)*|[{,] *)[\w.-]+: +(?:\[ *)?)(?:&[\w-]+ +)?([!@%` + "`])")
 
 const negationHint = "text that begins with ! has to be quoted: put the expression in quotes, as in '!has(node.role)'"
@@ -155,9 +157,9 @@ func reservedHint(first string) string {
 	return "text that begins with " + first + " has to be quoted: put it in quotes"
 }
 
-// slip is the hint for a syntax error near a line, and its column there: for what people write who know other tools. The
-// parser may notice it in the line after it.
-func (t *text) slip(line int) (at, column int, hint string) {
+// mistake searches near a syntax error for a common mistake, such as the template syntax of another tool. It returns the position
+// and a hint. It also checks the adjacent lines, because the parser may notice a mistake one line late.
+func (t *text) mistake(line int) (at, column int, hint string) {
 	if strings.HasPrefix(t.line(line), "```") {
 		return line, 1, "``` belongs to the Markdown that the text was copied from: remove these lines"
 	}
@@ -168,7 +170,7 @@ func (t *text) slip(line int) (at, column int, hint string) {
 		content := unquoted(t.line(at))
 		if found := invisibleSeparator.FindStringIndex(content); found != nil {
 			r, size := utf8.DecodeLastRuneInString(content[:found[1]])
-			return at, utf8.RuneCountInString(content[:found[1]-size]) + 1, "a " + nameInvisible(r) + " is not a space in YAML: " + invisibleCure(r)
+			return at, utf8.RuneCountInString(content[:found[1]-size]) + 1, "a " + nameInvisible(r) + " is not a space in YAML: " + invisibleRemedy(r)
 		}
 		if found := quotedPart.FindStringSubmatchIndex(t.line(at)); found != nil {
 			return at, utf8.RuneCountInString(t.line(at)[:found[2]]) + 1, quotedPartHint
@@ -176,7 +178,7 @@ func (t *text) slip(line int) (at, column int, hint string) {
 		for _, known := range []struct {
 			pattern *regexp.Regexp
 			hint    string
-		}{{expressionSlip, expressionHint}, {templateSlip, templateHint}} {
+		}{{expressionMistake, expressionHint}, {templateMistake, templateHint}} {
 			if found := known.pattern.FindStringIndex(content); found != nil {
 				return at, utf8.RuneCountInString(content[:found[0]]) + 1, known.hint
 			}
@@ -185,7 +187,7 @@ func (t *text) slip(line int) (at, column int, hint string) {
 	return line, 0, ""
 }
 
-// unquoted is a line in which quoted text and comments are blanks, as long as quotes do not span lines.
+// unquoted returns line with its quoted text blanked out and its comment removed. It assumes that quotes do not span lines.
 func unquoted(line string) string {
 	out, quote := []byte(line), byte(0)
 	for i := 0; i < len(out); i++ {
@@ -209,13 +211,14 @@ func unquoted(line string) string {
 
 var versionDirective = regexp.MustCompile(`^%YAML[ \t]+1\.[0-9]+[ \t]*(#.*)?$`)
 
-// withoutDirective is a text whose directives for a version of YAML 1 are comments: the parser knows only 1.1, and reads all alike.
+// withoutDirective turns %YAML 1.x directives into comments. The parser accepts only version 1.1, and parses the same way without a
+// directive.
 func withoutDirective(content string) string {
 	if !strings.Contains(content, "%YAML") {
 		return content
 	}
 	lines := strings.SplitAfter(content, "\n")
-	directives := true // they may come at the beginning, and after the end of a document
+	directives := true // directives may appear at the start of the text, and after the end of a document
 	for i, line := range lines {
 		bare := strings.TrimRight(line, "\r\n")
 		switch {
@@ -230,9 +233,9 @@ func withoutDirective(content string) string {
 	return strings.Join(lines, "")
 }
 
-// templateHint is the hint for a key that is a mapping because it is the inner part of {{ … }}.
+// templateHint returns a hint if the key's line contains {{ … }}, which YAML parses as a mapping used as a key.
 func (c *treeCheck) templateHint(key *yaml.Node) string {
-	if c.text == nil || !templateSlip.MatchString(unquoted(c.text.line(key.Line))) {
+	if c.text == nil || !templateMistake.MatchString(unquoted(c.text.line(key.Line))) {
 		return ""
 	}
 	return "; " + templateHint
