@@ -1,5 +1,5 @@
-// Package access decides who may do what, from the bindings of roles to users, groups and tokens. It reads nothing: the
-// bindings are given to it.
+// Package access decides who may do what. It uses bindings, which grant roles to users, groups and tokens. It does no I/O, so
+// callers pass in the bindings.
 package access
 
 import (
@@ -8,25 +8,25 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Permission is what an operation of the API needs.
+// Permission is a right that an API operation requires.
 type Permission string
 
 // The permissions.
 const (
-	Known   Permission = "known"   // that the caller is known: nothing is read but what is about the caller
-	Read    Permission = "read"    // runs, nodes, playbooks, schedules and freezes
-	Start   Permission = "start"   // and plan
+	Known   Permission = "known"   // any authenticated caller may read data about itself
+	Read    Permission = "read"    // read runs, nodes, playbooks, schedules and freezes
+	Start   Permission = "start"   // start and plan runs
 	Control Permission = "control" // pause, resume, confirm, cancel, retry and resolve runs
-	Approve Permission = "approve" // runs; not those that the caller has requested, which controller/policy sees to
+	Approve Permission = "approve" // approve runs; controller/policy prevents approving one's own run
 	Reject  Permission = "reject"
 	Write   Permission = "write"  // apply playbooks; apply and delete schedules and freezes; suspend schedules
-	Forget  Permission = "forget" // nodes; and disable and enable them
-	Enroll  Permission = "enroll" // make tokens with which nodes enrol
-	Grant   Permission = "grant"  // other tokens, and bindings
-	Audit   Permission = "audit"  // read the audit
-	// Describe is to apply and delete the documents of clusters, whose rules hold for every playbook.
+	Forget  Permission = "forget" // forget, disable and enable nodes
+	Enroll  Permission = "enroll" // create enrolment tokens for nodes
+	Grant   Permission = "grant"  // manage other tokens, and bindings
+	Audit   Permission = "audit"  // read the audit log
+	// Describe allows applying and deleting cluster documents, whose rules affect every playbook.
 	Describe Permission = "describe"
-	// OnBehalf is to ask on behalf of users: what is asked needs the permissions of the user as well.
+	// OnBehalf allows making requests on behalf of a user. The user must have the permission for the request.
 	OnBehalf Permission = "on-behalf"
 )
 
@@ -39,7 +39,7 @@ var permissions = map[record.Role][]Permission{
 	record.RoleDelegate: {OnBehalf},
 }
 
-// RolesWith are the roles that have a permission.
+// RolesWith returns the roles that have a permission.
 func RolesWith(permission Permission) []record.Role {
 	return slices.DeleteFunc(slices.Clone(record.Roles), func(role record.Role) bool { return !slices.Contains(permissions[role], permission) })
 }
@@ -65,9 +65,10 @@ func Somewhere(caller record.Caller, bindings []record.Binding, permission Permi
 	return may(caller, permission)
 }
 
-// Target is what is asked for. What belongs to no single cluster, or to no single playbook, has "" there: who may read anything of one
-// of them may read it, and all else needs a binding for "*". So it is with a pattern, such as that of a freeze: who may read anything that it
-// covers may read it, and all else needs a binding for all that it covers.
+// Target is the cluster and the playbook that a request concerns. A field may be a pattern, as for a freeze. It is empty if the
+// request concerns no particular cluster or playbook, which counts as the pattern "*".
+//
+// Reading needs a binding that overlaps the pattern. Every other operation needs a binding that covers the whole pattern.
 type Target struct {
 	Cluster  string
 	Playbook string
@@ -82,7 +83,8 @@ func Can(caller record.Caller, bindings []record.Binding, permission Permission,
 		return false
 	}
 	match := covers
-	if permission == Read && (target.Playbook == "" || !record.IsPattern(target.Cluster)) { // a campaign shows the errors of all its clusters
+	// An overlap is not enough for a campaign, because a campaign shows the errors of all its clusters.
+	if permission == Read && (target.Playbook == "" || !record.IsPattern(target.Cluster)) {
 		match = overlaps
 	}
 	if caller.OnBehalfOf != "" {
@@ -94,7 +96,8 @@ func Can(caller record.Caller, bindings []record.Binding, permission Permission,
 	return permission == Known || granted(caller, bindings, permission, target, match)
 }
 
-// pretends reports whether a person asks on behalf of another, who could then approve their own runs. Only programs may ask so.
+// pretends reports whether a user makes a request on behalf of another user. Only programs may do that, because users could
+// otherwise approve their own runs.
 func pretends(caller *record.Caller) bool {
 	return caller.OnBehalfOf != "" && caller.Kind == record.CallerUser
 }
@@ -106,11 +109,11 @@ func granted(caller record.Caller, bindings []record.Binding, permission Permiss
 	})
 }
 
-// maxReading bounds the patterns of Reading: a store has to compare each with what it lists.
+// maxReading limits the patterns that Reading returns, because the store compares every pattern with every listed record.
 const maxReading = 200
 
-// Reading are the bindings by which a caller may read, for a list that leaves out most of what Can refuses; nil if they do not help: they are for
-// everything, or too many.
+// Reading returns the bindings that let a caller read, so that the store can prefilter a list. Can still makes the final decision.
+// The result is nil if a filter would not help, because a binding covers everything or there are too many patterns.
 func Reading(caller record.Caller, bindings []record.Binding) []record.Binding {
 	if caller.OnBehalfOf != "" {
 		caller = record.Caller{Name: caller.OnBehalfOf, Kind: record.CallerUser}
@@ -131,7 +134,7 @@ func Reading(caller record.Caller, bindings []record.Binding) []record.Binding {
 	return reading
 }
 
-// Of are the bindings that are for a caller.
+// Of returns the bindings that apply to a caller.
 func Of(caller record.Caller, bindings []record.Binding) []record.Binding {
 	own := []record.Binding{}
 	for i := range bindings {
@@ -142,7 +145,7 @@ func Of(caller record.Caller, bindings []record.Binding) []record.Binding {
 	return own
 }
 
-// binds reports whether a binding is for a caller.
+// binds reports whether a binding applies to a caller.
 func binds(b *record.Binding, caller *record.Caller) bool {
 	switch {
 	case b.User != "":
@@ -153,7 +156,7 @@ func binds(b *record.Binding, caller *record.Caller) bool {
 	return b.Token != "" && caller.Kind == record.CallerToken && b.Token == caller.Name
 }
 
-// includes reports whether the patterns of a binding include the name of a target, or the pattern that it has in its place.
+// includes reports whether any of a binding's patterns matches name, which may itself be a pattern.
 func includes(patterns []string, name string, permission Permission, match func(pattern, name string) bool) bool {
 	if name == "" {
 		if permission == Read || permission == OnBehalf {
@@ -164,8 +167,8 @@ func includes(patterns []string, name string, permission Permission, match func(
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return match(pattern, name) })
 }
 
-// CheckName is record.CheckCallerName.
+// CheckName validates a caller's name. See record.CheckCallerName.
 func CheckName(name string) error { return record.CheckCallerName(name) }
 
-// CheckBinding says what is wrong with a binding that somebody asks for.
+// CheckBinding validates a requested binding.
 func CheckBinding(b *record.Binding) error { return b.Check() }

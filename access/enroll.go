@@ -2,12 +2,12 @@ package access
 
 import "strings"
 
-// With a token, a node that enrols gets the pin of the root that it has to trust: what is printed for it has both.
+// An enrolling node needs a token, and the pin of the root certificate to trust. Both are printed as one string.
 
-// JoinPin is a token with a pin.
+// JoinPin combines a token and a pin into one string.
 func JoinPin(token, pin string) string { return token + "." + pin }
 
-// SplitPin is the opposite of JoinPin. It is false if there is no pin.
+// SplitPin splits a string from JoinPin into the token and the pin. ok is false if either is missing.
 func SplitPin(text string) (token, pin string, ok bool) {
 	token, pin, ok = strings.Cut(text, ".")
 	return token, pin, ok && strings.HasPrefix(token, TokenPrefix) && pin != ""

@@ -1,15 +1,15 @@
 package access
 
-// overlaps reports whether two patterns match anything in common; without * and ?, one matches itself.
+// overlaps reports whether some name matches both patterns. A pattern without * and ? matches only itself.
 func overlaps(a, b string) bool {
-	// common[j] is whether a from i on, and b from j on, do.
+	// common[j] records whether a[i:] and b[j:] overlap.
 	common := make([]bool, len(b)+1)
 	common[len(b)] = true
 	for j := len(b) - 1; j >= 0; j-- {
 		common[j] = common[j+1] && b[j] == '*'
 	}
 	for i := len(a) - 1; i >= 0; i-- {
-		after := common[len(b)] // of i+1 and j+1
+		after := common[len(b)] // whether a[i+1:] and b[j+1:] overlap
 		common[len(b)] = after && a[i] == '*'
 		for j := len(b) - 1; j >= 0; j-- {
 			before := common[j]
@@ -24,10 +24,10 @@ func overlaps(a, b string) bool {
 	return common[0]
 }
 
-// covers reports whether everything that other matches is matched by pattern. In both, * stands for any characters and ? for one;
-// without them, other matches itself.
+// covers reports whether pattern matches every name that the pattern other matches. In both, * stands for any number of characters
+// and ? for exactly one. A pattern without wildcards matches only itself.
 func covers(pattern, other string) bool {
-	// After a mismatch, the last * of pattern takes one more character of other.
+	// After a mismatch, backtrack and let the last * consume one more character.
 	star, taken := -1, 0
 	p, o := 0, 0
 	for o < len(other) {

@@ -11,23 +11,23 @@ import (
 // TokenPrefix is what tokens begin with.
 const TokenPrefix = "rpl_"
 
-// NewTokenText makes a token of 256 random bits, which only its bearer keeps: HashToken of it is stored.
+// NewTokenText generates a token of 256 random bits. The control plane stores only its hash (see HashToken).
 func NewTokenText() string {
 	random := make([]byte, 32)
 	_, _ = rand.Read(random) // never fails: see its documentation
 	return TokenPrefix + base64.RawURLEncoding.EncodeToString(random)
 }
 
-// HashToken is what is stored of a token: its SHA-256, in hex.
+// HashToken returns the stored form of a token: its SHA-256 in hex.
 func HashToken(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:])
 }
 
-// TokenID is the id of a token with this hash.
+// TokenID derives a token's ID from its hash.
 func TokenID(hash string) string { return hash[:min(len(hash), 16)] }
 
-// ConfirmCode is what people compare to tell whose token they let in: 1A2B-3C4D.
+// ConfirmCode returns a short code such as 1A2B-3C4D. People compare it to make sure that they authorize the right token.
 func ConfirmCode(hash string) string {
 	if len(hash) < 8 {
 		return ""

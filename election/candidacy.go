@@ -11,10 +11,10 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
-// ErrKeyLost is why a leadership ended whose election key is gone: its lease was revoked, or somebody deleted it.
+// ErrKeyLost means that leadership ended because the election key was deleted or its lease was revoked.
 var ErrKeyLost = errors.New("the election key is gone")
 
-// candidacy is one key in the queue, on a lease, created at a revision. The key with the lowest such revision leads.
+// candidacy is one candidate's key in the election queue. The key with the lowest creation revision leads.
 type candidacy struct {
 	client  *clientv3.Client
 	queue   *queue
@@ -22,8 +22,8 @@ type candidacy struct {
 	key     string
 	lease   clientv3.LeaseID
 	created int64
-	pause   time.Duration // between reads of etcd when no watch reports anything
-	noticed chan struct{} // holds one token when something else has; the watch may be at a member of etcd that is gone
+	pause   time.Duration // the interval for polling etcd while the watch is silent
+	noticed chan struct{} // wakes the candidacy when a peer is found dead; the watch may be stuck on a dead etcd member
 }
 
 // position is where a candidacy is in the queue.
@@ -35,7 +35,7 @@ const (
 	positionFirst
 )
 
-// position asks etcd, linearizably.
+// position reads the candidacy's position from etcd with a linearizable read.
 func (c *candidacy) position(ctx context.Context) (position, error) {
 	var answer *clientv3.TxnResponse
 	err := etcd.Ask(ctx, c.client, c.pause, func(ctx context.Context) (err error) {
@@ -57,13 +57,13 @@ func (c *candidacy) position(ctx context.Context) (position, error) {
 	return positionWaiting, nil
 }
 
-// exists is true in etcd while the key is still the one that was created.
+// exists returns an etcd condition that holds until the key is deleted or recreated.
 func (c *candidacy) exists() clientv3.Cmp {
 	return clientv3.Compare(clientv3.CreateRevision(c.key), "=", c.created)
 }
 
-// waitUntilFirst returns nil once the candidacy is the first of the queue. It reads etcd at every change of the queue
-// that the watch reports, and, because a watch can be silent, from time to time.
+// waitUntilFirst returns nil once the candidacy is first in the queue. It reads etcd whenever the watch reports a change. It also
+// polls, because a watch can fail silently.
 func (c *candidacy) waitUntilFirst(ctx context.Context) error {
 	for {
 		changed := c.queue.next()
@@ -80,7 +80,7 @@ func (c *candidacy) waitUntilFirst(ctx context.Context) error {
 	}
 }
 
-// waitForChange waits for the queue to change, at most for the pause.
+// waitForChange waits until the queue changes, but no longer than c.pause.
 func (c *candidacy) waitForChange(ctx context.Context, changed <-chan struct{}) {
 	timer := time.NewTimer(c.pause)
 	defer timer.Stop()

@@ -1,14 +1,14 @@
 // Package election elects one leader among the replicas, on etcd.
 //
-// What it promises: the context that a leader works under ends before another replica can lead, by the leader's own
-// monotonic clock, also when etcd cannot be reached; a leader that stops waits for its work before it gives the lease
-// back; the next one leads as soon as etcd reports it. A process that was suspended and resumes, a clock that runs
-// wrong, or a leader that lives although its port refused connections (see failureDetector) may still act late: terms
-// exist for that.
+// A leader's context ends before another replica can lead, even if etcd is unreachable. The leader's own monotonic clock enforces this. A
+// leader that shuts down finishes its work before it releases the lease, and its successor leads as soon as etcd reports the release.
 //
-// The keys are those of etcd's client/v3/concurrency, so that other tools can watch the election; the code is not.
-// There, Campaign may return without its key, may keep waiting after its lease is gone, and Session.Done fires late.
-// Here every watch is only a hint to look, and what counts is read linearizably from etcd.
+// An old leader can still act too late if its process was suspended, its clock runs wrong, or it was wrongly declared dead (see
+// failureDetector). Terms protect against these cases.
+//
+// The keys have the layout of etcd's client/v3/concurrency package, so that other tools can watch the election. That package itself
+// is not used: its Campaign may return after losing its key or keep waiting after losing its lease, and its Session.Done fires late.
+// Here a watch event is only a hint, and a candidate leads only after a linearizable read.
 package election
 
 import (
@@ -32,23 +32,23 @@ type Leader struct {
 	Advertise string `json:"advertise"` // URL of its API
 	Instance  string `json:"instance"`  // differs between two processes of one replica
 	Term      int64  `json:"term"`
-	Version   string `json:"version,omitempty"` // of the program; absent from one that does not announce it
-	Schema    int    `json:"schema,omitempty"`  // the latest of the primary store that it knows
-	Tunnels   bool   `json:"tunnels,omitempty"` // it reaches agents that have no port
+	Version   string `json:"version,omitempty"` // the program's version; older versions omit it
+	Schema    int    `json:"schema,omitempty"`  // the latest store schema that the replica supports
+	Tunnels   bool   `json:"tunnels,omitempty"` // whether the replica can reach agents that have no port
 }
 
-// Config is what a Candidate needs.
+// Config configures a Candidate.
 type Config struct {
 	Client    *clientv3.Client
-	Prefix    string // of the installation; the election's keys are below it
+	Prefix    string // the installation's key prefix in etcd
 	Name      string
 	Advertise string
 	Instance  string
 	Version   string
 	Schema    int
 	Tunnels   bool
-	TTL       time.Duration          // of the lease, in whole seconds
-	TLS       *transport.Credentials // for calls of other replicas; nil: none
+	TTL       time.Duration          // the lease's TTL, in whole seconds
+	TLS       *transport.Credentials // the credentials for calling other replicas; nil disables TLS
 	Log       hclog.Logger
 }
 
@@ -90,10 +90,11 @@ func (c *Candidate) All() []Leader { return c.queue.all() }
 // Changed returns a channel that is closed at the next change, after which Leader may answer differently.
 func (c *Candidate) Changed() <-chan struct{} { return c.queue.next() }
 
-// Run campaigns until ctx ends, and calls lead each time it is elected. The context of lead ends when this replica must
-// stop leading, with the reason as its cause. lead must return when it does; only then the leadership is given back.
-// Why it ended is lead's to log. When lead returns by itself the leadership is given back too, and Run campaigns again
-// after a pause, which grows while that happens quickly. Run returns nil, after it has withdrawn.
+// Run campaigns until ctx ends, then withdraws and returns nil. It calls lead each time this replica is elected.
+//
+// lead must return when its context ends, and should log the context's cause. Leadership is released only after lead has returned.
+// If lead returns on its own, Run also releases leadership, and campaigns again after a backoff. The backoff grows if leadership
+// keeps ending quickly.
 func (c *Candidate) Run(ctx context.Context, lead func(ctx context.Context, l *Leadership) error) error {
 	following, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var follower sync.WaitGroup
@@ -122,8 +123,8 @@ func (c *Candidate) Run(ctx context.Context, lead func(ctx context.Context, l *L
 	return nil
 }
 
-// campaign enters the queue once, waits to be its first, and leads. It returns how long its key was in the queue, and
-// why it could not enter, or not until it led.
+// campaign enters the queue once, waits until it is first, and leads. It returns how long its key was in the queue. An error means
+// that it could not enter the queue, or dropped out before it was elected.
 func (c *Candidate) campaign(ctx context.Context, outage *etcd.OutageLog,
 	lead func(ctx context.Context, l *Leadership) error) (lasted time.Duration, err error) {
 	err = etcd.Hold(ctx, c.client, c.ttl, func(ctx context.Context, lease clientv3.LeaseID) error {
@@ -143,7 +144,7 @@ func (c *Candidate) campaign(ctx context.Context, outage *etcd.OutageLog,
 	return lasted, err
 }
 
-// wait returns nil once the candidacy is the first of the queue. Until then it watches the processes of those ahead.
+// wait returns nil once the candidacy is first in the queue. Meanwhile it monitors the candidates ahead for failures.
 func (c *Candidate) wait(ctx context.Context, own *candidacy) error {
 	watching, stop := context.WithCancel(ctx)
 	var detecting sync.WaitGroup
@@ -153,8 +154,7 @@ func (c *Candidate) wait(ctx context.Context, own *candidacy) error {
 	return own.waitUntilFirst(ctx)
 }
 
-// enter puts the key of this candidate behind those that exist. After an error the key may exist; it ends with its
-// lease.
+// enter adds this candidate's key to the end of the queue. The key may exist even after an error, until its lease ends.
 func (c *Candidate) enter(ctx context.Context, lease clientv3.LeaseID) (*candidacy, error) {
 	value, err := json.Marshal(c.self)
 	if err != nil {

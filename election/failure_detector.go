@@ -15,49 +15,54 @@ import (
 )
 
 const (
-	// stableCall is how long a presence call must have lasted for the next one to follow at once.
+	// stableCall is how long a presence call must last for the next call to skip the backoff.
 	stableCall = time.Second
-	// maxDeclared is for how many instances it is remembered that they were declared dead.
+	// maxDeclared limits how many dead instances the detector remembers.
 	maxDeclared = 100
 )
 
-// failureDetector lets a waiting candidate revoke the lease of one ahead of it whose process has died, instead of
-// waiting for the lease to end.
+// failureDetector speeds up failover. If a candidate ahead in the queue has died, it revokes that peer's lease instead of waiting
+// for the lease to expire.
 //
-// It holds a presence call to each peer ahead (see Presence); the kernel ends that when the process dies. A peer is dead
-// when, after such a call, the very address that it was reached at refuses connections, or another instance answers
-// there; and when it has our name and we ourselves answer at its address: it is an earlier process of this replica. It is dead too, or its
-// machine is, when it has been silent for as long as a lease lasts and does not renew its lease either: etcd gives all leases their whole
-// time again when its leader changes, which it does when that was on the same machine. Nothing else is evidence, and the lease decides: a
-// peer that is suspended or hangs, a network that drops packets, an address that never was the peer's (a loopback one reaches whoever calls).
+// The detector keeps a presence call open to each peer ahead (see Presence). The kernel ends the call when the peer's process dies.
+// A peer counts as dead in three cases:
 //
-// Revoking is safe by terms, not by time: a leader that lives loses the leadership as soon as etcd reports that its key
-// is gone, and until then the store and the agents refuse what it writes and sends, because the next leader has a later
-// term. So a false alarm costs one election and nothing else. A peer that stops in order refuses connections too while
-// it still has its lease, but a leader closes its port only after its work has ended: revoking is what it is about to do
-// itself.
+// First, an address at which the peer has answered now refuses connections, or another instance answers there.
 //
-// An instance is declared dead once. If it campaigns again the network misled us, and from then on its lease alone
-// counts: a network that keeps doing so must not cause elections without end.
+// Second, the peer has our name and we answer at its address, so it was an earlier process of this replica.
+//
+// Third, the peer has been silent for one lease TTL and is not renewing its lease. Such a lease can outlive its TTL: if the etcd
+// leader died with the same machine, the new etcd leader resets all leases.
+//
+// In all other cases the detector waits for the lease. Examples are a suspended or hung peer, packet loss, and an address that never
+// reached the peer, such as a loopback address.
+//
+// Terms make revoking safe, whatever the timing. A leader that is still alive stops as soon as etcd reports that its key is gone.
+// Until then, the store and the agents refuse it, because the next leader has a later term. So a false alarm costs only one
+// election. A leader that shuts down cleanly also refuses connections while it still has its lease. Revoking is harmless then,
+// because a leader closes its port only after its work has ended.
+//
+// An instance is declared dead only once. If it campaigns again, the network has misled us, and from then on only its lease counts.
+// This keeps a faulty network from causing endless elections.
 type failureDetector struct {
 	client *clientv3.Client
 	log    hclog.Logger
 	tls    *transport.Credentials
 
-	name, instance string // our own
+	name, instance string // identify this replica
 	silence        time.Duration
 
 	mu       sync.Mutex // no other lock is taken under it
-	declared []string   // instances, the latest last
+	declared []string   // the instances declared dead, oldest first
 }
 
-// peer is a candidate ahead of ours.
+// peer is a candidate that is ahead of this replica in the queue.
 type peer struct {
 	Leader
 	lease clientv3.LeaseID
 }
 
-// watch watches everyone ahead of the candidacy until ctx ends.
+// watch monitors all peers ahead of the candidacy until ctx ends.
 func (d *failureDetector) watch(ctx context.Context, own *candidacy) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -89,7 +94,7 @@ func (d *failureDetector) watch(ctx context.Context, own *candidacy) {
 	}
 }
 
-// watchPeer calls one peer ahead of the candidacy until it is dead, which it declares, or ctx ends.
+// watchPeer makes presence calls to one peer until it declares the peer dead or ctx ends.
 func (d *failureDetector) watchPeer(ctx context.Context, own *candidacy, p peer) {
 	c := caller{peer: p, own: d.instance, tls: d.tls, silence: d.silence}
 	backoff := etcd.NewBackoff()
@@ -101,7 +106,7 @@ func (d *failureDetector) watchPeer(ctx context.Context, own *candidacy, p peer)
 		case ctx.Err() != nil:
 			return
 		case reached && (found == portRefuses || found == otherAnswers || found == selfAnswers), found == selfAnswers && p.Name == d.name,
-			found == peerSilent && d.isLeft(ctx, p.lease):
+			found == peerSilent && d.isAbandoned(ctx, p.lease):
 			d.declareDead(ctx, p, found)
 			select {
 			case own.noticed <- struct{}{}:
@@ -116,9 +121,9 @@ func (d *failureDetector) watchPeer(ctx context.Context, own *candidacy, p peer)
 	}
 }
 
-// isLeft reports whether nobody renews a lease, as soon as that can be told: one that is renewed has two thirds of its time left, and more
-// after each renewal.
-func (d *failureDetector) isLeft(ctx context.Context, lease clientv3.LeaseID) bool {
+// isAbandoned polls a lease until it can tell whether its holder has stopped renewing it. A renewed lease always has two thirds of
+// its TTL left, and each renewal increases the remaining time.
+func (d *failureDetector) isAbandoned(ctx context.Context, lease clientv3.LeaseID) bool {
 	last := int64(math.MaxInt64)
 	for {
 		var answer *clientv3.LeaseTimeToLiveResponse
@@ -129,7 +134,7 @@ func (d *failureDetector) isLeft(ctx context.Context, lease clientv3.LeaseID) bo
 			if answer.TTL < 0 || answer.TTL > last {
 				return false
 			}
-			if 3*(answer.TTL+1) < 2*answer.GrantedTTL { // whole seconds, rounded down
+			if 3*(answer.TTL+1) < 2*answer.GrantedTTL { // +1 because etcd rounds the TTL down to whole seconds
 				return true
 			}
 			last = answer.TTL
@@ -142,7 +147,7 @@ func (d *failureDetector) isLeft(ctx context.Context, lease clientv3.LeaseID) bo
 	}
 }
 
-// declareDead takes a dead peer out of the queue. A lease that cannot be revoked expires.
+// declareDead removes a dead peer from the queue by revoking its lease. If that fails, the lease eventually expires.
 func (d *failureDetector) declareDead(ctx context.Context, p peer, why evidence) {
 	d.mu.Lock()
 	d.declared = append(d.declared, p.Instance)

@@ -14,15 +14,15 @@ import (
 // ErrNotLeader means that this replica is no longer the leader.
 var ErrNotLeader = errors.New("this replica is no longer the leader")
 
-// Leadership is one time of leading. It is valid for as long as the context that came with it.
+// Leadership represents one period as the leader. It is valid until the context that was passed with it ends.
 type Leadership struct {
 	candidacy *candidacy
 	self      Leader
 	ended     <-chan struct{} // closed when the context has ended
 }
 
-// Confirm proves by a linearizable read that this replica was still the leader when Confirm was called. Otherwise it
-// returns ErrNotLeader, or, when etcd did not answer, why that is not known.
+// Confirm checks with a linearizable read that this replica was still the leader at the time of the call. It returns ErrNotLeader if
+// it was not, and another error if etcd did not respond.
 func (l *Leadership) Confirm(ctx context.Context) error {
 	at, err := l.candidacy.position(ctx)
 	select {
@@ -39,7 +39,7 @@ func (l *Leadership) Confirm(ctx context.Context) error {
 	return nil
 }
 
-// Announce publishes, in the election key, under which term this replica leads.
+// Announce publishes the leader's term in its election key.
 func (l *Leadership) Announce(ctx context.Context, term int64) error {
 	self := l.self
 	self.Term = term

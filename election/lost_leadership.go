@@ -5,9 +5,8 @@ import (
 	"sync"
 )
 
-// Leading ends when ctx does: because the lease of the election key is lost or cannot be renewed in time (internal/etcd.Hold), because the
-// key is gone or another one is first, or because this replica stops. In each case lead ends its work first, and only then the
-// candidate gives the leadership back.
+// The leader's context ends if its lease is lost or not renewed in time (see internal/etcd.Hold), if its key is gone or no longer
+// first, or if the replica stops. In each case, the candidate releases leadership only after the lead callback has returned.
 
 // lead calls the callback under a context that also ends when the election key is lost.
 func (c *Candidate) lead(ctx context.Context, own *candidacy, lead func(ctx context.Context, l *Leadership) error) {
@@ -15,13 +14,13 @@ func (c *Candidate) lead(ctx context.Context, own *candidacy, lead func(ctx cont
 	ctx, lose := context.WithCancelCause(ctx)
 	var checking sync.WaitGroup
 	checking.Go(func() { own.checkStillFirst(ctx, lose) })
-	_ = lead(ctx, &Leadership{candidacy: own, self: c.self, ended: ctx.Done()}) // lead logs it
+	_ = lead(ctx, &Leadership{candidacy: own, self: c.self, ended: ctx.Done()}) // the callback logs its own error
 	lose(nil)
 	checking.Wait()
 }
 
-// checkStillFirst calls lose once the candidacy is no longer the first, and returns when ctx ends. What the watch
-// reports of the key counts at once; as long as etcd cannot be asked only the lease counts.
+// checkStillFirst calls lose as soon as the candidacy is no longer first, or returns when ctx ends. A deletion reported by the watch
+// counts immediately. While etcd is unreachable, only the lease's expiry ends leadership.
 func (c *candidacy) checkStillFirst(ctx context.Context, lose context.CancelCauseFunc) {
 	for ctx.Err() == nil {
 		changed := c.queue.next()

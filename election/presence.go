@@ -17,21 +17,21 @@ import (
 // PresencePath is where a replica serves Presence, below the URL that it advertises.
 const PresencePath = "/presence"
 
-// presenceTimeout is how long a peer may take to say who it is.
+// presenceTimeout is how long a peer may take to identify itself.
 const presenceTimeout = 2 * time.Second
 
-// pulse is how often a peer that is asked sends an empty line.
+// pulse is the interval between heartbeats (empty lines) in a presence response.
 const pulse = 500 * time.Millisecond
 
-// presence is the first line of the answer.
+// presence is the first line of a presence response.
 type presence struct {
 	Instance string `json:"instance"`
-	Pulses   bool   `json:"pulses,omitempty"` // empty lines follow; absent from a program that sends none
+	Pulses   bool   `json:"pulses,omitempty"` // whether heartbeats follow; older versions send none
 }
 
-// Presence answers with the instance that serves, and holds the answer open until the request's context ends: the caller
-// notices at once when the process has died, and soon when its machine has. The server's contexts may end only after Candidate.Run has
-// returned.
+// Presence returns a handler that responds with this process's instance ID, and then sends heartbeats until the request's context
+// ends. The caller thus notices a dead process immediately, and a dead machine soon. The server must not cancel these requests
+// before Candidate.Run has returned.
 func Presence(instance string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/x-ndjson")
@@ -50,7 +50,7 @@ func Presence(instance string) http.Handler {
 	})
 }
 
-// evidence is what a presence call showed.
+// evidence is the outcome of a presence call.
 type evidence string
 
 const (
@@ -67,11 +67,11 @@ type caller struct {
 	peer    peer
 	own     string // our instance
 	tls     *transport.Credentials
-	silence time.Duration // after which a peer that sends pulses is silent
-	address string        // at which the peer once answered; from then on no other is called
+	silence time.Duration // how long heartbeats may be missing before the peer counts as silent
+	address string        // the address at which the peer first answered; all later calls go there
 }
 
-// call asks the peer for its instance and, if it is the expected one, returns when its answer has ended.
+// call asks the peer for its instance ID. If the expected instance responds, call blocks until the response ends.
 func (c *caller) call(ctx context.Context) evidence {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -124,8 +124,8 @@ func (c *caller) call(ctx context.Context) evidence {
 	return peerAnswered
 }
 
-// client is for one call, to the address, if there is one, whatever the URL says. It uses no proxy, which would answer in the peer's
-// place.
+// client returns an HTTP client for one call. If c.address is set, the client dials that address instead of the URL's host. It uses
+// no proxy, because a proxy would respond even if the peer is dead.
 func (c *caller) client() *http.Client {
 	return transport.NewClient(transport.ClientConfig{
 		Peer: failpoint.Replica, DialTimeout: presenceTimeout, NewConnections: true, Address: c.address, TLS: c.tls,

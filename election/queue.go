@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
-// queue is the election as the watch last showed it: every candidate's key, the one created first leads.
+// queue caches the candidates' keys as the watch last reported them. The oldest key leads.
 type queue struct {
 	mu       sync.Mutex // no other lock is taken under it
 	entries  map[string]entry
@@ -29,7 +29,7 @@ type entry struct {
 
 func newQueue() *queue { return &queue{changed: make(chan struct{})} }
 
-// apply takes what a follower delivers. It never fails.
+// apply updates the queue from a batch of watch events. It never fails.
 func (q *queue) apply(b etcd.Batch) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -58,7 +58,7 @@ func (q *queue) next() <-chan struct{} {
 	return q.changed
 }
 
-// leader returns the first of the queue, unless another program put that key.
+// leader returns the first candidate. It returns false if the queue is empty or another program wrote the first key.
 func (q *queue) leader() (Leader, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -87,7 +87,7 @@ func (q *queue) all() []Leader {
 	return leaders
 }
 
-// ahead returns, by key, the replicas before the key that was created at this revision.
+// ahead returns the candidates whose keys were created before the given revision, by key.
 func (q *queue) ahead(created int64) map[string]peer {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -100,7 +100,7 @@ func (q *queue) ahead(created int64) map[string]peer {
 	return ahead
 }
 
-// others returns the candidates beside the one with this instance, in any order.
+// others returns all candidates except the given instance, in any order.
 func (q *queue) others(instance string) []Leader {
 	q.mu.Lock()
 	defer q.mu.Unlock()

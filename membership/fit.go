@@ -11,16 +11,16 @@ import (
 
 // Sizes in bytes.
 const (
-	// maxValue bounds the value of a key: by default etcd takes requests of 1.5 MiB.
+	// maxValue limits the value of a node's key. etcd's default request limit is 1.5 MiB.
 	maxValue = 1280 << 10
-	// maxRelayedValue leaves room for the rest of a line.
+	// maxRelayedValue limits a value that is sent through a relay. It leaves room for the other fields of the line.
 	maxRelayedValue = maxLine - 100
-	// shortReason is how much of its reason a node keeps that is too large.
+	// shortReason is the length to which the status reason of an oversized node is truncated.
 	shortReason = 1 << 10
 )
 
-// encodeWithin returns the value of a node's key in at most limit bytes. A node with too many facts must not lose its key, so this leaves out
-// as much as it has to. Runs do not miss it: they ask the agent.
+// encodeWithin encodes a node in at most limit bytes. It drops facts as necessary, so that a node with too many facts can still
+// register. Runs are not affected, because they get their facts directly from the agent.
 func encodeWithin(n Node, limit int) ([]byte, error) {
 	value, err := json.Marshal(n)
 	for _, shrink := range []func(n *Node, excess int){cutReason, dropLongNames, dropShards, dropAttributes} {
@@ -45,7 +45,7 @@ func cutReason(n *Node, _ int) {
 	}
 }
 
-// dropLongNames makes a node UNKNOWN whose names the control plane would refuse.
+// dropLongNames clears the role, store ID and store version if any is too long for the control plane, and marks the node UNKNOWN.
 func dropLongNames(n *Node, _ int) {
 	const maxName = 1 << 10
 	if max(len(n.Role), len(n.StoreID), len(n.StoreVersion)) > maxName {
@@ -60,7 +60,7 @@ func dropShards(n *Node, _ int) { n.Shards = nil }
 func dropAttributes(n *Node, excess int) {
 	sizes := map[string]int{}
 	for name, value := range n.Attributes {
-		encoded, _ := json.Marshal(value) // the whole node has been encoded
+		encoded, _ := json.Marshal(value) // cannot fail, because the whole node was encoded before
 		sizes[name] = len(name) + len(encoded)
 	}
 	names := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Or(sizes[b]-sizes[a], strings.Compare(a, b)) })
@@ -71,7 +71,7 @@ func dropAttributes(n *Node, excess int) {
 		n.StatusReason += "; "
 	}
 	n.StatusReason += fmt.Sprintf("its largest attributes do not fit into its key in etcd: %.50q has %d bytes", names[0], sizes[names[0]])
-	excess += shortReason // room for that sentence
+	excess += shortReason // leave room for the sentence added above
 	n.Attributes = maps.Clone(n.Attributes)
 	for _, name := range names {
 		delete(n.Attributes, name)

@@ -7,16 +7,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setKeepalive has the kernel fail a connection whose other machine has not answered for as long as silence. It is false if conn does not
-// lead to a TCP connection.
+// setKeepalive makes the kernel close the connection if the remote machine does not respond for the duration silence. It returns
+// false if conn is not based on TCP, or the options cannot be set.
 func setKeepalive(conn any, silence time.Duration) bool {
 	socket, isTCP := conn.(*net.TCPConn)
 	if !isTCP {
 		wrapped, ok := conn.(interface{ NetConn() net.Conn })
 		return ok && setKeepalive(wrapped.NetConn(), silence)
 	}
-	// The kernel asks after half of the time, and then every second or more. TCP_USER_TIMEOUT decides when it gives up, whether it waits for an
-	// answer to that or for data to be acknowledged: see tcp(7).
+	// The kernel sends the first probe after half of that duration, and further probes at least a second apart. TCP_USER_TIMEOUT
+	// decides when it gives up, both for probes and for unacknowledged data. See tcp(7).
 	interval := max(silence/10, time.Second)
 	if err := socket.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: silence / 2, Interval: interval, Count: 5}); err != nil {
 		return false

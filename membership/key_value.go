@@ -7,33 +7,33 @@ import (
 	"time"
 )
 
-// A key keeps its value for a while, unless something changes that runs wait for (see urgent): a probe that prints another number each time
-// costs no write each time. etcd keeps each value that was written until it is compacted.
+// Updates of a node's key are rate-limited, because etcd keeps every written value until compaction. Otherwise a probe that prints a
+// changing number would cause a write each time. Changes that runs wait for are written immediately (see urgent).
 const (
 	quietPeriod = time.Minute
-	// lagPeriod is for a change of lags alone. Most nodes have another lag at each probe, and whoever decides by it asks the agent.
+	// lagPeriod applies if only the lags have changed, as they do on most probes. Code that needs a current lag asks the agent.
 	lagPeriod = 10 * time.Minute
 )
 
-// keyValue is what the key of a node is to have.
+// keyValue holds the desired value of a node's key, and delays changes that are not urgent.
 type keyValue struct {
 	mu      sync.Mutex // no other lock is taken under it
 	node    Node
 	since   time.Time   // when node was changed
-	next    *Node       // what node becomes at the next change, or once the quiet period is over; nil: it stays
-	timer   *time.Timer // ends the quiet period; nil while nothing waits for it
-	updated func()      // is called under mu after a change of node
+	next    *Node       // the delayed update, or nil
+	timer   *time.Timer // fires at the end of the quiet period; nil if no update is delayed
+	updated func()      // called with mu held after node has changed
 }
 
-// urgent reports whether a node differs from what its key says in its status, its role, the marks or the start of its datastore, its boot,
-// or in whether it hangs, may be stopped or needs maintenance. Another reason not to stop it can wait: that may be a progress report.
+// urgent reports whether the change from key to n must be written immediately. For UnsafeToStop, only its presence is urgent. A
+// change of its text can wait, because the text may be a progress report.
 func urgent(n, key *Node) bool {
 	return n.Status != key.Status || n.Role != key.Role || n.StartID != key.StartID || n.BootID != key.BootID ||
 		n.Hangs != key.Hangs || (n.UnsafeToStop == "") != (key.UnsafeToStop == "") || n.Upkeep.Urgency() != key.Upkeep.Urgency() ||
 		!slices.Equal(n.Upkeep.AllMarks(), key.Upkeep.AllMarks())
 }
 
-// quiet returns how long after its last change the key may get the value that waits for it. The caller holds mu.
+// quiet returns how long after the last change v.next may be applied. The caller holds mu.
 func (v *keyValue) quiet() time.Duration {
 	switch {
 	case urgent(v.next, &v.node):
@@ -68,7 +68,7 @@ func (v *keyValue) update(n Node, atOnce bool) {
 	}
 }
 
-// elapse ends a quiet period. An update may have begun another one meanwhile.
+// elapse applies the delayed update when the timer fires, unless a new quiet period has begun meanwhile.
 func (v *keyValue) elapse() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -77,7 +77,7 @@ func (v *keyValue) elapse() {
 	}
 }
 
-// change gives the key the value that waits for it. The caller holds mu.
+// change applies the delayed update. The caller holds mu.
 func (v *keyValue) change() {
 	if v.next == nil {
 		return
@@ -90,7 +90,7 @@ func (v *keyValue) change() {
 	v.updated()
 }
 
-// value returns what the key is to have, in at most limit bytes.
+// value encodes the desired value of the key in at most limit bytes.
 func (v *keyValue) value(limit int) ([]byte, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -69,7 +69,7 @@ const (
 	// longLease does not end while a test runs.
 	longLease = time.Hour
 	// patience is how long a test waits for what must happen.
-	patience = 2 * time.Minute
+	readTimeout = 2 * time.Minute
 )
 
 // nodeKeys are those under one prefix.
@@ -207,7 +207,7 @@ func (p *receiver) take(u membership.Update) error {
 // until waits until holds, which is called with the receiver's lock.
 func (p *receiver) until(what string, holds func() bool) {
 	p.t.Helper()
-	timeout := time.After(patience)
+	timeout := time.After(readTimeout)
 	for {
 		p.mu.Lock()
 		ok, changed := holds(), p.changed

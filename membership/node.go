@@ -1,7 +1,7 @@
 // Package membership reports which nodes are live.
 //
-// Each live node has one key in etcd. A Registrar keeps an agent's key alive; a Watcher turns the keys into one
-// snapshot and the changes after it, and misses none: after any loss of continuity it delivers a snapshot again.
+// Each live node has one key in etcd. A Registrar keeps an agent's key alive. A Watcher delivers a snapshot of all keys, followed by
+// their changes. If the Watcher may have missed a change, it delivers a new snapshot.
 package membership
 
 import (
@@ -32,41 +32,41 @@ type Node struct {
 	Status       string         `json:"status,omitempty"`
 	StatusReason string         `json:"status_reason,omitempty"`
 	Role         string         `json:"role,omitempty"`
-	Shards       []Shard        `json:"shards,omitzero"`         // nil: not known
+	Shards       []Shard        `json:"shards,omitzero"`         // nil if unknown
 	ProbeTimeout string         `json:"probe_timeout,omitempty"` // how long the agent's probe may take, such as 30s
-	Kinds        []string       `json:"kinds,omitempty"`         // of the actions that the agent knows; nil: not known
+	Kinds        []string       `json:"kinds,omitempty"`         // the action kinds that the agent supports; nil if unknown
 	AgentVersion string         `json:"agent_version,omitempty"`
-	StartTS      time.Time      `json:"start_ts,omitzero"`  // of the agent
-	StartID      string         `json:"start_id,omitempty"` // changes with each start of the datastore; "": not known
-	BootID       string         `json:"boot_id,omitempty"`  // changes with each boot of the machine; "": not known
-	NoProbe      bool           `json:"no_probe,omitempty"` // the agent has no probe: HEALTHY says only that it answers
-	// Effects has the actions that declare an effect: none, restart, reboot or stop. To keep the key small, a command of the agent's
-	// file stands under its name, without the prefix of its kind, and the test actions are left out.
+	StartTS      time.Time      `json:"start_ts,omitzero"`  // when the agent started
+	StartID      string         `json:"start_id,omitempty"` // changes with each start of the datastore; empty if unknown
+	BootID       string         `json:"boot_id,omitempty"`  // changes with each boot of the machine; empty if unknown
+	NoProbe      bool           `json:"no_probe,omitempty"` // without a probe, HEALTHY means only that the agent responds
+	// Effects maps actions to their declared effect: none, restart, reboot or stop. To keep the key small, configured commands are
+	// listed by name rather than by full kind, and the test actions are omitted.
 	Effects map[string]string `json:"effects,omitempty"`
-	// UnsafeToStop is why the node must not be stopped now; "": the probe does not object.
+	// UnsafeToStop is the reason why the node must not be stopped now. It is empty if the probe has no objection.
 	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
-	// MinHealthyCopies is how many healthy nodes the cluster needs, for a node without shards; 0: the probe does not say.
+	// MinHealthyCopies is how many healthy nodes the cluster needs, or 0 if unspecified. It applies to nodes without shards.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 	// Hangs is true if the last two probes have timed out.
 	Hangs bool `json:"hangs,omitempty"`
 	// WasHealthy is true if the agent has ever seen the node HEALTHY.
 	WasHealthy bool `json:"was_healthy,omitempty"`
-	// Upkeep says what maintenance the node needs; nil: not known.
+	// Upkeep says what maintenance the node needs. It is nil if unknown.
 	Upkeep *record.Upkeep `json:"upkeep,omitempty"`
-	// Certificate is that of the agent; nil: not known.
+	// Certificate describes the agent's certificate. It is nil if unknown.
 	Certificate *record.Certificate `json:"certificate,omitempty"`
-	// MachineID identifies the machine and the agent's journal on it: two machines never share one, not even a machine and its clone.
+	// MachineID identifies the machine and the agent's journal on it. Even a clone of the machine has a different ID.
 	MachineID string `json:"machine_id,omitempty"`
-	Machine   string `json:"machine,omitempty"` // name and addresses of the machine, for people
-	// Connection is through which the agent is reached if it has no port; else nil. The relay writes it.
+	Machine   string `json:"machine,omitempty"` // the machine's name and addresses, for display
+	// Connection names the tunnel of an agent that has no port, and is nil for other agents. The relay sets it.
 	Connection *Connection `json:"connection,omitempty"`
 }
 
-// Connection is one that an agent holds to a replica.
+// Connection identifies the tunnel that an agent keeps open to a replica.
 type Connection struct {
-	Replica  string `json:"replica"`  // its name, for people
-	Instance string `json:"instance"` // of its process, as in the election
-	// Number grows with each connection of one process of the agent.
+	Replica  string `json:"replica"`  // the replica's name, for display
+	Instance string `json:"instance"` // the replica's instance ID in the election
+	// Number increases with each connection that the agent's process opens.
 	Number int64 `json:"number"`
 }
 
@@ -75,7 +75,7 @@ type Shard struct {
 	ID   string `json:"id"`
 	Role string `json:"role,omitempty"`
 	Lag  *Lag   `json:"lag,omitempty"`
-	// MinHealthyCopies is how many healthy copies the shard needs; 0: the probe does not say.
+	// MinHealthyCopies is how many healthy copies the shard needs, or 0 if unspecified.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 }
 
@@ -87,10 +87,10 @@ type Lag struct {
 
 const maxID = 253
 
-// keysPrefix is where the node keys are.
+// keysPrefix returns the common prefix of all node keys.
 func keysPrefix(prefix string) string { return strings.TrimSuffix(prefix, "/") + "/clusters/" }
 
-// ClusterKeys is what the keys of a cluster's nodes begin with: all that its agents read and write in etcd.
+// ClusterKeys returns the prefix of a cluster's node keys. The cluster's agents read and write nothing else in etcd.
 func ClusterKeys(prefix, cluster string) (string, error) {
 	if err := checkID(cluster); err != nil {
 		return "", fmt.Errorf("the cluster id %w", err)
@@ -100,7 +100,7 @@ func ClusterKeys(prefix, cluster string) (string, error) {
 
 func key(prefix, cluster, node string) string { return keysPrefix(prefix) + cluster + "/nodes/" + node }
 
-// ids is the reverse of key. The error is why a key is not that of a node.
+// ids extracts the cluster ID and the node ID from a key. It fails if the key is not a node key.
 func ids(prefix, key string) (cluster, node string, err error) {
 	below, found := strings.CutPrefix(key, keysPrefix(prefix))
 	parts := strings.SplitN(below, "/", 3)
@@ -130,14 +130,14 @@ func checkID(id string) error {
 	return nil
 }
 
-// maxKinds bounds the kinds of actions in a key. If they are not usable, they are not known: the agent may be asked.
+// maxKinds limits the action kinds in a key. An oversized or invalid list counts as unknown, because the agent can still be asked.
 const maxKinds = 1000
 
 func badKind(kind string) bool {
 	return kind == "" || len(kind) > maxID || strings.ContainsFunc(kind, func(r rune) bool { return r < '!' || r > '~' })
 }
 
-// decode reads the value of a node's key. The ids are the key's; a value that names others is an error.
+// decode parses the value of a node's key. It fails if the IDs in the value differ from the IDs in the key.
 func decode(cluster, node string, value []byte) (Node, error) {
 	if !utf8.Valid(value) {
 		return Node{}, errors.New("it is not UTF-8")
@@ -147,7 +147,7 @@ func decode(cluster, node string, value []byte) (Node, error) {
 	}
 	n := Node{ClusterID: cluster, NodeID: node}
 	decoder := json.NewDecoder(bytes.NewReader(value))
-	decoder.UseNumber() // whole numbers among the attributes stay whole
+	decoder.UseNumber() // keep integer attributes as integers
 	if err := decoder.Decode(&n); err != nil {
 		return Node{}, err
 	}

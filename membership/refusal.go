@@ -5,30 +5,30 @@ import (
 	"strings"
 )
 
-// Refusal is an agent that is not registered as its node, because another agent is. A machine and its clone are such a pair.
+// Refusal describes an agent that cannot register because another agent has its node ID. This happens if a machine is cloned.
 type Refusal struct {
-	// Agent has the ids, the address, the journal and the machine of the refused agent, and no facts.
+	// Agent identifies the refused agent by its IDs, address, journal and machine. It contains no probe results.
 	Agent Node
-	// Key identifies the refusal; of one that is over, only Key and the ids are known.
+	// Key identifies the refusal. If Over is true, only Key and the IDs in Agent are set.
 	Key  string
 	Over bool
 }
 
-// refused is below the key of a node. Below it, each refused agent has a key on its own lease.
+// refused is appended to a node's key to form the prefix for refused agents. Each of them keeps a key there on its own lease.
 const refused = "/refused/"
 
-// refusedKey is the key of a refused agent, below the key of its node.
+// refusedKey returns the key under which a refused agent announces itself. node is the node's key.
 func refusedKey(node string, agent *Node) string {
 	return node + refused + cmp.Or(agent.MachineID, agent.JournalID) + "." + agent.BootID
 }
 
-// refusal is what the key of a refused agent says.
+// refusal returns the value of a refused agent's key.
 func refusal(n *Node) Node {
 	return Node{NodeID: n.NodeID, ClusterID: n.ClusterID, AgentURL: n.AgentURL, JournalID: n.JournalID, AgentVersion: n.AgentVersion,
 		StartTS: n.StartTS, BootID: n.BootID, MachineID: n.MachineID, Machine: n.Machine}
 }
 
-// refusedIDs returns the ids of the node that a refused agent wants to be; ok is false for other keys.
+// refusedIDs extracts the cluster ID and the node ID from a refused agent's key. ok is false for other keys.
 func refusedIDs(prefix, key string) (cluster, node string, ok bool) {
 	of, _, ok := strings.Cut(key, refused)
 	if !ok {
@@ -38,8 +38,8 @@ func refusedIDs(prefix, key string) (cluster, node string, ok bool) {
 	return cluster, node, err == nil
 }
 
-// otherMachine reports whether two agents run on different machines, or on different copies of a data directory. Agents of earlier versions
-// do not say where they run.
+// otherMachine reports whether two agents run on different machines, or on different copies of a data directory. It returns false if
+// either agent is too old to report a machine ID.
 func otherMachine(a, b *Node) bool {
 	return a.MachineID != "" && b.MachineID != "" && a.MachineID != b.MachineID
 }
@@ -53,7 +53,7 @@ func describe(n *Node) string {
 	return machine + " at " + address(n)
 }
 
-// address is the URL of an agent for people; "" if it has no port.
+// address returns an agent's URL for display, or "" if the agent has no port.
 func address(n *Node) string {
 	if n.Connection != nil {
 		return ""

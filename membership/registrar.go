@@ -18,37 +18,38 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
-// removeTimeout is how long an agent that leaves, and a relay that stops, wait for a key to be removed.
+// removeTimeout is how long an agent or a relay that shuts down waits for a key to be removed.
 const removeTimeout = 2 * time.Second
 
-// heirPatience is the shortest time for which a refused agent leaves the node to the other one after that has gone: it may only restart.
-var heirPatience = time.Minute
+// takeoverDelay is the minimum time that a refused agent waits before it takes over a vacant node. The previous agent may only be
+// restarting.
+var takeoverDelay = time.Minute
 
-// RegistrarConfig is what a Registrar needs.
+// RegistrarConfig configures a Registrar.
 type RegistrarConfig struct {
 	Client *clientv3.Client
-	Prefix string        // of the installation
-	TTL    time.Duration // of the lease, in whole seconds
+	Prefix string        // the installation's key prefix in etcd
+	TTL    time.Duration // the lease's TTL, in whole seconds
 	Node   Node
 	Log    hclog.Logger
-	// Report is called with "" when the node is registered, and else with why it is not; away is true if etcd cannot be used. It may
-	// be nil.
+	// Report, if set, is called with the reason why the node is not registered, or with "" when registration succeeds. away is true
+	// if etcd is unavailable.
 	Report func(problem string, away bool)
 }
 
 // Registrar keeps the key of one node alive.
 type Registrar struct {
 	client  *clientv3.Client
-	self    Node // as configured; its ids and journal are final
+	self    Node // the node as configured; its IDs and journal never change
 	key     string
 	ttl     time.Duration
 	log     hclog.Logger
 	report  func(problem string, away bool)
-	shared  *shared       // of a relayedKey; nil: it has a lease and a watch of its own
-	changed chan struct{} // holds one token after a change of the key or of its value; for Run
+	shared  *shared       // the relay's leases and watch; nil if the registrar has its own
+	changed chan struct{} // wakes Run when the key or its desired value changes
 	*keyValue
 
-	registration registration // only Run, or the work of a relayedKey, uses it
+	registration registration // used only by Run or relayedKey.work
 }
 
 // NewRegistrar returns a Registrar that does not register yet.
@@ -77,11 +78,12 @@ func newRegistrar(c RegistrarConfig, updated func()) *Registrar {
 	return r
 }
 
-// Update changes the value of the key; of several updates the last one counts. Another status, role, start_id or boot_id is written as
-// soon as it can be, anything else at most once in a quietPeriod, and lags alone in a lagPeriod. The ids and the journal stay what they were.
+// Update sets the value of the key. The latest update wins. Urgent changes, such as a new status, role, start_id or boot_id, are
+// written immediately. Other changes are written at most once per quietPeriod, and changes of lag alone once per lagPeriod. Update
+// never changes the IDs or the journal.
 func (r *Registrar) Update(n Node) { r.update(n, false) }
 
-// UpdateAtOnce is Update for a change that is rare, whatever it changes.
+// UpdateAtOnce sets the value of the key without any delay. Use it only for rare changes.
 func (r *Registrar) UpdateAtOnce(n Node) { r.update(n, true) }
 
 func (r *Registrar) update(n Node, atOnce bool) {
@@ -90,11 +92,12 @@ func (r *Registrar) update(n Node, atOnce bool) {
 	r.keyValue.update(n, atOnce)
 }
 
-// Run keeps the key in etcd until ctx ends, then removes it and returns nil. It puts the key again whenever it is lost:
-// with its lease, with etcd's data, or because somebody deleted it. An older key of the same journal and machine, which an
-// earlier process of this agent left behind, is taken over at once. A key of another journal or machine is never
-// overwritten, nor is one that was put over ours: Run logs that, announces this agent as refused, and waits until the key
-// has been gone for a while (see inheritsAt). Run returns an error only for a node that cannot have a key.
+// Run keeps the node's key in etcd until ctx ends, then removes the key and returns nil. It restores the key if the lease expires,
+// etcd loses its data, or somebody deletes the key. It returns an error only if the node is invalid or too large.
+//
+// Run immediately takes over a key that an earlier process of this agent left behind (same journal and machine). It does not
+// overwrite a key from another journal or machine, or a key that has replaced ours. Instead it logs the conflict, announces this
+// agent as refused, and waits until that key has been gone for a while (see takeoverAt).
 func (r *Registrar) Run(ctx context.Context) error {
 	if err := r.check(); err != nil {
 		return err
@@ -116,7 +119,7 @@ func (r *Registrar) Run(ctx context.Context) error {
 	return nil
 }
 
-// check fails for a node that cannot have a key.
+// check fails if the node's IDs are invalid or its value is too large.
 func (r *Registrar) check() error {
 	if err := checkID(r.self.NodeID); err != nil {
 		return fmt.Errorf("register node: the node id %w", err)
@@ -130,21 +133,21 @@ func (r *Registrar) check() error {
 	return nil
 }
 
-// keep keeps the key on this lease until ctx ends.
+// keep maintains the key on the given lease until ctx ends.
 func (r *Registrar) keep(ctx context.Context, lease clientv3.LeaseID) error {
 	for g := &r.registration; ; {
 		if err := g.settle(ctx, lease); err != nil {
 			return err
 		}
-		var inherits <-chan time.Time
+		var takeover <-chan time.Time
 		if !g.vacant.IsZero() {
-			inherits = time.After(time.Until(g.inheritsAt()))
+			takeover = time.After(time.Until(g.takeoverAt()))
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-r.changed:
-		case <-inherits:
+		case <-takeover:
 		}
 	}
 }
@@ -165,13 +168,13 @@ func follow(f etcd.Follower, deliver func(etcd.Batch)) (stop func()) {
 	}
 }
 
-// Remove removes the key that this registrar has put, if it still is the one that it put. It tries again until ctx ends.
+// Remove deletes the node's key if it still belongs to this registrar. It retries until ctx ends.
 func (r *Registrar) Remove(ctx context.Context) {
 	for backoff := etcd.NewBackoff(); !r.registration.remove(ctx) && backoff.Wait(ctx); {
 	}
 }
 
-// signal puts a token into a channel that holds one, unless it holds one already.
+// signal sends on a channel with a buffer of one, without blocking.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -179,23 +182,23 @@ func signal(c chan struct{}) {
 	}
 }
 
-// registration is what a Registrar knows of its key while it runs.
+// registration is a running Registrar's state about its key.
 type registration struct {
 	registrar *Registrar
 	leases    map[clientv3.LeaseID]bool
 	sent      []byte       // the value that was put last
-	revision  int64        // with which it was put; 0: not known, as etcd did not answer
-	held      bool         // the key was once put by this registration
-	replaced  string       // boot ID of the agent whose key was taken over; "": none, or it is not known
-	refused   bool         // it was logged that the key belongs to another agent
-	announced announcement // that this agent is refused
-	rival     bool         // by an agent on another machine, or with this agent's journal
+	revision  int64        // the revision of that put; 0 if etcd did not respond
+	held      bool         // whether this registration has ever put the key
+	replaced  string       // the boot ID of the agent whose key was taken over, if known
+	refused   bool         // whether the key was found to belong to another agent
+	announced announcement // the key that announces the refusal
+	rival     bool         // whether that other agent runs on another machine or uses this agent's journal
 	refusedAt time.Time    // when the refusal began
-	vacant    time.Time    // since when the node has no key, while this agent is refused; zero: it has one
+	vacant    time.Time    // when the other agent's key disappeared; zero while it exists
 	outage    etcd.OutageLog
 }
 
-// announcement is the key that names this agent as refused. It is zero if there is none, or if it is not known whether there is one.
+// announcement identifies the key that marks this agent as refused. It is zero unless that key is known to exist.
 type announcement struct {
 	lease    clientv3.LeaseID
 	revision int64
@@ -206,7 +209,7 @@ func (g *registration) failed(err error) {
 	g.registrar.report(err.Error(), true)
 }
 
-// settle returns once the key is on this lease, or is known to be another agent's. It fails if ctx ends, or the lease is gone.
+// settle retries until the key is on this lease, or is known to belong to another agent. It fails if ctx ends or the lease is gone.
 func (g *registration) settle(ctx context.Context, lease clientv3.LeaseID) error {
 	g.leases[lease] = true
 	backoff := etcd.NewBackoff()
@@ -232,13 +235,14 @@ func (g *registration) settle(ctx context.Context, lease clientv3.LeaseID) error
 	}
 }
 
-// inheritsAt returns when a refused agent may take the vacant node: it waits for as long as it has been refused. The replacement of a dead machine
-// was refused only until a lease ended. A clone that has run beside its original for hours must not get the node during a reboot.
-func (g *registration) inheritsAt() time.Time {
-	return g.vacant.Add(max(heirPatience, g.vacant.Sub(g.refusedAt)))
+// takeoverAt returns when a refused agent may take over the vacant node. The agent waits as long as it had been refused, and at
+// least takeoverDelay. So the replacement of a dead machine, which was refused only until a lease expired, takes over soon. A clone
+// that has run beside its original for hours does not get the node while the original reboots.
+func (g *registration) takeoverAt() time.Time {
+	return g.vacant.Add(max(takeoverDelay, g.vacant.Sub(g.refusedAt)))
 }
 
-// put reads the key once and puts it if it may and must. again means that somebody else changed it in between.
+// put reads the key, and writes it if that is needed and allowed. again is true if another writer changed the key in between.
 func (g *registration) put(ctx context.Context, lease clientv3.LeaseID) (again bool, err error) {
 	r := g.registrar
 	if r.shared != nil {
@@ -259,7 +263,7 @@ func (g *registration) put(ctx context.Context, lease clientv3.LeaseID) (again b
 		if g.vacant.IsZero() {
 			g.vacant = time.Now()
 		}
-		if time.Now().Before(g.inheritsAt()) {
+		if time.Now().Before(g.takeoverAt()) {
 			return false, g.announce(ctx, lease)
 		}
 	}
@@ -302,7 +306,7 @@ func (g *registration) put(ctx context.Context, lease clientv3.LeaseID) (again b
 	return false, nil
 }
 
-// announce puts the key that names this agent as refused, for as long as it waits.
+// announce writes the key that marks this agent as refused. The key stays while the agent waits.
 func (g *registration) announce(ctx context.Context, lease clientv3.LeaseID) error {
 	if g.announced.lease == lease {
 		return nil
@@ -335,13 +339,14 @@ func (g *registration) withdraw(ctx context.Context) error {
 	return nil
 }
 
-// own reports whether this registration has put the key. The lease says so, unless others have it too.
+// own reports whether this registration wrote the key. A private lease proves that. On a relay's shared lease, the revision or the
+// value must match too.
 func (g *registration) own(current *mvccpb.KeyValue) bool {
 	return g.leases[clientv3.LeaseID(current.Lease)] &&
 		(g.registrar.shared == nil || current.ModRevision == g.revision || g.revision == 0 && bytes.Equal(current.Value, g.sent))
 }
 
-// remove removes the key if it is its own. It is false if etcd does not answer.
+// remove deletes the key if this registration wrote it. It returns false if etcd does not respond.
 func (g *registration) remove(ctx context.Context) bool {
 	r := g.registrar
 	if r.shared != nil {
@@ -361,8 +366,9 @@ func (g *registration) remove(ctx context.Context) bool {
 	return err == nil
 }
 
-// compareConnections is positive if a key names an older connection of the same process of the agent, and negative if it names a newer
-// one. It is 0 for any other key. The registration of an old connection may be slow, and must not undo that of the next.
+// compareConnections compares our tunnel with the tunnel in a key from the same agent process. The result is positive if ours is
+// newer, negative if ours is older, and 0 for unrelated keys. This keeps a slow registration on an old connection from overwriting a
+// newer registration.
 func (g *registration) compareConnections(value []byte) int {
 	own := &g.registrar.self
 	var other Node
@@ -373,9 +379,9 @@ func (g *registration) compareConnections(value []byte) int {
 	return cmp.Compare(own.Connection.Number, other.Connection.Number)
 }
 
-// mayReplace reports whether a key that somebody else put may be overwritten: it is of this journal and machine, and this
-// registration never had the key, so that whoever put it came before; or it is of a clone (see replacedByClone). Otherwise it
-// logs, once, whose the key is.
+// mayReplace reports whether this agent may overwrite a key that it did not write. That is allowed in two cases, and both require
+// the same journal and machine. Either this registration has never held the key, so an earlier process left it behind, or a clone
+// wrote the key (see replacedByClone). Otherwise mayReplace records the refusal, and logs the key's owner once.
 func (g *registration) mayReplace(value []byte) bool {
 	r := g.registrar
 	var other Node
@@ -394,7 +400,7 @@ func (g *registration) mayReplace(value []byte) bool {
 	if g.refused {
 		return false
 	}
-	// The id of a machine changes with the file of its journal. A new journal in the same boot is no clone, and need not wait for one.
+	// A new journal file changes the machine ID. If the boot ID is the same, the other agent is not a clone, so no takeover delay applies.
 	sameBoot := other.BootID != "" && other.BootID == r.self.BootID
 	g.refused, g.refusedAt, g.rival = true, time.Now(), sameJournal || otherMachine && !sameBoot
 	problem := "not registered: this node is registered by an agent with another journal; stop that agent, or give this one another node id"
@@ -415,9 +421,9 @@ func (g *registration) mayReplace(value []byte) bool {
 	return false
 }
 
-// replacedByClone reports whether an agent that seems to be ours after a reboot has put its key over ours. This machine is still running, so
-// the other one is a clone that nothing but its boot tells apart. The clone learns that when we put our key again: an agent gives way to
-// the one that it has replaced.
+// replacedByClone reports whether a clone has overwritten our key. The key seems to come from this machine after a reboot. But this
+// machine is still running, so the writer must be a clone that differs only in its boot ID. When we write our key again, the clone
+// backs off, because an agent yields to the agent that it replaced.
 func (g *registration) replacedByClone(boot string) bool {
 	own := g.registrar.self.BootID
 	return g.held && own != "" && boot != "" && boot != own && boot != g.replaced

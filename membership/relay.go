@@ -16,66 +16,66 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// An agent that does not use etcd itself has a replica of the control plane keep its node's key. It holds one connection to that relay, on
-// which the agent sends lines of JSON, and the relay answers each.
+// An agent that does not use etcd directly registers through a replica, which acts as its relay. The agent keeps one connection to
+// the relay and sends lines of JSON. The relay responds to each line.
 //
-// A process that dies closes the connection. If a machine dies or is cut off, TCP keepalive fails the connection within the agent's
-// lease_ttl. Lines are needed only to notice a program that hangs, or a proxy in between whose other connection has failed: they are rare, and
-// the relay's lease is so long that a key outlives a relay that hangs until its agent has found another one. If one of the two cannot set
-// TCP keepalive, or does not know of it, the agent sends a line in each third of its lease_ttl. That is only the fallback, because an
-// exchange costs the relay about 50 µs: three in each lease_ttl would be most of the work of an idle installation.
+// A process that dies closes the connection. If a machine dies or is cut off, TCP keepalive closes the connection within the agent's
+// lease_ttl. Heartbeat lines are needed only to detect a hung program, or a proxy whose other connection has failed, so they are
+// rare. The relay's lease is long enough that, if the relay hangs, a key survives until its agent has found another relay.
 //
-// An agent without a port sends the same lines in a tunnel. That has pings of its own. Only an empty line is answered there, and the
-// relay asks for one as often as it can afford: a relay that hangs holds up runs until its agents have left.
+// If either side does not support TCP keepalive, the agent sends three heartbeats per lease_ttl. That is only a fallback: a
+// heartbeat costs the relay about 50 µs, so at that rate heartbeats would be most of the work of an idle installation.
+//
+// An agent without a port sends the same lines through its tunnel, which has its own pings. In a tunnel, the relay responds only to
+// heartbeats. It asks for them as often as it can afford, because a hung relay blocks runs until its agents have moved.
 
-// relayRequest is a line of an agent. An empty one says that it is still there.
+// relayRequest is a line that an agent sends. An empty request is a heartbeat.
 type relayRequest struct {
-	Node      json.RawMessage `json:"node,omitempty"`      // the value that the key is to have
+	Node      json.RawMessage `json:"node,omitempty"`      // the desired value of the key
 	AtOnce    bool            `json:"at_once,omitempty"`   // see Registrar.UpdateAtOnce
-	TTL       int             `json:"ttl,omitempty"`       // lease_ttl, in seconds; in the first line
-	Keepalive bool            `json:"keepalive,omitempty"` // the agent has set TCP keepalive; in the first line
-	Leave     bool            `json:"leave,omitempty"`     // the key is to be removed
+	TTL       int             `json:"ttl,omitempty"`       // lease_ttl in seconds; only in the first line
+	Keepalive bool            `json:"keepalive,omitempty"` // whether the agent has set TCP keepalive; only in the first line
+	Leave     bool            `json:"leave,omitempty"`     // asks the relay to remove the key
 }
 
-// relayAnswer is a line of a relay. An empty one says that it is still there.
+// relayAnswer is a line that a relay sends. An empty answer is a heartbeat.
 type relayAnswer struct {
-	NextMS     int    `json:"next_ms,omitempty"` // after how many milliseconds the agent's next line is due; 0: a third of its lease_ttl
+	NextMS     int    `json:"next_ms,omitempty"` // milliseconds until the next heartbeat is due; 0 means a third of lease_ttl
 	Registered bool   `json:"registered,omitempty"`
 	Problem    string `json:"problem,omitempty"` // why the node is not registered
 }
 
-// Accepts reports whether the last of a relay's lines names no problem.
+// Accepts reports whether the last line from a relay is a valid answer without an error.
 func Accepts(lines []byte) bool {
 	lines = bytes.TrimSpace(lines)
 	var last relayAnswer
 	return json.Unmarshal(lines[bytes.LastIndexByte(lines, '\n')+1:], &last) == nil && last.Problem == ""
 }
 
-// RelayPath is where a replica serves a Relay, to connections that change to RelayProtocol.
+// A replica serves its Relay at RelayPath, to connections that upgrade to RelayProtocol.
 const (
 	RelayPath     = "/registration"
 	RelayProtocol = "replicante-registration"
 )
 
 const (
-	// maxLine bounds a line. A relay keeps one for each node.
+	// maxLine limits the length of a line. A relay keeps a line buffer for each node.
 	maxLine = 256 << 10
-	// firstLine is the size of a relay's buffer for an agent, if no line is longer.
+	// firstLine is the initial size of that buffer.
 	firstLine = 1 << 10
 	// minRelayTTL and maxRelayTTL bound the lease that an agent asks for.
 	minRelayTTL = 2 * time.Second
 	maxRelayTTL = time.Hour
 	// writeTimeout is how long the other side may take to accept a line.
 	writeTimeout = 5 * time.Second
-	// minSharedLease is the shortest lease of a relay. When a relay hangs, at least two thirds of its lease are left. Its agents need four ninths
-	// of it and lineTimeout to notice, and then have ten seconds to find another relay.
+	// minSharedLease is the shortest lease that a relay uses. When a relay hangs, at least two thirds of the lease remain (60 s).
+	// Its agents notice after one heartbeat interval (40 s) plus lineTimeout, which leaves ten seconds to find another relay.
 	minSharedLease = 90 * time.Second
-	// lineTimeout is how late a rare line, or the answer to it, may be.
+	// lineTimeout is how late a heartbeat or its response may be.
 	lineTimeout = 10 * time.Second
-	// minLineTimeout replaces it in a tunnel whose lines are frequent.
+	// minLineTimeout is used instead of lineTimeout in a tunnel with frequent heartbeats.
 	minLineTimeout = 5 * time.Second
-	// slot is the time between the moments at which a relay has its agents send rare lines: it uses less processor time if it wakes up once
-	// for many of them.
+	// slot aligns the heartbeats of a relay's agents. The relay uses less CPU if it wakes up once for many heartbeats.
 	slot = time.Second
 )
 
@@ -90,23 +90,27 @@ func NewRelay(client *clientv3.Client, prefix string, log hclog.Logger) *Relay {
 	return &Relay{log: log, shared: newShared(client, prefix, log)}
 }
 
-// Serve keeps the key of the node at the other end of conn until the agent leaves, or the connection has failed for as long as the agent's
-// lease lasts: it goes on with another relay meanwhile. When ctx ends, the key stays until the lease has expired. allowed refuses a node
-// that the agent is not. Serve closes conn. Its error is why the agent was refused.
+// Serve maintains the key of the agent at the other end of conn, and closes conn when it is done. It removes the key when the agent
+// leaves. If the connection fails, it first waits for the agent's lease_ttl, so that the agent can move to another relay. If ctx
+// ends, the key stays until its lease expires.
+//
+// allowed must reject every node except the agent's own. Serve returns an error if the agent was refused.
 func (r *Relay) Serve(ctx context.Context, conn net.Conn, buffered io.Reader, allowed func(cluster, node string) error) error {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	s := &relaySession{conn: conn, timed: conn, lines: scanLines(buffered), patience: minRelayTTL}
+	s := &relaySession{conn: conn, timed: conn, lines: scanLines(buffered), readTimeout: minRelayTTL}
 	return r.serve(ctx, s, nil, func(n *Node) error { return allowed(n.ClusterID, n.NodeID) })
 }
 
-// ServeTunnel is Serve for the registration in a tunnel, which the key then names. admit is called before the key is put, and may refuse
-// the node. interval returns after how long, of at least a second, the agent is to check again that the relay answers. The caller has
-// reads of conn fail when ctx ends or the agent hangs. Writes must not block.
+// ServeTunnel maintains the key of an agent that registers through a tunnel, and records the tunnel in the key. Otherwise it works
+// like Serve. admit is called before the key is written, and may refuse the node. interval returns the time until the agent's next
+// heartbeat, which must be at least a second.
+//
+// Reads from conn must fail when ctx ends or the agent hangs. Writes to conn must not block.
 func (r *Relay) ServeTunnel(ctx context.Context, conn io.ReadWriteCloser, tunnel Connection, interval func() time.Duration, admit func(*Node) error) error {
 	return r.serve(ctx, &relaySession{conn: conn, lines: scanLines(conn), interval: interval}, &tunnel, admit)
 }
 
-// Read returns what the key of a node says; the zero Node if there is none.
+// Read returns the value of a node's key, or the zero Node if the key does not exist.
 func (r *Relay) Read(ctx context.Context, cluster, node string) (Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
@@ -139,7 +143,7 @@ func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, 
 	if ttl < minRelayTTL || ttl > maxRelayTTL {
 		return s.refuse(fmt.Errorf("the lease must last between %s and %s, not %s", minRelayTTL, maxRelayTTL, ttl))
 	}
-	s.patience = ttl
+	s.readTimeout = ttl
 	node, err := decodeRelayed(first.Node)
 	if err == nil {
 		node.Connection = tunnel
@@ -150,7 +154,7 @@ func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, 
 	}
 	if first.Keepalive && setKeepalive(conn, ttl) && tunnel == nil {
 		interval := max(ttl, minSharedLease) * 4 / 9
-		s.interval, s.patience = func() time.Duration { return interval }, interval+slot+lineTimeout
+		s.interval, s.readTimeout = func() time.Duration { return interval }, interval+slot+lineTimeout
 		s.write(s.next())
 	}
 
@@ -160,7 +164,7 @@ func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, 
 	}
 	defer func() {
 		registrar.stop()
-		if s.left { // the agent waits for it
+		if s.left { // the agent is waiting for the removal
 			removing, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 			registrar.Remove(removing)
 			cancel()
@@ -173,7 +177,7 @@ func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, 
 				return
 			}
 		}
-		registrar.Remove(ctx) // other agents keep the lease
+		registrar.Remove(ctx) // the key would not expire, because other agents share its lease
 	}()
 	for {
 		request, err := s.read()
@@ -197,7 +201,7 @@ func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, 
 	}
 }
 
-// decodeRelayed reads the value of a key as its readers will.
+// decodeRelayed parses a value from an agent, with the same checks that a Watcher will apply.
 func decodeRelayed(value []byte) (Node, error) {
 	var named struct {
 		Cluster string `json:"cluster_id"`
@@ -218,21 +222,21 @@ func decodeRelayed(value []byte) (Node, error) {
 	return node, nil
 }
 
-// relaySession is one connection of a relay.
+// relaySession is the relay's side of one agent's connection.
 type relaySession struct {
-	conn     io.WriteCloser
-	timed    net.Conn // conn, for its deadlines; nil in a tunnel
-	lines    *bufio.Scanner
-	patience time.Duration        // with the agent's next line
-	interval func() time.Duration // between rare lines; nil: they are frequent
-	left     bool                 // the agent has had its key removed
-	writing  sync.Mutex
+	conn        io.WriteCloser
+	timed       net.Conn // the same connection, for setting deadlines; nil in a tunnel
+	lines       *bufio.Scanner
+	readTimeout time.Duration        // how long to wait for the agent's next line
+	interval    func() time.Duration // returns the heartbeat interval; if nil, the agent uses a third of its lease_ttl
+	left        bool                 // the agent has asked to remove its key
+	writing     sync.Mutex
 }
 
-// read is the next line of the agent.
+// read returns the agent's next line.
 func (s *relaySession) read() (request relayRequest, err error) {
 	if s.timed != nil {
-		if err := s.timed.SetReadDeadline(time.Now().Add(s.patience)); err != nil {
+		if err := s.timed.SetReadDeadline(time.Now().Add(s.readTimeout)); err != nil {
 			return request, err
 		}
 	}
@@ -242,7 +246,7 @@ func (s *relaySession) read() (request relayRequest, err error) {
 	return request, json.Unmarshal(s.lines.Bytes(), &request)
 }
 
-// next asks for the next line at the same time as those of other agents.
+// next returns an answer that schedules the agent's next heartbeat, aligned with the heartbeats of other agents.
 func (s *relaySession) next() relayAnswer {
 	if s.interval == nil {
 		return relayAnswer{}
@@ -251,9 +255,9 @@ func (s *relaySession) next() relayAnswer {
 	return relayAnswer{NextMS: int(now.Add(s.interval()).Round(slot).Sub(now) / time.Millisecond)}
 }
 
-// write sends a line. If that fails, the agent no longer reads, and soon sends nothing either.
+// write sends a line and ignores errors. An agent that has stopped reading soon stops sending too, which ends the session.
 func (s *relaySession) write(answer relayAnswer) {
-	line, _ := json.Marshal(answer) // texts only
+	line, _ := json.Marshal(answer) // cannot fail for strings and numbers
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if s.timed != nil {
@@ -267,10 +271,11 @@ func (s *relaySession) refuse(err error) error {
 	return err
 }
 
-// report tells the agent how its registration is. If etcd cannot be used, the agent shall find another relay.
+// report sends the registration status to the agent. If etcd is unavailable, it closes the connection so that the agent tries
+// another relay.
 func (s *relaySession) report(problem string, away bool) {
 	var answer relayAnswer
-	if s.timed == nil { // in a tunnel, no other line answers the first
+	if s.timed == nil { // in a tunnel, this is the only response to the first line, so it must schedule the heartbeat
 		answer = s.next()
 	}
 	answer.Registered, answer.Problem = problem == "", problem

@@ -8,22 +8,23 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
-// relayedKey is Registrar.Run for a relay, which has thousands of nodes. It has a goroutine only while its key may need to be put.
+// relayedKey maintains one node's key on a relay. A relay has thousands of nodes, so unlike Registrar.Run it runs a goroutine only
+// while the key may need a write.
 type relayedKey struct {
 	*Registrar
-	ctx     context.Context // until stop is called
+	ctx     context.Context // ends when stop is called
 	cancel  context.CancelFunc
-	wakes   atomic.Int64 // that work has not dealt with; a goroutine runs unless it is 0
+	wakes   atomic.Int64 // the number of unhandled wake-ups; work runs while it is above 0
 	stopped chan struct{}
 
-	// Of work, which alone uses them.
+	// Only work uses the following fields.
 	unfollow func()
-	lease    *sharedLease // nil: it has none
-	unwatch  func() bool  // stops waking at the loss of the lease; nil until the key has been settled on it
-	inherits *time.Timer
+	lease    *sharedLease // nil while the key has no lease
+	unwatch  func() bool  // cancels the wake-up on lease loss; nil until the key is on the lease
+	takeover *time.Timer
 }
 
-// keep keeps the key of a node until stop is called. It fails for a node that cannot have a key.
+// keep maintains a node's key until stop is called. It fails if the node is invalid or too large.
 func (s *shared) keep(c RegistrarConfig) (*relayedKey, error) {
 	k := &relayedKey{stopped: make(chan struct{})}
 	k.Registrar = newRegistrar(c, k.wake)
@@ -36,14 +37,14 @@ func (s *shared) keep(c RegistrarConfig) (*relayedKey, error) {
 	return k, nil
 }
 
-// stop leaves the key as it is, and returns once it is no longer kept.
+// stop ends the maintenance of the key, and waits for work to exit. It does not remove the key.
 func (k *relayedKey) stop() {
 	k.cancel()
 	k.wake()
 	<-k.stopped
 }
 
-// wake has the key looked at. It takes no lock, and does not block.
+// wake schedules a check of the key. It takes no lock and does not block.
 func (k *relayedKey) wake() {
 	if k.wakes.Add(1) == 1 {
 		go k.work()
@@ -56,7 +57,7 @@ func (k *relayedKey) work() {
 	}
 	for wakes := k.wakes.Load(); wakes > 0; wakes = k.wakes.Add(-wakes) {
 		k.settle()
-		if k.ctx.Err() != nil { // wakes stays above 0, so no goroutine follows
+		if k.ctx.Err() != nil { // wakes stays above 0, so wake never starts another goroutine
 			k.leave()
 			k.unfollow()
 			close(k.stopped)
@@ -65,7 +66,7 @@ func (k *relayedKey) work() {
 	}
 }
 
-// settle returns once the key is as it can be, with another lease if need be.
+// settle retries until the key is written or is known to belong to another agent. It gets a new lease if necessary.
 func (k *relayedKey) settle() {
 	g := &k.registration
 	for backoff := etcd.NewBackoff(); k.ctx.Err() == nil; backoff.Wait(k.ctx) {
@@ -84,26 +85,26 @@ func (k *relayedKey) settle() {
 	}
 }
 
-// watch has the key looked at again if its lease is lost, and when a refused agent may take its node.
+// watch schedules a wake-up for when the lease is lost, and for when a refused agent may take over its node.
 func (k *relayedKey) watch() {
 	if k.unwatch == nil {
 		k.unwatch = context.AfterFunc(k.lease.held, k.wake)
 	}
-	if k.inherits != nil {
-		k.inherits.Stop()
+	if k.takeover != nil {
+		k.takeover.Stop()
 	}
 	if g := &k.registration; !g.vacant.IsZero() {
-		k.inherits = time.AfterFunc(time.Until(g.inheritsAt()), k.wake)
+		k.takeover = time.AfterFunc(time.Until(g.takeoverAt()), k.wake)
 	}
 }
 
-// leave gives the lease up, and undoes watch.
+// leave releases the lease, and cancels the wake-ups that watch scheduled.
 func (k *relayedKey) leave() {
 	if k.unwatch != nil {
 		k.unwatch()
 	}
-	if k.inherits != nil {
-		k.inherits.Stop()
+	if k.takeover != nil {
+		k.takeover.Stop()
 	}
 	if k.lease != nil {
 		k.shared.leave(k.lease)

@@ -15,26 +15,26 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
-// RemoteConfig is what a Remote needs.
+// RemoteConfig configures a Remote.
 type RemoteConfig struct {
-	// Connect connects to a relay, each time to another one. If a method NetConn of the connection, as that of a tls.Conn, leads to a
-	// *net.TCPConn, lines are rare.
+	// Connect connects to a relay, and should choose a different relay each time. If the connection unwraps to a *net.TCPConn
+	// through NetConn methods, as a tls.Conn does, TCP keepalive replaces most heartbeats.
 	Connect func(ctx context.Context) (io.ReadWriteCloser, error)
-	TTL     time.Duration // for how long the node stays registered when its agent is away, in whole seconds
+	TTL     time.Duration // how long the node stays registered after its agent disconnects, in whole seconds
 	Node    Node
 	Log     hclog.Logger
-	// Tunnels is set if Connect returns registrations in tunnels. Connect then bounds its own time.
+	// Tunnels is true if Connect returns a stream inside a tunnel. Connect must then apply its own timeout.
 	Tunnels bool
 }
 
-// ErrMoved ends a connection for which Connect has the next one ready. It is no failure.
+// ErrMoved ends a connection because Connect already has a new connection ready. It is not a failure.
 var ErrMoved = errors.New("the agent moves to another replica")
 
-// Remote has relays keep the key of one node. It is used as a Registrar.
+// Remote registers a node through a relay. It replaces a Registrar for agents that do not use etcd directly.
 type Remote struct {
 	config  RemoteConfig
 	log     hclog.Logger
-	changed chan struct{} // holds one token after a change of the value
+	changed chan struct{} // signals that the desired value has changed
 	*keyValue
 }
 
@@ -45,13 +45,13 @@ func NewRemote(config RemoteConfig) *Remote {
 		log: config.Log.Named("membership").With("node", config.Node.NodeID, "cluster", config.Node.ClusterID)}
 }
 
-// Update is that of a Registrar.
+// Update sets the value of the key, with the delays that Registrar.Update describes.
 func (r *Remote) Update(n Node) { r.update(n, false) }
 
-// UpdateAtOnce is that of a Registrar.
+// UpdateAtOnce sets the value of the key without any delay.
 func (r *Remote) UpdateAtOnce(n Node) { r.update(n, true) }
 
-// Run keeps the node registered until ctx ends, then has its key removed and returns nil.
+// Run keeps the node registered until ctx ends. It then asks the relay to remove the key, and returns nil.
 func (r *Remote) Run(ctx context.Context) error {
 	backoff := etcd.NewBackoff()
 	outage := etcd.OutageLog{Log: r.log, Down: "cannot register the node through a replica; trying again", Up: "registers the node again"}
@@ -72,7 +72,7 @@ func (r *Remote) Run(ctx context.Context) error {
 	return nil
 }
 
-// attempt has one relay keep the key, until that fails or ctx ends.
+// attempt registers through one relay, and returns when the connection fails or ctx ends.
 func (r *Remote) attempt(ctx context.Context, registered func()) error {
 	connecting := ctx
 	if !r.config.Tunnels {
@@ -128,37 +128,38 @@ func (r *Remote) attempt(ctx context.Context, registered func()) error {
 // remoteSession is one connection to a relay.
 type remoteSession struct {
 	conn    io.ReadWriteCloser
-	next    *time.Timer // fires when a line is due
+	next    *time.Timer // fires when a heartbeat is due
 	silent  *time.Timer // closes the connection of a relay that does not answer
-	untimed bool        // in a tunnel: a line is due only when the relay has asked for it
+	untimed bool        // true in a tunnel, where only the relay schedules heartbeats
 
 	mu       sync.Mutex
-	interval time.Duration // between two lines
-	timeout  time.Duration // of the answer to a line
-	waiting  bool          // for an answer
+	interval time.Duration // the time between heartbeats
+	timeout  time.Duration // how long to wait for a response
+	waiting  bool          // whether a response is outstanding
 }
 
-// newRemoteSession is one with a relay that may not know of rare lines, and may not answer the first one before the second.
+// newRemoteSession starts a session with frequent heartbeats, because an older relay may require them. The first timeout covers two
+// intervals, because the relay may not respond until the second line.
 func newRemoteSession(conn io.ReadWriteCloser, ttl time.Duration) *remoteSession {
 	return &remoteSession{conn: conn, interval: ttl / 3, timeout: ttl / 3, waiting: true,
 		next: time.NewTimer(ttl / 3), silent: time.AfterFunc(2*ttl/3, func() { _ = conn.Close() })}
 }
 
-// untime is for a session in a tunnel. It is called before anything is sent.
+// untime stops the default timers, for a session in a tunnel. Call it before sending anything.
 func (s *remoteSession) untime() {
 	s.untimed = true
 	s.next.Stop()
 	s.silent.Stop()
 }
 
-// close is to be called when the session is over.
+// close stops the timers and closes the connection.
 func (s *remoteSession) close() {
 	s.next.Stop()
 	s.silent.Stop()
 	_ = s.conn.Close()
 }
 
-// sendNode sends a line with what the key is to have. The agent has waited if it may: the relay need not.
+// sendNode sends the desired value of the key. It sets AtOnce, because the agent has already applied the quiet period.
 func (s *remoteSession) sendNode(node *keyValue, request relayRequest) error {
 	value, err := node.value(maxRelayedValue)
 	if err != nil {
@@ -180,7 +181,7 @@ func (s *remoteSession) send(request relayRequest) error {
 	return err
 }
 
-// expect begins to wait for the answer to a line.
+// expect schedules the next heartbeat, and starts the response timeout.
 func (s *remoteSession) expect() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -191,7 +192,7 @@ func (s *remoteSession) expect() {
 	}
 }
 
-// read delivers the answers that report something until the connection fails, and drops them once ctx has ended.
+// read passes on the relay's status reports until the connection fails. After ctx has ended, it discards them.
 func (s *remoteSession) read(ctx context.Context, answers chan<- relayAnswer) error {
 	lines := bufio.NewScanner(s.conn)
 	lines.Buffer(nil, maxLine)
@@ -220,7 +221,7 @@ func (s *remoteSession) read(ctx context.Context, answers chan<- relayAnswer) er
 	return errors.Join(lines.Err(), errors.New("the replica no longer answers"))
 }
 
-// answered is called with when the relay wants the next line; 0: it does not say so.
+// answered records a response. next is the heartbeat interval that the relay asks for, or 0 to keep the current interval.
 func (s *remoteSession) answered(next time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

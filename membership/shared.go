@@ -12,33 +12,32 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
-// maxCalls bounds the calls of etcd that the registrars of one relay make at a time: when thousands of agents come at once, each call would
-// else take longer than it may.
+// maxCalls limits a relay's concurrent etcd calls. Without a limit, all calls would time out when thousands of agents connect at once.
 const maxCalls = 64
 
-// shared is what the registrars of a relay use together: one lease for each length, and one watch. With one of each for every node, a few
-// thousand nodes would keep the relay and etcd so busy that no lease is renewed in time.
+// shared holds the resources that all registrars of a relay share: one lease per TTL, and one watch. With a lease and a watch per
+// node, a few thousand nodes would overload the relay and etcd, and no lease would be renewed in time.
 type shared struct {
 	client *clientv3.Client
 	prefix string
 	log    hclog.Logger
-	calls  chan struct{} // holds a token for each call
+	calls  chan struct{} // a semaphore for etcd calls
 
 	mu       sync.Mutex // no other lock is taken under it
 	leases   map[time.Duration]*sharedLease
-	keys     map[string][]*relayedKey // those to wake at a change of a key
-	unfollow func()                   // ends the watch and waits for it; nil: there is none
+	keys     map[string][]*relayedKey // the registrars to wake when a key changes
+	unfollow func()                   // stops the watch and waits for it; nil while there is no watch
 }
 
-// sharedLease is held while anybody uses it, and then left to expire.
+// sharedLease is a lease that is renewed while it has users, and then left to expire.
 type sharedLease struct {
 	ttl   time.Duration
 	users int
 	end   context.CancelCauseFunc
-	begun chan struct{} // closed once the rest is known
+	begun chan struct{} // closed once id and held, or err, are set
 	id    clientv3.LeaseID
-	held  context.Context // until the lease is lost
-	err   error           // why there is no lease
+	held  context.Context // ends when the lease is lost
+	err   error           // why the lease could not be granted
 	over  chan struct{}
 }
 
@@ -66,7 +65,8 @@ func (lease *sharedLease) use(ctx context.Context, work func(context.Context, cl
 	return work(working, lease.id)
 }
 
-// join returns the lease of this length. It is held until all who have joined have left, and keys stay on it then.
+// join returns the shared lease for a TTL. The lease is renewed until its last user leaves. It is not revoked then, so its keys
+// remain until it expires.
 func (s *shared) join(ttl time.Duration) *sharedLease {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +89,7 @@ func (s *shared) hold(ctx context.Context, lease *sharedLease) {
 		close(lease.begun)
 		<-held.Done()
 		s.forget(lease)
-		lease.end(etcd.ErrLeaseLeft) // if it was not renewed in time, its keys can move to the next one before it ends
+		lease.end(etcd.ErrLeaseLeft) // do not revoke: after a late renewal, the keys can still move to a new lease
 		return context.Cause(held)
 	})
 	if lease.held == nil {
@@ -99,7 +99,7 @@ func (s *shared) hold(ctx context.Context, lease *sharedLease) {
 	}
 }
 
-// forget has the next registrar get a new lease.
+// forget drops a lease from the table, so that the next registrar gets a new lease.
 func (s *shared) forget(lease *sharedLease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,7 +162,7 @@ func (s *shared) tell(batch etcd.Batch) {
 	}
 }
 
-// enter waits until there is room for calls of etcd. leave is to be called after them.
+// enter waits for one of the maxCalls slots for etcd calls. Call leave to release the slot.
 func (s *shared) enter(ctx context.Context) (leave func()) {
 	select {
 	case s.calls <- struct{}{}:

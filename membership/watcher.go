@@ -9,31 +9,32 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
-// Change is one node that has appeared or changed, or is gone. Of a node that is gone only the ids are known.
+// Change describes a node that has appeared, changed or gone. If Gone is true, Node has only its IDs.
 type Change struct {
 	Node Node
 	Gone bool
-	// NoLease is true if the node's key has no lease: it stays when the agent ends, until somebody deletes it.
+	// NoLease is true if the node's key has no lease. Such a key outlives its agent until somebody deletes it.
 	NoLease bool
-	// Unreadable is why the value of the node's key cannot be read; the node counts as gone.
+	// Unreadable is the error from decoding the node's key. Such a node counts as gone.
 	Unreadable error
-	// Disabled is why the node counts as gone whatever its key says; "" for others. A Watcher does not know such nodes.
+	// Disabled is the reason why the node is disabled, or "". A disabled node counts as gone even if it has a key. A Watcher never
+	// sets this field.
 	Disabled string
 }
 
-// Update is a set of changes, in order. When it is Complete they are all nodes that have a key at Revision: every other
-// node is gone.
+// Update is an ordered list of changes. If Complete is true, it is a snapshot of all nodes that have a key at Revision, and every
+// other node is gone.
 type Update struct {
 	Complete bool
 	Changes  []Change
-	Refusals []Refusal // that have begun or are over; when Complete, all that there are
+	Refusals []Refusal // the refusals that began or ended; in a snapshot, all current refusals
 	Revision int64
 }
 
-// WatcherConfig is what a Watcher needs.
+// WatcherConfig configures a Watcher.
 type WatcherConfig struct {
 	Client *clientv3.Client
-	Prefix string // of the installation
+	Prefix string // the installation's key prefix in etcd
 	Log    hclog.Logger
 }
 
@@ -42,7 +43,7 @@ type Watcher struct {
 	client     *clientv3.Client
 	prefix     string
 	log        hclog.Logger
-	unreadable map[string]bool // keys that are no node's, or whose value cannot be read, which is logged once
+	unreadable map[string]bool // the invalid keys that have already been logged
 }
 
 // NewWatcher returns a Watcher that does not watch yet.
@@ -50,10 +51,11 @@ func NewWatcher(c WatcherConfig) *Watcher {
 	return &Watcher{client: c.Client, prefix: c.Prefix, log: c.Log.Named("membership"), unreadable: map[string]bool{}}
 }
 
-// Run delivers a complete update, then what changes, until ctx ends (nil) or deliver fails (its error). After any loss
-// of continuity it delivers a complete update again, so that no change is missed; its Revision may be lower than the
-// one before, when etcd was restored. A key whose value cannot be read counts as absent. deliver is never called
-// concurrently; while it blocks, changes wait. A Watcher runs once.
+// Run delivers a snapshot and then the changes. It returns nil when ctx ends, or deliver's error. Call it only once.
+//
+// Whenever changes may have been missed, Run delivers a new snapshot. If etcd was restored from a backup, that snapshot may have a
+// lower Revision than before. A key with an invalid value counts as absent. deliver is never called concurrently, and changes wait
+// while it blocks.
 func (w *Watcher) Run(ctx context.Context, deliver func(Update) error) error {
 	follower := etcd.Follower{Client: w.client, Key: keysPrefix(w.prefix), Prefix: true, Log: w.log}
 	return follower.Run(ctx, func(b etcd.Batch) error {
@@ -80,7 +82,7 @@ func (w *Watcher) Run(ctx context.Context, deliver func(Update) error) error {
 	})
 }
 
-// refusal returns false for a key that is not a refused agent's.
+// refusal converts a watch event to a Refusal. It returns false if the key does not belong to a refused agent.
 func (w *Watcher) refusal(e *clientv3.Event) (Refusal, bool) {
 	key := string(e.Kv.Key)
 	cluster, node, ok := refusedIDs(w.prefix, key)
@@ -99,7 +101,8 @@ func (w *Watcher) refusal(e *clientv3.Event) (Refusal, bool) {
 	return Refusal{Key: key, Agent: agent}, true
 }
 
-// change returns false for a key that is not a node's. logged are the keys that were already reported.
+// change converts a watch event to a Change. It returns false if the key is not a node key. logged holds the invalid keys that have
+// already been logged.
 func (w *Watcher) change(e *clientv3.Event, logged map[string]bool) (Change, bool) {
 	key := string(e.Kv.Key)
 	cluster, node, err := ids(w.prefix, key)

@@ -263,12 +263,12 @@ func oneThatAnswers(t *testing.T, k *nodeKeys) {
 	client, link := dialAll(t, k)
 	link.Stall()
 	link.Stall()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), readTimeout)
 	defer cancel()
 	follower := etcd.Follower{Client: client, Key: k.prefix, Prefix: true, SilenceTimeout: 250 * time.Millisecond, Log: etcdtest.Log(t, "follower")}
 	listed := errors.New("listed")
 	if err := follower.Run(ctx, func(etcd.Batch) error { return listed }); err != listed {
-		t.Errorf("no listing within %s: %v", patience, err)
+		t.Errorf("no listing within %s: %v", readTimeout, err)
 	}
 }
 

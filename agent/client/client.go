@@ -1,11 +1,10 @@
 // Package client calls the HTTP API of agents.
 //
-// Its errors distinguish a request of which no part was sent (wire.ErrNotSent), a rejection by the agent (wire.ErrExists,
-// wire.ErrRejected, *wire.Fenced), and an ID that the agent does not know (wire.ErrNotFound). After any other error it is
-// not known whether the agent has acted. A request of which any part may have been sent is never repeated here, and no
-// redirect is followed.
+// Its errors distinguish a request that was never sent (wire.ErrNotSent), a rejection by the agent (wire.ErrExists,
+// wire.ErrRejected, *wire.Fenced), and an unknown action ID (wire.ErrNotFound). After any other error, the agent may or may not have
+// acted. The client never retries a request that may have been sent, even in part, and follows no redirects.
 //
-// The error of an action always has the code and the message of a wire.Error if its agent says either in a known way.
+// If a third-party agent reports an action's error in a known format, the client converts it to a wire.Error.
 package client
 
 import (
@@ -36,18 +35,18 @@ type Config struct {
 	DialTimeout time.Duration
 	// IdlePerHost is how many idle connections are kept to one host and port, which may serve many agents; 256 by default.
 	IdlePerHost int
-	// PerHost bounds the connections to one host and port; 0 does not. A held Get takes one connection.
+	// PerHost limits the connections to one host and port, or is 0 for no limit. Each long-polling Get occupies a connection.
 	PerHost int
-	// Agents is to how many agents connections are kept, of some 40 KiB each with TLS; by default 10,000, but at most half as many as
-	// this process may have file descriptors. Each request to another agent has a connection of its own.
+	// Agents limits the number of agents whose connections are kept open. A TLS connection takes about 40 KiB. The default is
+	// 10,000, or half the file descriptor limit if that is lower. Requests to further agents each open a new connection.
 	Agents int
 	// IdleTimeout is how long a connection is kept idle; 90 s by default.
 	IdleTimeout time.Duration
-	// TLS proves that an agent is that of its node; nil: nothing does.
+	// TLS verifies that an agent belongs to the expected node. If it is nil, agents are not authenticated.
 	TLS *transport.Credentials
 }
 
-// maxRejection bounds an answer that is not a success; maxQuote, what an error quotes of it.
+// maxRejection limits the size of an error response. maxQuote limits how much of a response an error message quotes.
 const (
 	maxRejection = 64 << 10
 	maxQuote     = 300
@@ -82,14 +81,14 @@ func New(cfg Config) *Client {
 	return &Client{http: client}
 }
 
-// Through returns a client with the same connections that reaches agents without a port through tunnels. An error of tunnels has to be
-// wire.ErrNotSent if no part of the request was sent.
+// Through returns a client that shares c's connections, and uses tunnels to reach agents without a port. tunnels must return
+// wire.ErrNotSent if no part of a request was sent.
 func (c *Client) Through(tunnels http.RoundTripper) *Client {
 	return &Client{http: c.http, tunnels: tunnels, refuse: c.refuse}
 }
 
-// Refusing is a client with the same connections that does not call the agents of nodes for which refuse returns an error: the call ends
-// with that error and wire.ErrNotSent.
+// Refusing returns a client that shares c's connections, and calls refuse before each request. If refuse returns an error, the
+// request fails with that error and wire.ErrNotSent.
 func (c *Client) Refusing(refuse func(cluster, node string) error) *Client {
 	return &Client{http: c.http, tunnels: c.tunnels, refuse: refuse}
 }
@@ -97,9 +96,8 @@ func (c *Client) Refusing(refuse func(cluster, node string) error) *Client {
 // Close drops the idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Post sends an action to an agent. No error means that the agent has accepted it. The agent holds its answer for up to wait until the
-// action has ended, and then answers with the action. Otherwise, and from agents that do not know wait, the action that is returned
-// has no phase.
+// Post sends an action to an agent. A nil error means that the agent has accepted it. If the action ends within wait, Post returns
+// the finished action. Otherwise, or if the agent does not support waiting, the returned action has no phase.
 func (c *Client) Post(ctx context.Context, agent wire.Agent, action wire.ActionRequest, wait time.Duration) (wire.Action, error) {
 	var answer wire.Action
 	err := c.do(ctx, agent, http.MethodPost, []string{"action"}, waitQuery(wait), action, &answer)
@@ -110,8 +108,8 @@ func (c *Client) Post(ctx context.Context, agent wire.Agent, action wire.ActionR
 	return answer, err
 }
 
-// Get reads the state of an action. The agent holds its answer for up to wait until the action has ended; agents that do not
-// know wait answer at once.
+// Get reads the state of an action. It blocks until the action ends, but no longer than wait. An agent that does not support waiting
+// responds immediately.
 func (c *Client) Get(ctx context.Context, agent wire.Agent, id string, wait time.Duration) (wire.Action, error) {
 	var action wire.Action
 	err := c.do(ctx, agent, http.MethodGet, []string{"action", id}, waitQuery(wait), nil, &action)
@@ -129,7 +127,7 @@ func waitQuery(wait time.Duration) string {
 	return "wait=" + wait.String()
 }
 
-// Cancel keeps an agent from starting an action, and with Kill stops one that runs.
+// Cancel prevents an action from starting. If request.Kill is set, it also stops a running action.
 func (c *Client) Cancel(ctx context.Context, agent wire.Agent, id string, request wire.CancelRequest) (wire.CancelAnswer, error) {
 	var answer wire.CancelAnswer
 	err := c.do(ctx, agent, http.MethodPost, []string{"action", id, "cancel"}, "", request, &answer)
@@ -140,7 +138,7 @@ func (c *Client) Cancel(ctx context.Context, agent wire.Agent, id string, reques
 	return answer, err
 }
 
-// Exec runs a read-only command on the node. The error is wire.ErrCannotExec for earlier agents and those of others.
+// Exec runs a read-only command on the node. It returns wire.ErrCannotExec for older and third-party agents.
 func (c *Client) Exec(ctx context.Context, agent wire.Agent, request wire.ExecRequest) (wire.ExecAnswer, error) {
 	var answer wire.ExecAnswer
 	err := c.do(ctx, agent, http.MethodPost, []string{"exec"}, "", request, &answer)
@@ -158,14 +156,14 @@ func (c *Client) NodeInfo(ctx context.Context, agent wire.Agent) (wire.NodeInfo,
 	return info, err
 }
 
-// ActionsInfo reads which kinds of actions the agent can run. Agents of others do not know the question (404).
+// ActionsInfo reads the action kinds that the agent supports. Third-party agents respond with 404.
 func (c *Client) ActionsInfo(ctx context.Context, agent wire.Agent) (wire.ActionsInfo, error) {
 	var info wire.ActionsInfo
 	err := c.do(ctx, agent, http.MethodGet, []string{"info", "actions"}, "", nil, &info)
 	return info, err
 }
 
-// DigestsInfo reads the digests of some kinds of actions. Earlier agents and those of others do not know the question (404).
+// DigestsInfo reads the digests of the given action kinds. Older and third-party agents respond with 404.
 func (c *Client) DigestsInfo(ctx context.Context, agent wire.Agent, kinds []string) (wire.DigestsInfo, error) {
 	var info wire.DigestsInfo
 	err := c.do(ctx, agent, http.MethodGet, []string{"info", "digests"}, url.Values{"kind": kinds}.Encode(), nil, &info)
@@ -223,7 +221,7 @@ func (c *Client) do(ctx context.Context, agent wire.Agent, method string, path [
 	if err != nil {
 		return fmt.Errorf("read the answer: %w (%s)", err, at())
 	}
-	if path[0] == "info" { // the payload of an action is checked where its end is reported
+	if path[0] == "info" { // action payloads are validated later, when the action's result is reported
 		if !utf8.Valid(raw) {
 			return fmt.Errorf("the answer %q is not UTF-8 (%s)", quote(string(raw)), at())
 		}
@@ -232,14 +230,14 @@ func (c *Client) do(ctx context.Context, agent wire.Agent, method string, path [
 		}
 	}
 	decoder := json.NewDecoder(bytes.NewReader(raw))
-	decoder.UseNumber() // a whole number among the attributes stays one
+	decoder.UseNumber() // keep integer attributes as integers
 	if err := decoder.Decode(into); err != nil {
 		return fmt.Errorf("read the answer %q: %w (%s)", quote(string(raw)), err, at())
 	}
 	return nil
 }
 
-// send carries a request to an agent with an address or to one without. Its error is wire.ErrNotSent if no part of the request was sent.
+// send sends a request to an agent, directly or through its tunnel. It returns wire.ErrNotSent if no part of the request was sent.
 func (c *Client) send(agent wire.Agent, request *http.Request) (*http.Response, error) {
 	if agent.URL == wire.NoPort {
 		if c.tunnels == nil {
@@ -258,7 +256,7 @@ func (c *Client) send(agent wire.Agent, request *http.Request) (*http.Response, 
 		err = wrapped.Err // without the method and the URL, which the caller adds
 	}
 	if transport.IsNoDescriptors(err) {
-		c.http.CloseIdleConnections() // for those that are wanted now
+		c.http.CloseIdleConnections() // free descriptors for the next requests
 		err = fmt.Errorf("%w: %w", wire.ErrCannotCall, err)
 	}
 	if !connected.Load() {
@@ -267,7 +265,8 @@ func (c *Client) send(agent wire.Agent, request *http.Request) (*http.Response, 
 	return nil, err
 }
 
-// where names an agent in errors, after the cause: by its URL, and what was asked for if that is not one action.
+// where describes the target of a request for an error message. It returns the agent's URL, and adds the API path unless the request
+// concerns an action.
 func where(agentURL string, path []string) string {
 	if agentURL == wire.NoPort {
 		return "the agent dials out"
@@ -279,7 +278,7 @@ func where(agentURL string, path []string) string {
 	return name + wire.Base + "/" + strings.Join(path, "/")
 }
 
-// locate is the URL of a path under an agent's, which may have a path of its own.
+// locate builds the URL of an API endpoint. agentURL may already contain a path.
 func locate(agentURL string, path []string, query string) string {
 	if end := strings.IndexAny(agentURL, "?#"); end >= 0 {
 		agentURL = agentURL[:end]
@@ -299,7 +298,7 @@ func locate(agentURL string, path []string, query string) string {
 	return target.String()
 }
 
-// rejection is the error for an answer that is not a success.
+// rejection converts a non-2xx response to an error.
 func rejection(response *http.Response, path []string) error {
 	raw, err := transport.ReadAll(response.Body, maxRejection)
 	if err != nil {
@@ -317,7 +316,7 @@ func rejection(response *http.Response, path []string) error {
 	case http.StatusConflict:
 		return wire.ErrExists
 	case http.StatusNotFound:
-		// The 404 of an agent has no body; another is of a proxy, or of a server that is not an agent.
+		// An agent's 404 has no body. A 404 with a body comes from a proxy or from some other server.
 		if path[0] == "action" && len(path) > 1 && len(raw) == 0 {
 			return wire.ErrNotFound
 		}
@@ -329,7 +328,7 @@ func rejection(response *http.Response, path []string) error {
 	return fmt.Errorf("status %s: %s", response.Status, reason)
 }
 
-// reasonOf is the reason in the body of a rejection.
+// reasonOf extracts the reason from the body of an error response.
 func reasonOf(raw []byte) string {
 	if message := messageOf(raw); message != "" {
 		return quote(message)
@@ -340,7 +339,7 @@ func reasonOf(raw []byte) string {
 	return "the answer is empty"
 }
 
-// quote bounds a text that an agent has sent.
+// quote truncates text from an agent for use in an error message.
 func quote(text string) string {
 	text = strings.ToValidUTF8(text, "\uFFFD")
 	if len(text) > maxQuote {

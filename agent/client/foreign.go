@@ -7,8 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// messageOf is what an error says that an agent of others encoded as a JSON object; "" if it says nothing in a known way. The published SDK
-// (replisdk, utils/error) writes error_msg, and error_cause if the first cause says something else.
+// messageOf extracts the message from a third-party agent's JSON error, or returns "" if the format is unknown. The published SDK
+// (replisdk, utils/error) writes error_msg, and adds error_cause if the root cause has a different message.
 func messageOf(raw []byte) string {
 	var fields map[string]any
 	if json.Unmarshal(raw, &fields) != nil {
@@ -27,7 +27,7 @@ func messageOf(raw []byte) string {
 	return ""
 }
 
-// withMessage gives the error of an action the code and the message of a wire.Error if it has no code, and keeps its other fields.
+// withMessage adds the code and message fields of a wire.Error to an action's error that has no code. It keeps the other fields.
 func withMessage(raw json.RawMessage) json.RawMessage {
 	message := messageOf(raw)
 	if message == "" {

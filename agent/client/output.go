@@ -21,19 +21,19 @@ import (
 const (
 	// outputSilence is how long an agent may send nothing before its stream counts as broken.
 	outputSilence = 3 * wire.OutputBeat
-	// maxOutputLine bounds a line of the answer: JSON writes a byte of text as six at most.
+	// maxOutputLine limits a line of the response. JSON escaping turns one byte of text into at most six.
 	maxOutputLine = 6*wire.MaxOutputText + 1024
-	// maxOffset is the largest whole number that every reader of JSON takes exactly.
+	// maxOffset is the largest integer that every JSON parser represents exactly.
 	maxOffset = 1 << 53
 )
 
 var errSilent = fmt.Errorf("the agent has sent nothing for %s", outputSilence)
 
-// Output delivers the output of an action, line by line and in order, until the last line (nil), deliver fails (its error) or ctx ends.
-// It takes as long as the action does, and deliver may take any time.
+// Output passes the lines of an action's output to deliver, in order. It returns nil after the last line, and an error if deliver
+// fails or ctx ends. There is no overall timeout, and deliver may block.
 //
-// It returns wire.ErrNotFound, wire.ErrNoOutput or wire.ErrOutputGone if the agent says so. After any other error, call it again with the
-// offset that was reached.
+// The agent may respond with wire.ErrNotFound, wire.ErrNoOutput or wire.ErrOutputGone. After any other error, call Output again with
+// the offset that was reached.
 func (c *Client) Output(ctx context.Context, agent wire.Agent, id string, request wire.OutputRequest, deliver func(wire.OutputLine) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -64,7 +64,7 @@ func (c *Client) Output(ctx context.Context, agent wire.Agent, id string, reques
 	return failed(fmt.Errorf("read the output: %w", cmp.Or(lines.Err(), io.ErrUnexpectedEOF)))
 }
 
-// openOutput returns the body of an answer that has output.
+// openOutput requests an action's output, and returns the response body.
 func (c *Client) openOutput(ctx context.Context, agent wire.Agent, path []string, request wire.OutputRequest) (io.ReadCloser, error) {
 	if err := wire.CheckURL(agent.URL); err != nil {
 		return nil, fmt.Errorf("%w: %w", wire.ErrBadURL, err)

@@ -15,17 +15,17 @@ import (
 
 // Check takes the readings once, and prints each of them and each fact. It returns an error if a fact that runs depend on is not known.
 func (h *Health) Check(ctx context.Context, out io.Writer) error {
-	l := h.look(ctx)
+	sc := h.checkStatus(ctx)
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	for i, r := range l.readings {
-		fmt.Fprintf(table, "Reading %s:\t%s\n", r.name, l.describe(l.results[i]))
+	for i, r := range sc.readings {
+		fmt.Fprintf(table, "Reading %s:\t%s\n", r.name, sc.describe(sc.results[i]))
 	}
 	var unknown []string
-	for _, f := range l.facts {
+	for _, f := range sc.facts {
 		shown := strings.TrimPrefix(f.unknown, "health."+f.Key+" is ")
 		if f.unknown == "" {
-			encoded, _ := json.Marshal(f.value) // evaluate has tried that
-			shown = l.secrets.Line(string(encoded))
+			encoded, _ := json.Marshal(f.value) // cannot fail, because evaluate has already encoded the value
+			shown = sc.secrets.Line(string(encoded))
 		} else if f.Key == "status" || f.Key == "unsafe_to_stop" || slices.Contains(needed, f.Key) {
 			unknown = append(unknown, "health."+f.Key)
 		}
@@ -38,17 +38,17 @@ func (h *Health) Check(ctx context.Context, out io.Writer) error {
 }
 
 // describe returns the fields of a reading on one line, with the beginning of its text.
-func (l *look) describe(got result) (line string) {
+func (sc *statusCheck) describe(got result) (line string) {
 	for _, field := range []string{"code", "exit_code", "exists", "age"} {
 		if value, has := got.values[field]; has {
 			line = agent.JoinReasons(line, fmt.Sprint(field, " ", value))
 		}
 	}
 	if got.problem != nil {
-		line = agent.JoinReasons(line, l.secrets.Line(got.problem.Error()))
+		line = agent.JoinReasons(line, sc.secrets.Line(got.problem.Error()))
 	}
 	if text, has := got.values["text"].(string); has {
-		shown := l.secrets.Line(strings.Join(strings.Fields(l.secrets.Hide(text)), " "))
+		shown := sc.secrets.Line(strings.Join(strings.Fields(sc.secrets.Hide(text)), " "))
 		line = agent.JoinReasons(line, fmt.Sprintf("%d bytes: %s", len(text), shown))
 	}
 	return line

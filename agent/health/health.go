@@ -1,7 +1,8 @@
-// Package health makes the facts of a node from the readings and expressions in its agent's file.
+// Package health computes the facts of a node from the readings and expressions in the agent's config file. A reading is the result
+// of fetching a URL, reading a file or running a command.
 //
-// A reading that fails is absent, and what depends on it never makes a node HEALTHY or safe to stop. Beside a driver or a probe, readings only
-// make the answer more careful. Expressions see what was read as it is; secrets are hidden in what they return.
+// A failed reading is absent, and an expression that depends on it never makes a node HEALTHY or safe to stop. If the node also has a
+// driver or a probe, readings can only make its status worse. Expressions see unmasked data, and secrets are masked in their results.
 package health
 
 import (
@@ -18,23 +19,24 @@ import (
 	"github.com/replicante-io/playbooks/internal/expr"
 )
 
-// Config says what is read.
+// Config configures a Health.
 type Config struct {
 	File config.Health
-	// Secrets read all values that facts must not show. They include the agent's secrets and File.Passwords, by their names there.
+	// Secrets maps names to functions that read the values to mask. It must include the agent's secrets and File.Passwords, under
+	// their configured names.
 	Secrets map[string]func() (string, error)
 	Reaper  *agent.Reaper
 }
 
-// Health is the readings of one node.
+// Health takes the readings of one node and evaluates its expressions.
 type Health struct {
 	file     config.Health
 	secrets  map[string]func() (string, error)
 	reaper   *agent.Reaper
-	readings []*reading // by name
+	readings []*reading // sorted by name
 }
 
-// New reads nothing yet.
+// New returns a Health. It does not take any readings yet.
 func New(c Config) *Health {
 	h := &Health{file: c.File, secrets: maps.Clone(c.Secrets), reaper: c.Reaper}
 	for _, name := range slices.Sorted(maps.Keys(c.File.Readings)) {
@@ -44,7 +46,7 @@ func New(c Config) *Health {
 		r := &reading{Reading: c.File.Readings[name], name: name, json: uses("json"), fields: uses("fields")}
 		h.readings = append(h.readings, r)
 		if r.Password != nil {
-			h.secrets[name+"/basic"] = func() (string, error) { // a server may repeat the header
+			h.secrets[name+"/basic"] = func() (string, error) { // mask the Authorization header too, in case a server echoes it
 				password, err := c.Secrets[name+"/password"]()
 				return base64.StdEncoding.EncodeToString([]byte(r.User + ":" + password)), err
 			}
@@ -53,36 +55,36 @@ func New(c Config) *Health {
 	return h
 }
 
-// look takes all readings at the same time, and evaluates the expressions.
-func (h *Health) look(ctx context.Context) *look {
-	l := &look{readings: h.readings, results: make([]result, len(h.readings)), vars: expr.Vars{}, secrets: agent.ReadSecrets(h.secrets)}
+// checkStatus takes all readings concurrently, and evaluates the expressions.
+func (h *Health) checkStatus(ctx context.Context) *statusCheck {
+	sc := &statusCheck{readings: h.readings, results: make([]result, len(h.readings)), vars: expr.Vars{}, secrets: agent.ReadSecrets(h.secrets)}
 	var taking sync.WaitGroup
 	for i, r := range h.readings {
-		taking.Go(func() { l.results[i] = h.take(ctx, r, l.secrets) })
+		taking.Go(func() { sc.results[i] = h.take(ctx, r, sc.secrets) })
 	}
 	taking.Wait()
 	for i, r := range h.readings {
-		l.vars[r.name] = l.results[i].values
+		sc.vars[r.name] = sc.results[i].values
 	}
 	for _, f := range h.file.Facts {
-		l.facts = append(l.facts, l.evaluate(f))
+		sc.facts = append(sc.facts, sc.evaluate(f))
 	}
-	return l
+	return sc
 }
 
-// Probe returns the facts of a node that has nothing but readings. It never reports a timeout: a node that hangs counts as down, and is stopped
-// without questions, but the reading that is slow may be of something else.
-func (h *Health) Probe(ctx context.Context) (agent.Info, error) { return h.look(ctx).info() }
+// Probe returns the facts of a node that has only readings. It never reports a timeout, because a slow reading does not prove that
+// the datastore hangs. A hung node would count as down, and could be stopped without further checks.
+func (h *Health) Probe(ctx context.Context) (agent.Info, error) { return h.checkStatus(ctx).info() }
 
-// needed are the facts by which runs protect a cluster. A node without one of them would lose that protection if it were HEALTHY.
+// needed lists the facts that runs use to protect a cluster. If one of them is configured but unknown, the node must not be HEALTHY.
 var needed = []string{"role", "shards", "min_healthy_copies", "start_id"}
 
-// info returns what the readings say by themselves. Without an expression for it, the status is HEALTHY.
-func (l *look) info() (agent.Info, error) {
+// info converts the evaluated facts to an Info. If there is no status expression, the status defaults to HEALTHY.
+func (sc *statusCheck) info() (agent.Info, error) {
 	values, attributes := map[string]any{"status": wire.StatusHealthy}, map[string]any{}
 	var reason, objection string
 	var warnings []string
-	for _, f := range l.facts {
+	for _, f := range sc.facts {
 		name, isAttribute := strings.CutPrefix(f.Key, "attributes.")
 		switch {
 		case f.unknown == "" && isAttribute:
@@ -90,19 +92,19 @@ func (l *look) info() (agent.Info, error) {
 		case f.unknown == "":
 			values[f.Key] = f.value
 			if f.Key == "status" && f.value != wire.StatusHealthy {
-				reason = l.explain(f)
+				reason = sc.explain(f)
 			}
 		case f.Key == "status", slices.Contains(needed, f.Key) && values["status"] == wire.StatusHealthy:
 			values["status"], reason = wire.StatusUnknown, f.unknown
 		case f.mistake && f.Key != "unsafe_to_stop":
 			warnings = append(warnings, f.unknown)
 		}
-		if objection == "" && (f.Key == "unsafe_to_stop" || f.Key == "role") { // without a role, it may be the primary
+		if objection == "" && (f.Key == "unsafe_to_stop" || f.Key == "role") { // a node with an unknown role may be the primary
 			objection = f.unknown
 		}
 	}
 	values["attributes"] = attributes
-	info, err := agent.InfoOf(values, l.secrets)
+	info, err := agent.InfoOf(values, sc.secrets)
 	info.Reason, info.Warnings = reason, append(info.Warnings, warnings...)
 	info.UnsafeToStop = agent.JoinReasons(strings.TrimSpace(info.UnsafeToStop), objection)
 	if info.Status == wire.StatusUnavailable {
@@ -111,19 +113,20 @@ func (l *look) info() (agent.Info, error) {
 	return info, err
 }
 
-// Beside returns a probe that adds the readings to the facts of another.
+// Beside returns a probe that combines the readings with the result of the given probe.
 func (h *Health) Beside(probe func(context.Context) (agent.Info, error)) func(context.Context) (agent.Info, error) {
 	return func(ctx context.Context) (agent.Info, error) {
-		own := h.look(ctx) // first, so that a slow reading does not age the other facts
+		own := h.checkStatus(ctx) // read first, so that a slow reading does not make the probe's facts stale
 		info, err := probe(ctx)
 		return own.addTo(info), err
 	}
 }
 
-// addTo makes facts more careful. The only status that it gives is UNHEALTHY, because runs ignore the objections of a node that does not serve.
-// With it comes an objection, because limits do not count the stop of a node that is out already.
-func (l *look) addTo(info agent.Info) agent.Info {
-	own, err := l.info()
+// addTo merges the readings into another probe's facts. It lowers the status no further than UNHEALTHY, because runs ignore
+// UnsafeToStop for a node that is not serving. It then also sets UnsafeToStop, because availability limits do not prevent stopping a
+// node that is already unhealthy.
+func (sc *statusCheck) addTo(info agent.Info) agent.Info {
+	own, err := sc.info()
 	if err != nil {
 		own = agent.Info{Reason: err.Error(), UnsafeToStop: err.Error()}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// parse puts a text into values, in the forms that expressions use.
+// parse stores text in values. If an expression needs them, it also stores the text parsed as fields or as JSON.
 func (r *reading) parse(text string, values map[string]any) (err error) {
 	if isWide(text) {
 		delete(values, "text")

@@ -23,13 +23,14 @@ import (
 type reading struct {
 	config.Reading
 	name         string
-	json, fields bool        // an expression may use the text in this form
-	blocked      atomic.Bool // a read of its file has not returned
+	json, fields bool        // whether any expression may need the text parsed in this form
+	blocked      atomic.Bool // an earlier read of the file is still blocked
 }
 
-// result is what came of a reading in one look.
+// result is the outcome of one reading in one status check.
 type result struct {
-	// values are the fields that expressions see. Each is set only if it is certain: after a timeout, nobody knows whether a port refuses.
+	// values holds the fields that expressions can use. A field is set only if its value is certain. For example, "refused" is
+	// absent after a timeout.
 	values  map[string]any
 	problem error // why fields are missing, or nil
 	secret  bool  // its text contains a secret, so no part of it may be quoted
@@ -37,7 +38,7 @@ type result struct {
 
 var errTooLarge = fmt.Errorf("it has more than %d bytes", agent.MaxProbeOutput)
 
-// take takes the reading once.
+// take performs the reading once.
 func (h *Health) take(ctx context.Context, r *reading, secrets agent.Secrets) (got result) {
 	ctx, cancel := context.WithTimeout(ctx, h.file.Timeout)
 	defer cancel()
@@ -59,7 +60,7 @@ func (h *Health) take(ctx context.Context, r *reading, secrets agent.Secrets) (g
 	return got
 }
 
-// get asks the URL on a new connection, with the certificates that the files have now.
+// get fetches the URL over a new connection. It reloads the certificate files each time.
 func (r *reading) get(ctx context.Context, secrets agent.Secrets) (map[string]any, error) {
 	request, err := r.request(ctx, secrets)
 	if err != nil {
@@ -78,7 +79,7 @@ func (r *reading) get(ctx context.Context, secrets agent.Secrets) (map[string]an
 		return nil, err
 	}
 	defer func() { _ = answer.Body.Close() }()
-	if answer.StatusCode/100 == 3 { // its code says nothing of the datastore: it may lead to a login
+	if answer.StatusCode/100 == 3 { // a redirect says nothing about the datastore; it may lead to a login page
 		return map[string]any{"refused": false}, fmt.Errorf("it redirects (%d), and readings do not follow; write the final URL", answer.StatusCode)
 	}
 	values := map[string]any{"refused": false, "code": int64(answer.StatusCode)}
@@ -140,7 +141,7 @@ func (h *Health) run(ctx context.Context, r *reading, secrets agent.Secrets) (ma
 	values := map[string]any{"exit_code": int64(0)}
 	if exit := printed.Exit; exit != nil {
 		err := errors.New(agent.JoinReasons("it ended with "+exit.String(), secrets.Line(printed.Stderr)))
-		if !exit.Exited() { // a signal has killed it
+		if !exit.Exited() { // a signal killed the command
 			return nil, err
 		}
 		values["exit_code"] = int64(exit.ExitCode())
@@ -155,7 +156,8 @@ func (h *Health) run(ctx context.Context, r *reading, secrets agent.Secrets) (ma
 	return values, nil
 }
 
-// read reads the file. Nothing can interrupt that on a disk that hangs, so it leaves the goroutine behind, but only one.
+// read reads the file. A read from a hung disk cannot be interrupted, so its goroutine is left behind after the timeout. No new read
+// starts until that goroutine returns.
 func (r *reading) read(ctx context.Context) (map[string]any, error) {
 	if r.blocked.Swap(true) {
 		return nil, errors.New("an earlier read of " + r.File + " has not returned")
@@ -177,7 +179,7 @@ func (r *reading) read(ctx context.Context) (map[string]any, error) {
 func readFile(path string) (map[string]any, error) {
 	info, err := os.Stat(path)
 	switch missing := errors.Is(err, fs.ErrNotExist); {
-	case missing && strings.ContainsAny(path, "*?[{$"): // the files that were meant may exist
+	case missing && strings.ContainsAny(path, "*?[{$"): // probably meant as a pattern, so exists=false could be wrong
 		return nil, errors.New("file takes one path, and no pattern or variable as in " + path + "; use a command such as find instead")
 	case missing:
 		return map[string]any{"exists": false}, errors.New("there is no file " + path)

@@ -14,23 +14,23 @@ import (
 )
 
 const (
-	// spreadPerAgent is the average time between two agents that move to other replicas.
+	// spreadPerAgent is the average interval between reconnects when all agents of a replica move elsewhere.
 	spreadPerAgent = 2 * time.Millisecond
-	// minSpread keeps even a few agents from coming at the same moment.
+	// minSpread keeps even a small number of agents from reconnecting at the same moment.
 	minSpread = 100 * time.Millisecond
 	// announcingAtOnce bounds the announcements in flight.
 	announcingAtOnce = 64
 )
 
-// audience is what a replica's agents were last told.
+// audience records the last announcement to this replica's agents.
 type audience struct {
 	instances []string
 	agents    int64
-	left      time.Time // when they were asked to leave
+	left      time.Time // when the agents were last asked to leave
 }
 
-// outdated reports whether the agents need a new announcement, and then assumes that they get it. The loss of a replica needs none, because
-// the others are busy taking its agents.
+// outdated reports whether the agents need a new announcement, and if so records it as sent. The loss of a replica is not announced,
+// because the remaining replicas are busy accepting its agents.
 func (a *audience) outdated(h *Hub, replicas []election.Leader) bool {
 	outdated := false
 	instances := make([]string, len(replicas))
@@ -43,7 +43,7 @@ func (a *audience) outdated(h *Hub, replicas []election.Leader) bool {
 	if spread(agents) >= 2*spread(a.agents) {
 		outdated = true
 	}
-	// Agents need their whole spread to leave, and an announcement begins it anew.
+	// Each announcement restarts the agents' random delay, so wait for the full spread before asking them to leave again.
 	if h.cutOff.Load() && time.Since(a.left) > h.config.CutOffTimeout+spread(agents) {
 		outdated, a.left = true, time.Now()
 	}
@@ -57,17 +57,18 @@ func spread(agents int64) time.Duration {
 	return min(max(time.Duration(agents)*spreadPerAgent, minSpread), maxSpread)
 }
 
-// announcement returns what agents are told now, encoded.
+// announcement returns the current announcement as JSON.
 func (h *Hub) announcement() []byte {
 	a := announcement{Self: h.config.URL, SpreadMS: int(spread(h.agents.Load()).Milliseconds()), Leave: h.cutOff.Load()}
 	for _, r := range h.config.Replicas() {
 		a.Replicas = append(a.Replicas, r.Advertise)
 	}
-	encoded, _ := json.Marshal(a) // texts and numbers only
+	encoded, _ := json.Marshal(a) // cannot fail for strings and numbers
 	return encoded
 }
 
-// announceAll sends the announcement to all agents of this replica, once for each token in due. An agent that misses it loses only a hint.
+// announceAll sends the announcement to all agents of this replica whenever due is signalled. Failures are ignored, because an
+// announcement is only a hint.
 func (h *Hub) announceAll(due <-chan struct{}) {
 	for {
 		select {
@@ -89,6 +90,6 @@ func (h *Hub) announceAll(due <-chan struct{}) {
 				return nil
 			})
 		}
-		_ = telling.Wait() // none fails
+		_ = telling.Wait() // the goroutines return no errors
 	}
 }

@@ -28,48 +28,48 @@ import (
 const (
 	// maxReplicas bounds the replicas that an agent learns of.
 	maxReplicas = 32
-	// firstMove and lastMove bound the wait before an agent tries the replica that it prefers. The wait grows with each try.
+	// firstMove and lastMove are the initial and the maximum backoff between an agent's attempts to move to its preferred replica.
 	firstMove = 10 * time.Second
 	lastMove  = 10 * time.Minute
 )
 
-// DialerConfig is what a Dialer needs.
+// DialerConfig configures a Dialer.
 type DialerConfig struct {
-	Replicas      []string // URLs; the Dialer learns of others
+	Replicas      []string // the initial URLs; the Dialer learns more from announcements
 	Cluster, Node string
-	Handler       http.Handler // of the agent
+	Handler       http.Handler // serves the agent's API
 	MaxBody       int64
-	TLS           *transport.Credentials // nil: none
+	TLS           *transport.Credentials // nil disables TLS
 	Log           hclog.Logger
 }
 
-// Dialer keeps a tunnel to a replica for a membership.Remote, and serves the agent in it.
+// Dialer keeps a tunnel open to a replica. The tunnel carries the agent's API, and the registration of a membership.Remote.
 //
-// Each node ranks the replicas by a hash of its name and their URLs, and goes to the first that takes it. So nodes spread evenly without
-// anybody counting them, and a replica that comes or goes moves only its own share.
+// Each node ranks the replicas by a hash of its name and their URLs, and connects to the first replica that accepts it. So nodes
+// spread evenly without coordination, and adding or removing a replica moves only that replica's share of the nodes.
 type Dialer struct {
 	config    DialerConfig
 	client    *http.Client
 	firstMove time.Duration
-	seconds   chan struct{} // holds a token for each second connection
+	seconds   chan struct{} // a semaphore for second connections, which carry output
 
-	life    context.Context // until Close
+	life    context.Context // ends when Close is called
 	end     context.CancelFunc
 	running sync.WaitGroup
 
 	mu      sync.Mutex // no other lock is taken under it
-	number  int64      // of the last tunnel
+	number  int64      // the number of the latest tunnel
 	learned []string
 	spread  time.Duration
-	last    *session // the one that Connect returned last; nil after a failure
-	moved   *session // open, and waiting for Connect
+	last    *session // the session that Connect returned last; nil after a failure
+	moved   *session // a session that is already open, for the next call of Connect
 	moves   *retry.Backoff
 }
 
 // NewDialer returns a Dialer that has not dialled yet.
 func NewDialer(c DialerConfig) *Dialer {
 	c.Replicas = usable(c.Replicas)
-	// Numbers start at the current time, so that two processes of one agent use different ones.
+	// Tunnel numbers start at the current time, so that a restarted agent does not reuse them.
 	d := &Dialer{config: c, client: newClient(c.TLS), firstMove: firstMove, seconds: make(chan struct{}, maxSeconds), number: time.Now().UnixMicro()}
 	d.life, d.end = context.WithCancel(context.Background())
 	return d
@@ -94,7 +94,7 @@ func (d *Dialer) start(work func()) bool {
 	return true
 }
 
-// Connect returns the registration of a new tunnel. It tries each replica once.
+// Connect opens a tunnel and returns its registration stream. It tries each replica once.
 func (d *Dialer) Connect(ctx context.Context) (io.ReadWriteCloser, error) {
 	d.mu.Lock()
 	s, last := d.moved, d.last
@@ -113,15 +113,16 @@ func (d *Dialer) Connect(ctx context.Context) (io.ReadWriteCloser, error) {
 	d.last = s
 	d.mu.Unlock()
 	d.config.Log.Info("connected to a replica", "replica", s.url)
-	d.start(func() { d.tend(s) })
+	d.start(func() { d.supervise(s) })
 	return s, nil
 }
 
-// reconnect opens a tunnel after the last one has failed; last is nil if there was none.
+// reconnect opens a new tunnel after the tunnel last has failed. last is nil if there was no previous tunnel.
 func (d *Dialer) reconnect(ctx context.Context, last *session) (*session, error) {
 	urls := d.ranked()
 	if last != nil {
-		// Perhaps only this connection has failed. Then no other agent is affected, and this one must be back before its key is removed.
+		// Try the same replica without delay, in case only this connection failed. No other agents are reconnecting then, and this
+		// agent must be back before its key is removed.
 		if !last.dismissed.Load() {
 			if s, err := d.open(ctx, last.url); err == nil {
 				return s, nil
@@ -135,14 +136,14 @@ func (d *Dialer) reconnect(ctx context.Context, last *session) (*session, error)
 	return d.openAny(ctx, urls)
 }
 
-// jitter returns how long this agent waits when all agents of its replica go elsewhere.
+// jitter returns a random delay, so that the agents of a replica do not all reconnect at once.
 func (d *Dialer) jitter() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return rand.N(d.spread + 1)
 }
 
-// openAny opens a tunnel to the first replica that takes it.
+// openAny opens a tunnel to the first replica that accepts the connection.
 func (d *Dialer) openAny(ctx context.Context, urls []string) (*session, error) {
 	var reasons []string
 	for _, url := range urls {
@@ -203,13 +204,13 @@ func explainRefusal(url string, err error) error {
 	return err
 }
 
-// tend moves the agent when needed, until the registration of s ends. It moves it to the replica that it prefers, away from a replica that
-// asks it to leave, and out of a tunnel with an expired certificate.
-func (d *Dialer) tend(s *session) {
+// supervise moves the agent to a new tunnel if it prefers another replica, if the replica asks it to leave, or if a certificate of
+// the tunnel expires. It returns when the registration of s ends.
+func (d *Dialer) supervise(s *session) {
 	var latest announcement
 	var due, expired, stale <-chan time.Time
-	// A tunnel keeps the certificates that it began with, and so does a resumed TLS session. A dial uses the renewed ones only after the old
-	// ones have expired. If one has expired already, the clocks disagree, and another dial would not help.
+	// A tunnel keeps its original certificates, and so does a resumed TLS session. Redialling picks up renewed certificates only after the
+	// old ones have expired, so wait until then. If a certificate has already expired, the clocks disagree and redialling would not help.
 	if at, ok := s.trust.Expires(); ok && time.Until(at) > 0 {
 		expired = time.After(time.Until(at))
 	}
@@ -230,7 +231,7 @@ func (d *Dialer) tend(s *session) {
 			if moved {
 				return
 			}
-			latest.Leave = false // the replica asks again
+			latest.Leave = false // the replica will ask again if necessary
 		}
 		due = nil
 		if latest.Leave {
@@ -252,7 +253,7 @@ func (d *Dialer) move(s *session, why announcement) bool {
 	ctx, urls := s.registered, []string{d.preferred()}
 	if why.Leave {
 		ctx = transport.ExpectAnother(ctx)
-		// The same URL may be a load balancer. If it leads to the same replica, that one refuses.
+		// Try the current URL last, because it may be a load balancer. If it leads to the same replica, that replica refuses.
 		urls = append(without(without(d.ranked(), s.url), why.Self), s.url)
 	}
 	next, err := d.openAny(ctx, urls)
@@ -269,7 +270,7 @@ func (d *Dialer) move(s *session, why announcement) bool {
 	return true
 }
 
-// replace ends s, in which a certificate has expired. If it can, it opens another tunnel to the same replica first.
+// replace ends a session whose certificate has expired. It first tries to open a new tunnel to the same replica.
 func (d *Dialer) replace(s *session) {
 	next, err := d.open(s.registered, s.url)
 	if err != nil {
@@ -294,7 +295,7 @@ func (d *Dialer) handOver(s, next *session) {
 	s.finish(membership.ErrMoved)
 }
 
-// learn takes in an announcement. If it names a new replica, the next move comes soon.
+// learn records the replicas of an announcement. If the list has changed, it resets the backoff for moving.
 func (d *Dialer) learn(a announcement) {
 	replicas := usable(a.Replicas[:min(len(a.Replicas), maxReplicas)])
 	d.mu.Lock()
@@ -315,8 +316,8 @@ func (d *Dialer) preferred() string {
 	return d.rank(d.learned)[0]
 }
 
-// ranked returns all known replicas in the order in which they are tried. Those of the configuration come first: the agent may be behind a
-// proxy, and unable to reach the others.
+// ranked returns all known replicas in the order in which to try them. Configured replicas come first, because the agent may be
+// behind a proxy and unable to reach the others.
 func (d *Dialer) ranked() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

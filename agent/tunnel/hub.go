@@ -22,15 +22,15 @@ import (
 const (
 	// CutOffTimeout is how long the leader may fail to reach a replica before that replica sends its agents elsewhere.
 	CutOffTimeout = 10 * time.Second
-	// maxArriving bounds the agents that wait for their keys. Further ones are refused, and try again.
+	// maxArriving limits how many agents can be waiting for registration. Further agents are refused, and retry.
 	maxArriving = 2048
 	// maxLinks bounds the links that other replicas have open.
 	maxLinks = 4 * maxReplicas
 )
 
-// HubConfig is what a Hub needs.
+// HubConfig configures a Hub.
 type HubConfig struct {
-	Name, Instance, URL string // of this replica
+	Name, Instance, URL string // identify this replica
 	// Replicas returns the replicas in the election, the leader first.
 	Replicas func() []election.Leader
 	Relay    *membership.Relay
@@ -38,7 +38,7 @@ type HubConfig struct {
 	MaxAgents int
 	// CutOffTimeout overrides the constant CutOffTimeout, unless it is 0.
 	CutOffTimeout time.Duration
-	TLS           *transport.Credentials // nil: none
+	TLS           *transport.Credentials // nil disables TLS
 	Log           hclog.Logger
 }
 
@@ -49,19 +49,19 @@ type Hub struct {
 	client *http.Client
 	routes routes
 
-	life    context.Context // until Run returns
+	life    context.Context // ends when Run returns
 	end     context.CancelFunc
 	running sync.WaitGroup
 
-	agents, arriving, linked atomic.Int64 // open connections
+	agents, arriving, linked atomic.Int64 // the numbers of agent connections, unregistered tunnels and incoming links
 	cutOff                   atomic.Bool  // the leader does not reach this replica
 
 	mu      sync.Mutex // no other lock is taken under it
 	tunnels map[address]*tunnel
 	links   map[string]*link                    // by instance
 	invited map[string]chan *transport.Upgraded // by ticket
-	leader  string                              // its instance
-	heard   time.Time                           // when it became the leader, or last pinged
+	leader  string                              // the leader's instance ID
+	heard   time.Time                           // when the leader was elected or last pinged this replica
 }
 
 // NewHub returns a Hub that does nothing yet.
@@ -76,11 +76,11 @@ func NewHub(c HubConfig) *Hub {
 // Agents returns how many connections of agents are open, and the limit.
 func (h *Hub) Agents() (open, most int) { return int(h.agents.Load()), h.config.MaxAgents }
 
-// CutOff reports whether this replica sends its agents elsewhere.
+// CutOff reports whether the leader cannot reach this replica, which then sends its agents to other replicas.
 func (h *Hub) CutOff() bool { return h.cutOff.Load() }
 
-// AcceptRegistration returns the handler for an agent that has a port and only registers. Allowed must refuse any node but the agent's own. As
-// in the other Accept methods, an error says why this replica refuses the connection now.
+// AcceptRegistration returns the handler for an agent that has a port, and connects only to register. allowed must reject every node
+// except the agent's own. Like the other Accept methods, it returns an error if this replica cannot take the connection now.
 func (h *Hub) AcceptRegistration(allowed func(cluster, node string) error) (transport.ServeUpgraded, error) {
 	if err := h.checkRoom(); err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func (c *countedConn) Close() error {
 	return c.Upgraded.Close()
 }
 
-// Run keeps the leader's links, and tells this replica's agents about the other replicas, until ctx ends. A Hub runs only once.
+// Run maintains the leader's links to other replicas, and announces the replicas to agents, until ctx ends. Call it only once.
 func (h *Hub) Run(ctx context.Context) {
 	announce := make(chan struct{}, 1)
 	h.start(func() { h.announceAll(announce) })
@@ -175,7 +175,7 @@ func (h *Hub) start(work func()) bool {
 	return true
 }
 
-// judgeLeader decides whether the leader reaches this replica.
+// judgeLeader marks this replica as cut off if the leader has not pinged it within CutOffTimeout.
 func (h *Hub) judgeLeader(replicas []election.Leader) {
 	var leader election.Leader
 	if len(replicas) > 0 {
@@ -197,7 +197,7 @@ func (h *Hub) judgeLeader(replicas []election.Leader) {
 	}
 }
 
-// pinged notes that a replica reaches this one.
+// pinged records a ping from another replica. Only the leader's pings count.
 func (h *Hub) pinged(instance string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// awayFor is how long failures are blamed on an unreachable replica, and not on its agents. After that time they have moved elsewhere, and
-	// the lease of their keys has ended.
+	// awayFor is how long failed requests are blamed on an unreachable replica rather than on its agents. By then, live agents have
+	// moved to other replicas, and the lease of the remaining keys has expired.
 	awayFor = 2 * time.Minute
 	// unusedFor is how long an unused link is kept.
 	unusedFor = time.Minute
@@ -30,12 +30,12 @@ type link struct {
 	instance string
 	stop     context.CancelFunc
 	tried    chan struct{} // closed once the first dial has ended
-	used     time.Time     // under the hub's mu
+	used     time.Time     // guarded by Hub.mu
 
 	mu      sync.Mutex
 	channel *channel // nil while the link is down
 	down    time.Time
-	reason  error // why it is down
+	reason  error // why the link is down
 	lastID  uint64
 	waiting map[uint64]chan *message
 }
@@ -59,7 +59,8 @@ func (h *Hub) link(instance string) *link {
 	return l
 }
 
-// keepLinks makes the leader keep a link to each replica, which shows the replica that the leader reaches it. It closes unused links.
+// keepLinks closes unused links. On the leader, it also keeps a link open to every replica, so that each replica can tell that the
+// leader reaches it.
 func (h *Hub) keepLinks(replicas []election.Leader) {
 	if len(replicas) > 0 && replicas[0].Instance == h.config.Instance {
 		for _, r := range replicas[1:] {
@@ -78,7 +79,7 @@ func (h *Hub) keepLinks(replicas []election.Leader) {
 	}
 }
 
-// keep dials the replica again and again until ctx ends.
+// keep keeps the link connected, and redials after failures, until ctx ends.
 func (l *link) keep(ctx context.Context) {
 	tried := sync.OnceFunc(func() { close(l.tried) })
 	defer tried()
@@ -108,7 +109,7 @@ func (l *link) dial(ctx context.Context) (*transport.Upgraded, error) {
 		http.Header{headerInstance: {l.instance}, headerFrom: {l.hub.config.Instance}})
 }
 
-// use carries requests on conn until it fails. It calls up once they can be sent.
+// use carries requests over conn until conn fails. It calls up when the link is ready.
 func (l *link) use(ctx context.Context, conn *transport.Upgraded, up func()) error {
 	c := newChannel(conn, l.hub.config.CutOffTimeout/2)
 	trust := l.hub.config.TLS.TrustServer(conn)
@@ -116,7 +117,7 @@ func (l *link) use(ctx context.Context, conn *transport.Upgraded, up func()) err
 	defer pinging.Wait()
 	var answered atomic.Bool
 	pinging.Go(func() {
-		// Send a ping only after an answer. The other side then misses the pings, whichever direction hangs.
+		// Send a ping only after the previous ping was answered. The other side then detects a hang in either direction.
 		ticker := time.NewTicker(l.hub.config.CutOffTimeout / 5)
 		defer ticker.Stop()
 		c.send(&message{Ping: true})
@@ -198,7 +199,7 @@ func (l *link) exchange(ctx context.Context, call *message) *message {
 	}
 	select {
 	case answer := <-waiting:
-		if answer.Status == 0 && !answer.Away { // a replica that has lost etcd drops its agents
+		if answer.Status == 0 && !answer.Away { // a replica that has lost etcd drops its agents, so do not blame the agent
 			_, elects := l.hub.replica(l.instance)
 			answer.Away = !elects
 		}
@@ -248,10 +249,10 @@ func (h *Hub) serveLink(serving context.Context, conn *transport.Upgraded, from 
 		}
 	}
 	answered := false
-	_ = c.run(func(call *message) error { // the other replica reports a link that fails
+	_ = c.run(func(call *message) error { // the other replica reports link failures
 		switch {
 		case call.Ping:
-			if answered { // only the second ping proves that answers arrive
+			if answered { // only the second ping proves that our responses arrive
 				h.pinged(from)
 			}
 			answered = true

@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	// maxBody bounds the body of a message, and maxLine the rest.
+	// maxBody limits the body of a message, and maxLine limits its JSON header.
 	maxBody = wire.MaxAnswer
 	maxLine = 64 << 10
-	// maxBatch is how many bytes may wait to be written before senders wait too.
+	// maxBatch is the size of the write buffer at which senders block.
 	maxBatch = 1 << 20
 )
 
 // message is a request to an agent, its answer, or a control message of the link. It is sent as a line of JSON, followed by Size bytes.
 type message struct {
-	ID     uint64 `json:"id,omitempty"`     // of a request, and of its answer
+	ID     uint64 `json:"id,omitempty"`     // pairs a request with its response
 	Ping   bool   `json:"ping,omitempty"`   // answered with a ping
-	Cancel bool   `json:"cancel,omitempty"` // nobody waits for the answer any more
+	Cancel bool   `json:"cancel,omitempty"` // the sender no longer waits for the response
 
 	address
 	Method string `json:"method,omitempty"`
@@ -42,7 +42,7 @@ type message struct {
 	body []byte
 }
 
-// readMessage reads one message. The buffer of from has maxLine bytes.
+// readMessage reads one message. The reader's buffer must hold maxLine bytes.
 func readMessage(from *bufio.Reader) (*message, error) {
 	line, err := from.ReadSlice('\n')
 	if err != nil {
@@ -62,14 +62,14 @@ func readMessage(from *bufio.Reader) (*message, error) {
 	return m, nil
 }
 
-// channel carries the messages of a link in both directions. Messages that are sent during one write leave together in the next.
+// channel carries the messages of a link in both directions. Messages that are queued during one write are batched into the next write.
 type channel struct {
 	conn    net.Conn
-	silence time.Duration // after which a read or a write fails
+	silence time.Duration // the timeout for reads and writes
 	in      *bufio.Reader
 
 	mu      sync.Mutex
-	changed *sync.Cond // of batch and closed
+	changed *sync.Cond // signals changes of batch and closed
 	batch   []byte
 	closed  bool
 }
@@ -80,13 +80,14 @@ func newChannel(conn net.Conn, silence time.Duration) *channel {
 	return c
 }
 
-// Read reads from the connection with a deadline. It feeds the buffered reader in.
+// Read reads from the connection with a deadline. It is the source of the buffered reader c.in.
 func (c *channel) Read(p []byte) (int, error) {
-	_ = c.conn.SetReadDeadline(time.Now().Add(c.silence)) // the read fails too
+	_ = c.conn.SetReadDeadline(time.Now().Add(c.silence)) // if this fails, so does the read
 	return c.conn.Read(p)
 }
 
-// run writes what is sent and delivers what is read, until the connection fails or deliver does. It closes the connection.
+// run writes queued messages, and passes incoming messages to deliver. When the connection or deliver fails, it closes the
+// connection and returns.
 func (c *channel) run(deliver func(*message) error) error {
 	var writing sync.WaitGroup
 	defer writing.Wait()
@@ -112,7 +113,7 @@ func (c *channel) write() {
 			c.changed.Wait()
 		}
 		c.mu.Unlock()
-		runtime.Gosched() // whoever is about to send joins this batch
+		runtime.Gosched() // let other senders join this batch
 		c.mu.Lock()
 		closed := c.closed
 		batch, c.batch = c.batch, batch[:0]
@@ -121,17 +122,17 @@ func (c *channel) write() {
 		if closed {
 			return
 		}
-		_ = c.conn.SetWriteDeadline(time.Now().Add(c.silence)) // the write fails too
+		_ = c.conn.SetWriteDeadline(time.Now().Add(c.silence)) // if this fails, so does the write
 		if _, err := c.conn.Write(batch); err != nil {
 			return
 		}
 	}
 }
 
-// send adds a message to the next batch. If it returns false, no part of the message leaves.
+// send adds a message to the next batch. If it returns false, no part of the message is sent.
 func (c *channel) send(m *message) bool {
 	m.Size = len(m.body)
-	line, _ := json.Marshal(m) // texts and numbers only
+	line, _ := json.Marshal(m) // cannot fail for strings and numbers
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for len(c.batch) > maxBatch && m.Size > 0 && !c.closed {

@@ -1,20 +1,22 @@
 // Package tunnel reaches agents that have no port.
 //
-// Such an agent dials any replica and upgrades the connection to HTTP/2, with itself as the server. This tunnel carries its registration and
-// all requests to it. The node's key names the replica that holds the tunnel. Other replicas send their requests to that one over a link.
+// Such an agent dials any replica and upgrades the connection to HTTP/2, with itself as the server. This tunnel carries the agent's
+// registration and all requests to the agent. The node's key names the replica that holds the tunnel. Other replicas forward their
+// requests to that replica over a connection called a link.
 //
-// With HTTP/2, the agent's handler, its client and the dispatcher are the same for agents with and without a port, and the standard library does
-// multiplexing and flow control. The price is memory. The agent's URL names no replica, because actions are saved with it. The leader renews its
-// request for the end of an action instead of subscribing, so that it notices silence in the same way for both kinds of agent.
+// HTTP/2 lets agents with and without a port share the same handler, client and dispatcher, and leaves multiplexing and flow control
+// to the standard library. The price is memory. The agent's URL names no replica, because the URL is stored with each action. The
+// leader long-polls for an action's result instead of subscribing, so that it detects an unresponsive agent in the same way with and
+// without a tunnel.
 //
-// Every connection begins as GET /registration in HTTP/1.1, and both sides show their certificates. Package transport lists the upgrades.
-// A link carries requests and answers, each as a line of JSON and a body. What is queued during one write leaves together in the next.
+// Every connection begins as GET /registration in HTTP/1.1, with mutual TLS. Package transport lists the upgrades. A link carries each
+// request and response as a line of JSON followed by a body. Messages that are queued during one write are batched into the next.
 //
-// Each connection of an agent's process has a higher number, and the newer one gets the node's key. A request names the node, its journal
-// and that number, and goes only into the tunnel that has all three. It counts as not sent only if the leader has written none of it, or
-// if the replica says so. After any other failure the leader asks the agent whether it has the action.
+// An agent numbers its connections, and the highest number gets the node's key. A request names the node, the journal and the connection
+// number, and is sent only through a tunnel that matches all three. A request counts as not sent only if the leader has written none of
+// it, or if the replica with the tunnel says so. After any other failure, the leader asks the agent whether it has the action.
 //
-// Dialer is the agent's side, Hub a replica's. docs/reference/tunnels.md describes what operators see.
+// Dialer is the agent's side, and Hub is the replica's side. docs/reference/tunnels.md describes what operators see.
 package tunnel
 
 import (
@@ -28,30 +30,31 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 )
 
-// Headers of the upgrades.
+// Headers of upgrade requests.
 const (
-	headerNumber   = "Replicante-Connection" // of a tunnel: see membership.Connection
-	headerInstance = "Replicante-Instance"   // of the replica that a link or a second connection is for
+	headerNumber   = "Replicante-Connection" // the tunnel's number; see membership.Connection
+	headerInstance = "Replicante-Instance"   // the target replica of a link or a second connection
 	headerFrom     = "Replicante-From"       // the instance of the replica that dials
-	headerTicket   = "Replicante-Ticket"     // of a second connection
+	headerTicket   = "Replicante-Ticket"     // the ticket from the invitation to a second connection
 )
 
 // The paths that an agent serves in a tunnel in addition to its API. All take POST.
 const (
-	// pathRegistration takes an announcement. Its answer lasts as long as the registration, and has the agent's lines of package membership.
+	// pathRegistration receives the first announcement. The response streams the agent's registration lines (see package membership)
+	// until the registration ends.
 	pathRegistration = "/tunnel/registration"
-	// pathAnswers takes the relay's lines.
+	// pathAnswers receives the relay's responses to those lines.
 	pathAnswers = "/tunnel/answers"
-	// pathReplicas takes a later announcement.
+	// pathReplicas receives later announcements.
 	pathReplicas = "/tunnel/replicas"
-	// pathSecond takes an invitation, and is answered once the agent has dialled.
+	// pathSecond receives an invitation. The agent responds after it has dialled the second connection.
 	pathSecond = "/tunnel/second"
 )
 
 // announcement tells an agent about the replicas.
 type announcement struct {
-	Replicas []string `json:"replicas"` // their URLs
-	Self     string   `json:"self"`     // the URL of the one that holds the tunnel
+	Replicas []string `json:"replicas"` // the URLs of all replicas
+	Self     string   `json:"self"`     // the URL of the replica that holds the tunnel
 	// SpreadMS is the time over which the agents of this replica spread their moves if all of them leave.
 	SpreadMS int `json:"spread_ms"`
 	// Leave asks the agent to go to another replica.
@@ -61,14 +64,14 @@ type announcement struct {
 // invitation asks an agent for a second connection.
 type invitation struct {
 	Ticket   string `json:"ticket"`
-	Instance string `json:"instance"` // of the replica that waits for it
+	Instance string `json:"instance"` // the replica that waits for the connection
 }
 
 const (
 	dialTimeout = 3 * time.Second
-	// stepTimeout bounds each short exchange about a tunnel itself.
+	// stepTimeout is the timeout for the tunnel's own control requests.
 	stepTimeout = 10 * time.Second
-	// drainTime is how long an agent that has moved still answers in its old tunnel. Only an exec may take longer.
+	// drainTime is how long an agent keeps serving its old tunnel after a move. Only exec requests can take longer than this.
 	drainTime = 15 * time.Second
 	// maxSpread bounds the time over which agents spread their moves, so that all are registered again within a minute.
 	maxSpread = 30 * time.Second
@@ -81,10 +84,10 @@ func newClient(tls *transport.Credentials) *http.Client {
 	})
 }
 
-// DialRegistration opens the connection by which the replica at url keeps an agent with a port registered.
+// DialRegistration opens a registration-only connection to the replica at url. Agents that have a port use it.
 func DialRegistration(ctx context.Context, url string, tls *transport.Credentials) (*transport.Upgraded, error) {
 	return transport.DialUpgrade(transport.ExpectController(ctx), newClient(tls), upgradeURL(url), membership.RelayProtocol, nil)
 }
 
-// upgradeURL returns where the replica at url takes upgrades.
+// upgradeURL returns the upgrade endpoint of the replica at url.
 func upgradeURL(url string) string { return strings.TrimRight(url, "/") + membership.RelayPath }

@@ -30,13 +30,14 @@ func routeOf(n *membership.Node) route {
 	return route{instance: n.Connection.Instance, journal: n.JournalID, number: n.Connection.Number}
 }
 
-// routes has the routes of all nodes while this replica watches their keys.
+// routes caches the routes of all nodes while this replica watches their keys.
 type routes struct {
 	mu     sync.RWMutex
 	byNode map[[2]string]route // nil while nothing is watched
 }
 
-// Follow takes in changes of the nodes' keys. From the first complete update until Unfollow, the hub reads no key from etcd.
+// Follow updates the route cache from a membership update. From the first complete update until Unfollow, the hub routes requests
+// without reading etcd.
 func (h *Hub) Follow(update *membership.Update) {
 	r := &h.routes
 	r.mu.Lock()
@@ -54,7 +55,7 @@ func (h *Hub) Follow(update *membership.Update) {
 	}
 }
 
-// Unfollow forgets what Follow has taken in.
+// Unfollow clears the route cache.
 func (h *Hub) Unfollow() {
 	h.routes.mu.Lock()
 	defer h.routes.mu.Unlock()
@@ -83,10 +84,10 @@ func (h *Hub) Holder(ctx context.Context, cluster, node string) string {
 	return n.Connection.Replica
 }
 
-// RoundTrip sends a request to the agent of the node that its context names (transport.ExpectNode). It never repeats one.
+// RoundTrip sends a request to the agent that the request's context names (see transport.ExpectNode). It never retries.
 //
-// The error is wire.ErrNotSent only if the agent has certainly not got the request. It is wire.ErrCannotCall if the fault lies with
-// the replica that holds the tunnel: the agent will go to another.
+// The error is wire.ErrNotSent only if the agent definitely did not receive the request. It is wire.ErrCannotCall if the replica
+// that holds the tunnel is at fault. The agent will then move to another replica.
 func (h *Hub) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx := r.Context()
 	call := &message{Method: r.Method, Path: r.URL.RequestURI()}
@@ -94,7 +95,7 @@ func (h *Hub) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body != nil {
 		defer func() { _ = r.Body.Close() }()
 		var err error
-		if call.body, err = io.ReadAll(io.LimitReader(r.Body, maxBody)); err != nil { // the agent rejects far less than that
+		if call.body, err = io.ReadAll(io.LimitReader(r.Body, maxBody)); err != nil { // the agent's own size limit is far lower
 			return nil, fmt.Errorf("%w: %w", wire.ErrNotSent, err)
 		}
 	}

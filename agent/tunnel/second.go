@@ -16,13 +16,14 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// The output of a command travels on a second connection, so that a slow reader delays no action. The replica that wants it invites the
-// agent with a secret ticket. The agent dials the address of its tunnel, and whichever replica answers passes the connection on.
+// Command output travels over a second connection, so that a slow reader cannot delay actions. The replica that wants the output
+// sends the agent an invitation with a secret ticket. The agent dials the same address as for its tunnel. If a different replica
+// accepts the connection, it proxies the connection to the inviting replica.
 
 // maxSeconds bounds the second connections of an agent.
 const maxSeconds = 32
 
-// roundTripSecond sends a request on a connection of its own, which is closed with the body of the answer.
+// roundTripSecond sends a request over a new second connection. Closing the response body closes that connection.
 func (h *Hub) roundTripSecond(ctx context.Context, call *message) (*http.Response, error) {
 	request, err := newRequest(ctx, call)
 	if err != nil {
@@ -48,7 +49,7 @@ func (h *Hub) roundTripSecond(ctx context.Context, call *message) (*http.Respons
 	return answer, nil
 }
 
-// invite returns a second connection of an agent.
+// invite asks an agent to open a second connection, and waits for it.
 func (h *Hub) invite(ctx context.Context, to address) (*transport.Upgraded, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -57,7 +58,7 @@ func (h *Hub) invite(ctx context.Context, to address) (*transport.Upgraded, erro
 	h.invited[ticket] = arrived
 	h.mu.Unlock()
 	defer h.redeem(ticket)
-	body, _ := json.Marshal(invitation{Ticket: ticket, Instance: h.config.Instance}) // texts only
+	body, _ := json.Marshal(invitation{Ticket: ticket, Instance: h.config.Instance}) // cannot fail for strings
 	answer, err := h.call(ctx, &message{address: to, Method: http.MethodPost, Path: pathSecond, body: body})
 	if err != nil {
 		return nil, err
@@ -114,7 +115,7 @@ func (h *Hub) AcceptSecond(header http.Header) (transport.ServeUpgraded, error) 
 		}
 	}
 	return func(ctx context.Context, conn *transport.Upgraded) error {
-		h.agents.Add(2) // perhaps with a connection to another replica
+		h.agents.Add(2) // count two connections, because this one may be proxied to another replica
 		defer h.agents.Add(-2)
 		defer func() { _ = conn.Close() }()
 		defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
@@ -122,7 +123,7 @@ func (h *Hub) AcceptSecond(header http.Header) (transport.ServeUpgraded, error) 
 	}, nil
 }
 
-// passOn connects conn to the replica at url, until either side closes.
+// passOn proxies conn to the replica at url until either side closes.
 func (h *Hub) passOn(ctx context.Context, conn *transport.Upgraded, url string, header http.Header) error {
 	onward, err := transport.DialUpgrade(transport.ExpectController(ctx), h.client, upgradeURL(url), transport.ProtocolSecond, header)
 	if err != nil {

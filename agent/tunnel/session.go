@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 )
 
-// session is the agent's side of one tunnel. It is read and written as the connection of a membership.Remote.
+// session is the agent's side of one tunnel. A membership.Remote uses it as its connection to the relay.
 type session struct {
 	dialer *Dialer
 	url    string
@@ -24,15 +24,15 @@ type session struct {
 	trust  transport.Trust
 
 	opened     chan struct{}     // closed when the replica has asked for the registration
-	announced  chan announcement // holds the latest
-	registered context.Context   // until the registration ends
+	announced  chan announcement // holds the latest announcement
+	registered context.Context   // ends with the registration
 	unregister context.CancelCauseFunc
 	dismissed  atomic.Bool // the relay has answered with a problem, or does not answer
 	answers    *io.PipeReader
 	answering  *io.PipeWriter
 
 	mu    sync.Mutex          // held while a line is written
-	asked bool                // for the registration
+	asked bool                // whether the replica has asked for the registration
 	lines http.ResponseWriter // nil unless the registration is open
 }
 
@@ -45,7 +45,7 @@ func newSession(d *Dialer, url string, conn *transport.Upgraded) *session {
 	return s
 }
 
-// serve answers the replica until the registration has ended. After a move, it answers for another drainTime.
+// serve handles the replica's requests until the registration ends. After a move, it continues for drainTime.
 func (s *session) serve() {
 	transport.ServeReversed(s.conn, s, s.dialer.config.MaxBody)
 	select {
@@ -67,7 +67,7 @@ func (s *session) ended() error {
 	return fmt.Errorf("the connection to the replica has ended (%s)", s.url)
 }
 
-// finish ends the registration. The first reason counts.
+// finish ends the registration. If it is called more than once, the first reason is kept.
 func (s *session) finish(reason error) {
 	s.unregister(reason)
 	_ = s.answering.CloseWithError(context.Cause(s.registered))
@@ -118,7 +118,7 @@ func (s *session) serveRegistration(w http.ResponseWriter, r *http.Request) {
 	s.mu.Unlock()
 }
 
-// takeAnswers passes the relay's lines on to whoever reads s.
+// takeAnswers makes the relay's lines available to Read.
 func (s *session) takeAnswers(body io.Reader) {
 	lines, err := io.ReadAll(body)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 )
 
-// address names one tunnel among those of a replica.
+// address identifies a tunnel on a replica.
 type address struct {
 	Cluster string `json:"cluster,omitempty"`
 	Node    string `json:"node,omitempty"`
@@ -65,24 +65,25 @@ func (h *Hub) hold(ctx context.Context, conn *transport.Upgraded, number int64, 
 		at = address{Cluster: n.ClusterID, Node: n.NodeID, Journal: n.JournalID, Number: number}
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.tunnels[at] = t // before the key names it
+		h.tunnels[at] = t // the tunnel must be reachable before the node's key points to it
 		return nil
 	})
-	<-conn.Closed() // an agent that has moved still answers here
+	<-conn.Closed() // after a move, the agent still finishes the requests in flight here
 	return err
 }
 
 const (
-	// checkPerAgent is the average time between two checks that a replica gets from all its agents together. This bounds their cost.
+	// checkPerAgent is the average interval between the heartbeats that a replica receives from all its agents together. It limits
+	// their total cost.
 	checkPerAgent = 60 * time.Millisecond
-	// An agent checks at most every minCheck. If the interval would exceed maxCheck, the tunnel's pings notice a failure just as soon. The
-	// agent then only asks again after recheck.
+	// minCheck is the shortest heartbeat interval. Above maxCheck, heartbeats would be no faster than the tunnel's own pings, so the
+	// agent sends one only every recheck.
 	minCheck = 3 * time.Second
 	maxCheck = 40 * time.Second
 	recheck  = time.Hour
 )
 
-// checkInterval returns how often each agent checks that this replica answers.
+// checkInterval returns the interval at which each agent sends a heartbeat to check that this replica responds.
 func (h *Hub) checkInterval() time.Duration {
 	if interval := time.Duration(h.agents.Load()) * checkPerAgent; interval < maxCheck {
 		return max(interval, minCheck)
@@ -90,13 +91,13 @@ func (h *Hub) checkInterval() time.Duration {
 	return recheck
 }
 
-// open asks the agent for its registration, and returns its lines.
+// open asks the agent to register, and returns the stream of its registration lines.
 func (t *tunnel) open(ctx context.Context, announcement []byte) (_ io.ReadCloser, err error) {
 	defer time.AfterFunc(stepTimeout, func() { _ = t.conn.Close() }).Stop()
 	if t.client, err = transport.CallReversed(ctx, t.conn); err != nil {
 		return nil, err
 	}
-	// The answer lasts until the connection is closed.
+	// The response stays open until the connection is closed.
 	request, err := newRequest(context.WithoutCancel(ctx), &message{Method: http.MethodPost, Path: pathRegistration, body: announcement})
 	if err != nil {
 		return nil, err
@@ -120,7 +121,7 @@ func newRequest(ctx context.Context, call *message) (*http.Request, error) {
 	return request, err
 }
 
-// exchange sends a request to the agent, and returns its answer, or a message that says why there is none.
+// exchange sends a request to the agent and returns the response. On failure, the returned message has Error set.
 func (t *tunnel) exchange(ctx context.Context, call *message) *message {
 	request, err := newRequest(ctx, call)
 	if err != nil {
@@ -159,16 +160,17 @@ func (h *Hub) exchange(ctx context.Context, call *message) *message {
 	return t.exchange(ctx, call)
 }
 
-// maxPending bounds the lines that wait for an agent, in bytes.
+// maxPending limits the bytes that are queued for one agent.
 const maxPending = 64 << 10
 
-// registration is the connection of a membership.Relay in a tunnel. Writes do not block, because the relay makes them between calls of etcd.
+// registration adapts a tunnel for use as a membership.Relay connection. Writes do not block, because the relay makes them between
+// its etcd calls.
 type registration struct {
 	hub      *Hub
 	tunnel   *tunnel
 	lines    io.ReadCloser
 	answered func()
-	backstop *time.Timer // closes the tunnel of an agent that is not registered in it
+	backstop *time.Timer // closes the tunnel if the agent does not register, or lingers after its registration ends
 
 	mu      sync.Mutex
 	pending []byte
@@ -209,7 +211,7 @@ func (r *registration) send() {
 	}
 }
 
-// Close ends the registration once the agent has the pending lines. The agent then closes the tunnel.
+// Close ends the registration after the pending lines have been sent. The agent then closes the tunnel.
 func (r *registration) Close() error {
 	r.mu.Lock()
 	again, sending := r.closed, r.sending

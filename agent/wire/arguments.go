@@ -2,11 +2,11 @@ package wire
 
 import "strings"
 
-// FeatureArgsPrefix and the name of a command are reported among the kinds if that command declares arguments. Only then does a start ask
-// the agent for the declarations.
+// FeatureArgsPrefix marks the commands that declare arguments. For each such command, the agent lists this prefix plus the command's
+// name among its kinds. When a run starts, the control plane fetches declarations only for these commands.
 const FeatureArgsPrefix = "feature.agent.replicante.io/args/"
 
-// KindWithArgs returns the kind of action that a feature with FeatureArgsPrefix is about. It returns false for anything else.
+// KindWithArgs converts a feature that starts with FeatureArgsPrefix to the kind of its action. It returns false for other features.
 func KindWithArgs(feature string) (string, bool) {
 	if name, found := strings.CutPrefix(feature, FeatureArgsPrefix); found {
 		return KindExternalPrefix + name, true
@@ -14,7 +14,7 @@ func KindWithArgs(feature string) (string, bool) {
 	return "", false
 }
 
-// Argument declares the values that a command takes in its command line: one of Choices, or what Pattern matches as a whole.
+// Argument declares the allowed values of a command-line argument. A value must be one of Choices, or fully match Pattern.
 type Argument struct {
 	Choices []string `json:"choices,omitempty"`
 	Pattern string   `json:"pattern,omitempty"`

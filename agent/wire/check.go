@@ -16,12 +16,12 @@ const (
 	MaxDepth = 64
 	// MaxPayload bounds a payload, in bytes.
 	MaxPayload = 64 << 10
-	// MaxAnswer bounds an answer of an agent, in bytes.
+	// MaxAnswer limits the size of an agent's response, in bytes.
 	MaxAnswer = 4 << 20
 )
 
-// CheckJSON reports why a JSON value cannot be stored: it is nested deeper than MaxDepth, a key or a text contains NUL, or a
-// number is too large. nil means that it can be.
+// CheckJSON returns an error if a JSON value cannot be stored. That is the case if it is nested deeper than MaxDepth, contains NUL
+// in a key or a string, or has a number that is too large.
 func CheckJSON(raw []byte) error {
 	if !utf8.Valid(raw) {
 		return errors.New("it is not UTF-8")

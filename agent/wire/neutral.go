@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The statuses of a node in the control plane's form, which is also that of a probe.
+// The node statuses, as the control plane and probes spell them.
 const (
 	StatusHealthy      = "HEALTHY"
 	StatusUnhealthy    = "UNHEALTHY"
@@ -16,8 +16,8 @@ const (
 	StatusUnknown      = "UNKNOWN"
 )
 
-// ParseStatus converts a published node status to a status and, for UNKNOWN, its reason. A status that does not exist here is
-// UNKNOWN too: other and later agents may have more.
+// ParseStatus converts a node status from the form of the published agent API. For UNKNOWN it also returns the reason. An
+// unrecognized status becomes UNKNOWN, because third-party and newer agents may have more statuses.
 func ParseStatus(published json.RawMessage) (status, reason string) {
 	variant, detail := parseEnum(published)
 	switch variant {
@@ -36,7 +36,7 @@ func ParseStatus(published json.RawMessage) (status, reason string) {
 	}
 }
 
-// FormatStatus is the published form of a status; reason is for UNKNOWN only.
+// FormatStatus converts a status to the form of the published agent API. reason is used only for UNKNOWN.
 func FormatStatus(status, reason string) json.RawMessage {
 	switch status {
 	case StatusJoining:
@@ -63,7 +63,7 @@ func ParseRole(published json.RawMessage) string {
 	}
 }
 
-// FormatRole is the published form of a role.
+// FormatRole converts a role to the form of the published agent API.
 func FormatRole(role string) json.RawMessage {
 	switch role {
 	case "PRIMARY":
@@ -77,7 +77,7 @@ func FormatRole(role string) json.RawMessage {
 	}
 }
 
-// NodeRole is the role that all shards of a node have; "" if they differ or there are none.
+// NodeRole returns the common role of a node's shards, or "" if their roles differ or there are no shards.
 func NodeRole(shards []Shard) string {
 	role := ""
 	for i := range shards {
@@ -99,7 +99,7 @@ func ParseUnit(published json.RawMessage) string {
 	return variant
 }
 
-// FormatUnit is the published form of a unit.
+// FormatUnit converts a unit to the form of the published agent API.
 func FormatUnit(unit string) json.RawMessage {
 	if unit == "seconds" || unit == "milliseconds" {
 		return quote(unit)
@@ -107,7 +107,7 @@ func FormatUnit(unit string) json.RawMessage {
 	return formatEnum("unit", unit)
 }
 
-// parseEnum decodes what Rust's serde encodes for an enum: "Variant", or {"Variant": detail}.
+// parseEnum decodes an enum in the format of Rust's serde: "Variant" or {"Variant": detail}.
 func parseEnum(raw json.RawMessage) (variant, detail string) {
 	if json.Unmarshal(raw, &variant) == nil {
 		return variant, ""

@@ -7,8 +7,8 @@ import (
 	"strconv"
 )
 
-// CheckURL reports why no agent can be called at a URL: it does not begin with http:// or https:// and a host, or its port is out of
-// range. Nothing is sent to such a URL.
+// CheckURL validates an agent's URL. The URL must begin with http:// or https:// and a host, and any port must be in range. Nothing
+// is sent to an invalid URL.
 func CheckURL(text string) error {
 	if text == "" {
 		return errors.New("is missing")

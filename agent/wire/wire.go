@@ -1,5 +1,5 @@
-// Package wire has the messages of an agent's HTTP API: the published Replicante agent API (/api/unstable) and what our agents
-// add to it. It imports the standard library only.
+// Package wire defines the messages of an agent's HTTP API: the published Replicante agent API (/api/unstable), and repliagent's
+// extensions to it. It imports only the standard library.
 package wire
 
 import (
@@ -12,10 +12,10 @@ import (
 var (
 	// ErrNotSent means that no part of a request reached the agent.
 	ErrNotSent = errors.New("cannot connect to the agent")
-	// ErrCannotCall means that the caller lacks what it takes to connect, or cannot reach the replica that holds the agent's connection.
-	// It says nothing about the agent.
+	// ErrCannotCall means that the fault is in the control plane, not in the agent. The caller lacks a resource such as file
+	// descriptors, or cannot reach the replica that holds the agent's tunnel.
 	ErrCannotCall = errors.New("the control plane cannot call it now")
-	// ErrBadURL means that no agent can be called at the URL, now or later. It comes with ErrNotSent.
+	// ErrBadURL means that the agent's URL is invalid, so retrying cannot help. The error also matches ErrNotSent.
 	ErrBadURL = errors.New("the agent's URL is not valid")
 	// ErrNotFound means that the agent does not know the ID.
 	ErrNotFound = errors.New("the agent does not know this action")
@@ -27,27 +27,28 @@ var (
 	ErrCannotStop = errors.New("the agent cannot stop actions")
 )
 
-// RejectedError is ErrRejected with the agent's reason.
+// RejectedError carries the agent's reason for rejecting an action. It wraps ErrRejected.
 type RejectedError struct{ Reason string }
 
 func (e *RejectedError) Error() string { return ErrRejected.Error() + ": " + e.Reason }
 
 func (e *RejectedError) Unwrap() error { return ErrRejected }
 
-// Agent is an agent that is called: where it is, and of which node it has to be.
+// Agent is the target of a call: the agent's URL, and the node that it must belong to.
 type Agent struct{ URL, Cluster, Node string }
 
-// MaxFactAge is how old the facts may be with which an agent answers, unless the question has a max_age.
+// MaxFactAge is the maximum age of the facts in an agent's response, unless the request sets a lower max_age.
 const MaxFactAge = 250 * time.Millisecond
 
 type maxAgeKey struct{}
 
-// WithMaxAge makes a question for the facts of a node ask for younger ones than MaxFactAge. An action on another node may just have changed them.
+// WithMaxAge returns a context whose requests ask for fresher facts than MaxFactAge. Use it if an action on another node may just
+// have changed the facts.
 func WithMaxAge(ctx context.Context, age time.Duration) context.Context {
 	return context.WithValue(ctx, maxAgeKey{}, age)
 }
 
-// MaxAge returns how old facts may be for a question.
+// MaxAge returns the maximum age of facts that the context allows.
 func MaxAge(ctx context.Context) time.Duration {
 	if age, given := ctx.Value(maxAgeKey{}).(time.Duration); given {
 		return min(max(age, 0), MaxFactAge)
@@ -57,23 +58,24 @@ func MaxAge(ctx context.Context) time.Duration {
 
 // NoPort is the URL of an agent that listens on no port. It is reached through the connection that it holds to a replica.
 //
-// The name never resolves (RFC 6761), but the URL is valid. A leader of an earlier version takes such an agent for one that does not answer.
-// With an invalid URL, it would conclude that an action was never sent.
+// The host name never resolves (RFC 6761), but the URL is valid. An older leader therefore treats the agent as unreachable. With an
+// invalid URL, that leader would conclude that an action was never sent.
 const NoPort = "http://dials-out.invalid"
 
 // Base is the path of the API under an agent's URL.
 const Base = "/api/unstable"
 
-// Metadata keys of a fence, which identifies the sender of a request, and of a timeout.
+// The keys of an action's metadata. The first three form the fence, which identifies the sender of a request.
 const (
 	MetaTerm         = "replicante.io/term" // decimal
 	MetaInstallation = "replicante.io/installation"
 	MetaJournal      = "replicante.io/journal"
 	// MetaTimeout is how long the attempt may run, as a Go duration, from when it starts.
 	MetaTimeout = "replicante.io/timeout"
-	// MetaSecrets is where args name secrets: a JSON list of SecretRef. Nothing else in args is taken for a secret.
+	// MetaSecrets lists the secret references in args, as a JSON list of SecretRef. The agent resolves only these references.
 	MetaSecrets = "replicante.io/secrets"
-	// MetaEffect is the effect that the sender expects of a command. If it is none, and the command has another by now, the agent rejects it.
+	// MetaEffect is the effect that the sender expects the command to have. The agent rejects the action if the sender expects none
+	// but the command now takes the node out of service.
 	MetaEffect = "replicante.io/effect"
 	// MetaTraceParent is the trace that the action belongs to, as a traceparent of W3C Trace Context.
 	MetaTraceParent = "replicante.io/traceparent"
@@ -83,11 +85,11 @@ const (
 	MetaStep  = "replicante.io/step"
 )
 
-// SecretRef is a place in args with a ${secret('name')}, which the agent replaces by the value when it starts the action.
+// SecretRef locates a ${secret('name')} in args. The agent replaces it with the secret's value when it starts the action.
 type SecretRef struct {
 	Name string `json:"name"`
-	Path string `json:"path"` // a JSON Pointer (RFC 6901) to the text
-	At   int    `json:"at"`   // the byte of the text at which it begins
+	Path string `json:"path"` // a JSON Pointer (RFC 6901) to the string
+	At   int    `json:"at"`   // the byte offset of the reference in that string
 }
 
 // Phase is the progress of an action.
@@ -106,17 +108,17 @@ func (p Phase) Ended() bool { return p == PhaseDone || p == PhaseFailed }
 
 // Codes of an action's error.
 const (
-	CodeLost         = "lost"          // it was running when the agent stopped
-	CodeNeverStarted = "never_started" // it was queued when the agent stopped
+	CodeLost         = "lost"          // the action was running when the agent stopped
+	CodeNeverStarted = "never_started" // the action was queued when the agent stopped
 	CodeTimeout      = "timeout"
 	CodeCancelled    = "cancelled"
-	CodeExit         = "exit" // the command exited with another status than 0
+	CodeExit         = "exit" // the command exited with a non-zero status
 	CodeFailed       = "failed"
-	// CodeSecret is of an action that was not started: the agent does not have a secret that it names, or cannot read it.
+	// CodeSecret means that the action was not started because one of its secrets is missing or unreadable.
 	CodeSecret = "secret_unavailable"
 )
 
-// Kinds of actions of our agents.
+// Action kinds that repliagent supports.
 const (
 	KindSuccess        = "agent.replicante.io/test.success"
 	KindFail           = "agent.replicante.io/test.fail"
@@ -124,11 +126,11 @@ const (
 	KindExternalPrefix = "external.agent.replicante.io/"
 )
 
-// IsTest reports whether a kind is that of a test action. These start no process, and have no digest.
+// IsTest reports whether kind is a test action. Test actions start no process and have no digest.
 func IsTest(kind string) bool { return kind == KindSuccess || kind == KindFail || kind == KindLoop }
 
-// FeatureSecrets is reported among the kinds by agents that resolve the secrets that args name. An agent that does not would take
-// ${secret('name')} for the value. Further features of agents are reported in the same way: see record.FeaturePrefix.
+// FeatureSecrets appears among an agent's kinds if the agent resolves secret references. Any other agent would pass on the literal
+// text ${secret('name')}. Other features are reported in the same way (see record.FeaturePrefix).
 const FeatureSecrets = "feature.agent.replicante.io/secrets"
 
 // ActionRequest is the body of POST /action.
@@ -140,28 +142,28 @@ type ActionRequest struct {
 	Metadata    map[string]string `json:"metadata,omitempty"`
 }
 
-// ActionAccepted is the answer to POST /action. To POST /action?wait=20ms, an agent of ours answers with the Action once that has
-// ended within the time.
+// ActionAccepted is the response to POST /action. If the request has a parameter such as wait=20ms and the action ends within that
+// time, repliagent responds with the Action instead.
 type ActionAccepted struct {
 	ID string `json:"id"`
 }
 
-// CancelRequest is the body of POST /action/{id}/cancel. Kill stops what is running; without it only what has not
-// started is cancelled.
+// CancelRequest is the body of POST /action/{id}/cancel. A running action is stopped only if Kill is set. An action that has not
+// started is always cancelled.
 type CancelRequest struct {
 	Kill     bool              `json:"kill"`
 	Code     string            `json:"code,omitempty"` // timeout or cancelled (default)
 	Metadata map[string]string `json:"metadata,omitempty"`
 }
 
-// CancelAnswer is the answer to a cancel: the state of the action, or, for an ID not seen before, phase FAILED with
-// CodeNeverStarted. Such an ID is rejected from then on.
+// CancelAnswer is the response to a cancel request, with the action's state. For an unknown ID, the state is FAILED with
+// CodeNeverStarted, and the agent rejects that ID from then on.
 type CancelAnswer struct {
 	ID    string `json:"id"`
 	State State  `json:"state"`
 }
 
-// Action is the answer to GET /action/{id}.
+// Action is the response to GET /action/{id}.
 type Action struct {
 	ID            string            `json:"id"`
 	Kind          string            `json:"kind"`
@@ -173,8 +175,8 @@ type Action struct {
 	State         State             `json:"state"`
 }
 
-// State is the state of an action. Error is null unless the phase is FAILED; ours is an Error, that of other agents can be
-// anything. ExitCode, the tails and Waiting are ours too.
+// State is the state of an action. Error is null unless the phase is FAILED. repliagent sends it as an Error, but third-party agents
+// may send any JSON. The fields from ExitCode on are repliagent's extensions.
 type State struct {
 	Phase      Phase           `json:"phase"`
 	Payload    json.RawMessage `json:"payload"`
@@ -182,11 +184,11 @@ type State struct {
 	ExitCode   *int            `json:"exit_code,omitempty"`
 	StdoutTail string          `json:"stdout_tail,omitempty"`
 	StderrTail string          `json:"stderr_tail,omitempty"`
-	// Waiting is what keeps an action from going on, such as a lock, a full disk, or a process that its command has left behind.
+	// Waiting says why the action is blocked, for example by a lock, a full disk, or a leftover process of its command.
 	Waiting string `json:"waiting,omitempty"`
-	// Warning is ours: what an action that is DONE has left out, or could not check.
+	// Warning says what a successful action skipped or could not check.
 	Warning string `json:"warning,omitempty"`
-	// Digest is ours: what the action was when it started.
+	// Digest identifies the action's definition and program at the time it started.
 	Digest Digest `json:"digest,omitzero"`
 }
 
@@ -196,15 +198,15 @@ type Digest struct {
 	Program string `json:"program,omitempty"`
 }
 
-// DigestsInfo is the answer to GET /info/digests?kind=…&kind=…, with at most MaxDigests kinds.
+// DigestsInfo is the response to GET /info/digests?kind=…&kind=…, with at most MaxDigests kinds.
 type DigestsInfo struct {
-	Digests map[string]Digest `json:"digests"` // as the files are now, by kind; only of kinds that the agent has
+	Digests map[string]Digest `json:"digests"` // the current digests by kind; unknown kinds are omitted
 }
 
-// MaxDigests bounds the kinds of one question.
+// MaxDigests limits the number of kinds in one request.
 const MaxDigests = 32
 
-// Error is State.Error of our agents.
+// Error is the format in which repliagent sends State.Error.
 type Error struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
@@ -213,7 +215,7 @@ type Error struct {
 // TailBytes bounds each tail of a command's output.
 const TailBytes = 4096
 
-// Fenced is the body of a 412: the reason, and the highest term of the installation that the agent has seen.
+// Fenced is the body of a 412 response. Term is the highest term that the agent has seen from the sender's installation.
 type Fenced struct {
 	Reason  string `json:"reason"` // stale_term, term_jump, installation, journal
 	Message string `json:"message"`
@@ -235,7 +237,7 @@ type Rejection struct {
 	Error string `json:"error"`
 }
 
-// NodeInfo is the answer to GET /info/node, as the published SDK (replisdk, agent/models/info) encodes it.
+// NodeInfo is the response to GET /info/node, as the published SDK (replisdk, agent/models/info) encodes it.
 type NodeInfo struct {
 	AgentVersion AgentVersion    `json:"agent_version"`
 	Attributes   map[string]any  `json:"attributes"`
@@ -243,26 +245,26 @@ type NodeInfo struct {
 	NodeStatus   json.RawMessage `json:"node_status"` // "HEALTHY", …, "JOINING_CLUSTER", "LEAVING_CLUSTER", {"UNKNOWN": "why"}
 	StoreID      string          `json:"store_id"`
 	StoreVersion StoreVersion    `json:"store_version"`
-	// The rest is ours. With OneProbe, all of the answer is of one run of the probe, and what is absent is not known: nothing
-	// else has to be asked. StatusReason is why the status is not HEALTHY, and what is wrong with the output of the probe.
+	// The remaining fields are repliagent's extensions. If OneProbe is true, the whole response comes from one probe run, and
+	// further requests would add nothing. StatusReason explains a status other than HEALTHY, and any problem in the probe's output.
 	ClusterID    string  `json:"cluster_id,omitempty"`
 	JournalID    string  `json:"journal_id,omitempty"`
 	Role         string  `json:"role,omitempty"`
 	StatusReason string  `json:"status_reason,omitempty"`
 	OneProbe     bool    `json:"one_probe,omitempty"`
 	Shards       []Shard `json:"shards,omitzero"`
-	// StartID changes with each start of the datastore, BootID with each boot of the machine. Absent: not known.
+	// StartID changes with each start of the datastore, and BootID with each boot of the machine. They are omitted if unknown.
 	StartID string `json:"start_id,omitempty"`
 	BootID  string `json:"boot_id,omitempty"`
-	// NoProbe is true if the agent has no probe: HEALTHY then says only that it answers.
+	// NoProbe is true if the agent has no probe. HEALTHY then means only that the agent responds.
 	NoProbe bool `json:"no_probe,omitempty"`
 	// UnsafeToStop is why the node must not be stopped now; absent if the probe does not object.
 	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
-	// MinHealthyCopies is how many healthy nodes the cluster needs. It counts only without Shards.
+	// MinHealthyCopies is how many healthy nodes the cluster needs. It applies only if there are no Shards.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
-	// Hangs is true if the last two probes have timed out. It counts only with the status UNKNOWN.
+	// Hangs is true if the last two probes have timed out. It applies only if the status is UNKNOWN.
 	Hangs bool `json:"hangs,omitempty"`
-	// Upkeep is a record.Upkeep: what maintenance the node needs, and what stands in its way.
+	// Upkeep is an encoded record.Upkeep, which says what maintenance the node needs and what blocks that maintenance.
 	Upkeep json.RawMessage `json:"upkeep,omitempty"`
 }
 
@@ -280,20 +282,20 @@ type StoreVersion struct {
 	Extra    *string `json:"extra,omitempty"`
 }
 
-// ActionsInfo is the answer to GET /info/actions.
+// ActionsInfo is the response to GET /info/actions.
 type ActionsInfo struct {
-	Kinds []string `json:"kinds"` // of the actions that the agent can run, and its features, sorted
+	Kinds []string `json:"kinds"` // the supported action kinds and features, sorted
 	// Args are the arguments that commands declare, by kind and name.
 	Args map[string]map[string]Argument `json:"args,omitempty"`
 }
 
-// StoreInfo is the answer to GET /info/store.
+// StoreInfo is the response to GET /info/store.
 type StoreInfo struct {
 	ClusterID  string         `json:"cluster_id"`
 	Attributes map[string]any `json:"attributes"`
 }
 
-// ShardsInfo is the answer to GET /info/shards. Shards is absent if they are not known.
+// ShardsInfo is the response to GET /info/shards. Shards is absent if they are not known.
 type ShardsInfo struct {
 	Shards []Shard `json:"shards,omitzero"`
 }
@@ -304,17 +306,17 @@ type Shard struct {
 	Role         json.RawMessage `json:"role"` // "Primary", "Secondary", "Recovering", {"Other": "role"}
 	CommitOffset Offset          `json:"commit_offset"`
 	Lag          *Offset         `json:"lag"`
-	// MinHealthyCopies is ours: how many healthy copies the shard needs; 0 if the probe does not say.
+	// MinHealthyCopies is how many healthy copies the shard needs, or 0 if unspecified. It is an extension of repliagent.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 }
 
-// Offset is a position in a shard, or a distance.
+// Offset is a replication position in a shard, or the distance between two positions.
 type Offset struct {
 	Unit  json.RawMessage `json:"unit"` // "seconds", "milliseconds", {"unit": "word"}
 	Value float64         `json:"value"`
 }
 
-// ActionList is the answer to GET /actions/queue and /actions/finished.
+// ActionList is the response to GET /actions/queue and /actions/finished.
 type ActionList struct {
 	Actions []ActionSummary `json:"actions"`
 }

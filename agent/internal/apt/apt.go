@@ -1,7 +1,8 @@
 // Package apt plans and installs upgrades of Debian packages.
 //
-// Whatever changes the machine runs as a service of its own, outside the agent's sandbox. Nothing here ever stops it: it survives a cancel, a
-// timeout and the agent. It keeps configuration files, removes nothing, respects holds, and lets needrestart restart nothing.
+// Commands that change the machine run in a separate systemd service, outside the agent's sandbox. This package never interrupts
+// that service, so apt survives a cancel, a timeout and a restart of the agent. apt keeps existing config files, removes no
+// packages, respects held packages, and does not let needrestart restart services.
 package apt
 
 import (
@@ -19,18 +20,18 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/units"
 )
 
-// Apt is the apt of this machine.
+// Apt runs apt and dpkg on this machine.
 type Apt struct {
 	Systemd *units.Manager
-	Dir     string                // for its log, its pins, and the lists of the sources that work
+	Dir     string                // holds the log, the pin file and the filtered package lists
 	Run     func(*exec.Cmd) error // runs a child of this process
 	// Action is needed by the methods that wait or change the machine.
 	Action action
-	// SkipFailedSources makes Update accept sources that cannot be refreshed. Plans then leave out what the last Update has skipped.
+	// SkipFailedSources makes Update skip sources that cannot be refreshed, instead of failing. Plans then ignore those sources.
 	SkipFailedSources bool
 }
 
-// action is the attempt for which apt works. See agent.Call.
+// action is the running action on whose behalf apt is called. See agent.Call.
 type action interface {
 	io.Writer
 	Wait(why string)
@@ -56,8 +57,9 @@ func (a *Apt) Download(ctx context.Context, plan Plan) error {
 	return err
 }
 
-// Install carries a plan out, and checks with dpkg that each package is configured and has its planned version. It returns what has changed,
-// even after an error. Once apt has started, Install waits for its end although ctx ends: the node must get no other work meanwhile.
+// Install carries out a plan, and verifies with dpkg that each package is configured at its planned version. It returns the changed
+// packages even after an error. Once apt has started, Install waits for it even if ctx ends, so that the node gets no other work
+// meanwhile.
 func (a *Apt) Install(ctx context.Context, plan Plan) ([]Change, error) {
 	if len(plan.Changes) == 0 {
 		return nil, nil
@@ -93,7 +95,7 @@ func checkInstalled(plan Plan, have database) error {
 	return nil
 }
 
-// changed returns the packages that are configured in another version than before.
+// changed returns the configured packages whose version has changed.
 func changed(before, after database) (changes []Change) {
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		if now := after[name]; now.configured && now.version != before[name].version {
@@ -103,7 +105,7 @@ func changed(before, after database) (changes []Change) {
 	return changes
 }
 
-// ask runs a program that changes nothing, and returns its lines.
+// ask runs a read-only command, and returns the lines of its output.
 func (a *Apt) ask(ctx context.Context, program string, args ...string) ([]string, error) {
 	var stdout, stderr bytes.Buffer
 	command := exec.CommandContext(ctx, program, args...)

@@ -20,7 +20,7 @@ import (
 // dpkgDir has dpkg's database.
 const dpkgDir = "/var/lib/dpkg"
 
-// installed is a package that dpkg has unpacked. The zero value is one that it has not.
+// installed describes a package that dpkg has unpacked. The zero value means that the package is not installed.
 type installed struct {
 	version, source  string
 	held, configured bool
@@ -44,7 +44,8 @@ func (a *Apt) packages(ctx context.Context) (database, error) {
 	return readPackages(lines), err
 }
 
-// readPackages reads the output of dpkg-query. A status has a letter for the wish, such as h for a hold, and one for the state.
+// readPackages parses the output of dpkg-query. The first letter of a status is the desired action, such as h for hold. The second
+// letter is the package's state.
 func readPackages(lines []string) database {
 	all := database{}
 	for _, line := range lines {
@@ -53,17 +54,17 @@ func readPackages(lines []string) database {
 			continue
 		}
 		status, name := fields[0], fields[1]
-		if other, twice := all[name]; !twice || other.configured { // of two architectures, the one that is not configured counts
+		if other, twice := all[name]; !twice || other.configured { // if a package has two architectures, keep the unconfigured one
 			all[name] = installed{fields[2], fields[3], status[0] == 'h', strings.ContainsAny(status[1:2], "iWt")} // W and t only wait for triggers
 		}
 	}
 	return all
 }
 
-// unfinished returns what dpkg has left half done, or "". The answer means nothing while dpkg works.
+// unfinished describes an incomplete dpkg operation, or returns "". The result is meaningless while dpkg is running.
 func (all database) unfinished(dir string) string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return all[name].configured })
-	journal, _ := filepath.Glob(filepath.Join(dir, "updates/[0-9]*")) // dpkg empties it when it ends
+	journal, _ := filepath.Glob(filepath.Join(dir, "updates/[0-9]*")) // dpkg empties this directory when it finishes
 	switch {
 	case len(names) == 1:
 		return "package " + names[0] + " is not configured"
@@ -75,7 +76,7 @@ func (all database) unfinished(dir string) string {
 	return ""
 }
 
-// soundPackages waits until no apt or dpkg works, and returns the packages. It refuses a machine on which dpkg has left something half done.
+// soundPackages waits until apt and dpkg are idle, and returns the installed packages. It fails if a dpkg operation is incomplete.
 func (a *Apt) soundPackages(ctx context.Context) (database, error) {
 	for {
 		if err := a.AwaitIdle(ctx); err != nil {
@@ -96,7 +97,7 @@ func (a *Apt) soundPackages(ctx context.Context) (database, error) {
 	}
 }
 
-// search returns the package that has a file, or "".
+// search returns the package that owns a file, or "".
 func (a *Apt) search(ctx context.Context, pattern string) (string, error) {
 	lines, err := a.ask(ctx, "dpkg-query", "--search", pattern)
 	if exit := new(exec.ExitError); errors.As(err, &exit) && exit.ExitCode() == 1 { // no package matches
@@ -116,7 +117,7 @@ var locks = []lockFile{
 	{"/var/lib/apt/lists/lock", "the lock of apt's lists"}, {"/var/cache/apt/archives/lock", "the lock of apt's downloads"},
 }
 
-// heldLock says who holds the first of these locks that is held, or returns "". A lock that cannot be read counts as free.
+// heldLock describes the first lock that is held, and its holder. It returns "" if all locks are free or unreadable.
 func heldLock(files []lockFile) string {
 	for _, lock := range files {
 		file, err := os.Open(lock.path)
@@ -137,7 +138,7 @@ func heldLock(files []lockFile) string {
 	return ""
 }
 
-// Audit tells whether dpkg has left something half done. It asks dpkg only after the database has changed.
+// Audit detects incomplete dpkg operations. It caches its result until dpkg's database changes.
 type Audit struct {
 	Apt *Apt
 
@@ -146,7 +147,8 @@ type Audit struct {
 	unfinished string
 }
 
-// Unfinished returns what dpkg has left half done, or "". While dpkg works or cannot be asked, it repeats its last answer.
+// Unfinished describes an incomplete dpkg operation, or returns "". While dpkg is running or cannot be queried, it returns the
+// previous result.
 func (w *Audit) Unfinished(ctx context.Context) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -7,13 +7,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// failure is a run of apt or dpkg that has ended without success.
+// failure is the error of a failed apt or dpkg command.
 type failure struct {
 	end     error // such as "exit status 100"
 	printed string
 }
 
-// Error returns the program's own message or, if it has printed none, how it has ended.
+// Error returns the errors that the program printed, or its exit status if it printed none.
 func (f *failure) Error() string {
 	if lines := errorLines(f.printed); len(lines) > 0 {
 		return quote(lines)
@@ -37,7 +37,7 @@ func errorLines(printed string) (found []string) {
 	return found
 }
 
-// quote joins the first of apt's lines for a message. The action's output has all of them.
+// quote joins the first few lines from apt for an error message. The action's output has all lines.
 func quote(lines []string) string {
 	const maxLines, maxLength = 3, 600
 	var quoted []string

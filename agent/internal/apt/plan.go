@@ -17,7 +17,7 @@ import (
 // Plan is what apt would do.
 type Plan struct {
 	Changes []Change
-	// Versions are those that the datastore's packages have after an upgrade.
+	// Versions maps each of the datastore's packages to its version after the upgrade.
 	Versions map[string]string
 	args     []string
 }
@@ -32,8 +32,9 @@ func (c Change) String() string {
 	return c.Package + " " + c.From + " -> " + c.To
 }
 
-// PlanUpgrade plans the upgrade of the datastore's packages. Each gets its version in chosen; else the newest that is version, if that is not "";
-// else the one that apt prefers. Only versions that apt's lists have are passed on to it.
+// PlanUpgrade plans the upgrade of the datastore's packages. A package that is listed in chosen gets that exact version. Any other
+// package gets the newest version that matches the version argument, or apt's candidate if that argument is empty. Only versions
+// from apt's own lists are passed to apt.
 func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string, chosen map[string]string) (Plan, error) {
 	have, err := a.soundPackages(ctx)
 	if err != nil {
@@ -102,7 +103,7 @@ func readPolicy(lines []string) (candidate string, available []string) {
 	return candidate, available
 }
 
-// ownerOf returns the package that has a unit, or "".
+// ownerOf returns the package that owns a systemd unit, or "".
 func (a *Apt) ownerOf(ctx context.Context, unit string) (string, error) {
 	if template, _, instance := strings.Cut(unit, "@"); instance {
 		unit = template + "@.service"
@@ -113,8 +114,8 @@ func (a *Apt) ownerOf(ctx context.Context, unit string) (string, error) {
 	return a.search(ctx, "*/systemd/system/"+unit)
 }
 
-// PlanPatch plans all updates except those of the datastore's packages, of what is built from the same sources, and of this project.
-// The package of the datastore's unit counts as one of them, because its scripts would restart that.
+// PlanPatch plans all available updates, except for the datastore's packages, packages built from the same sources, and Replicante's
+// packages. The package that owns the datastore's unit counts as a datastore package, because its scripts would restart the unit.
 func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (Plan, error) {
 	have, err := a.soundPackages(ctx)
 	if err != nil {
@@ -141,7 +142,7 @@ func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (Pl
 		return Plan{}, fmt.Errorf("write the pins of apt: %w", err)
 	}
 	plan := Plan{args: append(a.listOptions(), "-o", "Dir::Etc::Preferences="+pins, "--with-new-pkgs", "upgrade")}
-	if err := a.simulate(ctx, &plan, []string{"base-files"}); err != nil { // its series is the release of the system
+	if err := a.simulate(ctx, &plan, []string{"base-files"}); err != nil { // the series of base-files is the OS release
 		return Plan{}, err
 	}
 	if at := slices.IndexFunc(plan.Changes, func(c Change) bool { return slices.Contains(kept, c.Package) }); at >= 0 {
@@ -150,8 +151,8 @@ func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (Pl
 	return plan, nil
 }
 
-// pin writes preferences that keep packages at their versions, and returns the file. Unlike a hold, nothing of it stays after a crash.
-// The machine's own preferences follow in it, because it takes the place of their main file.
+// pin writes an apt preferences file that keeps packages at their current versions, and returns its path. Unlike apt-mark hold, it
+// has no lasting effect after a crash. The file is used instead of /etc/apt/preferences, so it includes that file's contents.
 func (a *Apt) pin(kept []string, have database) (string, error) {
 	own, err := os.ReadFile("/etc/apt/preferences")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -167,7 +168,8 @@ func (a *Apt) pin(kept []string, have database) (string, error) {
 
 var simulated = regexp.MustCompile(`^(Inst|Remv|Purg) ([^ :]+)\S*(?: \[(\S+)\])?(?: \((\S+))?`)
 
-// simulate fills in the changes of a plan. It refuses removals, downgrades, and another release series of some packages.
+// simulate fills in the changes of a plan. It refuses removals and downgrades, and refuses to move a package in keepSeries to
+// another release series.
 func (a *Apt) simulate(ctx context.Context, plan *Plan, keepSeries []string) error {
 	lines, err := a.ask(ctx, "apt-get", append([]string{"--simulate"}, plan.args...)...)
 	if err != nil {
@@ -198,8 +200,8 @@ func (a *Apt) simulate(ctx context.Context, plan *Plan, keepSeries []string) err
 	return nil
 }
 
-// Family returns the installed packages that are built from the same sources as the packages of some files, except libraries. It returns nil
-// if dpkg cannot say, and an empty list if no package has the files.
+// Family finds the packages that own the given files. It returns all installed packages built from the same sources, except
+// libraries. The result is nil if dpkg fails, and empty if no package owns the files.
 func (a *Apt) Family(ctx context.Context, paths ...string) []string {
 	have, err := a.packages(ctx)
 	if err != nil {

@@ -17,13 +17,13 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// unit is the service in which apt runs. It has one name, so that a later attempt, or another agent of this machine, finds it.
+// unit is the service in which apt runs. Its name is fixed, so that a later attempt or another agent on this machine can find it.
 const unit = "replicante-apt.service"
 
 // lockTimeout is how long an action waits for the locks that other programs hold.
 const lockTimeout = 10 * time.Minute
 
-// AwaitIdle waits until no apt or dpkg works on the machine: neither one that an earlier attempt has left running, nor somebody else's.
+// AwaitIdle waits until no apt or dpkg is running on the machine, whether an earlier attempt or somebody else started it.
 func (a *Apt) AwaitIdle(ctx context.Context) error {
 	release, err := a.acquire(ctx, time.Now().Add(lockTimeout))
 	if err == nil {
@@ -32,7 +32,7 @@ func (a *Apt) AwaitIdle(ctx context.Context) error {
 	return err
 }
 
-// acquire waits as AwaitIdle does. It keeps the other agents of this machine away from the service until release is called.
+// acquire waits until apt and dpkg are idle. It locks out the other agents on this machine until release is called.
 func (a *Apt) acquire(ctx context.Context, deadline time.Time) (release func(), err error) {
 	defer a.Action.Wait("")
 	if release, err = a.lock(ctx); err != nil {
@@ -48,7 +48,8 @@ func (a *Apt) acquire(ctx context.Context, deadline time.Time) (release func(), 
 	return release, nil
 }
 
-// lock takes the lock that the agents of this machine share. An agent that may not write the file cannot start the service either.
+// lock takes the lock that the agents on this machine share. It does nothing if the lock file is not writable, because the agent
+// then cannot start the service either.
 func (a *Apt) lock(ctx context.Context) (unlock func(), err error) {
 	file, err := os.OpenFile("/run/replicante-apt.lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -64,8 +65,8 @@ func (a *Apt) lock(ctx context.Context) (unlock func(), err error) {
 	return func() { _ = file.Close() }, nil
 }
 
-// awaitService waits for an apt that an earlier attempt has left running. Without systemd there is none. Its result does not matter, because
-// the caller asks dpkg what is installed.
+// awaitService waits for an apt service that an earlier attempt left running. Without systemd, there is nothing to wait for. The
+// service's result is ignored, because the caller asks dpkg what is installed.
 func (a *Apt) awaitService(ctx context.Context) error {
 	if u, err := a.Systemd.Unit(ctx, unit); err != nil || !u.Loaded {
 		return nil
@@ -99,7 +100,7 @@ func (a *Apt) change(ctx context.Context, args ...string) error {
 	return err
 }
 
-// changeAndRead is change, and also returns what apt has printed.
+// changeAndRead runs apt-get in its service once the locks are free, and returns its output.
 func (a *Apt) changeAndRead(ctx context.Context, args ...string) (printed string, err error) {
 	for deadline := time.Now().Add(lockTimeout); ; {
 		release, err := a.acquire(ctx, deadline)
@@ -108,15 +109,15 @@ func (a *Apt) changeAndRead(ctx context.Context, args ...string) (printed string
 		}
 		printed, err := a.launch(ctx, args)
 		release()
-		overtaken := err != nil && strings.Contains(printed, "E: Could not get lock") // another program was faster
+		overtaken := err != nil && strings.Contains(printed, "E: Could not get lock") // another program took the lock first
 		if !overtaken || time.Now().After(deadline) || !retry.Sleep(ctx, time.Second) {
 			return printed, err
 		}
 	}
 }
 
-// launch runs apt-get in its service, and copies what it prints to the action. It does not start apt after ctx has ended, but it waits for
-// an apt that has started.
+// launch runs apt-get in its service, and copies the output to the action. It does not start apt after ctx has ended. Once apt has
+// started, launch waits for it regardless of ctx.
 func (a *Apt) launch(ctx context.Context, args []string) (printed string, err error) {
 	program, err := exec.LookPath("apt-get")
 	if err != nil {
@@ -141,7 +142,7 @@ func (a *Apt) launch(ctx context.Context, args []string) (printed string, err er
 		return "", fmt.Errorf("start apt in %s: %w", unit, err)
 	}
 	u, err := a.Systemd.Await(ctx, unit, func(u units.Unit) bool {
-		_, _ = io.Copy(a.Action, log) // the result does not depend on it
+		_, _ = io.Copy(a.Action, log) // a failed copy does not affect the result
 		return ended(u)
 	})
 	if err != nil {

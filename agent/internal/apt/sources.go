@@ -11,11 +11,11 @@ import (
 	"strings"
 )
 
-// list is the list of packages of one source, component and architecture.
+// list is apt's package index for one source, component and architecture.
 type list struct {
 	source string // as apt names it, such as "https://apt.example/debian bookworm"
-	url    string // of the source's Release file, without that name and without a login
-	file   string // without the ending of a compression
+	url    string // the directory of the source's Release file, without credentials
+	file   string // the local path, without a compression suffix
 }
 
 // Update refreshes the lists of packages. It fails if a source cannot be refreshed, because a stale list would hide updates. With
@@ -31,7 +31,7 @@ func (a *Apt) Update(ctx context.Context) (skipped []string, err error) {
 	if !errors.As(err, new(*failure)) {
 		return nil, err
 	}
-	lists, _ := a.lists(ctx) // apt cannot name them if its configuration is wrong; the error of the update says so too
+	lists, _ := a.lists(ctx) // fails if apt's configuration is invalid, which err already reports
 	failed, reasons := failedSources(printed, lists)
 	switch {
 	case len(failed) == 0:
@@ -45,7 +45,7 @@ func (a *Apt) Update(ctx context.Context) (skipped []string, err error) {
 
 var login = regexp.MustCompile(`://[^/]*@`)
 
-// lists returns all lists of packages that the sources may have.
+// lists returns all package indexes that the configured sources may provide.
 func (a *Apt) lists(ctx context.Context) (lists []list, err error) {
 	lines, err := a.ask(ctx, "apt-get", "indextargets", "--no-release-info", "--format", "$(SITE) $(RELEASE)\t$(BASE_URI)\t$(FILENAME)", "Created-By: Packages")
 	for _, line := range lines {
@@ -56,8 +56,8 @@ func (a *Apt) lists(ctx context.Context) (lists []list, err error) {
 	return lists, err
 }
 
-// failedSources returns the sources that the errors of an update name, and what apt has said about them. It returns none if some error is
-// about something else, such as a full disk.
+// failedSources finds the failed sources in the output of apt-get update, with apt's messages about them. It returns nothing if any
+// error has another cause, such as a full disk.
 func failedSources(printed string, lists []list) (failed, reasons []string) {
 	lines := strings.Split(printed, "\n")
 	for _, line := range lines {
@@ -73,7 +73,7 @@ func failedSources(printed string, lists []list) (failed, reasons []string) {
 			failed = append(failed, source)
 		}
 	}
-	for _, line := range lines { // only a warning names the key that is missing
+	for _, line := range lines { // include warnings, because only a warning names a missing key
 		if (strings.HasPrefix(line, "E: ") || strings.HasPrefix(line, "W: ")) && slices.Contains(failed, sourceOf(line, lists)) {
 			reasons = append(reasons, line)
 		}
@@ -81,7 +81,7 @@ func failedSources(printed string, lists []list) (failed, reasons []string) {
 	return failed, reasons
 }
 
-// sourceOf returns the source that a line of apt's names, or "". The URL of one source can begin with that of another, so the longest counts.
+// sourceOf returns the source that a line of apt's output mentions, or "". One URL can be a prefix of another, so the longest match wins.
 func sourceOf(line string, lists []list) (source string) {
 	longest := 0
 	for _, l := range lists {
@@ -92,11 +92,11 @@ func sourceOf(line string, lists []list) (source string) {
 	return source
 }
 
-// workingLists is a directory with links to apt's lists, except those of skipped sources. It exists if the last Update has skipped any.
+// workingLists returns the directory that links to the lists of the working sources. It exists only if the last Update skipped a source.
 func (a *Apt) workingLists() string { return filepath.Join(a.Dir, "apt.lists") }
 
-// leaveOut makes the directory workingLists. apt keeps the old lists of a source that has failed, and would try to download from it.
-// The machine's own lists stay as they are.
+// leaveOut creates the workingLists directory without the failed sources. apt would otherwise use their stale lists and try to
+// download from them. The machine's own lists are not changed.
 func (a *Apt) leaveOut(lists []list, failed []string) error {
 	own := filepath.Dir(lists[0].file)
 	files, err := os.ReadDir(own)
@@ -118,7 +118,7 @@ func (a *Apt) leaveOut(lists []list, failed []string) error {
 	return nil
 }
 
-// listOptions returns the options by which apt reads only the lists of the sources that work, if it has to.
+// listOptions returns the options that make apt ignore the skipped sources, or nil if no source was skipped.
 func (a *Apt) listOptions() []string {
 	if _, err := os.Stat(a.workingLists()); err != nil || !a.SkipFailedSources {
 		return nil

@@ -8,7 +8,7 @@ import (
 
 var leadingNumbers = regexp.MustCompile(`^(?:\d+:|v)?(\d+(?:\.\d+)*)`)
 
-// numbers returns the numbers with which a version begins, after its epoch: 7, 0 and 15 of 5:7.0.15-1~deb12u1.
+// numbers returns the leading numbers of a version, without its epoch. For 5:7.0.15-1~deb12u1 they are 7, 0 and 15.
 func numbers(version string) []string {
 	if match := leadingNumbers.FindStringSubmatch(version); match != nil {
 		return strings.Split(match[1], ".")
@@ -16,7 +16,8 @@ func numbers(version string) []string {
 	return nil
 }
 
-// IsVersion reports whether a package's version is the one that a person or a datastore names, such as 7.0.15, 7.0 or 5:7.0.15-1.
+// IsVersion reports whether a full package version matches a version as a user or a datastore writes it, such as 7.0.15, 7.0 or
+// 5:7.0.15-1.
 func IsVersion(full, named string) bool {
 	own, wanted := numbers(full), numbers(named)
 	if _, revision, packaged := strings.Cut(named, "-"); packaged && revision != "" && revision[0] >= '0' && revision[0] <= '9' {
@@ -25,7 +26,8 @@ func IsVersion(full, named string) bool {
 	return len(wanted) > 0 && len(own) >= len(wanted) && slices.Equal(own[:len(wanted)], wanted)
 }
 
-// sameSeries reports whether a change stays in its release series. That is 7.0 of 7.0.15, and 15 of 15.8. Debian's packages *-common only count up.
+// sameSeries reports whether a change stays within its release series. The series of 7.0.15 is 7.0, and the series of 15.8 is 15.
+// Debian's *-common packages have a plain counter as their version, so they always pass.
 func sameSeries(c Change) bool {
 	from, to := numbers(c.From), numbers(c.To)
 	length := max(1, min(len(from), len(to), 3)-1)

@@ -18,7 +18,7 @@ import (
 
 // BootID changes with each boot of the machine. It is "" if the kernel does not report it.
 //
-// It is that of the first process, if that may be read. A container that boots has its own, but the sandbox of a unit in it shows the host's.
+// It prefers the boot ID that PID 1 sees. A system container has its own boot ID, but a sandboxed unit inside it sees the host's.
 var BootID = sync.OnceValue(func() string {
 	const file = "/proc/sys/kernel/random/boot_id"
 	text, err := os.ReadFile("/proc/1/root" + file)
@@ -28,7 +28,8 @@ var BootID = sync.OnceValue(func() string {
 	return strings.TrimSpace(string(text))
 })
 
-// booted is when the first process started, which also fits a container. It is nil if /proc hides that process.
+// booted returns the start time of PID 1, which is also correct in a container. If /proc hides that process, it returns the kernel's
+// boot time, or nil if that is unknown too.
 var booted = sync.OnceValue(func() *time.Time {
 	if started := Started(1); started != nil {
 		return started
@@ -39,18 +40,18 @@ var booted = sync.OnceValue(func() *time.Time {
 	return nil
 })
 
-// Facts are about the machine and one process.
+// Facts describes the machine and one process.
 type Facts struct {
 	Booted      *time.Time
-	NeedsReboot string     // why; "" if no reboot is due
-	Started     *time.Time // of the process; nil if it cannot be read
-	Outdated    string     // why the process is older than its files; "" if it is not
+	NeedsReboot string     // why a reboot is needed, or ""
+	Started     *time.Time // when the process started; nil if unknown
+	Outdated    string     // names the files that were replaced since the process started, or is ""
 }
 
-// keepFor is how long a Watch answers with the same facts. Reading the memory map of a large process takes milliseconds.
+// keepFor is how long a Watch caches its facts. Reading the memory map of a large process takes milliseconds.
 const keepFor = 10 * time.Second
 
-// Watch reads Facts, but not more often than needed.
+// Watch reads Facts and caches them.
 type Watch struct {
 	mu    sync.Mutex // no other lock is taken under it
 	pid   int
@@ -58,7 +59,7 @@ type Watch struct {
 	facts Facts
 }
 
-// Forget makes the next look a fresh one. W may be nil.
+// Forget clears the cache. w may be nil.
 func (w *Watch) Forget() {
 	if w != nil {
 		w.mu.Lock()
@@ -94,7 +95,7 @@ func outdated(files []string) string {
 	return "the process is older than " + Some(files)
 }
 
-// Some names the first few of a list.
+// Some joins the first three names, and adds "and more" if there are others.
 func Some(names []string) string {
 	const most = 3
 	if len(names) > most {
@@ -109,8 +110,8 @@ func runningKernel() string {
 	return unix.ByteSliceToString(name.Release[:])
 }
 
-// needsReboot returns why a machine needs a reboot, or "". A kernel counts only if it was installed since the boot: if an earlier one was passed
-// over, the next boot would pass it over again.
+// needsReboot returns why a machine needs a reboot, or "". It ignores kernels that were installed before the last boot. The boot
+// loader did not choose them then, so it would not choose them next time.
 func needsReboot(root, running string, booted time.Time) string {
 	kernels, _ := filepath.Glob(filepath.Join(root, "boot/vmlinuz-*"))
 	for _, file := range slices.Backward(kernels) {

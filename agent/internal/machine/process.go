@@ -14,10 +14,10 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// deleted ends a path in /proc whose file has been removed or replaced.
+// deleted is the suffix that /proc adds to the path of a removed or replaced file.
 const deleted = " (deleted)"
 
-// kernelStart is read once: the kernel computes it from the clock, so it moves when that is set.
+// kernelStart returns the kernel's boot time. It is read only once, because the value shifts whenever the clock is set.
 var kernelStart = sync.OnceValue(func() time.Time {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
@@ -38,9 +38,9 @@ func statOf(pid int) (procfs.ProcStat, error) {
 	return p.Stat()
 }
 
-// Started returns when a process started, or nil if there is none.
+// Started returns when a process started, or nil if the process does not exist.
 func Started(pid int) *time.Time {
-	const tick = 10 * time.Millisecond // of /proc, on all architectures that Go supports
+	const tick = 10 * time.Millisecond // the time unit of /proc on all architectures that Go supports
 	stat, err := statOf(pid)
 	if err != nil || kernelStart().IsZero() {
 		return nil
@@ -48,7 +48,7 @@ func Started(pid int) *time.Time {
 	return new(kernelStart().Add(time.Duration(stat.Starttime) * tick))
 }
 
-// StartID returns a text that no other process has had, or "" if there is no such process. Unlike Started, it does not depend on the clock.
+// StartID returns a unique ID for a process, or "" if the process does not exist. Unlike Started, it does not depend on the clock.
 func StartID(pid int) string {
 	stat, err := statOf(pid)
 	if err != nil {
@@ -64,7 +64,7 @@ func Program(pid int) (path string, replaced bool) {
 	return strings.TrimSuffix(path, ".dpkg-new"), replaced
 }
 
-// Name returns the name by which a process was started. Its program may have another one: Debian's redis-server is a link.
+// Name returns the name by which a process was started. The executable may have another name: Debian's redis-server is a symlink.
 func Name(pid int) string {
 	stat, _ := statOf(pid)
 	return stat.Comm
@@ -91,7 +91,7 @@ func Replaced(pid int) (files []string, err error) {
 			add(line[at+1:])
 		}
 	}
-	if program, _ := Program(pid); filepath.Base(program) == "java" { // it reads its libraries, and does not map them
+	if program, _ := Program(pid); filepath.Base(program) == "java" { // Java keeps its JAR files open instead of mapping them
 		for _, path := range openFiles(pid) {
 			if strings.HasSuffix(path, ".jar"+deleted) {
 				add(path)
@@ -101,7 +101,7 @@ func Replaced(pid int) (files []string, err error) {
 	return files, lines.Err()
 }
 
-// isInstalled reports whether a package may own a path. Programs also map shared memory, and code that they have just unpacked or generated.
+// isInstalled reports whether a path could belong to a package. It excludes shared memory and temporary code, which programs also map.
 func isInstalled(path string) bool {
 	return !slices.ContainsFunc([]string{"/dev/", "/memfd:", "/SYSV", "/[", "/tmp/", "/var/tmp/", "/run/"}, func(prefix string) bool {
 		return strings.HasPrefix(path, prefix)
@@ -142,8 +142,9 @@ func Service(pid int) (unit string) {
 // ErrNoListener means that nothing on this machine listens at an address.
 var ErrNoListener = errors.New("nothing on this machine listens there")
 
-// Listener returns the oldest process, except the first, that listens at an address: HOST:PORT, or the path of a socket. It returns 0 if it
-// may not see that process. It reads the open files of all processes, so callers keep the answer.
+// Listener returns the PID of the oldest process, other than PID 1, that listens at an address. The address is HOST:PORT or a socket
+// path. The result is 0 if this user may not inspect that process. Listener scans the open files of all processes, so callers should
+// cache the result.
 func Listener(address string) (int, error) {
 	sockets, err := listening(address)
 	if err != nil {
@@ -168,7 +169,7 @@ func Listener(address string) (int, error) {
 	return oldest.PID, nil
 }
 
-// Instances returns the other processes that run the same program as one, without their children and without its own.
+// Instances returns the other processes that run the same program as pid. It skips workers, whose parent runs that program too.
 func Instances(pid int) (others []int) {
 	own := identity(pid)
 	all, _ := procfs.AllProcs()
@@ -183,7 +184,8 @@ func Instances(pid int) (others []int) {
 	return others
 }
 
-// identity names what a process runs: its program, and for an interpreter also its script or class. Versions in other folders are the same.
+// identity returns the name of a process's program, plus the script or class for an interpreter. It ignores the program's directory,
+// so different installed versions have the same identity.
 func identity(pid int) string {
 	path, _ := Program(pid)
 	if path == "" {

@@ -14,15 +14,15 @@ import (
 // Server is a process that listens on TCP ports.
 type Server struct {
 	PID int
-	// Program is the name by which it was started, or for an interpreter that of its script or class.
+	// Program is the name by which the process was started. For an interpreter, it is the name of the script or class.
 	Program string
-	// Title is its command line, which some servers rewrite.
+	// Title is the command line, which some servers rewrite.
 	Title string
-	// Addresses are where this machine reaches it, one for each port, the lowest port first.
+	// Addresses has one local address for each listening port, sorted by port.
 	Addresses []netip.AddrPort
 }
 
-// Servers returns those that this user may see, the oldest first. A process that has inherited its sockets is left out.
+// Servers returns the servers that this user may inspect, oldest first. It omits processes that only inherited their sockets.
 func Servers() ([]Server, error) {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
@@ -38,13 +38,13 @@ func Servers() ([]Server, error) {
 	}
 	started := map[int]uint64{}
 	for _, p := range all {
-		stat, _ := p.Stat() // one that has just ended has no sockets
+		stat, _ := p.Stat() // if the process has just ended, it has no sockets either
 		started[p.PID] = stat.Starttime
 	}
 	slices.SortFunc(all, func(a, b procfs.Proc) int { return cmp.Or(cmp.Compare(started[a.PID], started[b.PID]), a.PID-b.PID) })
 	var servers []Server
 	for _, p := range all {
-		if p.PID == 1 && Name(1) == "systemd" { // it keeps sockets for services
+		if p.PID == 1 && Name(1) == "systemd" { // systemd holds sockets on behalf of services
 			continue
 		}
 		var addresses []netip.AddrPort
@@ -83,7 +83,7 @@ func nearest(addresses []netip.AddrPort) []netip.AddrPort {
 	return slices.CompactFunc(addresses, func(a, b netip.AddrPort) bool { return a.Port() == b.Port() })
 }
 
-// tcpListeners returns the addresses of the listening sockets, by the names that these have among open files.
+// tcpListeners returns the addresses of the listening sockets, keyed by their names in /proc/PID/fd, such as "socket:[1234]".
 func tcpListeners(fs procfs.FS) (map[string]netip.AddrPort, error) {
 	//lint:ignore SA1019 netlink would be faster, but this is read once for each start of a server
 	v4, err := fs.NetTCP()

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// listening returns the sockets of this machine that listen at an address, as /proc names them among open files.
+// listening returns the local sockets that listen at an address, by their names in /proc/PID/fd.
 func listening(address string) (sockets []string, err error) {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
@@ -58,7 +58,7 @@ func listeningAtPath(fs procfs.FS, path string) (sockets []string, err error) {
 	return sockets, nil
 }
 
-// isOwn reports whether an address is one of this machine.
+// isOwn reports whether an IP address belongs to this machine.
 func isOwn(ip net.IP) bool {
 	addresses, _ := net.InterfaceAddrs()
 	return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(addresses, func(address net.Addr) bool {

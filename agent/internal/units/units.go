@@ -1,4 +1,4 @@
-// Package units talks to systemd. What it asks for goes on if the agent ends, because systemd does the work.
+// Package units controls systemd units. Its operations continue if the agent exits, because systemd does the work.
 package units
 
 import (
@@ -17,10 +17,10 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// callTimeout bounds one call. The work that a call begins is not bounded by it.
+// callTimeout limits one D-Bus call. It does not limit the job that the call starts.
 const callTimeout = 25 * time.Second
 
-// Manager is the systemd of this machine. It connects when it is first used, and again when the connection is lost.
+// Manager is a client of this machine's systemd. It connects on first use, and reconnects if the connection is lost.
 type Manager struct {
 	mu   sync.Mutex // no other lock is taken under it
 	conn *dbus.Conn
@@ -47,7 +47,7 @@ func (m *Manager) connection() (*dbus.Conn, error) {
 		m.conn.Close()
 	}
 	var err error
-	m.conn, err = dbus.NewWithContext(context.Background()) // the end of this context would close the connection
+	m.conn, err = dbus.NewWithContext(context.Background()) // not the caller's context, whose end would close the connection
 	return m.conn, err
 }
 
@@ -64,12 +64,12 @@ func (m *Manager) Close() {
 type Unit struct {
 	Loaded       bool
 	Active, Sub  string // such as active and running
-	Busy         bool   // it has a job, such as a restart
+	Busy         bool   // the unit has a pending job, such as a restart
 	InvocationID string // changes with each start
-	Group        string // its control group; "" while it has none
-	PID          int    // of its main process; 0 while it has none
-	Result       string // success, or how it has failed
-	ExitStatus   int    // of its main process; the number of the signal if one has ended it
+	Group        string // the unit's cgroup, or ""
+	PID          int    // the main process, or 0
+	Result       string // "success", or the kind of failure
+	ExitStatus   int    // the exit status of the main process, or the signal that killed it
 }
 
 // End says how the main process of a failed service has ended, such as "exited with status 1".
@@ -85,12 +85,12 @@ func (u Unit) End() string {
 	return "failed (" + u.Result + ")"
 }
 
-// NotStarted returns the error for a service that should run and does not. systemd calls it "activating" if it will try again.
+// NotStarted returns the error for a service that failed to start. Such a service is still "activating" if systemd will retry.
 func (u Unit) NotStarted(name string) error {
 	return fmt.Errorf("the server of unit %s has %s; see journalctl -u %[1]s", name, u.End())
 }
 
-// Stopped reports whether the unit is down, and stays so.
+// Stopped reports whether the unit is down and has no pending job.
 func (u Unit) Stopped() bool { return !u.Busy && (u.Active == "failed" || u.Active == "inactive") }
 
 // Unit reads the state of a service. A service that does not exist is not Loaded.
@@ -115,7 +115,8 @@ func property[T any](all map[string]any, name string) T {
 	return value
 }
 
-// StartsAtBoot reports whether the default target pulls a unit in, also through others: Debian starts postgresql@15-main by postgresql.service.
+// StartsAtBoot reports whether the default target depends on a unit, directly or indirectly. For example, Debian starts
+// postgresql@15-main through postgresql.service.
 func (m *Manager) StartsAtBoot(ctx context.Context, name string) (starts bool, err error) {
 	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		target, err := conn.GetUnitPropertiesContext(ctx, "default.target")
@@ -146,7 +147,7 @@ func (m *Manager) StartsAtBoot(ctx context.Context, name string) (starts bool, e
 // Restart restarts a service, or starts it, and waits until systemd has done that.
 func (m *Manager) Restart(ctx context.Context, name string) error {
 	err := m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
-		_ = conn.ResetFailedUnitContext(ctx, name) // else its limit of starts may refuse this one
+		_ = conn.ResetFailedUnitContext(ctx, name) // otherwise the unit's start limit could block the restart
 		_, err := conn.RestartUnitContext(ctx, name, "replace", nil)
 		return err
 	})
@@ -160,7 +161,7 @@ func (m *Manager) Restart(ctx context.Context, name string) error {
 	return err
 }
 
-// Await waits until something holds of a service. It asks again and again: a signal would be lost if systemd or D-Bus is upgraded meanwhile.
+// Await waits until a service meets a condition. It polls, because a D-Bus signal would be lost if systemd or D-Bus is upgraded meanwhile.
 func (m *Manager) Await(ctx context.Context, name string, holds func(Unit) bool) (Unit, error) {
 	for {
 		u, err := m.Unit(ctx, name)
@@ -181,8 +182,9 @@ func (m *Manager) Reboot(ctx context.Context) error {
 	})
 }
 
-// Launch starts a command as a new service, outside the agent's own unit and its restrictions. The command appends to the file log. The service
-// stays after its end, so that its result can be read, until Remove. A shutdown waits for the command, and only then kills it.
+// Launch starts a command as a transient service, outside the agent's own unit and sandbox. The output is appended to the file log.
+// The finished service stays loaded until Remove, so that its result can be read. A system shutdown waits up to 30 minutes for the
+// command before killing it.
 func (m *Manager) Launch(ctx context.Context, name, description, log string, argv, environment []string) error {
 	const shutdownTimeout = 30 * time.Minute
 	const ignoreFailure = false // go-systemd names this argument uncleanIsFailure, but systemd reads it as the "-" before a command
@@ -197,10 +199,10 @@ func (m *Manager) Launch(ctx context.Context, name, description, log string, arg
 	})
 }
 
-// Remove removes a service that Launch has started, after its end.
+// Remove unloads a finished service that Launch started.
 func (m *Manager) Remove(ctx context.Context, name string) error {
 	err := m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
-		_ = conn.ResetFailedUnitContext(ctx, name) // either call finds no unit if the other has removed it
+		_ = conn.ResetFailedUnitContext(ctx, name) // ignore errors, because only one of these two calls may find the unit
 		_, _ = conn.StopUnitContext(ctx, name, "replace", nil)
 		return nil
 	})
