@@ -1,7 +1,7 @@
-// Package agenda foresees what schedules, windows and freezes will do, if no document changes. It is pure: it reads no clock and no store.
+// Package agenda forecasts what schedules, windows and freezes will do if no document changes. It reads neither the clock nor the store.
 //
-// Freezes and windows are judged by package choose, and the clusters of campaigns by package campaign. The order of the scheduler's questions
-// is repeated in start.go; a test of package controller compares the two. Nothing here knows how long a run takes.
+// Package choose evaluates freezes and windows, and package campaign selects the clusters of campaigns. start.go duplicates the
+// scheduler's sequence of checks, and a test in package controller compares the two. The forecast does not know how long runs take.
 package agenda
 
 import (
@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// maxLinesOfOne is how many lines a schedule, a freeze or a window gets in a day. If it comes more often, it gets one.
+	// maxLinesOfOne limits the lines per day for one schedule, freeze or window. More occurrences are merged into a single line.
 	maxLinesOfOne = 3
-	// maxLines bounds the lines of a day, and maxPeriods the freezes, and the kinds of windows, that get lines.
+	// maxLines limits the lines per day. maxPeriods limits how many freezes, and how many distinct sets of windows, are listed.
 	maxLines   = 40
 	maxPeriods = 50
-	// maxNamed bounds the clusters that a line names, and its collisions.
+	// maxNamed limits how many clusters and how many collisions one line lists.
 	maxNamed = 3
 )
 
-// Agenda is what will happen, by day.
+// Agenda is the forecast, grouped by day.
 type Agenda struct {
 	UntilTS   time.Time   `json:"until_ts"`
 	Cut       bool        `json:"cut,omitempty" doc:"There are too many starts to foresee, so it ends earlier than asked."`
@@ -50,7 +50,7 @@ const (
 	KindStart  = "start"
 )
 
-// AgendaLine is a start by a schedule, or the beginning of a freeze or of the window of clusters.
+// AgendaLine is a scheduled start, the beginning of a freeze, or the opening of a cluster window.
 type AgendaLine struct {
 	Kind       string      `json:"kind" enum:"start,window,freeze"`
 	TS         time.Time   `json:"ts"`
@@ -66,7 +66,7 @@ type AgendaLine struct {
 	Collisions []Collision `json:"collisions,omitempty" doc:"The first of each kind."`
 }
 
-// Foresee returns the agenda until a time. It ends earlier if the work is too much, or ctx ends.
+// Foresee returns the agenda up to the given time. The agenda is cut short if it exceeds the work limit or ctx ends.
 func Foresee(ctx context.Context, w *World, until time.Time, zone *time.Location) Agenda {
 	f := newForecast(w)
 	b := &builder{zone: zone, now: w.Now, lines: map[source][]AgendaLine{}}
@@ -98,7 +98,8 @@ func Foresee(ctx context.Context, w *World, until time.Time, zone *time.Location
 	return a
 }
 
-// Next returns the collisions of the next start of each schedule, by name. If the work is too much, or ctx ends, later ones are missing.
+// Next returns the collisions of each schedule's next start, by schedule name. Later starts are missing if the forecast exceeds the
+// work limit or ctx ends.
 func Next(ctx context.Context, w *World) map[string][]Collision {
 	f := newForecast(w)
 	var firsts []time.Time
@@ -123,20 +124,20 @@ func Next(ctx context.Context, w *World) map[string][]Collision {
 	return found
 }
 
-// Days is how far an agenda looks at most, today included.
+// Days is the most days that an agenda covers, including today.
 const Days = 14
 
-// End returns the end of the last day of a whole agenda.
+// End returns the end of the last day that an agenda can cover.
 func End(now time.Time, zone *time.Location) time.Time {
 	year, month, day := now.In(zone).Date()
 	return time.Date(year, month, day+Days, 0, 0, 0, 0, zone).UTC()
 }
 
-// source is a schedule, a freeze or a kind of windows on one day.
+// source identifies the lines of one schedule, freeze or set of windows on one day.
 type source struct {
 	day        int
 	kind, name string
-	index      int // of a period
+	index      int // distinguishes periods, because windows have no name
 }
 
 // builder collects lines.
@@ -151,13 +152,13 @@ const secondsOfDay = 24 * 60 * 60
 
 func (b *builder) today() int { return b.number(b.now) }
 
-// number counts the days from 1970 to the date that clocks show at a time.
+// number returns the local date of a time, in days since 1970.
 func (b *builder) number(at time.Time) int {
 	_, offset := at.In(b.zone).Zone()
 	return int((at.Unix() + int64(offset)) / secondsOfDay)
 }
 
-// dayOf returns the index of the day of a time. What is overdue belongs to today.
+// dayOf returns the index of the day that contains at. Past times count as today.
 func (b *builder) dayOf(at time.Time) int { return max(0, b.number(at)-b.today()) }
 
 func (b *builder) addStart(s *schedule, at time.Time, collisions []Collision) {
@@ -174,7 +175,7 @@ func (b *builder) addPeriod(p period, index int, until time.Time) {
 	for at != nil && at.Before(until) {
 		line := p.line
 		line.TS, line.Ongoing, line.EndTS = *at, at.Equal(b.now), p.Ends(*at)
-		for line.EndTS != nil && p.Holds(*line.EndTS) { // the search has stopped in windows without a gap
+		for line.EndTS != nil && p.Holds(*line.EndTS) { // Ends gave up in a chain of gapless windows, so continue the search
 			if line.EndTS.After(until) {
 				line.EndTS = nil
 			} else {
@@ -259,7 +260,7 @@ type period struct {
 	line AgendaLine
 }
 
-// freezePeriods returns the freezes that are in effect before a time, the earliest first.
+// freezePeriods returns the freezes that are in effect at any time between now and until, earliest first.
 func (f *forecast) freezePeriods(until time.Time) (periods []period) {
 	for i := range f.Freezes {
 		freeze := &f.Freezes[i]
@@ -276,7 +277,7 @@ func (f *forecast) freezePeriods(until time.Time) (periods []period) {
 	return periods
 }
 
-// windowPeriods returns the kinds of windows that clusters have, the most common first.
+// windowPeriods returns the distinct sets of cluster windows, most common first.
 func (f *forecast) windowPeriods() (periods []period) {
 	for _, shared := range f.windows {
 		periods = append(periods, period{calendar.Period{Windows: shared.document.Windows},

@@ -11,24 +11,24 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// What a start collides with.
+// The causes of a collision.
 const (
 	CauseFreeze   = "freeze"
 	CauseWindow   = "window"
 	CauseSchedule = "schedule"
 )
 
-// What becomes of a start that collides.
+// The outcomes for a start that collides.
 const (
 	Skipped = "skipped"
 	Waits   = "waits"
 	Queued  = "queued"
-	First   = "first" // another one has to wait for it
+	First   = "first" // this start proceeds, and another start has to wait
 )
 
 var worstFirst = []string{Skipped, Waits, Queued, First}
 
-// Collision is something in the way of a start, and what happens then.
+// Collision describes an obstacle to a scheduled start, and the outcome.
 type Collision struct {
 	Cause    string     `json:"cause" enum:"freeze,window,schedule"`
 	Outcome  string     `json:"outcome" enum:"skipped,waits,queued,first" doc:"first: it starts, and another one has to wait."`
@@ -41,19 +41,19 @@ type Collision struct {
 
 func (c *Collision) kind() [3]string { return [3]string{c.Cause, c.Outcome, c.With} }
 
-// finding is a collision before it has words.
+// finding holds the data from which a Collision and its message are built.
 type finding struct {
 	cause, outcome, with string
-	window               string // whose window is closed
-	either               bool   // which of two runs comes first is not known
+	window               string // the owner of the closed window: cluster, playbook or campaign
+	either               bool   // either of the two runs may come first
 
 	shares   string    // a schedule whose run waits for the same opening
-	until    time.Time // zero: the end of a run
+	until    time.Time // zero if the wait lasts until another run ends
 	varies   bool      // until is earlier in some of the clusters
 	clusters names
 }
 
-// note adds a finding about some clusters, or adds them to an equal one.
+// note records a finding for some clusters. If an equal finding exists, it adds the clusters to that finding.
 func (s *start) note(f finding, in names) {
 	for i := range s.found {
 		if known := &s.found[i]; known.cause == f.cause && known.outcome == f.outcome && known.with == f.with && known.window == f.window && known.either == f.either {
@@ -69,7 +69,7 @@ func (s *start) note(f finding, in names) {
 	s.found = append(s.found, f)
 }
 
-// collisions returns the worst of what was found.
+// collisions returns the most serious findings as Collisions.
 func (s *start) collisions() (all []Collision) {
 	slices.SortStableFunc(s.found, func(a, b finding) int {
 		return cmp.Or(slices.Index(worstFirst, a.outcome)-slices.Index(worstFirst, b.outcome), b.clusters.total-a.clusters.total)
@@ -85,7 +85,7 @@ func (s *start) collisions() (all []Collision) {
 	return all
 }
 
-// overdue returns what a due time that has come is waiting for, or nil.
+// overdue describes why a schedule that is already due is still waiting. It returns nil if the schedule is not waiting.
 func (s *schedule) overdue() []Collision {
 	if s.Waiting == nil {
 		return nil
@@ -93,7 +93,7 @@ func (s *schedule) overdue() []Collision {
 	return []Collision{{Cause: CauseSchedule, Outcome: Waits, Clusters: 1, Starts: 1, Message: text.ForSchedule(*s.Schedule).Waiting.Message}}
 }
 
-// where names the clusters of a finding, unless they are all that the schedule has.
+// where returns a message prefix that lists a finding's clusters. It returns "" if the finding affects all of the schedule's clusters.
 func (s *start) where(f *finding) string {
 	switch named := strings.Join(f.clusters.first, ", "); {
 	case f.clusters.total == s.clusters.total:
@@ -105,7 +105,7 @@ func (s *start) where(f *finding) string {
 	}
 }
 
-// what says what happens, and why.
+// what returns the part of the message that gives the outcome and its cause.
 func (s *start) what(f *finding) string {
 	until := "until " + text.Time(f.until)
 	if f.until.Equal(never) {
@@ -134,7 +134,7 @@ func (s *start) what(f *finding) string {
 	return "the run waits " + until + ": " + why
 }
 
-// behind is what for a collision with the run of a schedule.
+// behind returns the message for a collision with another scheduled run.
 func (s *start) behind(f *finding, until string) string {
 	other, within := "the run of "+f.with, calendar.Length(s.Spec.Within())
 	if f.with == s.Name {

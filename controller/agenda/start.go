@@ -15,14 +15,14 @@ import (
 const (
 	// maxSteps bounds a forecast. A step is one due time in one class of clusters.
 	maxSteps = 200_000
-	// maxWaits bounds how many freezes and windows one start is followed through.
+	// maxWaits limits how many consecutive freezes and closed windows the forecast follows for one start.
 	maxWaits = 30
 )
 
 // never stands for an end that is not known.
 var never = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// advance decides all due times before until, in their order. If it has to give up, it returns the first one that it has not decided.
+// advance evaluates all due times before until, in order. If it has to stop early, it returns the first due time that it did not evaluate.
 func (f *forecast) advance(ctx context.Context, until time.Time, decided func(*schedule, time.Time, []Collision)) (stopped *time.Time) {
 	for len(f.due) > 0 && f.due[0].next.Before(until) {
 		at := f.due[0].next
@@ -36,21 +36,21 @@ func (f *forecast) advance(ctx context.Context, until time.Time, decided func(*s
 			starts, f.steps = append(starts, one), f.steps+len(one.targets)
 			f.moveFirst(at)
 		}
-		for _, one := range starts { // only now: a start also collides with those that are decided after it
+		for _, one := range starts { // report afterwards, because a later start can add a collision to an earlier one
 			decided(one.schedule, at, one.collisions())
 		}
 	}
 	return nil
 }
 
-// skipTo leaves out all due times before a time.
+// skipTo skips all due times that are earlier than at.
 func (f *forecast) skipTo(at time.Time) {
 	for len(f.due) > 0 && f.due[0].next.Before(at) {
 		f.moveFirst(at.Add(-time.Nanosecond))
 	}
 }
 
-// moveFirst moves the schedule that is due first to its next due time after a time.
+// moveFirst advances the earliest schedule to its first due time that is later than after.
 func (f *forecast) moveFirst(after time.Time) {
 	f.steps++
 	if next, comes := f.due[0].times.Next(after); comes {
@@ -61,15 +61,16 @@ func (f *forecast) moveFirst(after time.Time) {
 	}
 }
 
-// rules are those of some clusters, with the latest answers. Times only go forward, so an answer holds until its end.
+// rules holds the freezes and windows of some clusters, and caches the latest results. The forecast only moves forward in time, so a
+// result stays valid until its end time.
 type rules struct {
 	choose.Rules
 	held     *choose.Freeze
 	heldTo   time.Time
-	openings map[[2]*playbook.Spec]opening // by campaign, which may be nil, and playbook
+	openings map[[2]*playbook.Spec]opening // keyed by campaign (or nil) and playbook
 }
 
-// frozen returns the freeze that is in effect at a time, or nil, and its end.
+// frozen returns the freeze in effect at the given time, and when it ends. The freeze is nil if there is none.
 func (r *rules) frozen(at time.Time) (*choose.Freeze, time.Time) {
 	if r.held == nil || !at.Before(r.heldTo) {
 		held, until := r.Freezes.Holding(at)
@@ -81,18 +82,18 @@ func (r *rules) frozen(at time.Time) (*choose.Freeze, time.Time) {
 // opening is when a run can open its first batch, and what it waits for until then.
 type opening struct {
 	at     time.Time
-	window string // whose window is closed first: "cluster", "playbook" or "campaign"
-	freeze string // the first freeze in its way
+	window string // the owner of the first closed window: "cluster", "playbook" or "campaign"
+	freeze string // the first freeze that blocks the run
 }
 
-// opening follows a run that is due at a time through all freezes and windows. Campaign may be nil.
+// opening computes when all freezes and windows first allow a run that is due at the given time. campaign may be nil.
 func (r *rules) opening(campaign, spec *playbook.Spec, due time.Time) opening {
 	key := [2]*playbook.Spec{campaign, spec}
 	if known := r.openings[key]; due.Before(known.at) {
 		return known
 	}
 	o := opening{at: due}
-	if r.Document == nil && len(r.Freezes)+len(spec.Windows) == 0 && campaign == nil { // nothing to ask about
+	if r.Document == nil && len(r.Freezes)+len(spec.Windows) == 0 && campaign == nil { // there are no freezes or windows
 		return o
 	}
 	for waits := 0; o.at != never; waits++ {
@@ -120,7 +121,7 @@ func (r *rules) opening(campaign, spec *playbook.Spec, due time.Time) opening {
 	return o
 }
 
-// place is a run that a schedule has started in a class of clusters.
+// place is a scheduled run's entry in the queue of a class of clusters.
 type place struct {
 	*start
 	target *target
@@ -134,7 +135,7 @@ type start struct {
 	found []finding
 }
 
-// recall notes that the last run of a schedule is waiting for the calendar. Wait may be nil.
+// recall adds the schedule's last run to the forecast if that run is waiting for a window or a freeze. wait may be nil.
 func (s *schedule) recall(wait *record.Wait) {
 	if wait == nil || wait.For != record.WaitWindow && wait.For != record.WaitFreeze && (wait.For != record.WaitCluster || wait.Until == nil) {
 		return
@@ -146,10 +147,10 @@ func (s *schedule) recall(wait *record.Wait) {
 	}
 }
 
-// skips reports whether the schedule gives a start up rather than queueing it.
+// skips reports whether the schedule skips a blocked start rather than queueing it.
 func (s *schedule) skips() bool { return s.Spec.IfRunning == record.IfRunningSkip }
 
-// decide asks what the scheduler asks at a due time, and then what the run asks in each of its clusters.
+// decide makes the scheduler's checks for a due time, and then the run's own checks in each cluster.
 func (s *start) decide() {
 	if s.skips() && s.mode != spreads && !s.waitsUntil.Before(s.at) {
 		s.note(finding{cause: CauseSchedule, outcome: Skipped, with: s.Name, until: s.waitsUntil}, s.clusters)
@@ -163,7 +164,7 @@ func (s *start) decide() {
 func (s *start) decideIn(t *target) {
 	in, deadline := t.class, s.at.Add(s.Spec.Within())
 	held, heldTo := in.rules.frozen(s.at)
-	if held != nil && s.mode == single { // the start is rejected, and nothing makes it up
+	if held != nil && s.mode == single { // the start is rejected, and is not repeated later
 		s.note(finding{cause: CauseFreeze, outcome: Skipped, with: held.Name, until: heldTo}, in.clusters)
 		return
 	}
@@ -195,19 +196,19 @@ func (s *start) decideIn(t *target) {
 		s.note(closed, in.clusters)
 	}
 	s.waitsUntil = latest(s.waitsUntil, o.at)
-	if !t.later && t.spec.Approval == nil { // a run enters the queue when it is approved
+	if !t.later && t.spec.Approval == nil { // a run that needs approval is not queued until it is approved
 		in.queue = append(slices.DeleteFunc(in.queue, func(p place) bool { return p.schedule == s.schedule }), mine)
 	}
 }
 
-// meetOthers notes the first run that is in the way of a new one. It is false if the new one is skipped for that.
+// meetOthers records the first queued run that blocks the new run. It returns false if the new run is skipped as a result.
 func (p place) meetOthers(closed *finding, deadline time.Time) bool {
 	in := p.target.class
 	for _, other := range in.queue {
 		if p.target.spec.Concurrency == record.Shared && other.target.spec.Concurrency == record.Shared {
 			continue
 		}
-		// A run that waits for the calendar lets other playbooks pass. A campaign creates its runs only when the calendar is open.
+		// A run that waits for a window or a freeze does not block other playbooks. A campaign creates a child only after such waits.
 		blocks := other.begins.Equal(p.at) || other.mode == single && other.target.playbook == p.target.playbook
 		if !blocks || p.mode != single && p.begins.After(p.at) {
 			if other.begins.Equal(p.begins) && other.schedule != p.schedule {
@@ -221,7 +222,7 @@ func (p place) meetOthers(closed *finding, deadline time.Time) bool {
 		}
 		if other.at.Equal(p.at) && other.begins.Equal(p.at) {
 			back := finding{cause: CauseSchedule, outcome: First, with: p.Name}
-			if p.mode != single || other.mode != single { // the order is that of their commits
+			if p.mode != single || other.mode != single { // whichever run commits first comes first
 				back, met.either = other.behind(p), true
 				back.either = true
 			}
@@ -235,7 +236,7 @@ func (p place) meetOthers(closed *finding, deadline time.Time) bool {
 	return true
 }
 
-// behind returns what a run does while another one is in its way.
+// behind returns the finding for a run that is blocked by other.
 func (p place) behind(other place) finding {
 	f := finding{cause: CauseSchedule, outcome: Queued, with: other.Name}
 	if other.begins.After(p.at) {

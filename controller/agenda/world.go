@@ -13,27 +13,27 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// World is what is stored, as far as a reader may see it.
+// World is the input of a forecast: the stored records that the caller may read.
 type World struct {
 	Now       time.Time
 	Schedules []record.Schedule
 	Clusters  []Cluster // sorted by name
-	// Freezes are all freezes. One that applies to none of Clusters gets lines only if SeesFreeze says so.
+	// Freezes holds all freezes. A freeze that applies to none of Clusters is listed only if SeesFreeze returns true.
 	Freezes    choose.Freezes
 	SeesFreeze func(*record.Freeze) bool
-	// Playbook returns a revision, or the latest for 0. It returns nil if there is none that can be read.
+	// Playbook returns a revision, or the latest revision for 0. It returns nil if the playbook is missing or unreadable.
 	Playbook func(name string, revision int64) *playbook.Spec
-	// Waits are what the last runs of schedules are waiting for, by the id of the run.
+	// Waits holds the current wait of each schedule's last run, by run id.
 	Waits map[string]*record.Wait
 }
 
 // Cluster is a cluster with its document, if it has one.
 type Cluster struct {
 	record.Cluster
-	HasNodes bool // that are not disabled
+	HasNodes bool // whether the cluster has any enabled node
 }
 
-// names are some clusters: how many, and the first of them.
+// names summarizes a set of clusters by its size and its first few names.
 type names struct {
 	first []string
 	total int
@@ -50,13 +50,13 @@ func (n *names) join(more names) {
 	}
 }
 
-// sharedWindows are the windows of all clusters that have the same.
+// sharedWindows is a set of windows, with the clusters that use exactly that set.
 type sharedWindows struct {
-	document *playbook.Cluster // it has only windows
+	document *playbook.Cluster // contains only the windows
 	clusters names
 }
 
-// class is some clusters that have the same windows, freezes and schedules. What holds for one of them holds for all.
+// class is a group of clusters with the same windows, freezes and schedules. The forecast evaluates each class only once.
 type class struct {
 	rules    *rules
 	clusters names
@@ -68,7 +68,7 @@ type target struct {
 	class    *class
 	playbook string
 	spec     *playbook.Spec
-	later    bool // in a later stage of a campaign: nobody knows when
+	later    bool // the playbook starts in a later campaign stage, at an unknown time
 }
 
 // mode is how a schedule starts its playbook.
@@ -76,11 +76,11 @@ type mode int
 
 const (
 	single  mode = iota // as a run in one cluster
-	spreads             // in all its clusters at once, by a campaign that is made for that
-	staged              // it is a campaign
+	spreads             // in all its clusters at once, through an implicit campaign
+	staged              // the playbook is itself a campaign
 )
 
-// schedule is a schedule during a forecast.
+// schedule holds a schedule's state during a forecast.
 type schedule struct {
 	*record.Schedule
 	mode     mode
@@ -89,7 +89,7 @@ type schedule struct {
 	next     time.Time
 	targets  []target
 	clusters names
-	// waitsUntil is when its last run begins its work, at the earliest.
+	// waitsUntil is the earliest time at which the schedule's last run can begin its work.
 	waitsUntil time.Time
 }
 
@@ -103,7 +103,7 @@ type forecast struct {
 	steps     int
 }
 
-// maxMatches bounds how often a forecast asks whether a schedule, or a stage of its campaign, is for a cluster.
+// maxMatches limits how many times a forecast matches a schedule or a campaign stage against a cluster.
 const maxMatches = 1_000_000
 
 func newForecast(w *World) *forecast {
@@ -130,11 +130,11 @@ func newForecast(w *World) *forecast {
 			f.steps = maxSteps + 1 // the forecast gives up at the first due time
 			continue
 		}
-		if s.mode == single && all.byName[s.Spec.Cluster] == nil { // its nodes may join before it is due
+		if s.mode == single && all.byName[s.Spec.Cluster] == nil { // the cluster's nodes may join before the schedule is due
 			all.add(&Cluster{Cluster: record.Cluster{Name: s.Spec.Cluster}})
 		}
 		f.eachTarget(s, all, func(cluster string, t target) {
-			if known := uses[cluster]; len(known) == 0 || known[len(known)-1].schedule != s { // a cluster begins with its first stage
+			if known := uses[cluster]; len(known) == 0 || known[len(known)-1].schedule != s { // only a cluster's first stage counts
 				s.clusters.add(cluster)
 				uses[cluster], keys[cluster] = append(known, use{s, t}), fmt.Append(keys[cluster], s.Name, " ", t.playbook, t.later, ",")
 			}
@@ -160,7 +160,7 @@ func newForecast(w *World) *forecast {
 	return f
 }
 
-// addSchedule returns nil for a schedule that starts nothing.
+// addSchedule adds a schedule to the forecast. It returns nil if the schedule is suspended or invalid.
 func (f *forecast) addSchedule(stored *record.Schedule) *schedule {
 	times, err := playbook.TimesOf(&stored.Spec)
 	if err != nil || stored.Spec.Suspended {
@@ -179,7 +179,7 @@ func (f *forecast) addSchedule(stored *record.Schedule) *schedule {
 	return s
 }
 
-// playbook returns an empty playbook in the place of a missing one, which may be applied before it is due.
+// playbook returns a playbook's spec. It returns an empty spec for a missing playbook, which may still be applied before it is due.
 func (f *forecast) playbook(name string, revision int64) *playbook.Spec {
 	if spec := f.Playbook(name, revision); spec != nil {
 		return spec
@@ -202,8 +202,8 @@ func (f *forecast) eachTarget(s *schedule, all *fleet, found func(cluster string
 		}
 		return
 	}
-	create.Run.Params, _ = s.spec.BindParams(s.Spec.Params) // apply has checked them
-	// A stage for clusters that the reader may not see ends the plan. The stages before it are still true.
+	create.Run.Params, _ = s.spec.BindParams(s.Spec.Params) // the params were validated when the schedule was applied
+	// The plan stops at a stage whose clusters the caller may not see. Ignore that error, because the earlier stages are still valid.
 	plan, _ := campaign.Create(create, s.spec.WithParams(create.Run.Params), all)
 	for i, stage := range plan.Stages {
 		spec := f.playbook(stage.Playbook, 0)
@@ -213,14 +213,15 @@ func (f *forecast) eachTarget(s *schedule, all *fleet, found func(cluster string
 	}
 }
 
-// rulesOf returns the rules of a cluster, and counts it among those of its windows and freezes. Clusters with the same rules share them.
+// rulesOf returns a cluster's rules, and adds the cluster to the lists for its windows and freezes. Clusters with equal rules get
+// the same object.
 func (f *forecast) rulesOf(c *Cluster, known map[string]*rules) *rules {
 	var of choose.Rules
 	key := ""
 	if written := c.Spec["windows"]; written != nil {
 		key = fmt.Sprint(written)
 		if f.windows[key] == nil {
-			document, _ := playbook.LoadCluster(record.Cluster{Spec: record.Document{"windows": written}}) // on an error it has no windows
+			document, _ := playbook.LoadCluster(record.Cluster{Spec: record.Document{"windows": written}}) // invalid windows count as none
 			f.windows[key] = &sharedWindows{document: document}
 		}
 		f.windows[key].clusters.add(c.Name)
@@ -238,7 +239,7 @@ func (f *forecast) rulesOf(c *Cluster, known map[string]*rules) *rules {
 	return known[key]
 }
 
-// fleet is a campaign.Fleet in which nothing holds a cluster.
+// fleet is a campaign.Fleet in which no cluster is ever blocked.
 type fleet struct {
 	names  []string
 	byName map[string]*Cluster
@@ -253,7 +254,7 @@ func (*fleet) Hold(string, campaign.Start) *record.Wait      { return nil }
 func (*fleet) WouldWait(string, campaign.Start) *record.Wait { return nil }
 func (*fleet) Unwell(string) []campaign.Unwell               { return nil }
 
-// dueFirst is a heap of schedules, in the order in which they are decided.
+// dueFirst is a heap of schedules, ordered by next due time and then by name.
 type dueFirst []*schedule
 
 func (d dueFirst) Len() int      { return len(d) }

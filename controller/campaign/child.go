@@ -9,10 +9,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxAttention bounds how many waiting children the run's record names.
+// maxAttention limits how many waiting children the campaign's record lists.
 const maxAttention = 20
 
-// works reports whether a cluster's child goes on without a person.
+// works reports whether a cluster has an open child that can proceed without an operator.
 func works(n *ledger.Node) bool {
 	return n.Followed() && !n.NeedsPerson()
 }
@@ -22,7 +22,7 @@ func hadChild(n *ledger.Node) bool {
 	return len(n.Children) > 1 || n.Child() != nil && n.Child().State != ""
 }
 
-// startChild continues a cluster's child, or makes a new one. It returns false if the cluster has failed instead.
+// startChild retries a cluster's child run, or creates a new child. It returns false if it fails the cluster instead.
 func (e *Engine) startChild(stage *playbook.Stage, n *ledger.Node, wave int) bool {
 	revision, last := e.ledger.Run.Campaign.Revisions[stage.Run.Playbook], n.Child()
 	if last != nil && last.Stage != stage.Name {
@@ -35,18 +35,18 @@ func (e *Engine) startChild(stage *playbook.Stage, n *ledger.Node, wave int) boo
 	}
 	next := record.Child{
 		RunID: record.ActionID(e.ledger.Run.ID, n.ID(), stage.Name, record.PassMain, "run", len(n.Children)+1),
-		Stage: stage.Name, Playbook: stage.Run.Playbook, Revision: revision, Params: params, Down: e.unwell(n),
+		Stage: stage.Name, Playbook: stage.Run.Playbook, Revision: revision, Params: params, Down: e.unhealthyIDs(n),
 	}
 	order := record.OrderStart
 	switch {
 	case last == nil:
 		e.ledger.AddChild(n, next)
-	case last.State == "": // it was never created
+	case last.State == "": // the child was never created
 		next.RunID, next.From, next.Orders = last.RunID, last.From, last.Orders
 		e.ledger.SetChild(n, next)
 	case last.Begun && last.Revision == revision:
 		order = record.OrderRetry
-	case !last.State.Final(): // it has to end first, and the cluster then gets another turn
+	case !last.State.Final(): // cancel the old child first; the cluster then gets another turn
 		replaced := *last
 		replaced.Replaced, order = true, record.OrderCancel
 		e.ledger.SetChild(n, replaced)
@@ -59,7 +59,7 @@ func (e *Engine) startChild(stage *playbook.Stage, n *ledger.Node, wave int) boo
 	}
 	e.ledger.SetWave(n, n.LastEntry(), wave)
 	e.follow(n)
-	e.tell(n, order)
+	e.addOrder(n, order)
 	return true
 }
 
@@ -71,8 +71,8 @@ func (e *Engine) follow(n *ledger.Node) {
 	e.changeWatch(n, restartWatch)
 }
 
-// tell records an order for a cluster's child. It follows one that may be under way.
-func (e *Engine) tell(n *ledger.Node, order record.ChildOrder) {
+// addOrder records an order for a cluster's child. If an earlier order may be in flight, the new order is queued behind it.
+func (e *Engine) addOrder(n *ledger.Node, order record.ChildOrder) {
 	child := *n.Child()
 	if child.Order == "" || child.Order == record.OrderPause && e.sent[child.RunID] != child.Orders {
 		child.Order, child.Orders = order, child.Orders+1
@@ -82,7 +82,8 @@ func (e *Engine) tell(n *ledger.Node, order record.ChildOrder) {
 	e.ledger.SetChild(n, child)
 }
 
-// giveOrders makes effects of the orders that are not being carried out yet. A queued run cannot be paused, so that order waits.
+// giveOrders emits an effect for each order that is not yet in flight. It delays a pause order while the child is queued, because a
+// queued run cannot be paused.
 func (e *Engine) giveOrders() {
 	for _, n := range e.ledger.Nodes {
 		child := n.Child()
@@ -103,7 +104,7 @@ func begins(order record.ChildOrder) bool {
 	return order == record.OrderStart || order == record.OrderRetry
 }
 
-// onResult takes the end of an order.
+// onResult handles the result of an order.
 func (e *Engine) onResult(result Result) {
 	n := e.ledger.Node(result.Cluster)
 	child := *n.Child()
@@ -130,13 +131,13 @@ func (e *Engine) onResult(result Result) {
 		}
 		e.ledger.AddEvent(record.Event{Type: record.EventChildStarted, Node: n.ID(), Stage: child.Stage, Data: data})
 	case result.Refusal.Code == record.CodeNothingToRetry && repaired(cmp.Or(run, e.children[child.From])):
-		if run == nil { // its revision has not been tried here
+		if run == nil { // the new revision has never run in this cluster
 			e.ledger.DropChild(n)
 			e.ledger.SetWave(n, n.LastEntry(), 0)
 		}
 		e.passCluster(n, nil)
 		return
-	case result.Refusal.Code == record.CodeNoneSelected && e.ledger.Run.Campaign.StartedBy != nil: // its nodes were mended since the start
+	case result.Refusal.Code == record.CodeNoneSelected && e.ledger.Run.Campaign.StartedBy != nil: // the nodes were fixed after the campaign started
 		why := &record.Error{Code: record.CauseNoneLeft}
 		e.ledger.DropChild(n)
 		e.ledger.SetWave(n, n.LastEntry(), 0)
@@ -148,12 +149,12 @@ func (e *Engine) onResult(result Result) {
 		return
 	}
 	if then != "" {
-		e.tell(n, then)
+		e.addOrder(n, then)
 	}
 	e.sync(n)
 }
 
-// repaired reports whether people have accepted all nodes that a run had left unfinished, and nothing else was wrong. Run may be nil.
+// repaired reports whether operators have resolved all nodes that a run left unfinished, and nothing else went wrong. run may be nil.
 func repaired(run *record.Run) bool {
 	if run == nil {
 		return false
@@ -167,14 +168,14 @@ func repaired(run *record.Run) bool {
 	return run.State.Final() && run.Counts[record.NodeDone] > 0 && run.Unsettled == 0 && (run.Error == nil || slices.Contains(forNodes, run.Error.Code))
 }
 
-// remember keeps the latest state of a child. Run may be nil.
+// remember caches the latest state of a child. run may be nil.
 func (e *Engine) remember(run *record.Run) {
 	if run != nil && (e.children[run.ID] == nil || e.children[run.ID].Rev < run.Rev) {
 		e.children[run.ID] = run
 	}
 }
 
-// observe takes in a commit of a child.
+// observe handles a new commit of a child.
 func (e *Engine) observe(run *record.Run) {
 	e.remember(run)
 	if n := e.ledger.Node(run.Cluster); n != nil && n.Child() != nil && n.Child().RunID == run.ID {
@@ -182,7 +183,8 @@ func (e *Engine) observe(run *record.Run) {
 	}
 }
 
-// sync makes a cluster's record agree with its child, whoever has changed that. So a child that people repair counts as repaired.
+// sync updates a cluster's record to match its child run, whoever changed the child. So the campaign also notices if an operator
+// repairs the child directly.
 func (e *Engine) sync(n *ledger.Node) {
 	child, entry := *n.Child(), n.LastEntry()
 	run := e.children[child.RunID]
@@ -200,7 +202,7 @@ func (e *Engine) sync(n *ledger.Node) {
 	child.State, child.Begun, child.Needs = run.State, run.StartTS != nil, run.NeedsOperator()
 	e.ledger.SetChild(n, child)
 	switch {
-	case child.Order != "" && (child.Order != record.OrderPause || !run.State.Final()): // its result comes first
+	case child.Order != "" && (child.Order != record.OrderPause || !run.State.Final()): // wait for the order's result
 	case run.State == record.RunDone:
 		e.dropOrders(n)
 		e.passCluster(n, nil)
@@ -214,15 +216,15 @@ func (e *Engine) sync(n *ledger.Node) {
 	}
 }
 
-// dropOrders takes back a pause that has come too late.
+// dropOrders withdraws a pause order that came after the child had ended.
 func (e *Engine) dropOrders(n *ledger.Node) {
 	child := *n.Child()
 	child.Order, child.Then, child.PausedWith = "", "", false
-	child.Orders++ // no result matches any more
+	child.Orders++ // makes onResult ignore a late result
 	e.ledger.SetChild(n, child)
 }
 
-// childEnded takes the end of a child that is not DONE.
+// childEnded handles a child that has failed or was cancelled.
 func (e *Engine) childEnded(n *ledger.Node, run *record.Run) {
 	data := record.Document{"run": run.ID, "state": string(run.State)}
 	if run.Error != nil {
@@ -259,7 +261,8 @@ func (e *Engine) failCluster(n *ledger.Node, err *record.Error) {
 	e.ledger.SetNode(n, record.NodeFailed, err)
 }
 
-// passCluster ends a cluster's part in its last stage well. A cluster that was repaired late may have missed its next stage.
+// passCluster marks a cluster as done in its latest stage. A cluster that was repaired late may have missed its next stage, and then
+// becomes INCOMPLETE.
 func (e *Engine) passCluster(n *ledger.Node, cause *record.Error) {
 	entry := n.LastEntry()
 	index, after := e.ledger.SpecIndex(entry.Name), &record.Error{Code: record.CauseBetween, Data: record.Document{"after": entry.Name}}
@@ -281,7 +284,7 @@ func (e *Engine) passCluster(n *ledger.Node, cause *record.Error) {
 	}
 }
 
-// forgetFailure keeps the accepted failure of a repaired cluster from excusing another one.
+// forgetFailure lowers a stage's count of accepted failures after a repair. Otherwise the stage would tolerate one extra failure.
 func (e *Engine) forgetFailure(n *ledger.Node) {
 	index := e.ledger.SpecIndex(n.LastEntry().Name)
 	if st := &e.ledger.Run.Stages[index]; st.AcceptedFailures > st.Counts[record.NodeFailed] {
@@ -299,7 +302,7 @@ func (e *Engine) waitForChildren(clusters []*ledger.Node, data record.Document) 
 	e.wait = &record.Wait{For: record.WaitChild, Stage: child.Stage, Node: clusters[0].ID(), Data: data}
 }
 
-// noteAttention names the children that wait for a person in the run's record, so that lists can show them first.
+// noteAttention records which children need an operator, so that lists can show them first.
 func (e *Engine) noteAttention() {
 	paused := e.ledger.Run.State == record.RunPausing || e.ledger.Run.State == record.RunPaused
 	waiting := e.ledger.Filter(func(n *ledger.Node) bool { return n.NeedsPerson() && !(paused && n.Child().PausedWith) })

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// commands has a handler for each verb. It gets only commands that the campaign takes.
+// commands maps each verb to its handler. A handler is called only after the command has been validated.
 var commands = map[record.Verb]func(*Engine, policy.Command){
 	record.VerbPause:   (*Engine).pause,
 	record.VerbResume:  (*Engine).resume,
@@ -41,7 +41,7 @@ func withAll(c policy.Command) record.Document {
 	return nil
 }
 
-// pause keeps further children from starting. With All it pauses those that are open, too.
+// pause stops new children from starting. If c.All is set, it also pauses the open children.
 func (e *Engine) pause(c policy.Command) {
 	e.ledger.Stop(record.RunPausing)
 	c.Report(e.ledger, record.Event{Type: record.EventRunPausing, Data: withAll(c)})
@@ -51,12 +51,12 @@ func (e *Engine) pause(c policy.Command) {
 		if c.All && moves && !child.Replaced {
 			child.PausedWith = true
 			e.ledger.SetChild(n, child)
-			e.tell(n, record.OrderPause)
+			e.addOrder(n, record.OrderPause)
 		}
 	}
 }
 
-// resume lets children start again. With All it resumes those that were paused with the campaign.
+// resume lets children start again. If c.All is set, it also resumes the children that were paused with the campaign.
 func (e *Engine) resume(c policy.Command) {
 	with := e.ledger.Filter(func(n *ledger.Node) bool { return c.All && n.Followed() && n.Child().PausedWith })
 	if why := e.ledger.Run.Error; why != nil && why.Code == record.CodeClustersFailed {
@@ -65,11 +65,11 @@ func (e *Engine) resume(c policy.Command) {
 	e.ledger.Resume()
 	c.Report(e.ledger, record.Event{Type: record.EventRunResumed, Data: withAll(c)})
 	for _, n := range with {
-		e.tell(n, record.OrderResume)
+		e.addOrder(n, record.OrderResume)
 	}
 }
 
-// acceptFailures keeps the clusters that have failed so far from counting against the budgets of their stages.
+// acceptFailures exempts the clusters that have failed so far from their stages' max_failures.
 func (e *Engine) acceptFailures() {
 	for i := range e.ledger.Run.Stages {
 		e.ledger.AcceptFailedClusters(i, e.ledger.Run.Stages[i].Counts[record.NodeFailed])
@@ -99,12 +99,13 @@ func (e *Engine) stop(why *record.Error) {
 		child := n.Child()
 		if n.Followed() || child != nil && child.State == record.RunPaused && n.LastEntry().State == record.NodeStagePending && n.LastEntry().Name == child.Stage {
 			e.follow(n)
-			e.tell(n, order)
+			e.addOrder(n, order)
 		}
 	}
 }
 
-// retry gives unfinished clusters another turn, and paused children too. With Revisions, new children do what is left of them.
+// retry gives another turn to unfinished clusters, including those with a paused child. If c.Revisions names other playbook
+// revisions, new children do the remaining work.
 func (e *Engine) retry(c policy.Command) {
 	clusters := c.Retried(e.ledger)
 	if !c.Anonymous {
@@ -113,7 +114,7 @@ func (e *Engine) retry(c policy.Command) {
 	revised := c.Revisions != nil && !maps.Equal(c.Revisions, e.ledger.Run.Campaign.Revisions)
 	e.changeCampaign(func(campaign *record.Campaign) {
 		campaign.StartBy, campaign.Waves = nil, map[string]int{}
-		if revised { // nobody has approved these revisions
+		if revised { // earlier approvals do not cover the new revisions
 			campaign.Revisions, campaign.Approvals = c.Revisions, nil
 		}
 		for _, st := range e.ledger.Run.Stages {
@@ -144,8 +145,8 @@ func (e *Engine) retry(c policy.Command) {
 	}
 }
 
-// resolve takes an operator's word that a cluster is done with its stage. It has failed there, or still waits for its turn.
-// Of a cluster that has got worse, it accepts only that.
+// resolve marks a failed or pending cluster as done with its stage, on an operator's word. If the cluster became unhealthy after its
+// child ended, resolve only accepts the cluster's current health.
 func (e *Engine) resolve(c policy.Command) {
 	n := e.ledger.Node(c.Node)
 	c.Report(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
@@ -158,7 +159,7 @@ func (e *Engine) resolve(c policy.Command) {
 	e.acceptAsItIs(n)
 }
 
-// In what follows, an empty stage name stands for the campaign.
+// In the functions below, an empty stage name means the approval of the whole campaign.
 
 func (e *Engine) askApproval(stage *playbook.Stage) {
 	var until *time.Time
@@ -168,7 +169,7 @@ func (e *Engine) askApproval(stage *playbook.Stage) {
 	e.ledger.SetStageWait(choose.ApprovalWait(e.view, stage.Approval, stage.Name, e.ledger.Now, until))
 }
 
-// awaitApproval does what on_timeout says if nobody has answered in time, and reports whether it did.
+// awaitApproval waits for an approval, and applies on_timeout once the deadline has passed. It returns true in that case.
 func (e *Engine) awaitApproval(approval *playbook.Approval, stage string, until *time.Time) bool {
 	if !e.ledger.Due(until) {
 		e.wait = choose.ApprovalWait(e.view, approval, stage, e.ledger.Now, until)
@@ -212,7 +213,7 @@ func (e *Engine) approve(c policy.Command) {
 	stage, _ := command.With(&e.ledger.Run).Approval()
 	c.Report(e.ledger, answer(stage, true))
 	e.grant(stage)
-	if c.Verb == record.VerbConfirm { // it covers no approval of a child
+	if c.Verb == record.VerbConfirm { // unlike an approval, a confirmation does not extend to the children
 		return
 	}
 	e.changeCampaign(func(campaign *record.Campaign) {

@@ -11,22 +11,22 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Fleet is what the leader knows of clusters now. Its methods must not block.
+// Fleet is the leader's current view of all clusters. Its methods must not block.
 type Fleet interface {
-	// Clusters returns all that have nodes or a document, sorted. The caller owns the slice.
+	// Clusters returns the sorted names of all clusters that have nodes or a document. The caller owns the slice.
 	Clusters() []string
 	Labels(cluster string) map[string]string
 	// HasNodes reports whether the cluster has a node that is not disabled.
 	HasNodes(cluster string) bool
-	// Hold returns why a run of a revision could not begin in the cluster now, or nil. The run Own is not in its way.
+	// Hold returns why a child could not begin in the cluster now, or nil. The run start.Own does not count as an obstacle.
 	Hold(cluster string, start Start) *record.Wait
-	// WouldWait returns why such a run could not open its first batch now, or nil.
+	// WouldWait returns why a child could not open its first batch now, or nil.
 	WouldWait(cluster string, start Start) *record.Wait
-	// Unwell returns the unwell nodes of a cluster, sorted by id.
+	// Unwell returns the unhealthy nodes of a cluster, sorted by id.
 	Unwell(cluster string) []Unwell
 }
 
-// Start describes a child to a Fleet.
+// Start describes a planned child run, for queries to a Fleet.
 type Start struct {
 	Playbook                      string
 	Revision                      int64
@@ -37,17 +37,18 @@ type Start struct {
 	Override                      []record.Rule
 }
 
-// Inputs are what has happened since the last Apply.
+// Inputs lists the changes since the last Apply.
 type Inputs struct {
-	Children     []record.Run // as they were committed, in any order
+	Children     []record.Run // newly committed states of children, in any order
 	Results      []Result
 	Findings     []Findings
 	Commands     []policy.Command
-	RulesChanged bool // freezes, or the documents of clusters
-	Released     bool // no child is kept any more
+	RulesChanged bool // a freeze or a cluster document has changed
+	Released     bool // all children are now allowed to expire
 }
 
-// Order is what a child has to be told. Carry it out once under Child.RunID and Child.Orders, and answer with a Result.
+// Order is an instruction for a child, such as start or pause. Execute it once, using Child.RunID and Child.Orders as its
+// idempotency key, and report a Result.
 type Order struct {
 	Cluster string
 	Child   record.Child
@@ -55,19 +56,19 @@ type Order struct {
 	Withdrawn bool
 }
 
-// Result is how an Order has ended.
+// Result is the outcome of an Order.
 type Result struct {
 	Order
 	Run      *record.Run   // the child afterwards; nil if it does not exist
 	Deferred bool          // nothing was done: the cluster could not begin after all, or the order was withdrawn
-	Refusal  *record.Error // nothing was done, and another try would end the same way
+	Refusal  *record.Error // nothing was done, and retrying would not help
 }
 
-// Effects are what the runner does once the commit of the same Apply is stored.
+// Effects lists the work that the runner must do after it has stored the commit from the same Apply.
 type Effects struct {
 	Orders  []Order
 	Reviews []Review
-	WakeAt  *time.Time // when the engine needs another Apply at the latest; nil: never
+	WakeAt  *time.Time // the latest time for the next Apply, or nil
 }
 
 // Engine advances one campaign. It is not safe for concurrent use. Drop it if one of its commits fails.
@@ -76,21 +77,21 @@ type Engine struct {
 	view   *choose.View
 	fleet  Fleet
 
-	// Known only in memory. A new leader learns it again.
-	children  map[string]*record.Run // the latest that is known, by id
-	sent      map[string]int         // the number of the order that is being carried out, by child
+	// The following fields are not stored. A new leader rebuilds them.
+	children  map[string]*record.Run // the latest known state of each child, by run id
+	sent      map[string]int         // the number of each child's order in flight
 	holds     map[*ledger.Node]*record.Wait
 	degraded  map[*ledger.Node]time.Time // when a cluster was last found unable to open a batch
 	reviewing map[*ledger.Node]bool
-	ordered   []*ledger.Node // the clusters of the open stage in their order; nil: not sorted yet
+	ordered   []*ledger.Node // the open stage's clusters in start order; nil until sorted
 
-	// Of one Apply.
+	// The following fields are reset by each Apply.
 	effects Effects
 	wait    *record.Wait
-	worse   *record.Wait // for finished clusters that have got worse; nil: none has
+	worse   *record.Wait // the wait for finished clusters that have become unhealthy, or nil
 }
 
-// Load returns the engine of stored records, which it then owns.
+// Load creates an engine from stored records, and takes ownership of them.
 func Load(run record.Run, spec *playbook.Spec, clusters []record.RunNode, fleet Fleet) (*Engine, error) {
 	l, err := ledger.Load(run, spec, clusters, nil)
 	if err != nil {
@@ -106,7 +107,7 @@ func Load(run record.Run, spec *playbook.Spec, clusters []record.RunNode, fleet 
 // Run returns the run as of the last Apply. The caller must not change what it points to.
 func (e *Engine) Run() record.Run { return e.ledger.Run }
 
-// Children returns the ids of all children that exist, or may.
+// Children returns the ids of all children, including any that may not have been created yet.
 func (e *Engine) Children() (ids []string) {
 	for _, n := range e.ledger.Nodes {
 		for i := range n.Children {
@@ -116,7 +117,7 @@ func (e *Engine) Children() (ids []string) {
 	return ids
 }
 
-// Resume is called once, before the first Apply, with all Children that exist.
+// Resume gives the engine the current state of all existing children. Call it once, before the first Apply.
 func (e *Engine) Resume(now time.Time, claimed bool, children []record.Run) {
 	e.ledger.AlignClock(now)
 	e.ledger.SetNow(now)
@@ -148,13 +149,14 @@ func (e *Engine) Restored() {
 	}
 }
 
-// Gone returns what a campaign is told of a child that somebody has deleted from the store. It counts as a run that never began.
+// Gone returns a placeholder for a child that was deleted from the store. The child counts as a failed run that never began.
 func Gone(child record.Run) record.Run {
 	return record.Run{ID: child.ID, Cluster: child.Cluster, Parent: child.Parent, Rev: child.Rev + 1, State: record.RunFailed,
 		Error: &record.Error{Code: record.CodeNoSuchNode, Data: record.Document{"run": child.ID}}}
 }
 
-// Apply returns one commit, and the effects to carry out once it is stored. The map has the refused commands by their index.
+// Apply processes inputs. It returns one commit, the effects to carry out once that commit is stored, and the refusals by index in
+// in.Commands.
 func (e *Engine) Apply(now time.Time, in Inputs) (record.Commit, Effects, map[int]*record.RejectedError) {
 	e.ledger.SetNow(now)
 	e.effects, e.wait = Effects{}, nil
@@ -187,7 +189,7 @@ func (e *Engine) Apply(now time.Time, in Inputs) (record.Commit, Effects, map[in
 	return e.ledger.Commit(), e.effects, rejected
 }
 
-// advance makes at most one move, and reports whether it did. If not, it has set what the campaign waits for.
+// advance makes at most one state transition, and reports whether it did. If it returns false, e.wait says what the campaign waits for.
 func (e *Engine) advance() bool {
 	run := &e.ledger.Run
 	e.worse = e.watch()
@@ -229,7 +231,7 @@ func (e *Engine) advance() bool {
 	return true
 }
 
-// finish derives what follows from all decisions together.
+// finish completes an Apply. It emits orders and reviews, and updates the run's derived fields.
 func (e *Engine) finish() {
 	e.giveOrders()
 	e.askReviews()
@@ -249,21 +251,21 @@ func (e *Engine) finish() {
 	e.wakeAt(e.ledger.NextHeartbeat())
 }
 
-// wakeAt asks for an Apply at a time of the records, which may be nil.
+// wakeAt requests an Apply no later than at, which is a time on the ledger's clock. It ignores nil.
 func (e *Engine) wakeAt(at *time.Time) {
 	if at != nil && (e.effects.WakeAt == nil || at.Add(-e.ledger.Offset).Before(*e.effects.WakeAt)) {
 		e.effects.WakeAt = new(at.Add(-e.ledger.Offset))
 	}
 }
 
-// changeCampaign replaces the record that only a campaign has. Change must replace its maps and slices, not change them.
+// changeCampaign updates a copy of Run.Campaign and stores it. change must replace maps and slices rather than modify them.
 func (e *Engine) changeCampaign(change func(*record.Campaign)) {
 	campaign := *e.ledger.Run.Campaign
 	change(&campaign)
 	e.ledger.SetCampaign(campaign)
 }
 
-// end ends the campaign. No child may be at work.
+// end ends the campaign. Call it only when no child is still working.
 func (e *Engine) end() {
 	outcome, why := e.ledger.Run.Outcome, e.ledger.Run.Error
 	for _, n := range e.ledger.Nodes {
@@ -273,13 +275,13 @@ func (e *Engine) end() {
 	left := e.ledger.Filter(func(n *ledger.Node) bool { return n.State.Retried() })
 	switch {
 	case outcome == record.RunCancelled, outcome == record.RunFailed && why.Code != record.CodeClustersFailed:
-	case outcome == record.RunFailed && e.overspent() >= 0: // more may have failed since
+	case outcome == record.RunFailed && e.overspent() >= 0: // more clusters may have failed since
 		why = e.budgetError(e.overspent())
 	case len(failed) > 0:
 		outcome, why = record.RunFailed, &record.Error{Code: record.CodeClustersFailed, Data: failures(failed)}
 	case len(left) > 0:
 		outcome, why = record.RunFailed, &record.Error{Code: record.CodeClustersLeft, Data: record.Document{"clusters": int64(len(left))}}
-	default: // also if people have repaired all that had failed
+	default: // includes the case that operators have repaired all failed clusters
 		outcome, why = record.RunDone, nil
 	}
 	for st := e.ledger.Stage(); st != nil; st = e.ledger.Stage() {

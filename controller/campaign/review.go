@@ -9,29 +9,30 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The state of a child does not say what it has done. So a campaign reads the node records of each child that has ended, before it goes on.
+// A child's state does not show which actions ran. So before a campaign continues, it reviews the node records of each child that
+// has ended.
 
 // testActions is the prefix of the built-in actions that change nothing.
 const testActions = "agent.replicante.io/test."
 
-// Review asks what an ended child has done. Answer it with Findings.
+// Review is a request to find out what an ended child did. The runner responds with Findings.
 type Review struct {
 	Cluster string
 	Child   record.Child
 }
 
-// Findings answer a Review.
+// Findings is the result of a Review.
 type Findings struct {
 	Review
 	changed bool          // an action with an effect has run
 	canary  bool          // see record.Child
-	watch   *record.Watch // nil: the playbook has no health check
+	watch   *record.Watch // nil if the playbook has no health check
 }
 
-// Find answers a review. Spec and nodes are those of the child. Known are the nodes of its cluster now.
+// Find performs a review. spec and nodes belong to the child. known is the current state of the cluster's nodes.
 func (r Review) Find(spec *playbook.Spec, nodes []record.RunNode, known []record.Node) Findings {
 	f, w := Findings{Review: r}, record.Watch{Stage: r.Child.Stage}
-	effects, touched, well := map[string]map[string]record.Effect{}, map[string]bool{}, map[string]bool{}
+	effects, touched, healthy := map[string]map[string]record.Effect{}, map[string]bool{}, map[string]bool{}
 	for i := range known {
 		effects[known[i].NodeID] = known[i].Effects
 	}
@@ -49,14 +50,15 @@ func (r Review) Find(spec *playbook.Spec, nodes []record.RunNode, known []record
 				f.changed, touched[n.ID()], stopped = true, true, effect == record.EffectStop
 			}
 		}
-		well[n.ID()] = n.PassedWell() != nil
-		if stopped && !well[n.ID()] {
+		healthy[n.ID()] = n.PassedWell() != nil
+		if stopped && !healthy[n.ID()] {
 			w.Stopped = append(w.Stopped, n.ID())
 		}
 	}
-	for i := range known { // a node that has died since its check, or beside the run, is not excused
+	// Record the nodes that are expected to be down. A node that died after its health check, or independently of the run, is not.
+	for i := range known {
 		id := known[i].NodeID
-		if known[i].Status != record.StatusHealthy && !well[id] && (touched[id] || r.Child.Down == nil || has(r.Child.Down, id)) {
+		if known[i].Status != record.StatusHealthy && !healthy[id] && (touched[id] || r.Child.Down == nil || has(r.Child.Down, id)) {
 			w.Down = append(w.Down, id)
 		}
 	}
@@ -70,23 +72,24 @@ func (r Review) Find(spec *playbook.Spec, nodes []record.RunNode, known []record
 			f.watch, w.TimeoutMS, w.SettleMS = &w, max(w.TimeoutMS, health.Timeout.Milliseconds()), max(w.SettleMS, health.LongestSettle().Milliseconds())
 		}
 	}
-	f.canary = f.changed || len(ran) > 0 && !left // else a playbook without any effect would never get past its first size
+	// A child that ran every step is also a canary. Otherwise a playbook without effects would never get past the first wave.
+	f.canary = f.changed || len(ran) > 0 && !left
 	return f
 }
 
-// didWork reports whether an action may have run, and is not one that runs only around the work.
+// didWork reports whether an action may have run. Maintenance and cleanup actions do not count.
 func didWork(a *record.Action) bool {
 	notRun := []string{record.CodeNeverStarted, record.CodeRejected, record.CodeUnreachable}
 	return a.Pass != record.PassMaintenance && a.Pass != record.PassCleanup && (a.Error == nil || !slices.Contains(notRun, a.Error.Code))
 }
 
-// unreviewed reports whether the child of a cluster has ended, and the campaign does not know yet what it has done.
+// unreviewed reports whether a cluster's child has ended but has not been reviewed yet.
 func unreviewed(n *ledger.Node) bool {
 	child := n.Child()
 	return child != nil && child.State.Final() && child.Canary == nil && !n.Followed()
 }
 
-// askReviews makes effects of the reviews that are not under way yet.
+// askReviews emits an effect for each review that is due and not yet in flight.
 func (e *Engine) askReviews() {
 	for _, n := range e.ledger.Filter(unreviewed) {
 		if !e.reviewing[n] && !e.ledger.Ended() {
@@ -96,7 +99,7 @@ func (e *Engine) askReviews() {
 	}
 }
 
-// onFindings takes the answer to a review. A child that has changed nothing leaves the watch of an earlier one as it is.
+// onFindings handles the result of a review. If the child changed nothing, the cluster keeps the watch from its previous child.
 func (e *Engine) onFindings(f Findings) {
 	n := e.ledger.Node(f.Cluster)
 	delete(e.reviewing, n)
@@ -109,12 +112,12 @@ func (e *Engine) onFindings(f Findings) {
 	if f.changed || n.Watch == nil {
 		e.ledger.SetWatch(n, f.watch)
 	}
-	if cause := n.LastEntry().Cause; cause != nil && cause.Code == record.CauseResolved { // while the campaign had ended
+	if cause := n.LastEntry().Cause; cause != nil && cause.Code == record.CauseResolved { // the cluster was resolved after the campaign had ended
 		e.acceptAsItIs(n)
 	}
 }
 
-// isCanary reports whether a cluster that has had a turn uses up a place in the first sizes of at_once.
+// isCanary reports whether a cluster's child counts towards the size of an initial wave of at_once.
 func isCanary(n *ledger.Node) bool {
 	child := n.Child()
 	return n.Followed() || child != nil && child.Canary != nil && *child.Canary

@@ -11,13 +11,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Covers reports whether a cluster is among those that the run of a campaign was started for.
+// Covers reports whether a cluster is within the scope of a campaign's run.
 func Covers(run *record.Run, fleet Fleet, cluster string) bool {
 	return record.MatchesCluster([]string{run.Cluster}, cluster) && (len(run.Nodes) == 0 || slices.Contains(run.Nodes, cluster)) &&
 		run.Campaign.Selector.Selects(fleet.Labels(cluster))
 }
 
-// labels returns the labels by which stages select a cluster. They stop changing with its first child, so that no new label gets it another one.
+// labels returns the labels by which stages select a cluster. They are frozen once the cluster has had a child, so that a label
+// change cannot cause an extra child.
 func (e *Engine) labels(n *ledger.Node) map[string]string {
 	if hadChild(n) {
 		return n.Labels
@@ -25,7 +26,8 @@ func (e *Engine) labels(n *ledger.Node) map[string]string {
 	return e.fleet.Labels(n.ID())
 }
 
-// relabelled returns why a stage that has selected a cluster is not for it by its labels of now, or nil. An open child keeps its cluster.
+// relabelled returns an error if a selected cluster's labels have changed and no longer match the stage. It returns nil while the
+// cluster has an open child.
 func (e *Engine) relabelled(stage *playbook.Stage, n *ledger.Node) *record.Error {
 	labels := e.fleet.Labels(n.ID())
 	if child := n.Child(); maps.Equal(labels, n.Labels) || child != nil && child.State != "" && !child.State.Final() {
@@ -48,7 +50,7 @@ func (e *Engine) vars(cluster string, labels map[string]string) playbook.Vars {
 	return vars
 }
 
-// undecided returns the error of an expression. It is marked so that its text speaks of a cluster.
+// undecided converts an expression's error to a record.Error whose message refers to a cluster rather than a node.
 func undecided(place choose.Place, err error) *record.Error {
 	failure := place.Failure(err)
 	failure.Data["campaign"] = true
@@ -67,7 +69,7 @@ func (e *Engine) targets(stage *playbook.Stage, cluster string, labels map[strin
 	return selected, nil
 }
 
-// isFor reports whether a stage has to take a cluster. It does not if an earlier stage has started the same run there.
+// isFor reports whether a stage should select a cluster. It returns false if an earlier stage has started the same run there.
 func (e *Engine) isFor(stage *playbook.Stage, n *ledger.Node) (bool, *record.Error) {
 	for i := range n.Stages {
 		if !leftForLabels(&n.Stages[i]) && e.ledger.Spec.Stages[e.ledger.SpecIndex(n.Stages[i].Name)].Run.Same(stage.Run) {
@@ -77,7 +79,8 @@ func (e *Engine) isFor(stage *playbook.Stage, n *ledger.Node) (bool, *record.Err
 	return e.targets(stage, n.ID(), e.labels(n))
 }
 
-// nextStage returns the index of the first stage, from one on, that is for a cluster or cannot decide; -1 if there is none.
+// nextStage returns the index of the first stage, starting at from, that selects the cluster or fails to evaluate its targets. It
+// returns -1 if there is no such stage.
 func (e *Engine) nextStage(n *ledger.Node, from int) int {
 	for i := from; i < len(e.ledger.Spec.Stages); i++ {
 		if selected, err := e.isFor(&e.ledger.Spec.Stages[i], n); selected || err != nil {
@@ -87,7 +90,8 @@ func (e *Engine) nextStage(n *ledger.Node, from int) int {
 	return -1
 }
 
-// Ahead returns the first stage that has a child open in a cluster or, by the labels of now, will start one there. It is "" if there is none.
+// Ahead returns the first stage that has an open child in a cluster, or that will start a child there according to the current
+// labels. It returns "" if there is no such stage.
 func (e *Engine) Ahead(cluster string) string {
 	run, n := &e.ledger.Run, e.ledger.Node(cluster)
 	if n == nil && Covers(run, e.fleet, cluster) {
@@ -97,7 +101,7 @@ func (e *Engine) Ahead(cluster string) string {
 		return ""
 	}
 	from := run.StageIndex
-	if e.ledger.StageOpen() { // it has selected its clusters
+	if e.ledger.StageOpen() { // the open stage has already selected its clusters
 		from++
 	}
 	if entry := n.LastEntry(); entry != nil {
@@ -113,17 +117,18 @@ func (e *Engine) Ahead(cluster string) string {
 	return ""
 }
 
-// selection is what the current stage takes if it opens now.
+// selection describes the clusters that the current stage would get if it opened now.
 type selection struct {
-	fresh   []*ledger.Node // without a part in the stage so far
+	fresh   []*ledger.Node // known clusters that have no entry for the stage yet
 	added   []string       // clusters that the run does not know yet
-	resumed int            // that have a part in it from before a retry
-	matched bool           // targets select a cluster that has nodes, whatever has become of that
+	resumed int            // the number of clusters with an unfinished entry from before a retry
+	matched bool           // whether targets matches any cluster with nodes, whatever that cluster's state
 }
 
 func (s *selection) empty() bool { return len(s.fresh)+len(s.added)+s.resumed == 0 }
 
-// selectClusters decides which clusters the current stage takes. Only when it first opens does it take clusters that are new to the campaign.
+// selectClusters selects the clusters of the current stage. Clusters that are new to the campaign are added only the first time that
+// the stage opens.
 func (e *Engine) selectClusters() (s selection, err *record.Error) {
 	stage, first := e.ledger.StageSpec(), e.ledger.Stage().StartTS == nil
 	for _, n := range e.ledger.Nodes {
@@ -159,7 +164,7 @@ func (e *Engine) selectClusters() (s selection, err *record.Error) {
 	return s, nil
 }
 
-// sorted returns clusters in the order of a stage, by the labels with which it has selected them.
+// sorted sorts clusters by the stage's order_by. It uses the labels that the clusters had when they were selected.
 func (e *Engine) sorted(stage *playbook.Stage, clusters []*ledger.Node) ([]*ledger.Node, *record.Error) {
 	if stage.OrderBy == nil {
 		return clusters, nil
@@ -198,16 +203,16 @@ func (e *Engine) params(stage *playbook.Stage, n *ledger.Node) (record.Document,
 	return params, nil
 }
 
-// maxParams bounds the params of a child, in bytes. Each cluster's record holds them.
+// maxParams limits the size of a child's params, in bytes, because every cluster's record has a copy.
 const maxParams = 16 << 10
 
-// Create completes the commit that creates the run of a campaign: it gets a record for each cluster that it covers.
-// It also returns what the campaign would do if nothing failed or changed, or why it could not get to its end.
+// Create adds a record for each covered cluster to the commit that creates a campaign's run. It returns the campaign's plan, which
+// assumes that nothing fails or changes. The error says why the campaign could not finish.
 func Create(create *record.Commit, spec *playbook.Spec, fleet Fleet) (*record.PlanCampaign, *record.Error) {
 	clusters := slices.DeleteFunc(fleet.Clusters(), func(cluster string) bool { return !Covers(&create.Run, fleet, cluster) })
 	trial := *create
 	ledger.CreateCampaign(&trial, spec, clusters, func(string) string { return spec.Stages[0].Name })
-	e, _ := Load(trial.Run, spec, trial.Nodes, fleet) // each stage has its record
+	e, _ := Load(trial.Run, spec, trial.Nodes, fleet) // cannot fail, because each stage has a record
 	plan, err := e.plan()
 	ledger.CreateCampaign(create, spec, clusters, func(cluster string) string {
 		stages := e.ledger.Node(cluster).Stages
@@ -223,7 +228,7 @@ func Create(create *record.Commit, spec *playbook.Spec, fleet Fleet) (*record.Pl
 	return plan, err
 }
 
-// plan selects the clusters of all stages, one after the other. It spoils the engine's records.
+// plan simulates the cluster selection of all stages. It modifies the records, so discard the engine afterwards.
 func (e *Engine) plan() (*record.PlanCampaign, *record.Error) {
 	plan := &record.PlanCampaign{Stages: []record.PlanCampaignStage{}}
 	for e.ledger.Stage() != nil {

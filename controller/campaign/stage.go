@@ -6,7 +6,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// advanceStage makes one move of the current stage. The first case that applies wins.
+// advanceStage makes at most one state transition in the current stage. The first matching case wins.
 func (e *Engine) advanceStage() bool {
 	if !e.ledger.StageOpen() {
 		return e.openStage()
@@ -31,13 +31,13 @@ func (e *Engine) advanceStage() bool {
 	return false
 }
 
-// inStage returns the clusters whose children the current stage follows, and for which a condition holds.
+// inStage returns the clusters that have an open child in the current stage and meet a condition.
 func (e *Engine) inStage(is func(*ledger.Node) bool) []*ledger.Node {
 	stage := e.ledger.StageSpec().Name
 	return e.ledger.Filter(func(n *ledger.Node) bool { return n.Followed() && n.Child().Stage == stage && is(n) })
 }
 
-// openStage waits for what stands before the current stage, and then opens it. It passes over a stage that has nothing to do.
+// openStage opens the current stage once any wait_after has passed and any approval is given. It skips a stage that has nothing to do.
 func (e *Engine) openStage() bool {
 	stage, st := e.ledger.StageSpec(), e.ledger.Stage()
 	e.wait = e.waitAfter()
@@ -76,7 +76,8 @@ func (e *Engine) openStage() bool {
 	return true
 }
 
-// waitAfter returns the wait for the wait_after of the stage before, or nil. A stage that had no cluster is not waited after.
+// waitAfter returns a wait while the previous stage's wait_after is running, and otherwise nil. There is no wait after a stage
+// without clusters.
 func (e *Engine) waitAfter() *record.Wait {
 	at := e.ledger.Run.StageIndex
 	if at == 0 || e.ledger.Stage().StartTS != nil {
@@ -90,7 +91,7 @@ func (e *Engine) waitAfter() *record.Wait {
 		Data: record.Document{"after": before.Name, "wait_after": pause.String()}}
 }
 
-// stageEnd returns how a stage ends that has begun.
+// stageEnd returns the final state of a stage that has started.
 func (e *Engine) stageEnd(index int) record.StageState {
 	st := &e.ledger.Run.Stages[index]
 	unfinished := st.Total - st.Counts[record.NodeDone] - st.Counts[record.NodeSkipped] - st.Counts[record.NodeFailed]
@@ -105,13 +106,14 @@ func (e *Engine) failStage(err *record.Error) {
 	e.ledger.Fail(err)
 }
 
-// spare returns how many more clusters of a stage may fail. It is negative if too many have.
+// spare returns how many more clusters of a stage may fail. It is negative if too many have failed.
 func (e *Engine) spare(index int) int {
 	st := &e.ledger.Run.Stages[index]
 	return e.ledger.Spec.Stages[index].MaxFailures.Of(st.Total) + st.AcceptedFailures - st.Counts[record.NodeFailed]
 }
 
-// overspent returns the index of the first stage whose failures stop the campaign, or -1. A cluster can fail after its stage has ended.
+// overspent returns the index of the first stage whose failures stop the campaign, or -1. It checks all stages, because a cluster
+// can fail after its stage has ended.
 func (e *Engine) overspent() int {
 	for i := range e.ledger.Spec.Stages {
 		if e.ledger.Spec.Stages[i].OnFailure != playbook.FailureContinue && e.spare(i) < 0 {
@@ -128,7 +130,7 @@ func (e *Engine) budgetError(index int) *record.Error {
 	return &record.Error{Code: record.CodeClustersFailed, Data: data}
 }
 
-// overBudget does what on_failure of a stage says.
+// overBudget applies a stage's on_failure after it has exceeded max_failures.
 func (e *Engine) overBudget(index int) {
 	err := e.budgetError(index)
 	if e.ledger.Spec.Stages[index].OnFailure == playbook.FailureAbort {

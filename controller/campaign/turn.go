@@ -13,13 +13,15 @@ import (
 const (
 	// maxStarts bounds how many children one commit starts.
 	maxStarts = 256
-	// recheck is how often held clusters are looked at again. A timer does not follow a clock that is set.
+	// recheck is how often blocked clusters are checked again. A single timer would be wrong if the system clock is changed.
 	recheck = time.Minute
 )
 
-// room returns how many children may start now, and in which wave. Each entry of at_once but the last is a wave that ends before the next.
-// A child that waits for a person keeps its wave open, but takes no room: it uses up the budget instead.
-// A child that has ended without being a canary leaves its place to the next cluster.
+// room returns how many children may start now, and their wave. Each entry of at_once except the last is a wave that must finish
+// before the next wave starts.
+//
+// A child that waits for an operator keeps its wave open, but counts against max_failures instead of the concurrency limit. A child
+// that ends without qualifying as a canary frees its place in the wave for the next cluster.
 func (e *Engine) room() (room, wave int) {
 	stage, from := e.ledger.StageSpec(), e.ledger.Run.Campaign.Waves[e.ledger.StageSpec().Name]
 	taken, open := map[int]int{}, map[int]bool{}
@@ -44,8 +46,8 @@ func (e *Engine) room() (room, wave int) {
 	return 0, 0
 }
 
-// startChildren takes the next clusters that can begin, and reports whether a cluster has ended without a child.
-// If there is room that no cluster can use, it sets the wait.
+// startChildren starts children in the next clusters that can begin. It returns true if a cluster was skipped or failed instead. If
+// there is room but the remaining clusters are blocked, it sets e.wait.
 func (e *Engine) startChildren() (moved bool) {
 	stage := e.ledger.StageSpec()
 	if e.ordered == nil {
@@ -64,7 +66,7 @@ func (e *Engine) startChildren() (moved bool) {
 		case n.EntryIn(stage.Name).State != record.NodeStagePending:
 		case e.leaveOut(stage, n):
 			moved = true
-			if n.Failed() { // which the budget must see first
+			if n.Failed() { // check max_failures before starting more children
 				return true
 			}
 		case e.hold(stage, n) != nil && e.ledger.Due(e.ledger.Run.Campaign.StartBy):
@@ -80,7 +82,8 @@ func (e *Engine) startChildren() (moved bool) {
 			return true
 		}
 	}
-	for ; len(last) > 0 && started < min(room-len(held), maxStarts); started, last = started+1, last[1:] { // they take no room that others will need
+	// Degraded clusters get only the room that the blocked clusters will not need.
+	for ; len(last) > 0 && started < min(room-len(held), maxStarts); started, last = started+1, last[1:] {
 		if !e.startChild(stage, last[0], wave) {
 			return true
 		}
@@ -92,7 +95,8 @@ func (e *Engine) startChildren() (moved bool) {
 	return moved
 }
 
-// leaveOut ends the part of a cluster that the stage is no longer for, and reports whether it did. One that the stage has begun fails.
+// leaveOut skips a cluster that no longer matches the stage or has no nodes, and reports whether it did. If the stage has already
+// begun work in the cluster, the cluster fails instead.
 func (e *Engine) leaveOut(stage *playbook.Stage, n *ledger.Node) bool {
 	why := e.relabelled(stage, n)
 	switch begun := slices.ContainsFunc(n.Children, func(c record.Child) bool { return c.Stage == stage.Name && c.Begun }); {
@@ -113,7 +117,8 @@ func (e *Engine) tooLate(n *ledger.Node, reason record.WaitReason) {
 	e.failCluster(n, &record.Error{Code: record.CauseTooLate, Data: record.Document{"for": string(reason)}})
 }
 
-// awaitRecovery waits for the clusters that have got worse. It reports whether others have missed the start_within of their schedule meanwhile.
+// awaitRecovery waits for finished clusters that have become unhealthy. If the schedule's start_within expires meanwhile, it fails
+// the pending clusters and returns true.
 func (e *Engine) awaitRecovery() (moved bool) {
 	e.wait = e.worse
 	if !e.ledger.Due(e.ledger.Run.Campaign.StartBy) {
@@ -128,7 +133,7 @@ func (e *Engine) awaitRecovery() (moved bool) {
 	return moved
 }
 
-// goesLast reports whether the child of a cluster could not open a batch. It would only keep other clusters from their turn.
+// goesLast reports whether a child in this cluster would be unable to open a batch. Such a child would only block other clusters.
 func (e *Engine) goesLast(stage *playbook.Stage, n *ledger.Node) bool {
 	if found, known := e.degraded[n]; known && e.ledger.Now.Sub(found) < recheck {
 		return true
@@ -144,7 +149,7 @@ func (e *Engine) goesLast(stage *playbook.Stage, n *ledger.Node) bool {
 func (e *Engine) wouldWait(stage *playbook.Stage, n *ledger.Node) *record.Wait {
 	start := e.start(stage, n)
 	var err *record.Error
-	if start.Params, err = e.params(stage, n); err != nil { // the cluster fails at its turn
+	if start.Params, err = e.params(stage, n); err != nil { // startChild will fail the cluster with this error
 		return nil
 	}
 	return e.fleet.WouldWait(n.ID(), start)
@@ -177,7 +182,7 @@ func (e *Engine) hold(stage *playbook.Stage, n *ledger.Node) *record.Wait {
 	return e.holds[n]
 }
 
-// waitForClusters names the held cluster that can begin first, as far as that is known.
+// waitForClusters sets the campaign's wait to the blocked cluster that is expected to become ready first.
 func (e *Engine) waitForClusters(held []*ledger.Node) {
 	if len(held) == 0 {
 		return
@@ -201,8 +206,8 @@ func (e *Engine) waitForClusters(held []*ledger.Node) {
 	e.wakeAt(e.ledger.Run.Campaign.StartBy)
 }
 
-// Turns returns what each cluster waits for whose next child is still to come, as of now. Unlike Apply, it also looks at clusters for which there
-// is no room.
+// Turns returns the current wait of each cluster whose next child has not started. Unlike Apply, it also checks the clusters for
+// which at_once has no room yet.
 func (e *Engine) Turns(now time.Time) map[string]record.Turn {
 	e.ledger.AlignClock(now)
 	e.ledger.SetNow(now)

@@ -9,32 +9,35 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A child checks health only until it ends. From then on its campaign watches the cluster, by the statuses that the leader has: it asks no agent.
+// A child checks its cluster's health only until it ends. After that, the campaign watches the cluster. It uses the leader's cached
+// node statuses, and calls no agents. A cluster is "worse" if it has lost a healthy node since its child ended.
 
 const (
 	// watchEvery is how often the statuses are read while nothing else happens. They are also read before each child starts.
 	watchEvery = 2 * time.Second
-	// heartbeat is how often a campaign commits while a cluster has time to recover. The last commit tells a new leader how long nobody led.
+	// heartbeat is how often a campaign commits while it waits for a cluster to recover. From the last commit, a new leader can tell
+	// how long there was no leader.
 	heartbeat = time.Minute
 )
 
-// Unwell is a node that has been HEALTHY, is not now, and is not disabled.
+// Unwell is an enabled node that was once HEALTHY and is now unhealthy.
 type Unwell struct {
 	record.Node
-	InBatch bool // of any run
+	InBatch bool // whether the node is in an open batch of any run
 }
 
 func failedForWorse(n *ledger.Node) bool {
 	return n.Failed() && n.Error != nil && n.Error.Code == record.CodeClusterWorse
 }
 
-// watch looks at all watched clusters, and fails those whose time is over. It returns the wait for the others that are worse, or nil.
+// watch checks all watched clusters, and fails those that have not recovered in time. It returns a wait if any cluster is still
+// recovering, and otherwise nil.
 func (e *Engine) watch() *record.Wait {
 	var first record.Wait
 	worse := 0
 	for _, n := range e.ledger.Filter((*ledger.Node).Watched) {
 		e.wakeAt(e.ledger.After(watchEvery))
-		w, data := e.look(n)
+		w, data := e.checkCluster(n)
 		e.ledger.SetWatch(n, &w)
 		if w.SinceTS == nil {
 			continue
@@ -58,8 +61,8 @@ func (e *Engine) watch() *record.Wait {
 	return &first
 }
 
-// look returns the watch of a cluster as of now, and data about the first node that is lost.
-func (e *Engine) look(n *ledger.Node) (record.Watch, record.Document) {
+// checkCluster returns a cluster's updated watch, and message data about its first lost node.
+func (e *Engine) checkCluster(n *ledger.Node) (record.Watch, record.Document) {
 	w := *n.Watch
 	w.Down, w.Lost = nil, nil
 	data := record.Document{}
@@ -68,7 +71,7 @@ func (e *Engine) look(n *ledger.Node) (record.Watch, record.Document) {
 		case has(w.Stopped, id):
 		case has(n.Watch.Down, id):
 			w.Down = append(w.Down, id)
-		case !u.InBatch || has(n.Watch.Lost, id): // a repair has not helped until the node is back
+		case !u.InBatch || has(n.Watch.Lost, id): // a lost node stays lost during a repair, until it is healthy again
 			w.Lost = append(w.Lost, id)
 			if len(w.Lost) == 1 {
 				data = choose.WithStatus(record.Document{"node": id}, &u.Node)
@@ -98,7 +101,7 @@ func has(sorted []string, id string) bool {
 	return found
 }
 
-// failWorse fails a cluster in the last stage that has selected it. That stage may have ended.
+// failWorse fails a cluster that has not recovered. The failure counts in the cluster's latest stage, even if that stage has ended.
 func (e *Engine) failWorse(n *ledger.Node, data record.Document) {
 	data["stage"], data["timeout"] = n.Watch.Stage, (time.Duration(n.Watch.TimeoutMS) * time.Millisecond).String()
 	e.failCluster(n, &record.Error{Code: record.CodeClusterWorse, Data: data})
@@ -107,7 +110,7 @@ func (e *Engine) failWorse(n *ledger.Node, data record.Document) {
 	}
 }
 
-// takeBack undoes failWorse. The cluster gets no child for a stage that it has passed.
+// takeBack undoes failWorse. The cluster does not repeat a stage that it has already passed.
 func (e *Engine) takeBack(n *ledger.Node, cause *record.Error) {
 	if n.LastEntry().Name == n.Watch.Stage {
 		e.passCluster(n, cause)
@@ -120,7 +123,7 @@ func (e *Engine) takeBack(n *ledger.Node, cause *record.Error) {
 	}
 }
 
-// changeWatch replaces the watch of a cluster, if it has one. Change must replace its slices, not change them.
+// changeWatch updates a copy of the cluster's watch, if there is one, and stores it. change must replace slices rather than modify them.
 func (e *Engine) changeWatch(n *ledger.Node, change func(*record.Watch)) {
 	if n.Watch != nil {
 		w := *n.Watch
@@ -129,15 +132,15 @@ func (e *Engine) changeWatch(n *ledger.Node, change func(*record.Watch)) {
 	}
 }
 
-// acceptAsItIs makes the watch expect no more of a cluster than what it is like now.
+// acceptAsItIs makes the cluster's current health the baseline of its watch.
 func (e *Engine) acceptAsItIs(n *ledger.Node) {
 	e.changeWatch(n, func(w *record.Watch) {
-		w.Down, w.Lost, w.SinceTS, w.WellTS = e.unwell(n), nil, nil, nil
+		w.Down, w.Lost, w.SinceTS, w.WellTS = e.unhealthyIDs(n), nil, nil, nil
 	})
 }
 
-// unwell returns the ids of a cluster's unwell nodes, never nil.
-func (e *Engine) unwell(n *ledger.Node) []string {
+// unhealthyIDs returns the ids of a cluster's unhealthy nodes. The result is never nil.
+func (e *Engine) unhealthyIDs(n *ledger.Node) []string {
 	ids := []string{}
 	for _, u := range e.fleet.Unwell(n.ID()) {
 		ids = append(ids, u.NodeID)
@@ -145,10 +148,11 @@ func (e *Engine) unwell(n *ledger.Node) []string {
 	return ids
 }
 
-// restartWatch gives a cluster its whole time to recover again.
+// restartWatch restarts a cluster's recovery timeout.
 func restartWatch(w *record.Watch) { w.SinceTS, w.WellTS = nil, nil }
 
-// forgiveAbsence gives clusters back the time in which nobody watched them. That time does not count as settle either.
+// forgiveAbsence extends the recovery timeouts by the time without a leader. It also restarts the settle periods, because nobody
+// watched the clusters meanwhile.
 func (e *Engine) forgiveAbsence() {
 	absence := max(0, e.ledger.Now.Sub(e.ledger.Run.UpdateTS))
 	for _, n := range e.ledger.Nodes {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// silenceFor is how long a silence lasts that nobody extends, and extendBefore how long before its end it is extended.
+	// A silence lasts for silenceFor, and is extended when only extendBefore remains.
 	silenceFor   = 20 * time.Minute
 	extendBefore = 10 * time.Minute
 	// silenceAfter is how long a silence outlives its batch: alerts need a while to see that a node is back.
@@ -23,9 +23,10 @@ const (
 	maxSilenced = 2000
 )
 
-// silenceBatch sees to it that the nodes in open batches of a run are silenced, and only they. While the run waits for a person, no silence is
-// made or extended: nothing is done about these nodes, and somebody has to hear of them. The delivery stays until no batch is open and no silence
-// outlives it for long, so that the next leader knows of the run.
+// silenceBatch silences exactly the nodes in a run's open batches. While the run waits for an operator, silences are neither created
+// nor extended, because nothing is working on those nodes and their alerts should fire.
+//
+// The delivery record is kept until all batches are closed and their silences are about to end, so that a new leader can continue.
 func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) (time.Time, error) {
 	run, err := q.n.store.Run(ctx, d.RunID)
 	if err != nil {
@@ -37,7 +38,7 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 	}
 	still := standsStill(&run)
 	after := silenceAfter
-	if run.Hold != nil && run.Hold.Overdue != "" { // its node is not about to come back
+	if run.Hold != nil && run.Hold.Overdue != "" { // the node of an overdue hold is not about to come back
 		nodes, after = nil, time.Second
 	}
 	extend, failed := q.silenceOnly(ctx, e, d, nodes, still, after)
@@ -47,17 +48,17 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 	case failed == nil:
 	case size == 0 && e.endsSince.IsZero():
 		e.endsSince = time.Now()
-	case size == 0 && time.Since(e.endsSince) >= silenceFor: // whatever there was has ended by itself
+	case size == 0 && time.Since(e.endsSince) >= silenceFor: // any silences have expired by now
 		failed = nil
 	}
 	if failed != nil {
-		e.searched = false // the call may have had an effect all the same
+		e.searched = false // the failed call may still have taken effect
 		if d.Attempts == 0 {
 			d.SinceTS = q.n.clock.Now()
 		}
 		next, err := q.failed(ctx, e, d, failed)
 		if soon := time.Now().Add(silenceAfter); next.After(soon) {
-			next = soon // somebody may be paged in vain, or not be paged
+			next = soon // retry soon, because a wrong silence causes a needless or a missed page
 		}
 		return next, err
 	}
@@ -71,11 +72,11 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 			return time.Time{}, err
 		}
 	}
-	if still { // the event with which it continues wakes the queue
+	if still { // the run's next event wakes the queue earlier
 		return time.Now().Add(silenceFor), nil
 	}
 	next := time.Now().Add(extend)
-	if len(nodes) < size { // the others are about to enter the batch, or have failed
+	if len(nodes) < size { // the other nodes are about to enter the batch, or have failed
 		if soon := time.Now().Add(e.backoff.Next()); soon.Before(next) {
 			next = soon
 		}
@@ -83,8 +84,9 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 	return next, nil
 }
 
-// silenceOnly has the silences of a run be one for these nodes: what else there is ends after a while. It returns when that one has to be extended. If
-// the run stands still, none is made or extended. The times of silences are by the clock of Alertmanager.
+// silenceOnly keeps one silence for the given nodes, and shortens the run's other silences to the duration after. It returns how
+// soon the silence must be extended. If still is true, the run waits for an operator, and no silence is created or extended. All
+// times use Alertmanager's clock.
 func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, nodes []string, still bool, after time.Duration) (extend time.Duration, failed *sendError) {
 	failed = q.findSilences(ctx, e)
 	if failed != nil {
@@ -118,7 +120,7 @@ func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, n
 	return extend, q.silenceUntil(ctx, e, kept, now.Add(silenceFor))
 }
 
-// silenceUntil makes a silence, or changes its end.
+// silenceUntil creates a silence, or changes its end time.
 func (q *queue) silenceUntil(ctx context.Context, e *entry, s *silence, end time.Time) *sendError {
 	s.EndsAt = end
 	id, failed := q.hook.putSilence(ctx, s)
@@ -134,8 +136,8 @@ func (q *queue) silenceUntil(ctx context.Context, e *entry, s *silence, end time
 	return failed
 }
 
-// findSilences finds the silences of a run that earlier leaders have made, or a call that got no answer. They are read once in a term, and again
-// after a call that failed.
+// findSilences loads a run's existing silences, which an earlier leader or an unanswered call may have created. The list is read
+// once per term, and again after a failed call.
 func (q *queue) findSilences(ctx context.Context, e *entry) *sendError {
 	if e.searched {
 		return nil
@@ -160,7 +162,7 @@ func (q *queue) findSilences(ctx context.Context, e *entry) *sendError {
 	return nil
 }
 
-// inBatches are the nodes that go through open batches of a run, by name, and how many these batches have.
+// inBatches returns the sorted running nodes of a run's open batches, and the total size of those batches.
 func (q *queue) inBatches(ctx context.Context, run *record.Run) (nodes []string, size int, err error) {
 	if run.State.Final() {
 		return nil, 0, nil
@@ -182,7 +184,7 @@ func (q *queue) inBatches(ctx context.Context, run *record.Run) (nodes []string,
 	return nodes, min(size, maxSilenced), err
 }
 
-// silenceOf is the silence of nodes in a batch. It has begun already: Alertmanager takes the time at which it gets it instead, and never waits.
+// silenceOf builds the silence for the nodes of a batch. Its start is in the past, so that Alertmanager activates it on receipt.
 func (h *hook) silenceOf(d *record.Delivery, nodes []string, now time.Time) silence {
 	names := make([]string, len(nodes))
 	for i, node := range nodes {

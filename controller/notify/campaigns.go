@@ -6,25 +6,28 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A campaign speaks for its children, so that hundreds of runs do not drown a chat. This file says what hooks hear of them all the same.
+// By default, hooks get a campaign's events but not its children's, so that hundreds of runs do not flood a chat. This file has the
+// exceptions.
 
-// followsChildren reports whether the hook treats children as ordinary runs. One for some clusters has to: a campaign is for no single cluster.
+// followsChildren reports whether the hook treats children as ordinary runs. A hook that is limited to some clusters always does,
+// because the campaign itself belongs to no single cluster.
 func (h *hook) followsChildren() bool {
 	return h.Children || h.Format == FormatAlertmanager || !slices.Contains(h.Clusters, record.AllClusters)
 }
 
-// isFor reports whether the hook is for a run. Only the batches of children are silenced.
+// isFor reports whether the hook applies to a run. Alertmanager hooks ignore campaigns, because only children have nodes to silence.
 func (h *hook) isFor(run *record.Run) bool {
 	return record.MatchesCluster(h.Clusters, run.Cluster) && (run.Campaign == nil || h.Format != FormatAlertmanager)
 }
 
-// isForSchedule reports whether the hook is for the cluster of a schedule, or for some of those that its pattern covers.
+// isForSchedule reports whether the hook applies to a schedule's cluster. If cluster is a pattern, one matching cluster is enough.
 func (h *hook) isForSchedule(cluster string) bool {
 	return record.MatchesCluster(h.Clusters, cluster) ||
 		slices.ContainsFunc(h.Clusters, func(own string) bool { return record.MatchesCluster([]string{cluster}, own) })
 }
 
-// addsToCampaign reports whether an event of a child says something urgent that its campaign does not, or resolves its incident.
+// addsToCampaign reports whether a child's event must be sent anyway. That is the case if it is urgent and the campaign has no
+// equivalent event, or if it resolves a PagerDuty incident.
 func (h *hook) addsToCampaign(e *record.Event) bool {
 	resolves := h.Format == FormatPagerDuty
 	switch e.Type {
@@ -38,7 +41,7 @@ func (h *hook) addsToCampaign(e *record.Event) bool {
 		if !waitsForPerson(e) {
 			return resolves
 		}
-		return e.Data["for"] != string(record.WaitPause) && e.Data["for"] != string(record.WaitApproval) // child.waiting tells of these
+		return e.Data["for"] != string(record.WaitPause) && e.Data["for"] != string(record.WaitApproval) // child.waiting reports these two
 	}
 	return false
 }

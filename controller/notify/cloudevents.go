@@ -7,7 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// cloudEventBody is an event in the structured mode of CloudEvents 1.0 (https://github.com/cloudevents/spec), with its extension sequence.
+// cloudEventBody is an event in the structured mode of CloudEvents 1.0 (https://github.com/cloudevents/spec), with the "sequence"
+// extension.
 type cloudEventBody struct {
 	SpecVersion string         `json:"specversion"`
 	ID          string         `json:"id"`
@@ -25,7 +26,7 @@ type cloudEventData struct {
 	Run   cloudEventAbout `json:"run"`
 }
 
-// cloudEventAbout is the run as it was when the event was sent, which may be later than the event.
+// cloudEventAbout describes the run at the time of sending, which may be later than the event.
 type cloudEventAbout struct {
 	ID          string                   `json:"id"`
 	Cluster     string                   `json:"cluster"`
@@ -35,7 +36,7 @@ type cloudEventAbout struct {
 	RequestedBy string                   `json:"requested_by,omitempty"`
 	Counts      map[record.NodeState]int `json:"counts"`
 	CreatedTS   time.Time                `json:"created_ts"`
-	Campaign    bool                     `json:"campaign,omitempty"` // its counts are of clusters
+	Campaign    bool                     `json:"campaign,omitempty"` // if true, Counts counts clusters instead of nodes
 	Parent      *record.Parent           `json:"parent,omitempty"`
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Format is what the receiver of a hook understands.
+// Format is the message format that a hook's receiver expects.
 type Format string
 
 // The formats.
@@ -26,40 +26,40 @@ const (
 	FormatAlertmanager Format = "alertmanager"
 )
 
-// Hook is where events of runs are sent.
+// Hook configures a destination for run events.
 type Hook struct {
 	Name   string
 	Format Format
-	// These files are read before each try. What URLFile and SecretFile hold is in no log, error or record.
+	// These files are reread before each attempt. The contents of URLFile and SecretFile never appear in a log, error or record.
 	URLFile, SecretFile string
-	CAFile              string             // the roots that prove the receiver; "": those of the system
-	On                  []record.EventType // the events that it is told of
+	CAFile              string             // the root certificates for verifying the receiver; the system's by default
+	On                  []record.EventType // the event types to send
 	Clusters            []string           // patterns
-	Children            bool               // it is told of the runs that campaigns start, too
-	Addresses           []netip.Prefix     // where the receiver may be; none: everywhere but at addresses that are refused by default
-	Matchers            map[string]string  // of silences: the regular expression of each label, with {cluster} and {node}; none: DefaultMatchers
+	Children            bool               // also send the events of runs that campaigns start
+	Addresses           []netip.Prefix     // the allowed networks; by default, all except refusedByDefault
+	Matchers            map[string]string  // a silence's regexp for each label, with {cluster} and {node}; DefaultMatchers by default
 }
 
-// DefaultMatchers are for the labels that the inventory for Prometheus gives the targets of nodes.
+// DefaultMatchers match the labels that the Prometheus inventory puts on node targets.
 var DefaultMatchers = map[string]string{"cluster": "{cluster}", "node": "{node}"}
 
 const (
 	dialTimeout = 5 * time.Second
-	// sendTimeout bounds a try, with its answer.
+	// sendTimeout limits one attempt, including the response.
 	sendTimeout = 15 * time.Second
 )
 
-// hook is a Hook with what it needs for sending.
+// hook adds an HTTP client and runtime state to a Hook.
 type hook struct {
 	Hook
 	http  *http.Client
-	roots *transport.Credentials // nil: those of the system
+	roots *transport.Credentials // nil for the system's root certificates
 	log   hclog.Logger
-	ahead atomic.Int64 // of this clock, the one of the receiver, in nanoseconds
+	ahead atomic.Int64 // how far the receiver's clock is ahead of ours, in nanoseconds
 
 	mu     sync.Mutex // held while the files are read
-	last   *receiver  // that could be used
-	failed string     // why the files could not be used when they were read last
+	last   *receiver  // the last valid contents of the files
+	failed string     // the error from the last read of the files, or ""
 	gone   string     // the URL that answered 410 Gone: nothing more is sent there
 }
 
@@ -84,25 +84,25 @@ func newHook(given Hook, log hclog.Logger) (*hook, error) {
 	return h, nil
 }
 
-// sieve finds, among the events of a run in their order, those that a hook is told of.
-type sieve struct {
+// eventFilter selects the events to send to a hook. It must see a run's events in order.
+type eventFilter struct {
 	hook *hook
 	run  *record.Run
-	// waits is whether the run waited for a person before.
+	// waits is true if the run was waiting for an operator before the next event.
 	waits bool
 }
 
-// wants reports whether the hook is told of the next event.
-func (s *sieve) wants(e *record.Event) bool {
+// wants reports whether the next event should be sent to the hook.
+func (s *eventFilter) wants(e *record.Event) bool {
 	return s.names(e) && (s.run.Parent == nil || s.hook.followsChildren() || s.hook.addsToCampaign(e))
 }
 
-// names reports whether the hook is for the type of the next event. People are told only of waits that one of them has to end, and of their end.
-// These change what is silenced, as batches do.
-func (s *sieve) names(e *record.Event) bool {
+// names reports whether the hook subscribes to the type of the next event. Except for CloudEvents, a run.waiting event counts only
+// if it begins or ends a wait for an operator. Alertmanager hooks need these events too, because such waits affect silences.
+func (s *eventFilter) names(e *record.Event) bool {
 	on := s.hook.On
 	if s.hook.Format == FormatAlertmanager {
-		if e.Type == record.EventNodeState { // nobody works any longer on a node that failed: its alerts have to be heard
+		if e.Type == record.EventNodeState { // work on a failed node has stopped, so its alerts must fire again
 			return e.Data["state"] == string(record.NodeFailed) || e.Data["state"] == string(record.NodeUnknown)
 		}
 		on = []record.EventType{record.EventBatchStarted, record.EventBatchFinished, record.EventRunWaiting}
@@ -115,7 +115,8 @@ func (s *sieve) names(e *record.Event) bool {
 	return slices.Contains(on, e.Type) && (before || s.waits)
 }
 
-// alsoGets reports whether the hook gets an event without naming its type, because the types that it names would mislead without it.
+// alsoGets reports whether an event is sent even though the hook does not subscribe to its type. Without these events, the
+// subscribed events would be misleading.
 func (h *hook) alsoGets(e *record.Event) bool {
 	if h.Format == FormatAlertmanager {
 		return false
@@ -125,9 +126,9 @@ func (h *hook) alsoGets(e *record.Event) bool {
 		return slices.Contains(h.On, record.EventRunFinished)
 	case record.EventMaintenanceExited:
 		return e.Data["was_stuck"] == true && slices.Contains(h.On, record.EventRunFinished)
-	case record.EventChildWaiting: // unless the child tells of it
+	case record.EventChildWaiting: // unless the hook gets the child's own event
 		return slices.Contains(h.On, record.EventRunWaiting) && !h.followsChildren()
-	case record.EventBatchUnhealthy: // it pages nobody: the batch recovers, or its node fails
+	case record.EventBatchUnhealthy: // no reason to page: either the batch recovers or its node fails
 		return h.Format != FormatPagerDuty && (slices.Contains(h.On, record.EventRunWaiting) || slices.Contains(h.On, record.EventBatchChecking))
 	}
 	return false

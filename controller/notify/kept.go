@@ -9,10 +9,11 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// keepUndelivered is how long what was given up is kept at least, for somebody to repair the hook and have it sent again.
+// keepUndelivered is the minimum time that undelivered events are kept, so that an operator can fix the hook and resend them.
 const keepUndelivered = 24 * time.Hour
 
-// StampFinished lets a finished run expire, once the hooks were told of it if it would be gone before they are given up.
+// StampFinished lets a finished run expire. If the store's TTL is so short that the run could expire during retries, it delays this
+// until the hooks have received the run's events.
 func (s notingStore) StampFinished(ctx context.Context, term int64, runID string) error {
 	if ttl := s.n.term.FinishedTTL(); ttl == 0 || ttl >= giveUpAfter+keepUndelivered {
 		return s.Store.StampFinished(ctx, term, runID)
@@ -21,7 +22,7 @@ func (s notingStore) StampFinished(ctx context.Context, term int64, runID string
 	return s.n.release(ctx, runID)
 }
 
-// release lets a run expire that is kept, unless a hook still has to be told of it: it is called again after each try.
+// release lets a kept run expire once no hook needs its events any more. It is called again after each delivery attempt.
 func (n *Notifier) release(ctx context.Context, runID string) error {
 	if !n.kept.has(runID) {
 		return nil

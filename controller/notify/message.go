@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// message is what a receiver is told of an event, in the format of the hook. server is a URL whose page shows the run.
+// message builds the request for an event in the hook's format. server is the base URL for links to the web page.
 func (h *hook) message(to *receiver, run *record.Run, e record.Event, installation, server string) (message, error) {
 	switch h.Format {
 	case FormatSlack:
@@ -30,7 +30,7 @@ func (h *hook) message(to *receiver, run *record.Run, e record.Event, installati
 	return m, err
 }
 
-// withMessage returns the event with its summary as message, unless it has a message.
+// withMessage adds the event's summary as its message, unless the event already has a message.
 func withMessage(run *record.Run, e record.Event) record.Event {
 	if message, _ := e.Data["message"].(string); message == "" {
 		data := record.Document{}
@@ -53,17 +53,17 @@ func post(to *receiver, mediaType string, body any) (message, error) {
 	return message{method: http.MethodPost, url: to.url, header: http.Header{"Content-Type": {mediaType}}, body: text}, err
 }
 
-// eventID is the same whenever an event is sent. It has no full stop: see Standard Webhooks.
+// eventID returns an ID that stays the same across retries. It contains no full stop, as Standard Webhooks requires.
 func eventID(e *record.Event) string { return fmt.Sprintf("%s-%d", e.RunID, e.Seq) }
 
-// Bounds of texts for people, in bytes, for Slack in characters after they were escaped: PagerDuty takes 1,024 characters of a summary, Slack 3,000 of
-// a section.
+// Length limits for message texts. They count bytes, except that for Slack they count characters after escaping. PagerDuty accepts
+// 1,024 characters in a summary, and Slack 3,000 in a section.
 const (
 	maxTitle   = 900
 	maxDetails = 2000
 )
 
-// titleOf says in a line what has happened.
+// titleOf returns a one-line summary of an event.
 func titleOf(run *record.Run, e *record.Event) string {
 	title := "run of " + run.Playbook.Name + " in cluster " + run.Cluster
 	if run.Campaign != nil {
@@ -83,13 +83,13 @@ func titleOf(run *record.Run, e *record.Event) string {
 	default:
 		e := *e
 		e.Data = maps.Clone(e.Data)
-		delete(e.Data, "reason") // which is among the details
+		delete(e.Data, "reason") // detailsOf shows the reason
 		title += ": " + summaryOf(run, &e)
 	}
 	return record.CleanText(title, maxTitle)
 }
 
-// detailsOf says why, and about how many nodes.
+// detailsOf returns an event's cause and actor and, for a finished run, its node counts.
 func detailsOf(run *record.Run, e *record.Event) string {
 	var parts []string
 	if message, _ := e.Data["message"].(string); message != "" && (e.Type != record.EventRunWaiting || waitsForPerson(e)) {
@@ -111,7 +111,7 @@ func detailsOf(run *record.Run, e *record.Event) string {
 	return record.CleanText(strings.Join(parts, "\n"), maxDetails)
 }
 
-// countsOf are the nodes of a run by state.
+// countsOf formats a run's node counts, such as "2 DONE, 1 FAILED".
 func countsOf(run *record.Run) string {
 	var counts []string
 	for _, state := range slices.Sorted(maps.Keys(run.Counts)) {
@@ -122,8 +122,8 @@ func countsOf(run *record.Run) string {
 	return strings.Join(counts, ", ")
 }
 
-// pageOf is the address of the run in the web page.
+// pageOf returns the URL of the run's web page.
 func pageOf(server string, run *record.Run) string { return server + "/runs/" + url.PathEscape(run.ID) }
 
-// command is what shows the run.
+// command returns the replictl command that shows the run.
 func command(run *record.Run) string { return "replictl run get " + run.ID }

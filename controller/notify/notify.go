@@ -1,8 +1,8 @@
-// Package notify tells others what happens to runs: a hook is where events are sent, such as a chat or a pager.
+// Package notify sends run events to hooks, such as a chat or a pager.
 //
-// A commit stores, with its events, which hooks have to be told of them (record.Delivery). The leader sends them, those of one run to one
-// hook in their order, and moves the delivery on after each. So a new leader continues where the last one was: a hook gets every event at
-// least once, and may get the last one again, under the same id. Nothing is asked of the store while nothing happens.
+// Each commit stores, along with its events, a record.Delivery for every hook that should receive them. The leader sends a run's
+// events to each hook in order, and advances the delivery after each event. A new leader continues from there. So a hook gets every
+// event at least once, and may get the last event twice with the same id. An idle notifier does not query the store.
 package notify
 
 import (
@@ -19,32 +19,33 @@ import (
 )
 
 const (
-	// giveUpAfter is how long an event is tried; a new leader tries for leaderTries at least, however long nobody led.
+	// giveUpAfter is how long an event is retried. A new leader retries for at least leaderTries, however long there was no leader.
 	giveUpAfter = 24 * time.Hour
 	leaderTries = time.Hour
-	// firstBackoff and maxBackoff are about the shortest and the longest time between two tries. A receiver may ask for up to maxHold.
+	// firstBackoff and maxBackoff are roughly the shortest and the longest delay between attempts. maxHold limits a receiver's
+	// Retry-After.
 	firstBackoff = time.Second
 	maxBackoff   = 10 * time.Minute
 	maxHold      = time.Hour
 )
 
-// Config is what hooks work with.
+// Config configures the hooks of a replica.
 type Config struct {
 	Hooks []Hook
-	// URL is of this replica, whose page shows the runs.
+	// URL is this replica's base URL, for links to runs.
 	URL string
-	// Result is told of every try to send something to a hook; it may be nil.
+	// Result, if set, is called after every delivery attempt.
 	Result func(hook string, delivered bool)
 	Log    hclog.Logger
 }
 
-// Hooks are the hooks of a replica. Nil is a replica without any.
+// Hooks holds the hooks of a replica. A nil *Hooks has no hooks.
 type Hooks struct {
 	config Config
 	hooks  []*hook
 }
 
-// New reads the files of the hooks. The error lists all that cannot be used.
+// New reads the files of the hooks. The error lists every hook that is unusable.
 func New(config Config) (*Hooks, error) {
 	h := &Hooks{config: config}
 	if h.config.Result == nil {
@@ -62,7 +63,7 @@ func New(config Config) (*Hooks, error) {
 	return h, errors.Join(problems...)
 }
 
-// Notifier tells the hooks during one term of leading.
+// Notifier delivers events to the hooks during one leader's term.
 type Notifier struct {
 	*Hooks
 	store  store.Store
@@ -70,16 +71,16 @@ type Notifier struct {
 	clock  record.Clock
 	log    hclog.Logger
 	queues []*queue
-	// waits are the runs that wait for a person, as their last commits or claims left them.
+	// waits holds the runs that were waiting for an operator at their last commit or claim.
 	waits runSet
-	// kept are the finished runs that do not expire yet, because a hook still has to be told of them. The next leader finds them among the
-	// open runs.
+	// kept holds the finished runs whose expiry is delayed because a hook still needs their events. They stay open in the store, so
+	// the next leader finds them.
 	kept runSet
-	// schedules has a place for each message about a schedule that is being sent.
+	// schedules is a semaphore for sending messages about schedules.
 	schedules chan struct{}
 }
 
-// Lead makes the notifier of a term.
+// Lead returns the Notifier for a term.
 func (h *Hooks) Lead(s store.Store, term record.Term, clock record.Clock, log hclog.Logger) *Notifier {
 	n := &Notifier{Hooks: h, store: s, term: term, clock: clock, log: log.Named("notify"), schedules: make(chan struct{}, atOnce)}
 	if h != nil {
@@ -90,8 +91,8 @@ func (h *Hooks) Lead(s store.Store, term record.Term, clock record.Clock, log hc
 	return n
 }
 
-// Run sends what hooks have to be told until ctx ends (nil), or a later term has begun (store.ErrStaleTerm). When it returns, nothing is
-// being sent.
+// Run delivers pending events. It returns nil when ctx ends, and store.ErrStaleTerm if a later term has begun. No request is in
+// flight after it returns.
 func (n *Notifier) Run(ctx context.Context) error {
 	if len(n.queues) == 0 {
 		return nil
@@ -110,10 +111,11 @@ func (n *Notifier) Run(ctx context.Context) error {
 	return err
 }
 
-// noSuchHook is why nobody sends something.
+// noSuchHook is the reason recorded on a delivery whose hook is not configured on the leader.
 const noSuchHook = "the leader has no hook of this name: give all replicas the same notify, or ignore this if the hook was removed"
 
-// reportUnknown logs which hooks still have to be told something and are not configured here, and says so if that is listed.
+// reportUnknown logs the hooks that have deliveries but are not configured on this replica. It also records the reason on those
+// deliveries, where operators can list it.
 func (n *Notifier) reportUnknown(ctx context.Context) error {
 	unknown := map[string]int{}
 	page := store.Page{Limit: pageSize}
@@ -145,7 +147,7 @@ func (n *Notifier) reportUnknown(ctx context.Context) error {
 	return nil
 }
 
-// explain saves why nobody sends what waits.
+// explain records why a pending delivery is not being sent.
 func (n *Notifier) explain(ctx context.Context, d record.Delivery, reason string) error {
 	if !d.Pending() || d.Reason == reason {
 		return nil
@@ -156,14 +158,14 @@ func (n *Notifier) explain(ctx context.Context, d record.Delivery, reason string
 		_, err := n.store.SaveDelivery(ctx, n.term.Term, d, nil)
 		return err
 	})
-	if errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrNotFound) { // it has changed, or expired
+	if errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrNotFound) { // the delivery has changed or expired
 		return nil
 	}
 	return err
 }
 
-// Retry has what is undelivered of a run sent to a hook again, and what waits for its next try, now. store.ErrNotFound if that is
-// nothing, or the leader does not have the hook.
+// Retry immediately resends a run's undelivered and pending events to a hook. It returns store.ErrNotFound if there are no such
+// events, or the leader does not have the hook.
 func (n *Notifier) Retry(ctx context.Context, runID, hook string, request *record.RequestRecord) error {
 	q := n.queue(hook)
 	if q == nil {
@@ -181,13 +183,14 @@ func (n *Notifier) Retry(ctx context.Context, runID, hook string, request *recor
 			q.hook.setGone("")
 			q.wake(runID)
 		}
-		if !errors.Is(err, store.ErrConflict) { // else a try has ended meanwhile
+		if !errors.Is(err, store.ErrConflict) { // a conflict means that an attempt has just ended, so read again
 			return err
 		}
 	}
 }
 
-// about is the record of a request for a delivery. Its key does not live as long as the run, whose records may have been stamped already.
+// about adds a delivery as the audit target of a request. The idempotency key is not tied to the run, because the run's records may
+// already have been stamped for expiry.
 func about(request *record.RequestRecord, d *record.Delivery) *record.RequestRecord {
 	if request == nil {
 		return nil
@@ -206,7 +209,7 @@ func (n *Notifier) queue(hook string) *queue {
 	return nil
 }
 
-// retry repeats do while the store does not answer, until ctx ends. The error is nil then: nothing is wrong.
+// retry repeats do while the store is unavailable. If ctx ends, it returns nil, because shutting down is not an error.
 func (n *Notifier) retry(ctx context.Context, do func() error) error {
 	for backoff := store.Backoff(); ; {
 		err := do()
@@ -222,13 +225,13 @@ func (n *Notifier) retry(ctx context.Context, do func() error) error {
 	}
 }
 
-// Stats is what a hook still has to be told.
+// Stats describes a hook's backlog.
 type Stats struct {
-	Lag         time.Duration // how long the event has waited that has waited longest
-	Undelivered int           // runs of which events were given up
+	Lag         time.Duration // the longest current wait of any event
+	Undelivered int           // the number of runs with events that were given up
 }
 
-// Stats counts by hook, from memory.
+// Stats returns the backlog of each hook. It does not query the store.
 func (n *Notifier) Stats() map[string]Stats {
 	stats := map[string]Stats{}
 	for _, q := range n.queues {

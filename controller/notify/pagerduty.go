@@ -27,20 +27,20 @@ type pagerDutyPayload struct {
 	Details   map[string]any `json:"custom_details"`
 }
 
-// pagerDutyEvent opens an incident for a run that failed, cannot exit maintenance or waits for a person, and resolves it when that has ended.
-// A run has one incident at most.
+// pagerDutyEvent triggers an incident if a run has failed, cannot exit maintenance or waits for an operator. Any other event
+// resolves the incident. A run has at most one incident.
 func pagerDutyEvent(routingKey string, run *record.Run, e *record.Event, page string) pagerDutyBody {
 	body := pagerDutyBody{RoutingKey: routingKey, Action: "resolve", DedupKey: "replicante/" + run.ID}
 	severity := ""
 	switch {
 	case e.Type == record.EventMaintenanceStuck, e.Type == record.EventMaintenanceLeftOn,
-		run.Maintenance != nil && run.Maintenance.State == record.MaintenanceLeftOn: // no later event resolves that
+		run.Maintenance != nil && run.Maintenance.State == record.MaintenanceLeftOn: // later events must not resolve this incident
 		severity = "critical"
 	case e.Type == record.EventRunFinished && e.Data["state"] == string(record.RunFailed):
 		severity = "error"
 	case e.Type == record.EventRunWaiting && waitsForPerson(e):
 		severity = "warning"
-	case e.Type == record.EventChildWaiting: // the incident is the child's, whose events resolve it
+	case e.Type == record.EventChildWaiting: // use the child's incident, so that the child's events resolve it
 		child, _ := e.Data["run"].(string)
 		severity, body.DedupKey = "warning", "replicante/"+child
 	default:

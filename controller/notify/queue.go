@@ -12,72 +12,72 @@ import (
 )
 
 const (
-	// atOnce is of how many runs a hook is told at the same time.
+	// atOnce is how many runs are delivered to one hook concurrently.
 	atOnce = 4
-	// maxRuns bounds the runs that a queue holds; those beyond are read from the store once there is room.
+	// maxRuns limits the runs in a queue. Further runs are read from the store once there is room.
 	maxRuns  = 10000
 	pageSize = 1000
-	// keptCheck is how often it is looked whether what is undelivered has expired with its run.
+	// keptCheck is how often the queue checks whether undelivered events have expired with their run.
 	keptCheck = time.Hour
-	// maxEarly is how often in a row a run is due again because the receiver has answered for another one: it may be this run's event that gets
-	// no answer.
+	// maxEarly limits how many times in a row a run skips its backoff because the receiver responded for another run. The receiver
+	// may be failing on this particular run's event.
 	maxEarly = 3
-	// doubtFor is how long it is looked whether a commit in doubt was stored after all.
+	// doubtFor is how long the queue keeps checking whether a commit with an unknown result was stored.
 	doubtFor = time.Hour
 )
 
-// queue is of which runs one hook still has to be told. It holds no events: these are in the store.
+// queue tracks the runs that have events for one hook. The events themselves stay in the store.
 type queue struct {
 	n     *Notifier
 	hook  *hook
-	limit int // of runs
+	limit int // the maximum number of runs
 
-	mu      sync.Mutex // taken last
+	mu      sync.Mutex // no other lock is taken while mu is held
 	runs    map[string]*entry
-	more    bool          // the store has runs that the queue has not
-	reading bool          // one of the workers reads them
-	silent  bool          // a run has noAnswer
-	hold    time.Time     // nothing is sent before: the receiver wants it so
+	more    bool          // the store has runs that are not in the queue
+	reading bool          // a worker is loading those runs
+	silent  bool          // some entry has noAnswer set
+	hold    time.Time     // the receiver has asked for no requests before this time
 	changed chan struct{} // closed, and replaced, when there may be something to do
 
-	finding sync.Mutex           // taken first, and held while Alertmanager is asked for its silences
-	earlier map[string][]silence // of earlier leaders, by run, until the run is looked at; nil: not read yet
+	finding sync.Mutex           // held while silences are listed; lock it before mu
+	earlier map[string][]silence // earlier leaders' silences by run, until the run's entry takes them; nil until listed
 }
 
-// entry is a run of which a hook has to be told.
+// entry is the delivery state of one run in a queue.
 type entry struct {
 	run         string
 	due         time.Time
-	busy        bool // a worker has it
-	again       bool // there is something new, since the worker took it
+	busy        bool // a worker is processing the entry
+	again       bool // new events arrived while the entry was busy
 	backoff     *retry.Backoff
-	begun       time.Time // in this term
-	since       time.Time // when the next event began to wait; zero: none does, or it is not known yet
-	noAnswer    bool      // the last try got none: it is due as soon as another one does
-	early       int       // how often in a row it was due for that, and not by its backoff
+	begun       time.Time // when this leader created the entry
+	since       time.Time // when the next event began to wait; zero if none waits or it is unknown
+	noAnswer    bool      // the last attempt got no response; retry as soon as another run gets one
+	early       int       // the number of consecutive retries that skipped the backoff this way
 	undelivered bool
-	doubtUntil  time.Time // until when it is looked whether there is anything at all
+	doubtUntil  time.Time // keep polling until this time, because a commit's result is unknown
 
-	// Of Alertmanager:
-	silences  []silence // of the run, as far as they are known
-	searched  bool      // these are all that there are
-	endsSince time.Time // when ending them failed first; zero: it has not
+	// Only Alertmanager hooks use the following fields.
+	silences  []silence // the run's known silences
+	searched  bool      // whether that list is complete
+	endsSince time.Time // when ending the silences first failed, or zero
 }
 
-// idle reports whether the entry is there only to be counted.
+// idle reports whether the entry has nothing to send, and is kept only for the Undelivered metric.
 func (e *entry) idle() bool { return !e.busy && e.undelivered && e.since.IsZero() }
 
 func newQueue(n *Notifier, hook *hook) *queue {
 	return &queue{n: n, hook: hook, limit: maxRuns, runs: map[string]*entry{}, more: true, changed: make(chan struct{})}
 }
 
-// signal wakes the workers. The lock is held.
+// signal wakes the workers. The caller holds mu.
 func (q *queue) signal() {
 	close(q.changed)
 	q.changed = make(chan struct{})
 }
 
-// entryOf is the entry of a run; nil if the queue is full. The lock is held.
+// entryOf returns a run's entry, and creates it if necessary. It returns nil if the queue is full. The caller holds mu.
 func (q *queue) entryOf(run string) *entry {
 	if e := q.runs[run]; e != nil {
 		return e
@@ -92,7 +92,7 @@ func (q *queue) entryOf(run string) *entry {
 	return e
 }
 
-// dropIdle makes room by what is only counted. The lock is held.
+// dropIdle removes one idle entry to make room, and reports whether it found one. The caller holds mu.
 func (q *queue) dropIdle() bool {
 	for run, e := range q.runs {
 		if e.idle() {
@@ -103,7 +103,7 @@ func (q *queue) dropIdle() bool {
 	return false
 }
 
-// wake has the hook told of a run now.
+// wake schedules a run for immediate delivery.
 func (q *queue) wake(run string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -113,7 +113,7 @@ func (q *queue) wake(run string) {
 	}
 }
 
-// wakeLater has it looked whether a commit in doubt was stored.
+// wakeLater starts polling for a run's delivery after a commit whose result is unknown.
 func (q *queue) wakeLater(run string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -127,14 +127,14 @@ func (q *queue) wakeLater(run string) {
 	}
 }
 
-// work tells the hook of one run after the other, until ctx ends.
+// work delivers the events of one run after another, until ctx ends.
 func (q *queue) work(ctx context.Context) error {
 	for {
 		e, err := q.take(ctx)
 		if e == nil || err != nil {
 			return err
 		}
-		next, err := q.tell(ctx, e)
+		next, err := q.deliver(ctx, e)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -142,7 +142,7 @@ func (q *queue) work(ctx context.Context) error {
 			return err
 		case err != nil:
 			next = time.Now().Add(e.backoff.Next())
-			if errors.Is(err, store.ErrUnavailable) { // which is reported elsewhere
+			if errors.Is(err, store.ErrUnavailable) { // store outages are logged elsewhere
 				break
 			}
 			q.hook.log.Warn("cannot read or save what the hook has to be told; will try again", "run", e.run, "error", err)
@@ -151,7 +151,7 @@ func (q *queue) work(ctx context.Context) error {
 	}
 }
 
-// take waits for a run whose turn has come; nil if ctx ends first.
+// take waits until an entry is due, and marks it busy. It returns nil if ctx ends first.
 func (q *queue) take(ctx context.Context) (*entry, error) {
 	for {
 		q.mu.Lock()
@@ -194,7 +194,7 @@ func (q *queue) take(ctx context.Context) (*entry, error) {
 	}
 }
 
-// next is the entry that is due first, of those that no worker has, and how many are not idle. The lock is held.
+// next returns the earliest entry that is not busy, and the number of entries that are not idle. The caller holds mu.
 func (q *queue) next() (first *entry, waiting int) {
 	for _, e := range q.runs {
 		if !e.busy && (first == nil || e.due.Before(first.due)) {
@@ -207,7 +207,7 @@ func (q *queue) next() (first *entry, waiting int) {
 	return first, waiting
 }
 
-// put gives an entry back, which is due next; the zero time stands for never.
+// put releases a busy entry, and schedules it for the time next. A zero time means that it has no more work.
 func (q *queue) put(e *entry, next time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -262,15 +262,15 @@ func (q *queue) read(ctx context.Context) error {
 	}
 }
 
-// describe notes what metrics say of a run. The lock is held.
+// describe updates the entry's fields for metrics. The caller holds mu.
 func (q *queue) describe(e *entry, d *record.Delivery) {
 	e.undelivered, e.since = d.Undelivered != nil, time.Time{}
-	if d.Pending() && (q.hook.Format != FormatAlertmanager || d.Attempts > 0) { // a silence that holds waits for nothing
+	if d.Pending() && (q.hook.Format != FormatAlertmanager || d.Attempts > 0) { // an active silence does not count as lag
 		e.since = d.SinceTS
 	}
 }
 
-// answered notes whether the receiver answers. If it does again, what got no answer before is due now.
+// answered records whether the receiver responded. When the receiver is back, runs that got no response become due immediately.
 func (q *queue) answered(e *entry, answered bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -292,7 +292,7 @@ func (q *queue) answered(e *entry, answered bool) {
 	q.signal()
 }
 
-// holdFor has nothing sent for a time, as the receiver wants it.
+// holdFor pauses all sending, to honour the receiver's Retry-After.
 func (q *queue) holdFor(d time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -14,24 +14,25 @@ import (
 )
 
 const (
-	// maxFile bounds the files of a hook.
+	// maxFile limits the size of each of a hook's files.
 	maxFile = 16 << 10
-	// minPart is from which length on a part of a URL may be a secret, and not a word that explains a refusal.
+	// minPart is the length from which a part of a URL is redacted as a possible secret. Shorter parts are likely to be ordinary
+	// words that an error message needs.
 	minPart = 8
 )
 
-// receiver is what the files of a hook say: where it is, and with what it is convinced.
+// receiver holds the URL and the credentials from a hook's files.
 type receiver struct {
 	url *url.URL
-	// keys sign for cloudevents: two while one replaces the other.
+	// keys are the signing keys for CloudEvents. There are two during a key rotation.
 	keys [][]byte
-	// routingKey is that of an integration of PagerDuty.
+	// routingKey is the PagerDuty integration key.
 	routingKey string
-	// private are the texts that nobody else may see.
+	// private lists the strings to redact from errors.
 	private []string
 }
 
-// receiver reads the files. If they cannot be used, what they had before is, with a warning.
+// receiver reads the hook's files. If they are unusable, it logs a warning and returns their last valid contents.
 func (h *hook) receiver() (*receiver, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -60,7 +61,7 @@ func (h *hook) read() (*receiver, error) {
 		return nil, fmt.Errorf("url_file: %s has %d lines, and not one with the URL", h.URLFile, len(lines))
 	}
 	r.url, err = url.Parse(lines[0])
-	if err != nil || r.url.Scheme != "https" && r.url.Scheme != "http" || r.url.Hostname() == "" { // the error would quote it
+	if err != nil || r.url.Scheme != "https" && r.url.Scheme != "http" || r.url.Hostname() == "" { // do not wrap err, which quotes the URL
 		return nil, fmt.Errorf("url_file: what %s has is not a URL that begins with https:// or http://", h.URLFile)
 	}
 	r.keepPrivate(lines[0], r.url.String(), r.url.RequestURI(), r.url.Host, r.url.Hostname())
@@ -82,7 +83,7 @@ func (h *hook) read() (*receiver, error) {
 	return r, nil
 }
 
-// take takes the secrets of a hook. The error does not quote them.
+// take parses the lines of the secret file. Its errors never quote a secret.
 func (r *receiver) take(format Format, lines []string) error {
 	if format == FormatPagerDuty {
 		if len(lines) != 1 {
@@ -105,7 +106,7 @@ func (r *receiver) take(format Format, lines []string) error {
 	return nil
 }
 
-// keepPrivate notes texts that no error may quote. Short ones are no secrets, and would blacken others.
+// keepPrivate adds strings to redact. It skips very short strings, which are not secrets and would garble other text.
 func (r *receiver) keepPrivate(texts ...string) {
 	for _, text := range texts {
 		if len(text) > 3 {
@@ -114,7 +115,7 @@ func (r *receiver) keepPrivate(texts ...string) {
 	}
 }
 
-// keepPartsPrivate notes the parts of the URL that may be the secret: a receiver that refuses a token often quotes it alone.
+// keepPartsPrivate also redacts the individual parts of the URL, because a receiver that rejects a token often quotes just the token.
 func (r *receiver) keepPartsPrivate() {
 	password, _ := r.url.User.Password()
 	r.keepPrivate(r.url.User.Username(), password)
@@ -129,16 +130,16 @@ func (r *receiver) keepPartsPrivate() {
 	}
 }
 
-// redact removes from a text what nobody else may see.
+// redact replaces the private strings in text.
 func (r *receiver) redact(text string) string {
-	longest := slices.SortedFunc(slices.Values(r.private), func(a, b string) int { return len(b) - len(a) }) // some are part of others
+	longest := slices.SortedFunc(slices.Values(r.private), func(a, b string) int { return len(b) - len(a) }) // longest first, as one may contain another
 	for _, private := range longest {
 		text = strings.ReplaceAll(text, private, "…")
 	}
 	return text
 }
 
-// readLines reads the lines of a file that are not empty.
+// readLines reads the non-empty lines of a file.
 func readLines(name string) ([]string, error) {
 	file, err := os.Open(name)
 	if err != nil {

@@ -12,12 +12,12 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// againAfter is how long a schedule has to go on for the same reason without a run before hooks are told again: one of every minute would
-// drown the others.
+// againAfter is the minimum interval between notifications that a schedule started no run for the same reason. Otherwise a schedule
+// that is due every minute would flood the hook.
 const againAfter = time.Hour
 
-// OfSchedule are the hooks that have to be told of a result of a schedule, which still has the results before it. These are those that started no run.
-// Of a run that was started after that, only PagerDuty is told, if it ends the incident.
+// OfSchedule returns the hooks to notify of a schedule's new result. schedule.Results must not contain that result yet. Hooks are
+// notified if no run was started. The next successful start goes only to PagerDuty, to resolve the incident.
 func (n *Notifier) OfSchedule(schedule *record.Schedule, result *record.ScheduleResult) []string {
 	started := result.State == record.FiringStarted
 	if started && (len(schedule.Results) == 0 || schedule.Results[0].State == record.FiringStarted) {
@@ -39,8 +39,8 @@ func (n *Notifier) OfSchedule(schedule *record.Schedule, result *record.Schedule
 	return hooks
 }
 
-// TellSchedule tells a hook of a result of a schedule, once. It is true if nothing more has to be sent: the hook has taken it, will never do so,
-// or has not for a day.
+// TellSchedule makes one attempt to send a schedule's result to a hook. It returns true if no retry is needed: the hook has accepted
+// the message, has rejected it permanently, or has been failing for a day.
 func (n *Notifier) TellSchedule(ctx context.Context, name string, schedule *record.Schedule, result *record.ScheduleResult) bool {
 	q, old := n.queue(name), n.clock.Now().Sub(result.TS) >= giveUpAfter
 	if q == nil {
@@ -72,7 +72,7 @@ func (n *Notifier) TellSchedule(ctx context.Context, name string, schedule *reco
 	return refused || old
 }
 
-// scheduleEvent is what hooks are told of a result.
+// scheduleEvent converts a schedule's result to an event.
 func scheduleEvent(schedule *record.Schedule, result *record.ScheduleResult) record.Event {
 	data := record.Document{"schedule": schedule.Name, "due_ts": result.DueTS.Format(time.RFC3339), "state": string(result.State)}
 	if result.Reason != nil {
@@ -81,7 +81,7 @@ func scheduleEvent(schedule *record.Schedule, result *record.ScheduleResult) rec
 	return record.Event{RunID: result.RunID, TS: result.TS, Type: record.EventScheduleNotStarted, Data: data}
 }
 
-// cloudScheduleBody is cloudEventBody for a schedule.
+// cloudScheduleBody is a CloudEvent about a schedule.
 type cloudScheduleBody struct {
 	cloudEventBody
 	Data cloudScheduleData `json:"data"`
@@ -98,7 +98,7 @@ type cloudScheduleAbout struct {
 	Playbook string `json:"playbook"`
 }
 
-// scheduleMessage is message for a schedule.
+// scheduleMessage builds the request for a schedule's event in the hook's format.
 func (h *hook) scheduleMessage(to *receiver, schedule *record.Schedule, e record.Event, installation, server string) (message, error) {
 	spec := &schedule.Spec
 	due, _ := e.Data["due_ts"].(string)

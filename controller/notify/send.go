@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	// maxAnswer bounds what is read of an answer, and maxQuote what is told of one that refuses.
+	// maxAnswer limits how much of a response is read. maxQuote limits how much of an error response is quoted.
 	maxAnswer = 64 << 10
 	maxQuote  = 200
 	maxReason = 500
-	// restTimeout is how long the rest of an answer may take that nobody needs.
+	// restTimeout limits the time for draining a response body that is not needed.
 	restTimeout = time.Second
 )
 
@@ -35,18 +35,19 @@ type message struct {
 	body   []byte
 }
 
-// sendError is why a receiver has not taken a message. After any error but a refusal it may have: it is sent again under the same id.
+// sendError describes a failed delivery attempt. Unless the receiver refused the message, it may have received it anyway, so retries
+// use the same id.
 type sendError struct {
 	text     string
-	answered bool          // it is there, whatever it says
-	status   int           // of its answer; 0: there is none
-	wait     time.Duration // that it asks for
+	answered bool          // the receiver is reachable
+	status   int           // the HTTP status, or 0 without a response
+	wait     time.Duration // the delay from Retry-After
 }
 
 func (e *sendError) Error() string { return e.text }
 
-// try sends what build makes for the receiver, as its files say who that is now. The status says that the message is taken: what follows is
-// read for a moment, so that the connection can be used again.
+// try rereads the hook's files, and sends the message that build returns. Only the response's status matters. The body is drained
+// briefly, so that the connection can be reused.
 func (h *hook) try(ctx context.Context, build func(to *receiver) (message, error)) *sendError {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -60,7 +61,7 @@ func (h *hook) try(ctx context.Context, build func(to *receiver) (message, error
 	return nil
 }
 
-// exchange is try if the answer matters.
+// exchange sends the message that build returns, and returns the response body.
 func (h *hook) exchange(ctx context.Context, build func(to *receiver) (message, error)) ([]byte, *sendError) {
 	response, to, failed := h.call(ctx, build)
 	if failed != nil {
@@ -74,7 +75,7 @@ func (h *hook) exchange(ctx context.Context, build func(to *receiver) (message, 
 	return answer, nil
 }
 
-// call returns the answer of a receiver that has taken the message.
+// call sends a message, and returns the response if its status is 2xx.
 func (h *hook) call(ctx context.Context, build func(to *receiver) (message, error)) (*http.Response, *receiver, *sendError) {
 	to, err := h.receiver()
 	if err != nil {
@@ -110,7 +111,7 @@ func (h *hook) call(ctx context.Context, build func(to *receiver) (message, erro
 	return nil, to, refusalOf(response, to)
 }
 
-// goneText is what a receiver means by 410 (see Standard Webhooks), and what ends that.
+// goneText explains a 410 response (see Standard Webhooks), and how to resume sending.
 const goneText = "the receiver has answered 410 Gone, which means that it wants no more messages; " +
 	"put another URL into url_file, or run: replictl notify retry"
 
@@ -120,14 +121,14 @@ func (h *hook) isGone(to *receiver) bool {
 	return h.gone == to.url.String()
 }
 
-// setGone notes the URL to which nothing more is sent; "": none.
+// setGone blocks further messages to a URL. An empty URL lifts the block.
 func (h *hook) setGone(url string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.gone = url
 }
 
-// refusalOf is what a receiver that has not taken the message says.
+// refusalOf converts a non-2xx response to a sendError.
 func refusalOf(response *http.Response, to *receiver) *sendError {
 	answer, _ := transport.ReadAll(response.Body, maxAnswer) // the status is enough
 	refusal := &sendError{text: fmt.Sprintf("it answers %d %s", response.StatusCode, http.StatusText(response.StatusCode)), answered: true,
@@ -147,7 +148,7 @@ func refusalOf(response *http.Response, to *receiver) *sendError {
 	return refusal
 }
 
-// cause is why there is no answer, without the URL.
+// cause describes why a request got no response. It omits the URL.
 func cause(err error) string {
 	var call *url.Error
 	if errors.As(err, &call) {
@@ -166,7 +167,7 @@ func cause(err error) string {
 	return err.Error()
 }
 
-// retryAfter is how long a header of this name asks to wait: seconds, or a time.
+// retryAfter parses a Retry-After header, which has either a number of seconds or a date.
 func retryAfter(text string, now time.Time) time.Duration {
 	if seconds, err := strconv.Atoi(text); err == nil && seconds > 0 {
 		return time.Duration(min(seconds, int(maxHold/time.Second))) * time.Second

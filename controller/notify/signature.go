@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// minKey and maxKey are how many bytes a secret has: see Standard Webhooks.
+// minKey and maxKey limit the size of a signing key in bytes, as Standard Webhooks specifies.
 const (
 	minKey = 24
 	maxKey = 64
 )
 
-// sign adds the headers by which a receiver knows that a message is ours: one signature for each key. The source is
+// sign adds the headers that let a receiver authenticate a message, with one signature per key. See
 // https://github.com/standard-webhooks/standard-webhooks/blob/main/spec/standard-webhooks.md.
 func sign(header http.Header, keys [][]byte, id string, now time.Time, body []byte) {
 	timestamp := strconv.FormatInt(now.Unix(), 10)

@@ -11,10 +11,11 @@ import (
 )
 
 const (
-	// silencer is who makes silences, and silencedRun how their comments begin: by both, a new leader finds those of the earlier ones.
+	// silencer is the author of our silences, and silencedRun is the prefix of their comments. A new leader uses both to find the
+	// silences of earlier leaders.
 	silencer    = "Replicante Playbooks"
 	silencedRun = "run "
-	// maxSilences bounds what is read of the list of silences, which has ended ones too.
+	// maxSilences limits how many bytes of the silence list are read. The list includes expired silences.
 	maxSilences = 64 << 20
 )
 
@@ -35,7 +36,7 @@ type silenceMatcher struct {
 	IsEqual bool   `json:"isEqual"`
 }
 
-// silences the same alerts as another silence.
+// silencesAs reports whether two silences have the same matchers.
 func (s *silence) silencesAs(other *silence) bool {
 	sorted := func(matchers []silenceMatcher) []silenceMatcher {
 		return slices.SortedFunc(slices.Values(matchers), func(a, b silenceMatcher) int { return strings.Compare(a.Name, b.Name) })
@@ -43,7 +44,7 @@ func (s *silence) silencesAs(other *silence) bool {
 	return slices.Equal(sorted(s.Matchers), sorted(other.Matchers))
 }
 
-// run is the run that the silence was made for; "" if it is not one of ours.
+// run returns the id of the silence's run, or "" if this program did not create the silence.
 func (s *silence) run() string {
 	about, ours := strings.CutPrefix(s.Comment, silencedRun)
 	if !ours || s.CreatedBy != silencer {
@@ -53,7 +54,7 @@ func (s *silence) run() string {
 	return run
 }
 
-// putSilence makes a silence, or changes the one whose id it has, and returns its id, which may be another one then.
+// putSilence creates a silence, or updates it if s.ID is set. It returns the id, which an update may change.
 func (h *hook) putSilence(ctx context.Context, s *silence) (string, *sendError) {
 	answer, failed := h.exchange(ctx, func(to *receiver) (message, error) {
 		m, err := post(to, "application/json", s)
@@ -72,8 +73,8 @@ func (h *hook) putSilence(ctx context.Context, s *silence) (string, *sendError) 
 	return made.ID, nil
 }
 
-// listSilences returns the silences that were made here and have not ended, by run. An Alertmanager that can be told of silences but does not list
-// them, such as one behind a proxy, has none: what was made before ends by itself.
+// listSilences returns our unexpired silences, by run. If listing is refused, for example by a proxy, the result is empty. Earlier
+// silences are then left to expire.
 func (h *hook) listSilences(ctx context.Context) (map[string][]silence, *sendError) {
 	found := map[string][]silence{}
 	response, _, failed := h.call(ctx, func(to *receiver) (message, error) {
@@ -88,7 +89,7 @@ func (h *hook) listSilences(ctx context.Context) (map[string][]silence, *sendErr
 	}
 	defer func() { _ = response.Body.Close() }()
 	all := json.NewDecoder(io.LimitReader(response.Body, maxSilences))
-	_, err := all.Token() // the list begins
+	_, err := all.Token() // skip the opening bracket
 	for err == nil && all.More() {
 		var s silence
 		if err = all.Decode(&s); err == nil && s.run() != "" && s.EndsAt.After(h.theirNow()) {
@@ -101,12 +102,12 @@ func (h *hook) listSilences(ctx context.Context) (map[string][]silence, *sendErr
 	return found, nil
 }
 
-// noteClock notes how far the clock of the receiver is ahead of this one, to the second, if it says so.
+// noteClock records the offset of the receiver's clock from the Date header, in whole seconds.
 func (h *hook) noteClock(header http.Header) {
 	if at, err := http.ParseTime(header.Get("Date")); err == nil {
 		h.ahead.Store(int64(at.Sub(time.Now().Truncate(time.Second))))
 	}
 }
 
-// theirNow is what the clock of the receiver shows.
+// theirNow returns the current time on the receiver's clock.
 func (h *hook) theirNow() time.Time { return time.Now().Add(time.Duration(h.ahead.Load())).UTC() }

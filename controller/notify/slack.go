@@ -9,7 +9,7 @@ import (
 
 // slackBody is a message for an incoming webhook of Slack: https://docs.slack.dev/messaging/sending-messages-using-incoming-webhooks.
 type slackBody struct {
-	Text   string       `json:"text"` // of the notification
+	Text   string       `json:"text"` // shown in notifications
 	Blocks []slackBlock `json:"blocks"`
 }
 
@@ -22,14 +22,14 @@ type slackBlock struct {
 type slackText struct {
 	Type string `json:"type"`
 	Text string `json:"text"`
-	// Verbatim keeps what looks like a mention or an address from being one: texts quote what commands on nodes print.
+	// Verbatim stops Slack from turning text into mentions or links. Messages may quote the output of commands on nodes.
 	Verbatim bool `json:"verbatim"`
 }
 
-// slackEscapes keep texts from being links, mentions or marks.
+// slackEscapes replaces the characters that Slack treats as links, mentions or formatting.
 var slackEscapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "*", "∗", "`", "ˋ")
 
-// slackEscape escapes a text, and cuts it so that the result has at most so many characters, as Slack counts them, and a mark of the cut.
+// slackEscape escapes text and limits it to most characters, counted in UTF-16 as Slack does. It appends "…" if it truncates.
 func slackEscape(text string, most int) string {
 	var escaped strings.Builder
 	length := 0
@@ -48,7 +48,7 @@ func slackMessage(run *record.Run, e *record.Event, page string) slackBody {
 	return slackAbout(titleOf(run, e), detailsOf(run, e), "<"+page+"|Show the run> or `"+command(run)+"`")
 }
 
-// slackAbout is a message with a title, details and what shows more, which is marked already.
+// slackAbout builds a message from a title, details and a footer. The footer, more, is Slack markup and is not escaped.
 func slackAbout(title, details, more string) slackBody {
 	marked := func(text string) slackText { return slackText{Type: "mrkdwn", Text: text, Verbatim: true} }
 	title = slackEscape(title, maxTitle)

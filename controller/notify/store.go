@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Store is the store for whoever writes runs in the term: each commit stores what hooks have to be told of it.
+// Store returns a wrapper of the store that adds the hooks' deliveries to each commit. Use it for all writes to runs in this term.
 func (n *Notifier) Store() store.Store {
 	if len(n.queues) == 0 {
 		return n.store
@@ -37,39 +37,40 @@ func (s notingStore) Claim(ctx context.Context, term int64, runID string) (recor
 }
 
 func (n *Notifier) commit(commit record.Commit, write func(record.Commit) error) error {
-	var told []*queue
+	var notified []*queue
 	for _, q := range n.queues {
 		if delivery, any := q.hook.deliveryOf(&commit, n.waits.has(commit.Run.ID)); any {
 			commit.Deliveries = append(commit.Deliveries, delivery)
-			told = append(told, q)
+			notified = append(notified, q)
 		}
 	}
 	if commit.Run.FinishTS == nil {
-		n.kept.set(commit.Run.ID, false) // it goes on, and is stamped when it has finished again
+		n.kept.set(commit.Run.ID, false) // the run is open again, and will be stamped when it next finishes
 	}
 	err := write(commit)
 	if err == nil {
 		n.waits.set(commit.Run.ID, standsStill(&commit.Run))
 	}
-	for _, q := range told {
+	for _, q := range notified {
 		if err == nil {
 			q.wake(commit.Run.ID)
 		} else {
-			q.wakeLater(commit.Run.ID) // it may be stored all the same
+			q.wakeLater(commit.Run.ID) // the commit may have been stored despite the error
 		}
 	}
 	return err
 }
 
-// deliveryOf is what the hook has to be told of a commit, if that is anything. waits is whether the run waited for a person before it.
+// deliveryOf returns the hook's delivery for a commit, or false if the hook wants none of its events. waits is true if the run was
+// waiting for an operator before the commit.
 func (h *hook) deliveryOf(commit *record.Commit, waits bool) (delivery record.Delivery, any bool) {
 	if !h.isFor(&commit.Run) {
 		return delivery, false
 	}
-	sieve := sieve{hook: h, run: &commit.Run, waits: waits}
+	filter := eventFilter{hook: h, run: &commit.Run, waits: waits}
 	for i := range commit.Events {
 		e := &commit.Events[i]
-		if !sieve.wants(e) {
+		if !filter.wants(e) {
 			continue
 		}
 		if !any {

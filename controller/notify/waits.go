@@ -6,7 +6,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// needsPerson reports whether a run that waits for reason, until a time or without one, moves only if somebody does something. About says more.
+// needsPerson reports whether only an operator can end a wait. ends is true if the wait has a deadline, and about is the wait's data.
 func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool {
 	switch reason {
 	case record.WaitApproval, record.WaitLeader:
@@ -15,22 +15,22 @@ func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool
 		return !ends
 	case record.WaitChild:
 		return about["needs"] != nil
-	case record.WaitMaintenance: // with an end, a node went down and has to be repaired
+	case record.WaitMaintenance: // a deadline means that a node went down and needs repair
 		return ends
-	case record.WaitNode: // with an end, nodes are down that have to be repaired before
+	case record.WaitNode: // a deadline with one of these codes means that nodes need repair first
 		return ends && slices.Contains([]any{record.CauseMaxUnavailable, record.CauseCopies, record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported}, about["code"])
 	}
 	return false
 }
 
-// waitsForPerson is needsPerson for an event of the type run.waiting.
+// waitsForPerson reports whether a run.waiting event describes a wait for an operator.
 func waitsForPerson(e *record.Event) bool {
 	reason, _ := e.Data["for"].(string)
 	about, _ := e.Data["about"].(map[string]any)
 	return needsPerson(record.WaitReason(reason), e.Data["until"] != nil, about)
 }
 
-// standsStill reports whether a run moves only if somebody does something.
+// standsStill reports whether a run is waiting for an operator.
 func standsStill(run *record.Run) bool {
 	return run.Waiting != nil && needsPerson(run.Waiting.For, run.Waiting.Until != nil, run.Waiting.Data)
 }

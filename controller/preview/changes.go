@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Changes compares the nodes of a run's cluster, and the latest revision of its playbook, with what they were at its request.
-// Known has the disabled nodes too.
+// Changes lists what has changed since a run was requested: the nodes of its cluster, and the latest revision of its playbook. known
+// must include disabled nodes.
 func Changes(run *record.Run, nodes []record.RunNode, known []record.Node, latest int64) *record.Changes {
 	changes := &record.Changes{Items: []record.Change{}, NodesCompared: slices.ContainsFunc(nodes, func(n record.RunNode) bool { return n.Baseline != nil })}
 	if changes.NodesCompared {
@@ -61,12 +61,13 @@ func changesOfNodes(nodes []record.RunNode, known []record.Node) (changes []reco
 	return changes
 }
 
-// joined reports whether a node without a baseline has appeared since the request. Otherwise it was disabled then.
+// joined reports whether a node without a baseline has joined since the request, rather than having been disabled at that time.
 func joined(n *record.RunNode) bool {
 	return len(n.History) > 0 && (n.History[0].Cause == nil || n.History[0].Cause.Code != record.CauseDisabled)
 }
 
-// changesOfNode leaves out what was not known at one of the two times. A node that is not HEALTHY now always counts, unless it was so before.
+// changesOfNode compares a node with its baseline, and ignores values that are unknown on either side. The exception is a new status
+// other than HEALTHY, which is always reported.
 func changesOfNode(before record.NodeBaseline, fact *record.Node) (changes []record.Change) {
 	if fact.Disabled {
 		return []record.Change{{Kind: record.ChangeDisabled, Node: fact.NodeID}}

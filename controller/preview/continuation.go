@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Progress is an existing run at one moment. A preview changes nothing of it.
+// Progress is a snapshot of an existing run. A preview does not modify it.
 type Progress struct {
 	Run   record.Run
 	Nodes []record.RunNode
@@ -19,8 +19,8 @@ type Progress struct {
 	Now   time.Time
 }
 
-// Continue begins the preview of what a run that has not ended will still do. It assumes that the run goes on now, and that its open batches
-// pass. These are not in the plan. The other arguments are those of New.
+// Continue starts a preview of the remaining work of an unfinished run. It assumes that the run continues now and that its open
+// batches pass. The plan omits those batches. See New for the other arguments.
 func Continue(p Progress, cluster *playbook.Cluster, known []record.Node, grace time.Duration) (*Simulation, error) {
 	run := ledger.Unhindered(p.Run)
 	pass := ledger.New(run, p.Spec).Pass
@@ -49,7 +49,8 @@ func Continue(p Progress, cluster *playbook.Cluster, known []record.Node, grace 
 	return s, nil
 }
 
-// continuedSpec is assumedSpec for an existing run, whose records refer to all stages. A stage whose nodes are not known yet takes none.
+// continuedSpec returns the playbook for simulating an existing run. It keeps every stage, because the run's records refer to all of
+// them. A stage whose targets are not known yet selects no nodes.
 func continuedSpec(spec *playbook.Spec, run *record.Run, cluster *playbook.Cluster, h horizon) (*playbook.Spec, error) {
 	none, err := policy.Where(spec, "false")
 	if err != nil {
@@ -60,12 +61,12 @@ func continuedSpec(spec *playbook.Spec, run *record.Run, cluster *playbook.Clust
 		written := &spec.Stages[i]
 		stage := assumedStage(written, spec.Defaults, limits(cluster, run) && choose.Ruled(written), h)
 		if len(h.hiddenTargets(written)) > 0 {
-			stage.Targets, stage.Groups, stage.AllowEmpty = none, nil, true // its pick stays: that keeps it out of the passes of newcomers
+			stage.Targets, stage.Groups, stage.AllowEmpty = none, nil, true // keep Pick, which excludes the stage from newcomer passes
 		}
 		if run.Rollback != nil {
 			stage.Rollback = assumedSteps(written.Rollback, h)
 			if written.Name == run.Rollback.Stage {
-				stage.OnFailure = written.OnFailure // it says which stages are undone
+				stage.OnFailure = written.OnFailure // on_failure decides which stages are rolled back
 			}
 		}
 		assumed.Stages = append(assumed.Stages, stage)
@@ -73,7 +74,7 @@ func continuedSpec(spec *playbook.Spec, run *record.Run, cluster *playbook.Clust
 	return assumed, nil
 }
 
-// continueFrom makes the draft that of an existing run: it has only the stages that are left, and only the approvals that are outstanding.
+// continueFrom reduces the draft to the remaining stages and the outstanding approvals of an existing run.
 func (d *draft) continueFrom(run *record.Run, r *ledger.Records) {
 	d.RunID, d.Stages, d.stages = run.ID, []record.PlanStage{}, map[stageID]int{}
 	d.ending = run.Outcome != "" || run.State == record.RunCancelling
@@ -87,7 +88,7 @@ func (d *draft) continueFrom(run *record.Run, r *ledger.Records) {
 		}
 	}
 	for _, n := range r.Nodes {
-		d.failed[n.ID()] = hasFailed(n, r) // that is no news
+		d.failed[n.ID()] = hasFailed(n, r) // do not report earlier failures again
 	}
 	for _, stage := range r.Pass.Stages[min(r.Run.StageIndex, len(r.Pass.Stages)):] {
 		switch id := (stageID{stage.Name, r.Pass.Kind, r.Pass.Number}); {
@@ -100,12 +101,12 @@ func (d *draft) continueFrom(run *record.Run, r *ledger.Records) {
 	}
 }
 
-// hasFailed reports whether a node is FAILED, or will be so again for what has already happened.
+// hasFailed reports whether a node is FAILED, or will return to FAILED because of an earlier failure.
 func hasFailed(n *ledger.Node, r *ledger.Records) bool {
 	return n.State == record.NodeFailed || n.Reopened() && n.Before.State == record.NodeFailed || r.Ending() && n.BeforeRetry() != nil
 }
 
-// dropHidden removes what the simulation has assumed about stages whose nodes are not known yet.
+// dropHidden clears the simulated figures of stages whose targets are not known yet.
 func (d *draft) dropHidden() {
 	for i := range d.Stages {
 		if stage := &d.Stages[i]; slices.Contains(stage.AtRunTime, "targets") || slices.Contains(stage.AtRunTime, "groups") {

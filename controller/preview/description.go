@@ -70,7 +70,7 @@ func describeStage(v *choose.View, stage *playbook.Stage, pass record.PassKind, 
 	return d
 }
 
-// describeEffect returns how a step takes nodes out of service. If agents differ, a guess comes before a declaration.
+// describeEffect returns how a step takes nodes out of service. If the effect has to be guessed for any node, it returns that guess.
 func describeEffect(step *playbook.Step, seen *choose.Facts) (effect record.Effect, guessed bool) {
 	for _, fact := range seen.Nodes {
 		if e, guess := choose.EffectOf(step, fact); guess {
@@ -138,7 +138,7 @@ func describeWindows(windows calendar.Windows, now time.Time) *record.PlanWindow
 	return d
 }
 
-// describeCheck lists the parts of a check, which may be nil. Known is false if a part can be evaluated only at run time.
+// describeCheck lists the parts of a check, which may be nil. known is false if a part can be evaluated only at run time.
 func describeCheck(check *playbook.Check) (parts []record.PlanCheck, known bool) {
 	if check == nil {
 		return nil, true
@@ -178,7 +178,7 @@ func describeHealth(v *choose.View, stage *playbook.Stage, seen *choose.Facts) *
 	return d
 }
 
-// firstUnhealthy returns why the health check does not hold for the first such target of a stage, or nil.
+// firstUnhealthy returns the error of the first target that fails the stage's health check, or nil.
 func firstUnhealthy(v *choose.View, stage *playbook.Stage, seen *choose.Facts) *record.Error {
 	for _, id := range slices.SortedFunc(maps.Keys(seen.Nodes), record.CompareIDs) {
 		n := &ledger.Node{RunNode: record.RunNode{Node: id}}

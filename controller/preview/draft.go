@@ -19,13 +19,13 @@ const maxArgs = 16 << 20
 type draft struct {
 	record.Plan
 	spec      *playbook.Spec
-	described map[string]record.PlanStage // by name, before anything was decided
+	described map[string]record.PlanStage // the stages before the simulation, by name
 	stages    map[stageID]int             // the index in Stages
 	batches   map[batchID]int             // the index in Batches
 	placed    map[entryID]bool
-	latest    map[nodeInStage]position // of a node in its last batch of a stage
+	latest    map[nodeInStage]position // the position of each node in its last batch of a stage
 	failed    map[string]bool          // by node
-	args      int                      // bytes so far
+	args      int                      // the size of all arguments so far, in bytes
 	ending    bool                     // the run exists, and has already failed or been cancelled
 }
 
@@ -61,7 +61,7 @@ func newDraft(plan record.Plan, spec *playbook.Spec) *draft {
 	return d
 }
 
-// add takes in what one Apply has decided.
+// add adds the decisions of one Apply to the draft.
 func (d *draft) add(r *ledger.Records, commit *record.Commit, started []policy.ActionOrder) {
 	for i := range commit.Events {
 		switch event := &commit.Events[i]; event.Type {
@@ -99,7 +99,7 @@ func stageOf(event *record.Event) stageID {
 	return stageID{event.Stage, record.PassKind(kind), int(number)}
 }
 
-// listStage adds a stage as it is described, unless the draft has it.
+// listStage adds a stage's description to the draft, unless it is already there.
 func (d *draft) listStage(id stageID) {
 	if _, known := d.stages[id]; known {
 		return
@@ -145,7 +145,8 @@ func (d *draft) addBatch(event *record.Event) {
 	stage.Batches = append(stage.Batches, record.PlanBatch{Group: group, Batch: id.number, Nodes: []record.PlanNode{}})
 }
 
-// addNode puts a node into the batches that have taken it. A node that fails is undecided: only an absent fact or a silent agent can fail it here.
+// addNode adds a node to its batches. A failed node is listed as undecided, because in a simulation only a missing fact or an
+// unresponsive agent can fail a node.
 func (d *draft) addNode(n *record.RunNode) {
 	last := ""
 	for i := range n.Stages {
@@ -164,7 +165,7 @@ func (d *draft) addNode(n *record.RunNode) {
 	}
 }
 
-// withoutWait returns an error without the time that a real run would have waited.
+// withoutWait removes the simulated waiting time from an error.
 func withoutWait(err *record.Error) *record.Error {
 	if err == nil || err.Data["waited"] == nil {
 		return err
@@ -204,7 +205,7 @@ func (d *draft) finish(r *ledger.Records, seen *choose.Facts, stopped *record.Er
 	return d.Plan
 }
 
-// foresees reports whether the error with which the simulated run has ended, if any, is news about what is to come.
+// foresees reports whether the simulated run's final error predicts a new problem, rather than repeating a known one.
 func (d *draft) foresees(err *record.Error) bool {
 	return err != nil && !d.ending && err.Code != record.CodeNodesFailed && (d.RunID == "" || err.Code != record.CodeNodesLeft)
 }
@@ -218,7 +219,7 @@ func (d *draft) finishStage(stage *record.PlanStage, r *ledger.Records, seen *ch
 		}
 		slices.SortFunc(batch.Nodes, func(a, b record.PlanNode) int { return record.CompareIDs(a.Node, b.Node) })
 	}
-	failures, guarded := 0, stage.Guard != nil && stage.Guard.Error != nil // a false guard holds the run before nodes have their turn
+	failures, guarded := 0, stage.Guard != nil && stage.Guard.Error != nil // a failing guard blocks the run before any node can fail
 	if rules := d.Rules; rules != nil && rules.Guard != nil && rules.Guard.Error != nil && !rules.Overridden {
 		guarded = guarded || stage.Health != nil && stage.Pass != record.PassCleanup
 	}
@@ -236,7 +237,7 @@ func (d *draft) finishStage(stage *record.PlanStage, r *ledger.Records, seen *ch
 	}
 }
 
-// allowForUndecided weakens the error of a stage that lacks nodes: the undecided nodes may be the ones that it lacks.
+// allowForUndecided softens the error of a stage that has too few targets, because undecided nodes may turn out to be targets.
 func (d *draft) allowForUndecided(err *record.Error) *record.Error {
 	if err == nil || err.Code != record.CodeNoTargets && err.Code != record.CodePickTooFew {
 		return err

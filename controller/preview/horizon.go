@@ -10,7 +10,7 @@ import (
 // horizon says which expressions a preview can evaluate. The zero value is for a run that does not exist yet: it has no id and no results.
 type horizon struct {
 	exists bool
-	ahead  []string // the stages that may still give results
+	ahead  []string // the stages that may still produce results
 	opened string   // the stage that has chosen its nodes and is still running, if any
 }
 
@@ -35,7 +35,7 @@ func horizonOf(run *record.Run, spec *playbook.Spec, pass record.PassKind, numbe
 	return h
 }
 
-// hides reports whether the value of an expression, which may be nil, is known only later.
+// hides reports whether an expression cannot be evaluated yet. expr may be nil.
 func (h horizon) hides(expr *playbook.Expr) bool {
 	if !h.exists {
 		return expr.KnownAtRunTime()
@@ -43,7 +43,7 @@ func (h horizon) hides(expr *playbook.Expr) bool {
 	return expr.AwaitsResults(h.ahead)
 }
 
-// known returns nil for an expression whose value is known only later.
+// known returns the expression if it can be evaluated now, and otherwise nil.
 func (h horizon) known(expr *playbook.Expr) *playbook.Expr {
 	if h.hides(expr) {
 		return nil
@@ -51,7 +51,7 @@ func (h horizon) known(expr *playbook.Expr) *playbook.Expr {
 	return expr
 }
 
-// args returns the arguments of a step as far as they are known, and the places that stay as they were written.
+// args returns a step's arguments, leaving expressions that cannot be evaluated yet as literal text. It also returns their paths.
 func (h horizon) args(args *playbook.Template) (*playbook.Template, []string) {
 	if h.exists && !args.AwaitsResults(h.ahead) {
 		return args, nil
@@ -59,8 +59,8 @@ func (h horizon) args(args *playbook.Template) (*playbook.Template, []string) {
 	return args.Known()
 }
 
-// hiddenTargets returns the keys that choose or group a stage's nodes by values known only later.
-// A stage chooses its nodes before it has results of its own.
+// hiddenTargets returns which of a stage's keys "targets" and "groups" cannot be evaluated yet. The stage's own results do not
+// matter, because it selects its nodes before it has any.
 func (h horizon) hiddenTargets(stage *playbook.Stage) []string {
 	if stage.Name == h.opened {
 		return nil

@@ -1,7 +1,7 @@
 // Package preview computes what a run would do: its record.Plan. It runs the real engine over a run that is never stored.
 //
-// The facts stay as they were seen. Every action succeeds, every guard and health check holds, every window is open, and every approval is given.
-// Locks are granted up to the cluster's max_unavailable, as if no node were down.
+// The simulation assumes that facts never change, every action succeeds, every guard and health check passes, every window is open,
+// and every approval is given. Locks are granted up to the cluster's max_unavailable, as if no node were down.
 package preview
 
 import (
@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// maxIdle is how often time may pass without any change before the run counts as endless.
+	// maxIdle is how many times the simulated clock may advance without any change before the run counts as endless.
 	maxIdle = 20
 	// A simulation takes at most stepsPerNode steps for each node and stage, plus extraSteps.
 	stepsPerNode = 20
@@ -33,15 +33,15 @@ type Simulation struct {
 	now     time.Time
 	effects policy.Effects
 	asked   []policy.FactRequest // the open requests
-	due     []policy.FactRequest // those to answer now
+	due     []policy.FactRequest // the requests to answer in the next step
 	started []policy.ActionOrder // actions that have not ended
 	locked  map[string]bool
 	steps   int
 	idle    int // steps since the last change
 }
 
-// New begins the preview of the run that a commit would create. Known are the current facts of its nodes. It leaves spec unchanged.
-// Cluster is the document of the run's cluster, or nil.
+// New starts a preview of the run that a commit would create. known holds the current facts of the nodes. cluster is the cluster's
+// document, or nil. New does not modify spec.
 func New(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, known []record.Node, grace time.Duration) (*Simulation, error) {
 	run, config := create.Run, policy.Config{Grace: grace, Simulated: true, Cluster: assumedCluster(cluster)}
 	assumed := assumedSpec(spec, limits(cluster, &run))
@@ -62,12 +62,12 @@ func (s *Simulation) begin(known []record.Node) {
 	s.apply(append([]policy.Input{members, policy.Admit{}}, s.answers()...)...)
 }
 
-// limits reports whether the cluster has a max_unavailable for a run.
+// limits reports whether the cluster's max_unavailable applies to a run.
 func limits(cluster *playbook.Cluster, run *record.Run) bool {
 	return cluster != nil && cluster.MaxUnavailable != nil && !run.Overrides(record.RuleLimit)
 }
 
-// assumedCluster returns the document that a simulation runs with. It has only what shapes batches.
+// assumedCluster returns the cluster document for a simulation. It keeps only the settings that affect batches.
 func assumedCluster(cluster *playbook.Cluster) *playbook.Cluster {
 	if cluster == nil {
 		return nil
@@ -79,8 +79,8 @@ func assumedCluster(cluster *playbook.Cluster) *playbook.Cluster {
 	return assumed
 }
 
-// assumedSpec returns the playbook that a simulation runs. It omits the stages whose nodes are known only at run time.
-// Limited is true if the cluster has a max_unavailable for the run.
+// assumedSpec returns the playbook for a simulation. It omits the stages whose targets are known only at run time. limited is true
+// if the cluster's max_unavailable applies to the run.
 func assumedSpec(spec *playbook.Spec, limited bool) *playbook.Spec {
 	assumed := &playbook.Spec{Defaults: spec.Defaults, Membership: spec.Membership, Together: spec.Together}
 	for i := range spec.Stages {
@@ -91,14 +91,14 @@ func assumedSpec(spec *playbook.Spec, limited bool) *playbook.Spec {
 	return assumed
 }
 
-// assumedStage returns the stage that a simulation runs. It has only the keys that shape batches, and none that can hold or fail a run.
+// assumedStage returns a stage for a simulation. It keeps the keys that affect batches, and drops those that can block or fail a run.
 func assumedStage(s *playbook.Stage, defaults int, limited bool, h horizon) playbook.Stage {
 	stage := playbook.Stage{
 		Name: s.Name, Always: s.Always, Targets: s.Targets, AllowEmpty: s.AllowEmpty, Groups: s.Groups, Pick: s.Pick, OrderBy: h.known(s.OrderBy),
 		Batch: s.Batch, MinHealthyCopies: s.MinHealthyCopies, MaxFailures: s.MaxFailures, OnFailure: playbook.FailureContinue,
-		Steps: assumedSteps(s.Steps, h), BatchPause: min(s.BatchPause, time.Minute), // a long one would count as endless
+		Steps: assumedSteps(s.Steps, h), BatchPause: min(s.BatchPause, time.Minute), // a long pause would count as endless
 	}
-	if s.Guard != nil { // it always holds, but still makes groups share their facts
+	if s.Guard != nil { // an empty guard always passes, but still makes groups share their facts
 		stage.Guard = &playbook.Guard{Check: &playbook.Check{}}
 	}
 	if limited { // the lower of the two limits shapes the batches
@@ -142,7 +142,7 @@ func (s *Simulation) Step() bool {
 	return !r.Ended()
 }
 
-// Plan returns the result so far. Stopped is why the caller ended the simulation early, or nil.
+// Plan returns the result so far. stopped is the reason why the caller ended the simulation early, or nil.
 func (s *Simulation) Plan(stopped *record.Error) record.Plan {
 	return s.draft.finish(s.engine.Records(), s.facts, stopped)
 }
@@ -178,8 +178,8 @@ func (s *Simulation) take(commit record.Commit, effects policy.Effects) {
 	s.draft.add(s.engine.Records(), &commit, effects.StartActions)
 }
 
-// answers returns the inputs that arrive without time passing. All actions take equally long, and longer than locks and facts.
-// Groups side by side thus all open a batch before the first one ends.
+// answers returns the inputs that arrive without the clock advancing. Lock and fact requests are answered first, and then all
+// actions end together. So concurrent groups all open a batch before any batch ends.
 func (s *Simulation) answers() []policy.Input {
 	var inputs []policy.Input
 	for _, request := range s.effects.LockNodes {
@@ -199,7 +199,7 @@ func (s *Simulation) answers() []policy.Input {
 	return inputs
 }
 
-// lock grants as many nodes as the limit of the request leaves room for.
+// lock grants as many locks as the request's limit allows.
 func (s *Simulation) lock(request reservation.Request) (answer reservation.Answer) {
 	for _, id := range request.Nodes {
 		if request.Limit != nil && !s.locked[id] && len(s.locked) >= request.Limit.Most {

@@ -12,29 +12,29 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// maxEvents is how many events are read at a time to find the next one for a hook: some name a thousand nodes.
+// maxEvents limits how many events are read at a time, because a single event can list a thousand nodes.
 const maxEvents = 100
 
-// tell sends what the hook has to be told of a run, event after event, until nothing is left or a try fails. It returns when the run is to
-// be looked at again; the zero time stands for never. An error is the store's.
-func (q *queue) tell(ctx context.Context, e *entry) (next time.Time, err error) {
-	if next, err = q.tellAll(ctx, e); err != nil || ctx.Err() != nil {
+// deliver sends a run's pending events to the hook, until none is left or an attempt fails. It returns when to check the run again,
+// or the zero time if there is no need. It returns only store errors.
+func (q *queue) deliver(ctx context.Context, e *entry) (next time.Time, err error) {
+	if next, err = q.deliverAll(ctx, e); err != nil || ctx.Err() != nil {
 		return next, err
 	}
 	err = q.n.release(ctx, e.run)
-	if errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrNotFound) { // the run goes on, or somebody has deleted it
+	if errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrNotFound) { // the run was reopened or deleted
 		err = nil
 	}
 	return next, err
 }
 
-func (q *queue) tellAll(ctx context.Context, e *entry) (next time.Time, err error) {
+func (q *queue) deliverAll(ctx context.Context, e *entry) (next time.Time, err error) {
 	d, err := q.n.store.Delivery(ctx, e.run, q.hook.Name)
 	for err == nil {
 		q.note(e, &d)
 		switch {
 		case d.Pending():
-			next, err = q.tellNext(ctx, e, &d)
+			next, err = q.deliverNext(ctx, e, &d)
 			if !next.IsZero() {
 				return next, err
 			}
@@ -43,7 +43,7 @@ func (q *queue) tellAll(ctx context.Context, e *entry) (next time.Time, err erro
 		default:
 			return time.Time{}, nil
 		}
-		if errors.Is(err, store.ErrConflict) { // an operator wants it sent again
+		if errors.Is(err, store.ErrConflict) { // an operator has asked for a retry
 			d, err = q.n.store.Delivery(ctx, e.run, q.hook.Name)
 		}
 	}
@@ -56,15 +56,15 @@ func (q *queue) tellAll(ctx context.Context, e *entry) (next time.Time, err erro
 	return time.Time{}, nil
 }
 
-// note keeps what metrics say of the entry.
+// note updates the entry's fields for metrics.
 func (q *queue) note(e *entry, d *record.Delivery) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.describe(e, d)
 }
 
-// tellNext sends the next event, and saves in d that it was sent, or not. It returns when to go on; the zero time stands for now.
-func (q *queue) tellNext(ctx context.Context, e *entry, d *record.Delivery) (time.Time, error) {
+// deliverNext sends the next event, and saves the outcome in d. It returns when to continue, or the zero time to continue now.
+func (q *queue) deliverNext(ctx context.Context, e *entry, d *record.Delivery) (time.Time, error) {
 	if q.hook.Format == FormatAlertmanager {
 		return q.silenceBatch(ctx, e, d)
 	}
@@ -76,7 +76,7 @@ func (q *queue) tellNext(ctx context.Context, e *entry, d *record.Delivery) (tim
 	if err != nil {
 		return time.Time{}, err
 	}
-	if event == nil { // the hook is no longer for them
+	if event == nil { // the hook no longer subscribes to the remaining events
 		return time.Time{}, q.delivered(ctx, e, d, d.Until)
 	}
 	failed := q.hook.try(ctx, func(to *receiver) (message, error) {
@@ -96,7 +96,7 @@ func (q *queue) tellNext(ctx context.Context, e *entry, d *record.Delivery) (tim
 	return time.Time{}, q.delivered(ctx, e, d, event.Seq)
 }
 
-// refused saves that a receiver will never take the event seq. Those after it are sent all the same.
+// refused records that the receiver has permanently rejected the event seq. Later events are still sent.
 func (q *queue) refused(ctx context.Context, e *entry, d *record.Delivery, seq int64, why *sendError) error {
 	q.answered(e, true)
 	q.hook.log.Error("the hook refuses an event of a run; later ones are sent", "run", d.RunID, "event", seq, "reason", why.text)
@@ -107,22 +107,22 @@ func (q *queue) refused(ctx context.Context, e *entry, d *record.Delivery, seq i
 	return q.delivered(ctx, e, d, seq)
 }
 
-// nextEvent is the next event of which the hook has to be told; nil if there is none up to d.Until.
+// nextEvent returns the next event to send to the hook, or nil if there is none up to d.Until.
 func (q *queue) nextEvent(ctx context.Context, d *record.Delivery, run *record.Run) (*record.Event, error) {
-	// The event before the next one says whether the run waited for a person; if it does not say, it may have.
-	after, sieve := max(d.Seq-1, 0), sieve{hook: q.hook, run: run, waits: true}
-	for limit := 2; after < d.Until; limit = maxEvents { // most often the next one is for the hook
+	// Start one event early, because that event may show whether the run was waiting for an operator. Otherwise assume that it was.
+	after, filter := max(d.Seq-1, 0), eventFilter{hook: q.hook, run: run, waits: true}
+	for limit := 2; after < d.Until; limit = maxEvents { // start small, because usually the very next event matches
 		events, err := q.n.store.Events(ctx, d.RunID, after, limit)
 		if err != nil {
 			return nil, err
 		}
-		if len(events) == 0 || events[0].Seq != after+1 { // stores delete the records of a run one after the other
+		if len(events) == 0 || events[0].Seq != after+1 { // the run is expiring, and some of its events are already deleted
 			return nil, fmt.Errorf("event %d of run %s: %w", after+1, d.RunID, store.ErrNotFound)
 		}
 		for i := range events {
 			if event := &events[i]; event.Seq > d.Until {
 				return nil, nil
-			} else if sieve.wants(event) && event.Seq > d.Seq {
+			} else if filter.wants(event) && event.Seq > d.Seq {
 				return event, nil
 			}
 		}
@@ -131,7 +131,7 @@ func (q *queue) nextEvent(ctx context.Context, d *record.Delivery, run *record.R
 	return nil, nil
 }
 
-// delivered saves that the hook needs to be told nothing more of the events up to seq.
+// delivered records that all events up to seq have been handled.
 func (q *queue) delivered(ctx context.Context, e *entry, d *record.Delivery, seq int64) error {
 	e.backoff.Reset()
 	d.Seq, d.SinceTS, d.Attempts, d.Reason = seq, q.n.clock.Now(), 0, ""
@@ -150,7 +150,7 @@ func (q *queue) save(ctx context.Context, d *record.Delivery) error {
 	})
 }
 
-// failed saves that a try has failed, and gives up after a day of them, or at once if the receiver wants nothing any more.
+// failed records a failed attempt. It gives up after a day of failures, or immediately after 410 Gone.
 func (q *queue) failed(ctx context.Context, e *entry, d *record.Delivery, why *sendError) (time.Time, error) {
 	q.answered(e, why.answered)
 	if why.wait > 0 {
@@ -161,7 +161,7 @@ func (q *queue) failed(ctx context.Context, e *entry, d *record.Delivery, why *s
 	now := q.n.clock.Now()
 	gone := why.status == http.StatusGone
 	giveUp := gone || now.Sub(d.SinceTS) >= giveUpAfter && time.Since(e.begun) >= leaderTries
-	if gone { // which is logged once for all runs
+	if gone { // call has already logged this, once for all runs
 		d.GiveUp(now)
 	} else if giveUp {
 		q.hook.log.Error("the hook was given up: it has not taken an event of a run for a day; once it works, run: replictl notify retry",
