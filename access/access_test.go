@@ -95,7 +95,7 @@ func TestARoleIsForItsClustersAndPlaybooks(t *testing.T) {
 		{"users orders", "restart", access.Start, access.Target{Cluster: "orders", Playbook: "restart"}, true},
 		{"", "*", access.Start, access.Target{Cluster: "orders", Playbook: "restart"}, false},
 
-		{"orders*", "restart", access.Read, access.Target{Playbook: "restart"}, true}, // the playbook is of no cluster
+		{"orders*", "restart", access.Read, access.Target{Playbook: "restart"}, true}, // a playbook belongs to no cluster
 		{"orders*", "restart", access.Read, access.Target{Playbook: "backup"}, false},
 		{"orders*", "restart", access.Read, access.Target{Cluster: "orders"}, true},
 		{"orders*", "*", access.Read, access.Target{Cluster: "*", Playbook: "campaign"}, false},
@@ -136,7 +136,7 @@ func TestWhoAsksOnBehalfOfAUserNeedsThatRoleAndTheRightsOfTheUser(t *testing.T) 
 	chat.OnBehalfOf, chat.Groups = "alice", []string{"dba"}
 	operator := record.Binding{User: "alice", Role: record.RoleOperator, Clusters: []string{"orders"}, Playbooks: all}
 	delegate := record.Binding{Token: "chat", Role: record.RoleDelegate, Clusters: []string{"orders", "users"}, Playbooks: all}
-	admins := record.Binding{Group: "dba", Role: record.RoleAdmin, Clusters: all, Playbooks: all} // chat is one, alice is not
+	admins := record.Binding{Group: "dba", Role: record.RoleAdmin, Clusters: all, Playbooks: all} // chat is in this group, and alice is not
 	for _, test := range []struct {
 		bindings []record.Binding
 		cluster  string
@@ -154,7 +154,7 @@ func TestWhoAsksOnBehalfOfAUserNeedsThatRoleAndTheRightsOfTheUser(t *testing.T) 
 	}
 }
 
-// TestAPatternIsReadByWhoMayReadAnythingThatItMatches compares patterns by all short names.
+// This test compares two patterns by trying all short names against both.
 func TestAPatternIsReadByWhoMayReadAnythingThatItMatches(t *testing.T) {
 	names := []string{""}
 	for i := 0; len(names[i]) < 8; i++ {
@@ -172,7 +172,7 @@ func TestAPatternIsReadByWhoMayReadAnythingThatItMatches(t *testing.T) {
 	})
 }
 
-// expression matches what a pattern does.
+// expression converts a pattern to an equivalent regular expression.
 func expression(pattern string) *regexp.Regexp {
 	return regexp.MustCompile("^" + strings.NewReplacer("*", ".*", "?", ".").Replace(pattern) + "$")
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// served is an agent that is open and served.
+// served is an open agent behind a test server.
 type served struct {
 	t     *testing.T
 	agent *agent.Agent

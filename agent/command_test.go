@@ -32,11 +32,11 @@ func TestACommandReadsTheActionAndWritesAPayload(t *testing.T) {
 	dir := t.TempDir()
 	seen, stdin := filepath.Join(t.TempDir(), "env"), filepath.Join(t.TempDir(), "stdin")
 	s := serve(t, agent.Config{DataDir: dir, Actions: map[string]agent.Command{
-		"look": sh(`env >` + seen + `; cat >` + stdin + `; echo '{"restarted": true}' >"$REPLICANTE_OUTPUT"; echo log; echo warn >&2`)}})
+		"inspect": sh(`env >` + seen + `; cat >` + stdin + `; echo '{"restarted": true}' >"$REPLICANTE_OUTPUT"; echo log; echo warn >&2`)}})
 	metadata := meta("i", 3, "")
-	metadata[wire.MetaRun], metadata[wire.MetaStage], metadata[wire.MetaStep] = "r1", "all", "look_at"
+	metadata[wire.MetaRun], metadata[wire.MetaStage], metadata[wire.MetaStep] = "r1", "all", "inspect_it"
 	metadata[wire.MetaTraceParent] = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-	id := s.post(external+"look", `{"text": "a b\nc", "n": 1.50, "yes": true, "none": null, "list": [1], "Dash-ed": "x"}`, metadata)
+	id := s.post(external+"inspect", `{"text": "a b\nc", "n": 1.50, "yes": true, "none": null, "list": [1], "Dash-ed": "x"}`, metadata)
 	state := s.end(id)
 	if state.Phase != wire.PhaseDone || string(state.Payload) != `{"restarted":true}` || state.ExitCode == nil || *state.ExitCode != 0 {
 		t.Errorf("state: %+v", state)
@@ -46,8 +46,8 @@ func TestACommandReadsTheActionAndWritesAPayload(t *testing.T) {
 	}
 	raw, _ := os.ReadFile(seen)
 	env := string(raw)
-	for _, want := range []string{"REPLICANTE_ACTION_ID=" + id, "REPLICANTE_ACTION_KIND=" + external + "look", "REPLICANTE_NODE_ID=n1",
-		"REPLICANTE_CLUSTER_ID=c1", "REPLICANTE_TERM=3", "REPLICANTE_RUN_ID=r1", "REPLICANTE_STAGE=all", "REPLICANTE_STEP=look_at", "TRACEPARENT=" + metadata[wire.MetaTraceParent], "REPLICANTE_ARG_TEXT=a b\nc\n", "REPLICANTE_ARG_N=1.50",
+	for _, want := range []string{"REPLICANTE_ACTION_ID=" + id, "REPLICANTE_ACTION_KIND=" + external + "inspect", "REPLICANTE_NODE_ID=n1",
+		"REPLICANTE_CLUSTER_ID=c1", "REPLICANTE_TERM=3", "REPLICANTE_RUN_ID=r1", "REPLICANTE_STAGE=all", "REPLICANTE_STEP=inspect_it", "TRACEPARENT=" + metadata[wire.MetaTraceParent], "REPLICANTE_ARG_TEXT=a b\nc\n", "REPLICANTE_ARG_N=1.50",
 		"REPLICANTE_ARG_YES=true", "REPLICANTE_ARG_DASH_ED=x", "PATH=", "HOME="} {
 		if !strings.Contains("\n"+env, "\n"+want) {
 			t.Errorf("environment lacks %q:\n%s", want, env)
@@ -60,7 +60,7 @@ func TestACommandReadsTheActionAndWritesAPayload(t *testing.T) {
 	}
 	var given wire.Action
 	raw, _ = os.ReadFile(stdin)
-	if err := json.Unmarshal(raw, &given); err != nil || given.ID != id || given.Kind != external+"look" || given.State.Phase != wire.PhaseRunning {
+	if err := json.Unmarshal(raw, &given); err != nil || given.ID != id || given.Kind != external+"inspect" || given.State.Phase != wire.PhaseRunning {
 		t.Errorf("stdin: %s, %v", raw, err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(os.TempDir(), "replicante-action-*")); len(left) != 0 {
@@ -85,7 +85,7 @@ func TestTheLogHasTheLastLineThatAFailedCommandPrinted(t *testing.T) {
 	for _, name := range []string{"fail", "long", "succeed"} {
 		s.end(s.post(external+name, "", nil))
 	}
-	if err := s.agent.Close(); err != nil { // the log is written then
+	if err := s.agent.Close(); err != nil { // Close waits until the log is complete
 		t.Fatal(err)
 	}
 	text := output.String()
@@ -178,7 +178,7 @@ func TestTailsAreTheLastBytesAsValidUTF8(t *testing.T) {
 	}
 }
 
-// alive reports whether a process runs; a zombie does not.
+// alive reports whether a process exists and is not a zombie.
 func alive(pid string) bool {
 	raw, err := os.ReadFile("/proc/" + pid + "/stat")
 	if err != nil {

@@ -27,10 +27,10 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// dataDirVariable makes the test binary an agent with its data in that directory.
+// If dataDirVariable is set, the test binary runs as an agent with that data directory.
 const dataDirVariable = "AGENT_TEST_DIR"
 
-// noCgroups tells such an agent to use no cgroups.
+// If noCgroups is set, that agent uses no cgroups.
 const noCgroups = "AGENT_TEST_NO_CGROUPS"
 
 func TestMain(m *testing.M) {
@@ -43,12 +43,12 @@ func TestMain(m *testing.M) {
 	}
 	flag.Parse()
 	if checks := flag.Lookup("rapid.checks"); checks.Value.String() == checks.DefValue {
-		_ = checks.Value.Set("6") // each starts several processes
+		_ = checks.Value.Set("6") // each check starts several processes
 	}
 	os.Exit(m.Run())
 }
 
-// live is an agent as a process. Its actions write their ID and process to the file starts.
+// live is the main function of the agent process. Its actions append their ID and PID to the file "starts".
 func live(dir string) error {
 	starts := filepath.Join(dir, "starts")
 	mark := `echo "$REPLICANTE_ACTION_ID $$" >>` + starts + `; `
@@ -67,7 +67,7 @@ func live(dir string) error {
 			"short": sh(mark + "sleep 0.03"),
 			"hang":  sh(mark + "sleep 1000 & sleep 1000"),
 			"hide":  sh(`setsid sh -c '` + mark + `sleep 1000; true' & (env -i sh -c 'echo "child $$" >>` + starts + `; sleep 1000; true') & ` + mark + `wait`),
-			// The process that is started has neither the session nor the environment nor the parent of the action.
+			// This action starts a process that escapes its session, its environment and its parent.
 			"escape":  sh(`(setsid setsid env -i /bin/sh -c 'echo "child $$" >>` + starts + `; sleep 1000; true' &); ` + mark + `sleep 1000`),
 			"orphans": sh(`for i in $(seq 50); do (sleep 0.05 &); done; ` + mark),
 			"log":     sh(mark + `until [ -e ` + dir + `/go ]; do sleep 0.01; done; echo one; echo two >&2; echo "child $$" >>` + starts + `; sleep 1000`),
@@ -118,7 +118,7 @@ func launch(t fataler, dir string) *agentProcess {
 	return &agentProcess{t: t, dir: dir, command: command, url: strings.TrimSpace(url), Client: client.New(client.Config{})}
 }
 
-// crash ends the agent, and nothing that it runs, as kill -9 does.
+// crash kills the agent with SIGKILL, and leaves its commands running.
 func (l *agentProcess) crash() {
 	_ = l.command.Process.Kill()
 	_ = l.command.Wait()
@@ -143,7 +143,7 @@ func (l *agentProcess) state(id string) wire.State {
 	return action.State
 }
 
-// starts reads which actions were started how often, and which processes they had.
+// starts returns how often each action was started, and the PIDs of the actions.
 func starts(dir string) (counts map[string]int, processes []string) {
 	raw, _ := os.ReadFile(filepath.Join(dir, "starts"))
 	counts = map[string]int{}
@@ -402,7 +402,7 @@ func TestAnActionNeverStartsTwice(t *testing.T) {
 				for range 2 {
 					posts.Go(func() { _ = postTo(crashing, id, kind) })
 				}
-				time.Sleep(delay) // a crash at any moment is what is tried
+				time.Sleep(delay) // vary the moment of the crash
 				restart()
 				posts.Wait()
 			},

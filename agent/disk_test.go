@@ -17,9 +17,9 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// breakJournal lets the kernel refuse each write to the open journal in dir, until mend is called. It swaps the journal's descriptor for one
-// that can only read, which needs no root and no file system of its own.
-func breakJournal(t *testing.T, dir string) (mend func()) {
+// breakJournal makes every write to the open journal in dir fail, until repair is called. It swaps the journal's file descriptor for
+// a read-only one, which needs neither root nor a separate file system.
+func breakJournal(t *testing.T, dir string) (repair func()) {
 	t.Helper()
 	readOnly, err := os.Open(filepath.Join(dir, "journal.db"))
 	if err != nil {
@@ -37,19 +37,19 @@ func breakJournal(t *testing.T, dir string) (mend func()) {
 		if err := errors.Join(err, unix.Dup3(int(readOnly.Fd()), fd, unix.O_CLOEXEC)); err != nil {
 			t.Fatal(err)
 		}
-		mend = sync.OnceFunc(func() {
+		repair = sync.OnceFunc(func() {
 			if err := errors.Join(unix.Dup3(writable, fd, unix.O_CLOEXEC), unix.Close(writable)); err != nil {
 				t.Error(err)
 			}
 		})
-		t.Cleanup(mend)
-		return mend
+		t.Cleanup(repair)
+		return repair
 	}
 	t.Fatal("the journal is not open")
 	return nil
 }
 
-// waitsFor waits until an action shows a reason why it does not go on, and returns its state.
+// waitsFor waits until an action reports the given wait reason, and returns its state.
 func (s *served) waitsFor(id, reason string) (state wire.State) {
 	s.t.Helper()
 	wait.Until(s.t, "the action to wait for "+reason, func() bool {
@@ -70,7 +70,7 @@ func TestNoRequestIsConfirmedThatTheJournalCouldNotStore(t *testing.T) {
 	s.post(wire.KindExternalPrefix+"block", "", meta("i", 1, ""))
 	queued := s.post(wire.KindSuccess, "", nil)
 	<-started
-	mend := breakJournal(t, dir)
+	repair := breakJournal(t, dir)
 
 	refused, unseen := uuid.NewString(), uuid.NewString()
 	_, postErr := s.Post(t.Context(), at, request(refused, wire.KindSuccess, "", nil), 0)
@@ -84,7 +84,7 @@ func TestNoRequestIsConfirmedThatTheJournalCouldNotStore(t *testing.T) {
 		}
 	}
 
-	mend()
+	repair()
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -120,20 +120,20 @@ func TestAnActionNeitherStartsNorEndsWhileTheJournalCannotBeWritten(t *testing.T
 	first, second := s.post(wire.KindExternalPrefix+"note", "", nil), s.post(wire.KindExternalPrefix+"note", "", nil)
 
 	<-reached // the start of the first action is in the journal
-	mend := breakJournal(t, dir)
+	repair := breakJournal(t, dir)
 	goOn <- struct{}{}
 	if state := s.waitsFor(first, "cannot write the end"); state.Phase != wire.PhaseRunning || ran() != 1 {
 		t.Errorf("want the action RUNNING after its command; got %s after %d commands", state.Phase, ran())
 	}
-	mend()
+	repair()
 
-	<-reached // so is its end
-	mend = breakJournal(t, dir)
+	<-reached // the end of the first action is in the journal
+	repair = breakJournal(t, dir)
 	goOn <- struct{}{}
 	if state := s.waitsFor(second, "cannot write the start"); state.Phase != wire.PhaseNew || ran() != 1 {
 		t.Errorf("want the second action not started; got %s after %d commands", state.Phase, ran())
 	}
-	mend()
+	repair()
 
 	<-reached
 	if state := s.waitsFor(second, ""); state.Phase != wire.PhaseRunning || state.Waiting != "" {

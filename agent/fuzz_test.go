@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// FuzzRequestsToAnAgent: whatever is sent to an agent, it answers, and not that the mistake was its own.
+// FuzzRequestsToAnAgent checks that the agent responds to any request, and never with an internal error.
 func FuzzRequestsToAnAgent(f *testing.F) {
 	a := New(Config{NodeID: "n", ClusterID: "c", Log: hclog.NewNullLogger()})
 	if err := a.Open(f.Context()); err != nil {
@@ -65,7 +65,7 @@ func FuzzOutputOfProbes(f *testing.F) {
 	})
 }
 
-// FuzzNoOutputShowsASecret prints a secret between other texts, as it is and as JSON writes it.
+// FuzzNoOutputShowsASecret prints a secret between other text, both verbatim and JSON-escaped.
 func FuzzNoOutputShowsASecret(f *testing.F) {
 	f.Add("pä\"ss\\wörd\n🔋", "before \\", "after", uint8(1))
 	f.Add("aaaa", "a", "aaa\\u0061", uint8(2))

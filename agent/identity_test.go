@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestACloneOfAMachineHasAnotherID clones a machine in the ways in which that is done.
+// TestACloneOfAMachineHasAnotherID covers the usual ways of cloning a machine.
 func TestACloneOfAMachineHasAnotherID(t *testing.T) {
 	write := func(root, name, text string) {
 		t.Helper()
@@ -30,7 +30,7 @@ func TestACloneOfAMachineHasAnotherID(t *testing.T) {
 			write(root, "sys/class/net/eth0/device", "")
 			write(root, "sys/class/net/eth0/address", card+"\n")
 		}
-		write(root, "sys/class/net/veth1/address", filepath.Base(root)) // another one after each boot
+		write(root, "sys/class/net/veth1/address", filepath.Base(root)) // a virtual interface gets a new address at each boot
 		return root
 	}
 	journal, copied := filepath.Join(t.TempDir(), journalFile), filepath.Join(t.TempDir(), journalFile)
@@ -47,7 +47,7 @@ func TestACloneOfAMachineHasAnotherID(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		machine, other string
-		journal        string // of the other
+		journal        string // the other machine's journal
 		same           bool
 	}{
 		"after a reboot":                    {machine("m", "u", "c"), machine("m", "u", "c"), journal, true},

@@ -16,7 +16,7 @@ import (
 // at is 2020-12-22T10:00:00Z, as systemd-logind writes it.
 const at = "USEC=1608631200000000\nWARN_WALL=1\n"
 
-// replace writes a file as systemd-logind does: nobody reads half of it.
+// replace writes a file atomically, as systemd-logind does.
 func replace(t *testing.T, file, text string) {
 	t.Helper()
 	if err := os.WriteFile(file+".new", []byte(text), 0o600); err != nil {
@@ -62,7 +62,7 @@ func TestANodeIsNotHealthyShortlyBeforeAShutdownOfItsMachine(t *testing.T) {
 	}
 }
 
-// TestAShutdownIsPublishedWithoutAProbe when it is scheduled, and when it is cancelled.
+// The agent publishes a new status both when a shutdown is scheduled and when it is cancelled.
 func TestAShutdownIsPublishedWithoutAProbe(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "scheduled")
 	published := make(chan string, 100)

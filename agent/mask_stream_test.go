@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 )
 
-// randomText has few letters, so that values overlap and nearly occur, and those that escapes of JSON consist of.
+// randomText uses a small alphabet, so that overlaps and near matches are common. The alphabet includes parts of JSON escapes.
 func randomText(r *rand.Rand, least, most int) string {
 	letters := []string{"a", "a", "b", `\`, `"`, "\n", "n", "u", "0", "é", "🔋", `\u00`, `\ud83d`}
 	var text strings.Builder
@@ -20,7 +20,7 @@ func randomText(r *rand.Rand, least, most int) string {
 	return text.String()
 }
 
-// asJSON writes a text as one of the encoders of JSON does.
+// asJSON escapes text in the style of a randomly chosen JSON encoder.
 func asJSON(r *rand.Rand, text string) string {
 	var out strings.Builder
 	onlyASCII := r.IntN(2) == 0

@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// printed is an answer with output.
+// printed is a parsed output response.
 type printed struct {
 	from, end int64 // the offsets of its first text, and of its last line
 	text      string
@@ -26,7 +26,7 @@ type printed struct {
 	ended     bool
 }
 
-// output reads an answer. seen, unless it is nil, is called with the text so far.
+// output requests an action's output. If seen is set, it is called with the text received so far.
 func (s *served) output(id string, request wire.OutputRequest, seen func(text string)) (p printed, err error) {
 	var text strings.Builder
 	err = s.Output(s.t.Context(), wire.Agent{URL: s.url}, id, request, func(line wire.OutputLine) error {
@@ -65,7 +65,7 @@ func gates(t *testing.T) (prelude string, open func(name string)) {
 	}
 }
 
-// onDisk returns what the files of the output hold.
+// onDisk returns the contents of the stored output files.
 func onDisk(t *testing.T, dataDir string) string {
 	t.Helper()
 	var all strings.Builder

@@ -314,7 +314,7 @@ func TestAProbeReportsTheStartOfTheDatastoreAndTheCopiesThatShardsNeed(t *testin
 	}
 }
 
-func TestOneLookIsOneRunOfASlowProbe(t *testing.T) {
+func TestOneStatusCheckRunsASlowProbeOnce(t *testing.T) {
 	runs := filepath.Join(t.TempDir(), "runs")
 	s := serve(t, agent.Config{Probe: probe(`echo >>` + runs + `; n=$(wc -l <` + runs + `); sleep 0.3
 		echo "{\"status\": \"HEALTHY\", \"attributes\": {\"n\": $n}, \"shards\": [{\"id\": \"$n\"}]}"`)})
@@ -333,7 +333,7 @@ func TestOneLookIsOneRunOfASlowProbe(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !info.OneProbe || fmt.Sprint(info.Attributes["n"]) != want || info.Shards[0].ID != want || fmt.Sprint(store.Attributes["n"]) != want || shards.Shards[0].ID != want {
-			t.Errorf("look %d: %v %v, %v, %v", n, info.Attributes, info.Shards, store, shards)
+			t.Errorf("status check %d: %v %v, %v, %v", n, info.Attributes, info.Shards, store, shards)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// values are secrets with fixed values.
+// values returns secret readers with fixed values.
 func values(of map[string]string) map[string]func() (string, error) {
 	secrets := map[string]func() (string, error){}
 	for name, value := range of {
@@ -68,7 +68,7 @@ func TestOnlyTheCommandGetsASecret(t *testing.T) {
 	if err != nil || !strings.Contains(string(action.Args), `"list":[{"a/b":"${secret('pw')}"}]`) {
 		t.Errorf("the action has the args %s, %v", action.Args, err)
 	}
-	if err := s.agent.Close(); err != nil { // the log is written then
+	if err := s.agent.Close(); err != nil { // Close waits until the log is complete
 		t.Fatal(err)
 	}
 	journal, err := os.ReadFile(filepath.Join(dir, "journal.db"))
@@ -184,7 +184,7 @@ func TestNoOutputShowsASecret(t *testing.T) {
 }
 
 func TestTheBoundsHoldWithSecretsToo(t *testing.T) {
-	numbers := `{"a": [` + strings.Repeat("1234,", wire.MaxPayload/5-3) + `1234]}` // *** is longer, as a text
+	numbers := `{"a": [` + strings.Repeat("1234,", wire.MaxPayload/5-3) + `1234]}` // masking makes this too large: "***" is longer than 1234
 	file := filepath.Join(t.TempDir(), "numbers")
 	if err := os.WriteFile(file, []byte(numbers), 0o600); err != nil {
 		t.Fatal(err)
@@ -195,7 +195,7 @@ func TestTheBoundsHoldWithSecretsToo(t *testing.T) {
 		t.Errorf("a payload that grows from %d bytes: %s %s with %d bytes", len(numbers), state.Phase, state.Error, len(state.Payload))
 	}
 
-	const most = 100 // as playbook allows
+	const most = 100 // the limit in package playbook
 	var named []wire.SecretRef
 	for i := range most + 1 {
 		named = append(named, wire.SecretRef{Name: "pin", Path: "/a", At: i * len("${secret('pin')}")})

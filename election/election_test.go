@@ -23,16 +23,16 @@ import (
 )
 
 const (
-	// longLease does not end, and its holder does not look at etcd by itself, while a test runs: what happens within one
-	// was caused by what was noticed.
+	// longLease is so long that it does not expire during a test, and its holder never polls etcd. So only a watch or the failure
+	// detector can cause a change.
 	longLease = time.Hour
-	// patience is how long a test waits for what must happen.
-	patience = 2 * time.Minute
-	// observed is how long a test watches that nothing happens.
+	// waitTimeout is how long a test waits for an expected event.
+	waitTimeout = 2 * time.Minute
+	// observed is how long a test waits to confirm that nothing happens.
 	observed = time.Second
 )
 
-// TestElection has the cases for which no member must be killed: they share a cluster, each with its own prefix.
+// TestElection runs the cases that kill no etcd member. They share one cluster, and each has its own prefix.
 func TestElection(t *testing.T) {
 	cluster := etcdtest.Start(t, 3)
 	cases := []struct {
@@ -69,26 +69,26 @@ func TestElection(t *testing.T) {
 	}
 }
 
-// elections are those under one prefix.
+// elections holds the candidates of one test, under one etcd prefix.
 type elections struct {
 	t       testing.TB
 	cluster *integration.Cluster
 	prefix  string
-	etcd    *clientv3.Client // of the test itself
+	etcd    *clientv3.Client // the test's own client
 	won     chan *leading
-	silence time.Duration // after which the next candidates take others for silent; 0: as usual
+	silence time.Duration // the silence timeout for new candidates; 0 for the default
 
 	mu  sync.Mutex
 	all []*leading
 }
 
-// leading is one time of leading, as its work sees it.
+// leading is one period of leadership, as the lead callback sees it.
 type leading struct {
 	*election.Leadership
 	by     *candidate
 	ctx    context.Context
 	beside []string     // who else was still leading when this began
-	end    chan<- error // what the work returns
+	end    chan<- error // makes the callback return this error
 }
 
 type candidate struct {
@@ -105,19 +105,20 @@ func newElections(t testing.TB, cluster *integration.Cluster, prefix string) *el
 	return &elections{t: t, cluster: cluster, prefix: prefix, etcd: client, won: make(chan *leading, 100)}
 }
 
-// candidate starts one. If lead is nil, its work is reported to e.won, and ends with its context or on request of the test.
+// candidate starts a candidate. If lead is nil, a default callback reports each election to e.won, and runs until its context ends
+// or the test stops it.
 func (e *elections) candidate(name string, ttl time.Duration,
 	lead func(ctx context.Context, l *election.Leadership) error) *candidate {
 	return e.advertising(name, "http://"+name, ttl, lead)
 }
 
-// advertising is candidate, with a URL.
+// advertising starts a candidate that advertises a URL.
 func (e *elections) advertising(name, url string, ttl time.Duration,
 	lead func(ctx context.Context, l *election.Leadership) error) *candidate {
 	return e.process(name, name+"-1", url, ttl, lead)
 }
 
-// process starts one of the processes of a candidate.
+// process starts a candidate with the given instance ID.
 func (e *elections) process(name, instance, url string, ttl time.Duration,
 	lead func(ctx context.Context, l *election.Leadership) error) *candidate {
 	client, link := etcdtest.Dial(e.t, e.cluster)
@@ -165,7 +166,7 @@ func (e *elections) lead(ctx context.Context, c *candidate, l *election.Leadersh
 
 func (c *candidate) stop() {
 	c.cancel()
-	c.link.Heal() // it gives back what it has
+	c.link.Heal() // let the candidate release its lease
 	<-c.done
 }
 
@@ -174,7 +175,7 @@ func (e *elections) winner() *leading {
 	select {
 	case l := <-e.won:
 		return l
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		e.t.Fatal("nobody leads")
 		return nil
 	}
@@ -215,8 +216,8 @@ func (e *elections) queued(n int) []string {
 	return keys
 }
 
-// atDeletion returns a channel that receives how the leader's context has ended, nil if it has not, at the time at which
-// etcd reports that the key was deleted.
+// atDeletion watches for the deletion of key. At that moment, the returned channel receives the cause of the leader's context, which
+// is nil if the context has not ended.
 func (e *elections) atDeletion(key string, l *leading) <-chan error {
 	cause := make(chan error, 1)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -243,7 +244,7 @@ func (l *leading) ends(t *testing.T) error {
 	t.Helper()
 	select {
 	case <-l.ctx.Done():
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("the context of %s did not end", l.by.name)
 	}
 	return context.Cause(l.ctx)
@@ -270,7 +271,7 @@ func neverTwoLeaders(t *testing.T, e *elections) {
 			elected <- c
 			times++
 			switch times % 3 {
-			case 0: // cut off from etcd, until the lease must be over for everybody
+			case 0: // cut the leader off from etcd until its lease has surely expired
 				c.link.Cut()
 				cuts.Go(func() {
 					time.Sleep(1500 * time.Millisecond)
@@ -290,7 +291,7 @@ func neverTwoLeaders(t *testing.T, e *elections) {
 		mu.Unlock()
 	}
 	leaders := map[string]int{}
-	timeout := time.After(patience)
+	timeout := time.After(waitTimeout)
 	for least := 0; least < 3; { // each was cut off once
 		select {
 		case c := <-elected:
@@ -463,7 +464,7 @@ func confirm(t *testing.T, e *elections) {
 			}
 			select {
 			case <-changed:
-			case <-time.After(patience):
+			case <-time.After(waitTimeout):
 				t.Fatalf("%s does not see the announced term", c.name)
 			}
 		}

@@ -2,5 +2,5 @@ package election
 
 import "time"
 
-// SetSilence has peers count as silent after another time than a lease lasts.
+// SetSilence sets how long a peer may be silent. The default is the lease's TTL.
 func (c *Candidate) SetSilence(d time.Duration) { c.detector.silence = d }

@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// logText keeps what is logged.
+// logText captures log output.
 type logText struct {
 	mu   sync.Mutex // no other lock is taken under it
 	text bytes.Buffer
@@ -28,14 +28,14 @@ func (l *logText) Write(line []byte) (int, error) {
 	return l.text.Write(line)
 }
 
-// declarations is how often a candidate ahead was declared dead.
+// declarations counts how often a peer was declared dead.
 func (l *logText) declarations() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Count(l.text.String(), "a candidate ahead has died")
 }
 
-// port is where a candidate is called; it can be taken away.
+// port is a candidate's presence server, which a test can close and reopen.
 type port struct {
 	t        testing.TB
 	address  string
@@ -45,10 +45,10 @@ type port struct {
 	mu      sync.Mutex // no other lock is taken under it
 	server  *http.Server
 	handler http.HandlerFunc
-	dropped chan struct{} // closed: the answers that are held open end
+	dropped chan struct{} // closing it ends the open responses
 }
 
-// newPort serves as a replica does, as instance.
+// newPort starts a presence server for the given instance.
 func newPort(t testing.TB, instance string) *port {
 	p := &port{t: t, address: "127.0.0.1:0", dropped: make(chan struct{})}
 	t.Cleanup(p.close)
@@ -65,7 +65,7 @@ func (p *port) open(handler http.HandlerFunc) {
 		p.t.Fatal(err)
 	}
 	p.address = listener.Addr().String()
-	server := &http.Server{ReadHeaderTimeout: patience, Handler: http.HandlerFunc(p.answer)}
+	server := &http.Server{ReadHeaderTimeout: waitTimeout, Handler: http.HandlerFunc(p.answer)}
 	p.mu.Lock()
 	p.handler, p.server = handler, server
 	p.mu.Unlock()
@@ -107,7 +107,7 @@ func (w *countingWriter) FlushError() error {
 	return err
 }
 
-// drop ends the answers that are held open; the port stays, and handler serves from then on.
+// drop ends the open responses, and switches to a new handler. The port stays open.
 func (p *port) drop(handler http.HandlerFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -123,7 +123,7 @@ func (p *port) close() {
 	_ = p.server.Close()
 }
 
-// held waits until n presence calls in all were answered.
+// held waits until a total of n presence calls have been answered.
 func (p *port) held(n int32) {
 	p.t.Helper()
 	wait.Until(p.t, "presence calls are held open", func() bool { return p.answered.Load() >= n })
@@ -135,13 +135,13 @@ func (e *elections) reachable(name string, ttl time.Duration) (*candidate, *port
 	return e.advertising(name, p.url(), ttl, nil), p
 }
 
-// die makes a candidate vanish as kill -9 does: its port refuses, its connections close, and it gives nothing back.
+// die simulates kill -9. The candidate's port and connections close, and it does not release its lease.
 func (c *candidate) die(p *port) {
 	c.link.Cut()
 	p.close()
 }
 
-// stays fails the test if the leader loses the leadership within a time in which a death would have been noticed.
+// stays asserts that the leader keeps leading for as long as it would take to detect its death.
 func (l *leading) stays(t *testing.T) {
 	t.Helper()
 	select {
@@ -161,7 +161,7 @@ func leaderDies(t *testing.T, e *elections) {
 	e.wins("two")
 }
 
-// leaderRestarts has a new process on the leader's port before anyone could see that refused.
+// leaderRestarts starts a new process on the leader's port before any peer sees a refused connection.
 func leaderRestarts(t *testing.T, e *elections) {
 	one, port := e.reachable("one", longLease)
 	e.winner()
@@ -213,13 +213,13 @@ func falseAlarm(t *testing.T, e *elections) {
 	two := e.candidate("two", longLease, nil)
 	e.queued(2)
 	port.held(1)
-	port.close() // one lives, and etcd reaches it
+	port.close() // candidate "one" is alive and still reaches etcd
 	first.ends(t)
 	second := e.wins("two")
-	e.queued(2) // one campaigns again
+	e.queued(2) // candidate "one" campaigns again
 	second.stays(t)
 
-	// It leads again, two could call it again, and its port goes again: once was enough.
+	// Candidate "one" leads again and loses its port again. It must not be declared dead a second time.
 	port.open(election.Presence("one-1").ServeHTTP)
 	asked := port.asked.Load()
 	second.end <- nil
@@ -246,14 +246,14 @@ func leaderHangs(t *testing.T, e *elections) {
 	port.drop(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	wait.Until(t, "it is called again", func() bool { return port.asked.Load() > 1 })
 	first.stays(t)
-	one.link.Cut() // it hangs as a whole
+	one.link.Cut() // the whole process hangs
 	e.wins("two")
 	if n := two.log.declarations(); n != 0 {
 		t.Errorf("it was declared dead %d times", n)
 	}
 }
 
-// leaderVanishes has a leader say nothing more, as one whose machine has lost its power. While it renews its lease it stays.
+// leaderVanishes makes a leader go silent, as after a power loss. It must stay the leader while it still renews its lease.
 func leaderVanishes(t *testing.T, e *elections) {
 	const ttl = 5 * time.Second
 	port := newPort(t, "one-1")
@@ -275,7 +275,7 @@ func leaderVanishes(t *testing.T, e *elections) {
 	}
 }
 
-// sharedAddress is a leader that advertises what reaches another, as loopback addresses do between machines.
+// sharedAddress tests a leader whose advertised address reaches another replica, as a loopback address does across machines.
 func sharedAddress(t *testing.T, e *elections) {
 	port := newPort(t, "two-1")
 	e.advertising("one", port.url(), longLease, nil)
@@ -287,7 +287,7 @@ func sharedAddress(t *testing.T, e *elections) {
 	first.stays(t)
 }
 
-// otherPrograms are answers that no replica gives.
+// otherPrograms tests responses that do not come from a replica.
 func otherPrograms(t *testing.T, e *elections) {
 	answers := []http.HandlerFunc{
 		http.NotFound,
@@ -310,7 +310,7 @@ func otherPrograms(t *testing.T, e *elections) {
 	})
 	port.held(2)
 	first.stays(t)
-	one.die(port) // called successfully again, its death counts
+	one.die(port) // after another successful call, a real death is still detected
 	e.wins("two")
 }
 
@@ -329,7 +329,7 @@ func connectionLoss(t *testing.T, e *elections) {
 	e.wins("two")
 }
 
-// earlierProcess is a replica that is alone, dies and starts again.
+// earlierProcess tests a single replica that dies and restarts.
 func earlierProcess(t *testing.T, e *elections) {
 	one, port := e.reachable("one", longLease)
 	e.winner()

@@ -59,7 +59,7 @@ func TestLeadersStopAndReturnWithEtcd(t *testing.T) {
 	}
 	second := e.winner()
 
-	// Another etcd in the same place knows neither lease nor key.
+	// Replace etcd with an empty one, which has neither the lease nor the key.
 	member.Stop(t)
 	if err := os.RemoveAll(filepath.Join(member.DataDir, "member")); err != nil {
 		t.Fatal(err)

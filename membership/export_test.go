@@ -2,5 +2,5 @@ package membership
 
 import "time"
 
-// SetHeirPatience changes how long a refused agent waits before it takes a node that has become free.
-func SetHeirPatience(d time.Duration) { takeoverDelay = d }
+// SetTakeoverDelay sets how long a refused agent waits before it takes over a vacant node.
+func SetTakeoverDelay(d time.Duration) { takeoverDelay = d }

@@ -27,7 +27,7 @@ func TestNothingIsMissedAcrossARestartOfEtcd(t *testing.T) {
 	p.shows(map[string]membership.Node{"b": node("b"), "agent": node("agent")})
 }
 
-// The new cluster has the name, the members and the cluster id of the old one, and less or more revisions.
+// The new etcd cluster has the same name, members and cluster id as the old one, but a lower or a higher revision.
 func TestNothingIsMissedWhenEtcdIsReplacedByAnother(t *testing.T) {
 	for name, puts := range map[string]int{"BehindTheOldRevision": 1, "BeyondTheOldRevision": 200} {
 		t.Run(name, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestNothingIsMissedWhenEtcdIsReplacedByAnother(t *testing.T) {
 	}
 }
 
-// restart stops the only member and starts it again, with nothing in it if empty.
+// restart restarts the only etcd member. If empty is true, it deletes the member's data first.
 func restart(t *testing.T, cluster *integration.Cluster, empty bool) {
 	t.Helper()
 	member := cluster.Members[0]

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// largeFacts registers nodes with what a probe may print, and neither a relay nor etcd takes.
+// largeFacts registers nodes whose facts are valid probe output, but too large for a relay or for etcd.
 func largeFacts(t *testing.T, k *nodeKeys) {
 	large := strings.Repeat("<", 300_000) // six bytes each in JSON
 	for id, c := range map[string]struct {

@@ -34,7 +34,7 @@ func connect(t *testing.T) (ours, theirs *net.TCPConn) {
 	return dialed.(*net.TCPConn), accepted.(*net.TCPConn)
 }
 
-// cutOff has the kernel drop every packet to a connection, as where its machine has no power.
+// cutOff makes the kernel drop every packet to a connection, as if its machine had lost power.
 func cutOff(t *testing.T, conn *net.TCPConn) {
 	t.Helper()
 	raw, err := conn.SyscallConn()
@@ -55,7 +55,7 @@ func TestKeepaliveFailsAConnectionWhoseOtherMachineIsGone(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
-		last string // is sent once the machine is gone
+		last string // data to send after the machine is gone
 	}{{"while nothing is sent", ""}, {"while data is not acknowledged", "{}\n"}} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -18,11 +18,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	membership.SetHeirPatience(2 * time.Second)
+	membership.SetTakeoverDelay(2 * time.Second)
 	m.Run()
 }
 
-// TestMembership has the cases for which no member must be killed: they share a cluster, each with its own prefix.
+// TestMembership runs the cases that kill no etcd member. They share one cluster, and each has its own prefix.
 func TestMembership(t *testing.T) {
 	cluster := etcdtest.Start(t, 3)
 	cases := []struct {
@@ -68,16 +68,16 @@ func TestMembership(t *testing.T) {
 const (
 	// longLease does not end while a test runs.
 	longLease = time.Hour
-	// patience is how long a test waits for what must happen.
-	readTimeout = 2 * time.Minute
+	// waitTimeout is how long a test waits for an expected event.
+	waitTimeout = 2 * time.Minute
 )
 
-// nodeKeys are those under one prefix.
+// nodeKeys gives a test access to the node keys under its etcd prefix.
 type nodeKeys struct {
 	t       *testing.T
 	cluster *integration.Cluster
 	prefix  string
-	etcd    *clientv3.Client // of the test itself
+	etcd    *clientv3.Client // the test's own client
 }
 
 func newNodeKeys(t *testing.T, cluster *integration.Cluster, prefix string) *nodeKeys {
@@ -130,7 +130,7 @@ func (k *nodeKeys) value(id string) (membership.Node, clientv3.LeaseID, bool) {
 	return n, clientv3.LeaseID(answer.Kvs[0].Lease), true
 }
 
-// receiver receives updates and keeps what they amount to.
+// receiver applies a Watcher's updates, and keeps the resulting state.
 type receiver struct {
 	t      *testing.T
 	client *clientv3.Client
@@ -138,12 +138,12 @@ type receiver struct {
 
 	mu       sync.Mutex
 	nodes    map[string]membership.Node
-	complete int // complete updates
+	complete int // the number of complete updates
 	updates  int
 	changes  int
 	changed  chan struct{}
 
-	unreadable map[string]error // of nodes that were reported with one
+	unreadable map[string]error // the reported decoding errors, by node
 	refused    map[string]membership.Refusal
 }
 
@@ -204,10 +204,10 @@ func (p *receiver) take(u membership.Update) error {
 	return nil
 }
 
-// until waits until holds, which is called with the receiver's lock.
+// until waits for a condition, which it evaluates with the receiver's lock held.
 func (p *receiver) until(what string, holds func() bool) {
 	p.t.Helper()
-	timeout := time.After(readTimeout)
+	timeout := time.After(waitTimeout)
 	for {
 		p.mu.Lock()
 		ok, changed := holds(), p.changed
@@ -225,7 +225,7 @@ func (p *receiver) until(what string, holds func() bool) {
 	}
 }
 
-// reasons are why the keys of nodes could not be read.
+// reasons returns the decoding errors of unreadable node keys.
 func (p *receiver) reasons() map[string]error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

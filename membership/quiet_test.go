@@ -9,14 +9,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// TestAChangingFactCostsNoWritePerProbe: another status, role or start is written at once, another lag at most once in ten minutes, and
-// anything else once a minute.
+// A new status, role or start ID is written immediately. A new lag is written at most every ten minutes, and any other change at
+// most once a minute.
 func TestAChangingFactCostsNoWritePerProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := Node{NodeID: "n", ClusterID: "c", JournalID: "j", Status: "HEALTHY", Role: "SECONDARY"}
 		r := NewRegistrar(RegistrarConfig{Node: Node{NodeID: "n", ClusterID: "c", JournalID: "j"}, Log: hclog.NewNullLogger()})
 		writes := 0
-		written := func() Node { // as the registration writes it once it is told
+		written := func() Node { // the value that the registration would write
 			t.Helper()
 			synctest.Wait()
 			select {

@@ -13,15 +13,15 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// onMachine is the agent of node a, on a machine with a copy of its journal.
+// onMachine returns node a as it runs on the named machine. All machines have a copy of the same journal.
 func onMachine(name string) membership.Node {
 	n := node("a")
 	n.AgentURL, n.MachineID, n.Machine, n.BootID = "http://"+name, name+"-id", name, name+"-boot"
 	return n
 }
 
-// clonedMachine starts an agent and its clone, each of which registers itself or through a relay. The clone may not take the place of the
-// agent, and gets it once the agent has left.
+// clonedMachine starts an agent and its clone, each registering either directly or through a relay. The clone must get the node only
+// after the original has left.
 func clonedMachine(t *testing.T, k *nodeKeys) {
 	type running struct {
 		log  *lockedBuffer
@@ -68,8 +68,8 @@ func clonedMachine(t *testing.T, k *nodeKeys) {
 	}
 }
 
-// rebootedMachine has an agent start again after its machine lost power: the key of before is taken over at once. So is that of an agent
-// of an earlier version, which does not say where it runs.
+// rebootedMachine restarts an agent after a power loss. The agent must take over its old key immediately, even if an older version
+// wrote that key without a machine ID.
 func rebootedMachine(t *testing.T, k *nodeKeys) {
 	dead := k.register(onMachine("m"), longLease)
 	k.registered(onMachine("m"))
@@ -101,7 +101,7 @@ func refusedLeaves(t *testing.T, k *nodeKeys) {
 	p.until("no clone is refused", func() bool { return len(p.refused) == 0 })
 }
 
-// exactClone starts a clone that only its boot tells apart from the original, as if it were the original after a reboot.
+// exactClone starts a clone that differs only in its boot ID, and so resembles the original after a reboot.
 func exactClone(t *testing.T, k *nodeKeys) {
 	p := k.watch()
 	original := onMachine("m")
@@ -122,7 +122,7 @@ func exactClone(t *testing.T, k *nodeKeys) {
 
 // longRefused stops the original for longer than an agent needs to restart, as a reboot does.
 func longRefused(t *testing.T, k *nodeKeys) {
-	const refusedFor = 3 * time.Second // more than TestMain has set
+	const refusedFor = 3 * time.Second // longer than the takeover delay that TestMain sets
 	p := k.watch()
 	original := k.register(onMachine("original"), longLease)
 	k.registered(onMachine("original"))

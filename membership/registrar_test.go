@@ -78,7 +78,7 @@ func updates(t *testing.T, k *nodeKeys) {
 	for _, status := range []string{"UNHEALTHY", "JOINING", "HEALTHY"} {
 		want.Status = status
 		update := want
-		update.NodeID, update.JournalID = "other", "other" // these stay
+		update.NodeID, update.JournalID = "other", "other" // Update must ignore these
 		a.Update(update)
 	}
 	p.shows(map[string]membership.Node{"a": want})
@@ -120,7 +120,7 @@ func otherJournal(t *testing.T, k *nodeKeys) {
 		t.Errorf("it logged %d times that it waits", n)
 	}
 
-	k.put("plain", `{"agent_url": "http://plain"}`) // of an agent without a journal
+	k.put("plain", `{"agent_url": "http://plain"}`) // the key of an agent without a journal
 	third := k.register(node("plain"), 10*time.Second)
 	wait.Until(t, "the third agent logs that it waits", func() bool {
 		return strings.Contains(third.log.String(), "not registered")
@@ -133,7 +133,7 @@ func otherJournal(t *testing.T, k *nodeKeys) {
 func restartedAgent(t *testing.T, k *nodeKeys) {
 	dead := k.register(node("a"), longLease)
 	old := k.registered(node("a"))
-	dead.link.Cut() // it dies: nothing of it reaches etcd from now on
+	dead.link.Cut() // simulate the agent's death by cutting it off from etcd
 	again := node("a")
 	again.AgentURL = "http://moved"
 	k.register(again, longLease)
@@ -143,7 +143,7 @@ func restartedAgent(t *testing.T, k *nodeKeys) {
 	if _, err := k.etcd.Revoke(context.Background(), old); err != nil {
 		t.Fatal(err)
 	}
-	k.registered(again) // the key did not go with the old lease
+	k.registered(again) // the key has survived the old lease
 	dead.link.Heal()
 }
 
@@ -172,7 +172,7 @@ func clones(t *testing.T, k *nodeKeys) {
 
 func lostKey(t *testing.T, k *nodeKeys) {
 	ctx := context.Background()
-	k.register(node("a"), longLease) // no renewal finds out
+	k.register(node("a"), longLease) // so long that no renewal happens during the test
 	lease := k.registered(node("a"))
 	k.remove("a")
 	if now := k.registered(node("a")); now != lease {

@@ -30,27 +30,27 @@ type remote struct {
 	log    *lockedBuffer
 	cancel context.CancelFunc
 	done   chan struct{}
-	conns  chan net.Conn // of the agent's side, the newest last
-	away   atomic.Bool   // it finds no relay
+	conns  chan net.Conn // the agent's ends of its connections, oldest first
+	away   atomic.Bool   // if set, connecting fails
 }
 
-// registerThrough runs a Remote, each connection of which is served by another relay, until it is stopped or the test ends.
+// registerThrough runs a Remote until it is stopped or the test ends. Each connection gets a new relay.
 func (k *nodeKeys) registerThrough(n membership.Node, allowed func(cluster, node string) error) *remote {
 	return k.registerAt(k.relay(), 3*time.Second, n, allowed)
 }
 
-// registerFor is registerThrough with another lease_ttl.
+// registerFor runs a Remote with the given lease_ttl.
 func (k *nodeKeys) registerFor(ttl time.Duration, n membership.Node) *remote {
 	return k.registerAt(k.relay(), ttl, n, everyNode)
 }
 
-// relay makes a relay for each connection.
+// relay returns a function that creates a new relay on each call.
 func (k *nodeKeys) relay() func() *membership.Relay {
 	client, _ := etcdtest.Dial(k.t, k.cluster)
 	return func() *membership.Relay { return membership.NewRelay(client, k.prefix, hclog.NewNullLogger()) }
 }
 
-// registerAt is registerThrough with the relay of each connection.
+// registerAt runs a Remote, and calls relay to get the relay for each connection.
 func (k *nodeKeys) registerAt(relay func() *membership.Relay, ttl time.Duration, n membership.Node, allowed func(cluster, node string) error) *remote {
 	r := &remote{log: &lockedBuffer{}, done: make(chan struct{}), conns: make(chan net.Conn, 100)}
 	log := hclog.New(&hclog.LoggerOptions{Output: r.log})
@@ -78,7 +78,7 @@ func (k *nodeKeys) registerAt(relay func() *membership.Relay, ttl time.Duration,
 
 func everyNode(string, string) error { return nil }
 
-// relayed has the key move from one relay to the next without being gone.
+// relayed checks that a key never disappears while it moves between relays.
 func relayed(t *testing.T, k *nodeKeys) {
 	p := k.watch()
 	k.put("b", node("b"))
@@ -107,7 +107,7 @@ func relayed(t *testing.T, k *nodeKeys) {
 	}
 }
 
-// relayedLeave has the key removed when the agent stops.
+// relayedLeave checks that the key is removed when the agent stops.
 func relayedLeave(t *testing.T, k *nodeKeys) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -131,7 +131,7 @@ func relayedLeave(t *testing.T, k *nodeKeys) {
 	}
 }
 
-// relayRefuses has the agent say why it is not registered.
+// relayRefuses checks that a refused agent logs the reason.
 func relayRefuses(t *testing.T, k *nodeKeys) {
 	r := k.registerThrough(node("a"), func(cluster, node string) error {
 		return errors.New("the certificate is not for " + cluster + "/" + node)
@@ -144,13 +144,13 @@ func relayRefuses(t *testing.T, k *nodeKeys) {
 	}
 }
 
-// relayedQuietly has a relay keep a key with no goroutine but the one that serves the connection.
+// relayedQuietly checks that an idle key needs only the goroutine that serves its connection.
 func relayedQuietly(t *testing.T, k *nodeKeys) {
 	relay := k.relay()()
-	k.registerAt(func() *membership.Relay { return relay }, 3*time.Second, node("first"), everyNode) // starts what all nodes share
+	k.registerAt(func() *membership.Relay { return relay }, 3*time.Second, node("first"), everyNode) // starts the shared lease and watch
 	k.registered(node("first"))
 	k.registerAt(func() *membership.Relay {
-		pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("serves", k.prefix))) // and all that this goroutine starts
+		pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("serves", k.prefix))) // child goroutines inherit the label
 		return relay
 	}, 3*time.Second, node("second"), everyNode)
 	k.registered(node("second"))
@@ -163,7 +163,7 @@ func relayedQuietly(t *testing.T, k *nodeKeys) {
 	})
 }
 
-// relayedTogether has the nodes of one relay share a lease, on which each of them has its key as long as its agent is there.
+// relayedTogether checks that the nodes of one relay share a lease, and that each key still lasts only as long as its agent.
 func relayedTogether(t *testing.T, k *nodeKeys) {
 	client, _ := etcdtest.Dial(t, k.cluster)
 	relay := membership.NewRelay(client, k.prefix, hclog.NewNullLogger())
@@ -183,14 +183,14 @@ func relayedTogether(t *testing.T, k *nodeKeys) {
 	wait.Until(t, "an agent with another journal is refused", func() bool {
 		return strings.Contains(refused.log.String(), "this node is registered by an agent with another journal")
 	})
-	refused.cancel() // it would put its own key as soon as there is none
+	refused.cancel() // otherwise the refused agent would take over the vacant key
 	<-refused.done
 
 	k.remove("stays")
 	k.registered(node("stays"))
 
 	_ = (<-returns.conns).Close()
-	<-returns.conns // it is back, at the same relay
+	<-returns.conns // the agent has reconnected to the same relay
 	vanishes.away.Store(true)
 	_ = (<-vanishes.conns).Close()
 	wait.Until(t, "the key of an agent that has vanished is gone", func() bool {
@@ -211,7 +211,8 @@ func relayedTogether(t *testing.T, k *nodeKeys) {
 	})
 }
 
-// relayedLeaveWhileAway has an agent leave while etcd cannot be used for longer than its lease_ttl. Another one keeps the lease that they share.
+// relayedLeaveWhileAway lets an agent leave during an etcd outage that is longer than its lease_ttl. A second agent keeps their
+// shared lease alive.
 func relayedLeaveWhileAway(t *testing.T, k *nodeKeys) {
 	client, link := etcdtest.Dial(t, k.cluster)
 	relay := membership.NewRelay(client, k.prefix, hclog.NewNullLogger())
@@ -233,7 +234,7 @@ func relayedLeaveWhileAway(t *testing.T, k *nodeKeys) {
 	if _, err := fmt.Fprintln(ours, `{"leave":true}`); err != nil {
 		t.Fatal(err)
 	}
-	_, _ = io.Copy(io.Discard, ours) // until the relay lets the agent go
+	_, _ = io.Copy(io.Discard, ours) // until the relay closes the connection
 	link.Heal()
 	wait.Until(t, "the key of the agent that has left is gone", func() bool {
 		_, _, there := k.value("leaves")
@@ -246,7 +247,7 @@ func relayedLeaveWhileAway(t *testing.T, k *nodeKeys) {
 	}
 }
 
-// relayedRarely has two agents fall silent: an older one, which must send a line within its lease_ttl, and one that need not.
+// relayedRarely lets two agents go silent. The older agent must send a heartbeat within its lease_ttl, but the newer one need not.
 func relayedRarely(t *testing.T, k *nodeKeys) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

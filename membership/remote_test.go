@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// overTCP is a pipe that passes for a TCP connection.
+// overTCP is a pipe that pretends to be a TCP connection.
 type overTCP struct {
 	net.Conn
 	tcp net.Conn
@@ -22,7 +22,7 @@ type overTCP struct {
 
 func (c overTCP) NetConn() net.Conn { return c.tcp }
 
-// agentSession is what a relay sees of an agent whose lease_ttl is ten seconds.
+// agentSession is the relay's end of a connection from an agent whose lease_ttl is ten seconds.
 type agentSession struct {
 	t      *testing.T
 	remote *Remote
@@ -31,7 +31,7 @@ type agentSession struct {
 	first  relayRequest
 }
 
-// withAgent calls test with the session of an agent, in a bubble of synctest.
+// withAgent calls test with an agent's session, inside a synctest bubble.
 func withAgent(t *testing.T, test func(*agentSession)) {
 	tcp, _ := connect(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -83,7 +83,7 @@ func (s *agentSession) answer(line string) {
 	}
 }
 
-// waits is how long the agent waits for an answer before it goes to another relay.
+// waits measures how long the agent waits for a response before it tries another relay.
 func (s *agentSession) waits() time.Duration {
 	begun := time.Now()
 	for s.lines.Scan() {
@@ -126,7 +126,7 @@ func TestAnAgentThatHasSomethingToReportNoticesSoonerThatItsRelayHangs(t *testin
 	})
 }
 
-// TestAnAgentSendsFrequentLinesToAnOlderRelay, which does not know of rare ones, and answers nothing before the node is registered.
+// An older relay does not support rare heartbeats, and does not respond until the node is registered.
 func TestAnAgentSendsFrequentLinesToAnOlderRelay(t *testing.T) {
 	withAgent(t, func(s *agentSession) {
 		for i := range 100 {
@@ -143,7 +143,7 @@ func TestAnAgentSendsFrequentLinesToAnOlderRelay(t *testing.T) {
 	})
 }
 
-// TestAnAgentSendsNoLinePerProbe: the relay would read each, and write none of them to etcd.
+// A line per probe would be wasted, because the relay would not write it to etcd.
 func TestAnAgentSendsNoLinePerProbe(t *testing.T) {
 	withAgent(t, func(s *agentSession) {
 		s.answer(`{"next_ms":3600000}`)

@@ -21,14 +21,14 @@ func TestTheNewestConnectionOfAnAgentWinsWhicheverRegistersLast(t *testing.T) {
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	defer stop()
-	// register returns the relay's first answer, and then which connection the key names.
+	// register returns the relay's first response, and the connection number that the key has afterwards.
 	register := func(number int64, journal string) (string, int64) {
 		agent, replica := net.Pipe()
 		context.AfterFunc(ctx, func() { _ = agent.Close() })
 		serving.Go(func() {
 			_ = relay.ServeTunnel(ctx, replica, membership.Connection{Number: number}, func() time.Duration { return time.Hour }, func(*membership.Node) error { return nil })
 		})
-		// What an agent says of its connection does not count.
+		// The relay must ignore the connection that the agent itself claims.
 		_, _ = fmt.Fprintf(agent, `{"ttl": 60, "node": {"cluster_id": "c", "node_id": "n", "journal_id": %q, "connection": {"number": 99}}}`+"\n", journal)
 		lines := bufio.NewScanner(agent)
 		lines.Scan()

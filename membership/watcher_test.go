@@ -215,7 +215,7 @@ func dialAll(t *testing.T, k *nodeKeys) (*clientv3.Client, *etcdtest.Link) {
 	return client, link
 }
 
-// silentConnection tests the follower under the watcher, whose timeout can be set.
+// silentConnection tests the watcher's underlying etcd.Follower directly, because only the Follower has a configurable timeout.
 func silentConnection(t *testing.T, k *nodeKeys) {
 	client, link := dialAll(t, k)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -231,7 +231,7 @@ func silentConnection(t *testing.T, k *nodeKeys) {
 		var first sync.Once
 		running.Go(func() {
 			_ = follower.Run(ctx, func(b etcd.Batch) error {
-				if b.Complete { // more than one where a busy machine lets a stream look silent
+				if b.Complete { // on a busy machine, a timeout can cause extra snapshots
 					completes.Add(1)
 					first.Do(func() { following.Add(1) })
 				}
@@ -246,7 +246,7 @@ func silentConnection(t *testing.T, k *nodeKeys) {
 		})
 	}
 	wait.Until(t, "all follow", func() bool { return following.Load() == followers })
-	for i, name := range []string{"a", "b"} { // no follower may be on the first connection
+	for i, name := range []string{"a", "b"} { // twice, in case the first connection has no follower
 		before := completes.Load()
 		link.Stall() // nothing is closed; one member just does not answer
 		k.put(name, node(name))
@@ -258,21 +258,21 @@ func silentConnection(t *testing.T, k *nodeKeys) {
 	t.Error("no follower was on a connection that stalled")
 }
 
-// oneThatAnswers has two of three members hang. Calls go to the members in turn, so that a listing never goes to the member of its watch.
+// oneThatAnswers makes two of three etcd members hang. Calls are sent round-robin, so a listing and its watch go to different members.
 func oneThatAnswers(t *testing.T, k *nodeKeys) {
 	client, link := dialAll(t, k)
 	link.Stall()
 	link.Stall()
-	ctx, cancel := context.WithTimeout(t.Context(), readTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	follower := etcd.Follower{Client: client, Key: k.prefix, Prefix: true, SilenceTimeout: 250 * time.Millisecond, Log: etcdtest.Log(t, "follower")}
 	listed := errors.New("listed")
 	if err := follower.Run(ctx, func(etcd.Batch) error { return listed }); err != listed {
-		t.Errorf("no listing within %s: %v", readTimeout, err)
+		t.Errorf("no listing within %s: %v", waitTimeout, err)
 	}
 }
 
-// countedKV counts what is read.
+// countedKV counts reads.
 type countedKV struct {
 	clientv3.KV
 	reads atomic.Int64

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// convert takes a record through the steps, twice, and reads it.
+// convert applies the conversion steps to a record twice, and decodes the result.
 func convert[T any](t *testing.T, collection, text string, also ...string) T {
 	t.Helper()
 	steps := FirstFormat()

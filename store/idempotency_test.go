@@ -16,7 +16,7 @@ type records struct {
 	mu    sync.Mutex
 	kept  map[string]record.IdempotencyRecord
 	finds int
-	err   error // of find, if any
+	err   error // the error for find to return
 }
 
 func (r *records) find(_ context.Context, key, digest string) (record.IdempotencyRecord, error) {
@@ -52,7 +52,7 @@ func (r *records) keep(key *record.IdempotencyRecord, answer string) error {
 	return nil
 }
 
-// write answers answer, once.
+// write returns an idempotent write whose response is answer.
 func (r *records) write(key, answer string) store.Once[string] {
 	return store.Once[string]{
 		Request: record.Request{Key: key, Digest: "digest"},

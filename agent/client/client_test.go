@@ -88,7 +88,7 @@ func TestAFencedRequestHasTheReasonAndTheTerm(t *testing.T) {
 	}
 }
 
-// talk listens and gives each connection to serve.
+// talk starts a listener, and calls serve for each connection.
 func talk(t *testing.T, serve func(net.Conn)) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -200,7 +200,7 @@ func TestAPostIsNotRepeatedWhenItsConnectionBreaks(t *testing.T) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			if r.Method == http.MethodPost {
 				posts.Add(1)
-				return // the kept connection breaks after the POST arrived
+				return // break the reused connection after the POST has arrived
 			}
 			_, _ = fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// TestErrorsOfOtherAgentsHaveAMessage has errors as the published SDK encodes them, and others that agents might.
+// This test covers errors in the published SDK's format, and in other formats that agents might use.
 func TestErrorsOfOtherAgentsHaveAMessage(t *testing.T) {
 	c := client.New(client.Config{})
 	for sent, want := range map[string]wire.Error{

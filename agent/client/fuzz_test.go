@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// FuzzAnswersOfAgents: whatever an agent answers, an error is a text that can be stored and read.
+// FuzzAnswersOfAgents checks that the client's errors are readable and storable, whatever an agent responds.
 func FuzzAnswersOfAgents(f *testing.F) {
 	const id = "0b8f6c9e-8a52-4c34-9a4e-3f0c7be3f001"
 	f.Add(uint16(200), []byte(`{"id": "`+id+`", "state": {"phase": "DONE"}, "node_id": "n", "node_status": 1, "shards": [{}]}`))

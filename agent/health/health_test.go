@@ -32,7 +32,7 @@ func load(t *testing.T, part string) (config.Agent, error) {
 	return config.LoadAgent(file, nil)
 }
 
-// open returns the readings of a file. All its secrets have the value password.
+// open builds a Health from part of a config file. Every secret is set to the test password.
 func open(t *testing.T, part string) *Health {
 	t.Helper()
 	c, err := load(t, part)

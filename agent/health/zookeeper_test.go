@@ -33,8 +33,8 @@ type ensemble struct {
 	clients, admins    []string // addresses
 }
 
-// startEnsemble starts three voters, whose agents have the configuration of the page. The test is their service manager, so the unit gives way to a
-// pid file.
+// startEnsemble starts three voters, whose agents use the configuration from the manual. The test manages the servers itself, so it
+// replaces the systemd unit with a PID file.
 func startEnsemble(t *testing.T) *ensemble {
 	testenv.Program(t, "zookeeper", "/usr/share/zookeeper/bin/zkServer.sh")
 	page, err := os.ReadFile("../../docs/datastores/zookeeper.md")
@@ -128,7 +128,7 @@ func (e *ensemble) written(member int) (map[int]bool, error) {
 	return numbers, nil
 }
 
-// epoch grows by one with each new leader.
+// epoch returns the ensemble's epoch, which grows by one with each new leader.
 func (e *ensemble) epoch() int {
 	var state struct {
 		Epoch int `json:"zab_epoch"`

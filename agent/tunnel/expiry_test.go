@@ -12,7 +12,7 @@ import (
 func TestAnIdleTunnelIsReplacedWhenTheCertificateThatItBeganWithExpires(t *testing.T) {
 	t.Parallel()
 	p := newPlane(t)
-	// The certificate has to outlast the dial and the renewal. On a busy machine it takes a longer one.
+	// The certificate must outlast the dial and the renewal. On a busy machine, retry with a longer lifetime.
 	for lifetime := 2 * time.Second; !replacedAfterExpiry(t, p, lifetime); lifetime *= 2 {
 		if lifetime > time.Minute {
 			t.Fatalf("the agent does not connect within %s", lifetime)
@@ -20,7 +20,7 @@ func TestAnIdleTunnelIsReplacedWhenTheCertificateThatItBeganWithExpires(t *testi
 	}
 }
 
-// replacedAfterExpiry returns false, and judges nothing, if the certificate expires before the test is set up.
+// replacedAfterExpiry returns false without asserting anything if the certificate expires during the setup.
 func replacedAfterExpiry(t *testing.T, p *plane, lifetime time.Duration) bool {
 	name := lifetime.String()
 	dir, peer := t.TempDir(), p.authority.Controller(name)

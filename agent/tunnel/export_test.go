@@ -2,5 +2,5 @@ package tunnel
 
 import "time"
 
-// SetFirstMove has an agent go sooner to the replica that it prefers.
+// SetFirstMove sets the delay before an agent first tries to move to its preferred replica.
 func (d *Dialer) SetFirstMove(after time.Duration) { d.firstMove = after }

@@ -32,7 +32,7 @@ func (c *countedWrites) Write(p []byte) (int, error) {
 }
 
 func TestMessagesThatAreSentDuringAWriteLeaveInOneBatch(t *testing.T) {
-	near, far := net.Pipe() // a write lasts until it is read
+	near, far := net.Pipe() // a write blocks until it is read
 	counted := &countedWrites{Conn: near}
 	c := newChannel(counted, time.Minute)
 	ended := make(chan error)

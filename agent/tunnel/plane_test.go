@@ -65,8 +65,8 @@ type replica struct {
 	balancer  string
 	agents    *client.Client
 	kill      func()
-	mute      atomic.Bool // what it writes on links is lost
-	hung      atomic.Bool // what it writes in tunnels is lost
+	mute      atomic.Bool // drop the replica's writes to links
+	hung      atomic.Bool // drop the replica's writes to tunnels
 }
 
 func (p *plane) replica(name string) *replica {
@@ -148,7 +148,7 @@ func (r *replica) held() int {
 	return open
 }
 
-// agent answers for one node. It holds the answer about any action until end is closed.
+// agent is a fake agent for one node. Requests about actions block until end is closed.
 type agent struct {
 	wire.Agent
 	dialer *tunnel.Dialer
@@ -205,7 +205,7 @@ func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// key returns what the node's key says.
+// key returns the value of the node's key.
 func (p *plane) key(a *agent) membership.Node {
 	p.t.Helper()
 	n, err := membership.NewRelay(p.etcd, "/test", hclog.NewNullLogger()).Read(p.t.Context(), a.Cluster, a.Node)
@@ -228,7 +228,7 @@ func (p *plane) awaitAt(a *agent, r *replica) {
 	wait.Until(p.t, a.Node+" is at "+r.name, func() bool { return p.holder(a) == r.name })
 }
 
-// follow asks for the end of an action, and returns once the agent has the request.
+// follow starts a long poll for an action, and returns once the agent has received it.
 func (r *replica) follow(ctx context.Context, a *agent) <-chan error {
 	ended := make(chan error, 1)
 	go func() {

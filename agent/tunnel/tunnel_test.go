@@ -143,7 +143,7 @@ func TestAnAgentThatIsSentElsewhereDialsItsLoadBalancerAgain(t *testing.T) {
 	p.awaitAt(a, leader)
 }
 
-// balance passes connections on to replicas in turn, until the listener is closed.
+// balance is a round-robin load balancer for the replicas. It runs until the listener is closed.
 func balance(listener net.Listener, to ...*replica) {
 	for turn := 0; ; turn++ {
 		front, err := listener.Accept()
@@ -164,7 +164,7 @@ func balance(listener net.Listener, to ...*replica) {
 	}
 }
 
-// TestAnAgentLeavesAReplicaThatHangsLongBeforeAPingIsDue, and one whose replica answers stays.
+// This test also checks that an agent stays with a replica that responds.
 func TestAnAgentLeavesAReplicaThatHangsLongBeforeAPingIsDue(t *testing.T) {
 	p := newPlane(t)
 	leader, holder := p.replica("leader"), p.replica("holder")

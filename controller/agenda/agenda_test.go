@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// world is at noon on the Friday before clocks in Europe go forward. Each playbook in it takes nodes out of service.
+// world returns a World at noon on the Friday before European summer time begins. All its playbooks take nodes out of service.
 func world(t *testing.T, schedules ...record.Schedule) *agenda.World {
 	parsed, err := playbook.Parse("", []byte("{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: p}, spec: {stages: [{name: s, steps: [{name: a, action: x/a}]}]}}"))
 	if err != nil {

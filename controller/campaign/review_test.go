@@ -12,13 +12,13 @@ import (
 func TestAReviewGoesByWhatAgentsDeclareAndWhatHasRun(t *testing.T) {
 	spec := &playbook.Spec{Stages: []playbook.Stage{{Name: "s", Health: &playbook.Health{Timeout: time.Minute},
 		Steps: []playbook.Step{{Name: "first", Action: "x/first"}, {Name: "never", Action: "x/never"}}}}}
-	effects := map[string]record.Effect{"x/look": record.EffectNone, "x/stop": record.EffectStop}
+	effects := map[string]record.Effect{"x/inspect": record.EffectNone, "x/stop": record.EffectStop}
 	for name, c := range map[string]struct {
 		action                record.Action
-		healthy               bool // as it passed its check
+		healthy               bool // whether the node was healthy when it passed its check
 		canary, stopped, down bool
 	}{
-		"it declares none":           {action: record.Action{Kind: "x/look"}, down: true},
+		"it declares none":           {action: record.Action{Kind: "x/inspect"}, down: true},
 		"it declares nothing":        {action: record.Action{Kind: "x/put"}, canary: true, down: true},
 		"it has died since":          {action: record.Action{Kind: "x/put"}, healthy: true, canary: true},
 		"it stops the node":          {action: record.Action{Kind: "x/stop"}, canary: true, stopped: true, down: true},

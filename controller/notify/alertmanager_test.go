@@ -21,7 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// realAlertmanager starts the program of that name.
+// realAlertmanager starts a real Alertmanager process.
 func realAlertmanager(t *testing.T) (url string) {
 	t.Helper()
 	program := testenv.Program(t, "alertmanager", "prometheus-alertmanager")
@@ -32,7 +32,7 @@ func realAlertmanager(t *testing.T) (url string) {
 	return "http://" + address
 }
 
-// read asks Alertmanager; it is false until there is an answer.
+// read fetches a URL of Alertmanager, and reports whether it got a response.
 func (w *world) read(url string, into any) bool {
 	response, err := http.Get(url)
 	if err != nil {
@@ -42,7 +42,7 @@ func (w *world) read(url string, into any) bool {
 	return response.StatusCode == http.StatusOK && json.NewDecoder(response.Body).Decode(into) == nil
 }
 
-// TestAlertmanagerSilencesTheNodesOfOpenBatches: the program itself says which alerts are suppressed.
+// This test asks a real Alertmanager which alerts are suppressed.
 func TestAlertmanagerSilencesTheNodesOfOpenBatches(t *testing.T) {
 	url := realAlertmanager(t)
 	w := &world{t: t, dir: t.TempDir(), store: storetest.NewMemory(), heads: map[string]record.Run{}}
@@ -86,7 +86,7 @@ func TestAlertmanagerSilencesTheNodesOfOpenBatches(t *testing.T) {
 			return slices.Equal(nodes, want)
 		}
 	}
-	// lasting is how many silences last for more than the two minutes after a batch.
+	// lasting checks the number of silences that last longer than the two minutes after a batch.
 	lasting := func(want int) func() bool {
 		return func() bool {
 			var found []struct{ EndsAt time.Time }
@@ -108,7 +108,7 @@ func TestAlertmanagerSilencesTheNodesOfOpenBatches(t *testing.T) {
 	w.openBatch("db.1", "db-2")
 	wait.Until(w.t, "the nodes of the batch are silenced", suppressed("db-2", "db.1"))
 	w.kill()
-	w.openBatch() // it ends while nobody leads
+	w.openBatch() // the batch closes while there is no leader
 	w.lead()
 	t.Cleanup(w.kill)
 	w.claim()

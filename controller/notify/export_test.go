@@ -5,7 +5,7 @@ import (
 	"net/netip"
 )
 
-// Through has the hooks call their receivers through transport.
+// Through makes the hooks use the given transport.
 func (h *Hooks) Through(transport http.RoundTripper) {
 	for _, hook := range h.hooks {
 		hook.http = &http.Client{Transport: transport, Timeout: sendTimeout}
@@ -21,5 +21,5 @@ func (n *Notifier) Limit(runs int) {
 	}
 }
 
-// Refuses returns why the hook is not called at an address; nil: it is.
+// Refuses returns an error if the hook may not call the address.
 func (h *Hook) Refuses(address netip.Addr) error { return h.refuses(address) }

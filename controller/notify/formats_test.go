@@ -20,7 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// story is a run that waits for its health gate, for an approval, and fails; then a retry of it succeeds.
+// story plays a run that waits for its health check, then for an approval, and then fails. A retry of the run succeeds.
 func story(w *world) {
 	w.lead()
 	w.start("r")
@@ -40,7 +40,7 @@ func story(w *world) {
 	w.kill()
 }
 
-// bodies are what a receiver took, as JSON.
+// bodies returns the decoded JSON of the requests that a receiver accepted.
 func (w *world) bodies(hook string) []map[string]any {
 	w.t.Helper()
 	var found []map[string]any
@@ -119,7 +119,7 @@ func TestBothSecretsSignWhileOneReplacesTheOther(t *testing.T) {
 			for _, known := range []string{secret, oldSecret} {
 				verifier, err := standardwebhooks.NewWebhook(known)
 				w.must(err)
-				signs := i == 1 || (known == secret) == (i >= 2) // of a file that cannot be used, what it had before is
+				signs := i == 1 || (known == secret) == (i >= 2) // if the file is invalid, its previous contents are used
 				if err := verifier.VerifyIgnoringTimestamp(taken.body, taken.Header); (err == nil) != signs {
 					t.Errorf("message %d, secret %s: %v", i, known, err)
 				}
@@ -132,14 +132,14 @@ func TestBothSecretsSignWhileOneReplacesTheOther(t *testing.T) {
 	})
 }
 
-// alertmanager keeps silences as Alertmanager does.
+// alertmanager is a fake Alertmanager that stores silences.
 type alertmanager struct {
-	ahead time.Duration // its clock
+	ahead time.Duration // how far its clock is ahead
 
 	mu       sync.Mutex
 	silences []map[string]any
 	made     int
-	lose     int // so many next answers are lost
+	lose     int // how many of the next responses to drop
 }
 
 func (a *alertmanager) now() time.Time { return time.Now().Add(a.ahead) }
@@ -163,7 +163,7 @@ func (a *alertmanager) answer(r *http.Request, body []byte) (int, http.Header, s
 	return status, header, text, nil
 }
 
-// set makes a silence. To change one is to end it and to make another, unless only its end changes.
+// set creates or updates a silence. An update replaces the silence with a new one, unless only its end time changes.
 func (a *alertmanager) set(body []byte) (int, string) {
 	var silence map[string]any
 	if err := json.Unmarshal(body, &silence); err != nil {
@@ -201,7 +201,7 @@ func timeOf(silence map[string]any, field string) time.Time {
 	return at
 }
 
-// active are the values of the first matcher of the silences that hold now.
+// active returns the value of the first matcher of each active silence.
 func (a *alertmanager) active() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -214,7 +214,7 @@ func (a *alertmanager) active() []string {
 	return found
 }
 
-// newAlerts is a world that silences the nodes of run r.
+// newAlerts returns a world with an Alertmanager hook and the run r.
 func newAlerts(t *testing.T) (*world, *alertmanager) {
 	t.Helper()
 	w := newWorld(t, notify.Hook{Name: "alerts", Format: notify.FormatAlertmanager, Matchers: map[string]string{"instance": `{node}(:\d+)?`}})
@@ -225,14 +225,14 @@ func newAlerts(t *testing.T) (*world, *alertmanager) {
 	return w, a
 }
 
-// batch is openBatch, with what follows from it.
+// batch calls openBatch, and lets the notifier react.
 func (w *world) batch(nodes ...string) {
 	w.t.Helper()
 	w.openBatch(nodes...)
 	synctest.Wait()
 }
 
-// openBatch opens a batch of nodes in run r, or closes it where there are none.
+// openBatch opens a batch of nodes in run r. Without nodes, it closes the batch.
 func (w *world) openBatch(nodes ...string) {
 	w.t.Helper()
 	event := record.Event{Type: record.EventBatchStarted, Stage: "s"}
@@ -252,7 +252,7 @@ func (w *world) openBatch(nodes ...string) {
 	}, event))
 }
 
-// check compares what is silenced now.
+// check asserts which nodes are silenced now.
 func (a *alertmanager) check(t *testing.T, what string, want ...string) {
 	t.Helper()
 	if diff := cmp.Diff(want, a.active()); diff != "" {
@@ -331,7 +331,7 @@ func TestNodesThatWaitForAPersonAreNotSilencedForLong(t *testing.T) {
 	})
 }
 
-// TestANodeThatFailedIsHeardOf although others of its batch are still at work.
+// A failed node's alerts fire again even while the rest of its batch is still running.
 func TestANodeThatFailedIsHeardOf(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, alerts := newAlerts(t)
@@ -346,7 +346,7 @@ func TestANodeThatFailedIsHeardOf(t *testing.T) {
 	})
 }
 
-// TestSilencesThatNobodyEndedAreFoundAgain: the leader died before it could, or did not learn that they were made.
+// A silence is left over if the leader died before ending it, or never got the response to creating it.
 func TestSilencesThatNobodyEndedAreFoundAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, alerts := newAlerts(t)
@@ -399,7 +399,7 @@ func TestSilencesGoByTheClockOfAlertmanager(t *testing.T) {
 	}
 }
 
-// TestAnAlertmanagerThatListsNothingIsToldOfSilences: a proxy may let nothing else through.
+// A proxy may allow creating silences but not listing them.
 func TestAnAlertmanagerThatListsNothingIsToldOfSilences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, alerts := newAlerts(t)
@@ -418,7 +418,7 @@ func TestAnAlertmanagerThatListsNothingIsToldOfSilences(t *testing.T) {
 	})
 }
 
-// TestTextsForSlackAreCutAfterTheyWereEscaped: a section takes 3,000 characters, and half of an entity is none.
+// A Slack section is limited to 3,000 characters, and truncation must not split an entity such as &amp;.
 func TestTextsForSlackAreCutAfterTheyWereEscaped(t *testing.T) {
 	for _, text := range []string{"&", "a<", "ab>", "😀&", "x"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -439,7 +439,7 @@ func TestTextsForSlackAreCutAfterTheyWereEscaped(t *testing.T) {
 	}
 }
 
-// TestEveryEventHasATextForPeople, also for receivers of CloudEvents.
+// Receivers of CloudEvents get a readable message too.
 func TestEveryEventHasATextForPeople(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, notify.Hook{Name: "hook", On: record.EventTypes})

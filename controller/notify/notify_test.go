@@ -42,7 +42,7 @@ func TestEveryEventArrivesInOrderThoughTheReceiverIsAwayAndLeadersAreKilled(t *t
 		if taken := w.at("hook").requests(); len(taken) > 0 {
 			t.Fatalf("%d events arrived at a receiver that is away", len(taken))
 		}
-		// It comes back, and fails now and then.
+		// The receiver comes back, but fails now and then.
 		var calls atomic.Int32
 		w.at("hook").answers(func(*http.Request, []byte) (int, http.Header, string, error) {
 			if calls.Add(1)%4 == 0 {
@@ -63,7 +63,7 @@ func TestEveryEventArrivesInOrderThoughTheReceiverIsAwayAndLeadersAreKilled(t *t
 	})
 }
 
-// maxWait is more than the time between two tries.
+// maxWait is longer than the maximum backoff.
 const maxWait = 20 * time.Minute
 
 func TestAHookThatFailsForADayIsListedAsUndeliveredAndCanBeRetried(t *testing.T) {
@@ -102,7 +102,7 @@ func TestAHookThatFailsForADayIsListedAsUndeliveredAndCanBeRetried(t *testing.T)
 			t.Errorf("the next leader's stats are %+v", stats)
 		}
 
-		// What comes later is sent although earlier events are undelivered; a retry sends all, in order.
+		// New events are sent even though earlier events are undelivered. A retry resends all of them in order.
 		w.at("hook").answers(nil)
 		w.must(w.commit("r", nil, waiting(record.WaitUnsettled)))
 		settle(time.Second)
@@ -422,7 +422,7 @@ func TestWhatAHookThatWasRemovedIsNotToldIsExplained(t *testing.T) {
 	})
 }
 
-// expiring is a store that has deleted the first events of a run, and nothing else of it yet.
+// expiring simulates a run in the middle of expiry: only its first events have been deleted.
 type expiring struct{ store.Store }
 
 func (e expiring) Events(ctx context.Context, run string, after int64, limit int) ([]record.Event, error) {
@@ -490,7 +490,7 @@ func TestAReceiverThatIsGoneGetsNothingMore(t *testing.T) {
 			t.Errorf("the log says so %d times: %s", n, w.logs())
 		}
 
-		// Somebody wants it to be told again; or it has another URL.
+		// Sending resumes after an operator's retry, or when the hook gets a new URL.
 		w.at("hook").answers(nil)
 		w.must(w.notifier.Retry(t.Context(), "run-0", "hook", nil))
 		settle(time.Minute)

@@ -77,7 +77,7 @@ func TestWhatAReceiverDoesIsExplainedWithoutItsURL(t *testing.T) {
 	}
 }
 
-// told is a world whose hook is told of a run that has finished, through real connections.
+// told returns a world that sends a finished run to a hook over real connections.
 func told(t *testing.T, url string, change func(*world, *notify.Hook)) *world {
 	t.Helper()
 	w := &world{t: t, dir: t.TempDir(), store: storetest.NewMemory(), heads: map[string]record.Run{}}
@@ -98,7 +98,7 @@ func told(t *testing.T, url string, change func(*world, *notify.Hook)) *world {
 	return w
 }
 
-// reason waits until the hook has been told of the run (""), or a try has failed.
+// reason waits for the first delivery attempt. It returns why the attempt failed, or "" if it succeeded.
 func (w *world) reason() (reason string) {
 	wait.Until(w.t, "the hook has been tried", func() bool {
 		d := w.delivery("r", "hook")

@@ -30,13 +30,13 @@ const (
 	oldSecret = "whsec_C2FVsBQIhrscChlQIMV+b5sSYspob7oD"
 )
 
-// world is a store whose runs are written by leaders that tell hooks, and the receivers of these, in memory.
+// world is an in-memory test setup with a store, a leader's notifier, and the receivers of its hooks.
 type world struct {
 	t      *testing.T
 	dir    string
 	store  *storetest.Memory
 	hooks  *notify.Hooks
-	reads  func(store.Store) store.Store // what leaders see of the store; nil: all
+	reads  func(store.Store) store.Store // optionally wraps the store that leaders use
 	log    strings.Builder
 	logged sync.Mutex
 
@@ -56,7 +56,7 @@ func newWorld(t *testing.T, hooks ...notify.Hook) *world {
 	return w
 }
 
-// with are the hooks of a replica that has these.
+// with builds a replica's Hooks from the given hooks.
 func (w *world) with(hooks ...notify.Hook) *notify.Hooks {
 	w.t.Helper()
 	for i := range hooks {
@@ -69,7 +69,7 @@ func (w *world) with(hooks ...notify.Hook) *notify.Hooks {
 	return made
 }
 
-// Write keeps the log.
+// Write appends to the captured log.
 func (w *world) Write(text []byte) (int, error) {
 	w.logged.Lock()
 	defer w.logged.Unlock()
@@ -98,7 +98,7 @@ func (w *world) file(name, text string) string {
 	return name
 }
 
-// complete gives a hook the files and filters that a test does not care about.
+// complete fills in a hook's files and filters with defaults.
 func (w *world) complete(h *notify.Hook) {
 	h.URLFile = w.file(h.Name+".url", "https://"+h.Name+"/services/T0/path-that-is-secret\n")
 	if h.Format == "" {
@@ -135,7 +135,7 @@ func (w *world) lead() {
 	go func(n *notify.Notifier, ended chan<- error) { ended <- n.Run(ctx) }(w.notifier, w.ended)
 }
 
-// kill ends the term: nothing that was in progress is finished.
+// kill ends the term abruptly, without finishing work in progress.
 func (w *world) kill() {
 	w.t.Helper()
 	w.stop()
@@ -144,7 +144,7 @@ func (w *world) kill() {
 	}
 }
 
-// takeOver kills the leader, and has another one claim the runs.
+// takeOver kills the leader, and starts a new leader that claims the runs.
 func (w *world) takeOver() {
 	w.t.Helper()
 	w.kill()
@@ -152,7 +152,7 @@ func (w *world) takeOver() {
 	w.claim()
 }
 
-// claim has the leader claim the runs.
+// claim claims all runs for the current leader.
 func (w *world) claim() {
 	w.t.Helper()
 	for id := range w.heads {
@@ -182,7 +182,7 @@ func (w *world) start(id string, changes ...func(*record.Run)) {
 	w.heads[id] = run
 }
 
-// commit adds events to a run; change may change the run.
+// commit adds events to a run. The optional callback can modify the commit.
 func (w *world) commit(id string, change func(*record.Commit), events ...record.Event) error {
 	head := w.heads[id]
 	commit := record.Commit{ID: fmt.Sprintf("%s.%d", id, head.Rev+1), After: head.CommitID, Run: head}
@@ -202,7 +202,7 @@ func (w *world) commit(id string, change func(*record.Commit), events ...record.
 	return err
 }
 
-// waits has a run wait for something; "" for nothing.
+// waits sets a run's wait reason. An empty reason ends the wait.
 func (w *world) waits(id string, reason record.WaitReason) {
 	w.t.Helper()
 	w.must(w.commit(id, func(c *record.Commit) {
@@ -231,7 +231,7 @@ func (w *world) finish(id string, state record.RunState) {
 	w.must(w.writes.StampFinished(w.t.Context(), w.term, id))
 }
 
-// delivery is what a hook still has to be told; nil: nothing.
+// delivery returns the stored delivery for a run and a hook, or nil.
 func (w *world) delivery(id, hook string) *record.Delivery {
 	w.t.Helper()
 	found, err := w.store.Delivery(w.t.Context(), id, hook)
@@ -242,16 +242,16 @@ func (w *world) delivery(id, hook string) *record.Delivery {
 	return &found
 }
 
-// request is what a receiver got.
+// request is a request that a receiver has recorded.
 type request struct {
 	*http.Request
 	body []byte
 }
 
-// answer answers a request; an error stands for none.
+// answer produces a receiver's response. An error simulates no response.
 type answer func(*http.Request, []byte) (status int, header http.Header, body string, err error)
 
-// receiver keeps what it took.
+// receiver records the requests that it accepts.
 type receiver struct {
 	mu     sync.Mutex
 	answer answer
@@ -259,13 +259,13 @@ type receiver struct {
 	tries  int
 }
 
-// at is the receiver of a hook.
+// at returns the receiver of a hook.
 func (w *world) at(hook string) *receiver {
 	found, _ := w.receivers.LoadOrStore(hook, &receiver{})
 	return found.(*receiver)
 }
 
-// RoundTrip has the receiver answer.
+// RoundTrip passes a request to its receiver.
 func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -294,7 +294,7 @@ func (r *receiver) take(call *http.Request, body []byte) (*http.Response, error)
 	return &http.Response{StatusCode: status, Header: header, Body: io.NopCloser(strings.NewReader(text)), Request: call}, nil
 }
 
-// answers changes how the receiver answers; nil: it takes everything.
+// answers sets how the receiver responds. With nil, it accepts everything.
 func (r *receiver) answers(with answer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -313,7 +313,7 @@ func (r *receiver) tried() int {
 	return r.tries
 }
 
-// away is a receiver that cannot be reached.
+// away simulates an unreachable receiver.
 func away(*http.Request, []byte) (int, http.Header, string, error) {
 	return 0, nil, "", errors.New("connection refused")
 }
@@ -322,7 +322,7 @@ func answering(status int, header http.Header, body string) answer {
 	return func(*http.Request, []byte) (int, http.Header, string, error) { return status, header, body, nil }
 }
 
-// events reads, with the SDKs, what the receiver of a hook took: by run, "seq type". A repetition of the event before is left out.
+// events decodes a receiver's requests with the official SDKs, and returns them by run as "seq type". It drops consecutive duplicates.
 func (w *world) events(hook string) map[string][]string {
 	w.t.Helper()
 	verifier, err := standardwebhooks.NewWebhook(secret)
@@ -350,4 +350,4 @@ func (w *world) events(hook string) map[string][]string {
 	return found
 }
 
-func settle(d time.Duration) { time.Sleep(d) } // in the time of a synctest bubble
+func settle(d time.Duration) { time.Sleep(d) } // fake time, inside a synctest bubble

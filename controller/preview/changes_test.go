@@ -24,7 +24,7 @@ func TestChangesAreToldMostSeriousFirst(t *testing.T) {
 	known[3].Disabled = true
 	known[4].NodeID = "node-10"
 	known[5].Present = false
-	nodes[6].Baseline = &record.NodeBaseline{Status: record.StatusUnknown} // it has only become known
+	nodes[6].Baseline = &record.NodeBaseline{Status: record.StatusUnknown} // a status that only became known is no change
 	known[8].Status, known[8].StatusReason = record.StatusUnhealthy, "its disk is full"
 	run := record.Run{Playbook: record.PlaybookCopy{Revision: 3}}
 	var got []string

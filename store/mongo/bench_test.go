@@ -15,7 +15,7 @@ func BenchmarkCommit1(b *testing.B)           { storetest.BenchmarkCommit1(b, ba
 func BenchmarkClaim10000(b *testing.B)        { storetest.BenchmarkClaim10000(b, backend) }
 func BenchmarkRunNodeHeads10000(b *testing.B) { storetest.BenchmarkRunNodeHeads10000(b, backend) }
 
-// BenchmarkTakeover begins a term and claims a run while the leader before holds both in an open transaction.
+// BenchmarkTakeover begins a term and claims a run while the previous leader's open transaction locks both records.
 func BenchmarkTakeover(b *testing.B) {
 	a := newDatabase(b)
 	s := a.open(b)

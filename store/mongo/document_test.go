@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
-// JSON has the fields of an embedded struct as the struct's own. BSON does so only with `json:",inline"`.
+// JSON flattens the fields of an embedded struct. BSON does so only with `json:",inline"`.
 func TestDocumentsHaveTheFieldNamesOfJSON(t *testing.T) {
 	for _, value := range []any{
 		storetest.Filled[record.Run](), storetest.Filled[record.RunNode](), storetest.Filled[record.Event](),
@@ -38,7 +38,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// namesOfJSON is value with only the names and lists in it.
+// namesOfJSON reduces a JSON value to its field names and list structure.
 func namesOfJSON(value any) any {
 	switch v := value.(type) {
 	case map[string]any:
@@ -57,7 +57,7 @@ func namesOfJSON(value any) any {
 	return nil
 }
 
-// namesOfBSON is value with only the names and lists in it.
+// namesOfBSON reduces a BSON value to its field names and list structure.
 func namesOfBSON(t *testing.T, value bson.RawValue) any {
 	t.Helper()
 	switch value.Type {

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// poolCleared is like the error that the driver does not export.
+// poolCleared imitates the driver's unexported error for a cleared connection pool.
 type poolCleared struct{ error }
 
 func (poolCleared) Retryable() bool { return true }

@@ -28,7 +28,7 @@ func (s *Store) Hold(ctx context.Context, term int64, runID string, held func())
 // Monitor observes the commands of a store.
 func (c *Config) Monitor(m *event.CommandMonitor) { c.monitor = m }
 
-// Gather holds back small writes. The function that it returns waits until so many are queued, and then stores them.
+// Gather holds back small writes. The returned function waits until the given number of writes is queued, and then stores them.
 func (s *Store) Gather() (release func(writes int)) {
 	s.transactions.Wait()
 	s.fencedQueue.draining, s.plainQueue.draining = true, true

@@ -163,8 +163,8 @@ func TestAPrimaryKilledAmongCommitsLosesNoneAndEachIsAppliedOnce(t *testing.T) {
 	}))
 }
 
-// The server answers as it does when it refuses to write on a full disk. A server that cannot write its journal at all ends
-// itself, and another one becomes primary.
+// This test simulates the error of a server that refuses writes on a full disk. It does not cover a server that cannot write its
+// journal at all, because that server exits and another member becomes primary.
 func TestAPrimaryWithoutRoomIsWaitedFor(t *testing.T) {
 	set := testenv.MongoSet(t, 1, "--setParameter", "enableTestCommands=1")
 	a := address{set.URL, "replicante"}
@@ -186,15 +186,15 @@ func TestAPrimaryWithoutRoomIsWaitedFor(t *testing.T) {
 	if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "is full, make room on it") {
 		t.Errorf("a commit on a full disk: %v", err)
 	}
-	if _, err := s.Term(ctx); !errors.Is(err, store.ErrUnavailable) { // as readiness is checked
+	if _, err := s.Term(ctx); !errors.Is(err, store.ErrUnavailable) { // the call that the readiness check makes
 		t.Errorf("reading the term on a full disk: %v", err)
 	}
 	full("off")
 	must(t, s.Commit(ctx, term.Term, commit))
 }
 
-// The result of a commit is unknown because no majority has it yet. When it is repeated, the majority gets it while the
-// repetition looks for the reason of its refusal, between the reads of the key and of the run.
+// A commit's result is unknown because it has not reached a majority. The retry is refused, and reads first the idempotency key and
+// then the run to find out why. The original commit reaches the majority between these two reads.
 func TestACommitThatIsAppliedWhileItsRepetitionIsExplainedIsAppliedOnce(t *testing.T) {
 	set := testenv.MongoSet(t, 3, "--setParameter", "enableTestCommands=1")
 	a := address{set.URL, "replicante"}

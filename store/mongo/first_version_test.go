@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/store/mongo"
 )
 
-// firstVersion is a database as the first released version has left it.
+// firstVersion returns a database with data that the first release wrote.
 func firstVersion(t *testing.T) address {
 	t.Helper()
 	file, err := os.Open(filepath.Join("testdata", "first-version.json.gz"))

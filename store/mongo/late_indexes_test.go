@@ -31,7 +31,7 @@ func TestAStoreOfAnEarlierVersionGetsItsIndexWhileItIsUsed(t *testing.T) {
 		_, err := agents.Find(ctx, bson.D{}, options.Find().SetHint("failed").SetLimit(1))
 		return err == nil
 	}
-	// examined reads the statistics, and returns how many node records that took.
+	// examined computes the statistics, and returns how many node records the server examined.
 	examined := func() (records int) {
 		t.Helper()
 		must(t, db.Collection("system.profile").Drop(ctx))

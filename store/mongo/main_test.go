@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 // address is where a store keeps its data.
 type address struct{ url, database string }
 
-// newDatabase is the address of a database of its own.
+// newDatabase returns the address of a new, empty database.
 func newDatabase(t testing.TB) address {
 	return address{testenv.Mongo(t), "test_" + uuid.NewString()[:8]}
 }
@@ -48,7 +48,7 @@ func (a address) configured(config store.Config) mongo.Config {
 	}
 }
 
-// open opens a store that is set up.
+// open opens and initializes a store.
 func (a address) open(t testing.TB) *mongo.Store {
 	t.Helper()
 	s, err := mongo.Open(a.config(24 * time.Hour))
@@ -58,7 +58,7 @@ func (a address) open(t testing.TB) *mongo.Store {
 	return s
 }
 
-// raw is the database as any other client has it.
+// raw returns a plain driver handle for the database.
 func (a address) raw(t testing.TB) *driver.Database {
 	t.Helper()
 	client, err := driver.Connect(options.Client().ApplyURI(a.url))
@@ -74,14 +74,14 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// soon is a context that ends when a test must be hanging.
+// soon returns a context whose timeout expires only if the test hangs.
 func soon(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// newRun is the creation of a run of n nodes.
+// newRun returns the commit that creates a run with n nodes.
 func newRun(n int) record.Commit {
 	id := uuid.NewString()
 	now := record.Now()
@@ -97,7 +97,7 @@ func newRun(n int) record.Commit {
 	return commit
 }
 
-// next is a commit with one event that follows run.
+// next returns the run's next commit, which has one event.
 func next(run record.Run) record.Commit {
 	commit := record.Commit{ID: uuid.NewString(), After: run.CommitID, Run: run}
 	commit.Run.Rev++
@@ -108,7 +108,7 @@ func next(run record.Run) record.Commit {
 	return commit
 }
 
-// longHistory is an entry of a node's history that takes this many bytes.
+// longHistory returns a node history entry of about the given size.
 func longHistory(bytes int) record.NodeChange {
 	return record.NodeChange{State: record.NodeRunning, TS: record.Now(), Reason: strings.Repeat("x", bytes)}
 }

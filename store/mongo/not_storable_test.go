@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// TestARecordThatMongoDBDoesNotTakeIsNamed: the run can be committed to afterwards as if nothing had been tried.
+// The failed commit must leave the run unchanged, so that later commits succeed.
 func TestARecordThatMongoDBDoesNotTakeIsNamed(t *testing.T) {
 	s := newDatabase(t).open(t)
 	ctx := soon(t)

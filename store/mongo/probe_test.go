@@ -20,8 +20,8 @@ import (
 	"github.com/replicante-io/playbooks/store/mongo"
 )
 
-// secondary answers as the only member of a replica set that is up and is not its primary, with a certificate of a private authority. It returns its
-// address and the authority.
+// secondary starts a fake MongoDB secondary whose replica set has no other live member. Its certificate comes from a private CA. It
+// returns the server's address and that CA.
 func secondary(t *testing.T) (address string, roots *x509.CertPool) {
 	t.Helper()
 	certified := httptest.NewTLSServer(nil)
@@ -47,7 +47,7 @@ func secondary(t *testing.T) (address string, roots *x509.CertPool) {
 	return address, roots
 }
 
-// answerHello answers every message of a connection of MongoDB's protocol with one document, until it is closed.
+// answerHello responds to every MongoDB wire message with the same document, until the connection closes.
 func answerHello(conn net.Conn, document []byte) {
 	defer conn.Close()
 	const query, reply, message = 2004, 1, 2013

@@ -103,7 +103,7 @@ func TestMissingPrivilegesAreReportedWithWhatToDo(t *testing.T) {
 		return client
 	}
 	as := func(who string) string { return strings.Replace(set.URL, "mongodb://", "mongodb://"+who+"@", 1) }
-	user(connect(set.URL), "root", "root") // the first user needs no rights to be made
+	user(connect(set.URL), "root", "root") // creating the first user needs no privileges
 	admin := connect(as("root:secret"))
 	user(admin, "core", bson.D{{Key: "role", Value: "readWrite"}, {Key: "db", Value: "replicante"}})
 	user(admin, "reader", bson.D{{Key: "role", Value: "read"}, {Key: "db", Value: "replicante"}})
@@ -112,7 +112,7 @@ func TestMissingPrivilegesAreReportedWithWhatToDo(t *testing.T) {
 	wantProblem(t, set.URL, store.ErrUnusable, "requires a user")
 	wantProblem(t, as("reader:secret"), store.ErrUnusable, `db.grantRolesToUser("reader", [{role: "readWrite", db: "replicante"}])`)
 
-	// readWrite on the database is enough, also to change the TTL and to kill what an earlier leader holds.
+	// The readWrite role is enough, even for changing the TTL and killing an earlier leader's sessions.
 	a := address{as("core:secret"), "replicante"}
 	old, s := a.open(t), a.open(t)
 	other, err := mongo.Open(a.config(time.Hour))
@@ -134,7 +134,7 @@ func TestMissingPrivilegesAreReportedWithWhatToDo(t *testing.T) {
 	must(t, err)
 }
 
-// ttls are the expiry times of the collections, in seconds.
+// ttls returns the TTL of each collection, in seconds.
 func ttls(t *testing.T, db *driver.Database) map[string]int64 {
 	t.Helper()
 	found := map[string]int64{}

@@ -83,7 +83,7 @@ func TestARefusedWriteDoesNotFailThoseThatShareItsTransaction(t *testing.T) {
 		term   int64
 		commit record.Commit
 		want   error
-		events int // of its run, afterwards
+		events int // the number of events that the run has afterwards
 	}{
 		{s.Create, term.Term, fresh, nil, 1},
 		{s.Create, term.Term, b, store.ErrExists, 1},

@@ -239,7 +239,7 @@ func TestEveryCollectionHasAViewWithTheFieldsOfItsRecords(t *testing.T) {
 	}
 }
 
-// TestViewsHaveNothingThatOlderShellsRefuse takes a file whose views an earlier version has made.
+// This test starts from a file whose views were created by an earlier version.
 func TestViewsHaveNothingThatOlderShellsRefuse(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "core.db")
 	s := setUp(t, path)
@@ -330,7 +330,7 @@ func TestAFileThatIsNoLongerInItsPlaceIsNotUsed(t *testing.T) {
 				t.Errorf("%s of a file that was %s: %v", call, what, err)
 			}
 		}
-		if what == "replaced" { // and put back
+		if what == "replaced" { // put the original file back
 			if err := os.Rename(path+".old", path); err != nil {
 				t.Fatal(err)
 			}

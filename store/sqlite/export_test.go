@@ -19,7 +19,7 @@ func (s *Store) FillDisk(ctx context.Context) error {
 	return err
 }
 
-// Synchronous is SQLite's setting of what a commit waits for: 2 is the disk.
+// Synchronous returns SQLite's synchronous setting. Level 2 (FULL) makes each commit wait for the disk.
 func (s *Store) Synchronous(ctx context.Context) (level int, err error) {
 	f, err := s.connect(ctx)
 	if err == nil {

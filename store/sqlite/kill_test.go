@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/store/sqlite"
 )
 
-// killedEnv is the environment variable that names the file to the process that will be killed.
+// killedEnv passes the database's path to the child process that the test kills.
 const killedEnv = "PLAYBOOKS_TEST_SQLITE_KILLED"
 
 func TestMain(m *testing.M) {
@@ -92,7 +92,7 @@ func TestEveryAcknowledgedCommitSurvivesAKill(t *testing.T) {
 				acknowledged = append(acknowledged, lines.Text())
 			}
 			if n == 150*round {
-				_ = child.Process.Kill() // and read what it printed before
+				_ = child.Process.Kill() // keep reading the output from before the kill
 			}
 		}
 		_ = child.Wait()
@@ -101,7 +101,7 @@ func TestEveryAcknowledgedCommitSurvivesAKill(t *testing.T) {
 	}
 }
 
-// A test cannot cut the power; it can check what is asked of the disk.
+// A test cannot cut the power, so this test only checks SQLite's durability setting.
 func TestACommitWaitsForTheDisk(t *testing.T) {
 	level, err := setUp(t, filepath.Join(t.TempDir(), "core.db")).Synchronous(t.Context())
 	if err != nil || level != 2 {

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
-// inFile is a database in a file of its own.
+// inFile returns a test database in a new temporary file.
 func inFile(tb testing.TB) storetest.Database {
 	path := filepath.Join(tb.TempDir(), "core.db")
 	return storetest.Database{

@@ -24,7 +24,7 @@ func write(t *testing.T, path, text string) {
 func TestAStoreThatHasVanishedIsReplacedOnlyOnRequest(t *testing.T) {
 	missing, empty := func(*testing.T, string) {}, func(t *testing.T, path string) { write(t, path, "") }
 	for name, test := range map[string]struct {
-		sign  string // "": that of this version
+		sign  string // the marker file; empty for this version's marker
 		leave func(t *testing.T, path string)
 		want  string
 	}{
@@ -45,7 +45,7 @@ func TestAStoreThatHasVanishedIsReplacedOnlyOnRequest(t *testing.T) {
 			test.leave(t, path)
 
 			s := open(t, address("sqlite", path))
-			for range 2 { // a refusal changes nothing that the next start would go by
+			for range 2 { // the first refusal must not affect the second start
 				if err := s.Init(t.Context()); !errors.Is(err, store.ErrUnusable) || !strings.Contains(err.Error(), test.want) || !strings.HasSuffix(err.Error(), "remove "+sign) {
 					t.Fatalf("want %q, and %s named; got %v", test.want, sign, err)
 				}

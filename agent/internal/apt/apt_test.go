@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tests/robustness/apt lets the real apt fail. These tests are for what it prints more rarely.
+// tests/robustness/apt covers failures of the real apt. These tests cover its rarer messages.
 
 func TestOnlySourcesThatAnErrorNamesHaveFailed(t *testing.T) {
 	lists := []list{
@@ -80,7 +80,7 @@ func TestALockIsHeldOnlyWhileSomebodyHoldsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := []string{heldLock(files)}
-	if err := unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil { // this kind also excludes its own process
+	if err := unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil { // an OFD lock conflicts even within one process
 		t.Fatal(err)
 	}
 	got = append(got, heldLock(files))

@@ -27,9 +27,9 @@ func TestARebootIsDueForANewKernelOrIfAPackageAsks(t *testing.T) {
 		want   string
 	}{
 		{"boot/vmlinuz-6.1.0-10-amd64", before, "kernel 6.1.0-10-amd64"},
-		{"boot/vmlinuz-6.1.0-9-amd64", before, "kernel 6.1.0-9-amd64"}, // the running one, replaced
+		{"boot/vmlinuz-6.1.0-9-amd64", before, "kernel 6.1.0-9-amd64"}, // the running kernel was replaced
 		{"boot/vmlinuz-6.1.0-9-amd64", after, ""},
-		{"boot/vmlinuz-6.1.0-10-amd64", after, ""}, // the last boot has passed it over
+		{"boot/vmlinuz-6.1.0-10-amd64", after, ""}, // the last boot did not choose this kernel
 		{"boot/vmlinuz-5.10.0-30-amd64", before, ""},
 		{"boot/vmlinuz-0-rescue-1f", before, ""},
 		{"run/reboot-required", after, "reboot-required"},
@@ -48,7 +48,7 @@ func TestAProcessIsFoundBesideItsTwinAndOutdatedOnceItsProgramIsReplaced(t *test
 	must(t, err)
 	content, err := os.ReadFile(sleep)
 	must(t, err)
-	dir, err := os.MkdirTemp(".", "installed-") // what is in /tmp belongs to no package
+	dir, err := os.MkdirTemp(".", "installed-") // not in /tmp, which Replaced ignores
 	must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	program, err := filepath.Abs(filepath.Join(dir, filepath.Base(dir)))
