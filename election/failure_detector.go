@@ -27,14 +27,12 @@ const (
 // The detector keeps a presence call open to each peer ahead (see Presence). The kernel ends the call when the peer's process dies.
 // A peer counts as dead in three cases:
 //
-// First, an address at which the peer has answered now refuses connections, or another instance answers there.
+//   - An address at which the peer has answered now refuses connections, or another instance answers there.
+//   - The peer has our name and we answer at its address, so it was an earlier process of this replica.
+//   - The peer has been silent for one lease TTL and is not renewing its lease. Such a lease can outlive its TTL: if the etcd
+//     leader died with the same machine, the new etcd leader resets all leases.
 //
-// Second, the peer has our name and we answer at its address, so it was an earlier process of this replica.
-//
-// Third, the peer has been silent for one lease TTL and is not renewing its lease. Such a lease can outlive its TTL: if the etcd
-// leader died with the same machine, the new etcd leader resets all leases.
-//
-// In all other cases the detector waits for the lease. Examples are a suspended or hung peer, packet loss, and an address that never
+// In all other cases the lease decides. A hang or packet loss alone proves nothing. Neither does a failure at an address that never
 // reached the peer, such as a loopback address.
 //
 // Terms make revoking safe, whatever the timing. A leader that is still alive stops as soon as etcd reports that its key is gone.
