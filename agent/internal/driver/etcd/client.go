@@ -25,24 +25,24 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
-// client asks one member. It uses the gRPC stubs of etcd's client, without the layer above them. That layer logs in before anything else, which
-// needs a quorum, and it waits and tries again if the member is down.
+// client sends requests to one member. It calls etcd's gRPC API directly, because clientv3 does not suit a status check.
+// clientv3 always logs in first, which needs a quorum, and it keeps retrying while the member is down.
 type client struct {
 	config  driver.Config
 	address string
-	// voters returns the members at which a learner's client can log in. It is nil for a peer.
+	// voters returns the clients through which to log in if this member is a learner. It is nil in the clients of other members.
 	voters  func() []*client
 	session atomic.Pointer[session]
 }
 
-// session is one connection, and so one process of the member.
+// session is one connection. It never reconnects, so all its responses come from the same etcd process.
 type session struct {
 	conn    *grpc.ClientConn
 	token   atomic.Pointer[string] // nil before a login; "" if authentication is off
-	startID string                 // only for Status
+	startID string                 // only Status uses this field
 }
 
-// loginError says that the member answers, but wants a login that is not possible now.
+// loginError means that the member responds and requires a login, but cannot process a login now.
 type loginError struct{ cause error }
 
 func (e loginError) Error() string {
@@ -86,7 +86,8 @@ func (c *client) drop(s *session) {
 
 func (c *client) close() { c.drop(c.session.Load()) }
 
-// send makes a request with the session's token. If the connection is broken, it tries a new one once. All requests are safe to repeat.
+// send makes a request with the session's token. If the connection is broken, send retries once on a new connection.
+// All requests are idempotent.
 func (c *client) send(ctx context.Context, method string, request, answer any) (s *session, err error) {
 	for range 2 {
 		if s, err = c.connect(); err != nil {
@@ -113,16 +114,17 @@ func (c *client) send(ctx context.Context, method string, request, answer any) (
 	return s, err
 }
 
-// wantsLogin has the errors that a new token may cure. A member forgets its tokens when it restarts, and after five minutes without use.
+// wantsLogin lists the errors that a new token may fix. A token expires when the member restarts, or after five minutes without use.
 var wantsLogin = []error{rpctypes.ErrUserEmpty, rpctypes.ErrInvalidAuthToken, rpctypes.ErrAuthOldRevision, rpctypes.ErrPermissionDenied}
 
-// call makes a request, and logs in only if the member asks for that. A login hashes the password, and is a write to the cluster.
+// call makes a request, and logs in only if the member requires a login. Logins are expensive, because etcd hashes the password
+// and writes to the Raft log.
 func (c *client) call(ctx context.Context, method string, request, answer any) (*session, error) {
 	s, err := c.send(ctx, method, request, answer)
 	if c.config.User == "" || !slices.ContainsFunc(wantsLogin, func(want error) bool { return errors.Is(err, want) }) {
 		return s, err
 	}
-	ctx, cancel := driver.PeerContext(ctx) // a member that is behind holds a request until it has applied the login
+	ctx, cancel := driver.PeerContext(ctx) // a lagging member blocks the request until it has applied the login
 	defer cancel()
 	if err := c.logIn(ctx, s); err != nil {
 		return s, err
@@ -134,17 +136,18 @@ func (c *client) call(ctx context.Context, method string, request, answer any) (
 	return s, err
 }
 
-// logIn gives a session a token. A learner refuses logins, but accepts the token of a voter.
+// logIn gets a token for the session. A learner refuses logins, but accepts a token that a voter has issued.
 func (c *client) logIn(ctx context.Context, s *session) error {
 	s.token.Store(nil)
-	ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader) // or it waits for one
+	// Without this metadata, the request would block until the cluster has a leader.
+	ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 	answer := new(pb.AuthenticateResponse)
 	try := func(ctx context.Context, at *client) error {
 		_, err := at.send(ctx, pb.Auth_Authenticate_FullMethodName, &pb.AuthenticateRequest{Name: c.config.User, Password: c.config.Password}, answer)
 		return err
 	}
 	err := try(ctx, c)
-	if isLearners(err) && c.voters != nil {
+	if refusedByLearner(err) && c.voters != nil {
 		err = anyVoter(ctx, c.voters(), try)
 	}
 	switch {
@@ -157,12 +160,13 @@ func (c *client) logIn(ctx context.Context, s *session) error {
 	return nil
 }
 
-// isLearners reports whether an error is a learner's refusal. The client's table of errors lacks it.
-func isLearners(err error) bool {
+// refusedByLearner reports whether a learner refused the request. It compares text, because rpctypes.Error does not map this error.
+func refusedByLearner(err error) bool {
 	return err != nil && strings.Contains(err.Error(), rpctypes.ErrorDesc(rpctypes.ErrGRPCNotSupportedForLearner))
 }
 
-// anyVoter tries one voter after the other, until one succeeds or refuses the password. One that hangs leaves time for the next.
+// anyVoter tries the voters in turn, until a voter succeeds or rejects the password. Each attempt has its own timeout,
+// so a hung voter cannot use up all the time.
 func anyVoter(ctx context.Context, voters []*client, try func(context.Context, *client) error) error {
 	err := errors.New("a learner does not name the other members; write some of them into datastore.options.voters")
 	for _, voter := range voters {
@@ -188,17 +192,17 @@ func (c *client) status(ctx context.Context) (*pb.StatusResponse, *session, erro
 	return answer, s, err
 }
 
-// members returns the list as the member has it, which needs no quorum.
+// members returns the member's local copy of the member list. The request needs no quorum.
 func (c *client) members(ctx context.Context) ([]*pb.Member, error) {
 	answer := new(pb.MemberListResponse)
 	_, err := c.call(ctx, pb.Cluster_MemberList_FullMethodName, &pb.MemberListRequest{}, answer)
 	return answer.Members, err
 }
 
-// readStartID identifies the member's process, which etcd's API does not. It prefers the kernel's answer: the start time among the metrics
-// moves when the clock is set, and a member may serve them at another address.
+// readStartID returns an ID for the member's process, because etcd's API has no such ID. It asks the kernel first, and falls back
+// to the start time in /metrics. That time shifts when the clock is set, and a member may serve its metrics at another address.
 func (c *client) readStartID(ctx context.Context) (string, error) {
-	pid, _ := machine.Listener(c.address) // 0 has no id
+	pid, _ := machine.Listener(c.address) // after an error pid is 0, for which StartID returns ""
 	if id := machine.StartID(pid); id != "" {
 		return id, nil
 	}
@@ -210,9 +214,9 @@ func (c *client) readStartID(ctx context.Context) (string, error) {
 }
 
 func (c *client) readStartTime(ctx context.Context) (string, error) {
-	transport := &http.Transport{DisableKeepAlives: true, // Dial begins with TLS if that is on
+	transport := &http.Transport{DisableKeepAlives: true, // Dial does the TLS handshake if TLS is enabled
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.config.Dial(ctx, c.address) }}
-	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/metrics", nil) // all of it is constant
+	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/metrics", nil) // cannot fail with a constant method and URL
 	answer, err := transport.RoundTrip(request)
 	if err != nil {
 		return "", err

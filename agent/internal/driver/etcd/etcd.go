@@ -7,19 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"regexp"
-	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/record"
 )
 
 // Kind describes the driver.
@@ -40,15 +32,12 @@ const (
 	roleLearner   = "LEARNER"
 )
 
-// tooOld matches the versions that do not report what they have applied.
-var tooOld = regexp.MustCompile(`^3\.[0-3]\.`)
-
 type etcd struct {
 	driver.Plain
-	config driver.Config
-	own    *client
-	peers  driver.Pool[*client]
-	trails map[uint64]*driver.LagTracker[uint64] // by member; only for Status
+	config   driver.Config
+	own      *client
+	peers    driver.Pool[*client]
+	trackers map[uint64]*driver.LagTracker[uint64] // by member ID; only Status uses them
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -78,104 +67,13 @@ func (e *etcd) Close() {
 	e.peers.CloseAll()
 }
 
-func (e *etcd) Status(ctx context.Context) (f driver.Facts, err error) {
-	asked := time.Now()
-	own, err := e.identify(ctx, &f)
-	if errors.As(err, new(loginError)) {
-		f.Degrade(wire.StatusUnhealthy, "%s", err)
-		f.MarkUnsafe("the other members cannot be asked without a login")
-		return f, nil
-	}
+func (e *etcd) Status(ctx context.Context) (driver.Facts, error) {
+	a, err := e.ask(ctx)
 	if err != nil {
-		return f, err
+		return driver.Facts{}, err
 	}
-	if tooOld.MatchString(own.Version) {
-		return driver.Facts{Unsupported: "this is etcd " + own.Version + ", and the driver needs 3.4 or later"}, nil
-	}
-	describe(own, &f)
-
-	peers, cancel := driver.PeerContext(ctx)
-	defer cancel()
-	c, err := e.readCluster(peers, own)
-	switch {
-	case err != nil && own.IsLearner:
-		f.Degrade(wire.StatusUnhealthy, "its lag cannot be measured: %s", err)
-	case err != nil:
-		return f, err
-	case c.self == nil:
-		f.Degrade(wire.StatusNotInCluster, "it is not in the list of members")
-	default:
-		c.describe(&f)
-		for _, m := range c.all {
-			f.Members = append(f.Members, record.Member{ID: hex(m.ID), Address: cmp.Or(e.addressOf(m), m.Name)})
-		}
-		e.judge(peers, c, asked, &f)
-	}
-	return f, nil
+	return judge(a), nil
 }
-
-// identify returns the member's status, and gives the facts the start id of the process that has answered. It tries the password once for
-// each process, also if the status needs none: a wrong one should not first show at a hand-over.
-func (e *etcd) identify(ctx context.Context, f *driver.Facts) (*pb.StatusResponse, error) {
-	own, s, err := e.own.status(ctx)
-	if err != nil && !errors.As(err, new(loginError)) {
-		return nil, err
-	}
-	if s.startID == "" {
-		id, unknown := e.own.readStartID(ctx)
-		if unknown != nil {
-			return nil, unknown
-		}
-		if err == nil { // the id must not be that of a later process
-			var same *session
-			if own, same, err = e.own.status(ctx); same != s {
-				return nil, cmp.Or(err, errors.New("it has closed the connection"))
-			}
-		}
-		s.startID = id
-	}
-	f.StartID = s.startID
-	if err == nil && e.config.User != "" && s.token.Load() == nil {
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		if err := e.own.logIn(ctx, s); errors.Is(err, rpctypes.ErrAuthFailed) {
-			return nil, err
-		}
-	}
-	return own, err
-}
-
-// describe adds what a member says about itself.
-func describe(own *pb.StatusResponse, f *driver.Facts) {
-	f.Status, f.Role, f.StoreID, f.StoreVersion = wire.StatusHealthy, roleSecondary, hex(own.Header.GetMemberId()), own.Version
-	f.SetProduct("etcd", driver.Release(own.Version))
-	f.MemberID, f.Marks = f.StoreID, []string{hex(own.Header.GetClusterId())}
-	switch {
-	case own.IsLearner:
-		f.Role = roleLearner
-	case leads(own):
-		f.Role = record.RolePrimary
-	}
-	f.Shards = []agent.Shard{{ID: "raft", Role: f.Role}}
-	f.Attributes = map[string]any{"cluster_id": hex(own.Header.GetClusterId()), "db_bytes": own.DbSize, "has_leader": own.Leader != 0}
-	if own.Leader == 0 {
-		f.Degrade(wire.StatusUnhealthy, "it has no leader")
-	}
-	var alarms []string
-	for _, text := range own.Errors {
-		if _, alarm, found := strings.Cut(text, "alarm:"); found {
-			alarms = append(alarms, strings.TrimSpace(alarm))
-		}
-	}
-	slices.Sort(alarms)
-	for _, alarm := range slices.Compact(alarms) {
-		f.Degrade(wire.StatusUnhealthy, "the cluster has the alarm %s, and refuses writes; see etcdctl alarm list", alarm)
-	}
-}
-
-func leads(s *pb.StatusResponse) bool { return s.Leader != 0 && s.Leader == s.Header.GetMemberId() }
-
-func hex(id uint64) string { return strconv.FormatUint(id, 16) }
 
 func (e *etcd) Peers(ctx context.Context) (map[string]error, error) {
 	own, _, err := e.own.status(ctx)
@@ -187,11 +85,8 @@ func (e *etcd) Peers(ctx context.Context) (map[string]error, error) {
 		return nil, err
 	}
 	results := map[string]error{}
-	for i, err := range driver.Each(c.others, func(m *pb.Member) error {
-		_, err := e.ask(ctx, m)
-		return err
-	}) {
-		results[cmp.Or(e.addressOf(c.others[i]), name(c.others[i]))] = err
+	for i, r := range driver.Each(c.others, func(m *pb.Member) reply { return e.askMember(ctx, m) }) {
+		results[cmp.Or(r.Address, name(c.others[i]))] = r.checkIdentity(c.others[i])
 	}
 	return results, nil
 }

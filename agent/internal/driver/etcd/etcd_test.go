@@ -26,7 +26,7 @@ func TestEtcdIsRestartedWithoutALoss(t *testing.T) {
 	})
 }
 
-// open returns a new driver for a server. Changes apply to its configuration.
+// open returns a new driver for a server, after applying the changes to the driver's configuration.
 func (l *lab) open(s *drivertest.Server, changes ...func(*driver.Config)) driver.Driver {
 	c := driver.Config{TLS: l.ClientTLS(), MaxLag: time.Second,
 		Login: driver.Login{Address: l.addresses[slices.Index(l.Servers, s)], User: "replicante", Password: drivertest.Password}}
@@ -39,7 +39,7 @@ func (l *lab) open(s *drivertest.Server, changes ...func(*driver.Config)) driver
 	return d
 }
 
-// await looks until the facts are as wanted.
+// await repeats the status check until the facts satisfy holds.
 func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool) (f driver.Facts) {
 	l.Helper()
 	wait.For(l, what, func() (err error) {
@@ -55,7 +55,7 @@ func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool)
 
 func free(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.UnsafeToStop == "" }
 
-func unwell(reason string) func(driver.Facts) bool {
+func unhealthy(reason string) func(driver.Facts) bool {
 	return func(f driver.Facts) bool {
 		return f.Status == wire.StatusUnhealthy && strings.Contains(f.Reason, reason)
 	}
@@ -90,7 +90,7 @@ func TestAMemberWithoutAnAgentCountsForTheQuorum(t *testing.T) {
 
 		lift := l.Lag(sick)
 		l.await(d, "it objects while another is cut off", objects)
-		l.await(l.open(sick), "the member that is cut off is not well", unwell("no leader"))
+		l.await(l.open(sick), "the member that is cut off is unhealthy", unhealthy("no leader"))
 		l.Must(l.open(leader).HandOver(t.Context(), nil))
 		l.await(d, "the only fit voter leads", func(f driver.Facts) bool { return f.Duty == driver.CanHandOver })
 		lift()
@@ -102,8 +102,8 @@ func TestAMemberWithoutAnAgentCountsForTheQuorum(t *testing.T) {
 		if err := d.HandOver(t.Context(), nil); err != nil && !strings.Contains(err.Error(), "too few voters") {
 			t.Errorf("want no hand-over without a fit voter; got %v", err)
 		}
-		for _, d := range []driver.Driver{d, l.open(others[0])} { // the second cannot log in
-			if f := l.await(d, "it has no quorum", unwell("no leader")); f.StartID != before.StartID || f.UnsafeToStop == "" {
+		for _, d := range []driver.Driver{d, l.open(others[0])} { // the new driver cannot log in
+			if f := l.await(d, "it has no quorum", unhealthy("no leader")); f.StartID != before.StartID || f.UnsafeToStop == "" {
 				t.Errorf("want the start id %s, and an objection; got %+v", before.StartID, f)
 			}
 		}
@@ -114,14 +114,14 @@ func TestALearnerIsMeasuredAgainstTheLeaderAndHasNoVote(t *testing.T) {
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 1).addLearner()
 		learner := l.Servers[1]
-		l.await(l.open(learner), "it asks for the option", unwell("options.voters"))
+		l.await(l.open(learner), "it asks for the option", unhealthy("options.voters"))
 		d := l.open(learner, func(c *driver.Config) { c.Options = map[string]string{"voters": l.addresses[0]} })
 		if f := l.await(d, "the learner may stop", free); f.Role != roleLearner || f.Downtime != "" || f.Duty != driver.None {
 			t.Errorf("want a learner without a duty or downtime; got %+v", f)
 		}
 		lift := l.Lag(learner)
 		l.Must(l.Write(t.Context(), 1))
-		if f := l.await(d, "it is behind on a dead line", unwell("behind")); f.Shards[0].Lag.Value < 1 {
+		if f := l.await(d, "it is behind while it is cut off", unhealthy("behind")); f.Shards[0].Lag.Value < 1 {
 			t.Errorf("want a lag of more than max_lag; got %+v", f.Shards[0].Lag)
 		}
 		only := l.open(l.Servers[0])
@@ -146,10 +146,10 @@ func TestAnAlarmMakesAMemberUnhealthy(t *testing.T) {
 			_, err := l.admin.Put(t.Context(), "large", strings.Repeat("x", 1_100_000))
 			return err != nil
 		})
-		l.await(d, "it names the alarm", unwell("alarm NOSPACE,"))
+		l.await(d, "it names the alarm", unhealthy("alarm NOSPACE,"))
 		_, err := l.admin.AlarmDisarm(t.Context(), &clientv3.AlarmMember{Alarm: pb.AlarmType_NONE})
 		l.Must(err)
-		l.await(d, "it is well again", free)
+		l.await(d, "it is healthy again", free)
 	})
 }
 
@@ -165,23 +165,23 @@ func TestACertificateServesInPlaceOfAPassword(t *testing.T) {
 	})
 }
 
-func TestLooksDoNotLogInAgain(t *testing.T) {
+func TestStatusChecksDoNotLogInAgain(t *testing.T) {
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 1)
 		d := l.open(l.Servers[0])
 		index := func() uint64 {
-			l.await(d, "it is well", free)
+			l.await(d, "it is healthy", free)
 			now, _, err := d.(*etcd).own.status(t.Context())
 			l.Must(err)
 			return now.RaftIndex
 		}
 		if first, second := index(), index(); first != second {
-			t.Errorf("want a look to write nothing; got the index %d after %d", second, first)
+			t.Errorf("want a status check to write nothing; got the index %d after %d", second, first)
 		}
 	})
 }
 
-func TestTheMetricsTellOfAStartIfTheProcessIsHidden(t *testing.T) {
+func TestTheMetricsRevealARestartIfTheProcessIsHidden(t *testing.T) {
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 1)
 		own := l.open(l.Servers[0]).(*etcd).own

@@ -24,7 +24,7 @@ func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
 			return d, others[0]
 		}
 
-		if !strings.Contains(l.Command(program, "--version"), "etcd Version: 3.4.") { // that lets every user move the leader
+		if !strings.Contains(l.Command(program, "--version"), "etcd Version: 3.4.") { // etcd 3.4 lets every user move the leader
 			t.Log("the user lacks the role root")
 			d, other := leading()
 			l.control("user revoke-role replicante root")
@@ -41,10 +41,10 @@ func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
 		statustest.Fails(t, d.HandOver(t.Context(), nil), "move the leader to "+other.Name)
 
 		t.Log("the leader has lost its role, and nobody has got it")
-		l.await(d, "it has no quorum", unwell("no leader"))
+		l.await(d, "it has no quorum", unhealthy("no leader"))
 		soon, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		// Newer versions want a login for the status. The driver has none if the failed move has cost it its connection.
+		// Newer versions require a login for a status request. The driver has lost its token if the failed move closed the connection.
 		if err := d.HandOver(soon, nil); !errors.As(err, new(loginError)) {
 			statustest.Fails(t, err, "no other member has taken over")
 		}

@@ -42,18 +42,18 @@ func eachVersion(t *testing.T, test func(t *testing.T, program string)) {
 	})
 }
 
-// lab is a cluster of etcd. Its clients do not use the driver.
+// lab is an etcd cluster. Its own clients do not use the driver.
 type lab struct {
 	*drivertest.Lab
 	program   string
 	flags     []string
-	addresses []string // for clients
+	addresses []string // the client address of each member
 	peerURLs  []string
 	admin     *clientv3.Client
-	cut       atomic.Pointer[string] // the peer URL of the member whose lines are silently dead
+	cut       atomic.Pointer[string] // the peer URL of the member whose peer traffic is blocked
 }
 
-// start starts voters, and turns authentication on. The user of the driver has the rights that repliagent check prints.
+// start starts the voters and enables authentication. The driver's user gets the rights that repliagent check prints.
 func start(in *drivertest.Lab, program string, voters int, flags ...string) *lab {
 	l := &lab{Lab: in, program: program, flags: flags}
 	var listeners []net.Listener
@@ -104,7 +104,7 @@ func (l *lab) connect(user string) {
 	l.admin = client
 }
 
-// reserve gives the next member its addresses. The others reach it through the listener.
+// reserve allocates the addresses of the next member. Its peers connect through the returned listener.
 func (l *lab) reserve() net.Listener {
 	listener, err := net.Listen("tcp", testenv.FreeAddress(l))
 	l.Must(err)
@@ -128,7 +128,7 @@ func (l *lab) run(listener net.Listener, state string) *drivertest.Server {
 			"--initial-cluster-state", state, "--cert-file", l.TLS.CertFile, "--key-file", l.TLS.KeyFile, "--trusted-ca-file", l.TLS.CAFile}, l.flags...)})
 }
 
-// addLearner starts a learner, whose agent knows the voters.
+// addLearner starts a learner, and lists the voters in the configuration of the learner's agent.
 func (l *lab) addLearner() *lab {
 	voters, listener := strings.Join(l.addresses, ","), l.reserve()
 	wait.For(l, "a learner is added", func() error {
@@ -139,7 +139,8 @@ func (l *lab) addLearner() *lab {
 	return l
 }
 
-// forward passes the connections of peers on, but holds those from and to the member that is cut off. A request names its sender's peer URL.
+// forward proxies peer connections, and blocks all traffic to and from the member that is cut off.
+// It recognizes the sender by the peer URL in the request headers.
 func (l *lab) forward(listener net.Listener, inner string) {
 	for {
 		from, err := listener.Accept()
@@ -157,21 +158,21 @@ func (l *lab) forward(listener net.Listener, inner string) {
 			n, _ := from.Read(first)
 			ends := "http://" + listener.Addr().String() + "\r\n" + string(first[:n])
 			go func() {
-				_, _ = io.Copy(line{l, ends, from}, to)
+				_, _ = io.Copy(peerWriter{l, ends, from}, to)
 				_ = from.Close()
 			}()
-			_, _ = io.Copy(line{l, ends, to}, io.MultiReader(bytes.NewReader(first[:n]), from))
+			_, _ = io.Copy(peerWriter{l, ends, to}, io.MultiReader(bytes.NewReader(first[:n]), from))
 		}()
 	}
 }
 
-type line struct {
+type peerWriter struct {
 	lab  *lab
 	ends string
 	to   io.Writer
 }
 
-func (l line) Write(data []byte) (int, error) {
+func (l peerWriter) Write(data []byte) (int, error) {
 	for cut := l.lab.cut.Load(); cut != nil && strings.Contains(l.ends, *cut+"\r\n") && l.lab.Context().Err() == nil; cut = l.lab.cut.Load() {
 		time.Sleep(50 * time.Millisecond)
 	}

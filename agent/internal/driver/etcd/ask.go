@@ -1,0 +1,193 @@
+package etcd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+)
+
+// answers holds everything that one status check learns from the servers.
+type answers struct {
+	StartID      string
+	LoginError   string `json:",omitempty"` // if set, the remaining fields are empty
+	Own          *pb.StatusResponse
+	OwnLag       measuredLag      `json:",omitzero"`
+	Members      []*pb.Member     `json:",omitempty"`
+	MembersError string           `json:",omitempty"` // why a learner could not get the member list from a voter
+	Scheme       string           `json:",omitempty"` // the scheme of the client URLs that the driver can use
+	Voters       map[uint64]reply `json:",omitempty"` // the other voters that were asked, by member ID
+}
+
+// reply is another member's response to a status request.
+type reply struct {
+	Address string
+	Status  *pb.StatusResponse `json:",omitempty"` // nil if Error is set
+	Error   string             `json:",omitempty"`
+	Behind  string             `json:",omitempty"` // describes the lag, unless the lag is known to be within max_lag or was not measured
+}
+
+// measuredLag is the result of measuring this member against the leader.
+type measuredLag struct {
+	Lag     *agent.Lag `json:",omitempty"` // nil if unknown
+	Problem string     `json:",omitempty"` // empty if the lag is within max_lag
+}
+
+// ask sends the requests of one status check. It returns an error only if this member cannot be asked.
+func (e *etcd) ask(ctx context.Context) (a answers, err error) {
+	asked := time.Now()
+	a.Own, a.StartID, err = e.identify(ctx)
+	if errors.As(err, new(loginError)) {
+		return answers{StartID: a.StartID, LoginError: err.Error()}, nil
+	}
+	if err != nil || tooOld.MatchString(a.Own.Version) {
+		return a, err
+	}
+
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	c, err := e.readCluster(ctx, a.Own)
+	a.Members, a.Scheme = c.all, e.scheme()
+	switch {
+	case err != nil && a.Own.IsLearner:
+		a.MembersError = err.Error()
+	case err != nil:
+		return a, err
+	case c.self != nil:
+		a.OwnLag, a.Voters = e.askVoters(ctx, c, asked)
+	}
+	return a, nil
+}
+
+// identify returns the member's status and the start ID of the process that answered. It verifies the password once per process,
+// even if the status request needs no login, so that a wrong password shows up before a hand-over.
+func (e *etcd) identify(ctx context.Context) (own *pb.StatusResponse, startID string, err error) {
+	own, s, err := e.own.status(ctx)
+	if err != nil && !errors.As(err, new(loginError)) {
+		return nil, "", err
+	}
+	if s.startID == "" {
+		id, unknown := e.own.readStartID(ctx)
+		if unknown != nil {
+			return nil, "", unknown
+		}
+		if err == nil { // ask again on the same connection, to rule out that the ID belongs to a newer process
+			var same *session
+			if own, same, err = e.own.status(ctx); same != s {
+				return nil, "", cmp.Or(err, errors.New("it has closed the connection"))
+			}
+		}
+		s.startID = id
+	}
+	if err == nil && e.config.User != "" && s.token.Load() == nil {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if err := e.own.logIn(ctx, s); errors.Is(err, rpctypes.ErrAuthFailed) {
+			return nil, s.startID, err
+		}
+	}
+	return own, s.startID, err
+}
+
+// readCluster reads the member list. A learner refuses that request, so a learner's driver asks a voter.
+func (e *etcd) readCluster(ctx context.Context, own *pb.StatusResponse) (c *cluster, err error) {
+	var members []*pb.Member
+	list := func(ctx context.Context, from *client) (err error) {
+		members, err = from.members(ctx)
+		return err
+	}
+	if own.IsLearner {
+		err = anyVoter(ctx, e.own.voters(), list)
+	} else {
+		err = list(ctx, e.own)
+	}
+	return newCluster(own, members), err
+}
+
+func (e *etcd) scheme() string {
+	if e.config.TLS != nil {
+		return "https"
+	}
+	return "http"
+}
+
+// askMember requests the status of another member.
+func (e *etcd) askMember(ctx context.Context, m *pb.Member) reply {
+	address := addressOf(m, e.scheme())
+	switch {
+	case len(m.ClientURLs) == 0:
+		return reply{Error: "it has never started"}
+	case address == "":
+		return reply{Error: "datastore.tls does not fit " + strings.Join(m.ClientURLs, ", ")}
+	}
+	status, _, err := e.peers.Get(address).status(ctx)
+	if err != nil {
+		return reply{Address: address, Error: err.Error()}
+	}
+	return reply{Address: address, Status: status}
+}
+
+// askVoters asks the leader first, and then measures this member and the remaining voters against the leader's position.
+// The caller must take the time asked before it requests this member's status.
+func (e *etcd) askVoters(ctx context.Context, c *cluster, asked time.Time) (own measuredLag, replies map[uint64]reply) {
+	replies = map[uint64]reply{}
+	if m := c.otherVoter(c.own.Leader); m != nil {
+		replies[m.ID] = e.askMember(ctx, m)
+	}
+	leader, err := c.leaderStatus(replies)
+	if err != nil {
+		return own, replies
+	}
+	trackers := map[uint64]*driver.LagTracker[uint64]{}
+	for _, m := range append(c.others, c.self) {
+		trackers[m.ID] = cmp.Or(e.trackers[m.ID], new(driver.LagTracker[uint64]))
+	}
+	e.trackers = trackers
+	measure := func(m *pb.Member, read func(context.Context) (*pb.StatusResponse, error)) (*agent.Lag, string, error) {
+		return trackers[m.ID].Measure(ctx, e.config.MaxLag, driver.Measurement[uint64]{
+			History: hex(leader.Header.GetClusterId()), Position: leader.RaftIndex, Asked: asked,
+			Applied: func(ctx context.Context) (func(uint64) bool, error) {
+				now, err := read(ctx)
+				return func(index uint64) bool { return hasApplied(now, index) }, err
+			}})
+	}
+	if leader != nil {
+		own.Lag, own.Problem, err = measure(c.self, func(ctx context.Context) (*pb.StatusResponse, error) {
+			if hasApplied(c.own, leader.RaftIndex) {
+				return c.own, nil
+			}
+			now, _, err := e.own.status(ctx)
+			return now, err
+		})
+		if err != nil {
+			own.Problem = err.Error()
+		}
+	}
+	if c.own.IsLearner {
+		return own, replies
+	}
+	for i, r := range driver.Each(c.others, func(m *pb.Member) (last reply) {
+		switch {
+		case leader == nil:
+			return e.askMember(ctx, m)
+		case m.ID == c.own.Leader:
+			return replies[m.ID]
+		}
+		_, behind, _ := measure(m, func(ctx context.Context) (*pb.StatusResponse, error) {
+			last = e.askMember(ctx, m)
+			return last.Status, last.checkHealth(m) // judge derives the same error from the reply
+		})
+		last.Behind = behind
+		return last
+	}) {
+		replies[c.others[i].ID] = r
+	}
+	return own, replies
+}

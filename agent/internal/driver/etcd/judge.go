@@ -1,0 +1,254 @@
+package etcd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// tooOld matches the etcd versions that do not report their applied index.
+var tooOld = regexp.MustCompile(`^3\.[0-3]\.`)
+
+// judge turns the answers of one status check into facts.
+func judge(a answers) (f driver.Facts) {
+	f.StartID = a.StartID
+	if a.LoginError != "" {
+		f.Degrade(wire.StatusUnhealthy, "%s", a.LoginError)
+		f.MarkUnsafe("the other members cannot be asked without a login")
+		return f
+	}
+	if tooOld.MatchString(a.Own.Version) {
+		return driver.Facts{Unsupported: "this is etcd " + a.Own.Version + ", and the driver needs 3.4 or later"}
+	}
+	describe(a.Own, &f)
+	switch c := newCluster(a.Own, a.Members); {
+	case a.MembersError != "":
+		f.Degrade(wire.StatusUnhealthy, "its lag cannot be measured: %s", a.MembersError)
+	case c.self == nil:
+		f.Degrade(wire.StatusNotInCluster, "it is not in the list of members")
+	default:
+		c.describe(&f)
+		for _, m := range c.all {
+			f.Members = append(f.Members, record.Member{ID: hex(m.ID), Address: cmp.Or(addressOf(m, a.Scheme), m.Name)})
+		}
+		c.judgeReplication(a, &f)
+	}
+	return f
+}
+
+// describe adds the facts that follow from the member's own status.
+func describe(own *pb.StatusResponse, f *driver.Facts) {
+	f.Status, f.Role, f.StoreID, f.StoreVersion = wire.StatusHealthy, roleSecondary, hex(own.Header.GetMemberId()), own.Version
+	f.SetProduct("etcd", driver.Release(own.Version))
+	f.MemberID, f.Marks = f.StoreID, []string{hex(own.Header.GetClusterId())}
+	switch {
+	case own.IsLearner:
+		f.Role = roleLearner
+	case leads(own):
+		f.Role = record.RolePrimary
+	}
+	f.Shards = []agent.Shard{{ID: "raft", Role: f.Role}}
+	f.Attributes = map[string]any{"cluster_id": hex(own.Header.GetClusterId()), "db_bytes": own.DbSize, "has_leader": own.Leader != 0}
+	if own.Leader == 0 {
+		f.Degrade(wire.StatusUnhealthy, "it has no leader")
+	}
+	var alarms []string
+	for _, text := range own.Errors {
+		if _, alarm, found := strings.Cut(text, "alarm:"); found {
+			alarms = append(alarms, strings.TrimSpace(alarm))
+		}
+	}
+	slices.Sort(alarms)
+	for _, alarm := range slices.Compact(alarms) {
+		f.Degrade(wire.StatusUnhealthy, "the cluster has the alarm %s, and refuses writes; see etcdctl alarm list", alarm)
+	}
+}
+
+func leads(s *pb.StatusResponse) bool { return s.Leader != 0 && s.Leader == s.Header.GetMemberId() }
+
+func hex(id uint64) string { return strconv.FormatUint(id, 16) }
+
+func hasApplied(s *pb.StatusResponse, index uint64) bool { return s.RaftAppliedIndex >= index }
+
+// cluster is one member's view of the member list.
+type cluster struct {
+	own    *pb.StatusResponse
+	self   *pb.Member   // nil if this member has been removed
+	others []*pb.Member // the other voters
+	all    []*pb.Member
+	voters int
+}
+
+func newCluster(own *pb.StatusResponse, members []*pb.Member) *cluster {
+	c := &cluster{own: own, all: members}
+	for _, m := range members {
+		if m.ID == own.Header.GetMemberId() {
+			c.self = m
+		} else if !m.IsLearner {
+			c.others = append(c.others, m)
+		}
+		if !m.IsLearner {
+			c.voters++
+		}
+	}
+	return c
+}
+
+func (c *cluster) quorum() int { return c.voters/2 + 1 }
+
+// otherVoter returns the voter with this ID. It returns nil for this member's own ID, and for an unknown ID.
+func (c *cluster) otherVoter(id uint64) *pb.Member {
+	if at := slices.IndexFunc(c.others, func(m *pb.Member) bool { return m.ID == id }); at >= 0 {
+		return c.others[at]
+	}
+	return nil
+}
+
+// describe adds the facts that follow from the member list.
+func (c *cluster) describe(f *driver.Facts) {
+	f.Attributes["member"], f.Attributes["voters"] = c.self.Name, c.voters
+	f.Shards[0].MinHealthyCopies = c.quorum()
+	switch {
+	case c.own.IsLearner:
+	case c.voters == 1:
+		f.Duty, f.Downtime = driver.Alone, "it is the only member that votes"
+	case c.voters == 2:
+		f.Downtime = "a cluster of two voters has no quorum while one is stopped"
+	}
+	if leads(c.own) && c.voters > 1 {
+		f.Duty = driver.CanHandOver
+	}
+}
+
+// judgeReplication checks that this member keeps up with a healthy leader, and that the other voters have a quorum without it.
+func (c *cluster) judgeReplication(a answers, f *driver.Facts) {
+	if _, err := c.leaderStatus(a.Voters); err != nil {
+		f.Degrade(wire.StatusUnhealthy, "%s", err)
+		f.MarkUnsafe("%s", err)
+		return
+	}
+	f.Shards[0].Lag = a.OwnLag.Lag
+	if a.OwnLag.Problem != "" {
+		f.Degrade(wire.StatusUnhealthy, "%s", a.OwnLag.Problem)
+	}
+	if c.own.IsLearner {
+		return
+	}
+	var unfit []string
+	for _, m := range c.others {
+		if err := a.Voters[m.ID].checkHealth(m); err != nil {
+			unfit = append(unfit, fmt.Sprintf("%s (%s)", name(m), err))
+		}
+	}
+	if len(c.others)-len(unfit) < min(c.quorum(), len(c.others)) {
+		f.MarkUnsafe("the quorum needs %d of %d voters, and cannot count on %s", c.quorum(), c.voters, strings.Join(unfit, ", "))
+	}
+}
+
+// leaderStatus returns the leader's status, or nil if this member knows no leader. An unhealthy or unlisted leader is an error.
+func (c *cluster) leaderStatus(replies map[uint64]reply) (*pb.StatusResponse, error) {
+	if leads(c.own) {
+		return c.own, nil
+	}
+	leader := c.otherVoter(c.own.Leader)
+	switch {
+	case c.own.Leader == 0:
+		return nil, nil
+	case leader == nil:
+		return nil, fmt.Errorf("its leader %s is not in its list of members", hex(c.own.Leader))
+	}
+	if err := replies[leader.ID].checkHealth(leader); err != nil {
+		return nil, fmt.Errorf("its leader %s is not well: %w", name(leader), err)
+	}
+	return replies[leader.ID].Status, nil
+}
+
+// checkIdentity returns an error unless the request succeeded and the response came from m.
+func (r reply) checkIdentity(m *pb.Member) error {
+	switch {
+	case r.Status == nil:
+		return errors.New(r.Error)
+	case r.Status.Header.GetMemberId() != m.ID:
+		return fmt.Errorf("another member answers at %s; correct its advertise-client-urls", r.Address)
+	}
+	return nil
+}
+
+// checkHealth returns an error unless m answered, knows a leader, and does not lag.
+func (r reply) checkHealth(m *pb.Member) error {
+	switch err := r.checkIdentity(m); {
+	case err != nil:
+		return err
+	case r.Status.Leader == 0:
+		return errors.New("it has no leader")
+	case r.Behind != "":
+		return errors.New(r.Behind)
+	}
+	return nil
+}
+
+// checkCaughtUp returns an error unless m is healthy and has applied every entry that this member has committed.
+func (c *cluster) checkCaughtUp(m *pb.Member, r reply) error {
+	err := r.checkHealth(m)
+	if err == nil && !hasApplied(r.Status, c.own.RaftIndex) {
+		err = fmt.Errorf("it is %d entries behind", c.own.RaftIndex-r.Status.RaftAppliedIndex)
+	}
+	return err
+}
+
+// candidate is the result of waiting for one voter to catch up.
+type candidate struct {
+	member *pb.Member
+	at     time.Time // when the wait ended
+	err    error     // nil if the voter caught up
+}
+
+// chooseSuccessor returns the voter that caught up first. It fails unless the leader and the voters that caught up form a quorum,
+// because the successor has to win an election.
+func (c *cluster) chooseSuccessor(candidates []candidate) (*pb.Member, error) {
+	var fit []candidate
+	reasons := []error{errors.New("too few voters are fit for an election")}
+	for _, r := range candidates {
+		if r.err != nil {
+			reasons = append(reasons, fmt.Errorf("%s: %w", name(r.member), r.err))
+		} else {
+			fit = append(fit, r)
+		}
+	}
+	if len(fit) == 0 || len(fit)+1 < c.quorum() {
+		return nil, errors.Join(reasons...)
+	}
+	return slices.MinFunc(fit, func(a, b candidate) int { return a.at.Compare(b.at) }).member, nil
+}
+
+func name(m *pb.Member) string { return cmp.Or(m.Name, hex(m.ID)) }
+
+// addressOf returns the host and port of a client URL of m that has the given scheme, or "" if there is no such URL.
+// A loopback URL is the last choice, because the member may run on another machine.
+func addressOf(m *pb.Member, scheme string) (address string) {
+	for _, text := range m.ClientURLs {
+		u, err := url.Parse(text)
+		if err != nil || u.Scheme != scheme {
+			continue
+		}
+		address = u.Host
+		if ip := net.ParseIP(u.Hostname()); !ip.IsLoopback() && !ip.IsUnspecified() && u.Hostname() != "localhost" {
+			break
+		}
+	}
+	return address
+}

@@ -1,0 +1,139 @@
+package etcd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// In the recordings, etcd-1 is the leader, etcd-2 and etcd-3 are followers, and etcd-4 is a learner.
+// TestRecordAnswers makes the recordings.
+
+// changeVoter edits the reply of etcd-N.
+func (a *answers) changeVoter(n int, change func(*reply)) {
+	id := a.Members[n-1].ID
+	r := a.Voters[id]
+	change(&r)
+	a.Voters[id] = r
+}
+
+// addVoter adds a voter that is down, or else healthy and caught up.
+func (a *answers) addVoter(down bool) {
+	id := uint64(len(a.Members) + 1)
+	a.Members = append(a.Members, &pb.Member{ID: id, Name: fmt.Sprint("etcd-", id)})
+	a.Voters[id] = reply{Error: "connection refused"}
+	if !down {
+		a.Voters[id] = reply{Status: &pb.StatusResponse{Header: &pb.ResponseHeader{MemberId: id}, Leader: a.Own.Leader, RaftAppliedIndex: a.Own.RaftIndex}}
+	}
+}
+
+func TestAMemberIsJudgedByItsLeaderAndTheQuorum(t *testing.T) {
+	type want = recorded.Want
+	const unhealthy = wire.StatusUnhealthy
+	withoutThird := func(a *answers) { a.Members = slices.Delete(a.Members, 2, 3) }
+	for _, row := range []struct {
+		name, recording string
+		change          func(*answers)
+		want            want
+	}{
+		{"healthy leader", "leader", nil, want{Role: "PRIMARY", Duty: driver.CanHandOver}},
+		{"healthy follower", "follower", nil, want{Role: "SECONDARY"}},
+		{"healthy learner", "learner", nil, want{Role: "LEARNER"}},
+		{"lagging learner", "learner-lags", nil, want{Status: unhealthy, Reason: "behind its primary"}},
+		{"learner that knows no voter", "learner-without-voters", nil, want{Status: unhealthy, Reason: "options.voters"}},
+		{"only voter", "single", nil, want{Duty: driver.Alone, Downtime: "only member that votes"}},
+		{"alarm", "alarm", nil, want{Status: unhealthy, Reason: "alarm NOSPACE,", Duty: driver.Alone, Downtime: "only member"}},
+		{"a member that is cut off may stop", "cut-off", nil, want{Status: unhealthy, Reason: "no leader"}},
+		{"another voter is cut off", "leader-with-voter-cut-off", nil,
+			want{Duty: driver.CanHandOver, UnsafeToStop: "2 of 3 voters…etcd-3 (it has no leader)"}},
+		{"another voter is down", "follower-with-voter-down", nil, want{UnsafeToStop: "2 of 3 voters…etcd-3…refused"}},
+		{"the leader is down", "leader-down", nil, want{Status: unhealthy, Reason: "its leader etcd-1", UnsafeToStop: "its leader etcd-1"}},
+		{"no quorum", "no-quorum", nil, want{Status: unhealthy, Reason: "no leader", UnsafeToStop: "etcd-1…etcd-3"}},
+		{"another voter lags", "follower", func(a *answers) { a.changeVoter(3, func(r *reply) { r.Behind = "5s behind" }) },
+			want{UnsafeToStop: "etcd-3 (5s behind)"}},
+		{"the wrong member answers", "follower", func(a *answers) { a.changeVoter(3, func(r *reply) { r.Status = a.Own }) },
+			want{UnsafeToStop: "another member answers at etcd-3:2379"}},
+		{"two voters", "leader", withoutThird, want{Duty: driver.CanHandOver, Downtime: "two voters"}},
+		{"learner beside two voters", "learner", withoutThird, want{}},
+		{"one of five voters is down", "follower", func(a *answers) { a.addVoter(true); a.addVoter(false) }, want{}},
+		{"two of five voters are down", "follower", func(a *answers) { a.addVoter(true); a.addVoter(true) }, want{UnsafeToStop: "3 of 5 voters"}},
+		{"one of four voters is down", "follower", func(a *answers) { a.addVoter(true) }, want{UnsafeToStop: "3 of 4 voters"}},
+		{"removed member", "cut-off", func(a *answers) { withoutThird(a); a.Own.Leader = a.Members[0].ID },
+			want{Status: wire.StatusNotInCluster, Reason: "not in the list"}},
+		{"unlisted leader", "follower", func(a *answers) { a.Own.Leader = 0xabc },
+			want{Status: unhealthy, Reason: "leader abc is not in its list", UnsafeToStop: "leader abc"}},
+		{"login is impossible", "no-quorum", func(a *answers) { *a = answers{LoginError: "cannot log in"} },
+			want{Status: unhealthy, Reason: "cannot log in", UnsafeToStop: "without a login"}},
+		{"old version", "single", func(a *answers) { a.Own.Version = "3.3.27" }, want{Unsupported: "3.4 or later"}},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			a := recorded.Load[answers](t, row.recording)
+			if row.change != nil {
+				row.change(&a)
+			}
+			row.want.Check(t, judge(a))
+		})
+	}
+}
+
+func TestTheFactsNameTheMembersAndTheQuorum(t *testing.T) {
+	f := judge(recorded.Load[answers](t, "follower"))
+	if len(f.Members) != 4 || f.Members[1] != (record.Member{ID: f.MemberID, Address: "etcd-2:2379"}) || f.StartID != "start-1" {
+		t.Errorf("want the second of four members, with its start ID; got %+v", f)
+	}
+	if shard := f.Shards[0]; shard.MinHealthyCopies != 2 || shard.Lag == nil {
+		t.Errorf("want a lag, and a quorum of 2 that ignores the learner; got %+v", shard)
+	}
+}
+
+func TestTheSuccessorIsTheFirstVoterToCatchUp(t *testing.T) {
+	lags := func(n int) func(*answers) {
+		return func(a *answers) { a.changeVoter(n, func(r *reply) { r.Status.RaftAppliedIndex = a.Own.RaftIndex - 2 }) }
+	}
+	for _, row := range []struct {
+		name, recording string
+		change          func(*answers)
+		successor, err  string
+	}{
+		{"all have caught up", "leader", nil, "etcd-3", ""},
+		{"the fastest voter lags", "leader", lags(3), "etcd-2", ""},
+		{"the fastest voter is cut off", "leader-with-voter-cut-off", nil, "etcd-2", ""},
+		{"no voter has caught up", "leader-with-voter-cut-off", lags(2), "", "too few voters…2 entries behind…no leader"},
+		{"no quorum for the election", "leader-with-voter-cut-off", func(a *answers) { a.addVoter(true) }, "", "too few voters"},
+		{"no other voter", "single", nil, "", "too few voters"},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			a := recorded.Load[answers](t, row.recording)
+			if row.change != nil {
+				row.change(&a)
+			}
+			c := newCluster(a.Own, a.Members)
+			var candidates []candidate
+			for i, m := range c.others { // the last voter answers first
+				candidates = append(candidates, candidate{m, time.Unix(int64(-i), 0), c.checkCaughtUp(m, a.Voters[m.ID])})
+			}
+			successor, err := c.chooseSuccessor(candidates)
+			recorded.Error(t, err, row.err)
+			recorded.Text(t, "the successor", successor.GetName(), row.successor)
+		})
+	}
+}
+
+func TestALoopbackURLIsTheLastChoice(t *testing.T) {
+	for urls, want := range map[string]string{
+		"https://127.0.0.1:2379 https://0.0.0.0:2379 https://etcd-1:2379 https://localhost:2379": "etcd-1:2379",
+		"http://etcd-1:2379 https://localhost:2379":                                              "localhost:2379",
+		"http://etcd-1:2379": "",
+	} {
+		recorded.Text(t, "the address", addressOf(&pb.Member{ClientURLs: strings.Fields(urls)}, "https"), want)
+	}
+}
