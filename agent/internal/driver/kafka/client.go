@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// mechanisms returns how to log in; none without a user.
+// mechanisms returns the SASL mechanism for the login, or nil if no user is configured.
 func mechanisms(c driver.Config) ([]sasl.Mechanism, error) {
 	name, secret := strings.ToUpper(c.Options["sasl"]), scram.Auth{User: c.User, Pass: c.Password}
 	switch {
@@ -36,21 +36,21 @@ func mechanisms(c driver.Config) ([]sasl.Mechanism, error) {
 	return nil, errors.New("with datastore.user, datastore.options.sasl must be PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
 }
 
-// client sends requests to one listener, and to no other.
+// client sends all its requests to a single listener.
 type client struct {
 	config  driver.Config
 	login   []sasl.Mechanism
 	address string
-	kept    atomic.Pointer[kgo.Client]
+	cached  atomic.Pointer[kgo.Client]
 }
 
 func (c *client) connect() (connected *kgo.Client, fresh bool, err error) {
-	if kept := c.kept.Load(); kept != nil {
-		return kept, false, nil
+	if cached := c.cached.Load(); cached != nil {
+		return cached, false, nil
 	}
 	connected, err = kgo.NewClient(kgo.SeedBrokers(c.address), kgo.ClientID("repliagent"), kgo.SASL(c.login...), kgo.DisableClientMetrics(),
 		kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) { return c.config.Dial(ctx, c.address) }))
-	if err == nil && !c.kept.CompareAndSwap(nil, connected) {
+	if err == nil && !c.cached.CompareAndSwap(nil, connected) {
 		connected.Close()
 		return c.connect()
 	}
@@ -58,21 +58,22 @@ func (c *client) connect() (connected *kgo.Client, fresh bool, err error) {
 }
 
 func (c *client) drop(connected *kgo.Client) {
-	if connected != nil && c.kept.CompareAndSwap(connected, nil) {
+	if connected != nil && c.cached.CompareAndSwap(connected, nil) {
 		connected.Close()
 	}
 }
 
-func (c *client) close() { c.drop(c.kept.Load()) }
+func (c *client) close() { c.drop(c.cached.Load()) }
 
-// Request implements kmsg.Requestor. If an earlier connection fails, it tries a new one: all requests are safe to repeat.
+// Request implements kmsg.Requestor. If a cached connection fails, Request retries once on a new connection.
+// All requests are idempotent.
 func (c *client) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
 	for again := true; ; again = false {
 		connected, fresh, err := c.connect()
 		if err != nil {
 			return nil, err
 		}
-		stop := context.AfterFunc(ctx, func() { c.drop(connected) }) // only that ends a handshake with a server that hangs
+		stop := context.AfterFunc(ctx, func() { c.drop(connected) }) // only closing the client aborts a handshake with a hung server
 		answer, err := connected.SeedBrokers()[0].Request(ctx, request)
 		stop()
 		if err == nil {
@@ -88,7 +89,7 @@ func (c *client) Request(ctx context.Context, request kmsg.Request) (kmsg.Respon
 	}
 }
 
-// refusal returns the first error among the codes of an answer, or nil. It leaves out the server's message, which can be a dump of the request.
+// refusal returns an error for the first nonzero error code, or nil. It omits the server's message, which can be a dump of the request.
 func refusal(what string, codes ...int16) error {
 	for _, code := range codes {
 		if code != 0 {
@@ -98,7 +99,7 @@ func refusal(what string, codes ...int16) error {
 	return nil
 }
 
-// readConfigs returns some settings of brokers or topics, by name. A name that is refused has its code in failed.
+// readConfigs reads the given keys for each named broker or topic. If Kafka rejects a name, failed maps that name to the error code.
 func (c *client) readConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string, keys ...string) (
 	values map[string]map[string]string, failed map[string]int16, err error,
 ) {

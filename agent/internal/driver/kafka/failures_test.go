@@ -48,8 +48,8 @@ func TestAnElectionThatIsRefusedIsReported(t *testing.T) {
 	held, err := d.(*kafka).readPartitions(t.Context(), 2)
 	l.Must(err)
 	for _, p := range held {
-		if p.replicas[0] == 2 && p.leader != 2 {
-			t.Errorf("want it to lead %s once Finish has succeeded; got the leader %d", &p, p.leader)
+		if p.Replicas[0] == 2 && p.Leader != 2 {
+			t.Errorf("want it to lead %s once Finish has succeeded; got the leader %d", &p, p.Leader)
 		}
 	}
 }

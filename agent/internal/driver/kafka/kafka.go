@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -17,10 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
-	"github.com/replicante-io/playbooks/agent/wire"
 )
 
 // Kind describes the driver.
@@ -41,15 +38,15 @@ type kafka struct {
 	known   atomic.Pointer[node]
 }
 
-// node is what stays the same for as long as the server's process runs.
+// node holds the properties of the server that cannot change while its process runs.
 type node struct {
-	pid              int
-	startID, version string
-	id               int32
-	broker           bool
+	PID              int
+	StartID, Version string
+	ID               int32
+	Broker           bool
 }
 
-// unsupported is a topology that the driver does not know.
+// unsupported is the error for a topology that the driver does not support.
 type unsupported string
 
 func (u unsupported) Error() string { return string(u) }
@@ -69,9 +66,10 @@ func (k *kafka) own() *client { return k.clients.Get(k.config.Address) }
 
 func (k *kafka) Close() { k.clients.CloseAll() }
 
-// identify finds out which node the server is, once for each of its starts. Kafka's protocol tells neither its start nor its version.
+// identify finds out which node the server is, and caches the result until the server restarts.
+// It reads the start ID and the version from /proc, because Kafka's protocol reports neither.
 func (k *kafka) identify(ctx context.Context) (*node, error) {
-	if n := k.known.Load(); n != nil && machine.StartID(n.pid) == n.startID {
+	if n := k.known.Load(); n != nil && machine.StartID(n.PID) == n.StartID {
 		return n, nil
 	}
 	request := kmsg.NewPtrApiVersionsRequest()
@@ -83,19 +81,17 @@ func (k *kafka) identify(ctx context.Context) (*node, error) {
 	if err := refusal("ApiVersions", versions.ErrorCode); err != nil {
 		return nil, err
 	}
-	serves := func(key kmsg.Key) bool {
-		return slices.ContainsFunc(versions.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == key.Int16() })
+	var keys []kmsg.Key
+	for _, api := range versions.ApiKeys {
+		keys = append(keys, kmsg.Key(api.ApiKey))
 	}
-	if serves(kmsg.LeaderAndISR) || !serves(kmsg.DescribeQuorum) {
-		return nil, unsupported("this is Kafka with ZooKeeper, or another server without KRaft, and the driver knows only KRaft")
+	n := new(node)
+	if n.Broker, err = isBroker(keys); err != nil {
+		return nil, err
 	}
-	n := &node{broker: serves(kmsg.Metadata)}
-	if !n.broker && !serves(kmsg.DescribeCluster) {
-		return nil, unsupported("this is a controller of a Kafka before 3.7, which does not answer clients")
-	}
-	n.pid, _ = machine.Listener(k.config.Address) // 0 has no id
-	n.startID, n.version = machine.StartID(n.pid), versionOf(n.pid)
-	if n.startID == "" {
+	n.PID, _ = machine.Listener(k.config.Address) // after an error the PID is 0, for which StartID returns ""
+	n.StartID, n.Version = machine.StartID(n.PID), versionOf(n.PID)
+	if n.StartID == "" {
 		return nil, errors.New("the agent sees no process that listens at " + k.config.Address + "; run it on that machine, as root or as Kafka's user")
 	}
 	if err := k.readID(ctx, n); err != nil {
@@ -105,9 +101,9 @@ func (k *kafka) identify(ctx context.Context) (*node, error) {
 	return n, nil
 }
 
-// readID asks for the settings of all nodes. A server tells only its own.
+// readID finds the server's node ID. It requests the settings of every node, and the server returns only its own settings.
 func (k *kafka) readID(ctx context.Context, n *node) error {
-	cluster, err := k.readNodes(ctx, n.broker)
+	cluster, err := k.readNodes(ctx, n.Broker)
 	if err != nil {
 		return err
 	}
@@ -126,11 +122,11 @@ func (k *kafka) readID(ctx context.Context, n *node) error {
 			return refusal("DescribeConfigs", failed[id])
 		case !own:
 			continue
-		case !n.broker && strings.Contains(settings["process.roles"], "broker"):
+		case !n.Broker && strings.Contains(settings["process.roles"], "broker"):
 			return unsupported("this is the controller's listener of a node that is a broker too; write the broker's listener into datastore.address")
 		}
-		n.id = other.NodeID
-		if n.broker {
+		n.ID = other.NodeID
+		if n.Broker {
 			return k.seesAllTopics(ctx)
 		}
 		return nil
@@ -140,7 +136,7 @@ func (k *kafka) readID(ctx context.Context, n *node) error {
 
 var clientsJar = regexp.MustCompile(`/kafka-clients-(\d[^/]*)\.jar`)
 
-// versionOf returns the version in the name of a jar that a process has open, or "".
+// versionOf returns the version in the name of the kafka-clients jar that the process has open, or "" if there is no such jar.
 func versionOf(pid int) string {
 	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
 	for _, file := range files {
@@ -152,67 +148,36 @@ func versionOf(pid int) string {
 	return ""
 }
 
-func (k *kafka) Status(ctx context.Context) (f driver.Facts, err error) {
-	n, err := k.identify(ctx)
+func (k *kafka) Status(ctx context.Context) (driver.Facts, error) {
+	a, err := k.ask(ctx)
 	if errors.As(err, new(unsupported)) {
 		return driver.Facts{Unsupported: err.Error()}, nil
 	}
 	if err != nil {
-		return f, err
+		return driver.Facts{}, err
 	}
-	cluster, err := k.readNodes(ctx, n.broker)
-	if err != nil {
-		return f, err
-	}
-	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: strconv.Itoa(int(n.id)), StoreVersion: n.version, StartID: n.startID, PID: n.pid,
-		Attributes: map[string]any{"cluster_id": cluster.ClusterID, "broker": n.broker}}
-	f.SetProduct("Kafka", driver.Release(n.version), map[bool]string{true: "broker", false: "controller"}[n.broker])
-	f.MemberID, f.Marks = f.StoreID, []string{cluster.ClusterID}
-	var held []partition
-	if n.broker {
-		if held, err = k.readPartitions(ctx, n.id); err != nil {
-			return f, err
-		}
-		if addressOf(cluster, n.id) == "" {
-			f.Degrade(wire.StatusUnhealthy, "it is fenced")
-		}
-	}
-
-	ctx, cancel := driver.PeerContext(ctx)
-	defer cancel()
-	q, err := k.readQuorum(ctx, n, cluster)
-	if err == nil && n.broker {
-		err = k.readMoves(ctx, held)
-	}
-	if err != nil {
-		f.Degrade(wire.StatusUnhealthy, "the active controller cannot be asked: %s", err)
-		f.MarkUnsafe("no active controller answers")
-		return f, nil
-	}
-	f.Shards = judgePartitions(held, n.id, q, len(cluster.Brokers), &f)
-	f.Members = q.members(n, cluster)
-	q.judge(n, &f)
-	return f, nil
+	return judge(a, k.config.MaxLag), nil
 }
 
-// Peers tries the other controllers for a controller. A broker passes the driver's questions on by itself.
+// Peers checks that the active controller answers. On a controller, it also logs in to every other controller.
+// On a broker that is not necessary, because the broker forwards the driver's requests.
 func (k *kafka) Peers(ctx context.Context) (map[string]error, error) {
 	n, err := k.identify(ctx)
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := k.readNodes(ctx, n.broker)
+	cluster, err := k.readNodes(ctx, n.Broker)
 	if err != nil {
 		return nil, err
 	}
 	var addresses []string
 	for _, other := range cluster.Brokers {
-		if !n.broker && other.NodeID != n.id {
+		if !n.Broker && other.NodeID != n.ID {
 			addresses = append(addresses, addressOf(cluster, other.NodeID))
 		}
 	}
 	peers := driver.Try(addresses, func(address string) error {
-		_, err := kmsg.NewPtrDescribeQuorumRequest().RequestWith(ctx, k.clients.Get(address)) // any answer proves the login
+		_, err := kmsg.NewPtrDescribeQuorumRequest().RequestWith(ctx, k.clients.Get(address)) // any response proves that the login works
 		return err
 	})
 	_, peers["the active controller"] = k.readQuorum(ctx, n, cluster)

@@ -49,7 +49,7 @@ func (l *lab) open(address, user string) driver.Driver {
 	return d
 }
 
-// await looks until the facts are as wanted.
+// await repeats the status check until the facts satisfy holds.
 func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool) (f driver.Facts) {
 	l.Helper()
 	l.until(what, func(ctx context.Context) (err error) {
@@ -71,7 +71,7 @@ func objects(texts ...string) func(driver.Facts) bool {
 	}
 }
 
-// probe runs the script probe for a node, against the first broker. The tools have the names that Confluent gives them.
+// probe runs the example probe script for a node, against the first broker. It installs Kafka's tools under Confluent's names.
 func (l *lab) probe(id int) string {
 	for name, class := range map[string]string{"kafka-topics": "TopicCommand", "kafka-metadata-quorum": "MetadataQuorumCommand"} {
 		command := strings.Join(java(l.T, l.version, "org.apache.kafka.tools."+class), "' '")
@@ -85,7 +85,7 @@ func (l *lab) probe(id int) string {
 	return string(printed)
 }
 
-// The cases share a cluster, which takes long to start.
+// The cases share one cluster, because a cluster is slow to start.
 func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 	l := start(drivertest.NewLab(t), newest, combined, combined, combined)
 	first, third := l.open(l.brokers[0], "replicante"), l.open(l.brokers[2], "replicante")

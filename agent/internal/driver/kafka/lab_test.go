@@ -39,11 +39,11 @@ const (
 	combined   = "broker,controller"
 )
 
-// lab is a cluster of Kafka. The id of a node is its place among the servers, from 1. Its clients do not use the driver.
+// lab is a Kafka cluster. Node IDs count from 1, in the order of Servers. The lab's own clients do not use the driver.
 type lab struct {
 	*drivertest.Lab
 	version              string
-	brokers, controllers []string // the listeners of each node; "" if it has none
+	brokers, controllers []string // the listener addresses by node; empty if the node lacks that role
 	client               *kgo.Client
 	admin                *kadm.Client
 }
@@ -82,7 +82,7 @@ controller.quorum.election.timeout.ms=4000
 controller.quorum.request.timeout.ms=6000
 `
 
-// start starts a node for each of the roles, with the topic numbers. The user of the driver has only the rights that repliagent check prints.
+// start starts one node per role and creates the topic "numbers". The driver's user gets only the rights that repliagent check prints.
 func start(in *drivertest.Lab, version string, roles ...string) *lab {
 	l := &lab{Lab: in, version: version, brokers: make([]string, len(roles)), controllers: make([]string, len(roles))}
 	var voters, principals []string
@@ -159,7 +159,7 @@ func (l *lab) until(what string, try func(context.Context) error) {
 	wait.For(l, what, func() error {
 		ctx, cancel := context.WithTimeout(l.Context(), 20*time.Second)
 		defer cancel()
-		time.Sleep(200 * time.Millisecond) // it only spares the processors
+		time.Sleep(200 * time.Millisecond) // only to save CPU time
 		return try(ctx)
 	})
 }
@@ -226,7 +226,7 @@ func (l *lab) Elections(context.Context) (count int, err error) {
 	return count, nil
 }
 
-// Lag forbids a broker to fetch from the others.
+// Lag adds an ACL that stops a broker from fetching from the other brokers.
 func (l *lab) Lag(replica *drivertest.Server) func() {
 	rule := kadm.NewACLs().Deny("User:node" + strconv.Itoa(slices.Index(l.Servers, replica)+1)).DenyHosts("*").Clusters().Operations(kadm.OpClusterAction)
 	l.addACLs(rule)

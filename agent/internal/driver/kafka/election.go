@@ -1,0 +1,71 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+)
+
+// Finish waits until the broker is in sync in all its partitions, and then runs a preferred leader election for the broker.
+// After half an hour Finish gives up with a warning, because an unfinished start would block the next restart.
+func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
+	const noteBy, timeout = "elect_by", 30 * time.Minute
+	by, err := time.Parse(time.RFC3339, notes.Get(noteBy))
+	if err != nil {
+		by = time.Now().Add(timeout)
+		if err := notes.Set(noteBy, by.Format(time.RFC3339)); err != nil {
+			return err
+		}
+	}
+	n, err := k.identify(ctx)
+	if err == nil && n.Broker {
+		err = k.elect(ctx, n.ID)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case time.Now().After(by):
+		return driver.Warn(notes, "it does not lead its partitions again after %s: %s; run a preferred election once it is in sync", timeout, err)
+	}
+	return fmt.Errorf("it does not lead its partitions again yet: %w", err)
+}
+
+// elect requests the preferred leader elections that the broker still needs. It returns nil only if no election was needed.
+func (k *kafka) elect(ctx context.Context, id int32) error {
+	held, err := k.readPartitions(ctx, id)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	if err := k.readMoves(ctx, held); err != nil {
+		return err
+	}
+	topics, wanted, err := planElections(held, id)
+	if err != nil || wanted == 0 { // a request without topics would start elections for all partitions
+		return err
+	}
+	request := kmsg.NewPtrElectLeadersRequest() // the default election type is "preferred"
+	request.Topics = topics
+	answer, err := request.RequestWith(ctx, k.own())
+	if err != nil {
+		return err
+	}
+	codes := []int16{answer.ErrorCode}
+	for _, topic := range answer.Topics {
+		for _, p := range topic.Partitions {
+			if p.ErrorCode != kerr.ElectionNotNeeded.Code {
+				codes = append(codes, p.ErrorCode)
+			}
+		}
+	}
+	if err := refusal("ElectLeaders", codes...); err != nil {
+		return err
+	}
+	return fmt.Errorf("waiting for the result of %d elections", wanted)
+}

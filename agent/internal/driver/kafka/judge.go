@@ -1,0 +1,266 @@
+package kafka
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// maxShards limits how many shards a broker reports. A broker that would exceed the limit reports a single shard instead.
+	maxShards = 1000
+	// maxSilence is how long a node may go without fetching the metadata before the driver treats it as down. A healthy node fetches
+	// at least twice a second. Kafka needs 9 s or more to notice a dead broker, and lists the broker as in sync until then.
+	maxSilence = 3 * time.Second
+	// maxElections limits the partitions in one ElectLeaders request, because the controller rejects very large requests.
+	maxElections = 1000
+)
+
+// isBroker tells a broker from a controller by the APIs that the server offers. It returns an error for an unsupported server.
+func isBroker(apis []kmsg.Key) (bool, error) {
+	serves := func(key kmsg.Key) bool { return slices.Contains(apis, key) }
+	switch {
+	case serves(kmsg.LeaderAndISR) || !serves(kmsg.DescribeQuorum):
+		return false, unsupported("this is Kafka with ZooKeeper, or another server without KRaft, and the driver knows only KRaft")
+	case !serves(kmsg.Metadata) && !serves(kmsg.DescribeCluster):
+		return false, unsupported("this is a controller of a Kafka before 3.7, which does not answer clients")
+	}
+	return serves(kmsg.Metadata), nil
+}
+
+// judge turns the answers of one status check into facts.
+func judge(a answers, maxLag time.Duration) (f driver.Facts) {
+	n, cluster := a.Node, a.Cluster
+	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: strconv.Itoa(int(n.ID)), StoreVersion: n.Version, StartID: n.StartID, PID: n.PID,
+		Attributes: map[string]any{"cluster_id": cluster.ClusterID, "broker": n.Broker}}
+	f.SetProduct("Kafka", driver.Release(n.Version), map[bool]string{true: "broker", false: "controller"}[n.Broker])
+	f.MemberID, f.Marks = f.StoreID, []string{cluster.ClusterID}
+	if n.Broker && addressOf(cluster, n.ID) == "" {
+		f.Degrade(wire.StatusUnhealthy, "it is fenced")
+	}
+	if a.Quorum == nil {
+		f.Degrade(wire.StatusUnhealthy, "the active controller cannot be asked: %s", a.ControllerError)
+		f.MarkUnsafe("no active controller answers")
+		return f
+	}
+	q := newQuorumHealth(a.Quorum, maxLag)
+	f.Shards = judgePartitions(a.Partitions, n.ID, q, len(cluster.Brokers), &f)
+	f.Members = q.members(n, cluster)
+	q.judge(n, &f)
+	return f
+}
+
+// addressOf returns the address of a node, or "" if the response does not list the node.
+func addressOf(cluster *kmsg.DescribeClusterResponse, id int32) string {
+	for _, n := range cluster.Brokers {
+		if n.NodeID == id {
+			return net.JoinHostPort(n.Host, strconv.Itoa(int(n.Port)))
+		}
+	}
+	return ""
+}
+
+// quorumHealth judges nodes by their progress in fetching the metadata log.
+type quorumHealth struct {
+	leader int32
+	voters []int32
+	nodes  map[int32]fetcher
+	maxLag time.Duration
+}
+
+func newQuorumHealth(answer *quorum, maxLag time.Duration) *quorumHealth {
+	q := &quorumHealth{leader: answer.Leader, maxLag: maxLag, nodes: map[int32]fetcher{}}
+	for _, state := range answer.Observers { // a node with a new disk is listed twice, so keep the entry with the latest fetch
+		if other, twice := q.nodes[state.ID]; !twice || state.LastFetch > other.LastFetch {
+			q.nodes[state.ID] = state
+		}
+	}
+	for _, state := range answer.Voters {
+		q.voters = append(q.voters, state.ID)
+		q.nodes[state.ID] = state
+	}
+	return q
+}
+
+// members returns this node, the voters, and the nodes in the DescribeCluster response.
+// It ignores the quorum's observers, because that list includes brokers that have left the cluster.
+func (q *quorumHealth) members(n *node, cluster *kmsg.DescribeClusterResponse) (members []record.Member) {
+	ids := append([]int32{n.ID}, q.voters...)
+	for _, other := range cluster.Brokers {
+		ids = append(ids, other.NodeID)
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		members = append(members, record.Member{ID: strconv.Itoa(int(id)), Address: addressOf(cluster, id)})
+	}
+	return members
+}
+
+// measure returns a node's metadata lag, or nil if the lag is unknown.
+// It also returns an error unless the node has fetched recently and is within max_lag.
+func (q *quorumHealth) measure(id int32) (*agent.Lag, error) {
+	state, now := q.nodes[id], q.nodes[q.leader].LastFetch
+	if state.LastCaughtUp <= 0 || now <= 0 {
+		return nil, errors.New("has not caught up with the active controller")
+	}
+	silent := time.Duration(now-state.LastFetch) * time.Millisecond
+	lag := time.Duration(now-state.LastCaughtUp) * time.Millisecond
+	switch {
+	case silent > maxSilence:
+		return driver.Seconds(lag), fmt.Errorf("has not fetched the metadata for %s", silent.Round(time.Second))
+	case lag > q.maxLag:
+		return driver.Seconds(lag), fmt.Errorf("is %s behind the active controller", lag.Round(time.Second))
+	}
+	return driver.Seconds(lag), nil
+}
+
+// judge adds the node's role and metadata lag. For a voter, it also checks that the other voters have a majority without it.
+func (q *quorumHealth) judge(n *node, f *driver.Facts) {
+	lag, err := q.measure(n.ID)
+	if err != nil {
+		f.Degrade(wire.StatusUnhealthy, "it %s", err)
+	}
+	votes := slices.Contains(q.voters, n.ID)
+	f.Attributes["voter"], f.Attributes["active_controller"] = votes, q.leader
+	switch {
+	case n.ID == q.leader:
+		f.Role = record.RolePrimary
+	case votes || n.Broker:
+		f.Role = "SECONDARY"
+	default:
+		f.Role = "LEARNER"
+	}
+	if !votes {
+		return
+	}
+	majority := len(q.voters)/2 + 1
+	f.Shards = append(f.Shards, agent.Shard{ID: metadataTopic, Role: f.Role, Lag: lag, MinHealthyCopies: majority})
+	var problems []string
+	for _, id := range q.voters {
+		if _, err := q.measure(id); err != nil && id != n.ID {
+			problems = append(problems, fmt.Sprintf("node %d %s", id, err))
+		}
+	}
+	others := len(q.voters) - 1
+	if others < majority {
+		f.Downtime = agent.JoinReasons(f.Downtime, "without it the controllers have no majority, so no leader of a partition can change")
+	}
+	if others-len(problems) < min(majority, others) {
+		f.MarkUnsafe("the controllers need %d of %d voters, and %s", majority, len(q.voters), strings.Join(problems, ", and "))
+	}
+}
+
+// judgePartitions checks that the broker is in sync, and that every partition can spare it.
+// It returns the broker's shards. Partitions that have the same set of replicas form one shard.
+func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f *driver.Facts) []agent.Shard {
+	var (
+		behind  []*partition // this broker is out of sync, or the partition has no leader
+		moving  []*partition // a reassignment is in progress
+		atRisk  []*partition // too few other replicas are in sync now
+		noSpare []*partition // too few other replicas exist, so waiting does not help
+	)
+	needs, missing := map[string]int{}, map[int32]bool{}
+	for i := range held {
+		p := &held[i]
+		if p.Moving {
+			moving = append(moving, p)
+		}
+		if slices.Contains(p.Adding, id) {
+			continue
+		}
+		replicas := slices.DeleteFunc(slices.Sorted(slices.Values(p.Replicas)), func(other int32) bool { return slices.Contains(p.Adding, other) })
+		group := "brokers-" + join(replicas, "-")
+		needs[group] = max(needs[group], p.MinInSync)
+		others := len(replicas) - 1
+		if others < p.MinInSync {
+			noSpare = append(noSpare, p)
+		}
+		if !slices.Contains(p.InSync, id) || p.Leader < 0 {
+			behind = append(behind, p)
+			continue
+		}
+		unfit := slices.DeleteFunc(replicas, func(other int32) bool {
+			_, err := q.measure(other)
+			return other == id || err == nil && slices.Contains(p.InSync, other)
+		})
+		if others-len(unfit) < min(p.MinInSync, others) {
+			atRisk = append(atRisk, p)
+			for _, other := range unfit {
+				missing[other] = true
+			}
+		}
+	}
+	f.Attributes["partitions"], f.Attributes["out_of_sync"] = len(held), len(behind)
+	if len(behind) > 0 {
+		f.Degrade(wire.StatusUnhealthy, "it is not in sync in %s", summarize(behind))
+	}
+	if len(atRisk) > 0 {
+		f.MarkUnsafe("%s would have too few replicas in sync; waiting for node %s", summarize(atRisk), join(slices.Sorted(maps.Keys(missing)), ", "))
+	}
+	if len(moving) > 0 {
+		f.MarkUnsafe("a reassignment is moving %s", summarize(moving))
+	}
+	if len(noSpare) > 0 {
+		f.Downtime = fmt.Sprintf("without it, %s would be offline or below min.insync.replicas", summarize(noSpare))
+	}
+	if len(needs) > maxShards {
+		return []agent.Shard{{ID: "brokers", MinHealthyCopies: max(1, brokers-1)}}
+	}
+	shards := []agent.Shard{}
+	for _, group := range slices.Sorted(maps.Keys(needs)) {
+		shards = append(shards, agent.Shard{ID: group, MinHealthyCopies: needs[group]})
+	}
+	return shards
+}
+
+// planElections returns the partitions that prefer this broker as their leader but have another leader. The list has at most
+// maxElections partitions, while wanted counts all of them. It returns an error while the broker is out of sync in any partition.
+// Partitions that are being reassigned are ignored.
+func planElections(held []partition, id int32) (topics []kmsg.ElectLeadersRequestTopic, wanted int, err error) {
+	for _, p := range held {
+		switch {
+		case p.Moving:
+		case !slices.Contains(p.InSync, id):
+			return nil, 0, errors.New("it is catching up")
+		case p.Replicas[0] == id && p.Leader != id:
+			wanted++
+			if wanted > maxElections {
+				continue
+			}
+			if last := len(topics) - 1; last < 0 || topics[last].Topic != p.Topic {
+				topics = append(topics, kmsg.ElectLeadersRequestTopic{Topic: p.Topic})
+			}
+			topic := &topics[len(topics)-1]
+			topic.Partitions = append(topic.Partitions, p.Number)
+		}
+	}
+	return topics, wanted, nil
+}
+
+// summarize names the first partition and counts the rest.
+func summarize(partitions []*partition) string {
+	if len(partitions) == 1 {
+		return partitions[0].String()
+	}
+	return fmt.Sprintf("%s and %d more partitions", partitions[0], len(partitions)-1)
+}
+
+func join(ids []int32, separator string) string {
+	texts := make([]string, len(ids))
+	for i, id := range ids {
+		texts[i] = strconv.Itoa(int(id))
+	}
+	return strings.Join(texts, separator)
+}
