@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// The codes of MongoDB's errors that tell the state of a member.
+// MongoDB error codes that describe the state of a member.
 const (
 	codeRemoved      = 93 // InvalidReplicaSetConfig
 	codeNoConfig     = 94 // NotYetInitialized
@@ -30,13 +30,13 @@ func hasCode(err error, codes ...int32) bool {
 	return errors.As(err, &refusal) && slices.Contains(codes, refusal.Code)
 }
 
-// isRefusal reports whether the server has answered with an error. The client reports a broken connection in the same type, without a code.
+// isRefusal reports whether the server responded with an error. A broken connection is a CommandError too, but has no code.
 func isRefusal(err error) bool {
 	refusal, answered := errors.AsType[mongo.CommandError](err)
 	return answered && refusal.Code != 0
 }
 
-// client runs commands on one server. MongoDB's own client waits for a server that is down, and remembers failures; this one does neither.
+// client runs commands on one server. Unlike a plain mongo.Client, it fails at once if the server is down, and does not cache failures.
 type client struct {
 	config  driver.Config
 	address string
@@ -44,16 +44,16 @@ type client struct {
 	session atomic.Pointer[session]
 }
 
-// session is a client of MongoDB until its first failure.
+// session wraps a mongo.Client, and is discarded after its first failure.
 type session struct {
 	client *mongo.Client
-	alive  context.Context // its cause is why the server could not be reached
+	alive  context.Context // cancelled when the server is unreachable, with the failure as its cause
 	fail   context.CancelCauseFunc
 }
 
 func (c *client) connect() (s *session, fresh bool, err error) {
-	if kept := c.session.Load(); kept != nil {
-		return kept, false, nil
+	if cached := c.session.Load(); cached != nil {
+		return cached, false, nil
 	}
 	s = new(session)
 	s.alive, s.fail = context.WithCancelCause(context.Background())
@@ -80,7 +80,7 @@ func authSource(c driver.Config) string { return cmp.Or(c.Options["auth_source"]
 
 func (s *session) close() {
 	s.fail(errors.New("the connection has been closed"))
-	_ = s.client.Disconnect(s.alive) // with a context that has ended, it waits for nothing
+	_ = s.client.Disconnect(s.alive) // returns at once, because the context is already cancelled
 }
 
 func (c *client) drop(s *session) {
@@ -91,7 +91,8 @@ func (c *client) drop(s *session) {
 
 func (c *client) close() { c.drop(c.session.Load()) }
 
-// run runs a command, and decodes its answer unless that is nil. If an earlier connection fails, it tries a new one: all commands are safe to repeat.
+// run runs a command and decodes the response into answer, which may be nil.
+// If a cached connection fails, run retries once on a new connection. All commands are safe to repeat.
 func (c *client) run(ctx context.Context, answer any, name string, value any, more ...bson.E) error {
 	for again := true; ; again = false {
 		s, fresh, err := c.connect()
@@ -116,7 +117,7 @@ func (s *session) run(ctx context.Context, answer any, command bson.D) error {
 	result := s.client.Database("admin").RunCommand(asking, command)
 	switch err := result.Err(); {
 	case err != nil && ctx.Err() != nil:
-		return errors.New("no answer in time") // MongoDB's client would describe its whole topology
+		return errors.New("no answer in time") // the original error is a dump of the client's whole topology
 	case err != nil:
 		return cmp.Or(context.Cause(s.alive), err)
 	case answer == nil:

@@ -17,10 +17,11 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// refusedByServer is in the message of each command that refuse fails.
+// refusedByServer appears in the error message of every command that lab.refuse makes fail.
 const refusedByServer = "failCommand"
 
-// refuse makes a server refuse a command of the driver, after it has obeyed it so many times, until lift is called.
+// refuse makes a server reject one of the driver's commands until lift is called.
+// The argument obeyed is the number of calls that succeed before the first rejection.
 func (l *lab) refuse(s *drivertest.Server, command string, obeyed int) (lift func()) {
 	const commandFailed = 125
 	l.do(s, &root, "configureFailPoint", "failCommand", bson.M{"mode": bson.M{"skip": obeyed},
@@ -54,7 +55,7 @@ func TestAStepDownOrAFreezeThatFailsIsReported(t *testing.T) {
 	t.Log("somebody has frozen the only successor")
 	l.do(other, &root, "replSetFreeze", 600, nil)
 	l.await(d, "it leads", leading)
-	time.Sleep(2 * time.Second) // the primary learns of a freeze by a heartbeat, and does not show that
+	time.Sleep(2 * time.Second) // wait for a heartbeat to tell the primary about the freeze; no command shows when that has happened
 	statustest.Fails(t, d.HandOver(ctx, notes), "replSetStepDown", "No electable secondaries")
 	l.Must(l.Write(ctx, 2))
 
@@ -84,7 +85,7 @@ func TestAStepDownOrAFreezeThatFailsIsReported(t *testing.T) {
 	l.awaitPrimary(s)
 }
 
-// MongoDB's own takeover would end these cases early. It comes after an election timeout, so the set has a long one.
+// The set has a long election timeout, because MongoDB's priority takeover would otherwise end these cases early.
 func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
 	l, ctx := replicated(drivertest.NewLab(t), bson.M{"priority": 2}, nil, nil), t.Context()
 	s := l.Servers[0]
@@ -99,8 +100,8 @@ func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
 	primary, rival := l.Servers[1], l.Servers[2]
 	restarted := func() statustest.Notes {
 		for _, member := range l.Servers {
-			_, _ = l.try(member, &root, 5*time.Second, bson.D{{Key: "replSetFreeze", Value: 0}}) // a primary refuses it
-			l.Must(d.(*mongodb).loggedIn.Get(l.address(member)).run(ctx, nil, "ping", 1))        // a freeze has a second, and a login may take longer
+			_, _ = l.try(member, &root, 5*time.Second, bson.D{{Key: "replSetFreeze", Value: 0}}) // a primary refuses this command
+			l.Must(d.(*mongodb).loggedIn.Get(l.address(member)).run(ctx, nil, "ping", 1))        // log in now, because a freeze times out after a second
 		}
 		l.do(primary, &root, "replSetStepUp", 1, nil)
 		l.awaitPrimary(primary)
@@ -115,7 +116,7 @@ func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
 			}
 			return nil
 		})
-		statustest.Fails(t, d.Finish(ctx, notes), texts...) // as at a later look
+		statustest.Fails(t, d.Finish(ctx, notes), texts...) // a later call must still report the failure
 	}
 
 	t.Log("the primary refuses to step down, until the driver gives up")
@@ -144,14 +145,14 @@ func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
 	t.Log("the member refuses to call an election")
 	notes = restarted()
 	lift = l.refuse(s, "replSetStepUp", 0)
-	l.do(s, &root, "replSetFreeze", 600, nil) // or the call of the primary would elect it
+	l.do(s, &root, "replSetFreeze", 600, nil) // otherwise the primary's step-down would get this member elected
 	finishSays(notes, "replSetStepUp", refusedByServer)
 	lift()
 	if !strings.Contains(primary.Log(), "Handing off election") {
 		t.Fatal("want the primary to have stepped down")
 	}
 	for _, member := range l.Servers[1:] {
-		l.do(member, &root, "replSetStepUp", 1, nil) // neither is left frozen
+		l.do(member, &root, "replSetStepUp", 1, nil) // proves that the member is no longer frozen
 	}
 
 	notes = restarted()

@@ -14,26 +14,32 @@ import (
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
 
-// A member with a higher priority takes the role back as soon as it may stand for election. So it may not, from its step-down until its stop.
-// Both periods end by themselves, and with the process.
+// A member with a higher priority takes the primary role back as soon as it may stand for election. The driver therefore keeps
+// such a member unelectable from its step-down until its stop. The step-down and the freeze both expire, and a restart ends them too.
 const (
-	stepDownSeconds = 60  // from the hand-over to the next step
-	freezeSeconds   = 600 // from Prepare to the stop; an upgrade lies between them
-	catchUpSeconds  = 10  // writes wait for at most this long, and then the step-down fails
+	stepDownSeconds = 60  // covers the time from the hand-over to the next step of the run
+	freezeSeconds   = 600 // covers the time from Prepare to the stop, which may include a package upgrade
+	catchUpSeconds  = 10  // a step-down blocks writes for at most this long, and then fails
 )
 
-// returnPatience is how long after its start a member is given to take the role back. Somebody may have frozen it.
-const returnPatience = 5 * time.Minute
-
-// The notes. The first two have the start id of the process.
 const (
-	noteSteppedDown = "stepped_down"
-	noteStopping    = "stopping" // of a member that may take the role back
-	noteReturnBy    = "return_by"
-	noteHandedBack  = "handed_back"  // it is tried only once, because a step-down holds writes
-	noteNotReturned = "not_returned" // why that try has failed
+	// successorTimeout is how long the other members get to catch up before a step-down.
+	successorTimeout = 3 * time.Second
+	// returnTimeout is how long Finish waits for a restarted member to become the primary again.
+	// The wait needs a limit, because an operator may have frozen the member.
+	returnTimeout = 5 * time.Minute
 )
 
+// The keys of the driver's notes.
+const (
+	noteSteppedDown = "stepped_down" // the start ID of the process that stepped down
+	noteStopping    = "stopping"     // the start ID of the process that is about to stop, if the member should return as the primary
+	noteReturnBy    = "return_by"    // the deadline for becoming the primary again
+	noteHandedBack  = "handed_back"  // set by handBack, which tries only once because a step-down blocks writes
+	noteNotReturned = "not_returned" // why handBack failed
+)
+
+// readOwn returns the member's hello and its set. The set is nil for a standalone server, an arbiter, or a recovering member.
 func (m *mongodb) readOwn(ctx context.Context) (*hello, *set, error) {
 	own, err := m.hello(ctx, m.config.Address)
 	if err != nil || own.SetName == "" || own.Arbiter || !own.serves() {
@@ -43,10 +49,11 @@ func (m *mongodb) readOwn(ctx context.Context) (*hello, *set, error) {
 	return own, s, err
 }
 
-// HandOver steps down without force. The primary holds writes until a majority and an electable member have them all, and then calls that member.
+// HandOver makes the primary step down without force. MongoDB blocks writes until a majority, including an electable member,
+// has caught up. It then asks that member to start an election.
 func (m *mongodb) HandOver(ctx context.Context, notes driver.Notes) error {
-	const electionPatience = 30 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, m.config.MaxLag+catchUpSeconds*time.Second+2*electionPatience)
+	const takeoverTimeout = 30 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, m.config.MaxLag+catchUpSeconds*time.Second+2*takeoverTimeout)
 	defer cancel()
 	own, s, err := m.readOwn(ctx)
 	if err == nil && s != nil && own.leads() {
@@ -55,13 +62,14 @@ func (m *mongodb) HandOver(ctx context.Context, notes driver.Notes) error {
 	if err != nil {
 		return err
 	}
-	return driver.Await(ctx, electionPatience, func(ctx context.Context) error { // it may have lost the role by itself, with the majority
+	// Wait for a new primary even if no step-down was needed, because the member may have stepped down after losing its majority.
+	return driver.Await(ctx, takeoverTimeout, func(ctx context.Context) error {
 		now, err := m.hello(ctx, m.config.Address)
 		if err == nil && now.leads() {
 			err = errors.New("it is the primary again")
 		}
 		if err == nil {
-			_, err = m.askPrimary(ctx, now)
+			_, err = writablePrimary(now, m.askPrimary(ctx, now))
 		}
 		if err != nil {
 			return fmt.Errorf("no other member has taken over: %w", err)
@@ -70,7 +78,7 @@ func (m *mongodb) HandOver(ctx context.Context, notes driver.Notes) error {
 	})
 }
 
-// resign returns nil once the member is no longer the primary.
+// resign makes this member step down. It ignores an error from replSetStepDown if the member is no longer the primary.
 func (m *mongodb) resign(ctx context.Context, own *hello, s *set, notes driver.Notes) error {
 	if err := m.awaitSuccessor(ctx, own, s); err != nil {
 		return err
@@ -88,51 +96,33 @@ func (m *mongodb) resign(ctx context.Context, own *hello, s *set, notes driver.N
 	return nil
 }
 
-// awaitSuccessor checks that a step-down can work, since one that cannot holds all writes until it fails.
+// awaitSuccessor checks that a step-down can succeed, because a failing step-down blocks all writes until it times out.
 func (m *mongodb) awaitSuccessor(ctx context.Context, own *hello, s *set) error {
-	const patience = 3 * time.Second
-	candidates := slices.DeleteFunc(slices.Clone(s.others), func(other member) bool { return !other.acknowledges() })
-	var fit []member
-	reasons := []error{errors.New("too few members have caught up for a step-down")}
-	for i, err := range driver.Each(candidates, func(other member) error {
-		return driver.Await(ctx, patience, func(ctx context.Context) error {
-			theirs, err := m.ask(ctx, own, other.Host)
-			if err == nil && !theirs.LastWrite.OpTime.reaches(own.LastWrite.OpTime) {
-				err = fmt.Errorf("it is more than %s behind", patience)
-			}
-			return err
+	candidates := filter(s.others, member.acknowledges)
+	return s.checkStepDown(candidates, driver.Each(candidates, func(other member) error {
+		return driver.Await(ctx, successorTimeout, func(ctx context.Context) error {
+			return m.askMember(ctx, other.Host).checkCaughtUp(own, other.Host)
 		})
-	}) {
-		if err != nil {
-			reasons = append(reasons, fmt.Errorf("%s: %w", candidates[i].Host, err))
-		} else {
-			fit = append(fit, candidates[i])
-		}
-	}
-	if len(fit)+1 < s.writeMajority() || !slices.ContainsFunc(fit, member.electable) {
-		return errors.Join(reasons...)
-	}
-	return nil
+	}))
 }
 
-// Prepare keeps a member with a higher priority than its primary from being elected just before its stop.
+// Prepare freezes a member that has a higher priority than the current primary, so that it is not elected just before its stop.
 func (m *mongodb) Prepare(ctx context.Context, notes driver.Notes) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	own, s, err := m.readOwn(ctx)
-	switch {
-	case err != nil || s == nil:
+	if err != nil || s == nil {
 		return err
-	case own.leads() && slices.ContainsFunc(s.others, member.electable):
-		return errors.New("it has just become the primary, and was not stopped")
-	case !own.leads() && (own.Primary == "" || !s.outranks(own.Primary)):
-		return nil
 	}
-	if err := notes.Set(noteStopping, own.startID()); err != nil || own.leads() {
+	plan, err := s.planStop(own)
+	if err != nil || !plan.returns {
+		return err
+	}
+	if err := notes.Set(noteStopping, own.startID()); err != nil || !plan.freeze {
 		return err
 	}
 	if err := m.own().run(ctx, nil, "replSetFreeze", freezeSeconds); err != nil {
-		if isRefusal(err) { // nothing is frozen, and a thaw would be refused too
+		if isRefusal(err) { // the member is not frozen, and the server would also refuse to unfreeze it in Finish
 			err = errors.Join(err, notes.Set(noteStopping, ""))
 		}
 		return fmt.Errorf("replSetFreeze: %w", err)
@@ -140,32 +130,33 @@ func (m *mongodb) Prepare(ctx context.Context, notes driver.Notes) error {
 	return nil
 }
 
-// Finish lets the member stand for election again, unless it has just handed over and would take the role back before its stop. After the
-// restart of such a member it gives the role back and waits for that, so that a run neither goes on nor ends in the middle of it.
+// Finish lets the member stand for election again. A member with a higher priority than the new primary is an exception, and stays
+// unelectable until its stop. After such a member restarts, Finish makes it the primary again and waits for the election.
+// This way a run does not continue or end during that election.
 func (m *mongodb) Finish(ctx context.Context, notes driver.Notes) error {
 	steppedDown, stopping := notes.Get(noteSteppedDown), notes.Get(noteStopping)
 	if steppedDown+stopping == "" {
 		return nil
 	}
 	own, s, err := m.readOwn(ctx)
-	if err != nil || own.Writable {
+	if err != nil {
 		return err
 	}
-	switch own.startID() {
-	case stopping: // the stop has not happened
+	switch planFinish(own, s, steppedDown, stopping) {
+	case unfreeze:
 		return m.thaw(ctx)
-	case steppedDown:
-		if s != nil && own.Primary != "" && s.outranks(own.Primary) {
-			return nil
-		}
-		return m.thaw(ctx)
+	case returnRole:
+		return m.awaitReturn(ctx, own, s, notes)
 	}
-	if stopping == "" || s != nil && own.Primary != "" && !own.leads() && !s.outranks(own.Primary) {
-		return nil
-	}
+	return nil
+}
+
+// awaitReturn tries to make a restarted member the primary again, and returns an error so that the agent calls Finish again.
+// After returnTimeout, it gives up with a warning.
+func (m *mongodb) awaitReturn(ctx context.Context, own *hello, s *set, notes driver.Notes) error {
 	by, err := time.Parse(time.RFC3339, notes.Get(noteReturnBy))
 	if err != nil {
-		by = time.Now().Add(returnPatience)
+		by = time.Now().Add(returnTimeout)
 		if err := notes.Set(noteReturnBy, by.Format(time.RFC3339)); err != nil {
 			return err
 		}
@@ -187,15 +178,19 @@ func (m *mongodb) Finish(ctx context.Context, notes driver.Notes) error {
 
 const awaitsElection = "its priority makes it the primary again; waiting for that election"
 
-// handBack gives this member the role by a step-down of the primary, before MongoDB does so in its own way. That way is an election while the
-// primary takes writes. Under load the candidate often loses it, and the set then has no primary for an election timeout.
+// handBack makes the current primary step down in favor of this member, before MongoDB starts a priority takeover.
+// A priority takeover holds the election while the primary still accepts writes. Under load the candidate often loses,
+// and the set then has no primary for a whole election timeout.
 func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver.Notes) (err error) {
-	const asideSeconds, holdSeconds = 10, 2 // the others stand aside, and writes wait, for at most this long
+	const (
+		asideSeconds = 10 // the longest time for which the other members are unelectable
+		holdSeconds  = 2  // the longest time for which writes are blocked
+	)
 	ctx, cancel := context.WithTimeout(ctx, asideSeconds*time.Second)
 	defer cancel()
 	asking, stop := context.WithTimeout(ctx, time.Second)
 	defer stop()
-	primary, err := m.askPrimary(asking, own)
+	primary, err := writablePrimary(own, m.askPrimary(asking, own))
 	if err != nil {
 		return err
 	}
@@ -208,8 +203,9 @@ func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver
 	}); err != nil {
 		return err
 	}
-	rivals := slices.DeleteFunc(slices.Clone(s.others), func(other member) bool { return !other.electable() })
-	if err := notes.Set(noteHandedBack, "tried"); err != nil || slices.ContainsFunc(rivals, func(other member) bool { return other.Priority > s.self.Priority }) {
+	rivals := filter(s.others, member.electable)
+	outranked := slices.ContainsFunc(rivals, func(other member) bool { return other.Priority > s.self.Priority })
+	if err := notes.Set(noteHandedBack, "tried"); err != nil || outranked {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.freeze(ctx, rivals, 0, notes)) }()
@@ -219,7 +215,8 @@ func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver
 	if err := m.loggedIn.Get(own.Primary).stepDown(ctx, asideSeconds, holdSeconds); err != nil {
 		return fmt.Errorf("replSetStepDown on %s: %w", own.Primary, err)
 	}
-	return driver.Await(ctx, asideSeconds*time.Second, func(ctx context.Context) error { // the primary may have called one that stands aside
+	// Start the election here, because the old primary may have asked a frozen member to take over.
+	return driver.Await(ctx, asideSeconds*time.Second, func(ctx context.Context) error {
 		if now, err := m.hello(ctx, m.config.Address); err != nil || now.leads() {
 			return err
 		}
@@ -230,8 +227,8 @@ func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver
 	})
 }
 
-// freeze keeps other members from standing for election, or with 0 lets them again, even after ctx has ended. A failure is only a warning: it
-// costs an election at most, and a freeze ends by itself.
+// freeze keeps other members from standing for election. With 0 seconds it unfreezes them. It works even after ctx has ended.
+// A failure is only a warning, because it costs at most one extra election, and a freeze expires anyway.
 func (m *mongodb) freeze(ctx context.Context, members []member, seconds int, notes driver.Notes) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
@@ -240,7 +237,7 @@ func (m *mongodb) freeze(ctx context.Context, members []member, seconds int, not
 		verb = "thaw"
 	}
 	for i, err := range driver.Each(members, func(other member) error { return m.loggedIn.Get(other.Host).run(ctx, nil, "replSetFreeze", seconds) }) {
-		if err == nil || hasCode(err, codeNotSecondary) { // the primary refuses it
+		if err == nil || hasCode(err, codeNotSecondary) { // a primary always refuses replSetFreeze
 			continue
 		}
 		if err := driver.Warn(notes, "the driver could not %s %s for the return of the role: %s", verb, members[i].Host, err); err != nil {

@@ -2,7 +2,6 @@ package mongodb
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,12 +14,78 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// idleGap is the longest time between two entries in the oplog of an idle primary. Every 10 s it writes one, unless there has been a write.
+// idleGap is the longest gap between two oplog entries of an idle primary. The primary checks every 10 s, and writes a no-op
+// only if nothing was written since the previous check.
 const idleGap = 20 * time.Second
 
-// describe adds what follows from the configuration of the set, and from the member's state.
-func (v *view) describe(own *hello, f *driver.Facts) {
-	s := v.set
+// judge turns the answers of one status check into facts.
+func judge(a answers, c driver.Config) (f driver.Facts) {
+	if role := a.shardedRole(); role != "" {
+		return driver.Facts{Unsupported: "this is " + role + " of a sharded cluster, and the driver knows only replica sets and standalone servers"}
+	}
+	own := a.Own
+	f.Info = agent.Info{Status: wire.StatusHealthy, Role: own.role(), StartID: own.startID(), StoreID: cmp.Or(own.Me, c.Address), StoreVersion: a.Version}
+	f.SetProduct("MongoDB", driver.Release(f.StoreVersion))
+	if !own.standalone() {
+		f.SetProduct(f.Product, "replica set", own.SetName)
+	}
+	switch {
+	case a.ViewError != "":
+		judgeWithoutView(a, &f)
+	case own.standalone():
+		f.Duty, f.Shards = driver.Alone, []agent.Shard{{ID: "data", Role: f.Role, Lag: driver.Seconds(0)}}
+	default:
+		s := newSet(a.View.Config, own.Me)
+		s.describe(own, &f)
+		judgeState(own, a.View.Status, &f)
+		s.judgeReplication(a, c.MaxLag, &f)
+	}
+	return f
+}
+
+// shardedRole names the server's role in a sharded cluster, or returns "" if the server is not part of a sharded cluster.
+func (a answers) shardedRole() string {
+	switch {
+	case a.Own.Msg == "isdbgrid":
+		return "a mongos"
+	case a.Own.ConfigServer != 0 || a.View.ClusterRole == "configsvr":
+		return "a config server"
+	case a.View.ClusterRole != "":
+		return "a shard server"
+	}
+	return ""
+}
+
+func (h *hello) role() string {
+	switch {
+	case h.Writable || h.leads():
+		return record.RolePrimary
+	case h.Arbiter:
+		return roleArbiter
+	case h.Secondary:
+		return roleSecondary
+	}
+	return roleRecovering
+}
+
+// judgeWithoutView judges a member that answers hello, but whose replica set status or configuration cannot be read.
+func judgeWithoutView(a answers, f *driver.Facts) {
+	switch {
+	case a.Own.Arbiter:
+		f.Degrade(wire.StatusUnhealthy, "%s", a.ViewError)
+		f.MarkUnsafe("%s", a.ViewError)
+	case a.Removed:
+		f.Degrade(wire.StatusNotInCluster, "it is not in the configuration of its set")
+	case a.Own.WithoutConfig:
+		f.Degrade(wire.StatusJoining, "it has no configuration of a replica set yet")
+	default:
+		f.Degrade(wire.StatusJoining, "it is copying data or recovering, and may have no users yet: %s", a.ViewError)
+		f.MarkUnsafe("it is copying data or recovering")
+	}
+}
+
+// describe adds the facts that follow from the configuration of the set.
+func (s *set) describe(own *hello, f *driver.Facts) {
 	if !s.id.IsZero() {
 		f.Marks = []string{s.id.Hex()}
 	}
@@ -47,25 +112,29 @@ func (v *view) describe(own *hello, f *driver.Facts) {
 	default:
 		f.Duty = driver.Alone
 	}
+}
+
+// judgeState judges a member that is syncing, rolling back or recovering, or that is the source of an initial sync.
+func judgeState(own *hello, current status, f *driver.Facts) {
 	switch {
 	case own.serves():
-	case v.status.State == stateInitialSync:
+	case current.State == stateInitialSync:
 		f.Degrade(wire.StatusJoining, "it is starting, or copying the data of the set")
 		f.MarkUnsafe("an initial sync would begin again")
-	case v.status.State == stateRollback:
+	case current.State == stateRollback:
 		f.Degrade(wire.StatusUnhealthy, "it is rolling back writes that the primary lacks")
 		f.MarkUnsafe("it is rolling back")
 	default:
 		f.Degrade(wire.StatusUnhealthy, "it is RECOVERING, and serves no reads")
 	}
-	for _, other := range v.status.Members {
+	for _, other := range current.Members {
 		if other.State == stateInitialSync && other.SyncSource == own.Me {
 			f.MarkUnsafe("%s is copying its data from this member", other.Name)
 		}
 	}
 }
 
-// downtime returns what clients notice of this member's stop, even if all others are well.
+// downtime returns how clients would notice a stop of this member even if all other members are healthy, or "" if they would not.
 func (s *set) downtime() string {
 	switch {
 	case len(s.others) == 0:
@@ -78,93 +147,68 @@ func (s *set) downtime() string {
 	return ""
 }
 
-// judge measures this member and all other voters against the primary. Asked is a time before the member's own hello.
-func (m *mongodb) judge(ctx context.Context, own *hello, s *set, asked time.Time, f *driver.Facts) {
-	trails := map[string]*driver.LagTracker[position]{}
-	for _, one := range s.all {
-		trails[one.Host] = cmp.Or(m.trails[one.Host], new(driver.LagTracker[position]))
-	}
-	m.trails = trails
-
-	primary, err := m.askPrimary(ctx, own)
-	if err != nil {
+// judgeReplication checks that this member keeps up with a healthy primary, and that the set can spare this member.
+func (s *set) judgeReplication(a answers, maxLag time.Duration, f *driver.Facts) {
+	own := a.Own
+	switch primary, err := writablePrimary(own, a.Primary); {
+	case err != nil:
 		f.Degrade(wire.StatusUnhealthy, "%s", err)
 		if own.Primary != "" {
 			f.MarkUnsafe("%s", err)
 			return
 		}
-	} else if own.Writable {
+	case own.Writable:
 		f.Shards[0].Lag = driver.Seconds(0)
-	} else if own.Secondary {
-		f.Shards[0].Lag, err = m.measure(ctx, s.self, primary, asked, func(ctx context.Context) (*hello, error) { return m.hello(ctx, m.config.Address) })
-		if err != nil {
-			f.Degrade(wire.StatusUnhealthy, "%s", err)
+	case own.Secondary:
+		measured := a.OwnLag
+		if s.self.delay() > 0 {
+			measured = lagBeyondDelay(primary, a.Delayed, s.self.delay(), maxLag)
+		}
+		f.Shards[0].Lag = measured.Lag
+		if measured.Problem != "" {
+			f.Degrade(wire.StatusUnhealthy, "%s", measured.Problem)
 		}
 	}
-	if !s.self.votes() {
-		return
+	if s.self.votes() {
+		s.judgeVoters(own, a.Voters, f)
 	}
-	s.object(own, f, driver.Each(s.others, func(other member) (h health) {
-		if !other.votes() {
-			return h
-		}
-		theirs, err := m.ask(ctx, own, other.Host)
-		h = health{votes: err == nil, problem: err}
-		if err == nil && primary != nil && theirs.Secondary && other.acknowledges() {
-			_, h.problem = m.measure(ctx, other, primary, asked, func(ctx context.Context) (*hello, error) {
-				if theirs.LastWrite.OpTime.reaches(primary.LastWrite.OpTime) {
-					return theirs, nil
-				}
-				return m.ask(ctx, own, other.Host)
-			})
-		}
-		return h
-	}))
 }
 
-// measure returns the lag of a secondary beyond its delay, and an error if that is too much or not known.
-func (m *mongodb) measure(ctx context.Context, of member, primary *hello, asked time.Time, read func(context.Context) (*hello, error)) (*agent.Lag, error) {
-	if of.delay() > 0 { // a trail would know nothing until the agent has run for as long as the delay
-		now, err := read(ctx)
-		if err != nil {
-			return nil, err
-		}
-		lag := time.Duration(int64(primary.LastWrite.OpTime.Time.T)-int64(now.LastWrite.OpTime.Time.T))*time.Second - of.delay()
-		if lag > m.config.MaxLag+idleGap {
-			err = fmt.Errorf("it is %s further behind its primary than its delay of %s", lag, of.delay())
-		}
-		return driver.Seconds(lag), err
+// lagBeyondDelay returns how far a delayed secondary lags in addition to its configured delay. It compares oplog timestamps,
+// because a LagTracker has no result until the agent has run for the whole delay.
+func lagBeyondDelay(primary *hello, secondary reply, delay, maxLag time.Duration) measuredLag {
+	if secondary.Hello == nil {
+		return measuredLag{Problem: secondary.Error}
 	}
-	lag, behind, err := m.trails[of.Host].Measure(ctx, m.config.MaxLag, driver.Measurement[position]{
-		History: primary.SetName, Position: primary.LastWrite.OpTime, Asked: asked,
-		Applied: func(ctx context.Context) (func(position) bool, error) {
-			now, err := read(ctx)
-			return now.LastWrite.OpTime.reaches, err
-		}})
-	if behind != "" {
-		err = errors.New(behind)
+	seconds := int64(primary.LastWrite.OpTime.Time.T) - int64(secondary.Hello.LastWrite.OpTime.Time.T)
+	lag := time.Duration(seconds)*time.Second - delay
+	measured := measuredLag{Lag: driver.Seconds(lag)}
+	if lag > maxLag+idleGap {
+		measured.Problem = fmt.Sprintf("it is %s further behind its primary than its delay of %s", lag, delay)
 	}
-	return lag, err
+	return measured
 }
 
-// health is how another member is. One that lags has a problem, but still votes.
-type health struct {
-	votes   bool
-	problem error
-}
-
-// object objects while the others could do more for the set than they do now, and it needs that. Healths are in the order of s.others.
-func (s *set) object(own *hello, f *driver.Facts, healths []health) {
-	var voting, well []member
+// judgeVoters marks a stop as unsafe if too few other members are healthy for an election, for majority writes, or for a hand-over.
+// It never requires more members than the set has, because waiting would not help. The downtime method covers that case.
+func (s *set) judgeVoters(own *hello, replies map[string]reply, f *driver.Facts) {
+	var voting, healthy []member
 	var problems []string
-	for i, h := range healths {
-		if h.votes {
-			voting = append(voting, s.others[i])
+	for _, other := range s.others {
+		if !other.votes() { // the driver does not ask such a member
+			healthy = append(healthy, other)
+			continue
 		}
-		if h.problem != nil {
-			problems = append(problems, fmt.Sprintf("%s (%s)", s.others[i].Host, h.problem))
+		problem := replies[other.Host].LagProblem
+		if err := replies[other.Host].check(own, other.Host); err != nil {
+			problem = err.Error()
 		} else {
-			well = append(well, s.others[i])
+			voting = append(voting, other) // a lagging member still votes
+		}
+		if problem != "" {
+			problems = append(problems, fmt.Sprintf("%s (%s)", other.Host, problem))
+		} else {
+			healthy = append(healthy, other)
 		}
 	}
 	lacks := func(have []member, need int, matches func(member) bool) bool {
@@ -173,9 +217,118 @@ func (s *set) object(own *hello, f *driver.Facts, healths []health) {
 	switch names := strings.Join(problems, ", "); {
 	case lacks(voting, s.majority(), member.votes):
 		f.MarkUnsafe("a primary needs %d votes, and cannot count on %s", s.majority(), names)
-	case s.self.acknowledges() && lacks(well, s.writeMajority(), member.acknowledges):
+	case s.self.acknowledges() && lacks(healthy, s.writeMajority(), member.acknowledges):
 		f.MarkUnsafe("majority writes need %d members, and cannot count on %s", s.writeMajority(), names)
-	case own.leads() && lacks(well, 1, member.electable):
+	case own.leads() && lacks(healthy, 1, member.electable):
 		f.MarkUnsafe("no member can take its role: %s", names)
 	}
+}
+
+// check returns an error unless the reply comes from the expected member, and that member is operational and knows a primary.
+func (r reply) check(own *hello, host string) error {
+	switch theirs := r.Hello; {
+	case theirs == nil:
+		return errors.New(r.Error)
+	case theirs.SetName != own.SetName || theirs.Me != host:
+		return errors.New("it does not answer as that member of the set")
+	case !theirs.serves():
+		return errors.New("it is recovering")
+	case theirs.Primary == "":
+		return errors.New("it sees no primary")
+	}
+	return nil
+}
+
+// writablePrimary returns the primary's hello, given the result of askPrimary. It returns an error unless a primary accepts writes.
+func writablePrimary(own *hello, primary reply) (*hello, error) {
+	switch {
+	case own.Writable:
+		return own, nil
+	case own.leads():
+		return nil, errors.New("it has been elected, and takes no writes yet")
+	case own.Primary == "":
+		return nil, errors.New("it sees no primary")
+	}
+	err := primary.check(own, own.Primary)
+	if err == nil && !primary.Hello.Writable {
+		err = errors.New("it takes no writes")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("its primary %s is not well: %w", own.Primary, err)
+	}
+	return primary.Hello, nil
+}
+
+// checkCaughtUp returns an error unless another member is healthy and has this primary's last write.
+func (r reply) checkCaughtUp(own *hello, host string) error {
+	err := r.check(own, host)
+	if err == nil && !r.Hello.LastWrite.OpTime.reaches(own.LastWrite.OpTime) {
+		err = fmt.Errorf("it is more than %s behind", successorTimeout)
+	}
+	return err
+}
+
+// checkStepDown returns an error unless a write majority, including an electable member, has caught up with this primary.
+// Each entry of results is the result of checkCaughtUp for the candidate at the same index.
+func (s *set) checkStepDown(candidates []member, results []error) error {
+	var fit []member
+	reasons := []error{errors.New("too few members have caught up for a step-down")}
+	for i, err := range results {
+		if err != nil {
+			reasons = append(reasons, fmt.Errorf("%s: %w", candidates[i].Host, err))
+		} else {
+			fit = append(fit, candidates[i])
+		}
+	}
+	if len(fit)+1 < s.writeMajority() || !slices.ContainsFunc(fit, member.electable) {
+		return errors.Join(reasons...)
+	}
+	return nil
+}
+
+// stopPlan says what Prepare has to do before the member stops.
+type stopPlan struct {
+	returns bool // the member should be the primary after its restart
+	freeze  bool // the member must be kept from winning an election before it stops
+}
+
+// planStop decides how to prepare a stop. It refuses to stop a primary that could hand over.
+func (s *set) planStop(own *hello) (stopPlan, error) {
+	switch {
+	case own.leads() && slices.ContainsFunc(s.others, member.electable):
+		return stopPlan{}, errors.New("it has just become the primary, and was not stopped")
+	case own.leads():
+		return stopPlan{returns: true}, nil
+	case own.Primary != "" && s.outranks(own.Primary):
+		return stopPlan{returns: true, freeze: true}, nil
+	}
+	return stopPlan{}, nil
+}
+
+// finishPlan says what Finish has to do.
+type finishPlan int
+
+const (
+	doNothing  finishPlan = iota
+	unfreeze              // let the member stand for election again
+	returnRole            // make the restarted member the primary again
+)
+
+// planFinish decides what remains to be done after a hand-over or a stop. The arguments steppedDown and stopping are the start IDs
+// in the notes, and may be empty. The set is nil while the member is recovering.
+func planFinish(own *hello, s *set, steppedDown, stopping string) finishPlan {
+	knowsPrimary := s != nil && own.Primary != ""
+	switch {
+	case own.Writable:
+		return doNothing
+	case own.startID() == stopping: // the stop has not happened
+		return unfreeze
+	case own.startID() == steppedDown && knowsPrimary && s.outranks(own.Primary):
+		return doNothing // unfreezing would make the member the primary again before its stop
+	case own.startID() == steppedDown:
+		return unfreeze
+	case stopping == "", knowsPrimary && !own.leads() && !s.outranks(own.Primary):
+		return doNothing
+	}
+	return returnRole
 }

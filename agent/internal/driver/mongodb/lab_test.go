@@ -28,7 +28,7 @@ import (
 
 func TestMain(m *testing.M) { drivertest.Main(m) }
 
-// electionTimeout is also how long a member with a higher priority waits before it takes the role.
+// electionTimeout is the lab's election timeout. MongoDB also waits this long before a priority takeover.
 const electionTimeout = 5 * time.Second
 
 var (
@@ -36,13 +36,13 @@ var (
 	arbiter = bson.M{"arbiterOnly": true}
 )
 
-// lab is some servers of MongoDB. Its clients do not use the driver.
+// lab is a group of MongoDB servers. Its own clients do not use the driver.
 type lab struct {
 	*drivertest.Lab
 	addresses []string
-	secured   []string // the flags for TLS and the members' key
+	secured   []string // the flags for TLS and for the key file
 	set       *mongo.Client
-	preferred *drivertest.Server // has the highest priority; nil if none has
+	preferred *drivertest.Server // the member with the highest priority; nil if the priorities are equal
 }
 
 func newLab(in *drivertest.Lab) *lab {
@@ -87,13 +87,13 @@ func disconnect(client *mongo.Client) {
 	_ = client.Disconnect(ctx)
 }
 
-// try runs a command on one server, without a login if as is nil.
-func (l *lab) try(s *drivertest.Server, as *options.Credential, patience time.Duration, command bson.D) (bson.Raw, error) {
-	settings := options.Client().SetHosts([]string{l.address(s)}).SetDirect(true).SetServerSelectionTimeout(patience)
+// try runs a command once on one server. It does not log in if the credential is nil.
+func (l *lab) try(s *drivertest.Server, as *options.Credential, timeout time.Duration, command bson.D) (bson.Raw, error) {
+	settings := options.Client().SetHosts([]string{l.address(s)}).SetDirect(true).SetServerSelectionTimeout(timeout)
 	settings.Auth = as
 	client := l.connect(settings)
 	defer disconnect(client)
-	ctx, cancel := context.WithTimeout(context.Background(), 10*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 10*timeout)
 	defer cancel()
 	return client.Database("admin").RunCommand(ctx, command).Raw()
 }
@@ -112,7 +112,7 @@ func (l *lab) do(s *drivertest.Server, as *options.Credential, name string, valu
 	return answer
 }
 
-// addUsers gives the user of the driver only the rights that repliagent check prints.
+// addUsers creates root and the driver's user. The driver's user gets only the rights that repliagent check prints.
 func (l *lab) addUsers(s *drivertest.Server) {
 	var least []string
 	l.Must(json.Unmarshal([]byte(actions), &least))
@@ -121,7 +121,7 @@ func (l *lab) addUsers(s *drivertest.Server) {
 	l.do(s, &root, "createUser", "replicante", bson.M{"pwd": drivertest.Password, "roles": bson.A{"replicante"}})
 }
 
-// replicated starts a replica set with a member for each of the settings. The first is its primary.
+// replicated starts a replica set with one member per entry of settings. The first member is the primary.
 func replicated(in *drivertest.Lab, settings ...bson.M) *lab {
 	l := newLab(in)
 	var members bson.A
@@ -178,7 +178,7 @@ func (l *lab) Elections(context.Context) (count int, err error) {
 	return count, nil
 }
 
-// Lag locks a secondary as for a backup of its files.
+// Lag takes an fsync lock on a secondary, as a file system backup would.
 func (l *lab) Lag(replica *drivertest.Server) func() {
 	client := l.connect(options.Client().SetHosts([]string{l.address(replica)}).SetDirect(true).SetAuth(root))
 	l.Cleanup(func() { disconnect(client) })
@@ -187,7 +187,7 @@ func (l *lab) Lag(replica *drivertest.Server) func() {
 	return func() { _ = admin.RunCommand(l.Context(), bson.D{{Key: "fsyncUnlock", Value: 1}}).Err() }
 }
 
-// Paused cannot ask whether a member is frozen. It sees whether the one with the highest priority gets the role.
+// Paused checks that the member with the highest priority becomes the primary, because MongoDB does not report a freeze.
 func (l *lab) Paused(ctx context.Context) error {
 	for l.preferred != nil && !slices.Contains(l.Primaries(ctx), l.preferred) {
 		if ctx.Err() != nil {

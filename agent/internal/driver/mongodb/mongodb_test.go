@@ -51,20 +51,20 @@ func (l *lab) open(s *drivertest.Server) driver.Driver {
 	return d
 }
 
-func (l *lab) look(d driver.Driver) (driver.Facts, error) {
+func (l *lab) status(d driver.Driver) (driver.Facts, error) {
 	ctx, cancel := context.WithTimeout(l.Context(), 5*time.Second)
 	defer cancel()
 	return d.Status(ctx)
 }
 
-// await looks until the facts are as wanted.
+// await repeats the status check until the facts satisfy holds.
 func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool) (f driver.Facts) {
 	l.Helper()
 	wait.For(l, what, func() (err error) {
-		if f, err = l.look(d); err == nil && !holds(f) {
+		if f, err = l.status(d); err == nil && !holds(f) {
 			err = fmt.Errorf("the facts are %+v", f)
 		}
-		time.Sleep(100 * time.Millisecond) // it only spares the processors
+		time.Sleep(100 * time.Millisecond) // only to save CPU time
 		return err
 	})
 	return f
@@ -105,7 +105,7 @@ func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
 	}
 	thaw()
 	ownOfSick := l.open(sick)
-	l.await(ownOfSick, "it is well", free)
+	l.await(ownOfSick, "it is healthy", free)
 
 	sick.Kill()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -115,7 +115,7 @@ func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
 	}
 	l.await(d, "it objects while another is down", objects("connection refused"))
 	l.Must(sick.Start())
-	l.await(ownOfSick, "it is well", free)
+	l.await(ownOfSick, "it is healthy", free)
 	l.await(d, "it may stop", free)
 }
 
@@ -132,7 +132,7 @@ func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
 	staysSecondary := func() {
 		t.Helper()
 		before, _ := l.Elections(ctx)
-		time.Sleep(2 * electionTimeout) // nothing may happen
+		time.Sleep(2 * electionTimeout) // no election may happen in this time
 		if now, _ := l.Elections(ctx); now != before {
 			t.Fatalf("want no election; got %d", now-before)
 		}
@@ -145,7 +145,7 @@ func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
 
 	handOver()
 	staysSecondary()
-	l.do(s, &root, "replSetFreeze", 1, nil) // as if the period of the step-down were about to end
+	l.do(s, &root, "replSetFreeze", 1, nil) // simulate a step-down period that is about to end
 	noted := statustest.Notes{}
 	l.Must(d.Prepare(ctx, noted))
 	staysSecondary()
@@ -158,7 +158,7 @@ func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
 	l.Must(s.Stop())
 	l.Must(s.Start())
 	wait.For(t, "the start is finished", func() error { return d.Finish(ctx, noted) })
-	if f, err := l.look(d); err != nil || f.Role != record.RolePrimary {
+	if f, err := l.status(d); err != nil || f.Role != record.RolePrimary {
 		t.Errorf("want it to be the primary by then; got %+v, %v", f, err)
 	}
 }
@@ -173,12 +173,12 @@ func TestADelayIsSubtractedAndCannotServeAMajority(t *testing.T) {
 		t.Errorf("want downtime for majority writes; got %+v", f)
 	}
 	late := l.Servers[2]
-	l.await(l.open(late), "the delayed member is well", free)
+	l.await(l.open(late), "the delayed member is healthy", free)
 	t.Cleanup(drivertest.StartWriter(l, 200*time.Millisecond).Stop)
-	time.Sleep((delay + 2) * time.Second) // until it is as far behind as it should be
+	time.Sleep((delay + 2) * time.Second) // let the member fall behind by its full delay
 	d := l.open(late)
-	if f, err := l.look(d); err != nil || !free(f) || f.Shards[0].Lag.Value >= delay || f.Shards[0].Role != roleObserver || f.Downtime != "" {
-		t.Errorf("want it well at the first look, with a lag without its delay; got %+v, %v", f, err)
+	if f, err := l.status(d); err != nil || !free(f) || f.Shards[0].Lag.Value >= delay || f.Shards[0].Role != roleObserver || f.Downtime != "" {
+		t.Errorf("want it healthy at the first status check, with a lag without its delay; got %+v, %v", f, err)
 	}
 	l.probe(late, delay-2, `"status":"HEALTHY"`)
 	l.Lag(late)
@@ -186,7 +186,7 @@ func TestADelayIsSubtractedAndCannotServeAMajority(t *testing.T) {
 	l.probe(late, delay-2, "s behind")
 }
 
-// probe waits until the script probe prints a text. Without mongosh it does nothing.
+// probe waits until the example probe script prints the wanted text. It does nothing if mongosh is not installed.
 func (l *lab) probe(s *drivertest.Server, maxLag int, want string) {
 	if _, err := exec.LookPath("mongosh"); err != nil {
 		return
@@ -228,11 +228,11 @@ func TestAnInitialSyncHoldsBothSides(t *testing.T) {
 	l.await(d, "it has been removed", func(f driver.Facts) bool { return f.Status == wire.StatusNotInCluster })
 }
 
-func TestAMemberThatRollsBackIsNotWell(t *testing.T) {
+func TestAMemberThatRollsBackIsUnhealthy(t *testing.T) {
 	l := replicated(drivertest.NewLab(t), nil, nil, arbiter)
 	old, next := l.Servers[0], l.Servers[1]
 	l.Must(l.Write(t.Context(), 1))
-	l.await(l.open(next), "the secondary is well", free)
+	l.await(l.open(next), "the secondary is healthy", free)
 	l.Must(next.Stop())
 	_, err := l.numbers().Clone(options.Collection().SetWriteConcern(writeconcern.W1())).InsertOne(t.Context(), bson.M{"_id": 2})
 	l.Must(err)
@@ -250,7 +250,7 @@ func TestAMemberThatRollsBackIsNotWell(t *testing.T) {
 		return f.Role == roleRecovering && f.UnsafeToStop != "" && strings.Contains(old.Log(), "rollbackHangAfterTransitionToRollback fail point enabled")
 	})
 	l.failPoint(old, "rollbackHangAfterTransitionToRollback", "off")
-	l.await(d, "it is well again", free)
+	l.await(d, "it is healthy again", free)
 }
 
 func TestAStandaloneIsAlone(t *testing.T) {
@@ -258,7 +258,7 @@ func TestAStandaloneIsAlone(t *testing.T) {
 	s := l.add()
 	l.addUsers(s)
 	d := l.open(s)
-	before := l.await(d, "it is well", leading)
+	before := l.await(d, "it is healthy", leading)
 	if before.Duty != driver.Alone || before.StoreVersion == "" {
 		t.Errorf("want it alone, and its version; got %+v", before)
 	}
@@ -266,8 +266,8 @@ func TestAStandaloneIsAlone(t *testing.T) {
 	l.Must(s.Stop())
 	l.Must(s.Start())
 	l.do(s, nil, "hello", 1, nil)
-	if after, err := l.look(d); err != nil || after.StartID == before.StartID {
-		t.Errorf("want another start id at the first look; got %+v, %v", after, err)
+	if after, err := l.status(d); err != nil || after.StartID == before.StartID {
+		t.Errorf("want another start id at the first status check; got %+v, %v", after, err)
 	}
 }
 

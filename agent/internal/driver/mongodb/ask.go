@@ -1,0 +1,224 @@
+package mongodb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+)
+
+// answers holds everything that one status check learns from the servers.
+type answers struct {
+	Own       *hello
+	Version   string           `json:",omitempty"`
+	View      view             `json:",omitzero"`
+	ViewError string           `json:",omitempty"` // why View is incomplete
+	Removed   bool             `json:",omitempty"` // ViewError is MongoDB's error for a member that was removed from its set
+	Primary   reply            `json:",omitzero"`  // empty unless another member is the primary
+	OwnLag    measuredLag      `json:",omitzero"`  // measured only for a secondary without a delay
+	Delayed   reply            `json:",omitzero"`  // a delayed secondary's second hello, requested after the primary's hello
+	Voters    map[string]reply `json:",omitempty"` // the other voters, by host
+}
+
+// view holds the responses that need a login. An arbiter has no users, so an arbiter's driver reads the view from the primary.
+type view struct {
+	ClusterRole string    `json:",omitempty"` // set only in a sharded cluster
+	Status      status    `json:",omitzero"`
+	Config      setConfig `json:",omitzero"`
+}
+
+// reply is the result of sending hello to a member.
+type reply struct {
+	Hello      *hello `json:",omitempty"` // nil if Error is set
+	Error      string `json:",omitempty"`
+	LagProblem string `json:",omitempty"` // empty if the lag is within max_lag, or if the lag does not matter
+}
+
+// measuredLag is the result of measuring a secondary against the primary.
+type measuredLag struct {
+	Lag     *agent.Lag `json:",omitempty"` // nil if unknown
+	Problem string     `json:",omitempty"` // empty if the lag is within max_lag
+}
+
+// ask sends the requests of one status check. It returns an error only if this member cannot be asked.
+func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
+	asked := time.Now()
+	own, err := m.hello(ctx, m.config.Address)
+	a.Own = own
+	if err != nil || a.shardedRole() != "" {
+		return a, err
+	}
+
+	peers, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	switch {
+	case own.Arbiter && own.Primary == "":
+		err = errors.New("it sees no primary")
+	case own.Arbiter:
+		if a.View, err = readView(peers, m.loggedIn.Get(own.Primary), own); err != nil {
+			err = fmt.Errorf("its primary %s cannot be asked: %w", own.Primary, err)
+		}
+	case own.serves():
+		if a.View, err = readView(ctx, m.own(), own); err != nil {
+			return a, err
+		}
+	default:
+		a.View, err = readView(peers, m.own(), own)
+	}
+	if a.shardedRole() != "" {
+		return a, nil
+	}
+	a.Version = m.version(peers, own)
+	switch {
+	case err != nil:
+		a.ViewError, a.Removed = err.Error(), hasCode(err, codeRemoved)
+	case !own.standalone():
+		m.askMembers(peers, &a, asked)
+	}
+	return a, nil
+}
+
+// version returns the server's version, or "" if buildInfo fails. Since MongoDB 8.1, buildInfo needs a login.
+func (m *mongodb) version(ctx context.Context, own *hello) string {
+	from := m.own()
+	if own.Arbiter || !own.serves() {
+		from = m.anonymous.Get(m.config.Address)
+	}
+	var build struct {
+		Version string `bson:"version"`
+	}
+	_ = from.run(ctx, &build, "buildInfo", 1)
+	return build.Version
+}
+
+// readView reads the view from a member. After an error, it returns the parts that it has read so far.
+func readView(ctx context.Context, from *client, own *hello) (v view, err error) {
+	var started struct {
+		Parsed struct {
+			Sharding struct {
+				ClusterRole string `bson:"clusterRole"`
+			} `bson:"sharding"`
+		} `bson:"parsed"`
+	}
+	err = from.run(ctx, &started, "getCmdLineOpts", 1)
+	v.ClusterRole = started.Parsed.Sharding.ClusterRole
+	if err != nil || v.ClusterRole != "" || own.standalone() {
+		return v, err
+	}
+	if err := from.run(ctx, &v.Status, "replSetGetStatus", 1); err != nil {
+		return v, err
+	}
+	v.Config, err = readConfig(ctx, from, own.Me)
+	return v, err
+}
+
+// readConfig reads the configuration of the set. It returns an error if the host me is not a member.
+func readConfig(ctx context.Context, from *client, me string) (setConfig, error) {
+	var answer struct {
+		Config setConfig `bson:"config"`
+	}
+	if err := from.run(ctx, &answer, "replSetGetConfig", 1); err != nil {
+		return setConfig{}, err
+	}
+	if newSet(answer.Config, me).self.Host == "" {
+		return setConfig{}, fmt.Errorf("%s is not in the configuration of the set", me)
+	}
+	return answer.Config, nil
+}
+
+func readSet(ctx context.Context, from *client, me string) (*set, error) {
+	config, err := readConfig(ctx, from, me)
+	if err != nil {
+		return nil, err
+	}
+	return newSet(config, me), nil
+}
+
+func (m *mongodb) hello(ctx context.Context, address string) (*hello, error) {
+	h := new(hello)
+	return h, m.anonymous.Get(address).run(ctx, h, "hello", 1)
+}
+
+func (m *mongodb) askMember(ctx context.Context, host string) reply {
+	theirs, err := m.hello(ctx, host)
+	if err != nil {
+		return reply{Error: err.Error()}
+	}
+	return reply{Hello: theirs}
+}
+
+// askPrimary sends hello to the primary. It returns an empty reply if this member is the primary or knows no primary.
+func (m *mongodb) askPrimary(ctx context.Context, own *hello) reply {
+	if own.Writable || own.leads() || own.Primary == "" {
+		return reply{}
+	}
+	return m.askMember(ctx, own.Primary)
+}
+
+// askMembers asks the primary first, and then measures this member and the other voters against the primary's position.
+// The caller must take the time asked before it sends hello to this member.
+func (m *mongodb) askMembers(ctx context.Context, a *answers, asked time.Time) {
+	own, s := a.Own, newSet(a.View.Config, a.Own.Me)
+	trackers := map[string]*driver.LagTracker[position]{}
+	for _, listed := range s.all {
+		trackers[listed.Host] = cmp.Or(m.trackers[listed.Host], new(driver.LagTracker[position]))
+	}
+	m.trackers = trackers
+
+	a.Primary = m.askPrimary(ctx, own)
+	primary, err := writablePrimary(own, a.Primary)
+	switch {
+	case err != nil && own.Primary != "":
+		return
+	case err != nil || own.Writable || !own.Secondary: // there is no lag to measure
+	case s.self.delay() > 0:
+		a.Delayed = m.askMember(ctx, m.config.Address)
+	default:
+		a.OwnLag = m.measure(ctx, s.self, primary, asked, func(ctx context.Context) (*hello, error) { return m.hello(ctx, m.config.Address) })
+	}
+	if !s.self.votes() {
+		return
+	}
+	voters := filter(s.others, member.votes)
+	a.Voters = map[string]reply{}
+	for i, r := range driver.Each(voters, func(other member) reply { return m.askVoter(ctx, own, primary, other, asked) }) {
+		a.Voters[voters[i].Host] = r
+	}
+}
+
+// askVoter sends hello to another voter, and measures the voter's lag if majority writes depend on it. The primary may be nil.
+func (m *mongodb) askVoter(ctx context.Context, own, primary *hello, other member, asked time.Time) reply {
+	r := m.askMember(ctx, other.Host)
+	if r.check(own, other.Host) != nil || primary == nil || !r.Hello.Secondary || !other.acknowledges() {
+		return r
+	}
+	r.LagProblem = m.measure(ctx, other, primary, asked, func(ctx context.Context) (*hello, error) {
+		if r.Hello.LastWrite.OpTime.reaches(primary.LastWrite.OpTime) {
+			return r.Hello, nil
+		}
+		again := m.askMember(ctx, other.Host)
+		return again.Hello, again.check(own, other.Host)
+	}).Problem
+	return r
+}
+
+// measure measures the lag of a secondary that has no delay. It calls read to poll the secondary's position.
+func (m *mongodb) measure(ctx context.Context, secondary member, primary *hello, asked time.Time, read func(context.Context) (*hello, error)) measuredLag {
+	lag, behind, err := m.trackers[secondary.Host].Measure(ctx, m.config.MaxLag, driver.Measurement[position]{
+		History: primary.SetName, Position: primary.LastWrite.OpTime, Asked: asked,
+		Applied: func(ctx context.Context) (func(position) bool, error) {
+			now, err := read(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return now.LastWrite.OpTime.reaches, nil
+		}})
+	if err != nil {
+		return measuredLag{Problem: err.Error()}
+	}
+	return measuredLag{lag, behind}
+}
