@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// finishWithout calls Finish in a new session that lacks a right. It has to fail with a text and with the name of that right.
+// finishWithout revokes a right and calls Finish on a new connection. The error must contain text and the name of the right.
 func (w *watcher) finishWithout(right, text string) {
 	n := w.node
 	n.lab.Helper()
@@ -24,7 +24,7 @@ func (w *watcher) finishWithout(right, text string) {
 	n.do("SET sql_log_bin = 0; GRANT %s ON *.* TO replicante; SET sql_log_bin = 1", right)
 }
 
-// warned checks that the driver has noted a warning with all of these texts, or else none. It then forgets the warning.
+// warned checks that the driver has noted a warning with all the texts, and then clears it. Without texts, it expects no warning.
 func (w *watcher) warned(texts ...string) {
 	l := w.node.lab
 	l.Helper()
@@ -45,7 +45,7 @@ func TestEachRefusedStatementAfterAStartIsReported(t *testing.T) {
 		w.restart(func() {})
 		w.sees(healthy)
 		w.finishWithout(setRight, "turn read_only on again")
-		replica.do("%s", enable) // MariaDB asks for the same right as for STOP
+		replica.do("%s", enable) // on MariaDB this statement needs the same right as STOP, so Finish would fail too early
 		w.finishWithout(orderRight, "make its replication semi-synchronous again")
 		replica.do("STOP REPLICA")
 		w.finishWithout(orderRight, "start its replication again")
@@ -64,7 +64,7 @@ func TestEachRefusedStatementAfterAStartIsReported(t *testing.T) {
 	})
 }
 
-// MariaDB has semi-synchronous replication built in.
+// This test covers only MySQL, because MariaDB needs no plugin for semi-synchronous replication.
 func TestAPluginThatIsMissingAfterAStartIsReported(t *testing.T) {
 	in, f := drivertest.NewLab(t), mySQL(t, "8.4")
 	primary, replica := f.semiSync(time.Second)
@@ -91,7 +91,7 @@ func TestAReplicaThatStartsWithoutItsSourceIsNoPrimary(t *testing.T) {
 			w.sees(healthy, "role=SECONDARY")
 			if f.maria {
 				w.restart(func() { l.Must(os.Remove(filepath.Join(l.Dir, replica.Name, "data/master.info"))) })
-			} else { // it keeps its source in a table
+			} else { // MySQL stores its source in a table, so there is no file to remove
 				w.restart(func() {})
 				replica.do(reset)
 			}

@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { drivertest.Main(m) }
 
-// flavor is a program, and how it differs from the others.
+// flavor is a server program: MariaDB, or a version of MySQL.
 type flavor struct {
 	name, program string
 	maria         bool
@@ -47,17 +47,17 @@ func (f flavor) choose(maria, mysql string) string {
 	return mysql
 }
 
-// lab is some servers. Its clients do not use the driver.
+// lab is a group of servers. Its own clients do not use the driver.
 type lab struct {
 	*drivertest.Lab
 	flavor
 	galera bool
-	group  []string // where the nodes of Galera talk to each other
+	group  []string // the addresses for Galera's group communication
 	nodes  []*node
 	turn   atomic.Int64
 }
 
-// node is a server, with clients for its administrator and for an application, which read_only holds back.
+// node is a server, with a client for its administrator and a client for an application. read_only blocks only the application.
 type node struct {
 	*drivertest.Server
 	lab       *lab
@@ -80,7 +80,8 @@ func (l *lab) connect(user, password, address string) *sql.DB {
 	return client
 }
 
-// add starts a server with these lines in its file, where ADDRESS stands for its own. Wrap makes its command from the usual one, and may be nil.
+// add starts a server with these settings in its config file. ADDRESS in the settings stands for the server's own address.
+// If wrap is not nil, it rewrites the server's command line.
 func (l *lab) add(settings string, wrap func(command []string) []string) *node {
 	n := &node{lab: l, port: l.Port()}
 	name := "db-" + strconv.Itoa(len(l.nodes)+1)
@@ -141,8 +142,8 @@ func (n *node) hold(statements string) (release func()) {
 	return func() { _ = client.Close() }
 }
 
-// furnish creates the table and the users. The driver's has only the given rights.
-func (n *node) furnish(rights string) {
+// createSchema creates the table and the users. The driver's user gets only the given rights.
+func (n *node) createSchema(rights string) {
 	n.do("%s", strings.ReplaceAll("CREATE USER ACCOUNT IDENTIFIED BY '"+drivertest.Password+"';"+rights, "ACCOUNT", "replicante")+
 		"CREATE DATABASE shop; CREATE TABLE shop.written (n int PRIMARY KEY); CREATE USER app IDENTIFIED BY 'app-password'; GRANT INSERT ON shop.* TO app")
 }
@@ -160,14 +161,14 @@ func (n *node) follow(source *node, gtid bool, channel string) {
 		channel, strings.ReplaceAll(options, "MASTER", "SOURCE"), map[bool]int{true: 1}[gtid])
 }
 
-// semiSync returns the lines for the files of a primary and of its replicas.
+// semiSync returns the config file lines that enable semi-synchronous replication on a primary and on a replica.
 func (f flavor) semiSync(timeout time.Duration) (primary, replica string) {
 	return fmt.Sprintf(f.choose("rpl_semi_sync_master_enabled=ON\nrpl_semi_sync_master_timeout=%d\n",
 			"plugin_load_add=semisync_source.so\nrpl_semi_sync_source_enabled=ON\nrpl_semi_sync_source_timeout=%d\n"), timeout.Milliseconds()),
 		f.choose("rpl_semi_sync_slave_enabled=ON\n", "plugin_load_add=semisync_replica.so\nrpl_semi_sync_replica_enabled=ON\n")
 }
 
-// replicated starts a primary, and a replica for each of the further settings.
+// replicated starts a primary and its replicas. The arguments primary and replicas hold each server's config file lines.
 func replicated(in *drivertest.Lab, f flavor, gtid bool, primary string, replicas ...string) *lab {
 	l := &lab{Lab: in, flavor: f}
 	common := "log_bin=bin\nrelay_log=relay\n" + f.choose("log_slave_updates\n", "")
@@ -184,7 +185,7 @@ func replicated(in *drivertest.Lab, f flavor, gtid bool, primary string, replica
 	for _, settings := range replicas {
 		l.add(common+settings, nil)
 	}
-	// Replicas need their user before any commit can be acknowledged. So it is not logged, and each server gets its own.
+	// No commit can be acknowledged until the replication user exists. So create the user on each server, without binary logging.
 	for _, n := range l.nodes {
 		n.do(f.choose("%s", "SET @was = @@super_read_only; SET GLOBAL super_read_only = OFF; %s; SET GLOBAL super_read_only = @was"),
 			"SET sql_log_bin = 0; "+createCopier+"; SET sql_log_bin = 1")
@@ -192,13 +193,13 @@ func replicated(in *drivertest.Lab, f flavor, gtid bool, primary string, replica
 	for _, n := range l.nodes[1:] {
 		n.follow(first, gtid, "")
 	}
-	// While CREATE USER waits for an acknowledgement, no replica can log in to give it.
+	// Wait for the replicas first. CREATE USER blocks logins while it waits for an acknowledgement, so a late replica would deadlock.
 	wait.Until(l, "all replicas are connected", func() bool {
 		connected := 0
 		l.Must(first.root.QueryRowContext(l.Context(), "SELECT count(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'").Scan(&connected))
 		return connected == len(replicas)
 	})
-	first.furnish(f.choose(mariaRights, mysqlRights))
+	first.createSchema(f.choose(mariaRights, mysqlRights))
 	for _, n := range l.nodes[1:] {
 		wait.For(l, n.Name+" has all users", func() error {
 			_, err := n.root.ExecContext(l.Context(), "SHOW GRANTS FOR app")
@@ -208,7 +209,7 @@ func replicated(in *drivertest.Lab, f flavor, gtid bool, primary string, replica
 	return l
 }
 
-// clustered starts a Galera cluster. A donor sends nothing while the lab has a file "gate".
+// clustered starts a Galera cluster. State transfers block while a file named "gate" exists in the lab's directory.
 func clustered(in *drivertest.Lab, size int, settings string) *lab {
 	l := &lab{Lab: in, flavor: mariaDB(in.T), galera: true}
 	l.Must(os.Chmod(l.WriteFile("bin/rsync", fmt.Sprintf("#!/bin/sh\ncase $* in *rsync://*) while [ -e %s/gate ]; do sleep 0.2; done; esac\nexec %s \"$@\"\n",
@@ -217,7 +218,8 @@ func clustered(in *drivertest.Lab, size int, settings string) *lab {
 		l.group = append(l.group, fmt.Sprintf("127.0.0.1:%d", l.Port()))
 	}
 	for i, address := range l.group {
-		// As Debian's unit does, the command finds the position after a crash. Only the first start of the first node begins a cluster.
+		// Like Debian's systemd unit, the wrapper recovers the Galera position after a crash.
+		// It bootstraps the cluster only at the first start of the first node.
 		n := l.add(fmt.Sprintf("binlog_format=ROW\nwsrep_on=ON\nwsrep_provider=/usr/lib/galera/libgalera_smm.so\nwsrep_cluster_name=shop\nwsrep_sync_wait=1\n"+
 			"wsrep_node_incoming_address=ADDRESS\n"+
 			"wsrep_cluster_address=gcomm://%s\nwsrep_node_name=db-%d\nwsrep_node_address=%s\nwsrep_sst_method=rsync\nwsrep_sst_receive_address=127.0.0.1:%d\n"+
@@ -233,7 +235,7 @@ func clustered(in *drivertest.Lab, size int, settings string) *lab {
 			})
 		l.awaitSynced()
 		if i == 0 {
-			n.furnish(galeraRights + createCopier + ";")
+			n.createSchema(galeraRights + createCopier + ";")
 		}
 	}
 	return l
@@ -245,7 +247,8 @@ func (l *lab) awaitSynced() {
 	}
 }
 
-// Write tries all servers in turn with Galera. Else it tries a replica if the primary fails, so a replica that is left writable loses writes.
+// Write uses the nodes of a Galera cluster in turn. With replication, it tries a replica after the primary has failed.
+// A replica that was wrongly left writable therefore shows up as lost writes.
 func (l *lab) Write(ctx context.Context, n int) error {
 	_, err := l.nodes[int(l.turn.Load())%len(l.nodes)].app.ExecContext(ctx, fmt.Sprintf("INSERT INTO shop.written VALUES (%d)", n))
 	if l.galera || err != nil && l.turn.Load() == 0 {
@@ -256,7 +259,7 @@ func (l *lab) Write(ctx context.Context, n int) error {
 	return err
 }
 
-// Written returns the numbers that all servers have, once the replicas have as many as the first server.
+// Written returns the numbers on the first server. It fails until every server has the same number of rows.
 func (l *lab) Written(ctx context.Context) (stored map[int]bool, err error) {
 	for _, n := range l.nodes {
 		rows, err := (&server{client: n.root}).query(ctx, "SELECT n FROM shop.written")
@@ -298,7 +301,7 @@ func (l *lab) Lag(replica *drivertest.Server) func() {
 
 func (l *lab) Paused(context.Context) error { return nil }
 
-// watcher is a driver without an agent, and its notes.
+// watcher runs a driver without an agent, and stores the driver's notes.
 type watcher struct {
 	driver.Driver
 	node  *node
@@ -324,7 +327,7 @@ func (w *watcher) Set(key, value string) error {
 	return nil
 }
 
-// sees looks until the facts have all of these texts, and returns them. Texts are those of describe.
+// sees repeats the status check until the output of describe contains all the texts, and returns the facts.
 func (w *watcher) sees(texts ...string) (f driver.Facts) {
 	w.node.lab.Helper()
 	wait.For(w.node.lab, fmt.Sprintf("the driver of %s sees %q", w.node.Name, texts), func() (err error) {
@@ -334,7 +337,7 @@ func (w *watcher) sees(texts ...string) (f driver.Facts) {
 			return err
 		}
 		if slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(describe(f), text) }) {
-			time.Sleep(100 * time.Millisecond) // it only spares the processors
+			time.Sleep(100 * time.Millisecond) // only to save CPU time
 			return fmt.Errorf("it sees %s", describe(f))
 		}
 		return nil
@@ -342,7 +345,7 @@ func (w *watcher) sees(texts ...string) (f driver.Facts) {
 	return f
 }
 
-// What describe has for a node that is well, and for one that may be stopped unnoticed.
+// Parts of describe's output, for a healthy node and for a node that is safe to stop without downtime.
 const (
 	healthy = "status=HEALTHY"
 	spare   = "unsafe=() downtime=()"
@@ -372,7 +375,7 @@ func (w *watcher) restart(meanwhile func()) {
 	}
 }
 
-// finish calls Finish, which has to fail with a text, or succeed if that is "".
+// finish calls Finish, and expects an error that contains text. If text is empty, it expects success.
 func (w *watcher) finish(text string) {
 	l := w.node.lab
 	l.Helper()

@@ -14,16 +14,14 @@ import (
 
 	gomysql "github.com/go-sql-driver/mysql"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/wire"
 )
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Programs: []string{"mysqld", "mariadbd"},
 	Options: []string{"shard", "size"}, Rights: rights, Open: open}
 
-// The rights of the driver's user, who is ACCOUNT.
+// The grants that the driver's user needs. ACCOUNT is a placeholder for that user.
 const (
 	mariaRights  = "GRANT BINLOG MONITOR, SLAVE MONITOR, REPLICATION MASTER ADMIN, REPLICATION SLAVE ADMIN, READ_ONLY ADMIN ON *.* TO ACCOUNT;"
 	galeraRights = "GRANT BINLOG MONITOR, SLAVE MONITOR ON *.* TO ACCOUNT;"
@@ -43,15 +41,14 @@ func rights(c driver.Config) string {
 type mysql struct {
 	driver.Plain
 	config  driver.Config
-	size    int // of a Galera cluster; 0: the file does not say
+	size    int // the configured size of a Galera cluster; 0 if the option is not set
 	clients driver.Pool[*sql.DB]
 
-	// Only Status uses the rest.
-	trails      [longestChain]driver.LagTracker[position] // of this server, of its source, and so on
-	galeraTrail driver.LagTracker[int64]
-	component   component
-	siblings    siblings
-	hadReplicas time.Time
+	// Only Status and Joining use the remaining fields, and they never run concurrently.
+	trackers      [longestChain]driver.LagTracker[position] // for this server, for its source, and so on up the chain
+	galeraTracker driver.LagTracker[int64]
+	component     component
+	history       history
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -68,7 +65,7 @@ func open(c driver.Config) (driver.Driver, error) {
 		settings.Net, settings.Addr, settings.TLS = driver.Network(address), address, c.TLSFor(address)
 		settings.User, settings.Passwd = cmp.Or(c.User, defaultUser), c.Password
 		settings.InterpolateParams, settings.Logger = true, &gomysql.NopLogger{}
-		connector, _ := gomysql.NewConnector(settings) // it refuses only settings that are not made here
+		connector, _ := gomysql.NewConnector(settings) // cannot fail with these settings
 		return sql.OpenDB(connector)
 	}
 	m.clients.Close = func(client *sql.DB) { _ = client.Close() }
@@ -77,32 +74,17 @@ func open(c driver.Config) (driver.Driver, error) {
 
 func (m *mysql) Close() { m.clients.CloseAll() }
 
-func (m *mysql) Status(ctx context.Context) (f driver.Facts, err error) {
-	own, err := m.read(ctx, m.config.Address)
+func (m *mysql) Status(ctx context.Context) (driver.Facts, error) {
+	now := time.Now()
+	a, err := m.ask(ctx, now)
 	if err != nil {
-		return f, err
+		return driver.Facts{}, err
 	}
-	if own.unsupported != "" {
-		return driver.Facts{Unsupported: "it " + own.unsupported}, nil
-	}
-	f.Info = agent.Info{Status: wire.StatusHealthy, StartID: own.startID(), StoreID: own.id(), StoreVersion: own.version(),
-		Shards:     []agent.Shard{{ID: cmp.Or(m.config.Options["shard"], "data")}},
-		Attributes: map[string]any{"topology": "replication", "flavor": "mysql", "read_only": own.is("read_only"), "clients": own.number("threads_connected")}}
-	if own.isMaria() {
-		f.Attributes["flavor"] = "mariadb"
-	}
-	f.SetProduct(own.choose("MariaDB", "MySQL"), driver.Release(own.version()))
-	f.MemberID = own.id()
-	switch {
-	case own.isGalera():
-		err = m.judgeGalera(ctx, own, &f)
-	case own.link == nil:
-		err = m.judgePrimary(ctx, own, &f)
-	default:
-		m.judgeReplica(ctx, own, &f)
-	}
-	f.Shards[0].Role = f.Role
-	return f, err
+	return judge(a, m.options(), &m.history, now), nil
+}
+
+func (m *mysql) options() options {
+	return options{shard: m.config.Options["shard"], size: m.size, maxLag: m.config.MaxLag}
 }
 
 func (m *mysql) Peers(ctx context.Context) (map[string]error, error) {
@@ -126,18 +108,19 @@ func (m *mysql) Peers(ctx context.Context) (map[string]error, error) {
 		return nil, err
 	}
 	peers := map[string]error{}
-	if own.link != nil {
-		source, err := m.sourceOf(ctx, own)
+	if own.link() != nil {
+		source := m.askServer(ctx, own.sourceAddress())
+		err := source.checkSourceOf(own)
 		if err == nil {
 			var others []member
-			others, err = source.replicas(ctx)
+			others, err = source.Server.replicas(ctx)
 			members = append(members, others...)
 		}
 		peers[own.sourceAddress()] = err
 	}
-	for _, answer := range m.ask(ctx, members) {
-		if answer.ID != own.id() {
-			peers[answer.String()] = answer.err
+	for _, r := range m.askReplicas(ctx, members) {
+		if r.ID != own.id() {
+			peers[r.String()] = r.err()
 		}
 	}
 	return peers, nil

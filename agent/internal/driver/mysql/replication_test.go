@@ -31,18 +31,18 @@ func TestAReplicaIsHealthyOnlyIfItHasCaughtUp(t *testing.T) {
 		w := second.watch()
 		w.sees(healthy, "role=SECONDARY lag=0 ", spare)
 
-		l.Log("its line is silently dead")
-		line := newLine(l, primary)
+		l.Log("its connection is silently dead")
+		proxy := newProxy(l, primary)
 		second.do("STOP REPLICA")
-		second.follow(line.end, true, "")
-		wait.Until(l, "the replica is the first on the line", func() bool { return line.accepted.Load() == 1 })
+		second.follow(proxy.end, true, "")
+		wait.Until(l, "the replica is the first client of the proxy", func() bool { return proxy.accepted.Load() == 1 })
 		l.write()
 		w.sees(healthy)
-		line.silence()
+		proxy.silence()
 		l.write()
 		w.sees("status=UNHEALTHY", "behind its primary")
 		own, err := w.Driver.(*mysql).read(l.Context(), second.address())
-		if err != nil || own.link["seconds_behind_source"] != "0" {
+		if err != nil || own.link()["seconds_behind_source"] != "0" {
 			l.Errorf("want the server itself to see no lag; got %v, %v", own, err)
 		}
 		second.do("STOP REPLICA")
@@ -109,7 +109,7 @@ func TestAReplicaThatAcknowledgesCommitsIsNotStoppedUnnoticed(t *testing.T) {
 		thaw := other.Freeze()
 		waits := "acknowledge commits; waiting for replica " + other.address()
 		w.sees(healthy, waits)
-		l.nodes[1].watch().sees(healthy, waits) // an agent that has never seen the other
+		l.nodes[1].watch().sees(healthy, waits) // a new driver, which has never seen the frozen replica
 		thaw()
 		w.sees(healthy, spare)
 		l.Must(other.Stop())

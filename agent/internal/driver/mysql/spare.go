@@ -1,36 +1,41 @@
 package mysql
 
 import (
-	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // siblings remembers the other replicas of this server's source.
 type siblings struct {
-	source string // its server_id
+	source string // the server_id of the source
 	byID   map[string]sibling
 }
 
 type sibling struct {
 	member
-	received     time.Time // when it was last seen to receive the source's log
-	acknowledged time.Time // and to do so semi-synchronously
+	received     time.Time // when the sibling was last seen receiving the source's log
+	acknowledged time.Time // equal to received if the sibling was semi-synchronous then, and zero otherwise
 }
 
-// expected returns the siblings that are connected, and those that have been lately.
-func (s *siblings) expected(source string, connected []member) []member {
-	if s.source != source || s.byID == nil {
-		s.source, s.byID = source, map[string]sibling{}
+// recent returns a copy without the siblings that have been gone for too long. The copy is empty if the source has changed.
+func (s siblings) recent(source string, now time.Time) siblings {
+	kept := siblings{source, map[string]sibling{}}
+	for id, known := range s.byID {
+		if s.source == source && now.Sub(known.received) <= remember {
+			kept.byID[id] = known
+		}
 	}
-	maps.DeleteFunc(s.byID, func(_ string, known sibling) bool { return time.Since(known.received) > remember })
+	return kept
+}
+
+// expected returns the connected siblings together with the remembered siblings, sorted by ID.
+func (s siblings) expected(connected []member) []member {
+	connected = slices.Clone(connected)
 	for id, known := range s.byID {
 		if !slices.ContainsFunc(connected, func(r member) bool { return r.ID == id }) {
 			connected = append(connected, known.member)
@@ -40,65 +45,74 @@ func (s *siblings) expected(source string, connected []member) []member {
 	return connected
 }
 
-// note remembers an answer. It reports whether that sibling can stand in for this server now, or else whether it could lately.
-func (s *siblings) note(a answer, semiSync bool) (well, missed bool) {
-	known := s.byID[a.ID]
+// note records a sibling's reply. A sibling is healthy if it can stand in for this server now.
+// It is missed if it cannot stand in now, but could recently.
+func (s siblings) note(r reply, semiSync bool, now time.Time) (healthy, missed bool) {
+	known := s.byID[r.ID]
 	switch {
-	case a.err != nil:
-	case !a.server.follows(s.source):
-		delete(s.byID, a.ID)
+	case r.err() != nil:
+	case !r.Server.follows(s.source):
+		delete(s.byID, r.ID)
 		return false, false
-	case a.server.link.is("replica_io_running"):
-		known = sibling{member: a.member, received: time.Now()}
-		if a.server.is("rpl_semi_sync_replica_status") {
+	case r.Server.link().is("replica_io_running"):
+		known = sibling{member: r.member, received: now}
+		if r.Server.is("rpl_semi_sync_replica_status") {
 			known.acknowledged = known.received
 		}
-		s.byID[a.ID] = known
+		s.byID[r.ID] = known
 		return !semiSync || !known.acknowledged.IsZero(), false
 	}
 	return false, !known.received.IsZero() && (!semiSync || !known.acknowledged.IsZero())
 }
 
-// judgeSpare judges whether a source can spare this replica. It asks the other replicas, because the source still counts one that hangs.
-func (m *mysql) judgeSpare(ctx context.Context, own, source *server, f *driver.Facts) {
-	semiSync := source.is("rpl_semi_sync_source_enabled") && own.is("rpl_semi_sync_replica_status") && own.link.is("replica_io_running")
-	if source.isGalera() || !semiSync && f.Status != wire.StatusHealthy {
+// acknowledges reports whether the replica currently acknowledges the commits of a semi-synchronous source.
+func acknowledges(replica, source *server) bool {
+	return source.is("rpl_semi_sync_source_enabled") && replica.is("rpl_semi_sync_replica_status") && replica.link().is("replica_io_running")
+}
+
+// mayBeNeeded reports whether the source may depend on this replica. A Galera source never does.
+// An unhealthy replica matters only if it still acknowledges commits.
+func mayBeNeeded(replica, source *server, healthy bool) bool {
+	return !source.isGalera() && (healthy || acknowledges(replica, source))
+}
+
+// judgeSpare checks that the source has enough other healthy replicas to spare this replica.
+func judgeSpare(a answers, source *server, h *history, now time.Time, f *driver.Facts) {
+	if a.ConnectedError != "" {
+		f.MarkUnsafe("the other replicas of its source cannot be listed: %s", a.ConnectedError)
 		return
 	}
-	connected, err := source.replicas(ctx)
-	if err != nil {
-		f.MarkUnsafe("the other replicas of its source cannot be listed: %s", err)
-		return
-	}
-	connected = slices.DeleteFunc(connected, func(r member) bool { return r.ID == own.id() })
-	for _, sibling := range connected {
+	for _, sibling := range a.Connected {
 		f.Members = append(f.Members, record.Member(sibling))
 	}
-	var well int64
+	semiSync := acknowledges(a.Own, source)
+	h.siblings = h.siblings.recent(source.id(), now)
+	var healthy int64
 	var missed, silent []string
-	for _, a := range m.ask(ctx, m.siblings.expected(source.id(), connected)) {
-		switch isWell, isMissed := m.siblings.note(a, semiSync); {
-		case isWell:
-			well++
+	for _, r := range a.Siblings {
+		switch isHealthy, isMissed := h.siblings.note(r, semiSync, now); {
+		case isHealthy:
+			healthy++
 		case isMissed:
-			missed = append(missed, a.String())
-		case a.err != nil:
-			silent = append(silent, a.String())
+			missed = append(missed, r.String())
+		case r.err() != nil:
+			silent = append(silent, r.String())
 		}
 	}
 	if !semiSync {
-		if well == 0 && len(missed) > 0 {
+		if healthy == 0 && len(missed) > 0 {
 			f.MarkUnsafe("it is the last replica that is well; waiting for %s", strings.Join(missed, ", "))
 		}
 		return
 	}
-	if source.number("rpl_semi_sync_source_clients")-1 > well { // some that acknowledge have never answered
+	// If the source counts more semi-synchronous replicas than the driver has found, assume that the silent replicas are among them.
+	if source.number("rpl_semi_sync_source_clients")-1 > healthy {
 		missed = append(missed, silent...)
 	}
 	needed := max(1, source.number("rpl_semi_sync_source_wait_for_replica_count"))
 	switch {
-	case well >= needed:
-	case well+int64(len(missed)) >= needed:
+	case healthy >= needed:
+	case healthy+int64(len(missed)) >= needed:
 		f.MarkUnsafe("its primary needs it to acknowledge commits; waiting for replica %s", strings.Join(missed, ", "))
 	default:
 		f.Downtime = "its primary needs it to acknowledge commits; without it, " + source.withoutAcknowledgement()
@@ -107,12 +121,12 @@ func (m *mysql) judgeSpare(ctx context.Context, own, source *server, f *driver.F
 
 // withoutAcknowledgement says what a semi-synchronous source does if too few replicas are connected.
 func (s *server) withoutAcknowledgement() string {
-	const forEver = time.Hour
-	timeout := s.number("rpl_semi_sync_source_timeout") // in ms; beyond the range of an int64 it is the largest one
+	const forever = time.Hour
+	timeout := s.number("rpl_semi_sync_source_timeout") // in milliseconds; a value that overflows is read as the largest int64
 	switch {
 	case !s.is("rpl_semi_sync_source_wait_no_replica"):
 		return "replication silently becomes asynchronous"
-	case timeout >= forEver.Milliseconds():
+	case timeout >= forever.Milliseconds():
 		return "commits block until it is back"
 	}
 	return fmt.Sprintf("commits block for %s, and then replication silently becomes asynchronous", time.Duration(timeout)*time.Millisecond)

@@ -9,7 +9,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/drivertest"
 )
 
-// runSuite tries replication in two ways. In both, every file has read_only, and one replica does not start its replication by itself.
+// runSuite tests semi-synchronous and asynchronous replication. Every server has read_only in its config file,
+// and one replica does not start its replication automatically.
 func runSuite(t *testing.T, f flavor) {
 	readOnly, byHand := f.choose("read_only=ON\n", "super_read_only=ON\n"), f.choose("skip_slave_start\n", "skip_replica_start\n")
 	primary, replica := f.semiSync(24 * time.Hour)

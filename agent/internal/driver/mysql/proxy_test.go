@@ -8,18 +8,18 @@ import (
 	"sync/atomic"
 )
 
-// line passes connections on to a server.
-type line struct {
-	end      *node        // has the port at which the line begins
+// proxy forwards TCP connections to a server.
+type proxy struct {
+	end      *node        // a placeholder node that has the proxy's port
 	accepted atomic.Int64 // connections so far
-	silent   atomic.Int64 // the connection that drops all that the server sends
+	silent   atomic.Int64 // the number of the connection whose responses are dropped
 }
 
-func newLine(l *lab, to *node) *line {
+func newProxy(l *lab, to *node) *proxy {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	l.Must(err)
 	l.Cleanup(func() { _ = listener.Close() })
-	n := &line{end: &node{port: listener.Addr().(*net.TCPAddr).Port}}
+	n := &proxy{end: &node{port: listener.Addr().(*net.TCPAddr).Port}}
 	go func() {
 		for {
 			near, err := listener.Accept()
@@ -32,10 +32,10 @@ func newLine(l *lab, to *node) *line {
 	return n
 }
 
-// silence silences the first connection, and keeps it open.
-func (n *line) silence() { n.silent.Store(1) }
+// silence drops all further responses on the first connection, but keeps the connection open.
+func (n *proxy) silence() { n.silent.Store(1) }
 
-func (n *line) carry(near net.Conn, address string, number int64) {
+func (n *proxy) carry(near net.Conn, address string, number int64) {
 	defer near.Close()
 	far, err := net.Dial("tcp", address)
 	if err != nil {
@@ -51,7 +51,7 @@ func (n *line) carry(near net.Conn, address string, number int64) {
 			return
 		}
 		if n.silent.Load() != number {
-			_, _ = near.Write(buffer[:size]) // the other direction ends the connection
+			_, _ = near.Write(buffer[:size]) // if the client is gone, the goroutine above closes the connection
 		}
 	}
 }

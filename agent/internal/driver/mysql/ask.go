@@ -1,0 +1,205 @@
+package mysql
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+)
+
+// answers holds everything that one status check learns from the servers.
+type answers struct {
+	Own *server
+
+	// For a primary:
+	Replicas []member `json:",omitempty"` // the connected replicas
+
+	// For a replica:
+	Sources        []reply  `json:",omitempty"` // its source, the source of that server, and so on up to the primary
+	Hops           []hop    `json:",omitempty"` // Hops[i] measures the replication from Sources[i]
+	Connected      []member `json:",omitempty"` // the other replicas that are connected to its source
+	ConnectedError string   `json:",omitempty"` // why the source could not list its replicas
+	Siblings       []reply  `json:",omitempty"` // the replicas in Connected, and the replicas that were connected recently
+
+	// For a Galera node:
+	Nodes   []reply     `json:",omitempty"` // the other nodes of its component that have an address
+	NodeLag measuredLag `json:",omitzero"`
+}
+
+// measuredLag is the result of LagTracker.Measure.
+type measuredLag struct {
+	Lag    *agent.Lag `json:",omitempty"` // nil if unknown
+	Behind string     `json:",omitempty"` // empty if the lag is within max_lag
+}
+
+// hop is the result of measuring one replica against its direct source.
+type hop struct {
+	measuredLag
+	LogEnd position // the end of the source's binary log
+	Link   fields   `json:",omitempty"` // the replica's replication status at the end of the measurement
+	Error  string   `json:",omitempty"`
+}
+
+// ask sends the queries of one status check. It returns an error only if this server cannot be asked.
+func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
+	a.Own, err = m.read(ctx, m.config.Address)
+	switch {
+	case err != nil || a.Own.unsupported() != "":
+	case a.Own.isGalera():
+		err = m.askGalera(ctx, &a)
+	case a.Own.link() == nil:
+		a.Replicas, err = a.Own.replicas(ctx)
+	default:
+		m.askReplication(ctx, &a, now)
+	}
+	return a, err
+}
+
+func (m *mysql) askServer(ctx context.Context, address string) reply {
+	s, err := m.read(ctx, address)
+	if err != nil {
+		return reply{member: member{Address: address}, Error: err.Error(), Refused: errors.Is(err, syscall.ECONNREFUSED)}
+	}
+	return reply{member: member{Address: address}, Server: s}
+}
+
+// askReplicas reads the replicas concurrently.
+func (m *mysql) askReplicas(ctx context.Context, replicas []member) []reply {
+	return driver.Each(replicas, func(replica member) reply {
+		if replica.Address == "" {
+			return reply{member: replica, Error: "its address is not known; set report_host in its file"}
+		}
+		r := m.askServer(ctx, replica.Address)
+		r.ID = replica.ID
+		return r
+	})
+}
+
+// askReplication follows a replica's sources up to the primary, measures the lag of each hop, and reads the replica's siblings.
+func (m *mysql) askReplication(ctx context.Context, a *answers, now time.Time) {
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	chain := []*server{a.Own}
+	for last := a.Own; last.link() != nil; last = chain[len(chain)-1] {
+		source := m.askServer(ctx, last.sourceAddress())
+		a.Sources = append(a.Sources, source)
+		if source.checkSourceOf(last) != nil || unsupportedSource(chain, source.Server) != "" {
+			return
+		}
+		chain = append(chain, source.Server)
+	}
+
+	healthy := true
+	for i, replica := range chain[:len(chain)-1] {
+		h := m.measure(ctx, &m.trackers[i], replica, chain[i+1])
+		a.Hops = append(a.Hops, h)
+		lag, problem := h.judge(replica.link(), m.config.MaxLag)
+		healthy = healthy && problem == ""
+		if lag == nil {
+			break
+		}
+	}
+
+	source := chain[1]
+	if !mayBeNeeded(a.Own, source, healthy) {
+		return
+	}
+	connected, err := source.replicas(ctx)
+	if err != nil {
+		a.ConnectedError = err.Error()
+		return
+	}
+	a.Connected = slices.DeleteFunc(connected, func(r member) bool { return r.ID == a.Own.id() })
+	// The source still lists a replica that hangs, so ask each replica directly.
+	a.Siblings = m.askReplicas(ctx, m.history.siblings.recent(source.id(), now).expected(a.Connected))
+}
+
+// measure compares a replica's position with the end of its source's binary log. It sends no query if the replication is not running.
+func (m *mysql) measure(ctx context.Context, tracker *driver.LagTracker[position], replica, source *server) (h hop) {
+	if linkFault(replica.link()) != "" {
+		return h
+	}
+	delayed := replica.link().number("sql_delay") > 0
+	measurement := driver.Measurement[position]{History: source.id() + " " + source.startID(), Asked: time.Now(),
+		Applied: func(ctx context.Context) (func(position) bool, error) {
+			links, err := replica.readLinks(ctx)
+			if err != nil || len(links) != 1 || links[0]["source_server_id"] != source.id() {
+				return nil, cmp.Or(err, errors.New("its source has just changed"))
+			}
+			h.Link = links[0]
+			return replicaPosition(h.Link, delayed).reaches, nil
+		}}
+	var err error
+	if h.LogEnd, err = source.logEnd(ctx); err != nil {
+		return hop{Error: err.Error()}
+	}
+	if !h.LogEnd.reaches(replicaPosition(replica.link(), delayed)) {
+		return h
+	}
+	measurement.Position = h.LogEnd
+	h.Lag, h.Behind, err = tracker.Measure(ctx, m.config.MaxLag, measurement)
+	if h.Behind != "" && !replica.isMaria() {
+		// MySQL's parallel applier updates its position only every 300 ms, which is longer than one call of Measure waits.
+		h.Lag, h.Behind, err = tracker.Measure(ctx, m.config.MaxLag, measurement)
+	}
+	if err != nil {
+		h.Error = err.Error()
+	}
+	return h
+}
+
+// askGalera reads the other nodes of the primary component, and measures this node's lag. The size of the component is not enough,
+// because it includes nodes that are joining, are desynced, or have just died.
+func (m *mysql) askGalera(ctx context.Context, a *answers) (err error) {
+	own := a.Own
+	if own.cannotRejoin(m.size) != "" || !own.inPrimaryComponent() {
+		return nil
+	}
+	m.component.peers, _ = own.galeraPeers()
+	if all, index := own.galeraMembers(), own.number("wsrep_local_index"); index >= 0 && index < int64(len(all)) && all[index] != noAddress {
+		m.component.own = all[index]
+	}
+	asked := time.Now()
+	a.Nodes = m.askNodes(ctx)
+	others := summarizeNodes(own, a.Nodes)
+	if others.cutOff {
+		return nil
+	}
+	a.NodeLag.Lag, a.NodeLag.Behind, err = m.galeraTracker.Measure(ctx, m.config.MaxLag, driver.Measurement[int64]{
+		History: own.Variables["wsrep_cluster_state_uuid"], Asked: asked,
+		Position: others.newest,
+		Applied: func(ctx context.Context) (func(int64) bool, error) {
+			now, err := own.counters(ctx)
+			return func(seqno int64) bool { return now.number("wsrep_last_committed") >= seqno }, err
+		}})
+	return err
+}
+
+// component holds the members of the primary component, as of the last status check that found this node in it.
+type component struct {
+	own   string // this node's entry in wsrep_incoming_addresses
+	peers []string
+}
+
+// askNodes reads the other nodes of the component concurrently.
+func (m *mysql) askNodes(ctx context.Context) []reply {
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	return driver.Each(m.component.peers, func(address string) reply { return m.askServer(ctx, address) })
+}
+
+// Joining implements driver.Joiner. A Galera node does not listen during a full state transfer, so Joining asks the other nodes.
+func (m *mysql) Joining(ctx context.Context) string {
+	if m.component.own == "" {
+		return ""
+	}
+	if donor := findDonor(m.component.own, m.askNodes(ctx)); donor != "" {
+		return "it is copying all data from " + donor
+	}
+	return ""
+}

@@ -1,0 +1,161 @@
+package mysql
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"maps"
+	"net"
+	"slices"
+
+	gomysql "github.com/go-sql-driver/mysql"
+	"strings"
+)
+
+// The settings and counters that the driver reads. A server ignores the names that it does not know.
+const (
+	settingNames = `'version', 'server_id', 'hostname', 'port', 'read_only', 'super_read_only', 'group_replication_group_name',
+		'rpl_semi_sync_master_enabled', 'rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave', 'rpl_semi_sync_master_wait_for_slave_count',
+		'rpl_semi_sync_source_enabled', 'rpl_semi_sync_source_timeout', 'rpl_semi_sync_source_wait_no_replica', 'rpl_semi_sync_source_wait_for_replica_count',
+		'rpl_semi_sync_slave_enabled', 'rpl_semi_sync_replica_enabled',
+		'wsrep_on', 'wsrep_provider', 'wsrep_cluster_name', 'wsrep_cluster_address', 'wsrep_node_name', 'wsrep_desync', 'wsrep_reject_queries'`
+	counterNames = `'uptime', 'threads_connected', 'slave_connections', 'slave_open_temp_tables', 'replica_open_temp_tables',
+		'rpl_semi_sync_master_status', 'rpl_semi_sync_master_clients', 'rpl_semi_sync_slave_status',
+		'rpl_semi_sync_source_status', 'rpl_semi_sync_source_clients', 'rpl_semi_sync_replica_status',
+		'wsrep_ready', 'wsrep_cluster_status', 'wsrep_cluster_size', 'wsrep_cluster_state_uuid', 'wsrep_local_state_comment', 'wsrep_local_index',
+		'wsrep_incoming_addresses', 'wsrep_last_committed', 'wsrep_local_recv_queue', 'wsrep_flow_control_requested'`
+)
+
+// read reads a server's settings, counters and replication status.
+func (m *mysql) read(ctx context.Context, address string) (*server, error) {
+	s := &server{Variables: fields{}, client: m.clients.Get(address)}
+	settings, err := s.query(ctx, "SHOW GLOBAL VARIABLES WHERE variable_name IN ("+settingNames+")")
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range settings {
+		s.Variables.set(row["variable_name"], row["value"])
+		s.names = append(s.names, row["variable_name"])
+	}
+	if s.unsupported() != "" {
+		return s, nil
+	}
+	counters, err := s.counters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(s.Variables, counters)
+	s.Links, err = s.readLinks(ctx)
+	return s, err
+}
+
+// query returns the rows of a statement. It retries once if a pooled connection is broken. All statements are idempotent.
+func (s *server) query(ctx context.Context, statement string, args ...any) (all []fields, err error) {
+	rows, err := s.client.QueryContext(ctx, statement, args...)
+	if errors.Is(err, gomysql.ErrInvalidConn) {
+		rows, err = s.client.QueryContext(ctx, statement, args...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	names, err := rows.Columns()
+	if err != nil {
+		return nil, err
+	}
+	values, targets := make([]sql.NullString, len(names)), make([]any, len(names))
+	for i := range values {
+		targets[i] = &values[i]
+	}
+	for rows.Next() {
+		if err := rows.Scan(targets...); err != nil {
+			return nil, err
+		}
+		row := make(fields, len(names))
+		for i, name := range names {
+			row.set(name, values[i].String)
+		}
+		all = append(all, row)
+	}
+	return all, rows.Err()
+}
+
+func (s *server) exec(ctx context.Context, statement string, args ...any) error {
+	_, err := s.query(ctx, statement, args...)
+	return err
+}
+
+// counters reads the server's status variables. It adds the field "now", which is the start of the statement in Unix seconds.
+// The server computes its uptime from that same time.
+func (s *server) counters(ctx context.Context) (fields, error) {
+	statement := "SELECT variable_name, variable_value, UNIX_TIMESTAMP() AS now FROM " + s.choose("information_schema", "performance_schema") +
+		".global_status WHERE variable_name IN (" + counterNames + ")"
+	if s.isGalera() {
+		statement = "SET STATEMENT wsrep_sync_wait = 0 FOR " + statement // otherwise the query would block on a lagging node
+	}
+	rows, err := s.query(ctx, statement)
+	counters := fields{}
+	for _, row := range rows {
+		counters.set(row["variable_name"], row["variable_value"])
+		counters["now"] = row["now"]
+	}
+	return counters, err
+}
+
+// readLinks returns the replication status for each of the server's sources.
+func (s *server) readLinks(ctx context.Context) ([]fields, error) {
+	return s.query(ctx, s.choose("SHOW ALL SLAVES STATUS", "SHOW REPLICA STATUS"))
+}
+
+// replicas returns the replicas that are connected.
+func (s *server) replicas(ctx context.Context) (members []member, err error) {
+	rows, err := s.query(ctx, s.choose("SHOW SLAVE HOSTS", "SHOW REPLICAS"))
+	if err != nil {
+		return nil, err
+	}
+	hosts := map[string]string{}
+	if !s.isMaria() && slices.ContainsFunc(rows, func(row fields) bool { return row["host"] == "" }) {
+		// A replica without report_host lists no host, so take the host from its connection.
+		// If the driver's user may not see connections, the address stays unknown.
+		connections, _ := s.query(ctx, "SELECT variable_value, processlist_host FROM performance_schema.user_variables_by_thread v "+
+			"JOIN performance_schema.threads t ON t.thread_id = v.thread_id WHERE variable_name IN ('replica_uuid', 'slave_uuid')")
+		for _, row := range connections {
+			hosts[row["variable_value"]] = row["processlist_host"]
+		}
+	}
+	for _, row := range rows {
+		r := member{ID: row["server_id"]}
+		if row["host"] == "" {
+			row["host"] = hosts[row["replica_uuid"]]
+		}
+		if row["host"] != "" {
+			r.Address = net.JoinHostPort(row["host"], row["port"])
+		}
+		members = append(members, r)
+	}
+	slices.SortFunc(members, byID)
+	return members, nil
+}
+
+// logEnd returns the end of the server's binary log.
+func (s *server) logEnd(ctx context.Context) (position, error) {
+	statement := "SHOW MASTER STATUS"
+	if !s.isMaria() && s.atLeast(8, 2) {
+		statement = "SHOW BINARY LOG STATUS"
+	}
+	rows, err := s.query(ctx, statement)
+	if err != nil || len(rows) == 0 {
+		return position{}, cmp.Or(err, errors.New("its source has no binary log"))
+	}
+	return newPosition(rows[0]["file"], rows[0].number("position")), nil
+}
+
+// controlThreads starts or stops replication threads. The verb is START or STOP. Starting a running thread has no effect.
+func (s *server) controlThreads(ctx context.Context, verb string, threads []string) error {
+	if len(threads) == 0 {
+		return nil
+	}
+	which := strings.Join(threads, ", ")
+	return s.exec(ctx, verb+s.choose(" SLAVE ? "+which, " REPLICA "+which+" FOR CHANNEL ?"), s.link()[s.choose("connection_name", "channel_name")])
+}

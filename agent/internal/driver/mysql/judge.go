@@ -1,0 +1,248 @@
+package mysql
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	roleSecondary = "SECONDARY"
+	// longestChain is the largest supported number of hops between a replica and the primary.
+	longestChain = 4
+	// remember is how long the driver expects a disconnected replica to return. A source lists only its connected replicas.
+	remember = time.Hour
+)
+
+// options are the parts of the configuration that affect the facts.
+type options struct {
+	shard  string
+	size   int // the size of a Galera cluster; 0 if not configured
+	maxLag time.Duration
+}
+
+// history holds the observations of earlier status checks.
+type history struct {
+	hadReplicas time.Time // when this server was last a primary with a connected replica
+	siblings    siblings
+}
+
+// judge turns the answers of one status check into facts, and updates the history.
+func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
+	own := a.Own
+	if why := own.unsupported(); why != "" {
+		return driver.Facts{Unsupported: "it " + why}
+	}
+	f.Info = agent.Info{Status: wire.StatusHealthy, StartID: own.startID(), StoreID: own.id(), StoreVersion: own.version(),
+		Shards:     []agent.Shard{{ID: cmp.Or(o.shard, "data")}},
+		Attributes: map[string]any{"topology": "replication", "flavor": "mysql", "read_only": own.is("read_only"), "clients": own.number("threads_connected")}}
+	if own.isMaria() {
+		f.Attributes["flavor"] = "mariadb"
+	}
+	f.SetProduct(own.choose("MariaDB", "MySQL"), driver.Release(own.version()))
+	f.MemberID = own.id()
+	switch {
+	case own.isGalera():
+		judgeGalera(a, o, &f)
+	case own.link() == nil:
+		judgePrimary(a, h, now, &f)
+	default:
+		judgeReplica(a, o.maxLag, h, now, &f)
+	}
+	f.Shards[0].Role = f.Role
+	return f
+}
+
+// judgePrimary judges a server that has no source.
+func judgePrimary(a answers, h *history, now time.Time, f *driver.Facts) {
+	own, replicas := a.Own, a.Replicas
+	f.Role, f.Duty = record.RolePrimary, driver.Alone
+	f.Attributes["replicas"] = len(replicas)
+	if len(replicas) > 0 {
+		h.hadReplicas = now
+		f.Marks = []string{own.mark()}
+	}
+	f.Members = []record.Member{{ID: own.id()}}
+	for _, replica := range replicas {
+		f.Members = append(f.Members, record.Member(replica))
+	}
+	if now.Sub(h.hadReplicas) < remember || own.number("replica_connections") > 0 || own.is("rpl_semi_sync_source_enabled") {
+		f.Duty = driver.CannotHandOver
+	}
+	if own.is("rpl_semi_sync_source_enabled") {
+		f.Attributes["semi_sync"] = own.is("rpl_semi_sync_source_status")
+	}
+	if own.is("read_only") { // for example after a crash, or after a failover to another server
+		f.Degrade(wire.StatusUnhealthy, "it is read-only and replicates from no source; make it writable, or a replica")
+		return
+	}
+	f.Shards[0].Lag = driver.Seconds(0)
+}
+
+// judgeReplica judges a server that has a source.
+func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f *driver.Facts) {
+	own := a.Own
+	f.Role = roleSecondary
+	f.Attributes["primary"], f.Attributes["delay"] = own.sourceAddress(), own.link().number("sql_delay")
+	f.Attributes["semi_sync"] = own.is("rpl_semi_sync_replica_status")
+	if fault := linkFault(own.link()); fault != "" {
+		f.Degrade(wire.StatusUnhealthy, "%s", fault)
+	}
+	if stopped(own.link(), "io") || stopped(own.link(), "sql") {
+		f.MarkUnsafe("somebody has stopped its replication, or has not started it")
+	}
+	if own.number("replica_open_temp_tables") > 0 {
+		f.MarkUnsafe("its replication has temporary tables open, which a restart would drop")
+	}
+
+	chain := []*server{own}
+	for i, source := range a.Sources {
+		last := chain[i]
+		if err := source.checkSourceOf(last); err != nil {
+			f.Degrade(wire.StatusUnhealthy, "its source %s cannot be asked: %s", last.sourceAddress(), err)
+			f.MarkUnsafe("its primary does not answer, so it may have writes that no other server has")
+			return
+		}
+		if f.Unsupported = unsupportedSource(chain, source.Server); f.Unsupported != "" {
+			return
+		}
+		chain = append(chain, source.Server)
+	}
+	f.Members = []record.Member{{ID: own.id()}}
+	for i, source := range chain[1:] {
+		f.Members = append(f.Members, record.Member{ID: source.id(), Address: chain[i].sourceAddress()})
+	}
+	top := chain[len(chain)-1]
+	f.Marks = []string{top.mark(), top.galeraMark()}
+	if f.Status == wire.StatusHealthy {
+		judgeLag(chain, a.Hops, maxLag, f)
+	}
+	if mayBeNeeded(own, chain[1], f.Status == wire.StatusHealthy) {
+		judgeSpare(a, chain[1], h, now, f)
+	}
+}
+
+// checkSourceOf returns an error if the source could not be read, or if the replica is connected to a different server.
+func (r reply) checkSourceOf(replica *server) error {
+	err := r.err()
+	if err == nil && replica.link().is("replica_io_running") && !replica.follows(r.Server.id()) {
+		return fmt.Errorf("the server there has server_id %s, and the replica is connected to %s", r.Server.id(), replica.link()["source_server_id"])
+	}
+	return err
+}
+
+// unsupportedSource returns why adding source to the top of the chain makes the topology unsupported, or "" if it does not.
+func unsupportedSource(chain []*server, source *server) string {
+	switch last := chain[len(chain)-1]; {
+	case source.unsupported() != "":
+		return "its source " + last.sourceAddress() + " " + source.unsupported()
+	case slices.ContainsFunc(chain, func(s *server) bool { return s.id() == source.id() }):
+		return "it replicates in a ring, or from one, through " + last.sourceAddress() + "; the driver does not know primary-primary replication"
+	case len(chain) > longestChain:
+		return fmt.Sprintf("none of the %d servers above it is a primary", longestChain)
+	}
+	return ""
+}
+
+// stopped reports whether a replication thread, "io" or "sql", is stopped without an error.
+func stopped(link fields, thread string) bool {
+	return link["replica_"+thread+"_running"] == "No" && link.number("last_"+thread+"_errno") == 0
+}
+
+// linkFault returns why replication is not running, or "" if it is running.
+// It reports only the error number, because the error text can quote rows and statements.
+func linkFault(link fields) string {
+	switch {
+	case stopped(link, "io") || stopped(link, "sql"):
+		return "its replication is stopped"
+	case !link.is("replica_sql_running"):
+		return "its replication has failed with error " + link["last_sql_errno"] + "; see SHOW REPLICA STATUS"
+	case link.is("replica_io_running"):
+		return ""
+	case link.number("last_io_errno") != 0:
+		return "it is not connected to its source, after error " + link["last_io_errno"] + "; see SHOW REPLICA STATUS"
+	}
+	return "it is not connected to its source"
+}
+
+// position is a position in a source's binary log. A replica reports such positions even if it uses GTIDs.
+type position struct{ File, Offset int64 }
+
+func newPosition(file string, offset int64) position {
+	number, _ := strconv.ParseInt(file[strings.LastIndexByte(file, '.')+1:], 10, 64)
+	return position{number, offset}
+}
+
+func (p position) reaches(other position) bool {
+	return cmp.Or(cmp.Compare(p.File, other.File), cmp.Compare(p.Offset, other.Offset)) >= 0
+}
+
+// replicaPosition returns how far a replica has applied its source's log. For a delayed replica it returns how far the replica has
+// received the log. Otherwise a new agent would not know the lag until it had watched the replica for the whole delay.
+func replicaPosition(link fields, delayed bool) position {
+	if delayed {
+		return newPosition(link["source_log_file"], link.number("read_source_log_pos"))
+	}
+	return newPosition(link["relay_source_log_file"], link.number("exec_source_log_pos"))
+}
+
+// judgeLag judges each hop of the chain from this server up to the primary, and reports the sum of their lags.
+func judgeLag(chain []*server, hops []hop, maxLag time.Duration, f *driver.Facts) {
+	var sum time.Duration
+	for i, h := range hops {
+		lag, behind := h.judge(chain[i].link(), maxLag)
+		if behind != "" && i > 0 {
+			behind = "its source " + chain[i-1].sourceAddress() + " is not well: " + behind
+		}
+		if behind != "" {
+			f.Degrade(wire.StatusUnhealthy, "%s", behind)
+		}
+		if lag == nil {
+			return
+		}
+		sum += *lag
+	}
+	f.Shards[0].Lag = driver.Seconds(sum)
+}
+
+// judge returns the lag of the hop, or nil if the lag is unknown. The problem is empty if the lag is acceptable.
+// The link is the replica's replication status from before the measurement.
+//
+// A delayed replica must pass two checks. It must have received the log, and the transaction that it is applying must not be too old.
+// The age alone proves nothing, because it is 0 if the connection has died silently.
+func (h hop) judge(link fields, maxLag time.Duration) (lag *time.Duration, problem string) {
+	const unmeasured = "its lag cannot be measured: "
+	delay := time.Duration(link.number("sql_delay")) * time.Second
+	switch fault := linkFault(link); {
+	case fault != "":
+		return nil, fault
+	case h.Error != "":
+		return nil, unmeasured + h.Error
+	case !h.LogEnd.reaches(replicaPosition(link, delay > 0)):
+		return nil, "its position is beyond the end of its source's binary log"
+	case h.Lag == nil:
+		return nil, h.Behind
+	}
+	lag, problem = new(time.Duration(h.Lag.Value*float64(time.Second))), h.Behind
+	if delay == 0 {
+		return lag, problem
+	}
+	age := time.Duration(h.Link.number("seconds_behind_source")) * time.Second
+	switch {
+	case h.Link["sql_remaining_delay"] != "": // the replica is waiting out its delay, so it has applied every transaction that is due
+		age = max(0, delay-time.Duration(h.Link.number("sql_remaining_delay"))*time.Second)
+	case h.Link["seconds_behind_source"] == "":
+		return nil, unmeasured + "it does not say how old the transaction is that it applies"
+	case age > delay+maxLag:
+		problem = fmt.Sprintf("it is %s behind its primary; its delay is %s, and max_lag is %s", age, delay, maxLag)
+	}
+	return new(max(*lag, age)), problem
+}
