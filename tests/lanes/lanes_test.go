@@ -80,6 +80,20 @@ func TestATestThatNoLaneOrTwoWouldRunIsRefused(t *testing.T) {
 	}
 }
 
+func TestTheReportListsTheFiveSlowestPackages(t *testing.T) {
+	var out strings.Builder
+	r := newReport(&out, false)
+	r.add(event{Action: "output", Package: "old", Output: "ok  \told\t(cached)\n"})
+	for name, seconds := range map[string]float64{"a": 1, "b": 2, "c": 3, "d": 4, "e": 5, "f": 60, "old": 99} {
+		r.add(event{Action: "pass", Package: name, Elapsed: seconds})
+	}
+	r.finish()
+	const want = "slowest packages: 60.0s f 5.0s e 4.0s d 3.0s c 2.0s b 0 passed"
+	if got := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(got, want) {
+		t.Errorf("want %q; got %q", want, got)
+	}
+}
+
 func TestTheReportCountsEveryWayToFailAndGivesEachReasonOnce(t *testing.T) {
 	module(t, map[string]string{
 		"good/a_test.go":   testFile("", "TestGood", `t.Log("of no interest")`),

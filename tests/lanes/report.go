@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 // event is a line of go test -json.
 type event struct {
 	Action, Package, Test, Output string
+	Elapsed                       float64 // seconds
 }
 
 // report prints a line for each package, all output of the tests that failed, and a summary. It counts subtests as tests.
@@ -27,6 +29,8 @@ type report struct {
 	passed   int
 	skipped  map[string]int // by reason
 	failures []failure
+	// timed has the last event of each package whose result did not come from the cache.
+	timed []event
 }
 
 type failure struct {
@@ -118,6 +122,9 @@ func (r *report) endPackage(e event) {
 	delete(r.output, e.Package)
 	own := open[""]
 	delete(open, "")
+	if e.Action != "skip" && !strings.Contains(strings.Join(own, ""), "\t(cached)") {
+		r.timed = append(r.timed, e)
+	}
 	if e.Action == "fail" {
 		for _, test := range slices.Sorted(maps.Keys(open)) {
 			r.fail(e.Package, test, open[test])
@@ -148,8 +155,21 @@ func (r *report) show(lines []string) {
 	}
 }
 
+// showSlowest lists the five slowest packages, so that a change that slows the tests is noticed.
+func (r *report) showSlowest() {
+	if len(r.timed) < 2 {
+		return
+	}
+	slices.SortStableFunc(r.timed, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
+	fmt.Fprintln(r.out, "slowest packages:")
+	for _, e := range r.timed[:min(len(r.timed), 5)] {
+		fmt.Fprintf(r.out, "%7.1fs  %s\n", e.Elapsed, e.Package)
+	}
+}
+
 func (r *report) finish() {
 	fmt.Fprintln(r.out)
+	r.showSlowest()
 	skipped := 0
 	for _, reason := range slices.Sorted(maps.Keys(r.skipped)) {
 		fmt.Fprintf(r.out, "skipped (%d): %s\n", r.skipped[reason], reason)
