@@ -20,12 +20,13 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// Whoever may read a run sees its digests, and can test guesses against them. So no digest depends on the value of a secret, on the
-// arguments of a step, or on a file that is data rather than code: that may be a password.
+// Anybody who may read a run sees its digests, and can test guesses against them. So no digest depends on the value of a secret,
+// on the arguments of a step, or on a data file, which may hold a password.
 
 const (
 	digestDigits = 12
-	// maxScript bounds a text that is read each time and searched for secrets. maxProgram bounds any file: a larger one has no digest.
+	// maxScript is the largest file that is treated as a script, which is read for each digest and searched for secrets.
+	// A file larger than maxProgram has no digest.
 	maxScript  = 1 << 20
 	maxProgram = 1 << 30
 	// maxWords bounds the words of a command that are tried as files.
@@ -38,6 +39,7 @@ const (
 var (
 	interpreter = regexp.MustCompile(`^((a|ba|da|k|z)?sh|(python|perl|ruby|php|lua)[0-9.]*|node)$`)
 	shortFlag   = regexp.MustCompile(`^-[A-Za-z]+$`)
+	pathInWord  = regexp.MustCompile(`[^\s=;&|()'"]*/[^\s;&|()'"]*`)
 	scriptName  = regexp.MustCompile(`\.(sh|bash|py|pl|rb|js|lua|jar)$`)
 )
 
@@ -54,14 +56,20 @@ func (a *Agent) digest(setup *Setup, kind string) wire.Digest {
 		return command.digest(hide)
 	}
 	actions, programs := []string{kind}, []string{a.cfg.Version.Number}
+	var shapes, files []string
 	for _, name := range builtin.Commands {
 		var part wire.Digest
 		if command, configured := setup.Actions[name]; configured {
 			part = command.digest(hide)
 		}
 		actions, programs = append(actions, part.Action), append(programs, part.Program)
+		shapes, files = append(shapes, part.Shape), append(files, part.Files)
 	}
-	return wire.Digest{Action: sumOf(actions), Program: sumOf(programs)}
+	digest := wire.Digest{Action: sumOf(actions), Program: sumOf(programs), Shape: sumOf(shapes)}
+	if strings.Join(files, "") != "" { // without files, the version stays comparable with that of older agents
+		digest.Files = sumOf(files)
+	}
+	return digest
 }
 
 func (c Command) digest(hide mask) wire.Digest {
@@ -75,17 +83,20 @@ func (c Command) digest(hide mask) wire.Digest {
 	for _, name := range slices.Sorted(maps.Keys(c.Args)) {
 		definition = append(definition, "\x00"+name, hide.text(c.Args[name].Pattern), hide.text(strings.Join(c.Args[name].Choices, "\x00")))
 	}
+	shape := slices.Clone(definition)
 	for _, word := range c.Command {
+		shape = append(shape, pathInWord.ReplaceAllString(hide.text(word), "/"))
 		if dir := filepath.Dir(word); c.Check != nil && filepath.Base(dir) == "actions.d" { // agents may keep that folder anywhere
 			word = filepath.Base(word)
 		}
 		definition = append(definition, hide.text(word))
 	}
-	digest := wire.Digest{Action: sumOf(definition)}
-	var sums []string
+	var sums, names []string
 	for _, path := range programFiles(c.Command) {
 		sums = append(sums, fileSum(path, hide))
+		names = append(names, hide.text(filepath.Base(path)))
 	}
+	digest := wire.Digest{Action: sumOf(definition), Shape: sumOf(shape), Files: sumOf(names)}
 	if len(sums) == 1 { // as sha256sum prints it
 		digest.Program = sums[0]
 	} else if len(sums) > 1 && !slices.Contains(sums, "") {
@@ -94,8 +105,8 @@ func (c Command) digest(hide mask) wire.Digest {
 	return digest
 }
 
-// programFiles returns the files that a command runs: its program, and the scripts and binaries among its arguments. An interpreter that is
-// given a script does not count, just as it does not in the script's first line.
+// programFiles returns the files that a command runs: its program, and the scripts and binaries among its arguments. The interpreter of a script is
+// left out, so "sh script" has the same digest as a script that begins with "#!/bin/sh".
 func programFiles(command []string) []string {
 	program, err := exec.LookPath(command[0])
 	if err != nil {
@@ -214,7 +225,7 @@ func binarySum(file *os.File, info os.FileInfo) string {
 }
 
 func sumOf(texts []string) string {
-	encoded, _ := json.Marshal(texts) // it has only texts
+	encoded, _ := json.Marshal(texts) // strings always encode
 	return sum(encoded)
 }
 
@@ -223,7 +234,8 @@ func sum(content []byte) string {
 	return hex.EncodeToString(hash[:])[:digestDigits]
 }
 
-// recordDigest adds the digest to an action that is about to run. That of a command reaches the journal with its process.
+// recordDigest adds the digest to an action that is about to run. A command's digest is written to the journal later,
+// together with its process ID.
 func (a *Agent) recordDigest(t *task) {
 	digest := a.digest(t.setup, t.kind)
 	if digest == (wire.Digest{}) {

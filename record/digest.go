@@ -8,6 +8,10 @@ type Digest struct {
 	Action string `json:"action,omitempty"`
 	// Program is the hash of the files that the command runs. For a built-in action, it also covers the agent's version.
 	Program string `json:"program,omitempty"`
+	// Shape is the hash of the same things as Action, with every path in the command left out. Older agents do not report it.
+	Shape string `json:"shape,omitempty"`
+	// Files is the hash of the names, without folders, of the files that Program covers. Older agents do not report it.
+	Files string `json:"files,omitempty"`
 }
 
 // DigestParts names the parts of a Digest, the most significant first.
@@ -21,12 +25,26 @@ func (d Digest) Part(name string) string {
 	return d.Action
 }
 
+// Compared returns the hash by which nodes are compared in one of DigestParts, or "" if it is not known. Only hashes of the same scope may be
+// compared. Servers that share a machine need different paths, so paths are no difference, and neither are scripts with different names.
+func (d Digest) Compared(part string) (scope, hash string) {
+	switch {
+	case part == "program":
+		return d.Files, d.Program
+	case d.Shape != "":
+		return "shape", d.Shape
+	}
+	return "", d.Action
+}
+
 var digestPart = regexp.MustCompile(`^[0-9a-f]{0,64}$`)
 
 // Storable validates a digest reported by an agent. It returns d if it is valid, and the zero Digest otherwise.
 func (d Digest) Storable() Digest {
-	if d == (Digest{}) || !digestPart.MatchString(d.Action) || !digestPart.MatchString(d.Program) {
-		return Digest{}
+	for _, hash := range []string{d.Action, d.Program, d.Shape, d.Files} {
+		if hash != "" && !digestPart.MatchString(hash) {
+			return Digest{}
+		}
 	}
 	return d
 }

@@ -196,6 +196,8 @@ type State struct {
 type Digest struct {
 	Action  string `json:"action,omitempty"`
 	Program string `json:"program,omitempty"`
+	Shape   string `json:"shape,omitempty"`
+	Files   string `json:"files,omitempty"`
 }
 
 // DigestsInfo is the response to GET /info/digests?kind=…&kind=…, with at most MaxDigests kinds.

@@ -217,6 +217,7 @@ func TestNodesAreTreatedAsTheirAgentsSay(t *testing.T) {
 		{"ANodeWhoseAgentCrashedIsRemovedRatherThanFailed", crashedIsRemoved},
 		{"ANodeThatCannotBeDecidedAboutIsOneFailure", undecidable},
 		{"ActionsAreReloadedAndTheirDifferencesShown", actionsAreReloaded},
+		{"PathsAreNoDifference", pathsAreNoDifference},
 		{"ArgumentsAreCheckedBeforeAStart", argumentsAreCheckedBeforeAStart},
 		{"AnExecLooksBesideARun", execLooksBesideARun},
 		{"AProbeBesideADriverIsReloaded", probeBesideADriverIsReloaded},

@@ -85,6 +85,38 @@ func actionsAreReloaded(t *testing.T, p *plane) {
 	})
 }
 
+func pathsAreNoDifference(t *testing.T, p *plane) {
+	for name, second := range map[string]struct{ script, content, arguments, want string }{
+		"own-folder":   {"ctl.sh", "true", "--data=/srv/two", ""},
+		"own-script":   {"two.sh", "true two", "--data=/srv/two", ""},
+		"other-script": {"ctl.sh", "true two", "--data=/srv/two", "different programs"},
+		"other-flag":   {"ctl.sh", "true", "--data=/srv/two, --force", "different commands"},
+	} {
+		c := p.startNodes(t, name, 2, lease, func(i int) string {
+			node := second
+			if i == 1 {
+				node.script, node.content, node.arguments = "ctl.sh", "true", "--data=/srv/one"
+			}
+			script := filepath.Join(t.TempDir(), node.script)
+			if err := os.WriteFile(script, []byte(node.content), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			return fmt.Sprintf("  put: {command: [sh, %s, %s]}", script, node.arguments)
+		})
+		run := c.run("  stages: [{name: work, health: none, steps: [{name: one, action: put}]}]\n")
+		c.awaitRun(run.ID, record.RunDone, "n1=DONE n2=DONE")
+		plan, err := p.api.Plan(t.Context(), record.RunRequest{Playbook: c.cluster, Cluster: c.cluster})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, got := range []string{messagesOf(plan.Warnings, record.CodeNodesDiffer), messagesOf(c.read(run.ID).Warnings, record.CodeRanDifferently)} {
+			if !strings.Contains(got, second.want) || second.want == "" && got != "" {
+				t.Errorf("%s: want the warning %q; got %q", name, second.want, got)
+			}
+		}
+	}
+}
+
 func probeBesideADriverIsReloaded(t *testing.T, p *plane) {
 	file := func(role string) string {
 		return "datastore: {driver: service}\nsecrets: {home: {env: PWD}}\n" +

@@ -40,13 +40,8 @@ func (p *Planner) differences(ctx context.Context, plan *record.Plan, spec *play
 	answers := p.Fleet.Inventory.AskDigests(ctx, nodes, kinds)
 	for _, kind := range kinds {
 		for _, part := range record.DigestParts {
-			groups := map[string][]any{}
-			for i := range nodes {
-				if digest := record.Digest(answers[nodes[i].NodeID][kind]).Part(part); digest != "" {
-					groups[digest] = append(groups[digest], nodes[i].NodeID)
-				}
-			}
-			if len(groups) > 1 {
+			compared := func(node string) (scope, hash string) { return record.Digest(answers[node][kind]).Compared(part) }
+			if groups := differingGroups(nodes, compared); groups != nil {
 				warnings = append(warnings, record.Error{Code: record.CodeNodesDiffer, Data: record.Document{
 					"action": kind, "part": part, "groups": largestGroups(groups), "count": int64(len(groups))}})
 				break
@@ -54,6 +49,26 @@ func (p *Planner) differences(ctx context.Context, plan *record.Plan, spec *play
 		}
 	}
 	return warnings
+}
+
+// differingGroups finds a scope in which nodes have different hashes, and returns its nodes by hash. It returns nil if there is no such scope.
+func differingGroups(nodes []record.Node, compared func(node string) (scope, hash string)) (differing map[string][]any) {
+	scopes := map[string]map[string][]any{}
+	for i := range nodes {
+		scope, hash := compared(nodes[i].NodeID)
+		if hash == "" {
+			continue
+		}
+		if scopes[scope] == nil {
+			scopes[scope] = map[string][]any{}
+		}
+		groups := scopes[scope]
+		groups[hash] = append(groups[hash], nodes[i].NodeID)
+		if differing == nil && len(groups) > 1 {
+			differing = groups
+		}
+	}
+	return differing
 }
 
 // largestGroups describes some of the groups of nodes that have the same digest.
