@@ -142,7 +142,7 @@ func (n *Notifier) reportUnknown(ctx context.Context) error {
 		}
 	}
 	for hook, runs := range unknown {
-		n.log.Warn("a hook was to be told of runs, and is not: "+noSuchHook, "hook", hook, "runs", runs)
+		n.log.Warn("pending notifications are not delivered: "+noSuchHook, "hook", hook, "runs", runs)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (h *hook) receiver() (*receiver, error) {
 	}
 	if h.failed != err.Error() {
 		h.failed = err.Error()
-		h.log.Warn("the files of the hook cannot be used; what was read before is", "error", err)
+		h.log.Warn("the files of the hook cannot be used; their previous content stays in use", "error", err)
 	}
 	return h.last, nil
 }

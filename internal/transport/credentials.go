@@ -109,7 +109,7 @@ func (c *Credentials) Reload() {
 	if err != nil {
 		if c.failed != err.Error() {
 			c.failed = err.Error()
-			c.log.Warn("the files for TLS cannot be used; what was read before is kept, and they are read again", "error", err)
+			c.log.Warn("the files for TLS cannot be used; their previous content stays in use until they can be read again", "error", err)
 		}
 		return
 	}

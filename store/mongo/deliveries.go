@@ -96,7 +96,7 @@ func (s *Store) SaveDelivery(ctx context.Context, term int64, delivery record.De
 		})
 	}
 	if err != nil {
-		return next, fmt.Errorf("save what hook %s has to be told about run %s: %w", delivery.Hook, delivery.RunID, err)
+		return next, fmt.Errorf("save the delivery to hook %s for run %s: %w", delivery.Hook, delivery.RunID, err)
 	}
 	return next, nil
 }
@@ -107,7 +107,7 @@ func (s *database) Delivery(ctx context.Context, runID, hook string) (record.Del
 	defer cancel()
 	var doc deliveryDocument
 	if err := s.deliveries.FindOne(ctx, byID(deliveryID(runID, hook))).Decode(&doc); err != nil {
-		return record.Delivery{}, fmt.Errorf("what hook %s has to be told about run %s: %w", hook, runID, translate(err))
+		return record.Delivery{}, fmt.Errorf("the delivery to hook %s for run %s: %w", hook, runID, translate(err))
 	}
 	return doc.Delivery, nil
 }

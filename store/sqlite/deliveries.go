@@ -51,7 +51,7 @@ func (w *writer) commitDeliveries(committed []record.Delivery) error {
 // SaveDelivery replaces a delivery.
 func (s *Store) SaveDelivery(ctx context.Context, term int64, delivery record.Delivery, request *record.RequestRecord) (record.Delivery, error) {
 	var next record.Delivery
-	err := s.write(ctx, fmt.Sprintf("save what hook %s has to be told about run %s", delivery.Hook, delivery.RunID), func(w *writer) error {
+	err := s.write(ctx, fmt.Sprintf("save the delivery to hook %s for run %s", delivery.Hook, delivery.RunID), func(w *writer) error {
 		if err := w.fence(term); err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (s *Store) SaveDelivery(ctx context.Context, term int64, delivery record.De
 
 // Delivery reads the record of a run's events that have not been sent to a hook.
 func (s *Store) Delivery(ctx context.Context, runID, hook string) (record.Delivery, error) {
-	what := fmt.Sprintf("read what hook %s has to be told about run %s", hook, runID)
+	what := fmt.Sprintf("read the delivery to hook %s for run %s", hook, runID)
 	var found []record.Delivery
 	err := s.read(ctx, what, "SELECT doc FROM deliveries_data WHERE run_id = ? AND hook = ?", []any{runID, hook}, appendJSON(&found))
 	return first(s, what, found, err)

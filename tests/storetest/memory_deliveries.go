@@ -28,7 +28,7 @@ func (m *Memory) findDelivery(runID, hook string) (record.Delivery, error) {
 			return found, nil
 		}
 	}
-	return record.Delivery{}, fmt.Errorf("what hook %s has to be told about run %s: %w", hook, runID, store.ErrNotFound)
+	return record.Delivery{}, fmt.Errorf("the delivery to hook %s for run %s: %w", hook, runID, store.ErrNotFound)
 }
 
 // SaveDelivery replaces a delivery.
