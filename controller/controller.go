@@ -147,6 +147,16 @@ func (c *Controller) current() (*term, error) {
 // to a retry must not depend on how long the first caller waited.
 func (c *Controller) write(ctx context.Context, request record.Request,
 	do func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error)) (record.Run, error) {
+	return c.inTerm(ctx, func(ctx context.Context, t *term) (record.Run, error) {
+		return t.once(ctx, request, func(ctx context.Context, written *record.RequestRecord) (record.Run, error) {
+			return do(ctx, t, written)
+		})
+	})
+}
+
+// inTerm calls do with the context of the term, and waits for the result until ctx ends. Every run must be created this way: if a
+// disconnect could interrupt the write, a run might be stored and get no runner.
+func (c *Controller) inTerm(ctx context.Context, do func(ctx context.Context, t *term) (record.Run, error)) (record.Run, error) {
 	t, err := c.current()
 	if err != nil {
 		return record.Run{}, err
@@ -157,9 +167,7 @@ func (c *Controller) write(ctx context.Context, request record.Request,
 	}
 	done := make(chan answer, 1)
 	if !t.spawn(func(ctx context.Context) error {
-		run, err := t.once(ctx, request, func(ctx context.Context, written *record.RequestRecord) (record.Run, error) {
-			return do(ctx, t, written)
-		})
+		run, err := do(ctx, t)
 		if err != nil && ctx.Err() != nil && !errors.As(err, new(*record.RejectedError)) {
 			err = ErrNotLeading // the term has ended, so the caller should ask the next leader
 		}

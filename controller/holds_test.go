@@ -1,6 +1,7 @@
 package controller_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -25,6 +26,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/wait"
+	"github.com/replicante-io/playbooks/tests/storetest"
 	"github.com/replicante-io/playbooks/text"
 )
 
@@ -477,6 +479,27 @@ func TestAHoldThatOnlyItsHolderRemembersIsReplacedOnceAndEndsNoOtherHold(t *test
 			}
 		}
 		h.wantHolds(map[string]string{"node-1": "", "node-2": "lost", "node-3": "lost"})
+	})
+}
+
+func TestAHoldIsReplacedEvenIfItsHolderDisconnectsDuringTheWrite(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		ctx, disconnect := context.WithCancel(t.Context())
+		defer disconnect()
+		h.store.(*storetest.Memory).Intercept(func(method string, do func() error) error {
+			err := do()
+			if method == "Create" && ctx.Err() == nil {
+				disconnect()
+				return store.ErrUnavailable
+			}
+			return err
+		})
+		node := record.NodeKey{Cluster: "c", Node: "node-2"}
+		_, _ = h.current.ReplaceLostHold(ctx, node, "lost")
+		h.pass(time.Minute)
+		if _, err := h.current.Release(t.Context(), record.Request{Actor: "ann"}, node, record.ReleaseRequest{}); err != nil {
+			t.Errorf("want a hold that can be released; got %v", err)
+		}
 	})
 }
 

@@ -93,9 +93,7 @@ func (c *Controller) Release(ctx context.Context, request record.Request, node r
 // The holder calls it, because nobody else may remember the hold. An agent reports no hold if it has no driver or has lost its
 // data.
 func (c *Controller) ReplaceLostHold(ctx context.Context, node record.NodeKey, lost string) (record.Run, error) {
-	t, err := c.current()
-	if err != nil {
-		return record.Run{}, err
-	}
-	return t.holds.ReplaceForHolder(ctx, node, lost)
+	return c.inTerm(ctx, func(ctx context.Context, t *term) (record.Run, error) {
+		return t.holds.ReplaceForHolder(ctx, node, lost)
+	})
 }
