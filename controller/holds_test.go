@@ -26,7 +26,6 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/wait"
-	"github.com/replicante-io/playbooks/tests/storetest"
 	"github.com/replicante-io/playbooks/text"
 )
 
@@ -486,7 +485,7 @@ func TestAHoldIsReplacedEvenIfItsHolderDisconnectsDuringTheWrite(t *testing.T) {
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		ctx, disconnect := context.WithCancel(t.Context())
 		defer disconnect()
-		h.store.(*storetest.Memory).Intercept(func(method string, do func() error) error {
+		h.memory.Intercept(func(method string, do func() error) error {
 			err := do()
 			if method == "Create" && ctx.Err() == nil {
 				disconnect()

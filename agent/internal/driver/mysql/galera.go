@@ -30,7 +30,8 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 	f.Shards[0].MinHealthyCopies = size/2 + 1
 	f.Attributes["topology"], f.Attributes["cluster_size"], f.Attributes["desync"] = "galera", members, own.is("wsrep_desync")
 	f.Attributes["receive_queue"], f.Attributes["flow_control"] = own.number("wsrep_local_recv_queue"), own.is("wsrep_flow_control_requested")
-	if f.Unsupported = own.cannotRejoin(o.size); f.Unsupported != "" {
+	f.Unsupported = own.cannotRejoin(o.size)
+	if f.Unsupported != "" {
 		return
 	}
 	if listed == 0 {

@@ -111,7 +111,8 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 			f.MarkUnsafe("its primary does not answer, so it may have writes that no other server has")
 			return
 		}
-		if f.Unsupported = unsupportedSource(chain, source.Server); f.Unsupported != "" {
+		f.Unsupported = unsupportedSource(chain, source.Server)
+		if f.Unsupported != "" {
 			return
 		}
 		chain = append(chain, source.Server)

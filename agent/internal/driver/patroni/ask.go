@@ -55,7 +55,8 @@ func (p *patroni) askCluster(ctx context.Context, a *answers) {
 	if c.settings.standby() {
 		return
 	}
-	if a.Citus = p.hasCitus(a.Own); a.Citus {
+	a.Citus = p.hasCitus(a.Own)
+	if a.Citus {
 		return
 	}
 	c.vanished = p.remember(c)
