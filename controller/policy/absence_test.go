@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// absent lets time pass in which nobody leads, and then a new leader take over.
+// absent lets time pass without a leader. Then a new leader takes over.
 func (w *world) absent(d time.Duration) {
 	w.now = w.now.Add(d)
 	w.crash()
@@ -37,7 +37,7 @@ func TestTimeWithoutALeaderDoesNotFailAGate(t *testing.T) {
 
 const gated = "      health: {check: 'node.status == \"HEALTHY\"', timeout: 10s, interval: 1s, settle: %s}\n      steps"
 
-// report has a node report a status from now on.
+// report sets the status that a node reports from now on.
 func (w *world) report(node string, status record.Status) {
 	fact := w.alive(node)
 	fact.Status = status
@@ -80,7 +80,7 @@ func TestTimeWithoutALeaderDoesNotMakeAKnownEndUnknown(t *testing.T) {
 	w := newWorld(t, 1, strings.Replace(oneStep, "timeout: 1m", "timeout: 3s, retry: {attempts: 2, backoff: 1s}", 1))
 	w.apply(policy.Admit{})
 	w.observe()
-	w.pass(4 * time.Second) // it is told to stop
+	w.pass(4 * time.Second) // the action is told to stop
 	w.absent(40 * time.Second)
 	w.want("node-1", record.NodeRunning)
 	w.end("node-1", record.ActionFailed, record.CodeTimeout)
@@ -112,14 +112,14 @@ func TestClockOfTheNextLeaderDecidesNothing(t *testing.T) {
 	w.apply(policy.Admit{})
 	w.observe()
 	w.pass(10 * time.Second)
-	w.absent(time.Minute) // nobody was away: its clock is ahead
+	w.absent(time.Minute) // no real outage: the new leader's clock is ahead
 	w.pass(20 * time.Second)
 	if w.orders["node-1"].Stop != "" {
 		t.Fatal("a step was stopped before its timeout")
 	}
 	started := w.nodes["node-1"].Actions[0].StartTS
 	w.now = w.now.Add(-2 * time.Hour)
-	w.absent(0) // its clock is behind
+	w.absent(0) // the new leader's clock is behind
 	w.end("node-1", record.ActionDone, "")
 	if ended := w.nodes["node-1"].Actions[0].FinishTS; ended.Before(started) {
 		t.Errorf("it ended at %s and started at %s", ended, started)

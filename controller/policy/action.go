@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// maxNeverStarted bounds how often a step is sent again because its agent restarted before it began.
+	// maxNeverStarted limits how often a step is resent because the agent restarted before it could start the action.
 	maxNeverStarted = 10
-	// unknownAttempts replaces a single attempt for on_unknown: retry, which would otherwise never retry.
+	// unknownAttempts is the number of attempts for a step that has `on_unknown: retry` but only one attempt. Such a step would never retry.
 	unknownAttempts = 3
 )
 
@@ -68,16 +68,16 @@ func (e *stepper) onEnded(in Ended) {
 	}
 }
 
-// watchAction stops an action in flight at its timeout or on a kill. It gives up on one that does not stop, or whose agent stays silent.
+// watchAction stops an action when it times out or the run is killed. It gives up if the action does not stop, or the agent stays silent.
 func (e *stepper) watchAction(n *ledger.Node) {
 	a := n.LastAction()
 	switch due := e.ledger.Due(new(ledger.ActionDeadline(a))); {
 	case e.ledger.Due(choose.SilenceEnd(e.view, n)):
 		e.giveUp(n, record.CodeAgentLost, record.Document{"lost_after": choose.SilenceEnd(e.view, n).Sub(e.view.Silent[n].Since).String()})
-	case a.State == record.ActionCancelling && due && !e.ledger.Run.Kill && choose.SilenceEnd(e.view, n) != nil: // it may have ended in time
+	case a.State == record.ActionCancelling && due && !e.ledger.Run.Kill && choose.SilenceEnd(e.view, n) != nil: // the action may have ended in time
 		e.ledger.AwaitStop(n, choose.SilenceEnd(e.view, n))
-	case a.State == record.ActionCancelling && e.ledger.Run.Kill && a.CancelUntil.After(*e.ledger.After(2 * ledger.StopPatience)):
-		e.ledger.AwaitStop(n, e.ledger.After(ledger.StopPatience))
+	case a.State == record.ActionCancelling && e.ledger.Run.Kill && a.CancelUntil.After(*e.ledger.After(2 * ledger.StopTimeout)):
+		e.ledger.AwaitStop(n, e.ledger.After(ledger.StopTimeout))
 	case a.State == record.ActionCancelling && due:
 		data := record.Document{}
 		if a.CannotStop {
@@ -94,7 +94,7 @@ func (e *stepper) watchAction(n *ledger.Node) {
 	}
 }
 
-// giveUp ends an action UNKNOWN. It stays unsettled, because it may still be running.
+// giveUp marks an action as UNKNOWN. The action stays unsettled, because it may still be running.
 func (e *stepper) giveUp(n *ledger.Node, code string, data record.Document) {
 	data["agent_url"] = n.LastAction().AgentURL
 	e.endAction(n, Ended{State: record.ActionUnknown, Unsettled: true, Error: &record.Error{Code: code, Data: data}})
@@ -112,7 +112,7 @@ func (e *stepper) endAction(n *ledger.Node, end Ended) {
 		e.orders.send(n)
 	}
 	if end.Replayed && e.ledger.Run.RestoredTS == nil {
-		defer e.restored() // the leader had not noticed
+		defer e.restored() // the replay reveals a restore that the leader had not noticed
 	}
 	e.checkGone(n)
 	if n.Switched() {
@@ -144,7 +144,7 @@ func (e *stepper) recordEnd(n *ledger.Node, end Ended) {
 	e.ledger.EndAction(n, ledger.ActionEnd(e.expect(n, end)), e.refusal(n))
 }
 
-// expect lets the step's expect, if it has one, decide whether an action that ran to its end has succeeded.
+// expect applies the step's `expect` condition, if any, to decide whether a completed action has succeeded.
 func (e *stepper) expect(n *ledger.Node, end Ended) Ended {
 	a := n.LastAction()
 	expect := expectOf(e.ledger.Spec, a)
@@ -172,7 +172,7 @@ func (e *stepper) expect(n *ledger.Node, end Ended) Ended {
 	return end
 }
 
-// expectOf returns the expect of an action's step, or nil. The action may belong to an earlier stage.
+// expectOf returns the `expect` condition of an action's step, or nil. The action may belong to an earlier stage.
 func expectOf(spec *playbook.Spec, a *record.Action) *playbook.Expr {
 	for stage, step := range spec.AllSteps {
 		if stage == a.Stage && step.Name == a.Step {
@@ -196,7 +196,7 @@ func (e *stepper) actionUnknown(n *ledger.Node) {
 		e.endNode(n, record.NodeUnknown, n.LastAction().Error)
 	case step.OnUnknown == playbook.UnknownHealth:
 		e.startVerifying(n)
-	case n.Unsettled(): // the next attempt must not run beside it
+	case n.Unsettled(): // the next attempt must not overlap with this one
 		e.await(n, record.NodeStageSettling, record.WaitUnsettled, step.Timeout, record.Document{})
 	default:
 		e.attemptFailed(n)
@@ -210,13 +210,13 @@ func (e *stepper) attemptFailed(n *ledger.Node) {
 	if a.State == record.ActionUnknown && step.OnUnknown == playbook.UnknownRetry && retry.Attempts == 1 {
 		retry.Attempts = unknownAttempts
 	}
-	hopeless := e.refusal(n) != "" || failsAgain(a)
-	neverStarted := !hopeless && a.Error.Code == record.CodeNeverStarted && a.CancelCode == ""
+	permanent := e.refusal(n) != "" || failsAgain(a)
+	neverStarted := !permanent && a.Error.Code == record.CodeNeverStarted && a.CancelCode == ""
 	e.ledger.CountAttempt(n, neverStarted)
 	switch {
 	case neverStarted && entry.NeverStarted <= maxNeverStarted:
 		e.backOff(n, retry, retry.Backoff)
-	case !neverStarted && !hopeless && entry.FailedAttempts < retry.Attempts:
+	case !neverStarted && !permanent && entry.FailedAttempts < retry.Attempts:
 		e.backOff(n, retry, backoff(retry, entry.FailedAttempts))
 	default:
 		e.ledger.AddEvent(failureEvent(n, record.EventActionFailed, record.Document{}))
@@ -228,7 +228,8 @@ func (e *stepper) attemptFailed(n *ledger.Node) {
 	}
 }
 
-// failsAgain reports whether the next attempt would fail in the same way: the agent refuses the action or the term, or its end cannot be recorded.
+// failsAgain reports whether a retry would fail in the same way. That is the case if the agent rejects the action or the leader's term,
+// if the result cannot be stored, or if an expression is invalid.
 func failsAgain(a *record.Action) bool {
 	switch a.Error.Code {
 	case record.CodeRejected, record.CodeTermRefused, record.CodeRecordTooLarge, record.CodeNotStorable, record.CodeExpression:
@@ -249,14 +250,14 @@ func (e *stepper) backOff(n *ledger.Node, retry playbook.Retry, wait time.Durati
 	e.await(n, record.NodeStageBackoff, record.WaitRetry, wait, ledger.WithCause(record.Document{"attempt": int64(a.Attempt), "attempts": last}, a.Error))
 }
 
-// reportRetry adds the event of an attempt that is tried again, and returns the number of the last possible one.
+// reportRetry adds the event for a retry, and returns the number of the last possible attempt.
 func (e *stepper) reportRetry(n *ledger.Node, left int, at time.Time) int64 {
 	last := int64(n.LastAction().Attempt + left)
 	e.ledger.AddEvent(failureEvent(n, record.EventActionRetry, record.Document{"next_ts": at.Format(time.RFC3339Nano), "attempts": last}))
 	return last
 }
 
-// backoff doubles with every failed attempt, up to its bound.
+// backoff returns the delay before the next attempt. The delay doubles with every failed attempt, up to MaxBackoff.
 func backoff(retry playbook.Retry, failed int) time.Duration {
 	wait := retry.Backoff
 	for i := 1; i < failed && wait < retry.MaxBackoff; i++ {
@@ -268,7 +269,7 @@ func backoff(retry playbook.Retry, failed int) time.Duration {
 	return wait
 }
 
-// settle records that an unsettled action has ended, and how, if its agent knows.
+// settle records that an unsettled action has ended. It also records the result if the agent knows it.
 func (e *stepper) settle(n *ledger.Node, end Ended) {
 	e.ledger.SettleAction(n)
 	e.unlock(n)
@@ -281,7 +282,7 @@ func (e *stepper) settle(n *ledger.Node, end Ended) {
 	e.afterSettled(n, reported, "")
 }
 
-// writeOff stops waiting for an unsettled action, on an operator's word.
+// writeOff stops waiting for an unsettled action, for example because an operator has resolved it.
 func (e *stepper) writeOff(n *ledger.Node) {
 	e.ledger.SettleAction(n)
 	e.orders.abandon(n)
@@ -289,7 +290,7 @@ func (e *stepper) writeOff(n *ledger.Node) {
 	e.unlock(n)
 }
 
-// afterSettled reports that an action is settled, and moves its node on if that was waiting for it.
+// afterSettled adds the event for a settled action, and advances the node if it was waiting for the action.
 func (e *stepper) afterSettled(n *ledger.Node, cause *record.Error, actor string) {
 	event := n.ActionEvent(record.EventActionSettled, ledger.WithCause(record.Document{"state": string(n.LastAction().State)}, cause))
 	event.Actor = actor
@@ -311,7 +312,7 @@ func (e *stepper) afterSettled(n *ledger.Node, cause *record.Error, actor string
 	}
 }
 
-// addLater adds to the error of an UNKNOWN node what has since become known of its action.
+// addLater adds the late result of an action to the error of its UNKNOWN node.
 func (e *stepper) addLater(n *ledger.Node, later map[string]any, cause *record.Error) {
 	if n.State == record.NodeUnknown && n.Error != nil && !n.Switched() {
 		e.ledger.SetNodeError(n, withLater(n.Error, later, cause))

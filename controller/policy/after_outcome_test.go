@@ -30,8 +30,8 @@ func (w *world) movedAfterOutcome(before record.Run, n record.RunNode, a record.
 	}
 }
 
-// rollsBack checks the start of a step of a rollback: its node was touched, and no node of a newer batch, or of a later stage, has still to be
-// rolled back.
+// rollsBack checks the start of a rollback step. The stage must have touched the node, and all nodes of newer batches and later stages
+// must be rolled back already.
 func (w *world) rollsBack(n record.RunNode, a record.Action) {
 	w.t.Helper()
 	mine := forwardOf(n, a.Stage)
@@ -53,7 +53,7 @@ func (w *world) rollsBack(n record.RunNode, a record.Action) {
 	}
 }
 
-// forwardOf is the entry by which a stage touched a node; nil when it did not.
+// forwardOf returns the entry in which a stage touched a node, or nil.
 func forwardOf(n record.RunNode, stage string) *record.NodeStage {
 	if !slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Stage == stage && a.Pass != record.PassRollback }) {
 		return nil
@@ -76,7 +76,7 @@ func entryOf(n record.RunNode, stage string, pass record.PassKind) *record.NodeS
 	return nil
 }
 
-// checkRollback is what must hold of the rollback of a run that has ended: exactly the nodes that were touched are rolled back, or could not be.
+// checkRollback checks an ended run. The rollback must have succeeded or failed on exactly the nodes that were touched.
 func (w *world) checkRollback() {
 	w.t.Helper()
 	r := w.run.Rollback
@@ -107,8 +107,7 @@ func (w *world) checkRollback() {
 	}
 }
 
-// checkCleanup is what must hold of the stages with always of a run that has ended: each ran exactly once for each node that is there, whatever happened,
-// and once again with a retry.
+// checkCleanup checks an ended run. Each `always` stage must have run exactly once on each present node, and once more for each retry.
 func (w *world) checkCleanup() {
 	w.t.Helper()
 	killed := w.run.Kill && w.run.Pass == record.PassCleanup

@@ -9,14 +9,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// agenda holds the nodes that need attention now. An Apply looks only at these, so its cost does not grow with the run.
+// agenda lists the nodes that need attention now. Apply visits only these nodes, so its cost does not grow with the size of the run.
 type agenda struct {
 	due       []*ledger.Node
-	ready     []*ledger.Node       // they may have a step to start
-	postponed []*ledger.Node       // to the next Apply
-	visited   []*ledger.Node       // in this Apply; their timers may have moved
-	listed    ledger.PerNode[bool] // in due
-	starting  ledger.PerNode[bool] // a step, at the end of this Apply
+	ready     []*ledger.Node       // nodes that may have a step to start
+	postponed []*ledger.Node       // nodes left for the next Apply
+	visited   []*ledger.Node       // nodes visited in this Apply, whose timers may have changed
+	listed    ledger.PerNode[bool] // true if the node is in due
+	starting  ledger.PerNode[bool] // true if the node starts a step at the end of this Apply
 }
 
 func (a *agenda) begin() {
@@ -54,7 +54,7 @@ func (a *agenda) nextReady() *ledger.Node {
 // timers holds the nodes that need attention later, as a heap with the earliest first.
 type timers struct {
 	heap  []timer
-	place ledger.PerNode[int] // in heap, from 1
+	place ledger.PerNode[int] // the node's index in heap plus 1, or 0 if it has no timer
 	mode  timerMode
 }
 
@@ -63,7 +63,7 @@ type timer struct {
 	node *ledger.Node
 }
 
-// timerMode is the part of the run's state that decides which waits of nodes matter.
+// timerMode is the part of the run's state that determines which node waits need a timer.
 type timerMode struct {
 	mayStart, mayAct bool
 	state            record.RunState
@@ -117,7 +117,7 @@ func (e *Engine) wakeNodes() {
 	}
 }
 
-// updateTimers sets the timers of the nodes that this Apply has visited or changed, and of all nodes if the mode has changed.
+// updateTimers sets the timers of the nodes that this Apply has visited or changed. If the timerMode has changed, it sets all timers.
 func (e *Engine) updateTimers() {
 	update := func(nodes []*ledger.Node) {
 		for _, n := range nodes {
@@ -133,7 +133,7 @@ func (e *Engine) updateTimers() {
 	e.agenda.visited = e.agenda.visited[:0]
 }
 
-// alarm finds the earliest deadline in the future. A past deadline has been handled, or waits for something else first.
+// alarm finds the earliest future deadline. It ignores past deadlines, which are either handled already or blocked by something else.
 type alarm struct {
 	now time.Time
 	at  *time.Time
@@ -180,7 +180,7 @@ func (m timerMode) matters(state record.NodeStageState) bool {
 	return false
 }
 
-// nextWake returns when a node, a group, the stage or the run needs attention, by the leader's own clock, or nil.
+// nextWake returns the earliest deadline of a node, a group, the stage or the run, or nil. The time is on the leader's wall clock.
 func (e *Engine) nextWake() *time.Time {
 	next := alarm{now: e.ledger.Now}
 	if e.timers.Len() > 0 {

@@ -10,10 +10,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A step with always runs whatever happened before it. When a node fails, or its run ends early, the node unwinds: it skips to these steps,
-// runs them, and only then ends as it would have.
+// An `always` step runs regardless of what happened before it. When a node fails or its run ends early, the node unwinds: it skips ahead
+// to its `always` steps and runs them. Only then does the node get its final state.
 
-// nextAlways returns the first step with always from an index on, or -1.
+// nextAlways returns the index of the first `always` step at or after from, or -1.
 func (e *core) nextAlways(from int) int {
 	for at := from; at < len(e.ledger.StageSpec().Steps); at++ {
 		if e.ledger.StageSpec().Steps[at].Always {
@@ -23,12 +23,12 @@ func (e *core) nextAlways(from int) int {
 	return -1
 }
 
-// mayUnwind reports whether anything may still start on a node.
+// mayUnwind reports whether `always` steps may still start on a node.
 func (e *core) mayUnwind(n *ledger.Node) bool {
 	return n.BatchEntry() != nil && !n.Unsettled() && !e.ledger.Run.Kill && e.refusal(n) == "" && e.ledger.Run.State != record.RunPaused
 }
 
-// unwindAfter moves a node past its step to the next one with always, and reports whether there is one. The first error stands.
+// unwindAfter moves a node to its next `always` step, and reports whether it did. The node keeps its first error.
 func (e *core) unwindAfter(n *ledger.Node, state record.NodeState, err *record.Error) bool {
 	if !e.mayUnwind(n) || e.nextAlways(n.LastEntry().Step+1) < 0 || n.LastEntry().Interrupted != nil && !n.Unwinding() {
 		return false
@@ -41,7 +41,7 @@ func (e *core) unwindAfter(n *ledger.Node, state record.NodeState, err *record.E
 	return true
 }
 
-// unwindForEnd begins to unwind a member of a batch whose run is ending, if a step has run on it. A kill ends the unwinding.
+// unwindForEnd begins to unwind a node because its run is ending. It skips a node that has run no step. A kill aborts the unwinding.
 func (e *core) unwindForEnd(n *ledger.Node) {
 	switch entry := n.LastEntry(); {
 	case n.Unwinding() && e.ledger.Run.Kill && n.AwaitsEnd():
@@ -61,7 +61,7 @@ func (e *core) unwindForEnd(n *ledger.Node) {
 	}
 }
 
-// unwound ends the unwinding of a node. Complete is true if its last step with always has passed.
+// unwound ends the unwinding of a node. Complete is true if the last `always` step has passed.
 func (e *core) unwound(n *ledger.Node, complete bool) {
 	stop := *n.LastEntry().Interrupted
 	skipped := slices.ContainsFunc(e.ledger.StageSpec().Steps[stop.Step:], func(s playbook.Step) bool { return !s.Always })
@@ -74,7 +74,7 @@ func (e *core) unwound(n *ledger.Node, complete bool) {
 	}
 }
 
-// withAlwaysLeft returns why a node ends, together with the steps with always that it leaves outstanding from an index on.
+// withAlwaysLeft returns a copy of why that lists the `always` steps which the node still needs, starting at index from.
 func (e *core) withAlwaysLeft(n *ledger.Node, entry *record.NodeStage, from int, why *record.Error) *record.Error {
 	left := e.ledger.AlwaysLeft(n, entry, from)
 	if why == nil || len(left) == 0 {

@@ -10,7 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A run and each of its stages can need an approval. A confirmation differs only in who answers it. In this file, an empty stage name stands for the run.
+// A run and each of its stages can need an approval. A confirmation works the same way, and differs only in who may answer.
+// In this file, an empty stage name means the whole run.
 
 // awaitApproval makes the current stage wait for its approval. It returns false while it waits.
 func (e *Engine) awaitApproval() bool {

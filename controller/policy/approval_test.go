@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// checkApproved checks that nothing that has to be approved starts before.
+// checkApproved checks that no run or stage starts before its approval.
 func (w *world) checkApproved(e record.Event) {
 	w.t.Helper()
 	needs := func(kind record.EventType, stage string, approval *playbook.Approval) {
@@ -110,7 +110,7 @@ func TestWhatIsRejectedInAWrongStateSaysBothStates(t *testing.T) {
 	w.ended(record.RunCancelled)
 }
 
-// yes returns the verb that lets a run go on which waits for an approval or a confirmation.
+// yes returns the verb that the run waits for: approve or confirm.
 func (w *world) yes() record.Verb {
 	if w.run.Waiting.IsConfirmation() {
 		return record.VerbConfirm

@@ -15,17 +15,17 @@ type Foreseen struct {
 	Step        *playbook.Step
 	Args        record.Document
 	Secrets     []record.SecretRef
-	Later       []string // the places in Args whose values are known only at run time
+	Later       []string // the paths in Args whose values are known only at run time
 }
 
-// ForeseeArgs returns the arguments of each step of a new run on each node that it may get to, by the present facts. It includes rollbacks
-// and maintenance. It leaves out what wanted does not select, and what needs an absent fact. Cluster may be nil.
+// ForeseeArgs predicts the arguments of a new run from the current facts, for each step and each node that the step may reach.
+// It includes rollback and maintenance steps. It skips a step if wanted returns false, or if a needed fact is missing. Cluster may be nil.
 func ForeseeArgs(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, known []record.Node,
 	wanted func(node, action string) bool) func(yield func(Foreseen) bool) {
 	return func(yield func(Foreseen) bool) {
 		l, err := ledger.Load(create.Run, spec, create.Nodes, known)
 		if err != nil {
-			return // its runner reports that
+			return // the runner reports this error later
 		}
 		v, seen, nodes := choose.NewView(&l.Records), choose.NewFacts(0, known), l.Filter(l.TakesPart)
 		v.SetCluster(cluster)

@@ -13,27 +13,27 @@ import (
 
 // batches is what the engine knows in memory about the batches of the open stage.
 type batches struct {
-	groups    []*group // in the order of the ledger's
+	groups    []*group // in the same order as ledger.Groups
 	selecting bool     // a group needs facts for its next batch
-	guardSeen bool     // this leader has seen the guard false
+	guardSeen bool     // this leader has evaluated the guard to false
 }
 
 // group is a group of the open stage.
 type group struct {
 	*ledger.Group
 
-	// Of its next batch.
-	locking   int      // how many nodes its lock request under way asks for
-	blocked   []string // the nodes of a request that another run stood in the way of
-	refusedAt int      // refusals.changes when the cluster could not spare a node
+	// The state of the group's next batch.
+	locking   int      // the number of nodes in the lock request in flight
+	blocked   []string // the nodes of a lock request that another run has blocked
+	refusedAt int      // the value of refusals.changes when the cluster last could not spare a node
 	notAfter  *any     // see choose.TurnVerdict
 
-	// Of the health check of its open batch.
-	looked  bool                  // this leader has had an answer
-	verdict *choose.HealthVerdict // a final one that did not fit into one commit
+	// The state of the open batch's health check.
+	polled  bool                  // this leader has received facts for the check
+	verdict *choose.HealthVerdict // the final verdict, kept if applying it takes several commits
 }
 
-// resetGroups follows the ledger after a stage has opened or closed.
+// resetGroups rebuilds the groups from the ledger after a stage has opened or closed.
 func (e *stager) resetGroups() {
 	e.batches.groups = nil
 	for _, g := range e.ledger.Groups {
@@ -41,7 +41,7 @@ func (e *stager) resetGroups() {
 	}
 }
 
-// wanted returns how many nodes the stage needs besides those that a batch has, or is about to take.
+// wanted returns how many more nodes the stage needs, not counting nodes that are in a batch or about to enter one.
 func (e *stager) wanted() int {
 	wanted := choose.LeftToPick(e.Records())
 	for _, g := range e.batches.groups {
@@ -65,14 +65,14 @@ func (e *stager) advanceGroup(g *group) bool {
 	pause := choose.PauseAfter(e.Records(), g.Group)
 	e.ledger.CloseBatch(g.Group)
 	e.ledger.SetGroupWait(g.Group, pause)
-	g.looked, g.verdict = false, nil
+	g.polled, g.verdict = false, nil
 	return true
 }
 
-// tryBatch carries out choose.Batch.
+// tryBatch asks choose.Batch whether a group may open its next batch, and acts on the verdict.
 func (e *stager) tryBatch(g *group) bool {
 	key := e.selectionKey(g)
-	// A pause or a window ends the wait for a limit. Another try then begins it again.
+	// A pause or a closed window clears the wait for a limit. The group then has to try again, which starts a new wait.
 	limited := g.refusedAt == e.refusals.changes && choose.LimitWait(e.Records(), g.Group) != nil
 	b := choose.Batch(e.view, g.Group, choose.Try{
 		Wanted: e.wanted(), Locking: g.locking > 0, Refused: e.isBlocked(g) || limited,
@@ -81,14 +81,14 @@ func (e *stager) tryBatch(g *group) bool {
 	e.noteMet(g, key, &b)
 	switch b.Stop {
 	case choose.CalendarOpen:
-		g.blocked = nil // it gives up its place, and followCalendar sets its wait
+		g.blocked = nil // the group gives up its at_once slot, and followCalendar sets its wait
 	case choose.MaintenanceAtRest:
 		e.batches.selecting = true // a wait for the guard keeps its deadline
 		e.facts.cancel(key)
-	case choose.LookedAgain:
-		e.batches.selecting = e.batches.selecting || e.ledger.StageWait(record.WaitGuard) != nil // also after a takeover
-		e.lookAgain()
-	case choose.StillWell:
+	case choose.StatusChecked:
+		e.batches.selecting = e.batches.selecting || e.ledger.StageWait(record.WaitGuard) != nil // keeps the guard's deadline, even after a takeover
+		e.checkStatuses()
+	case choose.StillHealthy:
 		moved := e.awaitRecovery(b.Lasting)
 		e.facts.cancel(key)
 		e.ledger.ForgetTurns(g.Group)
@@ -184,7 +184,7 @@ func (e *stager) awaitNodes(g *group, key FactKey, b *choose.BatchVerdict) bool 
 	return true
 }
 
-// awaitHolders makes a group wait if other runs work on its nodes. It asks for facts again once they are free.
+// awaitHolders makes a group wait if other runs have locked its nodes. The group asks for facts again once the nodes are free.
 func (e *stager) awaitHolders(g *group, ids []string, holders map[string]reservation.Holder) {
 	if wait := choose.HeldWait(e.Records(), g.Group, ids, holders); wait != nil {
 		g.blocked = ids
@@ -221,7 +221,7 @@ func (e *stager) lock(g *group, b *choose.BatchVerdict) bool {
 
 func (e *stager) onLockAnswer(in LockAnswer) {
 	maps.Copy(e.view.Holders, in.Holders)
-	if len(in.Locked) > 0 { // from now on, the cluster reports only on nodes that unsettled actions hold
+	if len(in.Locked) > 0 { // from now on, the cluster reports only on nodes locked by unsettled actions
 		maps.DeleteFunc(e.view.Holders, func(_ string, holder reservation.Holder) bool { return !holder.Unsettled })
 	}
 	for _, n := range e.ledger.Named(in.Locked) {
@@ -258,7 +258,7 @@ func (e *stager) awaitLimit(g *group, in LockAnswer) {
 		e.refusals.refusedOn = e.facts.open[key].ID
 		e.ledger.SetGroupWait(g.Group, choose.OverLimit(e.view, g.Group, in.Limit, in.Out))
 	case !choose.SparedBesideOwn(e.view, g.Group, e.ledger.Named(in.Nodes)):
-		// Another group has locked nodes since this one chose. The next try may find other nodes that the cluster can spare.
+		// Another group has locked nodes since this group made its selection. The next try may find other nodes that the cluster can spare.
 	default:
 		if _, wait := choose.Spare(e.view, g.Group, e.ledger.Named(in.Nodes), in.Beside); wait != nil {
 			e.ledger.SetGroupWait(g.Group, wait)
@@ -277,11 +277,11 @@ func (e *stager) onUnlocked(in Unlocked) {
 		}
 		e.agenda.add(n)
 	}
-	e.forgetLook() // the other run may have left the nodes in any state
+	e.invalidateStatuses() // the other run may have left the nodes in any state
 	e.retryRefused()
 }
 
-// openBatch opens a batch of locked nodes. A pick may need fewer of them by now.
+// openBatch opens a batch of locked nodes. If `pick` needs fewer nodes by now, it unlocks the rest.
 func (e *stager) openBatch(g *group, ids []string) {
 	e.facts.cancel(e.selectionKey(g))
 	wanted := min(e.wanted(), len(ids))
@@ -291,7 +291,7 @@ func (e *stager) openBatch(g *group, ids []string) {
 	}
 }
 
-// enterBatch lets as many chosen nodes into the open batch as the commit can hold. It reports whether any entered.
+// enterBatch moves chosen nodes into the open batch until the commit is full. It reports whether any node entered.
 func (e *stager) enterBatch(g *group) (entered bool) {
 	for r := e.Records(); len(g.Chosen) > 0; {
 		if e.cycle.entries >= maxEntries || e.yield() {

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// TestEveryBatchThatIsOpenedIsFinished: whatever happens, a batch has one event of its end, with a state, before that of its stage.
+// Each batch has exactly one end event. The event has a state, and comes before the end event of the stage.
 func TestEveryBatchThatIsOpenedIsFinished(t *testing.T) {
 	judge(t, batchHistory)
 }
@@ -44,7 +44,7 @@ func batchHistory(t *rapid.T) {
 	}
 }
 
-// TestABatchHasFailedWhereANodeOfItHas: also where another leader saw the node fail.
+// The batch also fails if the node failed under a previous leader.
 func TestABatchHasFailedWhereANodeOfItHas(t *testing.T) {
 	w := newWorld(t, 4, `  stages: [{name: s, batch: 2, max_failures: 2, health: none, steps: [{name: act, action: x/act}]}]
 `)

@@ -145,7 +145,7 @@ func TestAFinishedNodeThatHoldsTheNextRestartFailsAfterItsTimeout(t *testing.T) 
 
 func TestAFailedNodeThatKeepsStartingIsNoHealthyCopy(t *testing.T) {
 	w := replicated(t, 3, today+upgrade("on_failure: pause, min_healthy_copies: 2, health: {settle: 10s, timeout: 1m}"))
-	w.checks = basicChecks // a new leader looks at once, and so sees a start earlier
+	w.checks = basicChecks // a new leader polls at once, and so sees a restart earlier
 	loop := func(starts int) {
 		for range starts {
 			w.says("node-1", func(n *record.Node) { n.StartID = w.now.String() })
@@ -258,19 +258,19 @@ func TestAPersonWhoWasWarnedOfADeadPrimaryWaitsTwoMinutes(t *testing.T) {
 
 func TestANodeThatStillServesIsNotTakenAsDown(t *testing.T) {
 	w := replicated(t, 3, today+upgrade(""))
-	w.status("node-3", record.StatusUnhealthy) // it does not go first
+	w.status("node-3", record.StatusUnhealthy) // an unhealthy node does not go first
 	w.members(true)
 	w.admit()
 	w.does("-")
 
-	w = replicated(t, 2, today+upgrade("")) // and it is not free: the primary is unwell because its replica's machine is dead
+	w = replicated(t, 2, today+upgrade("")) // it still counts: the primary is unhealthy because its replica's machine is dead
 	w.status("node-1", record.StatusUnhealthy)
 	w.tellStatus("node-2", record.StatusUnreachable)
 	w.admit()
 	w.does("-")
 }
 
-func TestAnUnwellReplicaOfALostPrimaryCanBePromoted(t *testing.T) {
+func TestAnUnhealthyReplicaOfALostPrimaryCanBePromoted(t *testing.T) {
 	w := replicated(t, 2, today+`  stages:
     - {name: s, targets: 'has(node.role) && node.role == "SECONDARY"', steps: [{name: promote, action: x/promote}]}
 `)

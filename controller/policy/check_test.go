@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// checked is a run of two nodes in one batch whose gate has the check, opened.
+// checked returns a run with one open batch, whose health check is the given expression.
 func checked(t *testing.T, nodes int, check string, set func(map[string]record.Node)) *world {
 	t.Helper()
 	w := newWorld(t, nodes, `  params: [{name: most, type: int, default: 10}]

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// commands has a handler for each verb. It gets only commands that the run takes.
+// commands has a handler for each verb. A handler gets only commands that Refusal has accepted.
 var commands = map[record.Verb]func(*Engine, Command){
 	record.VerbPause:   (*Engine).pause,
 	record.VerbResume:  (*Engine).resume,
@@ -30,7 +30,7 @@ func (e *Engine) onCommand(c Command) *record.RejectedError {
 	return nil
 }
 
-// The exported methods of Command serve the engine of campaigns too.
+// The campaign engine also uses the exported methods of Command.
 
 // Audit puts the record of the command's request into the next commit.
 func (c Command) Audit(l *ledger.Ledger) {
@@ -40,7 +40,7 @@ func (c Command) Audit(l *ledger.Ledger) {
 	}
 }
 
-// Refusal returns why the run does not take the command, or nil. Nobody approves what they have asked for.
+// Refusal returns why the run rejects the command, or nil. A requester of the run may not approve it.
 func (c Command) Refusal(l *ledger.Ledger) *record.RejectedError {
 	run := command.Run{Run: &l.Run, Nodes: make([]command.Node, len(l.Nodes))}
 	for i, n := range l.Nodes {
@@ -63,19 +63,19 @@ func (c Command) Retried(l *ledger.Ledger) []*ledger.Node {
 	return l.Filter(func(n *ledger.Node) bool { return chosen(n) && command.With(&l.Run).WhyNoRetry(commandNode(n)) == "" })
 }
 
-// Chooses returns which nodes a retry asks for: those that it names, those that have failed, or all.
+// Chooses returns a filter for the nodes that a retry asks for: the named nodes, the failed nodes, or all nodes.
 func (c Command) Chooses() func(*ledger.Node) bool {
 	chosen := command.Chooses(c.Command)
 	return func(n *ledger.Node) bool { return chosen(&n.RunNode) }
 }
 
-// Answers returns the stage whose approval the command would answer, or why it would not. An empty name stands for the run.
+// Answers returns the stage that the command would approve or reject, or why the command is refused. An empty name means the whole run.
 func (c Command) Answers(l *ledger.Ledger) (stage string, rejected *record.RejectedError) {
 	stage, _ = command.With(&l.Run).Approval()
 	return stage, c.Refusal(l)
 }
 
-// Approves is Answers for an approval. The engines call neither of them, nor Rejection and WrongState: a release has exported all four.
+// Approves is the same as Answers. Answers, Approves, Rejection and WrongState are unused, and remain because a release exported them.
 func (c Command) Approves(l *ledger.Ledger) (stage string, rejected *record.RejectedError) {
 	return c.Answers(l)
 }
@@ -137,13 +137,13 @@ func (e *Engine) override(c Command) {
 	e.retryRefused()
 }
 
-// Overridden returns the event of rules that a person has lifted. It adds them to new data.
+// Overridden returns the event for rules that an operator has overridden. It adds the rules to data, in place.
 func Overridden(rules []record.Rule, data record.Document) record.Event {
 	data["rules"] = ledger.ListData(rules)
 	return record.Event{Type: record.EventOverridden, Data: data}
 }
 
-// unpause continues a paused run. Its waits have their full time again, and the failures that paused it are accepted.
+// unpause continues a paused run. Timeouts start over, and the failures that paused the run count as accepted.
 func (e *Engine) unpause() {
 	stopped, why := !e.ledger.Run.AfterTogether, e.ledger.Run.Error
 	e.ledger.Resume()
@@ -198,7 +198,7 @@ func (e *Engine) cancel(c Command) {
 	c.Report(e.ledger, event)
 }
 
-// cancelData says who ends the run, and why. A second cancel without a reason keeps the first one's.
+// cancelData says who cancels the run, and why. A second cancel without a reason keeps the reason of the first.
 func (e *Engine) cancelData(c Command) record.Document {
 	data := withText(record.Document{}, "actor", c.Actor)
 	switch before := e.ledger.Run.Error; {
@@ -211,13 +211,13 @@ func (e *Engine) cancelData(c Command) record.Document {
 	return withText(data, "reason", c.Reason)
 }
 
-// resolve takes an operator's word for how an UNKNOWN action ended, or that a FAILED node is well.
+// resolve applies an operator's statement of how an UNKNOWN action ended, or that a FAILED node is fixed.
 func (e *Engine) resolve(c Command) {
 	n := e.ledger.Node(c.Node)
 	c.Report(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
 	if n.Unsettled() {
 		e.writeOff(n)
-		if n.Switched() { // that says nothing about its stages
+		if n.Switched() { // a maintenance action does not affect the node's stages
 			e.taskSettled(n, true)
 			return
 		}

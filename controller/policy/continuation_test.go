@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// continued is the plan for the rest of the world's run. Making it must leave the records alone.
+// continued returns the plan for the rest of the run, and checks that planning does not change the records.
 func (w *world) continued() record.Plan {
 	w.t.Helper()
 	p := preview.Progress{Run: w.run, Spec: w.spec, Now: w.now}
@@ -40,7 +40,7 @@ func (w *world) continued() record.Plan {
 	return plan
 }
 
-// checkContinued compares the batches that were planned after so many had been taken with those that the run took afterwards.
+// checkContinued compares each plan with the batches that the run took afterwards. The key is the number of batches before the plan.
 func (w *world) checkContinued(plans map[int]record.Plan) {
 	w.t.Helper()
 	taken := w.takenBatches()

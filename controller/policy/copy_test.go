@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// copied is v with nothing shared: a plan changes its records in place. It is what clone returns, in a fraction of the time.
+// copied returns a deep copy of v, because an engine changes its records in place. It is much faster than clone.
 func copied[T any](v T) T {
 	unshare(reflect.ValueOf(&v).Elem())
 	return v

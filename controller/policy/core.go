@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// core is what all floors of the engine share. It ends nodes, gives their locks back, and stops the run.
+// core is the bottom layer of the engine, which all other layers use. It ends nodes, unlocks them, and stops the run.
 type core struct {
 	config   Config
 	ledger   *ledger.Ledger
@@ -21,29 +21,29 @@ type core struct {
 	refused  map[*ledger.Node]string // see refusal
 }
 
-// refusals says when a batch that a limit has refused is worth another try.
+// refusals tracks when to retry a batch that a limit has refused.
 type refusals struct {
 	changes   int   // grows with each change of the cluster that may end a refusal
-	refusedOn int64 // the ID of the request for facts on which a limit last refused a batch
+	refusedOn int64 // the ID of the FactRequest whose answer led to the last refusal
 }
 
-// cycle is what lasts for one Apply.
+// cycle is the state of one Apply.
 type cycle struct {
-	effects  Effects
-	entries  int // nodes that entered a batch, plus steps that start
-	starts   []*start
-	reserved int            // bytes that starts will add to the commit
-	steps    playbook.Steps // bounds when and args
-	looking  bool           // a decision waits for a look at all nodes
+	effects        Effects
+	entries        int // nodes that entered a batch, plus steps that start
+	starts         []*start
+	reserved       int            // bytes that starts will add to the commit
+	steps          playbook.Steps // the cost budget for evaluating `when` and `args`
+	awaitsStatuses bool           // a decision waits for a status check of all nodes
 }
 
-// Records returns all records as of the last Apply, to be read.
+// Records returns all records as of the last Apply. The caller must not change them.
 func (e *core) Records() *ledger.Records { return &e.ledger.Records }
 
-// Grace returns how long a node may be gone, or its agent silent at its turn.
+// Grace returns how long a node's etcd key may be gone, and how long a batch waits for the silent agent of its next node.
 func (e *core) Grace() time.Duration { return e.view.Grace }
 
-// yield reports whether the commit is full, and then asks for another Apply at once. Work that goes node by node stops there.
+// yield reports whether the commit is full. If so, it requests another Apply at once, and the caller must stop its loop over nodes.
 func (e *core) yield() bool {
 	full := e.ledger.ChangedBytes() >= e.config.CommitBytes
 	if full {
@@ -55,7 +55,7 @@ func (e *core) yield() bool {
 // refusal returns why the store has refused the record of a node, or "".
 func (e *core) refusal(n *ledger.Node) string { return e.refused[n] }
 
-// fail makes the run end FAILED once no action is in flight, even if it is paused. The first outcome stands.
+// fail makes the run end as FAILED once no action is in flight, even if the run is paused. It does nothing if the run has an outcome.
 func (e *core) fail(err *record.Error) {
 	if e.ledger.Run.Outcome == "" {
 		e.ledger.Fail(err)
@@ -69,8 +69,8 @@ func (e *core) stop(state record.RunState) {
 	e.stopAsking()
 }
 
-// stopSoon is stop, but lets stages that run together finish first, and for a pause also a batch in maintenance.
-// It returns the data of the event, which names those stages.
+// stopSoon makes the run PAUSING or CANCELLING, but first lets stages that run together finish. A pause also lets a batch finish while
+// maintenance is on. stopSoon returns event data that names the stages which will finish.
 func (e *core) stopSoon(state record.RunState) record.Document {
 	stages, data := e.ledger.Together(), record.Document{}
 	later := stages != nil || state == record.RunPausing && choose.FinishesBatch(e.Records())
@@ -85,7 +85,8 @@ func (e *core) stopSoon(state record.RunState) record.Document {
 	return data
 }
 
-// pauseNow pauses a run that cannot go on, not even with stages that run together. A cancel that was waiting for these takes effect instead.
+// pauseNow pauses the run at once, even in the middle of stages that run together. If a cancel was waiting for those stages, the run is
+// cancelled instead.
 func (e *core) pauseNow(err *record.Error) {
 	switch {
 	case e.ledger.Run.AfterTogether && e.ledger.Run.State == record.RunCancelling:
@@ -96,7 +97,7 @@ func (e *core) pauseNow(err *record.Error) {
 	}
 }
 
-// pauseSoon pauses a run that needs an operator, after the stages that run together.
+// pauseSoon pauses a run that needs an operator. Stages that run together finish first.
 func (e *core) pauseSoon(err *record.Error) {
 	if e.ledger.Running() {
 		e.reportPause(err, e.stopSoon(record.RunPausing))
@@ -108,21 +109,21 @@ func (e *core) reportPause(err *record.Error, data record.Document) {
 	e.ledger.AddEvent(record.Event{Type: record.EventRunPausing, Data: ledger.WithCause(data, err)})
 }
 
-// stopAsking takes back all requests for locks and facts, and unlocks the nodes that have not entered their batch.
-// Until the run has ended, it still finds out whether nodes are gone.
+// stopAsking cancels the requests for locks and facts, and unlocks the nodes that have not entered their batch.
+// Requests that check whether a node is gone stay open until the run has ended.
 func (e *core) stopAsking() {
 	e.giveBack(e.ledger.DropChosen())
 	e.cycle.effects.WithdrawLocks = true
-	clear(e.view.Holders) // the cluster no longer reports when they are free
+	clear(e.view.Holders) // the cluster no longer reports when these nodes are free
 	e.ledger.DropStageWait(record.WaitGuard)
-	e.forgetLook()
+	e.invalidateStatuses()
 	e.facts.cancelIf(func(r FactRequest) bool { return r.Key.Purpose != ForRemoval || e.ledger.Ended() })
-	if e.nextAlways(0) >= 0 { // these go on, and ask again
+	if e.nextAlways(0) >= 0 { // `always` steps still run, and have to request their facts again
 		e.attendMembers()
 	}
 }
 
-// retryRefused has batches that a limit refused tried again at once, on new facts.
+// retryRefused retries the batches that a limit has refused, at once and with fresh facts.
 func (e *core) retryRefused() {
 	e.refusals.changes++
 	if id := e.refusals.refusedOn; id != 0 {
@@ -131,7 +132,7 @@ func (e *core) retryRefused() {
 	}
 }
 
-// unlock gives a node back if the run has locked it and no longer needs it.
+// unlock unlocks a node if the run has locked it and no longer needs it.
 func (e *core) unlock(n *ledger.Node) {
 	switch effects := &e.cycle.effects; {
 	case !e.view.Locked[n]:

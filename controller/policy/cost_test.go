@@ -9,10 +9,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// dear is an expression that is true and takes some 4,000,000 steps, nearly as many as one may.
-var dear = `[` + strings.Repeat("1, ", 59) + `1].all(i, !params.text.contains("b" + node.id))`
+// costly is a true expression that takes about 4,000,000 steps, which is just below the limit.
+var costly = `[` + strings.Repeat("1, ", 59) + `1].all(i, !params.text.contains("b" + node.id))`
 
-// withText is the world, whose run has a param for dear.
+// withText gives the run the parameter that the expression costly reads.
 func (w *world) withText() *world {
 	w.run.Params = record.Document{"text": strings.Repeat("a", 1<<20)}
 	w.load(false)
@@ -21,7 +21,7 @@ func (w *world) withText() *world {
 
 func TestStepsWhoseExpressionsAreDearStartByManyCommits(t *testing.T) {
 	w := newWorld(t, 20, "  params: [{name: text, type: string, required: true}]\n  stages:\n    - name: s\n      batch: 20\n      health: none\n"+
-		"      steps: [{name: t, action: x/t, args: {status: '${node.status}', is: '${"+dear+"}'}}]\n").withText()
+		"      steps: [{name: t, action: x/t, args: {status: '${node.status}', is: '${"+costly+"}'}}]\n").withText()
 	w.admit()
 	before := w.run.Rev
 	w.answerAll()
@@ -34,7 +34,7 @@ func TestStepsWhoseExpressionsAreDearStartByManyCommits(t *testing.T) {
 
 func TestAGateWhoseCheckTakesTooManyStepsForItsNodesFailsAtOnce(t *testing.T) {
 	w := newWorld(t, 20, "  params: [{name: text, type: string, required: true}]\n  stages:\n    - name: s\n      batch: 20\n"+
-		"      health: {check: '"+dear+"', timeout: 24h}\n      steps: [{name: t, action: x/t}]\n").withText()
+		"      health: {check: '"+costly+"', timeout: 24h}\n      steps: [{name: t, action: x/t}]\n").withText()
 	w.admit()
 	begun := w.now
 	w.work()
@@ -49,7 +49,7 @@ func TestAGateWhoseCheckTakesTooManyStepsForItsNodesFailsAtOnce(t *testing.T) {
 	}
 }
 
-// BenchmarkAPlanOfBatchesOfOne is what the decisions of a run cost that takes one node after the other.
+// BenchmarkAPlanOfBatchesOfOne measures the decisions of a run that takes one node at a time.
 func BenchmarkAPlanOfBatchesOfOne(b *testing.B) {
 	for name, stage := range map[string]string{
 		"plain":   "health: none",
@@ -71,7 +71,7 @@ func BenchmarkAPlanOfBatchesOfOne(b *testing.B) {
 	}
 }
 
-// BenchmarkAPlanOf100Batches is what deciding about batches costs under all limits, beside one plain batch.
+// BenchmarkAPlanOf100Batches compares the cost of batch decisions under all limits with the cost of one plain batch.
 func BenchmarkAPlanOf100Batches(b *testing.B) {
 	for name, stage := range map[string]string{
 		"plain": `batch: "100%"`,

@@ -33,8 +33,8 @@ func AwaitApproval(create *record.Commit, spec *playbook.Spec, cluster *playbook
 	return true
 }
 
-// Preapprove gives a new run all the approvals that its playbook wants, in the name of somebody who has approved its campaign. Its
-// confirmations remain: they may stand for work by hand. Only a trial, which has no approver, gets those too.
+// Preapprove grants all approvals of a new run, in the name of the approver of its campaign. It does not grant confirmations, because
+// they may stand for manual work. The exception is a trial run, whose approver is empty.
 func Preapprove(create *record.Commit, spec *playbook.Spec, approver string) {
 	l := ledger.New(create.Run, spec)
 	approved := func(event record.Event) {
@@ -74,14 +74,14 @@ func Where(spec *playbook.Spec, text string) (*playbook.Expr, error) {
 	return where, nil
 }
 
-// Undecided is a node that lacks a fact which where needs.
+// Undecided is a node that lacks a fact which the `where` expression needs.
 type Undecided struct {
 	Node record.Node
 	Err  error
 }
 
-// SelectNodes returns the known nodes that a run is for, by its list of nodes and by where. Where and cluster may be nil.
-// It fails if where fails for any other reason than an absent fact.
+// SelectNodes returns the known nodes that match a run's node list and its `where` expression. Where and cluster may be nil.
+// A missing fact makes a node undecided. Any other evaluation error is returned.
 func SelectNodes(run record.Run, cluster *playbook.Cluster, where *playbook.Expr, known []record.Node) (selected map[string]bool, undecided []Undecided, err error) {
 	view, seen := choose.NewView(&ledger.New(run, &playbook.Spec{}).Records), choose.NewFacts(0, known)
 	view.SetCluster(cluster)
@@ -111,7 +111,7 @@ func inNodeList(run *record.Run, id string) bool {
 	return len(run.Nodes) == 0 || slices.Contains(run.Nodes, id)
 }
 
-// OutsideSubset returns the cause for a node that a restricted run is not for.
+// OutsideSubset returns the cause for a node that the run's node list or `where` excludes.
 func OutsideSubset(run *record.Run) *record.Error {
 	data := withText(record.Document{}, "where", run.Where)
 	if len(run.Nodes) > 0 {
@@ -125,7 +125,7 @@ func Disabled(reason, by string) *record.Error {
 	return &record.Error{Code: record.CauseDisabled, Data: withText(withText(record.Document{}, "reason", reason), "by", by)}
 }
 
-// withText adds a text to new data, unless the text is empty.
+// withText sets data[key] to text unless text is empty, and returns data.
 func withText(data record.Document, key, text string) record.Document {
 	if text != "" {
 		data[key] = text

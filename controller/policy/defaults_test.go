@@ -12,10 +12,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// hasty is what somebody writes who is in a hurry.
+// hasty is a minimal playbook that relies on the defaults.
 const hasty = today + oneStep
 
-// tell changes the status of a node, which its key says at once.
+// tellStatus changes the status of a node, and updates its etcd key at once.
 func (w *world) tellStatus(name string, status record.Status) {
 	n := w.known[name]
 	n.Status = status
@@ -26,7 +26,7 @@ func (w *world) tellStatus(name string, status record.Status) {
 	w.members(true)
 }
 
-// dies has the actions of a run leave their nodes down.
+// finish ends a node's action, and leaves the node in the given status.
 func (w *world) finish(name string, after record.Status) {
 	w.tellStatus(name, after)
 	w.end(name, record.ActionDone, "")
@@ -39,7 +39,7 @@ func TestASecondRunTouchesNoOtherNodeWhileOneIsDown(t *testing.T) {
 	w.tellStatus("node-2", record.StatusUnavailable)
 	w.apply(policy.Admit{})
 	w.observe()
-	if got := acting(w); !slices.Equal(got, []string{"node-2"}) { // it comes first, and costs nothing
+	if got := acting(w); !slices.Equal(got, []string{"node-2"}) { // the node that is down goes first
 		t.Fatalf("acts on %v", got)
 	}
 	w.finish("node-2", record.StatusUnavailable)
@@ -127,7 +127,7 @@ func TestNodesThatNeverWereHealthyOrAreDisabledDoNotCount(t *testing.T) {
 	w.want("node-2", record.NodeSkipped)
 	w.apply(policy.Admit{})
 	w.observe()
-	if got := acting(w); !slices.Equal(got, []string{"node-3"}) { // one that joins comes last
+	if got := acting(w); !slices.Equal(got, []string{"node-3"}) { // a joining node goes last
 		t.Errorf("acts on %v; waiting %+v", got, w.run.Waiting)
 	}
 }
@@ -247,7 +247,7 @@ func TestNoNodeIsLeftOutWhenThePrimaryMoves(t *testing.T) {
 	}
 }
 
-// shards gives nodes their shards: node-1 has those of the first word, one for each letter.
+// shards assigns shards to nodes, with one word per node and one letter per shard.
 func (w *world) shards(least int, held ...string) {
 	for i, letters := range held {
 		n := w.known[fmt.Sprintf("node-%d", i+1)]
@@ -276,7 +276,7 @@ func TestNoShardLosesACopyThatItNeeds(t *testing.T) {
 		{everything, 0, []string{"a", "a", "b", "b"}, "", []string{"node-1", "node-3"}},
 		{everything, 2, []string{"r", "r", "r"}, "", []string{"node-1"}},
 		{everything, 2, []string{"r", "r", "r", "r", "r"}, "", []string{"node-1", "node-2", "node-3"}},
-		{everything, 1, []string{"a", "b"}, "", []string{"node-1", "node-2"}}, // there is but one copy
+		{everything, 1, []string{"a", "b"}, "", []string{"node-1", "node-2"}}, // each shard has only one copy
 		{everything, 2, []string{"r", "r", "r"}, "node-2", []string{"node-2"}},
 		{strings.Replace(hasty, "      steps", "      batch: \"100%\"\n      min_healthy_copies: 2\n      steps", 1), 0, []string{"a", "a", "a"}, "", []string{"node-1"}},
 		{strings.Replace(hasty, "      steps", "      groups: {by: 'node.shards[0].id', at_once: \"100%\"}\n      steps", 1), 0, []string{"ab", "bc", "ca"}, "", []string{"node-1"}},
@@ -429,7 +429,7 @@ func TestAHealthCheckWaitsForARestartThatTakesEffectLater(t *testing.T) {
 	if got := acting(w); !slices.Equal(got, []string{"node-2"}) {
 		t.Fatalf("acts on %v after node-1 has restarted", got)
 	}
-	for i, name := range []string{"node-2", "node-3"} { // it restarts something else: each is waited for half as long as the one before
+	for i, name := range []string{"node-2", "node-3"} { // no restart is seen, so the wait halves with each node
 		w.end(name, record.ActionDone, "")
 		for range 32 >> i {
 			w.observe()
@@ -531,7 +531,7 @@ func TestNodesAreWatchedForLongerOnceOneWentDownLate(t *testing.T) {
 	if wait == nil || wait.Until == nil {
 		t.Fatalf("node-3 is not checked\n%s", w.story())
 	}
-	w.pass(wait.Until.Sub(w.now) - 10*time.Second) // it is healthy for longer than settle, and shorter than node-2 was watched
+	w.pass(wait.Until.Sub(w.now) - 10*time.Second) // healthy for longer than settle, but not for as long as node-2 was watched
 	w.observe()
 	w.tellStatus("node-3", record.StatusHealthy)
 	for range 10 {
@@ -556,9 +556,9 @@ func TestANodeThatDiedUnnoticedCountsBeforeTheNextBatchAndBeforeTheEnd(t *testin
 			w.pass(2 * time.Second)
 		}
 	}
-	w.status("node-3", record.StatusUnavailable) // its key does not say so yet
+	w.status("node-3", record.StatusUnavailable) // the etcd key is still stale
 	pass("node-1")
-	if got := acting(w); !slices.Equal(got, []string{"node-3"}) { // it costs nothing
+	if got := acting(w); !slices.Equal(got, []string{"node-3"}) { // a node that is down always fits the limit
 		t.Fatalf("acts on %v while node-3 is down", got)
 	}
 	w.status("node-3", record.StatusHealthy)

@@ -8,9 +8,9 @@
 //   - An action is saved before its start is an effect.
 //   - A node has at most one action that is not settled.
 //   - A group works on no more nodes than the size of its batch.
-//   - No step starts once the stage is over its budget, or the run is paused, cancelled or failed. What undoes
-//     or cleans up still runs.
-//   - A node leaves a final state only by a command, a rollback, a cleanup, its return, or because it did not stay healthy.
+//   - No step starts once the stage is over its failure budget, or the run is paused, cancelled or failed. Steps that undo
+//     or clean up still run.
+//   - A node leaves a final state only through a command, a rollback or a cleanup, or if it returns after its removal or does not stay healthy.
 package policy
 
 import (
@@ -42,15 +42,15 @@ type Config struct {
 	// Restored is true if the store has been restored from a backup since the run's last commit.
 	Restored bool
 	Refused  Refused
-	Freezes  choose.Freezes    // of the run's cluster
-	Cluster  *playbook.Cluster // its document; nil: it has none
-	// CommitBytes replaces the constant of that name, unless it is 0.
+	Freezes  choose.Freezes    // the freezes of the run's cluster
+	Cluster  *playbook.Cluster // the cluster document, or nil if there is none
+	// CommitBytes overrides the default size limit of a commit, unless it is 0.
 	CommitBytes int
 	// Simulated is true in a preview: see choose.View.
 	Simulated bool
 }
 
-// Refused is what the store has refused for good. Only the leader that tried knows; the next one tries again.
+// Refused lists the records that the store has rejected permanently. It exists only in this leader's memory, so the next leader tries again.
 type Refused struct {
 	// Nodes says why the record of a node could not be stored. The node fails, without the output of its actions.
 	Nodes map[string]string
@@ -60,14 +60,14 @@ type Refused struct {
 
 // Engine advances one run. It is not safe for concurrent use. Drop it if one of its commits fails.
 //
-// It has four floors, and each sees only the state and the methods of those below: core, stager, stepper, and the engine itself.
-// All state besides the ledger's is known only in memory. A new leader learns it again.
+// The engine has four layers. From the bottom, they are core, stager, stepper and Engine. Each layer can use only the layers below it.
+// Only the ledger is stored. All other state lives in memory, and a new leader rebuilds it.
 type Engine struct {
 	stepper
-	where  *playbook.Expr // nil: the run is for all nodes
+	where  *playbook.Expr // nil if the run has no `where` filter
 	timers timers
 	queue  queuePlace
-	// forgotten nodes keep their empty facts until they have a key again: an answer may still be on its way.
+	// forgotten nodes keep empty facts until they have an etcd key again, so that a response still in flight cannot restore their old facts.
 	forgotten map[*ledger.Node]bool
 }
 
@@ -85,7 +85,7 @@ type stager struct {
 	batches batches
 }
 
-// Load returns the engine of stored records, which it then owns. Spec is the run's playbook. Known are the nodes of its cluster.
+// Load builds an engine from stored records, and takes ownership of them. Spec is the run's playbook, and known lists the cluster's nodes.
 func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []record.Node) (*Engine, error) {
 	spec = spec.WithParams(run.Params)
 	where, err := Where(spec, run.Where)
@@ -118,7 +118,7 @@ func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.Run
 func (e *Engine) Run() record.Run { return e.ledger.Run }
 
 // Resume returns every effect that the records call for, and decides what can be decided now. Call it once, before Apply.
-// A takeover has no other code: open batches, actions and health checks continue from their records.
+// A takeover needs nothing more, because open batches, actions and health checks continue from their records.
 func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 	e.ledger.AlignClock(now)
 	e.begin(now)
@@ -152,7 +152,7 @@ func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 }
 
 // Apply takes inputs in order. It returns one commit, and the effects to carry out once it is stored.
-// The map has the refused commands by their index in inputs; the commit holds nothing of them.
+// The map has the rejected commands, by their index in inputs. Rejected commands do not affect the commit.
 func (e *Engine) Apply(now time.Time, inputs []Input) (record.Commit, Effects, map[int]*record.RejectedError) {
 	e.begin(now)
 	for _, input := range inputs {
@@ -185,14 +185,14 @@ func (e *Engine) begin(now time.Time) {
 	e.agenda.begin()
 }
 
-// advance decides until nothing is left to decide. What has ended comes before what may start. Steps start last, because any other decision
-// may exceed the budget or pause the run.
+// advance makes decisions until none is left. It handles finished work before new work. Steps start last, because any other decision
+// may exceed the failure budget or pause the run.
 func (e *Engine) advance() {
 	for moved := true; moved && !e.ledger.Ended(); {
 		moved = e.watchHolder() || e.advanceNode() || e.advanceStops() || e.advanceRun() || e.advanceMaintenance() || e.startPrepared()
 	}
 	if e.ledger.Ended() {
-		e.startPrepared() // this drops them
+		e.startPrepared() // drops the prepared actions, because the run has ended
 	}
 }
 
@@ -208,17 +208,17 @@ func (e *Engine) advanceNode() bool {
 	if n == nil {
 		return false
 	}
-	attended := *e.agenda.starting.At(n) || e.attend(n) // a node may be ready twice
+	attended := *e.agenda.starting.At(n) || e.attend(n) // a node may be in the ready list twice
 	if !attended {
 		e.runSteps(n)
 	}
 	return true
 }
 
-// finish derives what follows from all decisions together, and returns the commit.
+// finish updates the state that depends on all decisions of this Apply, and returns the commit and the effects.
 func (e *Engine) finish() (record.Commit, Effects) {
 	effects := &e.cycle.effects
-	if !e.cycle.looking {
+	if !e.cycle.awaitsStatuses {
 		e.facts.cancel(lastingKey)
 	}
 	e.askBlockers()
@@ -249,7 +249,7 @@ func (e *Engine) Weight(input Input) int {
 	return 0
 }
 
-// endRefused fails what the store has refused. A node whose action may still be running fails when that ends.
+// endRefused fails the nodes or the run whose records the store has rejected. A node with a running action fails when the action ends.
 func (e *Engine) endRefused() {
 	notStorable := func(why string) *record.Error {
 		return &record.Error{Code: record.CodeNotStorable, Data: record.Document{"error": why}}

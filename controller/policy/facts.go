@@ -14,7 +14,7 @@ import (
 const (
 	// factsEvery is how often agents are asked again while a decision waits.
 	factsEvery = 2 * time.Second
-	// slowFactsEvery replaces factsEvery once a guard or a limit has held the run for slowAfter.
+	// slowFactsEvery is the polling interval once a guard or a limit has blocked the run for slowAfter.
 	slowFactsEvery = 10 * time.Second
 	slowAfter      = time.Minute
 )
@@ -24,17 +24,17 @@ type FactPurpose int
 
 // The purposes of facts.
 const (
-	ForTargets     FactPurpose = iota // which nodes a stage is for
+	ForTargets     FactPurpose = iota // which nodes a stage targets
 	ForSelection                      // which nodes a group's next batch takes
 	ForGate                           // whether the nodes of a batch are healthy
 	ForStep                           // whether a step runs, and with which arguments
-	ForVerifying                      // whether a node's health settles its UNKNOWN step
-	ForRemoval                        // whether a node without a key is still there
-	ForSubset                         // which new nodes the run is for
+	ForVerifying                      // whether a node is healthy after an UNKNOWN step
+	ForRemoval                        // whether a node without an etcd key is still there
+	ForSubset                         // which new nodes match the run's `where`
 	ForEffect                         // whether a step has taken effect
-	ForStatus                         // whether the nodes that hold the run are still down
-	ForLasting                        // whether the nodes that have passed are still well
-	ForMaintenance                    // for the steps of enter and exit
+	ForStatus                         // whether the nodes that block the run are still down
+	ForLasting                        // whether the nodes that have passed are still healthy
+	ForMaintenance                    // how to run the steps that enter and exit maintenance
 	ForStop                           // whether steps may take their nodes out of service
 )
 
@@ -49,13 +49,13 @@ type FactKey struct {
 	Node       string
 }
 
-// FactRequest asks agents for facts: at once, and again Every so often after each answer, until it is cancelled.
+// FactRequest polls agents for facts until it is cancelled. The first poll is immediate, and Every is the delay after each answer.
 type FactRequest struct {
 	Key   FactKey
 	All   bool // every known node of the cluster, instead of Nodes
 	Nodes []string
 	Every time.Duration
-	// Last is true if a deadline has passed, and the answer decides.
+	// Last is true for the final poll after a deadline has passed.
 	Last bool
 	// ID distinguishes this request from earlier ones with the same key. Their answers are stale.
 	ID int64
@@ -84,7 +84,7 @@ type factRequests struct {
 	lastID  int64
 
 	observations int
-	round        int64 // of the last observation in this Apply
+	round        int64 // Facts.Round of the last answer in this Apply
 	roundFacts   *choose.Facts
 }
 
@@ -102,8 +102,8 @@ func (f *factRequests) ask(key FactKey, every time.Duration, all bool, nodes ...
 	return f.askBy(false, key, every, all, nodes...)
 }
 
-// askBy is ask for a decision with a deadline. Once that is due, it asks again at once: nothing fails without a last attempt. Every
-// question to an agent has its own time limit, so an answer comes unless the control plane cannot ask at all.
+// askBy requests facts for a decision that has a deadline. Once the deadline is due, it polls again at once, so that nothing fails
+// without a last attempt. Each call to an agent has its own timeout, so an answer always arrives unless the control plane is stalled.
 func (f *factRequests) askBy(due bool, key FactKey, every time.Duration, all bool, nodes ...string) *choose.Facts {
 	if due && f.answers[key] == nil && !f.open[key].Last {
 		f.cancel(key)
@@ -130,10 +130,10 @@ func (f *factRequests) awaits(key FactKey, id int64) bool {
 	return f.isOpen(key) && f.open[key].ID == id
 }
 
-// spend drops an answer. The next decision with this key waits for the next one.
+// spend drops an answer but keeps its request open. The next decision with this key waits for a new answer.
 func (f *factRequests) spend(key FactKey) { delete(f.answers, key) }
 
-// cancel closes a request and drops its answer. An answer can outlast its request: the facts in it may be what closes that.
+// cancel closes a request and drops its answer. An answer can exist without a request, because processing its facts may close the request.
 func (f *factRequests) cancel(key FactKey) {
 	delete(f.answers, key)
 	if !f.isOpen(key) {
@@ -147,7 +147,7 @@ func (f *factRequests) cancel(key FactKey) {
 	}
 }
 
-// renew makes all open requests again, so that answers to the old ones are stale.
+// renew reissues all open requests with new IDs, so that answers still in flight are ignored.
 func (f *factRequests) renew() {
 	for _, r := range slices.SortedFunc(maps.Values(f.open), func(a, b FactRequest) int { return cmp.Compare(a.ID, b.ID) }) {
 		f.cancel(r.Key)
@@ -199,7 +199,7 @@ func (e *core) answer(key FactKey, seen *choose.Facts) {
 	}
 }
 
-// observe takes in the facts of an answer. Answers of one round are one observation: a thousand nodes may have asked for it.
+// observe applies the facts of an answer. It processes each round only once, because a thousand requests may share the same round.
 func (e *Engine) observe(in Facts) *choose.Facts {
 	f := &e.facts
 	if in.Round == 0 || in.Round != f.round {
@@ -255,7 +255,8 @@ func (e *core) clusterWaits() []*record.Wait {
 	return waits
 }
 
-// askBlockers keeps asking the nodes that hold the run because they are down, or have to settle. Their keys may be late, or carry no status.
+// askBlockers keeps polling the nodes that block the run because they are down or still settling. Their etcd keys are not enough, because
+// a key may be stale or have no status.
 func (e *core) askBlockers() {
 	var ids []string
 	every, due := slowFactsEvery, false

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// freeze freezes the cluster from one time until another one from now on, in the place of the freeze of that name.
+// freeze creates or replaces a freeze of the cluster. From and until are relative to now.
 func (w *world) freeze(name string, from, until time.Duration) {
 	w.t.Helper()
 	begins, ends := w.now.Add(from), w.now.Add(until)
@@ -76,14 +76,14 @@ func TestAFreezeStopsTheNextBatchAndWhatIsInFlightEnds(t *testing.T) {
 		t.Fatalf("orders %v, %v", w.orders, data)
 	}
 	w.crash()
-	w.freeze("sales", 0, time.Hour) // it is changed
+	w.freeze("sales", 0, time.Hour) // replaces the freeze
 	w.waitsFor(record.WaitFreeze, time.Hour)
 	w.pass(time.Hour)
 	if len(w.orders) != 1 || w.run.Waiting != nil {
 		t.Fatalf("orders %v, waits for %+v", w.orders, w.run.Waiting)
 	}
 	w.freeze("later", time.Hour, 2*time.Hour)
-	w.pass(90 * time.Minute) // it begins by its clock
+	w.pass(90 * time.Minute) // the freeze begins without an input
 	w.end("node-2", record.ActionDone, "")
 	w.waitsFor(record.WaitFreeze, 30*time.Minute)
 	w.thaw("later")
@@ -103,7 +103,7 @@ func TestAQueuedRunGivesItsPlaceUpWhileTheClusterIsFrozen(t *testing.T) {
 	}
 	w.pass(time.Hour)
 	w.waitsFor(record.WaitFreeze, 2*time.Hour)
-	w.apply(policy.Admit{}) // it was on its way
+	w.apply(policy.Admit{}) // the Admit was already in flight
 	w.crash()
 	w.waitsFor(record.WaitFreeze, 2*time.Hour)
 	if w.queued || w.run.State != record.RunPending {

@@ -22,7 +22,7 @@ func (w *world) batchesOf() []string {
 	return batches
 }
 
-// zoned is a world whose nodes are in zones by turn, the first named of which is the primary.
+// zoned returns a world whose nodes are spread over the zones round-robin. The named nodes are primaries.
 func zoned(t *testing.T, n, zones int, spec string, primaries ...string) *world {
 	w := newWorld(t, n, spec)
 	for i := range n {

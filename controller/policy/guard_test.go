@@ -10,14 +10,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Guards that the world can judge without the policy: by the statuses and roles of the nodes that were reported.
+// The world can evaluate these guards without the engine, from the reported statuses and roles.
 const (
 	strictGuard = "      guard: {check: 'nodes.all(n, n.status == \"HEALTHY\")', timeout: 5m}\n"
 	aGuard      = "      guard: {check: 'nodes.filter(n, n.status != \"HEALTHY\").size() <= 1', timeout: 5m}\n"
 	aNamedGuard = "      guard: {check: {few: 'nodes.filter(n, n.status != \"HEALTHY\").size() <= 1', roles: 'nodes.all(n, n.role != \"x\")'}, timeout: 3m, on_timeout: fail}\n"
 )
 
-// noteGuard keeps what was reported for the next batch.
+// noteGuard saves the facts that were reported for the next batch.
 func (w *world) noteGuard(in policy.Facts) {
 	if in.Key.Purpose != policy.ForSelection {
 		return
@@ -31,8 +31,8 @@ func (w *world) noteGuard(in policy.Facts) {
 	w.guarded[in.Key], w.guardedIn = in.Nodes, 0
 }
 
-// checkGuard checks that a batch opens only where the guard of its stage held on facts of all nodes that were reported after the batch
-// before. Of batches that open in one commit, it has to hold as if the nodes of those before were down.
+// checkGuard checks that a batch opens only if the stage's guard was true on facts of all nodes, reported after the previous batch.
+// If several batches open in one commit, the guard must be true with the nodes of the earlier batches down.
 func (w *world) checkGuard(e record.Event) {
 	w.t.Helper()
 	if e.Type == record.EventRunResumed {
@@ -64,7 +64,7 @@ func (w *world) checkGuard(e record.Event) {
 	guard := w.stageSpec(e.Stage).Guard
 	switch {
 	case len(seen) == 0:
-		w.t.Fatalf("batch %v of stage %s opens without a look at its guard\n%s", e.Data["batch"], e.Stage, w.story())
+		w.t.Fatalf("batch %v of stage %s opens without a check of its guard\n%s", e.Data["batch"], e.Stage, w.story())
 	case out > 1 || out > 0 && guard.Timeout == 5*time.Minute && !strings.Contains(guard.Check.Parts[0].String(), "filter"):
 		w.t.Fatalf("batch %v of stage %s opens with %d nodes that are not healthy\n%s", e.Data["batch"], e.Stage, out, w.story())
 	case absent && len(guard.Check.Parts) > 1:
@@ -85,7 +85,7 @@ func (w *world) status(node string, status record.Status) {
 
 const guardedSteps = "      health: none\n      steps: [{name: t, action: x/t, timeout: 1h}]\n"
 
-// every is how often the next batch is asked for.
+// every returns the polling interval for the next batch.
 func (w *world) every() time.Duration {
 	for key, request := range w.asked {
 		if key.Purpose == policy.ForSelection {
@@ -208,11 +208,11 @@ func TestTheGuardOfEachGroupIsDecidedOnFactsThatWereReadAfterTheBatchBefore(t *t
 	}
 }
 
-func TestGroupsOpenOnOneLookWhileTheGuardWouldHoldWithTheirNodesDown(t *testing.T) {
+func TestGroupsOpenOnOneStatusCheckWhileTheGuardWouldHoldWithTheirNodesDown(t *testing.T) {
 	w := zoned(t, 6, 3, "  stages:\n    - name: s\n      groups: {by: node.attributes.zone, at_once: \"100%\"}\n"+aGuard+groupStep)
 	w.observe() // the targets
 	w.observe()
-	if len(w.orders) != 2 { // a third would make it two that are not healthy
+	if len(w.orders) != 2 { // a third batch would open with two nodes down
 		t.Fatalf("%d nodes act", len(w.orders))
 	}
 	w.observe()

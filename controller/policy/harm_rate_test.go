@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/harm"
 )
 
-// A run sees its cluster only in looks, so several faults that come close together can still mislead it.
+// A run sees its cluster only through status checks, so several faults in quick succession can still mislead it.
 func TestFewHistoriesDoHarm(t *testing.T) {
 	const histories, tolerated = 20000, 50
 	seed, harmful := rand.Uint64(), 0

@@ -21,7 +21,7 @@ import (
 const (
 	siteProbeEvery = 5 * time.Second // also the timeout of a probe
 	siteLease      = 10 * time.Second
-	siteBlind      = 3 * time.Second // from a look to the order that follows from it
+	siteBlind      = 3 * time.Second // the delay from a status check to the resulting order
 	siteOperator   = 30 * time.Second
 )
 
@@ -36,7 +36,7 @@ type site struct {
 	datastore *harm.Datastore
 	history   harm.History
 	lines     []string
-	armed     map[harm.Verb]mishap     // that wait for the next command of their kind
+	armed     map[harm.Verb]mishap     // faults that wait for the next command of their kind
 	commands  map[string]*siteCommand  // by action
 	begun     map[[2]string]bool       // by node and stage
 	answered  map[string]time.Duration // when each agent last could be reached
@@ -49,7 +49,7 @@ type site struct {
 	records  map[string]record.RunNode
 	known    map[string]record.Node
 	mailbox  []policy.Input
-	nextLook map[int64]time.Duration // by request
+	nextPoll map[int64]time.Duration // by request
 	away     mishap                  // the last outage or takeover
 }
 
@@ -130,7 +130,7 @@ func (s *site) lead(run record.Run) {
 	if err != nil {
 		s.t.Fatalf("load: %v", err)
 	}
-	s.engine, s.outstanding, s.nextLook = engine, nothing(), map[int64]time.Duration{}
+	s.engine, s.outstanding, s.nextPoll = engine, nothing(), map[int64]time.Duration{}
 	for _, id := range policy.Busy(nodes) {
 		s.locked[id] = true
 	}
@@ -138,7 +138,7 @@ func (s *site) lead(run record.Run) {
 	s.mailbox = []policy.Input{policy.Members{Complete: true, Present: slices.DeleteFunc(known, func(n record.Node) bool { return !n.Present })}}
 }
 
-// work is one second of the leader. What agents answer reaches the engine in the next one, or after an outage.
+// work simulates one second of the leader. Agent responses reach the engine in the next second, or after the outage ends.
 func (s *site) work() {
 	if s.away.Verb == takeover {
 		run := s.engine.Run()
@@ -162,9 +162,9 @@ func (s *site) work() {
 		s.dispatch(s.orders[id])
 	}
 	for _, request := range slices.SortedFunc(maps.Values(s.asked), func(a, b policy.FactRequest) int { return cmp.Compare(a.ID, b.ID) }) {
-		if s.now >= s.nextLook[request.ID] {
-			s.nextLook[request.ID] = s.now + request.Every
-			s.look(request)
+		if s.now >= s.nextPoll[request.ID] {
+			s.nextPoll[request.ID] = s.now + request.Every
+			s.poll(request)
 		}
 	}
 }
@@ -195,7 +195,7 @@ func errorNote(err *record.Error) string {
 	return "(" + err.Code + ")"
 }
 
-// hear takes in what the run tells people.
+// hear processes an event that operators would see.
 func (s *site) hear(e record.Event, run *record.Run) {
 	switch e.Type {
 	case record.EventRunStarted, record.EventRunResumed:
@@ -213,7 +213,7 @@ func (s *site) hear(e record.Event, run *record.Run) {
 }
 
 func (s *site) rest(run *record.Run) {
-	if run.Unsettled == 0 { // otherwise it says that an action may still be running
+	if run.Unsettled == 0 { // otherwise the run reports that an action may still be running
 		s.happen(harm.Event{Run: "run", Verb: harm.Rest, Note: string(run.State) + " " + errorNote(run.Error)})
 	}
 }
@@ -264,7 +264,7 @@ func (s *site) switchOf(node string) string {
 	return harm.Failover
 }
 
-// readKeys tells the run of keys that have expired or returned and, if the agents have probed, of those that have changed.
+// readKeys reports expired and renewed etcd keys to the run. If probed is true, it also reports changed keys.
 func (s *site) readKeys(probed bool) {
 	for _, id := range sorted(s.known) {
 		switch known := s.known[id]; {
@@ -288,7 +288,7 @@ func (s *site) learn(n record.Node) {
 	}
 }
 
-func (s *site) look(request policy.FactRequest) {
+func (s *site) poll(request policy.FactRequest) {
 	answer := policy.Facts{Key: request.Key, ID: request.ID, Locked: map[string]reservation.Holder{}}
 	for id := range s.locked {
 		answer.Locked[id] = reservation.Holder{RunID: "run-1"}

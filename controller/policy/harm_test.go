@@ -19,7 +19,7 @@ func TestARunDoesNoHarmToADatastore(t *testing.T) {
 		t.Skip("a few of all histories do harm; make soak PARTS=harm bounds how many")
 	}
 	judge(t, func(t *rapid.T) {
-		// rapid prefers small numbers, so it draws only a seed, and which of its mishaps happen. That lets it shorten a story.
+		// rapid prefers small numbers, so it draws only a seed and a subset of the scenario's mishaps. The subset lets rapid shrink a failure.
 		s := newScenario(rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), rapid.Uint64().Draw(t, "stream"))))
 		var mishaps []mishap
 		for _, m := range s.mishaps {
@@ -46,11 +46,11 @@ type scenario struct {
 	spec        string
 	maintenance string // the switch that the playbook sets: harm.Failover, alerts or none
 	mishaps     []mishap
-	// How long things take. A restart begins late after its command.
+	// Durations. Late is the delay between a restart command and the restart.
 	restart, late, download time.Duration
 }
 
-// mishap is an event of the datastore, or has one of the verbs below.
+// mishap is a fault. It has a verb of package harm, or one of the verbs below.
 type mishap = harm.Event
 
 const (
@@ -104,7 +104,7 @@ var maintenanceSpecs = map[string]string{
 `,
 }
 
-// targetedRoles has the role that a stage targets, by its name.
+// targetedRoles maps the name of a stage to the role that the stage targets.
 var targetedRoles = map[string]string{"replicas": "SECONDARY", "primaries": "PRIMARY", "switchover": "PRIMARY"}
 
 func anyStages(r *rand.Rand) string {

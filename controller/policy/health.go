@@ -9,10 +9,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// checkHealth carries out choose.Health for the members of a batch that have passed all steps.
+// checkHealth runs the health check for the nodes of a batch that have passed all steps.
 //
 // After a takeover the check continues from its records: the group is CHECKING, and its wait has the deadline. The new leader asks for facts
-// again. ledger.ForgiveAbsence extends a deadline that is nearly due, and begins the settle time again.
+// again. ledger.ForgiveAbsence extends a deadline that is nearly due, and restarts the settle time.
 func (e *stager) checkHealth(g *group) bool {
 	members := g.PassedNodes()
 	if n := members[0]; choose.ForgotRejoin(e.Records(), n) {
@@ -24,7 +24,7 @@ func (e *stager) checkHealth(g *group) bool {
 	}
 	if rec := e.ledger.GroupRecord(g.Group); rec.State != record.GroupChecking || rec.Waiting == nil {
 		e.ledger.OpenGate(g.Group, members)
-		g.looked, g.verdict = false, nil
+		g.polled, g.verdict = false, nil
 	}
 	for _, n := range members {
 		if entry := n.LastEntry(); entry.State != record.NodeStageChecking {
@@ -35,13 +35,13 @@ func (e *stager) checkHealth(g *group) bool {
 		}
 	}
 	if g.verdict == nil {
-		g.verdict = e.lookAtHealth(g, members)
+		g.verdict = e.pollHealth(g, members)
 	}
 	return g.verdict != nil && e.endHealth(g, members)
 }
 
-// lookAtHealth returns the final verdict of a health check, or nil while it goes on. At the timeout, one more look decides.
-func (e *stager) lookAtHealth(g *group, members []*ledger.Node) *choose.HealthVerdict {
+// pollHealth returns the final verdict of a health check, or nil while the check continues. At the timeout, one last poll decides.
+func (e *stager) pollHealth(g *group, members []*ledger.Node) *choose.HealthVerdict {
 	health, key := e.ledger.StageSpec().Health, e.stageKey(ForGate, g)
 	wait := *e.ledger.GroupRecord(g.Group).Waiting
 	seen := e.facts.askBy(e.ledger.Due(wait.Until), key, health.Interval, health.Check.NeedsAllNodes(), ledger.IDs(members)...)
@@ -53,11 +53,11 @@ func (e *stager) lookAtHealth(g *group, members []*ledger.Node) *choose.HealthVe
 	for _, n := range members {
 		e.ledger.NoteHealth(n, verdict.Healthy(n))
 	}
-	if !g.looked && verdict.Late() {
+	if !g.polled && verdict.Late() {
 		wait.Until = e.ledger.After(health.LongestSettle() + health.Interval)
 		verdict.Wait = &wait
 	}
-	g.looked = true
+	g.polled = true
 	if verdict.Relapse {
 		e.ledger.ReportUnhealthy(g.Group, verdict.Wait.Data)
 	}
@@ -69,7 +69,7 @@ func (e *stager) lookAtHealth(g *group, members []*ledger.Node) *choose.HealthVe
 	return verdict
 }
 
-// endHealth passes or fails each member. It returns false if the commit is full first.
+// endHealth passes or fails each node. It returns false if the commit fills up before all nodes are done.
 func (e *stager) endHealth(g *group, members []*ledger.Node) bool {
 	for n, err := range g.verdict.Failures(e.view, members) {
 		switch {
@@ -93,19 +93,21 @@ func (e *stager) endHealth(g *group, members []*ledger.Node) bool {
 	return true
 }
 
-// lookAgain asks all agents whether their nodes are still well.
-func (e *stager) lookAgain() {
-	e.cycle.looking = true
+// checkStatuses asks all agents whether their nodes are still healthy.
+func (e *stager) checkStatuses() {
+	e.cycle.awaitsStatuses = true
 	e.facts.ask(lastingKey, factsEvery, true)
 }
 
-// forgetLook has all agents asked again before the next batch. A node may have gone down while the run stood still, and its key may not say so yet.
-func (e *core) forgetLook() {
-	e.view.LookedAfter = choose.NotLooked
+// invalidateStatuses forces a status check of all nodes before the next batch. A node may have gone down while the run was waiting, and
+// its etcd key may not show that yet.
+func (e *core) invalidateStatuses() {
+	e.view.LookedAfter = choose.NotChecked
 	e.facts.cancel(lastingKey)
 }
 
-// awaitRecovery carries out choose.Lasting, and reports whether a node has failed. If its stage has ended, that is not rolled back.
+// awaitRecovery acts on a verdict of choose.Lasting, and reports whether a node has failed.
+// The failure causes no rollback if the node's stage has already ended.
 func (e *stager) awaitRecovery(lasting choose.LastingVerdict) bool {
 	for _, n := range lasting.Recovering {
 		e.ledger.BeginRecovery(n)
@@ -113,10 +115,10 @@ func (e *stager) awaitRecovery(lasting choose.LastingVerdict) bool {
 	if lasting.Outcome != choose.Fail {
 		return false
 	}
-	entry := lasting.Failure.Node.PassedWell()
+	entry := lasting.Failure.Node.PassedHealthy()
 	e.failPassed(lasting.Failure.Node, lasting.Failure.Err)
 	if e.ledger.IsCurrent(entry) && e.ledger.StageOpen() {
-		return true // choose.Stage looks at the budget
+		return true // choose.Stage checks the failure budget
 	}
 	stage := e.ledger.SpecOf(entry.Name)
 	if err := choose.BudgetError(e.Records(), stage); err != nil && stage.OnFailure == playbook.FailurePause {
@@ -132,7 +134,7 @@ func (e *stager) statusChanged(n *ledger.Node) {
 	if n.FailoverUntil != nil && n.Healthy() {
 		e.ledger.EndFailoverWait(n)
 	}
-	if n.Part().Entered && n.Healthy() { // exit may have waited for it
+	if n.Part().Entered && n.Healthy() { // the exit from maintenance may be waiting for this node
 		e.hastenExit()
 	}
 	e.view.StatusChanged()
@@ -143,7 +145,7 @@ func (e *stager) statusChanged(n *ledger.Node) {
 	e.retryRefused()
 }
 
-// startVerifying lets the health of a node decide about its UNKNOWN step (on_unknown: health).
+// startVerifying starts the health check that decides whether a node's UNKNOWN step has succeeded (`on_unknown: health`).
 func (e *stager) startVerifying(n *ledger.Node) {
 	e.ledger.NoteHealth(n, false)
 	e.await(n, record.NodeStageVerifying, record.WaitGate, e.ledger.StageSpec().Health.Timeout, record.Document{})

@@ -11,17 +11,17 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestMain has each test judge 300 histories, unless -rapid.checks says how many. With -short, rapid takes a fifth of them.
+// TestMain sets the default of -rapid.checks to 300 histories per test. With -short, rapid runs a fifth of them.
 // The histories are always the same, unless RAPID_SEED is given.
 func TestMain(m *testing.M) {
 	if err := errors.Join(flag.Set("rapid.checks", "300"), flag.Set("rapid.seed", cmp.Or(os.Getenv("RAPID_SEED"), "1"))); err != nil {
 		panic(err)
 	}
-	debug.SetGCPercent(400) // a history leaves much behind and keeps little
+	debug.SetGCPercent(400) // a history makes much garbage and keeps little
 	os.Exit(m.Run())
 }
 
-// judge has a world judge random histories.
+// judge runs a property test on random histories.
 func judge(t *testing.T, history func(*rapid.T)) {
 	t.Parallel()
 	rapid.Check(t, history)

@@ -9,15 +9,16 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The step of a hold has no action. It is cleared like any other step that takes a node out of service, and then waits for its release.
+// The hold step has no action. It passes the same safety checks as any step that takes a node out of service, which gives it a
+// clearance. After the grant, the step waits for the release.
 //
-// Only a question of the holder grants it, on a clearance that an earlier question has caused. So a holder that has died while it waited
-// is never granted anything, and one that has lost an answer learns the same from the next.
+// A hold is granted only in response to a request from its holder, and only with a recent clearance that an earlier request triggered.
+// So a holder that died while waiting never gets a grant. A holder that missed a response gets the same result from its next request.
 
-// clearanceLasts is how long after its look a clearance may become a grant.
+// clearanceLasts is how long a clearance stays valid for a grant.
 const clearanceLasts = 3 * time.Second
 
-// holder is what the engine knows in memory about the holder. A new leader counts its silence from its own beginning.
+// holder is the engine's in-memory state about the holder. A new leader measures the holder's silence from the takeover.
 type holder struct {
 	heard   time.Time
 	cleared time.Time // when the node was last allowed to leave service
@@ -62,14 +63,14 @@ func (e *Engine) audit(request *record.RequestRecord) {
 	}
 }
 
-// clearHold notes that the node of a hold may leave service. Fact is what the look has seen of it.
+// clearHold notes that the node of a hold may leave service. Fact is the node's state in the status check that cleared it.
 func (e *stepper) clearHold(n *ledger.Node, fact *record.Node) {
 	e.facts.cancel(nodeKey(ForStep, n))
 	delete(e.stops.cleared, n)
 	switch {
 	case e.view.Simulated:
 		e.passStep(n)
-	case e.ledger.Run.Hold.IsReplacement(): // it begins after the grant
+	case e.ledger.Run.Hold.IsReplacement(): // a replacement starts out granted or released
 		e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageAwaiting, nil)
 		e.agenda.add(n)
 	case fact.Status == record.StatusUnreachable && !choose.NeedsNoAgent(e.Records(), n):
@@ -97,8 +98,8 @@ func (e *Engine) onRelease(in Release) {
 	}
 }
 
-// onSuperseded ends a hold whose node has not recovered, so that another holder can repair it. It also ends a hold that a restore has brought back,
-// if the node has left service for a later one.
+// onSuperseded ends a hold whose node has not recovered, so that another holder can repair the node. It also ends an old hold that was
+// restored from a backup, if the node has since left service for a newer hold.
 func (e *Engine) onSuperseded() {
 	if e.ledger.Run.Hold != nil && !e.ledger.Ended() && !e.ledger.Run.Kill {
 		e.ledger.SetKill(true)
@@ -118,14 +119,14 @@ func (e *core) withdraw(why, actor string) {
 // releaseHold ends a grant. The node stays locked until it has passed its health check.
 func (e *core) releaseHold(event record.Event) {
 	h := *e.ledger.Run.Hold
-	h.State, h.Overdue, h.ExpiresTS = record.HoldReleased, "", e.ledger.After(choose.ReturnPatience)
+	h.State, h.Overdue, h.ExpiresTS = record.HoldReleased, "", e.ledger.After(choose.ReturnTimeout)
 	e.ledger.SetHold(h)
 	event.Type, event.Node = record.EventHoldReleased, h.Node
 	e.ledger.AddEvent(event)
 	e.agenda.add(e.ledger.Node(h.Node))
 }
 
-// checkHold releases a hold after its reboot, and passes its step once it is released and its agent answers.
+// checkHold releases a reboot hold once the machine has rebooted. After any release, it passes the hold step as soon as the agent answers.
 func (e *stepper) checkHold(n *ledger.Node) {
 	h, key := e.ledger.Run.Hold, nodeKey(ForEffect, n)
 	if h.Is(record.HoldGranted) && h.BootID == "" {
@@ -143,7 +144,8 @@ func (e *stepper) checkHold(n *ledger.Node) {
 	}
 }
 
-// watchHolder withdraws a hold whose holder has gone before the grant, and marks one that is overdue. It reports whether it has done either.
+// watchHolder withdraws a hold if its holder goes silent before the grant, and updates whether the hold is overdue.
+// It reports whether it did either.
 func (e *stepper) watchHolder() bool {
 	if e.ledger.Run.Hold == nil || e.ledger.Ending() {
 		return false
@@ -155,7 +157,7 @@ func (e *stepper) watchHolder() bool {
 			e.ledger.SetHold(h)
 		}
 		if e.ledger.Due(choose.HolderDeadline(e.Records(), e.holder.heard)) {
-			if e.ledger.Run.RestoredTS != nil { // it may have been granted since the backup, so its node must not rejoin
+			if e.ledger.Run.RestoredTS != nil { // the hold may have been granted after the backup, so its node must not rejoin
 				e.ledger.SetKill(true)
 				e.attendMembers()
 			}
@@ -171,7 +173,7 @@ func (e *stepper) watchHolder() bool {
 	return h.Overdue != before
 }
 
-// onHolds takes in the holds of other runs. Whatever has waited beside one has its full time again.
+// onHolds updates the list of other holds in the cluster. When a hold begins or ends, the timeouts that it affects start over.
 func (e *Engine) onHolds(holds Holds) {
 	before := e.ledger.Holds
 	e.ledger.SetHolds(holds)
@@ -188,11 +190,11 @@ func (e *Engine) onHolds(holds Holds) {
 			e.agenda.add(n)
 		}
 	}
-	e.forgetLook()
+	e.invalidateStatuses()
 	e.waitAgain()
 }
 
-// waitAgain begins the waits for guards and limits again.
+// waitAgain restarts the timeouts of the waits for guards and limits.
 func (e *stager) waitAgain() {
 	if !e.ledger.StageOpen() {
 		return
@@ -206,9 +208,9 @@ func (e *stager) waitAgain() {
 	e.retryRefused()
 }
 
-// onBlockedTooLong is onTimeout, unless the run is choose.Patient.
+// onBlockedTooLong applies on_timeout after a wait for a guard or a limit. If the run waits without a timeout, the wait restarts instead.
 func (e *stager) onBlockedTooLong(err *record.Error) {
-	if choose.Patient(e.Records()) {
+	if choose.WaitsWithoutTimeout(e.Records()) {
 		e.waitAgain()
 	} else {
 		e.onTimeout(err)

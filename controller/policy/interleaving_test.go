@@ -13,10 +13,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The tests of this file show faults: each fails on the code that it was written against.
+// This file has regression tests for unusual orders of inputs.
 
-// TestNodeHeldByAnEndedRunIsGivenUpWithoutFacts: the patience with an unsettled action of an ended run (2m) must end
-// also where the stage asks for no facts. Before the rewrite a timer of the node ended it.
+// The two-minute wait for an unsettled action of an ended run must time out even if the stage requests no facts.
 func TestNodeHeldByAnEndedRunIsGivenUpWithoutFacts(t *testing.T) {
 	for _, health := range []string{"none", `{check: 'true'}`, "{}"} {
 		w := newWorld(t, 2, strings.Replace(oneStep, "      steps", "      max_failures: 1\n      health: "+health+"\n      steps", 1))
@@ -33,8 +32,7 @@ func TestNodeHeldByAnEndedRunIsGivenUpWithoutFacts(t *testing.T) {
 	}
 }
 
-// first applies inputs and takes only the first commit, as a runner does before it reads its mailbox again, with the answers to
-// lock requests.
+// first applies inputs and processes only the first commit and its lock requests, as a runner does before it reads its mailbox again.
 func (w *world) first(inputs ...policy.Input) {
 	commit, effects, _ := w.engine.Apply(w.now, inputs)
 	for {
@@ -46,8 +44,7 @@ func (w *world) first(inputs ...policy.Input) {
 	}
 }
 
-// TestNodesThatDidNotEnterTheirBatchAreUnlockedAtTheEnd: a batch of more than 1,024 nodes is entered in waves; a run that
-// ends between two of them must give all nodes back.
+// A batch of more than 1,024 nodes takes several commits to enter. A run that ends between those commits must unlock all nodes.
 func TestNodesThatDidNotEnterTheirBatchAreUnlockedAtTheEnd(t *testing.T) {
 	for _, how := range []string{"cancel", "fail"} {
 		w := newWorld(t, 1500, strings.Replace(oneStep, "      steps", "      batch: \"100%\"\n      health: none\n      steps", 1))
@@ -81,8 +78,8 @@ func TestNodesThatDidNotEnterTheirBatchAreUnlockedAtTheEnd(t *testing.T) {
 	}
 }
 
-// TestWaitSaysThatOnlyAnUnsettledActionHoldsTheNode: the run waits for another run's work on a node; that run ends and leaves an
-// unsettled action. From then on the wait is for that, with its end.
+// The run waits for a node that another run has locked. The other run ends and leaves an unsettled action.
+// From then on, the wait must name that action and have a deadline.
 func TestWaitSaysThatOnlyAnUnsettledActionHoldsTheNode(t *testing.T) {
 	w := newWorld(t, 1, oneStep)
 	w.others["node-1"] = reservation.Holder{RunID: "run-0"}
@@ -101,8 +98,7 @@ func TestWaitSaysThatOnlyAnUnsettledActionHoldsTheNode(t *testing.T) {
 	}
 }
 
-// TestAbsentResultIsNotAskedForInABusyLoop: an order_by that needs no facts and cannot be decided is tried again every two
-// seconds, not as fast as agents answer.
+// If order_by needs no facts and cannot be evaluated, the run retries every two seconds, not as fast as agents answer.
 func TestAbsentResultIsNotAskedForInABusyLoop(t *testing.T) {
 	w := newWorld(t, 3, `  stages:
     - name: s
@@ -135,8 +131,7 @@ const twoStages = `  membership: {added: include, removed: ignore, grace: 20s}
       steps: [{name: b, action: x/b}]
 `
 
-// TestNodeThatReturnsDoesNotRepeatWhatItHasDone: a node that was removed between two stages and returns continues at its old
-// place (CONTRACT, States). Before the rewrite it was not a target of a stage of which it had an entry.
+// A node that is removed between two stages and returns continues where it was.
 func TestNodeThatReturnsDoesNotRepeatWhatItHasDone(t *testing.T) {
 	w := newWorld(t, 2, twoStages)
 	w.apply(policy.Admit{})
@@ -161,7 +156,7 @@ func TestNodeThatReturnsDoesNotRepeatWhatItHasDone(t *testing.T) {
 	}
 }
 
-// TestRunRecordIsBoundedUnderNewcomers: every pass of newcomers adds a record of each stage to the run, which every commit writes.
+// Every pass for newcomers adds stage records to the run's record, and every commit writes that record.
 func TestRunRecordIsBoundedUnderNewcomers(t *testing.T) {
 	w := newWorld(t, 1, twoStages)
 	w.apply(policy.Admit{})
@@ -188,16 +183,15 @@ func TestRunRecordIsBoundedUnderNewcomers(t *testing.T) {
 	}
 }
 
-// TestResolvedNodeIsNotWaitedFor: an agent is silent, its action becomes UNKNOWN, an operator writes it off. Nothing is done about it
-// any longer, so the run does not wait for that agent.
+// An agent is silent, its action becomes UNKNOWN, and an operator resolves the node. The run must then stop waiting for the agent.
 func TestResolvedNodeIsNotWaitedFor(t *testing.T) {
 	w := newWorld(t, 3, strings.Replace(oneStep, "      steps", "      max_failures: 1\n      health: none\n      steps", 1))
 	w.apply(policy.Admit{})
 	w.first(policy.AgentSilent{Node: "node-1", Reason: "connection refused"})
 	w.now = w.now.Add(time.Minute)
-	w.first(policy.Tick{}) // it is to be stopped
+	w.first(policy.Tick{}) // the action times out
 	w.now = w.now.Add(20 * time.Second)
-	w.first(policy.Tick{}) // the patience with that is over
+	w.first(policy.Tick{}) // the wait for the action to stop times out
 	w.want("node-1", record.NodeUnknown)
 	if w.run.Waiting != nil && w.run.Waiting.For == record.WaitAgent {
 		t.Errorf("node-1 is UNKNOWN, node-2 is %s, and the run waits for %+v", w.nodes["node-2"].State, w.run.Waiting)
@@ -214,7 +208,7 @@ func TestResolvedNodeIsNotWaitedFor(t *testing.T) {
 	}
 }
 
-// TestNothingIsDoneAboutAnActionThatHasEnded: its agent moved and its end was reported, both read by one Apply.
+// One Apply learns both that the agent has moved and that its action has ended.
 func TestNothingIsDoneAboutAnActionThatHasEnded(t *testing.T) {
 	w := newWorld(t, 1, strings.Replace(oneStep, "      steps", "      health: none\n      steps", 1))
 	w.apply(policy.Admit{})
@@ -230,7 +224,7 @@ func TestNothingIsDoneAboutAnActionThatHasEnded(t *testing.T) {
 	}
 }
 
-// TestMembershipPoliciesBeginWhenTheRunIsAdmitted (CONTRACT, States).
+// The membership settings do not apply while the run is queued.
 func TestMembershipPoliciesBeginWhenTheRunIsAdmitted(t *testing.T) {
 	w := newWorld(t, 1, "  membership: {added: fail}\n"+oneStep)
 	w.apply(policy.Queue{Behind: "run-0"})
@@ -241,9 +235,8 @@ func TestMembershipPoliciesBeginWhenTheRunIsAdmitted(t *testing.T) {
 	w.ended(record.RunDone)
 }
 
-// TestPatienceForFactsStartsAgainAfterADecision: an order that could not be decided once, was decided, and cannot be decided again
-// much later has its full patience again.
-func TestPatienceForFactsStartsAgainAfterADecision(t *testing.T) {
+// A fact for order_by is missing, arrives, and goes missing again much later. The second wait gets a full timeout.
+func TestTheTimeoutForFactsStartsAgainAfterADecision(t *testing.T) {
 	w := newWorld(t, 1, strings.Replace(oneStep, "      steps", "      order_by: 'node.role'\n      health: none\n      steps", 1))
 	w.others["node-1"] = reservation.Holder{RunID: "run-0", Unsettled: true}
 	w.apply(policy.Admit{})
@@ -255,7 +248,7 @@ func TestPatienceForFactsStartsAgainAfterADecision(t *testing.T) {
 	n := w.known["node-1"]
 	n.Role = "PRIMARY"
 	w.known["node-1"] = n
-	w.observe() // decided; but an ended run has the node
+	w.observe() // the order is known, but an ended run has locked the node
 	if w.run.Waiting != nil && w.run.Waiting.For == record.WaitFacts {
 		t.Errorf("the order is decided and the run waits for %+v", w.run.Waiting)
 	}
@@ -268,8 +261,8 @@ func TestPatienceForFactsStartsAgainAfterADecision(t *testing.T) {
 	}
 }
 
-// TestPausedRunHoldsOnlyTheNodesOfItsRecords: a run that is paused between two waves keeps nodes locked that it has not touched;
-// a new leader would not (effects follow from records alone).
+// A run that pauses while a large batch is entering must unlock the nodes that have not entered. A new leader would not lock them,
+// because effects follow from the records alone.
 func TestPausedRunHoldsOnlyTheNodesOfItsRecords(t *testing.T) {
 	w := newWorld(t, 1500, strings.Replace(oneStep, "      steps", "      batch: \"100%\"\n      health: none\n      steps", 1))
 	w.first(policy.Admit{})
@@ -288,7 +281,7 @@ func TestPausedRunHoldsOnlyTheNodesOfItsRecords(t *testing.T) {
 	}
 }
 
-// TestWaitNamesANodeOfTheBatch: the node that the run is said to wait for has gone; the batch that it cannot lock is another one.
+// The node that the wait names disappears. The wait must then name a node of the batch that the run tries to lock now.
 func TestWaitNamesANodeOfTheBatch(t *testing.T) {
 	w := newWorld(t, 2, strings.Replace(oneStep, "      steps", "      batch: 2\n      health: none\n      steps", 1))
 	w.others["node-2"] = reservation.Holder{RunID: "run-0"}
@@ -305,7 +298,7 @@ func TestWaitNamesANodeOfTheBatch(t *testing.T) {
 	}
 }
 
-// TestWaitForAnUnsettledActionIsOverAfterATakeover: it ended while another leader took over, and a batch of other nodes is open.
+// The unsettled action ends during a takeover, while a batch of other nodes is open.
 func TestWaitForAnUnsettledActionIsOverAfterATakeover(t *testing.T) {
 	w := newWorld(t, 2, strings.Replace(oneStep, "      steps", "      batch: 2\n      health: none\n      steps", 1))
 	w.others["node-1"] = reservation.Holder{RunID: "run-0", Unsettled: true}
@@ -321,7 +314,7 @@ func TestWaitForAnUnsettledActionIsOverAfterATakeover(t *testing.T) {
 	}
 }
 
-// TestMemberOfACancelledBatchIsNotSaidToHaveWaitedForItsTurn: the reason of a node in its stage is true.
+// The cause in a node's entry must reflect that the node had already started.
 func TestMemberOfACancelledBatchIsNotSaidToHaveWaitedForItsTurn(t *testing.T) {
 	w := newWorld(t, 1, oneStep)
 	w.apply(policy.Admit{})
@@ -337,14 +330,13 @@ func TestMemberOfACancelledBatchIsNotSaidToHaveWaitedForItsTurn(t *testing.T) {
 	}
 }
 
-// TestTimeWithoutALeaderCountsAgainstNothing (CONTRACT, States: "it is asked at least once more, with its full settle time, before it
-// fails").
+// After a takeover, a node is polled at least once more, and gets its full settle time, before it fails.
 func TestTimeWithoutALeaderCountsAgainstNothing(t *testing.T) {
 	t.Run("stop", func(t *testing.T) {
 		w := newWorld(t, 1, oneStep)
 		w.apply(policy.Admit{})
 		w.observe()
-		w.pass(61 * time.Second) // it is being stopped
+		w.pass(61 * time.Second) // the action is being stopped
 		w.now = w.now.Add(time.Minute)
 		w.crash()
 		if w.nodes["node-1"].State != record.NodeRunning {
@@ -383,8 +375,8 @@ func TestTimeWithoutALeaderCountsAgainstNothing(t *testing.T) {
 	})
 }
 
-// TestAgentsAreNotAskedWhileARunWaitsForALock: the answers cannot decide anything before the lock is given back, which is reported. They
-// are asked every two seconds, all nodes of the batch, for as long as the other run is (it may be paused).
+// Facts are useless until the lock is free, and the cluster reports when it is. Without this rule, the run would poll the whole batch
+// every two seconds for as long as the other run keeps the lock, even if that run is paused.
 func TestAgentsAreNotAskedWhileARunWaitsForALock(t *testing.T) {
 	w := newWorld(t, 100, strings.Replace(oneStep, "      steps", "      batch: \"100%\"\n      steps", 1))
 	w.others["node-1"] = reservation.Holder{RunID: "run-0"}

@@ -7,9 +7,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// What happens to the control plane itself: it stands still, or its store goes back in time.
+// This file handles two failures of the control plane itself: the leader stalls, or the store is restored from a backup.
 
-// staleAfter is the shortest stall after which earlier answers are not used. With a shorter time, a store that is always slow would let none through.
+// staleAfter is the shortest stall that invalidates earlier answers. With a lower value, a consistently slow store would invalidate them all.
 const staleAfter = 8 * time.Second
 
 func (e *Engine) onStalled(length time.Duration) {
@@ -20,7 +20,7 @@ func (e *Engine) onStalled(length time.Duration) {
 	e.holder.heard = e.ledger.Now
 	if length >= staleAfter {
 		clear(e.stops.cleared)
-		e.forgetLook()
+		e.invalidateStatuses()
 		e.facts.renew()
 	}
 	for n, silence := range e.view.Silent {
@@ -29,8 +29,8 @@ func (e *Engine) onStalled(length time.Duration) {
 	}
 }
 
-// restored stops a run whose records may be older than what it has done, or was told. A run that is already ending goes on to its end. A hold
-// goes on too: it does nothing without its holder.
+// restored pauses a run after a restore, because its records may lack actions and commands from after the backup.
+// A run that is already ending continues to its end.
 func (e *stepper) restored() {
 	e.ledger.SetRestored()
 	if e.ledger.Run.Outcome != "" || e.ledger.Pass.AfterOutcome() || e.ledger.Run.Hold != nil {
@@ -44,7 +44,7 @@ func (e *stepper) restored() {
 	e.doubtMaintenance()
 }
 
-// doubtMaintenance says that the run may have entered maintenance, on any node. A resume or a retry takes it up again.
+// doubtMaintenance records that the run may have left maintenance on, on any node. A resume or a retry makes the run responsible for it again.
 func (e *stepper) doubtMaintenance() {
 	if e.ledger.Spec.Maintenance == nil {
 		return

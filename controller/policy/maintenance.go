@@ -11,20 +11,22 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Maintenance runs beside the stages. They wait for it in three places: no step starts unless it is on, no batch opens while it switches,
-// and the run neither pauses nor ends its pass until it is off.
+// Maintenance advances in parallel with the stages, which wait for it in three places:
+//   - No step starts until maintenance is on.
+//   - No batch opens while the run is entering or exiting maintenance.
+//   - The run neither pauses nor ends its pass until maintenance is off.
 
 const (
-	// exitPatience is how long a run tries to exit maintenance.
-	exitPatience = time.Hour
-	// quietRounds is how many rounds of exit fail before people are told. The second round may find that the first had its effect.
+	// exitTimeout is how long a run tries to exit maintenance.
+	exitTimeout = time.Hour
+	// quietRounds is how many attempts to exit must fail before operators are notified. The second attempt may find that the first one worked.
 	quietRounds = 2
 )
 
-// exitBackoff is the time between the rounds of exit.
+// exitBackoff is the delay between attempts to exit maintenance.
 var exitBackoff = playbook.Retry{Backoff: 5 * time.Second, MaxBackoff: 5 * time.Minute}
 
-// advanceMaintenance carries out choose.Maintenance. It runs after the stages have made all their moves, so that it sees what they wait for.
+// advanceMaintenance acts on choose.Maintenance. It runs after the stages have advanced, so that it sees what they wait for.
 func (e *stepper) advanceMaintenance() bool {
 	if e.ledger.Spec.Maintenance == nil || !e.ledger.Begun() || e.cycle.effects.Continue || len(e.cycle.effects.LockNodes) > 0 {
 		return false // with Continue and LockNodes, another Apply follows at once
@@ -54,7 +56,8 @@ func (e *stepper) advanceMaintenance() bool {
 	return true
 }
 
-// releaseDisabled stops owing exit to nodes that a person has disabled or forgotten, and names them. With pick, any other node can pay that debt.
+// releaseDisabled drops the pending `exit` of nodes that an operator has disabled or forgotten, and reports each node in an event.
+// It does nothing if `exit` has `pick`, because any other node can then exit maintenance.
 func (e *stepper) releaseDisabled() (released bool) {
 	if e.ledger.Spec.Maintenance.Exit.Pick > 0 {
 		return false
@@ -100,13 +103,13 @@ func (e *stepper) trackLost() bool {
 func (e *stepper) enter() {
 	e.setMaintenance(record.MaintenanceEntering)
 	for _, n := range e.ledger.Nodes {
-		mayEnter := n.Unsettled() && n.LastAction().Stage == record.StageEnter // what it switches must not pass for somebody else's
+		mayEnter := n.Unsettled() && n.LastAction().Stage == record.StageEnter // a late `enter` is still this run's to undo
 		e.ledger.SetPart(n, record.NodeMaintenance{Entered: n.Part().Entered || mayEnter && !n.Fact.Disabled, WasDown: choose.DownInMaintenance(e.view, n)})
 	}
 	e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceEntering})
 }
 
-// exit begins to undo enter, if that has started any action.
+// exit begins to exit maintenance. If no `enter` action has started, maintenance is off at once.
 func (e *stepper) exit(why record.Document) {
 	if !choose.Entered(e.Records()) {
 		e.setMaintenance(record.MaintenanceOff)
@@ -116,21 +119,21 @@ func (e *stepper) exit(why record.Document) {
 	e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceExiting, Data: why})
 }
 
-// setMaintenance changes the state, which ends all tasks and may let steps start.
+// setMaintenance changes the state of maintenance. This ends all tasks, and may let steps start.
 func (e *stepper) setMaintenance(state record.MaintenanceState) {
 	m := e.ledger.Maintenance()
 	alreadyOn := state == record.MaintenanceAlreadyOn || m.AlreadyOn && (state == record.MaintenanceOff || state == record.MaintenanceEntering)
 	e.ledger.SetMaintenance(record.Maintenance{State: state, Since: e.ledger.Now, AlreadyOn: alreadyOn, Error: m.Error, Lost: m.Lost, LostTS: m.LostTS,
 		Released: m.Released})
-	e.giveBack(e.ledger.DropChosen()) // a task would unlock them
+	e.giveBack(e.ledger.DropChosen()) // a task would unlock the chosen nodes
 	e.clearTasks()
 	e.attendMembers()
 }
 
-// advanceRound carries out choose.Round.
+// advanceRound advances the current attempt to enter or exit maintenance, as choose.Round decides.
 func (e *stepper) advanceRound() bool {
 	if m := e.ledger.Maintenance(); m.NextTS != nil {
-		if !e.ledger.Due(m.NextTS) && !e.inAHurry() {
+		if !e.ledger.Due(m.NextTS) && !e.mustEndNow() {
 			return false
 		}
 		m.NextTS = nil
@@ -164,7 +167,7 @@ func (e *stepper) advanceRound() bool {
 	return true
 }
 
-// hastenExit begins the next round of exit now, because a node that was busy can take part.
+// hastenExit skips the backoff before the next attempt to exit maintenance, because another node has become available.
 func (e *core) hastenExit() {
 	if m := e.ledger.Maintenance(); m.NextTS != nil {
 		m.NextTS = nil
@@ -172,26 +175,26 @@ func (e *core) hastenExit() {
 	}
 }
 
-// inAHurry reports whether the run has to end now, even if exit keeps failing.
-func (e *stepper) inAHurry() bool {
+// mustEndNow reports whether the run has to end now, even if it cannot exit maintenance.
+func (e *stepper) mustEndNow() bool {
 	return (e.ledger.Run.Kill || e.view.Unstorable) && e.ledger.Maintenance().Rounds >= quietRounds
 }
 
-// exitFailed schedules the next round of exit, or gives up.
+// exitFailed schedules the next attempt to exit maintenance, or gives up.
 func (e *stepper) exitFailed() {
 	m := e.ledger.Maintenance()
 	m.Rounds++
 	m.NextTS = e.ledger.After(backoff(exitBackoff, m.Rounds))
 	e.ledger.SetMaintenance(m)
 	e.clearTasks()
-	if e.inAHurry() || m.Rounds > quietRounds && e.ledger.Now.Sub(m.Since) >= exitPatience {
+	if e.mustEndNow() || m.Rounds > quietRounds && e.ledger.Now.Sub(m.Since) >= exitTimeout {
 		e.leaveOn()
 	} else if m.Rounds == quietRounds {
 		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceStuck, Data: choose.MaintenanceData(e.Records())})
 	}
 }
 
-// leaveOn says that maintenance may still be on, and that the run will not end it.
+// leaveOn records that maintenance may still be on, and that the run will not turn it off.
 func (e *stepper) leaveOn() {
 	e.reportLeftOn(e.failMaintenance(record.CodeMaintenanceLeftOn))
 }
@@ -211,8 +214,8 @@ func (e *stepper) failMaintenance(code string) *record.Error {
 	return m.Error
 }
 
-// taskSettled handles the late end of an action of enter or exit. Even one that failed may have taken effect after its opposite.
-// An operator who writes it off vouches that it has not.
+// taskSettled handles an `enter` or `exit` action that ended late. Even if it failed, a late `enter` may have taken effect after the
+// `exit`, or the other way round. WrittenOff is true if an operator has confirmed that this did not happen.
 func (e *stepper) taskSettled(n *ledger.Node, writtenOff bool) {
 	if entry := n.BatchEntry(); entry != nil && entry.State == record.NodeStageReady {
 		e.ledger.SetNodeWait(n, nil)
@@ -228,7 +231,7 @@ func (e *stepper) taskSettled(n *ledger.Node, writtenOff bool) {
 	e.ledger.SetPart(n, part)
 	switch {
 	case on && a.Stage == record.StageEnter:
-		if e.ledger.MaintenanceIs(record.MaintenanceAlreadyOn) { // it was the run's own
+		if e.ledger.MaintenanceIs(record.MaintenanceAlreadyOn) { // this run's late action had turned maintenance on
 			e.setMaintenance(record.MaintenanceOn)
 		}
 	case e.ledger.Ended() || !e.ledger.Begun():

@@ -17,7 +17,7 @@ const inMaintenance = today + `  maintenance:
     exit: {steps: [{name: exit, action: x/exit}], pick: 1}
 `
 
-// seenToExit is inMaintenance with an exit that says how its effect is seen.
+// seenToExit is a playbook with maintenance whose exit step has a wait_for.
 var seenToExit = strings.Replace(inMaintenance, "x/exit", "x/exit, wait_for: 'nodes.all(n, !n.attributes.paused)'", 1)
 
 // twoSteps returns a stage with the steps a and b, and more keys.
@@ -42,14 +42,15 @@ func (w *world) setPaused(paused bool) {
 	}
 }
 
-// carryOut gives a node's action its effect on maintenance.
+// carryOut applies the effect of a node's action to the cluster's maintenance mode.
 func (w *world) carryOut(node string) {
 	if a := w.orders[node].Action; a.Pass == record.PassMaintenance {
 		w.setPaused(a.Stage == record.StageEnter)
 	}
 }
 
-// checkMaintenance checks a commit before it is stored: work starts only in maintenance, and a run that stops has left it or says that it has not.
+// checkMaintenance checks a commit before it is stored. Work may start only in maintenance. A run that stops must have exited
+// maintenance, or must report that it has not.
 func (w *world) checkMaintenance(commit record.Commit) {
 	if w.spec.Maintenance == nil {
 		return
@@ -87,8 +88,8 @@ func (w *world) checkMaintenanceAtRest() {
 	}
 }
 
-// does lets the run work for two minutes, or until it orders the last of some steps, which stays in flight. It checks that exactly these were ordered.
-// A last step "-" means that nothing follows.
+// does checks that the run starts exactly the given steps within two minutes. The last step stays in flight.
+// A final "-" means that no further step may start.
 func (w *world) does(steps string) (node string) {
 	w.t.Helper()
 	want := strings.Fields(steps)
@@ -174,15 +175,15 @@ func TestAPauseEndsTheBatchAndThenMaintenance(t *testing.T) {
 
 func TestMaintenanceEndsWhileTheRunWaits(t *testing.T) {
 	sick := func(w *world) { w.tellStatus("node-3", record.StatusUnhealthy) }
-	well := func(w *world) { w.tellStatus("node-3", record.StatusHealthy) }
+	recovers := func(w *world) { w.tellStatus("node-3", record.StatusHealthy) }
 	const two = `targets: 'node.id != "node-3"', `
 	for name, c := range map[string]struct {
 		stages     string
 		hold, free func(*world)
 	}{
-		"guard":           {twoSteps(two + `guard: 'nodes.all(n, n.status == "HEALTHY")'`), sick, well},
-		"default limit":   {twoSteps(two), sick, well},
-		"max_unavailable": {twoSteps(two + "max_unavailable: 1"), sick, well},
+		"guard":           {twoSteps(two + `guard: 'nodes.all(n, n.status == "HEALTHY")'`), sick, recovers},
+		"default limit":   {twoSteps(two), sick, recovers},
+		"max_unavailable": {twoSteps(two + "max_unavailable: 1"), sick, recovers},
 		"freeze":          {twoSteps(two), func(w *world) { w.freeze("f", 0, time.Hour) }, func(w *world) { w.thaw("f") }},
 		"approval": {twoSteps("pick: 1") + "    - {name: t, approval: required, pick: 1, steps: [{name: a, action: x/a}, {name: b, action: x/b}]}\n",
 			func(*world) {}, func(w *world) { w.apply(command(record.VerbApprove)) }},
@@ -294,7 +295,7 @@ func TestExitRunsAsSoonAsTheOnlyNodeIsFree(t *testing.T) {
 func TestAnEnterThatFailsIsUndone(t *testing.T) {
 	w := maintained(t, 1, seenToExit+twoSteps(""))
 	w.fails("enter")
-	w.fails("exit") // it was not on
+	w.fails("exit") // maintenance was not on
 	w.does("-")
 	if w.want("node-1", record.NodeNotReached); w.run.Error.Code != record.CodeMaintenanceFailed || w.had(record.EventMaintenanceStuck) {
 		t.Errorf("want maintenance_failed, and no stuck exit; got %+v\n%s", w.run.Error, w.story())

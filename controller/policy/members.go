@@ -15,7 +15,7 @@ func (e *Engine) onMembers(in Members) {
 		return
 	}
 	for _, g := range e.batches.groups {
-		g.blocked = nil // the turn may pass to other nodes
+		g.blocked = nil // other nodes may be next now
 	}
 	present := map[string]bool{}
 	for i := range in.Present {
@@ -42,7 +42,7 @@ func (e *Engine) updateFacts(facts []record.Node) {
 	}
 }
 
-// updateFact takes in what a node's key or agent says. If the agent has moved, the node's action follows it.
+// updateFact applies new facts from a node's etcd key or agent. If the agent's address has changed, the node's action is resent there.
 func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 	old := n.Fact
 	if fact.Disabled && !old.Disabled && !e.ledger.Ended() {
@@ -67,12 +67,12 @@ func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 	}
 }
 
-// sameCopy compares what decides about the copies of a shard. A learner that is promoted begins to hold one.
+// sameCopy compares the fields that affect the count of a shard's copies. The role matters because a promoted learner becomes a copy.
 func sameCopy(a, b record.Shard) bool {
 	return a.ID == b.ID && a.Role == b.Role && a.MinHealthyCopies == b.MinHealthyCopies
 }
 
-// appeared takes in a node with a live key.
+// appeared handles a node that has a live etcd key.
 func (e *Engine) appeared(fact *record.Node) {
 	n := e.ledger.Node(fact.NodeID)
 	if n == nil {
@@ -125,7 +125,8 @@ func (e *Engine) added(n *ledger.Node) {
 	}
 }
 
-// mayJoin reports whether the run may be for a new node. The facts in its key can only rule it out; admitNewcomers decides on fresh ones.
+// mayJoin reports whether a new node may belong to the run. The facts in its etcd key can only exclude the node.
+// admitNewcomers makes the final decision on fresh facts.
 func (e *Engine) mayJoin(n *ledger.Node) bool {
 	if listed := inNodeList(&e.ledger.Run, n.ID()); !listed || e.where == nil || e.where.NeedsAllNodes() {
 		return listed
@@ -136,7 +137,7 @@ func (e *Engine) mayJoin(n *ledger.Node) bool {
 
 var subsetKey = FactKey{Purpose: ForSubset}
 
-// admitNewcomers begins a pass for the ADDED nodes that the run is for, and leaves the others out. It returns false while it waits for facts.
+// admitNewcomers begins a pass for the ADDED nodes that match `where`, and skips the others. It returns false while it waits for facts.
 func (e *Engine) admitNewcomers(added []*ledger.Node) bool {
 	var seen *choose.Facts
 	if choose.ReadsFacts(e.where) {
@@ -149,7 +150,7 @@ func (e *Engine) admitNewcomers(added []*ledger.Node) bool {
 	admitted := false
 	for _, n := range added {
 		if seen != nil && seen.Node(n.ID()) == nil {
-			continue // it appeared after the others were asked
+			continue // the node appeared after the request was made
 		}
 		if matches, err := e.view.Matches(e.where, n, seen); err != nil || !matches {
 			e.leaveOut(n, err)
@@ -164,7 +165,7 @@ func (e *Engine) admitNewcomers(added []*ledger.Node) bool {
 	return true
 }
 
-// leaveOut ends a node that the run is not for. Err is why where could not be decided, or nil.
+// leaveOut skips a node that does not belong to the run. Err is the error from evaluating `where`, or nil.
 func (e *Engine) leaveOut(n *ledger.Node, err error) {
 	cause := OutsideSubset(&e.ledger.Run)
 	if err != nil {
@@ -173,7 +174,7 @@ func (e *Engine) leaveOut(n *ledger.Node, err error) {
 	e.ledger.SetNode(n, record.NodeSkipped, cause)
 }
 
-// returned takes a removed node back. It continues where it was, unless a stage has opened without it: then it is a newcomer.
+// returned handles a removed node that is back. The node continues where it was. If it has missed a stage, it counts as a newcomer instead.
 func (e *Engine) returned(n *ledger.Node) {
 	e.ledger.AddEvent(record.Event{Type: record.EventNodeReturned, Node: n.ID()})
 	e.ledger.SetMember(n, n.Newcomer)
@@ -187,7 +188,7 @@ func (e *Engine) returned(n *ledger.Node) {
 		}
 		return
 	}
-	if e.ledger.Pass.AfterOutcome() { // its stages are over, so only a retry can take it
+	if e.ledger.Pass.AfterOutcome() { // the regular stages are over, so only a retry can take the node
 		return
 	}
 	if awaitedItsPass(n) { // only admitNewcomers lets a newcomer into a pass
@@ -220,7 +221,8 @@ func (e *Engine) missedStage(n *ledger.Node) bool {
 	})
 }
 
-// vanished begins the grace of a node without a live key. With restart, a running grace begins again, because nobody was watching.
+// vanished starts the grace period of a node whose etcd key is gone. If restart is true, a running grace period starts over, because
+// the leader was not watching the keys.
 func (e *Engine) vanished(n *ledger.Node, disabled, restart bool) {
 	if disabled {
 		e.disable(n)
@@ -231,7 +233,7 @@ func (e *Engine) vanished(n *ledger.Node, disabled, restart bool) {
 	}
 }
 
-// disable leaves out a node that an operator has disabled. A member of a batch ends its part there first.
+// disable leaves out a node that an operator has disabled. A node in an open batch finishes the batch first.
 func (e *Engine) disable(n *ledger.Node) {
 	if fact := n.Fact; !fact.Disabled {
 		fact.Disabled, fact.Status, fact.StatusReason = true, record.StatusUnreachable, "the node is disabled"
@@ -244,7 +246,7 @@ func (e *Engine) disable(n *ledger.Node) {
 	}
 }
 
-// endGrace decides about a node without a key, by the answer to checkGone.
+// endGrace decides what happens to a node whose grace period is over. Seen is the answer to the request of checkGone.
 func (e *Engine) endGrace(n *ledger.Node, seen *choose.Facts) {
 	fact, end, acts := seen.Node(n.ID()), choose.GraceEnd(e.view, n), choose.MayBeLost(e.Records(), n)
 	answers := fact != nil && fact.Status != record.StatusUnreachable
@@ -254,7 +256,7 @@ func (e *Engine) endGrace(n *ledger.Node, seen *choose.Facts) {
 	e.facts.cancel(nodeKey(ForRemoval, n))
 	switch {
 	case !e.ledger.Due(end):
-	case answers: // it is asked again at its turn
+	case answers: // the agent is asked again before a batch takes the node
 		e.ledger.ClearGone(n, true)
 		e.statusChanged(n)
 	case acts:
@@ -290,7 +292,7 @@ func (e *Engine) onForgotten(in Forgotten) {
 		e.afterSettled(n, &record.Error{Code: record.CauseNodeForgotten}, in.Actor)
 		e.addLater(n, map[string]any{}, &record.Error{Code: record.CauseNodeForgotten, Data: record.Document{"actor": in.Actor}})
 	}
-	if n != nil && !e.ledger.Ended() { // it is disabled, and without facts it holds no copy
+	if n != nil && !e.ledger.Ended() { // disable the node, and clear its facts so that it no longer counts as a copy
 		e.ledger.SetFact(n, &record.Node{})
 		e.disable(n)
 		e.forgotten[n] = true

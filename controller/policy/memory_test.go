@@ -13,7 +13,7 @@ func rolled(keys string) string {
 	return today + "  stages: [{name: s, steps: [{name: a, action: x/a, timeout: 1m}], " + keys + "}]\n"
 }
 
-// loops lets time pass while a node's datastore starts again every four seconds, too quickly for any look to find it down.
+// loops lets time pass while a node's datastore restarts every four seconds, too quickly for a status check to find it down.
 func (w *world) loops(name string, d time.Duration) {
 	for i := range d / (4 * time.Second) {
 		w.says(name, func(n *record.Node) { n.StartID = fmt.Sprint(w.now.Unix(), i) })
@@ -62,7 +62,7 @@ func TestSettleAdvancesWithBatchesThatActed(t *testing.T) {
 
 func TestCopiesAreMissingUntilTheirNodeIsForgotten(t *testing.T) {
 	w := replicated(t, 3, rolled("max_unavailable: 3, targets: 'node.id != \"node-3\"'")+"  membership: {removed: ignore}\n")
-	for name := range w.known { // no shards: the whole cluster is one
+	for name := range w.known { // without shards, the whole cluster counts as one shard
 		w.says(name, func(n *record.Node) { n.MinHealthyCopies = 2 })
 	}
 	w.members(true)
@@ -101,7 +101,7 @@ func TestANodeIsAskedOnceMoreBeforeItFailsItsCheck(t *testing.T) {
 	w.ended(record.RunDone)
 }
 
-func TestAFirstLookThatComesLateLeavesTimeToSettle(t *testing.T) {
+func TestALateFirstPollLeavesTimeToSettle(t *testing.T) {
 	w := replicated(t, 1, rolled("health: {settle: 5s, timeout: 20s}"))
 	w.admit()
 	w.end(w.does("a"), record.ActionDone, "")

@@ -13,13 +13,13 @@ import (
 
 // Every way in which a node becomes FAILED is in this file:
 //
-//	failNode     in a stage: at its turn, in a step or in the health check
-//	failPassed   after a stage, because it did not stay HEALTHY
-//	finishNode   when the run stops between two attempts, or before a retry has reached it
-//	endCleanup   in a stage with always
+//	failNode     in a stage: before its batch, in a step or in the health check
+//	failPassed   after a stage, because the node did not stay HEALTHY
+//	finishNode   when the run stops between two attempts, or before a retry has reached the node
+//	endCleanup   in an `always` stage
 //	resolveNode  by an operator's decision
 
-// passStage ends a node's part in the open stage well. It is DONE after the last stage of its pass.
+// passStage records that a node has passed the open stage. After the last stage of its pass, the node is DONE.
 func (e *core) passStage(n *ledger.Node) {
 	e.ledger.PassStage(n, choose.Disrupts(e.Records()) && n.Healthy())
 	switch {
@@ -37,10 +37,10 @@ func (e *core) awaitNextStage(n *ledger.Node) {
 	e.ledger.SetNode(n, record.NodeWaiting, &record.Error{Code: record.CauseBetween, Data: record.Document{"after": e.ledger.StageSpec().Name}})
 }
 
-// failNode ends a node FAILED in the current stage. In a rollback it ends ROLLBACK_FAILED instead; for a cleanup see endCleanup.
+// failNode marks a node as FAILED in the current stage, or as ROLLBACK_FAILED in a rollback. For a cleanup, see endCleanup.
 func (e *core) failNode(n *ledger.Node, err *record.Error) { e.endNode(n, record.NodeFailed, err) }
 
-// endNode ends a node, and its part in the current stage, FAILED, UNKNOWN or CANCELLED. Its steps with always run first.
+// endNode marks a node and its current entry as FAILED, UNKNOWN or CANCELLED. The node's `always` steps run first.
 func (e *core) endNode(n *ledger.Node, state record.NodeState, err *record.Error) {
 	handled := n.State.Final() || e.unwindAfter(n, state, err)
 	if handled {
@@ -67,7 +67,7 @@ func (e *core) endNode(n *ledger.Node, state record.NodeState, err *record.Error
 	e.leaveBatch(n)
 }
 
-// ensurePendingEntry gives a node an entry if the open stage counts it as pending without one.
+// ensurePendingEntry creates the entry of a node that is pending in the open stage, if the entry does not exist yet.
 func (e *core) ensurePendingEntry(n *ledger.Node) {
 	if e.ledger.PendingIn(n) != nil {
 		e.ledger.EnsureEntry(n)
@@ -80,13 +80,13 @@ func (e *core) failPassed(n *ledger.Node, err *record.Error) {
 	if next := n.LastEntry(); next.State == record.NodeStagePending {
 		e.ledger.SetEntry(n, next, record.NodeStageNotReached, err)
 	}
-	e.ledger.SetEntry(n, n.PassedWell(), record.NodeStageFailed, err)
+	e.ledger.SetEntry(n, n.PassedHealthy(), record.NodeStageFailed, err)
 	e.ledger.SetNodeError(n, err)
 	e.ledger.SetNode(n, record.NodeFailed, err)
 	e.ledger.TrackHealth(n)
 }
 
-// skipNode ends a node that the run goes on without.
+// skipNode gives a node a final state, so that the run continues without it.
 func (e *core) skipNode(n *ledger.Node, state record.NodeState, cause *record.Error) {
 	if e.ledger.PendingIn(n) != nil {
 		e.ledger.SetEntry(n, e.ledger.EnsureEntry(n), record.NodeStageSkipped, cause)
@@ -94,7 +94,8 @@ func (e *core) skipNode(n *ledger.Node, state record.NodeState, cause *record.Er
 	e.ledger.SetNode(n, state, cause)
 }
 
-// dismiss takes a node out of its batch before its first step, because its role has changed. A later stage may take it, or the pass remaining.
+// dismiss removes a node from its batch before its first step, because its role has changed.
+// A later stage, or the pass for remaining nodes, may still take the node.
 func (e *core) dismiss(n *ledger.Node) {
 	stage := e.ledger.StageSpec()
 	cause := choose.RoleChanged(stage.Name, n)
@@ -114,7 +115,7 @@ func (e *core) dismiss(n *ledger.Node) {
 	e.leaveBatch(n)
 }
 
-// putOff takes a node out of its batch at its step, and leaves it to a later one.
+// putOff removes a node from its batch. A later batch continues the node at the same step.
 func (e *core) putOff(n *ledger.Node) {
 	cause := &record.Error{Code: record.CauseRecovered}
 	e.facts.cancelSteps(n)
@@ -136,7 +137,7 @@ func (e *core) leaveBatch(n *ledger.Node) {
 	e.checkGone(n)
 }
 
-// finishNodes ends all open nodes with their pass. It returns false if the commit is full first.
+// finishNodes gives all unfinished nodes a final state at the end of a pass. It returns false if the commit fills up before it is done.
 func (e *core) finishNodes(outcome record.RunState) bool {
 	for _, n := range e.ledger.Nodes {
 		if !n.State.Final() && e.yield() {
@@ -147,7 +148,7 @@ func (e *core) finishNodes(outcome record.RunState) bool {
 	return true
 }
 
-// finishNode carries out choose.NodeEnd.
+// finishNode gives a node the final state that choose.NodeEnd decides.
 func (e *core) finishNode(n *ledger.Node, outcome record.RunState) {
 	if n.State.Final() {
 		return
@@ -170,8 +171,8 @@ func (e *core) finishNode(n *ledger.Node, outcome record.RunState) {
 	}
 }
 
-// resolveNode takes a node out of UNKNOWN. If it is resolved DONE while its stage is open, it continues after the step in doubt.
-// After that stage, see acceptNode.
+// resolveNode applies an operator's decision to an UNKNOWN node. If the decision is DONE and the stage is still open, the node continues
+// after the unknown step. If the stage has closed, acceptNode handles the node.
 func (e *core) resolveNode(n *ledger.Node, state record.NodeState, cause *record.Error) {
 	switch entry := n.LastEntry(); {
 	case entry == nil || entry.State != record.NodeStageUnknown:
@@ -190,8 +191,9 @@ func (e *core) resolveNode(n *ledger.Node, state record.NodeState, cause *record
 	e.ledger.RecountPicked()
 }
 
-// acceptNode takes an operator's word that a FAILED or UNKNOWN node is well. The step at which it stopped counts as done; without one, the whole
-// stage does. The node goes on with what is left if the run is still there. Otherwise it is INCOMPLETE, and a retry does the rest.
+// acceptNode records an operator's statement that a FAILED or UNKNOWN node is fixed. The step where the node stopped counts as done. If it
+// did not stop in a step, the whole stage counts as done. The node continues with its remaining work if its stage is still open.
+// Otherwise it becomes INCOMPLETE, and a retry does the rest.
 func (e *core) acceptNode(n *ledger.Node, cause *record.Error) {
 	e.ledger.SetNodeError(n, nil)
 	entry := n.LastWork()
@@ -226,7 +228,7 @@ func (e *core) acceptNode(n *ledger.Node, cause *record.Error) {
 	e.ledger.RecountPicked()
 }
 
-// endReopened ends a node's part in a stage of a rollback or a cleanup. Err is nil if it went well.
+// endReopened finishes a rollback or cleanup stage for a node. Err is nil on success.
 func (e *core) endReopened(n *ledger.Node, err *record.Error) {
 	if e.ledger.Pass.Kind == record.PassRollback {
 		e.rolledBack(n, err)
@@ -252,7 +254,7 @@ func (e *core) endCleanup(n *ledger.Node, err *record.Error) {
 	}
 }
 
-// stopReopened ends a node's part in a rollback or a cleanup that was stopped.
+// stopReopened finishes a node after its rollback or cleanup was stopped.
 func (e *core) stopReopened(n *ledger.Node) {
 	entry, why := n.LastEntry(), e.whyStopped()
 	if entry.State.InBatch() {
@@ -267,7 +269,7 @@ func (e *core) stopReopened(n *ledger.Node) {
 	e.leaveBatch(n)
 }
 
-// skipReopened takes a node out of a rollback or a cleanup before its turn. Only for a rollback is that a failure.
+// skipReopened removes a node from a rollback or a cleanup before a batch has taken it. This counts as a failure only in a rollback.
 func (e *core) skipReopened(n *ledger.Node, state record.NodeStageState, cause *record.Error) {
 	if entry := e.ledger.Entry(n); entry != nil && entry.State == record.NodeStagePending {
 		e.ledger.SetEntry(n, entry, state, cause)
@@ -287,7 +289,7 @@ func (e *core) await(n *ledger.Node, state record.NodeStageState, reason record.
 	e.agenda.add(n)
 }
 
-// checkGone asks the agent of a node whose grace is over whether it is still there.
+// checkGone polls a node's agent once the grace period is over, to find out whether the node is really gone.
 func (e *core) checkGone(n *ledger.Node) {
 	if e.ledger.Due(choose.GraceEnd(e.view, n)) {
 		e.facts.ask(nodeKey(ForRemoval, n), e.Grace(), false, n.ID())

@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// offered reports whether the API would offer a command, by the stored records that it reads. Comparable is false for what it never offers:
-// a command for several nodes, a variant that may change nothing, or a wrong value.
+// offered reports whether the API would offer a command, based on the stored records. Comparable is false for commands that the API
+// never offers: a command for several nodes, a variant that may change nothing, or an invalid value.
 func (w *world) offered(c policy.Command) (offered, comparable bool) {
 	name := c.Node
 	if len(c.Nodes) == 1 {
@@ -33,7 +33,7 @@ func (w *world) offered(c policy.Command) (offered, comparable bool) {
 	return offered, offered || !variant
 }
 
-// checkOffer returns what compares the engine's answer to a first input with the offers before it.
+// checkOffer returns a function that checks the engine's response to the first input against what the API offered beforehand.
 func (w *world) checkOffer(inputs []policy.Input) func(why *record.RejectedError) {
 	var c policy.Command
 	offered, comparable := false, false

@@ -7,22 +7,22 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// lookAt is by what the next batch of a stage, or of one of its groups, is selected.
-type lookAt struct{ stage, group string }
+// selectionKey identifies the stage and group whose next batch some facts are for.
+type selectionKey struct{ stage, group string }
 
-// noteOrder keeps what was reported for the next batch.
+// noteOrder saves the facts that were reported for the next batch.
 func (w *world) noteOrder(in policy.Facts) {
 	if asked, ok := w.asked[in.Key]; in.Key.Purpose != policy.ForSelection || !ok || asked.ID != in.ID {
 		return
 	}
-	if w.looks == nil {
-		w.looks = map[lookAt][]record.Node{}
+	if w.selections == nil {
+		w.selections = map[selectionKey][]record.Node{}
 	}
-	w.looks[lookAt{in.Key.Stage, in.Key.Group}] = in.Nodes
+	w.selections[selectionKey{in.Key.Stage, in.Key.Group}] = in.Nodes
 }
 
-// checkOrder checks that no batch takes a node before one that comes earlier, by what was reported of both: a primary after the others where
-// order_by says so, and of equals the one with the smaller name. Changed are the records after the commit by which the batch opened.
+// checkOrder checks that a batch takes nodes in order, according to their reported facts. Primaries go last if order_by says so, and
+// ties go to the smaller name.
 func (w *world) checkOrder(e record.Event, before map[string]record.RunNode) {
 	w.t.Helper()
 	if e.Type != record.EventBatchStarted || w.afterOutcome(e) {
@@ -32,8 +32,8 @@ func (w *world) checkOrder(e record.Event, before map[string]record.RunNode) {
 	if spec.Groups != nil {
 		group, _ = e.Data["group"].(string)
 	}
-	seen := w.looks[lookAt{e.Stage, group}]
-	if shared := w.looks[lookAt{e.Stage, ""}]; seen == nil {
+	seen := w.selections[selectionKey{e.Stage, group}]
+	if shared := w.selections[selectionKey{e.Stage, ""}]; seen == nil {
 		seen = shared
 	}
 	byRole := spec.OrderBy != nil && strings.Contains(spec.OrderBy.String(), "PRIMARY")
@@ -57,7 +57,7 @@ func (w *world) checkOrder(e record.Event, before map[string]record.RunNode) {
 			later := byRole && facts[other].Role == "PRIMARY" && fact.Role != "PRIMARY"
 			equal := !byRole || !strings.Contains(spec.OrderBy.String(), "zone") && (facts[other].Role == "PRIMARY") == (fact.Role == "PRIMARY")
 			oneByOne := spec.Groups == nil || spec.Groups.AtOnce.Count == 1
-			// A limit lets a node that is already out overtake its equals, which the cluster cannot spare beside it.
+			// Under a limit, a node that is already out may overtake nodes of equal order, because the cluster cannot spare them yet.
 			overtakes := spec.MaxUnavailable != nil || w.spec.Defaults >= 2 && facts[other].Status == record.StatusUnreachable
 			if later && (sameGroup || oneByOne) || equal && sameGroup && !overtakes && record.CompareIDs(name, other) < 0 {
 				w.t.Fatalf("batch %v of stage %s takes %s (%s) before %s (%s)\n%s", e.Data["batch"], e.Stage, other, facts[other].Role, name, fact.Role, w.story())
@@ -66,7 +66,7 @@ func (w *world) checkOrder(e record.Event, before map[string]record.RunNode) {
 	}
 }
 
-// couldEnter reports whether a batch of the stage could take the node: nothing keeps it, and it waits for its turn there.
+// couldEnter reports whether a node is pending in the stage and not blocked.
 func (w *world) couldEnter(n record.RunNode, e record.Event) bool {
 	if _, held := w.others[n.Node]; held || n.GoneTS != nil || n.Unsettled() || n.Membership == record.MemberRemoved ||
 		n.State != record.NodePending && n.State != record.NodeWaiting || w.run.Pass == record.PassNewcomers != n.Newcomer && w.run.Pass != record.PassRetry {

@@ -12,11 +12,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// lastIn is the node's last entry in a stage by which it took part in it, or waits to; nil for none.
+// lastIn returns the node's last entry in a stage in which it took part or is pending, or nil.
 func lastIn(n record.RunNode, stage string) *record.NodeStage {
 	for i := len(n.Stages) - 1; i >= 0; i-- {
 		if e := &n.Stages[i]; e.Name == stage && e.State != record.NodeStageSkipped && e.State != record.NodeStageNotReached {
-			if e.Pass == record.PassRollback { // what it did there is undone
+			if e.Pass == record.PassRollback { // the node's work in the stage was undone
 				return nil
 			}
 			return e
@@ -25,8 +25,8 @@ func lastIn(n record.RunNode, stage string) *record.NodeStage {
 	return nil
 }
 
-// checkPicks judges a commit by the records of the nodes before and after it: no batch takes more than a stage may still pick, a stage ends
-// neither too early nor too late, and what it leaves is untouched.
+// checkPicks compares the node records before and after a commit. No batch may take more nodes than `pick` still needs.
+// The stage must end neither too early nor too late, and must not touch the nodes that it did not pick.
 func (w *world) checkPicks(before record.Run, changed []record.RunNode) {
 	w.t.Helper()
 	for i := range w.spec.Stages {
@@ -55,7 +55,7 @@ func one(b bool) int {
 	return 0
 }
 
-// checkPickStage judges how the stage ends, if it does by this commit.
+// checkPickStage checks the end of a stage, if this commit ends it.
 func (w *world) checkPickStage(spec *playbook.Stage, before record.Run, changed []record.RunNode, done int) {
 	w.t.Helper()
 	for _, st := range w.run.Stages {
@@ -89,7 +89,7 @@ func (w *world) checkPickStage(spec *playbook.Stage, before record.Run, changed 
 		case st.Total > 0 && done < spec.Pick.AtLeast:
 			w.t.Fatalf("stage %s is DONE, and has picked %d nodes of at least %d\n%s", spec.Name, done, spec.Pick.AtLeast, w.story())
 		}
-		for _, n := range after { // its candidates have run out, if it picked fewer
+		for _, n := range after { // a stage may pick fewer nodes only if it has run out of candidates
 			if e := lastIn(n, spec.Name); done < spec.Pick.Count && spec.Targets == nil && st.Pass == record.PassMain && e == nil && !n.Newcomer && n.Before == nil &&
 				(n.State == record.NodePending || n.State == record.NodeWaiting) && !hasEntry(n, spec.Name) {
 				w.t.Fatalf("stage %s is DONE, has picked %d nodes of %d, and %s was left\n%s", spec.Name, done, spec.Pick.Count, n.Node, w.story())
@@ -107,7 +107,7 @@ func hasEntry(n record.RunNode, stage string) bool {
 	return false
 }
 
-// checkPicksAtRest checks that a stage which cannot pick enough nodes any longer does not go on, and how a run with failed nodes ends.
+// checkPicksAtRest checks that a stage stops once it cannot pick enough nodes. It also checks the final state of a run with failed nodes.
 func (w *world) checkPicksAtRest() {
 	w.t.Helper()
 	if err := w.run.Error; w.run.State == record.RunFailed && err != nil && err.Code == record.CodePickTooFew && !w.resolved {
@@ -147,7 +147,7 @@ func (w *world) checkPicksAtRest() {
 	}
 }
 
-// pickable is how many nodes a stage can pick in all, those that it has picked before included.
+// pickable returns how many nodes a stage can pick in total, including the nodes already picked.
 func (w *world) pickable(st record.RunStage) int {
 	nodes := st.Total
 	for _, n := range w.nodes {
@@ -167,7 +167,7 @@ func (w *world) cannotPick() bool {
 	return w.run.State.Final() && w.run.Error != nil && w.run.Error.Code == record.CodePickTooFew
 }
 
-// wasReplaced reports whether the node failed in a stage that picked as many nodes as it was to.
+// wasReplaced reports whether the node failed in a stage that still picked its full count.
 func (w *world) wasReplaced(n record.RunNode) bool {
 	for i := len(n.Stages) - 1; i >= 0; i-- {
 		e := n.Stages[i]
@@ -184,7 +184,7 @@ func (w *world) wasReplaced(n record.RunNode) bool {
 	return false
 }
 
-// missedStage is a stage for all nodes that comes after the one in which the node failed; empty for none.
+// missedStage returns a stage that targets all nodes and comes after the node's failure, or "".
 func (w *world) missedStage(n record.RunNode) string {
 	if n.State != record.NodeFailed && n.State != record.NodeUnknown || n.Membership == record.MemberRemoved {
 		return ""
@@ -219,7 +219,7 @@ const backup = `  stages:
       steps: [{name: report, action: x/report}]
 `
 
-// lags gives nodes a lag each; node-1 is the primary, and has none.
+// lags sets the replication lag of nodes. node-1 is the primary, and has no lag.
 func (w *world) lags(lags map[string]int) {
 	for name, n := range w.known {
 		n.Role, n.Attributes = "SECONDARY", record.Document{"lag": int64(lags[name])}
@@ -270,7 +270,7 @@ func TestARunIsDoneWhereNoLaterStageIsForANodeThatWasReplaced(t *testing.T) {
 	for targets, state := range map[string]record.RunState{
 		`node.id in results.backup.backup && results.backup.backup[node.id].state == "DONE"`: record.RunDone,
 		`node.id in results.backup.backup`:                                                   record.RunFailed,
-		`node.attributes.nosuch == 1 || node.id == "node-2"`:                                 record.RunFailed, // it cannot be decided about it
+		`node.attributes.nosuch == 1 || node.id == "node-2"`:                                 record.RunFailed, // cannot be evaluated for the failed node
 	} {
 		w := newWorld(t, 2, `  stages:
     - {name: backup, pick: 1, max_failures: 1, health: none, steps: [{name: backup, action: x}]}
@@ -372,7 +372,7 @@ func TestANodeThatIsLockedKeepsNoPickFromItsEnd(t *testing.T) {
 }
 
 func TestAFailureInTheCleanupIsNotMadeGoodByAPick(t *testing.T) {
-	for _, first := range []record.ActionState{record.ActionDone, record.ActionFailed} { // it is picked, or another one in its place
+	for _, first := range []record.ActionState{record.ActionDone, record.ActionFailed} { // the first node is either picked or replaced
 		w := newWorld(t, 2, `  stages:
     - {name: a, pick: 1, max_failures: 1, health: none, steps: [{name: one, action: x}]}
     - {name: z, always: true, max_failures: 1, health: none, steps: [{name: one, action: x}]}

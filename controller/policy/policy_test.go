@@ -21,7 +21,7 @@ const oneStep = `  stages:
 
 func command(verb record.Verb) policy.Command {
 	c := policy.Command{Command: record.Command{Verb: verb}, Actor: "op"}
-	if verb == record.VerbApprove { // nobody approves what they have retried
+	if verb == record.VerbApprove { // the actor of a retry may not approve the run
 		c.Actor = "approver"
 	}
 	return c
@@ -234,10 +234,10 @@ func TestNothingStartsInTheMomentInWhichTheBudgetIsExceeded(t *testing.T) {
 				w.end(node, record.ActionFailed, record.CodeExit)
 			}
 		}
-		w.pass(11 * time.Second) // it is cancelled
-		w.pass(21 * time.Second) // its end is unknown, and may be told within 60 s
+		w.pass(11 * time.Second) // the action is cancelled
+		w.pass(21 * time.Second) // the result is unknown, and may still arrive within 60 s
 		w.now = w.now.Add(63 * time.Second)
-		w.apply(policy.Tick{}) // that is over, and so is the other's backoff
+		w.apply(policy.Tick{}) // those 60 s and the other node's backoff are both over
 		if len(w.nodes["node-1"].Actions)+len(w.nodes["node-2"].Actions) != 2 || w.nodes[silent].State != record.NodeUnknown {
 			t.Errorf("%s: %s", silent, w.story())
 		}
@@ -351,7 +351,7 @@ func TestRebootIsDoneWhenItsGatePassesAndItsAgentSaysLost(t *testing.T) {
 	down := w.known["node-1"]
 	down.Status = record.StatusUnreachable
 	w.known["node-1"] = down
-	w.pass(90 * time.Second) // the deadline, and the patience with the cancel
+	w.pass(90 * time.Second) // past the deadline and the stop timeout
 	w.observe()
 	w.known["node-1"] = w.alive("node-1")
 	w.crash()
@@ -500,7 +500,7 @@ func TestPrimaryGoesLastByFreshFacts(t *testing.T) {
 	w.apply(policy.Admit{})
 	w.observe()
 	w.end("node-2", record.ActionDone, "")
-	for name, role := range map[string]string{"node-1": "SECONDARY", "node-3": "PRIMARY"} { // it moves
+	for name, role := range map[string]string{"node-1": "SECONDARY", "node-3": "PRIMARY"} { // the primary moves
 		n := w.known[name]
 		n.Role = role
 		w.known[name] = n
@@ -524,7 +524,7 @@ func TestAbsentFactIsWaitedForAndThenFailsItsNodes(t *testing.T) {
 	w.pass(50 * time.Second)
 	w.observe()
 	if w.run.State.Final() {
-		t.Fatal("failed before its patience was over")
+		t.Fatal("failed before its timeout was over")
 	}
 	w.pass(11 * time.Second)
 	w.observe()
@@ -895,7 +895,7 @@ func TestStepIsNotDecidedByFactsThatAnEarlierStepAskedFor(t *testing.T) {
 	late := policy.Facts{Key: first.Key, ID: first.ID, Nodes: []record.Node{primary}}
 	w.apply(late)
 	w.end("node-1", record.ActionDone, "")
-	w.apply(late) // it was under way when the first step started
+	w.apply(late) // the answer was in flight when the first step started
 	if len(w.orders) > 0 {
 		t.Fatalf("wants %+v", w.orders)
 	}
@@ -908,7 +908,7 @@ func TestStepIsNotDecidedByFactsThatAnEarlierStepAskedFor(t *testing.T) {
 	}
 }
 
-// TestNodeThatCannotBeDecidedAboutIsOneFailure: its datastore is down, or it does not answer, so it reports no role.
+// The node reports no role, because its datastore is down or its agent does not answer.
 func TestNodeThatCannotBeDecidedAboutIsOneFailure(t *testing.T) {
 	for _, expression := range []string{"targets: 'node.role != \"PRIMARY\"'", "order_by: 'node.role == \"PRIMARY\"'"} {
 		for _, status := range []record.Status{record.StatusUnreachable, record.StatusUnavailable} {
@@ -1109,7 +1109,7 @@ func TestEachWaitHasAnEventWithItsEnd(t *testing.T) {
 	}
 }
 
-// unsettle has the action of a node end without anybody knowing how, or whether.
+// unsettle makes a node's action UNKNOWN and possibly still running.
 func (w *world) unsettle(node string) {
 	w.apply(policy.Ended{Node: node, ActionID: w.orders[node].Action.ID, State: record.ActionUnknown, Unsettled: true})
 }
@@ -1189,7 +1189,7 @@ func TestTheLastCommandOfARunIsKeptWithItsReason(t *testing.T) {
 	}
 }
 
-// TestALeaderContinuesARunThatTheOneBeforeLeftAlone: what that one has recorded as its wait is over.
+// The new leader clears the wait that the previous leader recorded.
 func TestALeaderContinuesARunThatTheOneBeforeLeftAlone(t *testing.T) {
 	w := newWorld(t, 1, oneStep)
 	w.apply(policy.Admit{})
@@ -1201,7 +1201,7 @@ func TestALeaderContinuesARunThatTheOneBeforeLeftAlone(t *testing.T) {
 	}
 }
 
-// TestARunWithoutTheRecordOfItsUnsettledNodeIsFinished: somebody deleted the record, and nothing would ever settle it.
+// Somebody has deleted the node's record, so its action could never settle.
 func TestARunWithoutTheRecordOfItsUnsettledNodeIsFinished(t *testing.T) {
 	w := newWorld(t, 2, oneStep)
 	w.apply(policy.Admit{})
@@ -1220,7 +1220,7 @@ func TestARunWithoutTheRecordOfItsUnsettledNodeIsFinished(t *testing.T) {
 	}
 }
 
-// TestWhatBecomesKnownOfAnUnknownActionIsRecorded: the error of its node says what its agent reports later, or an operator decides.
+// The node's error includes what the agent reports later, or what an operator decides.
 func TestWhatBecomesKnownOfAnUnknownActionIsRecorded(t *testing.T) {
 	for name, c := range map[string]struct {
 		then func(w *world)

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// namedGate is a gate that other nodes can keep, or a fact that one of them lacks.
+// namedGate is a health check that can fail because of other nodes, or because a node lacks a fact.
 const namedGate = `{check: {up: 'node.status == "HEALTHY"', others: 'nodes.all(n, n.id == "node-1" || n.status != "UNHEALTHY")', roles: 'nodes.all(n, n.role != "x")'}, timeout: 30s}`
 
 // anySpec draws a playbook of one or two stages.
@@ -90,8 +90,8 @@ func anySpec(t *rapid.T) string {
 	return b.String()
 }
 
-// TestWhateverHappensBudgetsHoldAndNothingStartsTwice feeds a plan anything in any order, with crashes between, and
-// checks every commit (world.check, world.moved). Then everything goes well, and the run must end.
+// This test feeds an engine random inputs and crashes, and checks every commit with world.check and world.moved.
+// Then the faults stop, and the run must end.
 func TestWhateverHappensBudgetsHoldAndNothingStartsTwice(t *testing.T) {
 	judge(t, anyHistory)
 }
@@ -139,7 +139,7 @@ func someNodes(t *rapid.T) int {
 	return rapid.IntRange(1, rapid.SampledFrom([]int{3, 5, 5, 12}).Draw(t, "most")).Draw(t, "nodes")
 }
 
-// admit lets the run begin where it has a place in the queue.
+// admit lets the run begin if it is in the queue.
 func (w *world) admit() {
 	if w.run.State == record.RunPending {
 		w.apply(policy.Admit{})
@@ -195,7 +195,7 @@ func happen(t *rapid.T, w *world) {
 		}
 		_, before := w.others[name]
 		w.others[name] = reservation.Holder{RunID: "run-2", Unsettled: rapid.Bool().Draw(t, "unsettled")}
-		if before { // it has ended, and its action may still be running
+		if before { // the other run has ended, and its action may still be running
 			w.apply(policy.Unlocked{Nodes: []string{name}})
 		}
 	case 17:
@@ -252,7 +252,7 @@ func happen(t *rapid.T, w *world) {
 		w.known[name] = healthy(w, name)
 		w.members(true)
 	case 12:
-		if w.peer == nil { // the clock of the next leader is another one
+		if w.peer == nil { // the next leader has a different clock
 			w.now = w.now.Add(time.Duration(rapid.SampledFrom([]int{0, 0, 0, 20, 400, -30, -7000}).Draw(t, "clock")) * time.Second)
 		}
 		w.crash()

@@ -14,13 +14,13 @@ import (
 
 // The engine and its runner exchange inputs and effects. This file lists them all.
 
-// Input is what an engine is told.
+// Input is a message to the engine.
 type Input interface{ input() }
 
 // Tick reports that time has passed.
 type Tick struct{}
 
-// Stalled reports that this leader has just been unable to ask agents, or to hear them, for some time. It takes effect before
+// Stalled reports that this leader has just been unable to communicate with agents for some time. It takes effect before
 // all other inputs of its Apply.
 type Stalled struct{ For time.Duration }
 
@@ -33,18 +33,18 @@ type Queue choose.Queue
 // Freezes replace the freezes of the cluster.
 type Freezes choose.Freezes
 
-// Cluster replaces the document of the cluster. It is nil if there is none.
+// Cluster replaces the cluster document. The pointer is nil if the cluster has none.
 type Cluster struct{ *playbook.Cluster }
 
-// Keep says whether the run's campaign keeps it from being finished.
+// Keep says whether the run's campaign still needs the run. A kept run gets no finish_ts.
 type Keep bool
 
-// Members reports which nodes have a live key.
+// Members reports which nodes have a live etcd key.
 type Members struct {
-	Complete bool // nodes that are not in Present have no key
+	Complete bool // true if Present lists all nodes that have a key
 	Present  []record.Node
 	Gone     []string
-	Disabled map[string]bool // of the nodes without a live key, those that an operator keeps out
+	Disabled map[string]bool // the nodes without a key that an operator has disabled
 }
 
 // Facts answers a FactRequest. A node whose agent did not answer is UNREACHABLE.
@@ -52,7 +52,7 @@ type Facts struct {
 	Key   FactKey
 	ID    int64
 	Nodes []record.Node
-	// Round is equal in answers that share their Nodes, so that the engine reads them once. It is 0 if none does.
+	// Round identifies answers that share the same Nodes, so that the engine processes them only once. It is 0 if Nodes is not shared.
 	Round int64
 	// Locked are the nodes that runs take out of service. Only an answer for ForStop has them.
 	Locked map[string]reservation.Holder
@@ -83,34 +83,34 @@ type ActionWaits struct{ Node, ActionID, Why string }
 // CannotStop reports that an agent cannot stop an action, which has to end by itself.
 type CannotStop struct{ Node, ActionID string }
 
-// Forgotten reports that an operator has forgotten a node. This writes off its unsettled action, its copies and its part in maintenance.
+// Forgotten reports that an operator has forgotten a node. The run drops the node's unsettled action, its copies and its maintenance state.
 type Forgotten struct{ Node, Actor string }
 
-// LockAnswer is the cluster's answer to a LockRequest. Unlocked follows a refusal.
+// LockAnswer is the cluster's answer to a LockRequest. After a refusal, the cluster sends Unlocked when a retry may succeed.
 type LockAnswer struct {
 	LockRequest
 	reservation.Answer
 }
 
-// Unlocked reports that another run has given nodes back, so that a refused request is worth another try.
+// Unlocked reports that another run has unlocked nodes, so a refused request may now succeed.
 type Unlocked struct{ Nodes []string }
 
-// Holds replace the holds of the cluster that have locked their nodes.
+// Holds replaces the list of holds that have locked a node in the cluster.
 type Holds []*record.Hold
 
-// Asked reports that the holder of a hold is there. If it asks for the hold again, it has Terms and a Request.
+// Asked reports a request from the holder, which shows that the holder is alive. Terms and Request are nil for a plain renewal.
 type Asked struct {
 	Terms   *record.HoldTerms
 	Request *record.RequestRecord
 }
 
-// Release ends a hold. The controller has checked that the actor may.
+// Release ends a hold. The controller has already authorized the actor.
 type Release struct {
 	Actor, Reason string
 	Request       *record.RequestRecord
 }
 
-// Superseded reports that another holder waits for the node of a released hold, and that this node is not well.
+// Superseded reports that the node of a released hold is still unhealthy, and that another holder is waiting for the node.
 type Superseded struct{}
 
 // Command is an operator's command.
@@ -120,7 +120,7 @@ type Command struct {
 	Also      []string // see record.Request.Also
 	Anonymous bool     // the installation has no login, so actors cannot be told apart
 	Caller    record.Caller
-	Revisions map[string]int64      // for the children of a campaign that is retried; nil: as they are
+	Revisions map[string]int64      // playbook revisions for the child runs of a retried campaign; nil keeps the current ones
 	Request   *record.RequestRecord // committed with the command's changes
 }
 
@@ -202,35 +202,35 @@ func (e *Engine) take(input Input) *record.RejectedError {
 
 // Effects are what the runner does once the commit of the same Apply is stored.
 type Effects struct {
-	// StartActions are sent, or followed if their agents may have them, until their ends are known. StopActions are stopped, or never
-	// started. Each order replaces the earlier one for its node.
+	// The runner sends each of StartActions unless the agent already has it, and follows the action until it ends. It stops each of
+	// StopActions, or prevents its start. A new order replaces the previous order for the same node.
 	StartActions []ActionOrder
 	StopActions  []StopOrder
-	// AbandonActions names nodes whose order ends without a new one.
+	// AbandonActions names the nodes whose actions the runner should stop following.
 	AbandonActions []string
 	// RequestFacts are repeated until CancelFacts names them.
 	RequestFacts []FactRequest
 	CancelFacts  []FactKey
-	// LockNodes are each answered at once by a LockAnswer.
+	// LockNodes are lock requests. The runner answers each at once with a LockAnswer.
 	LockNodes []LockRequest
 	// WithdrawLocks takes back the refused lock requests, because the run pauses or ends.
 	WithdrawLocks bool
 	// UnsettledNodes stay locked only for actions that may still be running.
 	UnsettledNodes []string
-	// UnlockNodes are given back. The runner does that before LockNodes, which keeps the order of the runs that wait.
+	// UnlockNodes are the nodes to unlock. The runner unlocks them before it handles LockNodes, so that waiting runs keep their order.
 	UnlockNodes []string
 	// EnterQueue puts the run into the queue of its cluster, at its QueuedTS. LeaveQueue takes it out.
 	EnterQueue bool
 	LeaveQueue bool
 	// Unbroken is true while no hold may be granted in the cluster: see choose.Unbroken.
 	Unbroken bool
-	// WakeAt is when the engine needs a Tick at the latest; nil: never.
+	// WakeAt is the latest time for the next Tick, or nil if the engine needs none.
 	WakeAt *time.Time
 	// Continue asks for a Tick at once, because the work did not fit into one commit.
 	Continue bool
 }
 
-// ActionOrder is an action, and where its agent is now.
+// ActionOrder is an action with the current address of its agent.
 type ActionOrder struct {
 	Node   string
 	URL    string
@@ -243,7 +243,7 @@ type StopOrder struct {
 	Code string
 }
 
-// LockRequest asks for the nodes of a group's next batch, or for the node of a task of maintenance.
+// LockRequest asks for the nodes of a group's next batch, or for the node of a maintenance task.
 type LockRequest struct {
 	Group string
 	Task  bool
@@ -254,12 +254,12 @@ type LockRequest struct {
 type orders struct {
 	effects *Effects
 	apply   int                 // counts calls of Apply
-	given   ledger.PerNode[int] // in which of them a node got its last order
+	given   ledger.PerNode[int] // the value of apply when the node got its last order
 }
 
 func (o *orders) begin() { o.apply++ }
 
-// send orders what the record of the node's latest action calls for.
+// send adds an order to start or to stop the node's latest action, depending on the action's state.
 func (o *orders) send(n *ledger.Node) {
 	o.withdraw(n)
 	*o.given.At(n) = o.apply
@@ -285,7 +285,7 @@ func (o *orders) abandon(n *ledger.Node) {
 	o.effects.AbandonActions = append(o.effects.AbandonActions, n.ID())
 }
 
-// agentURL returns where an action was saved to go, unless the same journal has moved to another address.
+// agentURL returns the address that was saved with an action. If the agent has moved and kept its journal, it returns the new address.
 func agentURL(fact *record.Node, a *record.Action) string {
 	if a.JournalID != "" && fact.JournalID == a.JournalID && fact.AgentURL != "" {
 		return fact.AgentURL

@@ -9,8 +9,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// An agent ends with its machine, so nobody may learn how the action of a reboot has ended. Such an action is in doubt, and the boot id decides.
-// A new one makes it DONE, whatever the datastore does, and proves that it no longer runs. The old one proves nothing before the step's timeout.
+// A reboot kills the agent, so the result of a reboot action may never be reported. Such an action is in doubt, and the boot ID decides.
+// A new boot ID proves that the action no longer runs, and makes it DONE regardless of the datastore's state.
+// An unchanged boot ID proves nothing until the step times out.
 
 // shutdownExits are the exit codes of a command that SIGHUP, SIGKILL or SIGTERM has ended, as a shutdown does.
 var shutdownExits = []int{129, 137, 143}
@@ -21,20 +22,21 @@ func inDoubt(a *record.Action) bool {
 	return !a.Replayed && (a.State == record.ActionUnknown || killed)
 }
 
-// bootDecides reports whether a node waits for a new boot id after its action has ended badly. With on_unknown: health, the health check comes first.
+// bootDecides reports whether the run waits for a new boot ID after a reboot action ended as FAILED or UNKNOWN.
+// With `on_unknown: health`, the health check comes first.
 func (e *stepper) bootDecides(n *ledger.Node) bool {
 	a, step := n.LastAction(), e.ledger.Step(n)
 	return step.Reboots() && inDoubt(a) && bootBefore(n.LastEntry()) != "" && e.refusal(n) == "" &&
 		(a.State != record.ActionUnknown || step.OnUnknown != playbook.UnknownHealth) && (!e.ledger.Ending() || n.Unwinding() && !e.ledger.Run.Kill)
 }
 
-// bootBefore returns the boot in which the step of an entry was last sent, or "".
+// bootBefore returns the boot ID that the node had when its current step was last sent, or "".
 func bootBefore(entry *record.NodeStage) string {
 	id, _ := entry.Before["boot_id"].(string)
 	return id
 }
 
-// rebooted makes an action DONE that was in doubt.
+// rebooted marks an action in doubt as DONE, because the machine has rebooted.
 func (e *stepper) rebooted(n *ledger.Node, a *record.Action) {
 	if a.Unsettled {
 		e.writeOff(n)
@@ -44,7 +46,7 @@ func (e *stepper) rebooted(n *ledger.Node, a *record.Action) {
 		Data: record.Document{"action": a.ID, "state": string(a.State), "rebooted": true}})
 }
 
-// notRebooted ends the doubt of a node. Its action counts as it has ended.
+// notRebooted stops waiting for a reboot. The action keeps its reported result, FAILED or UNKNOWN.
 func (e *stepper) notRebooted(n *ledger.Node) {
 	e.facts.cancel(nodeKey(ForEffect, n))
 	if n.LastAction().State == record.ActionUnknown {
@@ -54,8 +56,8 @@ func (e *stepper) notRebooted(n *ledger.Node) {
 	}
 }
 
-// lateReboot returns the last attempt of a node's step if that was in doubt, and the machine has rebooted since. The step then needs no further
-// attempt. It returns nil if an operator has resolved the attempt, or it was rolled back.
+// lateReboot returns the last attempt of a reboot step if the attempt was in doubt and the machine has rebooted since. The step then needs
+// no further attempt. lateReboot returns nil if an operator has resolved the attempt, or if the attempt was rolled back.
 func (e *stepper) lateReboot(n *ledger.Node, seen *choose.Facts) *record.Action {
 	entry, step, fact := n.LastEntry(), e.ledger.Step(n), seen.Node(n.ID())
 	if !step.Reboots() || fact == nil || fact.BootID == "" {

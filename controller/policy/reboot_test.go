@@ -146,7 +146,7 @@ func TestEachAttemptOfARebootWaitsForABootOfItsOwn(t *testing.T) {
 	w.wantSent("stop", "reboot", "reboot")
 }
 
-// checkRebootedOnce checks that a reboot whose end is unknown is not sent again in its pass once the machine is in another boot.
+// checkRebootedOnce checks that a reboot with an unknown result is not resent in the same pass once the boot ID has changed.
 func (w *world) checkRebootedOnce(n record.RunNode) {
 	old := w.nodes[n.Node]
 	if len(old.Actions) == 0 || len(n.Actions) == len(old.Actions) || old.LastEntry() == nil {

@@ -7,14 +7,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// retry continues nodes that are not done at the step where they stopped: in the open stage of a paused run, or in a new pass of an ended one.
+// retry continues unfinished nodes at the step where they stopped. A paused run retries them in its open stage. An ended run starts a new pass.
 func (e *Engine) retry(c Command) {
 	nodes := c.Retried(e.ledger)
 	if !c.Anonymous {
 		e.ledger.AddRequesters(append([]string{c.Actor}, c.Also...)...)
 	}
 	e.override(c)
-	e.forgetLook()
+	e.invalidateStatuses()
 	ids := ledger.IDs(nodes)
 	data := record.Document{"nodes": int64(len(ids)), "named": ledger.ListData(ids[:min(len(ids), ledger.MaxEventNames)])}
 	if e.ledger.Ended() {
@@ -28,7 +28,7 @@ func (e *Engine) retry(c Command) {
 	e.ledger.SetPutBack(ids)
 }
 
-// stagesToRetry returns the stages from the first that is left for any of the nodes. The last stage is always among them.
+// stagesToRetry returns the earliest stage that any of the nodes still needs, and all later stages. It always includes the last stage.
 func (e *Engine) stagesToRetry(nodes []*ledger.Node) []string {
 	from := len(e.ledger.Spec.Stages)
 	for _, n := range nodes {
@@ -44,7 +44,7 @@ func (e *Engine) stagesToRetry(nodes []*ledger.Node) []string {
 	return names
 }
 
-// putBack takes the nodes of a retry out of their final states. It returns false if the commit is full first.
+// putBack takes the nodes of a retry out of their final states. It returns false if the commit fills up before it is done.
 func (e *Engine) putBack() bool {
 	if e.ledger.Ending() {
 		e.ledger.SetPutBack(nil)

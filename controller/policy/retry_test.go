@@ -11,11 +11,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// retriable are the states that a retry takes back.
+// retriable are the states from which a node can be retried.
 var retriable = map[record.NodeState]bool{record.NodeFailed: true, record.NodeUnknown: true, record.NodeNotReached: true, record.NodeIncomplete: true,
 	record.NodeCancelled: true, record.NodeRemoved: true, record.NodeRolledBack: true, record.NodeRollbackFailed: true}
 
-// retry has nodes begin again, all that can where none is named, and checks that a run that was reopened has no end.
+// retry retries the named nodes, or all retriable nodes if none is named. It checks that a reopened run has no end time.
 func (w *world) retry(nodes ...string) {
 	ended := w.run.State.Final()
 	w.retried = true
@@ -29,7 +29,7 @@ func (w *world) retry(nodes ...string) {
 	w.members(true)
 }
 
-// sinceRetry are the records of stages that share a budget: those since the last retry of the ended run.
+// sinceRetry returns the stage records since the ended run was last retried. They share a failure budget.
 func (w *world) sinceRetry() []record.RunStage {
 	last := 0
 	for _, st := range w.run.Stages {
@@ -41,7 +41,7 @@ func (w *world) sinceRetry() []record.RunStage {
 	return w.run.Stages[max(0, at):]
 }
 
-// TestRetriesLeadToTheEnd retries whatever is not done, after anything has happened, until the run is DONE: each step is done once on each node.
+// After a random history, this test retries until the run is DONE. Each step must have succeeded once on each node.
 func TestRetriesLeadToTheEnd(t *testing.T) {
 	judge(t, retriedHistory)
 }
@@ -69,14 +69,14 @@ func retriedHistory(t *rapid.T) {
 		case w.run.State == record.RunPaused:
 			w.apply(command(record.VerbResume))
 		case w.cannotPick() && i > 20:
-			return // and it never can
+			return // no retry can change that
 		case w.run.State == record.RunFailed || w.run.State == record.RunCancelled:
-			for _, name := range sorted(w.orders) { // what is unsettled ends
+			for _, name := range sorted(w.orders) { // end the unsettled actions
 				w.end(name, record.ActionDone, "")
 			}
 			w.retry()
 			if w.rejected != nil {
-				return // nothing is left that a retry is for
+				return // no node can be retried
 			}
 		}
 		if w.run.State == record.RunDone {
@@ -87,7 +87,7 @@ func retriedHistory(t *rapid.T) {
 	t.Fatalf("the run does not end: %s, waiting %+v\n%s", w.run.State, w.run.Waiting, w.story())
 }
 
-// doneOnce checks that no step was done twice on a node by the passes that are not of newcomers, unless its stage was rolled back in between.
+// doneOnce checks that no step succeeded twice on a node, unless its stage was rolled back in between. It ignores passes for newcomers.
 func (w *world) doneOnce() {
 	for _, n := range w.nodes {
 		done := map[string]bool{}
@@ -105,7 +105,7 @@ func (w *world) doneOnce() {
 	}
 }
 
-// undoneLater reports whether a rollback after the i-th action of a node was for its stage, or for one before it.
+// undoneLater reports whether the stage of a node's i-th action, or an earlier stage, was rolled back after that action.
 func undoneLater(n record.RunNode, i int) bool {
 	at := slices.IndexFunc(n.Stages, func(e record.NodeStage) bool {
 		return e.Name == n.Actions[i].Stage && e.Pass == n.Actions[i].Pass && e.PassNumber == n.Actions[i].PassNumber
@@ -123,7 +123,7 @@ const undone = `  stages:
       rollback: [{name: undo, action: x/undo}]
 `
 
-// TestWhatCouldNotBeRolledBackIsNotDoneAgainByARetry: while an action may still be running on it, nothing is undone on a node.
+// A node is not rolled back while an action may still be running on it.
 func TestWhatCouldNotBeRolledBackIsNotDoneAgainByARetry(t *testing.T) {
 	w := newWorld(t, 1, undone)
 	w.apply(policy.Admit{})
@@ -131,7 +131,7 @@ func TestWhatCouldNotBeRolledBackIsNotDoneAgainByARetry(t *testing.T) {
 	w.apply(policy.Ended{Node: "node-1", ActionID: w.orders["node-1"].Action.ID, State: record.ActionUnknown, Unsettled: true, Error: &record.Error{Code: record.CodeUnknown}})
 	w.ended(record.RunFailed)
 	w.want("node-1", record.NodeRollbackFailed)
-	w.end("node-1", record.ActionDone, "") // its agent says so later
+	w.end("node-1", record.ActionDone, "") // the agent reports the result late
 	w.retry()
 	w.admit()
 	w.work()
@@ -152,7 +152,7 @@ func TestWhatARollbackDidNotReachIsNotDoneAgainByARetry(t *testing.T) {
 	kill := command(record.VerbCancel)
 	kill.Kill = true
 	w.apply(kill)
-	w.end("node-2", record.ActionFailed, record.CodeCancelled) // which had begun
+	w.end("node-2", record.ActionFailed, record.CodeCancelled) // node-2's rollback had begun
 	w.ended(record.RunCancelled)
 	w.want("node-1", record.NodeRollbackFailed)
 	w.retry()
@@ -192,7 +192,7 @@ func TestTheRecordOfARunThatIsRetriedAgainAndAgainIsBounded(t *testing.T) {
 		w.ended(record.RunFailed)
 		sizes = append(sizes, len(asJSON(t, w.run)))
 	}
-	if sizes[29] > sizes[4]+500 { // its numbers are longer
+	if sizes[29] > sizes[4]+500 { // allow for numbers with more digits
 		t.Errorf("the record has grown from %d to %d bytes, with %d records of stages", sizes[4], sizes[29], len(w.run.Stages))
 	}
 	w.retry()
@@ -220,7 +220,7 @@ func TestActionsThatNeverStartedBeforeARetryDoNotCount(t *testing.T) {
 	w.ended(record.RunDone)
 }
 
-// TestANewcomerThatMissedAStageOfARetryIsNotLeftOut: it was removed while the retry was at the first stage, and returned at the second.
+// The newcomer is removed during the first stage of the retry, and returns during the second.
 func TestANewcomerThatMissedAStageOfARetryIsNotLeftOut(t *testing.T) {
 	w := newWorld(t, 2, twoStages)
 	w.admit()

@@ -10,7 +10,7 @@ import (
 )
 
 // Two passes can follow the outcome of a run. The rollback undoes stages on the nodes that they touched, the last stage first.
-// The cleanup runs the stages with always. Both reopen nodes that have ended, stage by stage.
+// The cleanup runs the `always` stages. Both passes reopen nodes that have ended, stage by stage.
 
 // scheduleRollback records that the open stage has to be rolled back. That begins once no action is in flight.
 func (e *stager) scheduleRollback() {
@@ -51,7 +51,7 @@ func (e *stager) beginRollback() {
 		Data: record.Document{"stages": ledger.ListData(rollback.Stages), "nodes": int64(len(touched))}})
 }
 
-// toRollBack returns the nodes on which a stage still has to be undone, without those on which this rollback has already failed.
+// toRollBack returns the nodes on which a stage still has to be undone. It omits nodes on which this rollback has already failed.
 func (e *stager) toRollBack(stage string) []*ledger.Node {
 	failed := func(entry record.NodeStage) bool {
 		return entry.Pass == record.PassRollback && entry.PassNumber == e.ledger.Pass.Number &&
@@ -76,12 +76,12 @@ func (e *stager) openRollback() {
 	}
 }
 
-// stagesLeft returns the stages of the pass from the current one on, less the first skip.
+// stagesLeft returns the remaining stages of the pass. Skip is 0 to include the current stage, and 1 to start after it.
 func (e *core) stagesLeft(skip int) []*playbook.Stage {
 	return e.ledger.Pass.Stages[min(e.ledger.Run.StageIndex+skip, len(e.ledger.Pass.Stages)):]
 }
 
-// rolledBack ends a node's part in a stage of the rollback. It is ROLLBACK_FAILED at the first error, and ROLLED_BACK after its last stage.
+// rolledBack finishes a rollback stage for a node. The node becomes ROLLBACK_FAILED at the first error, or ROLLED_BACK after its last stage.
 func (e *core) rolledBack(n *ledger.Node, err *record.Error) {
 	rollback := *e.ledger.Run.Rollback
 	switch {
@@ -98,7 +98,8 @@ func (e *core) rolledBack(n *ledger.Node, err *record.Error) {
 	e.ledger.SetRollback(rollback)
 }
 
-// endRollback records how a running rollback ended. It has failed on the nodes that it did not reach. It returns false if the commit is full first.
+// endRollback records the result of a running rollback. Nodes that the rollback did not reach count as failed.
+// It returns false if the commit fills up before it is done.
 func (e *stager) endRollback() bool {
 	if e.ledger.Pass.Kind != record.PassRollback || e.ledger.Run.Rollback.State != record.RollbackRunning {
 		return true
@@ -146,7 +147,7 @@ func (e *stager) beginCleanup(outcome record.RunState) {
 	e.ledger.BeginPass(record.PassCleanup, nil)
 }
 
-// failCleanup fails the run in a stage of the cleanup. Its open batches finish, no other opens, and the later stages still run.
+// failCleanup fails the run during a cleanup stage. The stage finishes its open batches and opens no more. Later cleanup stages still run.
 func (e *stager) failCleanup(err *record.Error) {
 	if e.ledger.Run.Outcome == record.RunDone {
 		e.ledger.SetOutcome(record.RunFailed, err)

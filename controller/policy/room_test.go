@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// TestACommitIsBoundedInBytesWhateverTheArguments: 100 nodes with large arguments begin, end, pass the gate and finish by many commits.
+// 100 nodes with large arguments need many commits to start, end, pass the health check and finish.
 func TestACommitIsBoundedInBytesWhateverTheArguments(t *testing.T) {
 	const bound = 80_000
 	for _, end := range []string{"done", "cancelled"} {

@@ -5,7 +5,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 )
 
-// onCluster takes in the document of the cluster. It arrives whenever any rule of any cluster has changed, and is mostly the same as before.
+// onCluster applies the cluster document. The document arrives whenever any rule of any cluster changes, so it is usually unchanged.
 func (e *stager) onCluster(document *playbook.Cluster) {
 	if !e.view.Describes(document) {
 		e.view.SetCluster(document)
@@ -13,7 +13,8 @@ func (e *stager) onCluster(document *playbook.Cluster) {
 	}
 }
 
-// reselect has the next batches decided again, on new facts. The rules of the cluster decide which nodes are asked, and under which key.
+// reselect discards the facts requested for the next batches and stop steps. The cluster's rules determine which nodes these requests
+// cover, and which FactKey they use.
 func (e *stager) reselect() {
 	e.facts.cancelIf(func(r FactRequest) bool { return r.Key.Purpose == ForSelection || r.Key.Purpose == ForStop })
 	e.retryRefused()

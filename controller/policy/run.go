@@ -12,7 +12,7 @@ import (
 // Functions that advance a run, a stage or a group make at most one move, and report whether they did. After a move, everything is decided
 // again from the top.
 
-// advanceRun carries out choose.Run.
+// advanceRun makes the move that choose.Run decides.
 func (e *Engine) advanceRun() bool {
 	switch choose.Run(e.Records()) {
 	case choose.Rest:
@@ -56,7 +56,7 @@ func (e *Engine) leavePass() bool {
 	return e.nextPass()
 }
 
-// recountFailures adds the nodes that were still at work when their stage went over its budget, and have failed too, to the errors.
+// recountFailures updates a max_failures error. Nodes that were still working when the stage exceeded its budget may have failed since.
 func (e *Engine) recountFailures() {
 	if err := choose.Recounted(e.Records(), e.ledger.Run.Error); err != nil {
 		e.ledger.SetError(err)
@@ -72,8 +72,8 @@ func (e *Engine) nextPass() bool {
 		return false
 	}
 	if e.ledger.Run.Outcome == "" {
-		if choose.NeedsLook(e.view) {
-			e.lookAgain()
+		if choose.NeedsStatusCheck(e.view) {
+			e.checkStatuses()
 			return false
 		}
 		if lasting := choose.Lasting(e.Records()); lasting.Outcome != choose.Open {
@@ -119,7 +119,7 @@ func (e *Engine) endRun(outcome record.RunState) {
 
 // queuePlace is what the engine knows of the run's place in the queue of its cluster.
 type queuePlace struct {
-	entered, left bool // the last effect, while the run is PENDING
+	entered, left bool // whether EnterQueue or LeaveQueue was sent last; both false unless the run is PENDING
 	needed        bool // see NeedsPlace
 	behind        choose.Queue
 }
@@ -127,20 +127,20 @@ type queuePlace struct {
 // NeedsPlace reports whether an approval or a retry has queued the run, and SetPlace has not been called since.
 func (e *Engine) NeedsPlace() bool { return e.queue.needed && e.ledger.Run.State == record.RunPending }
 
-// SetPlace puts the place that the queue has given the run into the last commit, before that is stored.
+// SetPlace adds the run's place in the queue to the last commit. Call it before the commit is stored.
 func (e *Engine) SetPlace(commit *record.Commit, place time.Time) {
 	e.queue.needed = false
 	e.ledger.Enqueue(place)
 	e.ledger.Amend(commit)
 }
 
-// lastPlace returns the place that a run has until SetPlace is called.
+// lastPlace returns a provisional place at the end of the queue, which SetPlace replaces.
 func (e *Engine) lastPlace() time.Time {
 	e.queue.needed = true
 	return e.ledger.Now
 }
 
-// updateQueue keeps a PENDING run in the queue. During a freeze it leaves, so that it is not in the way of runs that override the freeze.
+// updateQueue keeps a PENDING run in the queue. During a freeze the run leaves the queue, so that runs which override the freeze can pass.
 func (e *Engine) updateQueue() {
 	pending := e.ledger.Run.State == record.RunPending
 	leave := pending && choose.Frozen(e.view)

@@ -12,9 +12,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// TestAnswerSharesNothingThatThePlanChanges (with -race): a Wait is never changed, only replaced (record.Wait); the answer to a command is
-// written as JSON while the plan continues.
-func TestAnswerSharesNothingThatThePlanChanges(t *testing.T) {
+// The response to a command is encoded as JSON while the engine continues, so the engine must never modify a record.Wait in place.
+// Run this test with -race.
+func TestAnswerSharesNothingThatTheEngineChanges(t *testing.T) {
 	w := newWorld(t, 1, strings.Replace(oneStep, "      steps", "      health: {check: 'false', timeout: 10m}\n      steps", 1))
 	w.apply(policy.Admit{})
 	w.end("node-1", record.ActionDone, "")
@@ -38,15 +38,15 @@ func TestAnswerSharesNothingThatThePlanChanges(t *testing.T) {
 	<-done
 }
 
-// TestANodeThatWasLockedIsAskedForAgain: what a run knew of another one's locks is over once it is no longer told of them: when it was
-// paused, and when it has locked other nodes.
+// A run must forget the locks of other runs once the cluster stops reporting on them. That happens when the run pauses, and when it
+// locks different nodes.
 func TestANodeThatWasLockedIsAskedForAgain(t *testing.T) {
 	w := newWorld(t, 1, oneStep)
 	w.others["node-1"] = reservation.Holder{RunID: "run-0"}
 	w.apply(policy.Admit{})
 	w.observe()
 	w.apply(command(record.VerbPause))
-	delete(w.others, "node-1") // which nobody tells it
+	delete(w.others, "node-1") // the run is not notified
 	w.apply(command(record.VerbResume))
 	w.observe()
 	w.want("node-1", record.NodeRunning)

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// planned is the plan of the world's run, which must not have begun, on how its nodes are now.
+// planned returns the plan of the run for the current state of the nodes. The run must not have begun.
 func (w *world) planned() record.Plan {
 	w.t.Helper()
 	create := record.Commit{Run: clone(w.t, w.run)}
@@ -51,7 +51,7 @@ func plannedBatches(plan record.Plan) []string {
 	return batches
 }
 
-// takenBatches are the batches that the run has taken, in the same way.
+// takenBatches returns the batches that the run has taken, in the format of plannedBatches.
 func (w *world) takenBatches() []string {
 	var batches []string
 	for _, e := range w.events {
@@ -76,7 +76,7 @@ func TestAPlanIsTheBatchesThatARunTakesWhereNothingFails(t *testing.T) {
 }
 
 func previewedHistory(t *rapid.T) {
-	spec := limitLine.ReplaceAllString(drawSpec(t, anySpec), "") // a plan knows nothing of what will be out
+	spec := limitLine.ReplaceAllString(drawSpec(t, anySpec), "") // a plan cannot predict which nodes will be out
 	w := newWorld(t, rapid.IntRange(1, 9).Draw(t, "nodes"), spec)
 	for name := range w.known {
 		w.known[name] = healthy(w, name)
@@ -126,8 +126,8 @@ func previewedHistory(t *rapid.T) {
 		t.Fatalf("the plan has an error: %+v, %+v", plan.Error, plan.Undecided)
 	}
 	want, got := w.takenBatches(), plannedBatches(plan)
-	// Where gates take time, or nodes skip steps, groups that advance side by side begin their batches in another order, and other nodes
-	// may be picked last.
+	// If health checks take time or nodes skip steps, parallel groups may open their batches in a different order than planned.
+	// The last nodes picked may then differ too.
 	for _, st := range plan.Stages {
 		skips := slices.ContainsFunc(w.events, func(e record.Event) bool { return e.Type == record.EventStepSkipped && e.Stage == st.Name })
 		if st.AtOnce <= 1 || st.Health == nil && !skips {

@@ -54,7 +54,7 @@ func TestOfAnEarlierAttemptStateErrorAndTimesAreKept(t *testing.T) {
 	}
 }
 
-// TestARecordOfANodeIsBounded: with the payload that does not fit, the node fails and says so; other nodes continue.
+// A node whose payload does not fit fails with an error that says so. The other nodes continue.
 func TestARecordOfANodeIsBounded(t *testing.T) {
 	var steps strings.Builder
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
@@ -106,8 +106,7 @@ func TestArgumentsThatCannotBeRecordedAreNotSent(t *testing.T) {
 	}
 }
 
-// TestANodeWhoseRecordTheStoreRefusesFails, while its run continues: what is in flight ends without its content, and nothing else
-// starts on the node.
+// The run continues. The node's action in flight ends without its output, and nothing else starts on the node.
 func TestANodeWhoseRecordTheStoreRefusesFails(t *testing.T) {
 	const spec = `  stages:
     - name: s

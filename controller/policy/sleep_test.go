@@ -61,7 +61,7 @@ func TestAStageThatOnlySleepsTakesNoNodeOut(t *testing.T) {
 	if plan := w.planned(); len(plan.Stages[0].Batches) != 1 || plan.Stages[0].Steps[0].Sleep != "24h0m0s" || plan.Error != nil {
 		t.Errorf("want a plan with one batch that sleeps; got %+v", plan)
 	}
-	w.checks = basicChecks // the judges of limits take each batch with a health check to be out of service
+	w.checks = basicChecks // the limit checks count every batch with a health check as out of service
 	w.admit()
 	w.watchFor(24*time.Hour - time.Minute)
 	if counts := w.run.Counts; counts[record.NodeRunning] != 3 {

@@ -8,9 +8,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// spared has the checks of what a batch may take by default. They know nodes as the plan was told of them, and count for themselves.
+// This file checks the default limit and the copies rule. The checks use the facts that the engine received, but do their own counting.
 
-// isOut reports whether a node was down as the plan knew it, and counts.
+// isOut reports whether a node counts as down, according to the facts that the engine received.
 func (w *world) isOut(name string) bool {
 	n, fact := w.nodes[name], w.facts[name]
 	if fact.Disabled || fact.NeverHealthy || n.Membership == record.MemberRemoved {
@@ -70,7 +70,7 @@ func (w *world) isLaterTogether(stage string) bool {
 	return slices.Index(w.spec.TogetherWith(stage), stage) > 0
 }
 
-// checkCopiesKept checks that each shard of which the batch takes a healthy copy keeps as many as it needs.
+// checkCopiesKept checks that each shard keeps enough healthy copies when a batch takes one of them.
 func (w *world) checkCopiesKept(e record.Event, spec *playbook.Stage, out map[string]bool, more bool) {
 	w.t.Helper()
 	if !more {
@@ -99,7 +99,7 @@ func (w *world) checkCopiesKept(e record.Event, spec *playbook.Stage, out map[st
 	}
 }
 
-// checkLasted checks, when a run ends DONE, that what it has done is well.
+// checkLasted checks that the nodes which passed are still healthy when a run ends DONE.
 func (w *world) checkLasted(e record.Event) {
 	w.t.Helper()
 	if e.Type != record.EventRunFinished || e.Data["state"] != string(record.RunDone) || w.spec.Defaults < 2 {
@@ -112,7 +112,7 @@ func (w *world) checkLasted(e record.Event) {
 			continue
 		}
 		if fact := w.facts[name]; fact.Status != record.StatusHealthy && !fact.Disabled {
-			w.t.Fatalf("the run ends DONE, and %s is %s, which passed %s well\n%s", name, fact.Status, last.Name, w.story())
+			w.t.Fatalf("the run ends DONE, and %s is %s, which passed %s as HEALTHY\n%s", name, fact.Status, last.Name, w.story())
 		}
 	}
 }

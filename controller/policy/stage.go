@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// advanceStage carries out choose.Stage.
+// advanceStage makes the move that choose.Stage decides.
 func (e *Engine) advanceStage() bool {
 	locking := slices.ContainsFunc(e.batches.groups, func(g *group) bool { return g.locking > 0 })
 	switch move, err := choose.Stage(e.Records(), locking); move {
@@ -31,7 +31,7 @@ func (e *Engine) advanceStage() bool {
 	return true
 }
 
-// openStage carries out choose.Targets.
+// openStage opens the current stage for the nodes that choose.Targets selects.
 func (e *stager) openStage() bool {
 	if e.ledger.Pass.Kind == record.PassRollback {
 		e.openRollback()
@@ -89,7 +89,7 @@ func (e *stager) startStage(t *choose.TargetsVerdict) {
 	}
 }
 
-// onFailure does what on_failure of the open stage says. With continue, choose.Stage never asks for this.
+// onFailure applies the on_failure setting of the open stage. It is never called for `on_failure: continue`.
 func (e *stager) onFailure(err *record.Error) {
 	switch e.ledger.StageSpec().OnFailure {
 	case playbook.FailurePause:
@@ -126,7 +126,7 @@ func (e *stager) closeStage() {
 	e.resetGroups()
 }
 
-// closePick closes a stage that has picked enough nodes. It leaves the others to later stages, as if it had not been for them.
+// closePick closes a stage that has picked enough nodes. The other nodes go on to later stages, as if this stage had not targeted them.
 func (e *stager) closePick() bool {
 	for _, n := range e.ledger.Nodes {
 		entry := e.ledger.Entry(n)
@@ -148,7 +148,7 @@ func (e *stager) closePick() bool {
 
 func (e *stager) leaveUnpicked(n *ledger.Node, entry *record.NodeStage) {
 	cause := choose.NotPicked(e.ledger.StageSpec().Name)
-	if entry != nil && entry.Cause != nil { // it was in a batch, and was put back
+	if entry != nil && entry.Cause != nil { // the node was in a batch, and was requeued
 		e.ledger.SetEntry(n, entry, record.NodeStageSkipped, cause)
 	} else if entry != nil {
 		e.ledger.DropEntry(n)
@@ -163,11 +163,11 @@ func (e *stager) leaveUnpicked(n *ledger.Node, entry *record.NodeStage) {
 	}
 }
 
-// advanceGroups advances the groups that have a place of at_once, gives the free places to others, and closes the stage when all are done.
+// advanceGroups advances the groups that have an at_once slot, and gives free slots to idle groups. It closes the stage when all groups are done.
 func (e *stager) advanceGroups() bool {
 	e.dropLiftedWaits()
 	open := choose.CalendarAllows(e.view)
-	if open && e.facts.answers[e.selectionKey(nil)] == nil { // new facts get their chance first
+	if open && e.facts.answers[e.selectionKey(nil)] == nil { // evaluate fresh facts before timing out
 		if err := choose.Overdue(e.Records(), e.batches.guardSeen); err != nil {
 			e.onBlockedTooLong(err)
 			return true
@@ -201,12 +201,13 @@ func (e *stager) advanceGroups() bool {
 	return true
 }
 
-// hasPlace reports whether a group has an open batch, pauses after one, or waits for the locks of the next.
+// hasPlace reports whether a group occupies an at_once slot: it has an open batch, is in its batch_pause, or waits for locks.
 func (e *stager) hasPlace(g *group) bool {
 	return e.ledger.GroupRecord(g.Group).State != record.GroupIdle || choose.BatchPause(e.Records(), g.Group) != nil || g.locking > 0 || e.isBlocked(g)
 }
 
-// followCalendar begins or ends the waits of idle groups for the calendar. No agent is asked while it is closed, and other waits begin again after it.
+// followCalendar starts or clears the waits of idle groups for a window or a freeze. A waiting group polls no agents, and its other
+// timeouts start over afterwards.
 func (e *stager) followCalendar(open bool) {
 	if !open {
 		e.ledger.DropStageWait(record.WaitGuard)
@@ -215,7 +216,7 @@ func (e *stager) followCalendar(open bool) {
 		switch {
 		case e.hasPlace(g):
 		case !open && len(e.ledger.Pending(g.Group)) > 0:
-			e.forgetLook()
+			e.invalidateStatuses()
 			e.facts.cancel(e.selectionKey(g))
 			for _, n := range e.ledger.Pending(g.Group) {
 				if n.WaitsAtTurn() {
@@ -230,7 +231,7 @@ func (e *stager) followCalendar(open bool) {
 	}
 }
 
-// nextGroups carries out choose.Turn, and returns the groups that get the free places.
+// nextGroups returns the groups that get the free at_once slots, in the order that choose.Turn decides.
 func (e *stager) nextGroups(places int) ([]*ledger.Group, choose.Outcome) {
 	if places <= 0 || choose.FillsLimit(e.view) {
 		e.dropLimitWaits(e.batches.groups...)
@@ -271,7 +272,7 @@ func (e *stager) nextGroups(places int) ([]*ledger.Group, choose.Outcome) {
 	return turn.Groups[:places], turn.Outcome
 }
 
-// tryBatches tries the next batch of each group. Afterwards the facts that they share are used up.
+// tryBatches tries to open the next batch of each group. Afterwards it discards the shared facts, so that the next try uses fresh ones.
 func (e *stager) tryBatches(turn []*ledger.Group) bool {
 	for _, next := range turn {
 		g := e.batches.groups[next.Index]
@@ -290,13 +291,13 @@ func (e *stager) tryBatches(turn []*ledger.Group) bool {
 	default:
 		e.facts.spend(key)
 		if e.facts.isOpen(key) && choose.AsksAll(e.view) {
-			e.askSelection(key) // its interval may have changed
+			e.askSelection(key) // the polling interval may have changed
 		}
 	}
 	return false
 }
 
-// guardOutlastsLocks reports whether the guard would hold even if all nodes were down that this Apply wants to lock.
+// guardOutlastsLocks reports whether the guard would stay true if every node that this Apply wants to lock went down.
 func (e *stager) guardOutlastsLocks() bool {
 	down := map[string]bool{}
 	for _, request := range e.cycle.effects.LockNodes {
@@ -307,7 +308,7 @@ func (e *stager) guardOutlastsLocks() bool {
 	return choose.GuardHoldsWithout(e.view, down, e.facts.answers[e.selectionKey(nil)])
 }
 
-// askSelection keeps a request open for the facts by which a batch is guarded and selected.
+// askSelection keeps polling the facts that are needed to evaluate the guard and select a batch.
 func (e *stager) askSelection(key FactKey, nodes ...string) {
 	e.batches.selecting = true
 	every := e.selectionEvery()

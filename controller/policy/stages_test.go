@@ -10,8 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// checkStageCounts checks that a stage counts its nodes as their records do. A node of a stage that is for all nodes has an entry only once
-// something happened to it there.
+// checkStageCounts checks a stage's counts against the node records. If the stage targets all nodes, a node has no entry until
+// something happens to it.
 func (w *world) checkStageCounts(st record.RunStage, entries map[record.NodeState]int) {
 	w.t.Helper()
 	if st.StartTS == nil {
@@ -35,7 +35,7 @@ func (w *world) checkStageCounts(st record.RunStage, entries map[record.NodeStat
 	}
 }
 
-// checkThrough checks that a node which is DONE went through every stage that is for all nodes, and that none is left out of those.
+// checkThrough checks that no node misses a stage that targets all nodes, and that a DONE node went through all such stages.
 func (w *world) checkThrough(n record.RunNode) {
 	w.t.Helper()
 	last := n.History[len(n.History)-1].Cause

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// answerAll answers all requests for facts at once, as the answers wait in a mailbox.
+// answerAll answers all requests for facts in one Apply, as if the answers had queued up in the mailbox.
 func (w *world) answerAll() {
 	var answers []policy.Input
 	for _, request := range w.requests() {

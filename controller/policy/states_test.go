@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// checkStates checks that the events of a commit tell the state of each node whose state it changes.
+// checkStates checks that each change of a node's state in a commit is reported by an event.
 func (w *world) checkStates(commit record.Commit) {
 	w.t.Helper()
 	told, batches := map[string]string{}, map[string]string{}
@@ -46,7 +46,7 @@ func (w *world) checkStates(commit record.Commit) {
 	}
 }
 
-// lastBatch is the batch that the node was in last, as events have it.
+// lastBatch returns the node's last batch, in the form that events use.
 func lastBatch(n record.RunNode) string {
 	e := n.LastBatch()
 	if e == nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxExplainSteps bounds the explanation of a false expect or wait_for, in steps of expressions.
+// maxExplainSteps limits the evaluation steps spent on explaining a false `expect` or `wait_for`.
 const maxExplainSteps = 100_000
 
 // attend handles what a node waits for. It returns false if the node waits for nothing, so that its next step may start.
@@ -51,7 +51,7 @@ func (e *stepper) runSteps(n *ledger.Node) {
 	entry := n.LastEntry()
 	for step := e.ledger.Step(n); step != nil; step = e.ledger.Step(n) {
 		if !e.mayStart(n) {
-			if entry.Held { // outside maintenance too
+			if entry.Held { // keep checking a blocked stop step while maintenance is off
 				e.stops.clearance(n)
 			}
 			return
@@ -70,18 +70,18 @@ func (e *stepper) runSteps(n *ledger.Node) {
 			return
 		}
 	}
-	if e.ledger.StageSpec().Health == nil { // it need not wait for the rest of its batch
+	if e.ledger.StageSpec().Health == nil { // without a health check, the node need not wait for the rest of its batch
 		e.passStage(n)
 	} else {
 		e.ledger.SetEntry(n, entry, record.NodeStagePassed, nil)
 	}
 }
 
-// awaitSettled holds a node's step for a while because an action of maintenance may still be running there.
+// awaitSettled delays a node's step because a maintenance action may still be running on the node. The node fails if the wait times out.
 func (e *stepper) awaitSettled(n *ledger.Node) {
 	data := record.Document{"run": e.ledger.Run.ID, "node": n.ID(), "stage": e.ledger.StageSpec().Name}
 	if wait := n.LastEntry().Waiting; wait == nil {
-		e.ledger.SetNodeWait(n, e.ledger.NewWait(record.WaitUnsettled, choose.FactsPatience, n.ID(), data))
+		e.ledger.SetNodeWait(n, e.ledger.NewWait(record.WaitUnsettled, choose.FactsTimeout, n.ID(), data))
 	} else if e.ledger.Due(wait.Until) {
 		e.failNode(n, &record.Error{Code: record.CodeUnsettled, Data: data})
 	}
@@ -136,7 +136,7 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 	return false
 }
 
-// reportSkip adds the event of a step whose when is false. For a built-in playbook, it has the data from which text says why.
+// reportSkip adds the event for a step whose `when` is false. For a built-in playbook, it adds the data that package text needs to explain the skip.
 func (e *stepper) reportSkip(n *ledger.Node, step *playbook.Step, seen *choose.Facts) {
 	event := record.Event{Type: record.EventStepSkipped, Node: n.ID(), Stage: n.LastEntry().Name, Step: step.Name}
 	if record.IsBuiltin(e.ledger.Run.Playbook.Name) {
@@ -145,11 +145,11 @@ func (e *stepper) reportSkip(n *ledger.Node, step *playbook.Step, seen *choose.F
 	e.ledger.AddEvent(event)
 }
 
-// stepFacts returns the fresh facts that a node's step needs, which may be none. Known is false until they have come.
+// stepFacts returns the fresh facts that a node's step needs, or nil if the step needs none. Known is false until the facts have arrived.
 func (e *stepper) stepFacts(n *ledger.Node, step *playbook.Step) (seen *choose.Facts, known bool) {
 	switch all := e.stepNeedsAll(n); {
 	case choose.AtStop(e.view, n):
-		// While a fact is absent, the node's own request sets the pace.
+		// While the node waits for a missing fact, it requests a new clearance only after each answer to its own poll.
 		due := e.stops.cleared[n] != nil || n.LastEntry().Waiting == nil || e.facts.ask(nodeKey(ForStep, n), factsEvery, false, n.ID()) != nil
 		if due {
 			seen = e.stops.clearance(n)
@@ -168,7 +168,7 @@ func (e *stepper) stepNeedsAll(n *ledger.Node) bool {
 	return step.When.NeedsAllNodes() || step.Args.NeedsAllNodes() || e.ledger.StageSpec().Targets.NeedsAllNodes() && choose.Rechecks(e.view, n)
 }
 
-// when reports whether a step runs on a node. Once an attempt has failed, it is not asked again.
+// when reports whether a step runs on a node. The `when` condition is not evaluated again for a retry after a failed attempt.
 func (e *stepper) when(n *ledger.Node, step *playbook.Step, vars playbook.Vars) (bool, error) {
 	if choose.LacksAction(e.Records(), n, step) {
 		return false, nil
@@ -177,7 +177,7 @@ func (e *stepper) when(n *ledger.Node, step *playbook.Step, vars playbook.Vars) 
 		return true, nil
 	}
 	runs, err := e.cycle.steps.Bool(step.When, vars)
-	if errors.Is(err, playbook.ErrAbsent) && e.ledger.SafeDefaults() && choose.HasNoRole(n) { // give it a role that equals no real one
+	if errors.Is(err, playbook.ErrAbsent) && e.ledger.SafeDefaults() && choose.HasNoRole(n) { // a node that is down gets a placeholder role
 		down, vars := maps.Clone(vars["node"].(map[string]any)), maps.Clone(vars)
 		down["role"], vars["node"] = string(record.StatusUnavailable), down
 		return e.cycle.steps.Bool(step.When, vars)
@@ -196,9 +196,9 @@ func (e *stepper) awaitFact(n *ledger.Node, key string, err error) {
 		e.failNode(n, &record.Error{Code: record.CodeExpression, Data: data})
 		return
 	case entry.Waiting == nil:
-		e.ledger.SetNodeWait(n, e.ledger.NewWait(record.WaitFacts, choose.FactsPatience, n.ID(), data))
+		e.ledger.SetNodeWait(n, e.ledger.NewWait(record.WaitFacts, choose.FactsTimeout, n.ID(), data))
 	case e.ledger.Due(entry.Waiting.Until):
-		data["waited"] = choose.FactsPatience.String()
+		data["waited"] = choose.FactsTimeout.String()
 		e.failNode(n, &record.Error{Code: record.CodeFactsAbsent, Data: data})
 		return
 	}
@@ -216,7 +216,8 @@ type start struct {
 	action record.Action
 }
 
-// roomToStart reports whether the commit can hold one more start. A node that enters a batch can start in the same commit.
+// roomToStart reports whether another action fits into the commit. The limit is twice maxEntries, so that every node can enter its batch
+// and start its step in the same commit.
 func (e *stepper) roomToStart() bool {
 	return e.cycle.entries < 2*maxEntries && e.ledger.ChangedBytes()+e.cycle.reserved < e.config.CommitBytes && !e.cycle.steps.Many()
 }
@@ -255,7 +256,7 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 	if err := e.noteBefore(n, step, fact); err != nil {
 		return err
 	}
-	if step.IsWait() && !e.view.Simulated { // a plan lists it like an action
+	if step.IsWait() && !e.view.Simulated { // a plan lists a waiting step like an action
 		e.facts.cancel(nodeKey(ForStep, n))
 		if step.Sleep > 0 {
 			e.await(n, record.NodeStageAwaiting, record.WaitSleep, step.Sleep, record.Document{"sleep": step.Sleep.String()})
@@ -278,7 +279,7 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 	return nil
 }
 
-// startPrepared saves the prepared actions that may still start, and orders them sent. It reports whether nodes need attention again.
+// startPrepared saves the prepared actions that may still start, and adds them to the effects. It reports whether nodes need attention again.
 func (e *stepper) startPrepared() bool {
 	e.cycle.effects.StartActions = slices.Grow(e.cycle.effects.StartActions, len(e.cycle.starts))
 	for _, s := range e.cycle.starts {

@@ -48,7 +48,7 @@ func (w *world) resolveAs(node string, state record.NodeState) {
 	w.apply(policy.Command{Command: record.Command{Verb: record.VerbResolve, Node: node, State: state}})
 }
 
-// wantAlwaysLeft checks which steps the cause of a node's state calls outstanding.
+// wantAlwaysLeft checks the always_left list in the cause of a node's state.
 func (w *world) wantAlwaysLeft(node, steps string) {
 	w.t.Helper()
 	history := w.nodes[node].History
@@ -144,18 +144,18 @@ func TestExpectSeesTheOutput(t *testing.T) {
 }
 
 func TestASilentAgentIsAwaitedForLostAfter(t *testing.T) {
-	for keys, patience := range map[string]time.Duration{
+	for keys, timeout := range map[string]time.Duration{
 		"timeout: 1h":                     5 * time.Minute,
 		"timeout: 1h, lost_after: 10s":    10 * time.Second,
 		"timeout: 1h, on_unknown: retry":  5 * time.Minute,
 		"timeout: 4m, on_unknown: retry":  5 * time.Minute,
-		"timeout: 1h, on_unknown: health": time.Hour + ledger.StopPatience,
+		"timeout: 1h, on_unknown: health": time.Hour + ledger.StopTimeout,
 	} {
 		w := maintained(t, 1, today+"  stages: [{name: s, steps: [{name: a, action: x/a, "+keys+"}]}]\n")
 		w.observe()
 		w.checks = basicChecks // a new leader would not know of the silence yet
 		w.apply(policy.AgentSilent{Node: "node-1"})
-		for until := w.now.Add(patience); w.now.Before(until); w.pass(10 * time.Second) {
+		for until := w.now.Add(timeout); w.now.Before(until); w.pass(10 * time.Second) {
 			if wait := w.run.Waiting; wait.For != record.WaitAgent || !wait.Until.Equal(until) {
 				t.Fatalf("%s: at %s it waits for %+v", keys, w.now, wait)
 			}

@@ -8,11 +8,11 @@ import (
 )
 
 func TestADecisionOverAllNodesTakesNoTimeWithoutBound(t *testing.T) {
-	const dear = `lists.range(75).all(i, !node.attributes.text.contains("b"))`
+	const costly = `lists.range(75).all(i, !node.attributes.text.contains("b"))`
 	text := strings.Repeat("a", 1_000_000)
 	for _, key := range []string{"targets", "order_by", "groups"} {
 		for nodes, state := range map[int]record.RunState{3: record.RunDone, 13: record.RunFailed} {
-			value := "'" + dear + "'"
+			value := "'" + costly + "'"
 			if key == "groups" {
 				value = "{by: " + value + "}"
 			}

@@ -11,18 +11,19 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// This file carries out choose.Stops. All members at the step that takes them out of service share one request for facts. Those that may go on
-// start in the Apply of its answer. The others are held, and the wait of their group says why.
+// This file acts on choose.Stops. A stop step is the step that takes a node out of service. All nodes at their stop step share one request
+// for facts. A node that passes the safety checks gets a clearance, and starts the step in the Apply that received the facts.
+// The other nodes are blocked, and the wait of their group says why.
 
 var stopKey = FactKey{Purpose: ForStop}
 
-// stops is what the engine knows in memory about those members.
+// stops is the engine's in-memory state about the nodes at their stop step.
 type stops struct {
-	asked    map[*ledger.Node]bool // false: it has come after the open request was made
-	answered bool                  // that request has had an answer
+	asked    map[*ledger.Node]bool // the waiting nodes; false if the open request does not cover the node
+	answered bool                  // the open request has been answered at least once
 	locked   map[string]reservation.Holder
-	cleared  map[*ledger.Node]*choose.Facts // in this Apply, and on which look
-	// lifted is a hold that ended once the run had left maintenance. If it comes back, its time goes on.
+	cleared  map[*ledger.Node]*choose.Facts // the nodes cleared in this Apply, with the facts that cleared them
+	// lifted is a wait that ended when the run exited maintenance. If the same wait recurs, it keeps its deadline.
 	lifted *record.Wait
 }
 
@@ -35,7 +36,7 @@ func (s *stops) begin(postponed []*ledger.Node) {
 	}
 }
 
-// clearance returns the look on which a node may leave service now. If there is none, the node waits for the next one.
+// clearance returns the facts that allow a node to leave service now. If there are none, it queues the node for the next status check.
 func (s *stops) clearance(n *ledger.Node) *choose.Facts {
 	if _, waits := s.asked[n]; !waits && s.cleared[n] == nil {
 		s.asked[n] = false
@@ -43,12 +44,12 @@ func (s *stops) clearance(n *ledger.Node) *choose.Facts {
 	return s.cleared[n]
 }
 
-// advanceStops decides about the members that wait for a clearance, and keeps asking for them. It reports whether any has got one, or is newly held.
+// advanceStops clears or blocks the nodes that wait for a clearance, and keeps polling for them. It reports whether anything changed.
 func (e *stepper) advanceStops() (moved bool) {
 	s := &e.stops
 	if len(s.asked) == 0 {
 		e.facts.cancel(stopKey)
-		return e.setHolds(nil)
+		return e.setStopWaits(nil)
 	}
 	seen := e.facts.answers[stopKey]
 	e.facts.spend(stopKey)
@@ -62,12 +63,12 @@ func (e *stepper) advanceStops() (moved bool) {
 		verdicts, s.answered = choose.NewStops(e.view, seen, s.locked, s.lifted), true
 	}
 	var ask []*ledger.Node
-	holds := map[string]*record.Wait{} // by group
+	waits := map[string]*record.Wait{} // by group
 	for _, n := range slices.SortedFunc(maps.Keys(s.asked), ledger.CompareNodes) {
-		held := n.LastEntry().Held
-		if !choose.MayWork(e.Records()) || !choose.AtStop(e.view, n) || !held && !e.mayStart(n) {
-			e.release(n)
-			moved = moved || held
+		blocked := n.LastEntry().Held
+		if !choose.MayWork(e.Records()) || !choose.AtStop(e.view, n) || !blocked && !e.mayStart(n) {
+			e.endClearanceWait(n)
+			moved = moved || blocked
 			continue
 		}
 		wait := choose.StopClosed(e.view, n)
@@ -86,38 +87,38 @@ func (e *stepper) advanceStops() (moved bool) {
 		}
 		if group := n.LastEntry().Group; wait != nil {
 			e.ledger.SetHeld(n, true)
-			moved, holds[group] = moved || !held, cmp.Or(holds[group], wait)
+			moved, waits[group] = moved || !blocked, cmp.Or(waits[group], wait)
 		}
 	}
 	e.askStops(ask)
-	if slices.ContainsFunc(slices.Collect(maps.Values(holds)), choose.AwaitsRepair) { // a node that has passed has no more time than between batches
+	if slices.ContainsFunc(slices.Collect(maps.Values(waits)), choose.AwaitsRepair) { // the recovery timeout runs here too, as between batches
 		moved = e.awaitRecovery(choose.Lasting(e.Records())) || moved
 	}
-	return e.setHolds(holds) || moved
+	return e.setStopWaits(waits) || moved
 }
 
-// decideStop returns why a node is held on a look. If it returns nil, it has cleared the node, put it off to a later batch, or sent
-// it back to a step that it had skipped, or a hold to its hand-over.
+// decideStop returns why a node's stop step is blocked. If it returns nil, it has cleared the node, moved the node to a later batch, or
+// sent the node back to an earlier step.
 func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
 	if verdicts.Recovered(n) {
-		e.release(n)
+		e.endClearanceWait(n)
 		e.putOff(n)
 		return nil
 	}
 	if step, due := e.skippedAndDue(n, seen); due {
-		e.release(n)
+		e.endClearanceWait(n)
 		e.ledger.SkipTo(n, step)
 		return nil
 	}
 	s := &e.stops
 	old := cmp.Or(e.ledger.GroupRecord(e.ledger.Group(n.LastEntry().Group)).Waiting, s.lifted)
-	wait := verdicts.Hold(n, old)
-	if wait != nil && e.wouldStart(n, seen) { // a step that is not going to start is never held
+	wait := verdicts.BlockedBy(n, old)
+	if wait != nil && e.wouldStart(n, seen) { // a step that will be skipped is never blocked
 		return wait
 	}
 	if choose.MayLeaveAgain(e.Records(), n) {
 		if due, err := e.when(n, &e.ledger.StageSpec().Steps[0], e.view.Vars(n, seen)); err == nil && due {
-			e.release(n)
+			e.endClearanceWait(n)
 			e.ledger.SkipTo(n, 0)
 			return nil
 		}
@@ -126,12 +127,12 @@ func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choos
 		s.lifted = old
 	}
 	s.cleared[n] = seen
-	e.release(n)
+	e.endClearanceWait(n)
 	return nil
 }
 
-// skippedAndDue returns the first of the steps that a node has skipped just before its stop, and whose when is true by now. A replica skips the
-// hand-over, and may become the primary while its restart is held.
+// skippedAndDue checks the steps that a node skipped just before its stop step, and returns the first whose `when` has become true.
+// For example, a replica skips the hand-over, and then becomes the primary while its restart is blocked.
 func (e *stepper) skippedAndDue(n *ledger.Node, seen *choose.Facts) (step int, due bool) {
 	steps := e.ledger.StageSpec().Steps
 	for i := choose.FirstSkipped(e.view, n); i < n.LastEntry().Step; i++ {
@@ -145,14 +146,14 @@ func (e *stepper) skippedAndDue(n *ledger.Node, seen *choose.Facts) (step int, d
 	return 0, false
 }
 
-// release ends a node's wait for a clearance.
-func (e *stepper) release(n *ledger.Node) {
+// endClearanceWait ends a node's wait for a clearance.
+func (e *stepper) endClearanceWait(n *ledger.Node) {
 	delete(e.stops.asked, n)
 	e.ledger.SetHeld(n, false)
 	e.agenda.add(n)
 }
 
-// wouldStart reports whether the stage is still for a node, and the when of its step is true.
+// wouldStart reports whether a node still matches the stage's `targets` and its step's `when`.
 func (e *stepper) wouldStart(n *ledger.Node, seen *choose.Facts) bool {
 	if choose.Rechecks(e.view, n) {
 		if still, err := choose.StillTarget(e.view, n, seen); err != nil || !still {
@@ -163,7 +164,8 @@ func (e *stepper) wouldStart(n *ledger.Node, seen *choose.Facts) bool {
 	return err == nil && runs
 }
 
-// askStops keeps a request open for nodes. It makes a new one for those that came later, because their facts have to be newer than their last step.
+// askStops keeps polling facts for the given nodes. If a node arrived after the open request was made, askStops makes a new request,
+// because the facts must be newer than the node's previous step.
 func (e *stepper) askStops(nodes []*ledger.Node) {
 	s, all := &e.stops, choose.StopAsksAll(e.view)
 	for _, n := range nodes {
@@ -182,13 +184,14 @@ func (e *stepper) askStops(nodes []*ledger.Node) {
 	}
 }
 
-// setHolds gives open batches their new holds, and ends the waits of those that have no held member. It reports whether any wait has ended.
-func (e *stepper) setHolds(holds map[string]*record.Wait) (ended bool) {
+// setStopWaits sets the wait of each batch that has a blocked node, and clears the waits of the other open batches.
+// It reports whether it cleared any wait.
+func (e *stepper) setStopWaits(waits map[string]*record.Wait) (ended bool) {
 	for _, g := range e.ledger.Groups {
 		switch rec := e.ledger.GroupRecord(g); {
 		case rec.State != record.GroupOpen:
-		case holds[g.Key] != nil:
-			e.ledger.SetGroupWait(g, holds[g.Key])
+		case waits[g.Key] != nil:
+			e.ledger.SetGroupWait(g, waits[g.Key])
 		case rec.Waiting != nil && !slices.ContainsFunc(e.ledger.Members(), func(n *ledger.Node) bool { return n.LastEntry().Held && n.LastEntry().Group == g.Key }):
 			e.ledger.SetGroupWait(g, nil)
 			ended = true

@@ -16,14 +16,15 @@ func upgrade(keys string) string {
 	return "  stages:\n    - {name: s, steps: [{name: get, action: x/get, timeout: 9h}, {name: restart, action: x/restart}, {name: undrain, action: x/undrain}], " + keys + "}\n"
 }
 
-// says changes what a node's agent reports. Its key does not say so yet.
+// says changes what a node's agent reports, and leaves the node's etcd key stale.
 func (w *world) says(name string, change func(*record.Node)) {
 	n := w.known[name]
 	change(&n)
 	w.known[name] = n
 }
 
-// heldBy checks that nothing acts, and that the run says what holds the step restart. Why is a code, or the reason of a wait that has none.
+// heldBy checks that no action runs, and that the run reports why the restart step is blocked. Why is the wait's code, or its reason
+// if it has no code.
 func (w *world) heldBy(why string) {
 	w.t.Helper()
 	wait := w.run.Waiting
@@ -56,7 +57,7 @@ func TestANodeThatGoesDownOutsideTheBatchHoldsTheRestart(t *testing.T) {
 		w.status("node-3", record.StatusHealthy)
 		w.does("restart")
 		w.status("node-3", record.StatusUnavailable)
-		w.does("restart undrain") // nothing holds the steps after it
+		w.does("restart undrain") // steps after the restart are never blocked
 	}
 }
 
@@ -187,7 +188,7 @@ func TestAGuardThatMaintenanceMakesFalseDoesNotHoldItsRunForEver(t *testing.T) {
 	w.ended(record.RunDone)
 }
 
-func TestANodeThatIsUnwellAgainAfterMaintenanceWasEnteredAgainHoldsTheRestart(t *testing.T) {
+func TestANodeThatIsUnhealthyAgainAfterMaintenanceWasEnteredAgainBlocksTheRestart(t *testing.T) {
 	w := maintained(t, 3, inMaintenance+upgrade(""))
 	w.does("enter get")
 	w.status("node-3", record.StatusUnhealthy)
@@ -217,17 +218,17 @@ func TestMaintenanceThatSomebodyHasEndedIsEnteredAgain(t *testing.T) {
 	}
 }
 
-func TestTheRestartsOfABatchShareOneLook(t *testing.T) {
+func TestTheRestartsOfABatchShareOneStatusCheck(t *testing.T) {
 	w := maintained(t, 50, today+upgrade(`batch: "100%"`))
 	w.observe()
 	states := map[string]record.ActionState{}
 	for _, node := range acting(w) {
 		states[node] = record.ActionDone
 	}
-	looks := 0
-	w.meanwhile = func(answered bool) []policy.Input { looks++; return nil }
-	if w.endAll(states); looks != 1 || len(w.orders) != 50 || slices.ContainsFunc(acting(w), func(n string) bool { return w.orders[n].Action.Step != "restart" }) {
-		t.Errorf("want 50 restarts after one look; got %d orders after %d", len(w.orders), looks)
+	polls := 0
+	w.meanwhile = func(answered bool) []policy.Input { polls++; return nil }
+	if w.endAll(states); polls != 1 || len(w.orders) != 50 || slices.ContainsFunc(acting(w), func(n string) bool { return w.orders[n].Action.Step != "restart" }) {
+		t.Errorf("want 50 restarts after one poll; got %d orders after %d", len(w.orders), polls)
 	}
 }
 

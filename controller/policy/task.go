@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A task is the steps of enter or exit on one node. It needs no batch, so any node can have one, even one that has ended.
+// A task runs the `enter` or `exit` steps of maintenance on one node. It needs no batch, so even a node in a final state can get a task.
 
 // taskFactsEvery is how often tasks ask for facts. They all share one request.
 const taskFactsEvery = time.Second
@@ -68,7 +68,7 @@ func (e *stepper) isOn(n *ledger.Node, seen *choose.Facts) (on, known bool) {
 	return on, err == nil && len(seen.Nodes) > 0
 }
 
-// seenOn records that maintenance was seen to be on, by the facts of a node.
+// seenOn records that a node's facts have shown maintenance to be on.
 func (e *stepper) seenOn(n *ledger.Node) {
 	part := n.Part()
 	part.On = true
@@ -136,12 +136,12 @@ func (e *stepper) startTaskAction(n *ledger.Node, step *playbook.Step, seen *cho
 func (e *stepper) taskActionEnded(n *ledger.Node) {
 	delete(e.view.Silent, n)
 	e.unlock(n)
-	e.agenda.add(n) // its batch may have waited for it
+	e.agenda.add(n) // the node's next step may have waited for this action
 	a, part := n.LastAction(), n.Part()
 	part.FailedAttempts++
 	switch {
 	case part.Task != record.TaskActing: // the task was cleared meanwhile
-	case a.Replayed: // it has switched nothing now
+	case a.Replayed: // the result is from before a restore, so run the step again
 		e.ledger.SetTask(n, record.TaskReady, nil)
 	case a.State == record.ActionDone:
 		e.taskActionDone(n)
@@ -167,7 +167,7 @@ func (e *stepper) taskActionDone(n *ledger.Node) {
 	}
 }
 
-// hasEffect reports whether what a task waits for after its step has happened.
+// hasEffect reports whether a task's step has taken effect.
 func (e *stepper) hasEffect(n *ledger.Node, seen *choose.Facts) bool {
 	if choose.ConfirmsExit(e.Records(), n) {
 		if on, known := e.isOn(n, seen); on && known {
@@ -212,7 +212,7 @@ func (e *stepper) failTask(n *ledger.Node, err *record.Error) {
 	e.endTask(n, record.TaskFailed)
 }
 
-// endTask ends a node's task; an empty state removes it. A switch on each node needs no further exit if one is done.
+// endTask ends a node's task, or removes the task if state is empty. Without `pick`, a successful exit task also clears the node's Entered flag.
 func (e *stepper) endTask(n *ledger.Node, state record.TaskState) {
 	undone := state == record.TaskDone && e.ledger.MaintenanceIs(record.MaintenanceExiting) && e.ledger.Switch().Pick == 0
 	e.ledger.SetPart(n, record.NodeMaintenance{Task: state, Entered: n.Part().Entered && !undone, On: n.Part().On, WasDown: n.Part().WasDown})
@@ -239,7 +239,8 @@ func (e *stepper) stopTasks() bool {
 	return len(acting) == 0
 }
 
-// dropSilentTasks gives up the actions of tasks whose agents do not answer: another node can do them sooner. It reports whether there were any.
+// dropSilentTasks gives up on task actions whose agents do not answer, because another node can do the task sooner.
+// It reports whether there were any.
 func (e *stepper) dropSilentTasks() bool {
 	silent := e.ledger.Filter(func(n *ledger.Node) bool { return n.Switches() && choose.CannotSwitch(e.view, n) != nil })
 	for _, n := range silent {

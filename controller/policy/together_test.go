@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// checkTogether checks that nothing stopped between stages that run together but a failure, or an operator who wanted it at once.
+// checkTogether checks that only a failure or a kill stops a run between stages that run together.
 func (w *world) checkTogether(e record.Event) {
 	w.t.Helper()
 	stopped := e.Type == record.EventRunPaused || e.Type == record.EventRunFinished && e.Data["state"] == string(record.RunCancelled)
@@ -29,7 +29,7 @@ func (w *world) checkTogether(e record.Event) {
 		}
 		for _, before := range w.events {
 			switch {
-			case before.Type == record.EventRunRetried && before.Data["pass"] != nil: // it had ended, and waits for its turn again
+			case before.Type == record.EventRunRetried && before.Data["pass"] != nil: // the run had ended, and is queued again
 				inside = false
 			case before.Type == record.EventStageStarted && slices.Contains(group, before.Stage):
 				inside = true

@@ -220,7 +220,7 @@ type watchedEngine struct {
 	*policy.Engine
 	t      tb
 	shared map[string]sharedRecord // by node; "" is the run
-	recent []string                // those of the last commit
+	recent []string                // the records of the last commit
 	buffer []byte
 
 	checksSharing bool

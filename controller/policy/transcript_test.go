@@ -21,9 +21,8 @@ import (
 
 var update = flag.Bool("update", false, "write what happens into the transcripts")
 
-// TestTranscripts plays the stories in testdata. A story begins with a comment, a playbook and the nodes; each line that begins with
-// "> " is an input, and below it stands what the plan made of it: its events, what has to be done from then on, and how the
-// run and its nodes are. -update writes what happens.
+// TestTranscripts plays the stories in testdata. A story begins with a comment, a playbook and the nodes. Each line that begins with
+// "> " is an input. The lines below it show the resulting events, effects and states. The flag -update rewrites the files.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -51,8 +50,8 @@ func TestTranscripts(t *testing.T) {
 type story struct {
 	*world
 	out     strings.Builder
-	written int               // events
-	asked   map[string]string // by what they are for
+	written int               // how many events have been written
+	asked   map[string]string // requests for facts, by purpose
 	orders  map[string]string
 }
 
@@ -121,9 +120,9 @@ func (s *story) input(words []string) {
 			s.t.Fatalf("want a duration; got %v", err)
 		}
 		s.pass(d)
-	case "node": // reports something else from now on
+	case "node": // changes what a node reports
 		s.set(args...)
-	case "gone": // its key
+	case "gone": // removes a node's etcd key
 		n := s.known[args[0]]
 		n.Present = false
 		s.known[args[0]] = n
@@ -145,7 +144,7 @@ func (s *story) input(words []string) {
 		c := command(record.Verb(verb))
 		c.Kill = slices.Contains(args, "kill")
 		s.apply(c)
-	case "approve", "reject": // the run's, or that of a stage
+	case "approve", "reject": // for the run or for a stage
 		c := command(record.Verb(verb))
 		if len(args) > 0 {
 			c.Stage = args[0]
@@ -154,7 +153,7 @@ func (s *story) input(words []string) {
 		if s.rejected != nil {
 			fmt.Fprintf(&s.out, "  rejected: %v\n", s.rejected)
 		}
-	case "retry": // all that can be, or the nodes that are named
+	case "retry": // the named nodes, or all retriable nodes
 		s.retry(args...)
 		if s.rejected != nil {
 			fmt.Fprintf(&s.out, "  rejected: %v\n", s.rejected)

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// pair has two worlds share one cluster: its nodes, its time, and the locks of the nodes.
+// pair makes two worlds share one cluster, with the same nodes, clock and locks.
 func pair(a, b *world) {
 	b.known, b.run.ID = a.known, "run-2"
 	for name, n := range b.nodes {
@@ -33,14 +33,14 @@ func (w *world) held() map[string]reservation.Holder {
 	return held
 }
 
-// sharing takes in what the other run of the cluster has locked, where there is one.
+// sharing copies the locks of the peer run, if there is a peer.
 func (w *world) sharing() {
 	if w.peer != nil {
 		w.others = w.peer.held()
 	}
 }
 
-// givenBack are the nodes that the run has given back since the other one was told last.
+// givenBack returns the nodes that the run has unlocked since its peer was last notified.
 func (w *world) givenBack() []string {
 	var free []string
 	held := w.held()
@@ -52,7 +52,7 @@ func (w *world) givenBack() []string {
 	return free
 }
 
-// tell tells each of the two runs which nodes the other has given back since it was told last, and wakes it where its time has come.
+// tell notifies each of the two runs of the nodes that the other has unlocked. It also wakes a run whose timer is due.
 func (w *world) tell() {
 	for range 100 {
 		told := false
@@ -75,7 +75,7 @@ func (w *world) tell() {
 	w.t.Fatalf("two runs give nodes to each other forever\n%s\n\n%s", w.story(), w.peer.story())
 }
 
-// goOn has what keeps the run from its end done.
+// goOn does whatever the run is waiting for.
 func (w *world) goOn() {
 	switch {
 	case w.run.State == record.RunPending:
@@ -91,8 +91,8 @@ func (w *world) goOn() {
 	}
 }
 
-// TestTwoRunsOfOneClusterKeepTheirLimitsTogether feeds both anything in any order. The checks of each world see what the other has locked. Then
-// everything goes well, and both must end.
+// This test feeds two runs random inputs. The checks of each world include the other run's locks. Then the faults stop, and both runs
+// must end.
 func TestTwoRunsOfOneClusterKeepTheirLimitsTogether(t *testing.T) {
 	judge(t, twoRunsHistory)
 }
@@ -128,7 +128,7 @@ func twoRunsHistory(t *rapid.T) {
 		for _, w := range runs {
 			if !w.run.State.Final() {
 				w.goOn()
-			} else if len(w.orders) > 0 { // what is unsettled ends
+			} else if len(w.orders) > 0 { // end the unsettled actions
 				w.end(sorted(w.orders)[0], record.ActionDone, "")
 			}
 			w.tell()

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// out are the nodes that are out for a limit, sorted.
+// out returns the nodes that count against a limit, sorted.
 func (o *outstanding) out(limit *reservation.Limit) []reservation.Out {
 	var list []reservation.Out
 	for name, n := range limit.Known {
@@ -24,7 +24,7 @@ func (o *outstanding) out(limit *reservation.Limit) []reservation.Out {
 	return list
 }
 
-// fit is how many nodes of a request, from the first, its limit allows.
+// fit returns how many nodes from the start of a request fit into its limit.
 func (o *outstanding) fit(request policy.LockRequest) int {
 	if request.Limit == nil {
 		return len(request.Nodes)
@@ -42,7 +42,7 @@ func (o *outstanding) fit(request policy.LockRequest) int {
 	return len(request.Nodes)
 }
 
-// noteLimit keeps what was reported of all nodes for the next batch.
+// noteLimit saves the facts of all nodes that were reported for the next batch.
 func (w *world) noteLimit(in policy.Facts) {
 	if asked, ok := w.asked[in.Key]; in.Key.Purpose != policy.ForSelection || !ok || asked.ID != in.ID || !asked.All {
 		return
@@ -53,8 +53,8 @@ func (w *world) noteLimit(in policy.Facts) {
 	w.limits[in.Key.Stage] = in.Nodes
 }
 
-// checkLimit checks that a batch with a node that was HEALTHY opens only where no more nodes are out with it than its stage allows: what was
-// reported, what other runs have locked, and what this run has.
+// checkLimit checks that a batch with a HEALTHY node opens only within the stage's max_unavailable. It counts the nodes that were
+// reported down, and the nodes that any run has locked.
 func (w *world) checkLimit(e record.Event) {
 	w.t.Helper()
 	if e.Type != record.EventBatchStarted || w.stageSpec(e.Stage).MaxUnavailable == nil || w.afterOutcome(e) {
@@ -62,7 +62,7 @@ func (w *world) checkLimit(e record.Event) {
 	}
 	seen := w.limits[e.Stage]
 	if len(seen) == 0 {
-		w.t.Fatalf("batch %v of stage %s opens without a look at all nodes\n%s", e.Data["batch"], e.Stage, w.story())
+		w.t.Fatalf("batch %v of stage %s opens without a status check of all nodes\n%s", e.Data["batch"], e.Stage, w.story())
 	}
 	out, down := map[string]bool{}, map[string]bool{}
 	for _, n := range seen {
@@ -87,7 +87,7 @@ func limitedSpec(limit, more string) string {
 	return "  stages:\n    - name: s\n      max_unavailable: " + limit + "\n" + more + guardedSteps
 }
 
-// wait is what the run waits for where as many nodes are out as may be; nil where it does not.
+// limitWait returns the run's wait for max_unavailable, or nil.
 func (w *world) limitWait() *record.Wait {
 	if wait := w.run.Waiting; wait != nil && wait.For == record.WaitNode && wait.Data["code"] == record.CauseMaxUnavailable {
 		return wait
@@ -108,7 +108,7 @@ func TestABatchIsAsSmallAsTheLimitSays(t *testing.T) {
 func TestPercentagesOfTheLimitAreOfTheKnownNodesOfTheCluster(t *testing.T) {
 	w := newWorld(t, 4, limitedSpec(`"50%"`, "      batch: 4\n"))
 	for i := range 4 {
-		w.known[fmt.Sprintf("other-%d", i)] = w.alive(fmt.Sprintf("other-%d", i)) // of which the run has no record
+		w.known[fmt.Sprintf("other-%d", i)] = w.alive(fmt.Sprintf("other-%d", i)) // the run has no record of these nodes
 	}
 	w.apply(policy.Admit{})
 	w.observe()
@@ -168,7 +168,7 @@ func TestANodeThatARunGivesBackIsAskedForAtOnce(t *testing.T) {
 		t.Fatalf("asked %+v", again)
 	}
 	before = w.requests()[0].ID
-	w.apply(policy.Unlocked{Nodes: []string{"node-1"}}) // another one: the agents are being asked already
+	w.apply(policy.Unlocked{Nodes: []string{"node-1"}}) // a different node, and the agents are already being polled
 	if w.requests()[0].ID != before {
 		t.Errorf("what was being asked is asked again")
 	}
@@ -193,8 +193,8 @@ func TestWhereOutdatedFactsDoNotAllowABatchNewerOnesAreAskedFor(t *testing.T) {
 	}
 }
 
-// TestToActOnWhatIsOutAlreadyIsFree: as many nodes are down as may be, and the run may be what repairs them; but not before a node that comes
-// earlier by order_by.
+// Nodes that are down use up the limit. The run may still work on them, because it may be the repair. They must not overtake a node
+// that comes earlier by order_by.
 func TestToActOnWhatIsOutAlreadyIsFree(t *testing.T) {
 	w := newWorld(t, 4, limitedSpec("1", ""))
 	w.status("node-3", record.StatusUnhealthy)

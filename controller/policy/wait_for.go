@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// actionDone moves a node on after its action has ended well. A command may return before it takes effect, so wait_for comes first.
+// actionDone advances a node after its action has succeeded. A command may return before it takes effect, so wait_for is checked first.
 func (e *stepper) actionDone(n *ledger.Node) {
 	if step := e.ledger.Step(n); step != nil && step.WaitFor != nil && !missedChange(n, step) {
 		e.awaitEffect(n, false)
@@ -18,7 +18,7 @@ func (e *stepper) actionDone(n *ledger.Node) {
 	}
 }
 
-// awaitEffect gives a node the whole timeout of its step for the wait_for. For doubt, see reboot.go.
+// awaitEffect starts the wait for a step's wait_for, with the step's full timeout. Doubt is true if a reboot action is in doubt: see reboot.go.
 func (e *stepper) awaitEffect(n *ledger.Node, doubt bool) {
 	step := e.ledger.Step(n)
 	e.await(n, record.NodeStageAwaiting, record.WaitEffect, step.Timeout, effectData(step, doubt))
@@ -46,8 +46,8 @@ func effectFact(effect playbook.Effect, fact *record.Node) (name, value string) 
 	return "start_id", fact.StartID
 }
 
-// noteBefore keeps what wait_for compares with, before the first attempt, and for a reboot before each. It returns an error if the effect
-// could never be seen.
+// noteBefore saves the baseline for wait_for. It does so before the first attempt of a step, and before every attempt of a reboot.
+// It returns an error if the effect could never be observed.
 func (e *stepper) noteBefore(n *ledger.Node, step *playbook.Step, fact *record.Node) *record.Error {
 	switch {
 	case step.WaitFor == nil || n.LastEntry().Before != nil && !step.Reboots():
@@ -67,7 +67,7 @@ func (e *stepper) noteBefore(n *ledger.Node, step *playbook.Step, fact *record.N
 	return nil
 }
 
-// checkEffect passes a step once its wait_for holds on fresh facts. The node fails at the step's timeout.
+// checkEffect passes a step once its wait_for is true on fresh facts. The node fails at the step's timeout.
 func (e *stepper) checkEffect(n *ledger.Node) {
 	step, key := e.ledger.Step(n), nodeKey(ForEffect, n)
 	due := e.ledger.Due(n.LastEntry().Waiting.Until)
@@ -94,7 +94,7 @@ func (e *stepper) checkEffect(n *ledger.Node) {
 	}
 }
 
-// missingEffect returns why wait_for does not hold, or nil if it does.
+// missingEffect returns why wait_for is not satisfied, or nil if it is.
 func (e *stepper) missingEffect(n *ledger.Node, waitFor *playbook.WaitFor, seen *choose.Facts) *record.Error {
 	fact, before := seen.Node(n.ID()), n.LastEntry().Before
 	if fact == nil || fact.Status == record.StatusUnreachable {

@@ -9,12 +9,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Warnings returns the harm that a new run may do all the same. Known are all nodes of its cluster. ByPerson is true if somebody reads the
-// warnings now: dead are then the primaries that are already down, by ID, for whose failover the run waits only choose.FailoverPatience.
+// Warnings returns the harm that a new run may cause despite the safety rules. Known lists all nodes of the cluster.
+//
+// ByPerson is true if an operator will read the warnings now. In that case, dead lists the primaries that are already down, sorted by ID.
+// The run waits for their failover for at most choose.FailoverTimeout.
 func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, byPerson bool) (warnings []record.Error, dead []string) {
 	l, err := ledger.Load(create.Run, spec, create.Nodes, known)
 	if err != nil {
-		return nil, nil // its runner reports that
+		return nil, nil // the runner reports this error later
 	}
 	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
 	stops := false
@@ -40,21 +42,21 @@ func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, b
 		return warnings, nil
 	}
 	return append(warnings, record.Error{Code: record.CodePrimaryDown, Data: record.Document{
-		"nodes": ledger.ListData(dead[:min(len(dead), choose.MaxNamed)]), "count": int64(len(dead)), "wait": choose.FailoverPatience.String()}}), dead
+		"nodes": ledger.ListData(dead[:min(len(dead), choose.MaxNamed)]), "count": int64(len(dead)), "wait": choose.FailoverTimeout.String()}}), dead
 }
 
-// Met is a caveat that a run would meet on some nodes. Its message is that of the first.
+// Met is a caveat that applies to a run on some nodes. The message comes from the first node.
 type Met struct {
 	record.Caveat
 	Nodes []string
 }
 
-// Caveats returns the caveats that the steps of a new run would meet, one for each code. A node that is left out because it cannot hand its role
-// over is named all the same.
+// Caveats returns the caveats that apply to the steps of a new run, one for each code. It also lists a node that `targets` excludes
+// because of its caveat.
 func Caveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (all []Met) {
 	l, err := ledger.Load(create.Run, spec, create.Nodes, known)
 	if err != nil {
-		return nil // its runner reports that
+		return nil // the runner reports this error later
 	}
 	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
 	for _, n := range l.Filter(l.TakesPart) {
@@ -77,7 +79,7 @@ func Caveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (a
 	return all
 }
 
-// NotAllowing returns the nodes that a step of a new run would get to, by the present facts, although their agents do not allow its built-in action.
+// NotAllowing returns the nodes that a step would target according to the current facts, but whose agents do not allow its built-in action.
 func NotAllowing(create *record.Commit, spec *playbook.Spec, known []record.Node, stage *playbook.Stage, step *playbook.Step) (nodes []string) {
 	lacks := func(n record.Node) bool { return n.Present && n.Kinds != nil && !slices.Contains(n.Kinds, step.Action) }
 	if record.AllowedBy[step.Action] == "" || step.When != nil || !slices.ContainsFunc(known, lacks) {
@@ -85,7 +87,7 @@ func NotAllowing(create *record.Commit, spec *playbook.Spec, known []record.Node
 	}
 	l, err := ledger.Load(create.Run, spec, create.Nodes, known)
 	if err != nil {
-		return nil // its runner reports that
+		return nil // the runner reports this error later
 	}
 	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
 	for _, n := range l.Filter(l.TakesPart) {

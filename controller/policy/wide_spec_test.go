@@ -23,7 +23,7 @@ func (d dice) chance(percent int) bool { return d.IntN(100) < percent }
 
 func oneOf[T any](d dice, choices ...T) T { return choices[d.IntN(len(choices))] }
 
-// key returns an entry of a YAML flow mapping in so many percent of the calls, else nothing.
+// key returns an entry of a YAML flow mapping with the given probability, and otherwise "".
 func (d dice) key(percent int, name string, values ...string) string {
 	if !d.chance(percent) {
 		return ""
@@ -31,7 +31,7 @@ func (d dice) key(percent int, name string, values ...string) string {
 	return ", " + name + ": " + oneOf(d, values...)
 }
 
-// expression is like key. Now and then its expression fails, or needs a fact that some or all nodes lack.
+// expression returns an entry with an expression, or "". Sometimes the expression fails, or needs a fact that nodes lack.
 func (d dice) expression(percent int, name string, texts ...string) string {
 	if d.chance(8) {
 		texts = []string{`1 / params.zero > 0`, `6 / node.attributes.rack > 1`, `node.attributes.absent == 1`, `node.store_version == "1"`}
@@ -110,7 +110,7 @@ func (d dice) health() string {
 		d.expression(35, "check", `node.shards.all(s, s.lag.value <= params.lag)`, `nodes.all(n, n.status == "HEALTHY")`, `node.status != "UNHEALTHY"`, `node.role != "x"`) + "}"
 }
 
-// batching draws which nodes a stage is for, and in which batches. With results, expressions may use those of the first step.
+// batching draws the targets and batches of a stage. If results is true, expressions may read the results of the first step.
 func (d dice) batching(results bool) string {
 	targets := []string{`node.role == "PRIMARY"`, `node.role != "PRIMARY"`, `node.role == "SECONDARY"`, `node.status == "HEALTHY"`, `node.id != "node-2"`,
 		`nodes.exists(n, n.id != node.id && n.status == "HEALTHY")`}

@@ -17,26 +17,26 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// TestRecordsStayConsistentUnderAnyPlaybookAndInput draws from the whole language and all inputs. The judges of order, limits and budgets cannot
-// follow these, so it checks only the basic invariants, and that a run which is killed ends.
+// This test draws from the whole playbook language and all inputs. The checks of order, limits and budgets cannot model all of that.
+// So it checks only the basic invariants, and that a killed run ends.
 func TestRecordsStayConsistentUnderAnyPlaybookAndInput(t *testing.T) {
 	judge(t, wideHistory)
 }
 
-// wideWorld is a world in which things mostly go well, so that trouble meets a run at every depth.
+// wideWorld is a world in which most things succeed, so that faults also hit the late phases of a run.
 type wideWorld struct {
 	*world
 	dice
 	sharded, startIDs bool
-	copies            int  // that probes ask for
+	copies            int  // the min_healthy_copies that probes report
 	large             bool // arguments and payloads come close to the limit of a record
 	round             int64
 }
 
 func wideHistory(t *rapid.T) { wideHistoryWith(t, func(*wideWorld) {}) }
 
-// wideHistoryWith calls look before each thing that happens.
-func wideHistoryWith(t *rapid.T, look func(*wideWorld)) {
+// wideHistoryWith plays a random history, and calls inspect before each move.
+func wideHistoryWith(t *rapid.T, inspect func(*wideWorld)) {
 	d, spec := newDice(t), drawSpec(t, wideSpec)
 	w := &wideWorld{world: newWorld(t, oneOf(d, 1, 2, 3, 3, 3, 4, 4, 5, 6, 1+d.IntN(14)), spec), dice: d,
 		sharded: d.chance(65), startIDs: d.chance(80), copies: d.IntN(3)}
@@ -54,7 +54,7 @@ func wideHistoryWith(t *rapid.T, look func(*wideWorld)) {
 	w.meanwhile = w.interrupt
 	trouble, retries := oneOf(d, 5, 15, 30, 50), d.IntN(3)
 	for range 20 + d.IntN(90) {
-		if look(w); d.chance(trouble) {
+		if inspect(w); d.chance(trouble) {
 			w.disturb()
 		} else if !w.run.State.Final() || len(w.orders) > 0 && d.chance(60) {
 			w.proceed()
@@ -71,10 +71,10 @@ func wideHistoryWith(t *rapid.T, look func(*wideWorld)) {
 // create draws the cluster and the request of the run. It returns false if the start would be refused.
 func (w *wideWorld) create() bool {
 	var known []record.Node
-	unwell := oneOf(w.dice, 0, 0, 15, 40)
+	unhealthy := oneOf(w.dice, 0, 0, 15, 40)
 	for _, name := range sorted(w.known) {
 		n := w.newNode(name)
-		if w.chance(unwell) {
+		if w.chance(unhealthy) {
 			n = w.sicken(n)
 			n.NeverHealthy = w.chance(30)
 		}
@@ -228,7 +228,7 @@ func (w *wideWorld) repair() {
 	}
 }
 
-// replies answers most requests for facts, and ends most actions well.
+// replies answers most requests for facts, and lets most actions succeed.
 func (w *wideWorld) replies() []policy.Input {
 	var inputs []policy.Input
 	w.round++
@@ -248,7 +248,7 @@ func (w *wideWorld) replies() []policy.Input {
 	return inputs
 }
 
-// actionEnd ends a node's action, which has mostly restarted the node.
+// actionEnd ends a node's action. In most cases the action has restarted the node.
 func (w *wideWorld) actionEnd(name string, state record.ActionState, code string) policy.Input {
 	in := policy.Ended{Node: name, ActionID: w.orders[name].Action.ID, State: state, Unsettled: state == record.ActionUnknown && w.chance(50)}
 	if state == record.ActionDone {
@@ -363,7 +363,7 @@ func (w *wideWorld) nodeTrouble() policy.Input {
 }
 
 func (w *wideWorld) actionTrouble() policy.Input {
-	if len(w.orders) == 0 { // what arrives too late
+	if len(w.orders) == 0 { // a stale report
 		name := oneOf(w.dice, w.someNode(), "stranger")
 		return oneOf[policy.Input](w.dice, policy.Ended{Node: name, ActionID: "old", State: record.ActionDone}, policy.Accepted{Node: name, ActionID: "old"},
 			policy.CannotStop{Node: name, ActionID: "old"}, policy.AgentSilent{Node: name, Reason: "timeout"}, policy.Unlocked{Nodes: []string{name}}, policy.Admit{})
@@ -435,7 +435,7 @@ func (w *wideWorld) kill() {
 	}
 }
 
-// checkBasics stores a commit. It checks what holds whatever the playbook says.
+// checkBasics stores a commit, and checks the invariants that apply to every playbook.
 func (w *world) checkBasics(commit record.Commit) {
 	if commit.After != w.run.CommitID || commit.Run.Rev != w.run.Rev+1 || commit.Run.Seq != w.run.Seq+int64(len(commit.Events)) {
 		w.t.Fatalf("commit %s does not follow %s", commit.ID, w.run.CommitID)

@@ -15,7 +15,7 @@ func (w *world) checkWindow(e record.Event) {
 	}
 }
 
-// afterOutcome reports whether a batch is of a rollback or of a cleanup.
+// afterOutcome reports whether a batch belongs to a rollback or a cleanup.
 func (w *world) afterOutcome(e record.Event) bool {
 	for i := len(w.events) - 1; i >= 0; i-- {
 		if before := w.events[i]; before.Type == record.EventStageStarted && before.Stage == e.Stage {
@@ -25,7 +25,7 @@ func (w *world) afterOutcome(e record.Event) bool {
 	return false
 }
 
-// goesOnTogether reports whether a batch is of stages that run together, and not the first of them.
+// goesOnTogether reports whether a batch belongs to stages that run together, and is not their first batch.
 func (w *world) goesOnTogether(e record.Event) bool {
 	group := w.spec.TogetherWith(e.Stage)
 	if len(group) == 0 {

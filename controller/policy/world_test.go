@@ -20,14 +20,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// tb is what a world needs of a test: *testing.T and *rapid.T have it.
+// tb is the part of *testing.T and *rapid.T that a world needs.
 type tb interface {
 	Fatalf(format string, args ...any)
 	Helper()
 }
 
-// world is a store, agents and time around one plan, without goroutines: tests decide what happens next. It checks, after
-// every commit, what must always hold, and that a new leader would do exactly what this one is doing.
+// world simulates a store, agents and a clock around one engine. It has no goroutines, so tests decide what happens next.
+// After every commit it checks the invariants, and that a new leader would do exactly what the current leader is doing.
 type world struct {
 	t      tb
 	now    time.Time
@@ -35,38 +35,38 @@ type world struct {
 	run    record.Run                // as committed
 	nodes  map[string]record.RunNode // as committed
 	known  map[string]record.Node
-	facts  map[string]record.Node // as the plan has them
-	forgot []string               // under this leader. Their late answers are dropped
+	facts  map[string]record.Node // as the engine knows them
+	forgot []string               // nodes forgotten under this leader; their late answers are dropped
 	engine *watchedEngine
 	checks checkLevel
-	bytes  int // of one commit; 0: as usual
+	bytes  int // the size limit of a commit, or 0 for the default
 
 	outstanding
 	events   []record.Event
-	started  map[string]bool // action IDs ever to be sent
+	started  map[string]bool // the IDs of all actions ever ordered
 	rejected *record.RejectedError
 	resolved bool                          // an operator may have changed final states
-	retried  bool                          // a retry may have taken them back
+	retried  bool                          // a retry may have changed final states
 	killed   bool                          // the run was cancelled with kill, or while it was failing, since its last retry
 	behind   time.Duration                 // how much the leader's clock is behind the times of the records
 	peer     *world                        // another run of the cluster; nil for none
-	shown    map[string]reservation.Holder // what the peer was told that the run has locked
+	shown    map[string]reservation.Holder // this run's locks, as last reported to the peer
 	paused   bool                          // the cluster is in maintenance
 	restored bool                          // the next leader finds the store restored
-	approves bool                          // work approves whatever waits for it
+	approves bool                          // the method work grants every approval
 	refused  policy.Refused
-	outdated func() bool                      // whether a limit has refused a lock on outdated facts; nil for never
-	guarded  map[policy.FactKey][]record.Node // the last answers by which a batch may be selected, and by which none was
-	// meanwhile returns what arrives between two commits of one decision; nil for nothing.
+	outdated func() bool                      // says whether a refusal by a limit is marked Outdated; may be nil
+	guarded  map[policy.FactKey][]record.Node // the latest answers that no batch has used yet
+	// meanwhile returns the inputs that arrive between two commits of one decision. It may be nil.
 	meanwhile func(answered bool) []policy.Input
-	// unsettled are the nodes on which an action ever was.
-	unsettled map[string]bool
-	frozen    []record.Freeze          // the freezes of the cluster
-	cluster   *playbook.Cluster        // its document; nil for none
-	disabled  map[string]bool          // nodes that an operator keeps out
-	limits    map[string][]record.Node // what was reported for the next batches of a stage, with all nodes
-	guardedIn int64                    // the revision in which they allowed a batch; 0: they are newer
-	looks     map[lookAt][]record.Node // what was reported for the next batch
+	// unsettled lists the nodes that have ever had an unsettled action.
+	unsettled  map[string]bool
+	frozen     []record.Freeze                // the freezes of the cluster
+	cluster    *playbook.Cluster              // its document; nil for none
+	disabled   map[string]bool                // nodes that an operator keeps out
+	limits     map[string][]record.Node       // the facts of all nodes that were reported for the next batches, by stage
+	guardedIn  int64                          // the revision in which the guard's facts allowed a batch, or 0 if they are unused
+	selections map[selectionKey][]record.Node // what was reported for the next batch
 }
 
 // checkLevel is how much a world checks.
@@ -74,7 +74,7 @@ type checkLevel int
 
 const (
 	allChecks   checkLevel = iota
-	basicChecks            // only what holds whatever the playbook says
+	basicChecks            // only the invariants that apply to every playbook
 	noChecks               // the history is only traced
 )
 
@@ -85,14 +85,14 @@ type outstanding struct {
 	locked map[string]bool // nodes that are locked for the run
 	queued bool            // the run has a place in the queue of the cluster, which it has not left
 	wake   *time.Time
-	more   bool                          // the plan wants to continue at once
+	more   bool                          // the engine wants to continue at once
 	others map[string]reservation.Holder // nodes that other runs have locked
 }
 
-// order is what is to be done about a node's action.
+// order is an instruction to start or stop a node's action.
 type order struct {
 	policy.ActionOrder
-	Stop string // "" or why it is to be stopped
+	Stop string // why the action has to stop, or "" to start it
 }
 
 func nothing() outstanding {
@@ -100,7 +100,7 @@ func nothing() outstanding {
 		others: map[string]reservation.Holder{}}
 }
 
-// execute takes effects in. It returns the answers to lock requests.
+// execute applies effects, and returns the answers to lock requests.
 func (o *outstanding) execute(effects policy.Effects) (answers []policy.Input) {
 	for _, node := range effects.UnlockNodes {
 		delete(o.locked, node)
@@ -160,7 +160,7 @@ func (o *outstanding) lock(request policy.LockRequest) policy.Input {
 	return policy.LockAnswer{LockRequest: request, Answer: reservation.Answer{Locked: request.Nodes}}
 }
 
-// sorted are the names of nodes in a fixed order: a history is the same whenever it is repeated.
+// sorted returns the names of nodes in a fixed order, which keeps histories reproducible.
 func sorted[V any](nodes map[string]V) []string { return slices.Sorted(maps.Keys(nodes)) }
 
 func parse(t tb, text string) *playbook.Playbook {
@@ -172,10 +172,10 @@ func parse(t tb, text string) *playbook.Playbook {
 	return playbooks[0]
 }
 
-// today has a playbook of a test use the defaults of today. Without it, those of revisions hold that were stored before there were versions of them.
+// today selects the current defaults for a test playbook. Without it, the playbook gets the defaults of the oldest revisions.
 const today = "  defaults: 2\n"
 
-// newWorld has a queued run of the spec (YAML, indented by two) over nodes node-1…node-n, all there and HEALTHY.
+// newWorld returns a world with a queued run over the HEALTHY nodes node-1 to node-n. Spec is YAML, indented by two spaces.
 func newWorld(t tb, n int, spec string) *world {
 	t.Helper()
 	if !strings.Contains(spec, "defaults:") {
@@ -209,7 +209,7 @@ func newWorld(t tb, n int, spec string) *world {
 	return w
 }
 
-// withCommits is the world, whose plan writes so many bytes by one commit.
+// withCommits sets the size limit of a commit.
 func (w *world) withCommits(bytes int) *world {
 	w.bytes = bytes
 	w.load(false)
@@ -223,7 +223,7 @@ func (w *world) alive(name string) record.Node {
 	}
 }
 
-// load makes a plan of what is committed, as a leader does, with who is there.
+// load builds an engine from the committed records and the present nodes, as a leader does.
 func (w *world) load(claim bool) {
 	if claim {
 		w.run.Term++
@@ -231,10 +231,10 @@ func (w *world) load(claim bool) {
 		w.behind = max(0, w.run.UpdateTS.Sub(w.now))
 		w.readBack()
 	}
-	plan := watch(w.t, w.fresh(claim))
-	plan.checksSharing = w.checks == basicChecks || w.checks == allChecks && tracing != nil // too slow for every test
+	engine := watch(w.t, w.fresh(claim))
+	engine.checksSharing = w.checks == basicChecks || w.checks == allChecks && tracing != nil // too slow for every test
 	others := w.others
-	w.engine, w.outstanding = plan, nothing()
+	w.engine, w.outstanding = engine, nothing()
 	if others != nil {
 		w.others = others
 	}
@@ -242,12 +242,12 @@ func (w *world) load(claim bool) {
 	for _, node := range policy.Busy(slices.Collect(maps.Values(w.nodes))) {
 		w.locked[node] = true
 	}
-	commit, effects := plan.Resume(w.now)
+	commit, effects := engine.Resume(w.now)
 	w.land(commit, effects)
 	w.members(true)
 }
 
-// readBack makes of the records what a store gives back.
+// readBack converts the records to the form that a store returns.
 func (w *world) readBack() {
 	copy := w.run.Playbook
 	w.run.Playbook = record.PlaybookCopy{}
@@ -258,7 +258,7 @@ func (w *world) readBack() {
 	}
 }
 
-// fresh is a plan of what is committed.
+// fresh returns a new engine for the committed records.
 func (w *world) fresh(claim bool) *policy.Engine {
 	nodes := make([]record.RunNode, 0, len(w.nodes))
 	for _, name := range sorted(w.nodes) {
@@ -268,12 +268,12 @@ func (w *world) fresh(claim bool) *policy.Engine {
 	run.Playbook = record.PlaybookCopy{} // it never changes
 	run = copied(run)
 	run.Playbook = w.run.Playbook
-	plan, err := policy.Load(policy.Config{Grace: 30 * time.Second, Claimed: claim, Restored: claim && w.restored, Refused: w.refused, CommitBytes: w.bytes, Freezes: w.freezes(), Cluster: w.cluster}, run, w.spec, nodes,
+	engine, err := policy.Load(policy.Config{Grace: 30 * time.Second, Claimed: claim, Restored: claim && w.restored, Refused: w.refused, CommitBytes: w.bytes, Freezes: w.freezes(), Cluster: w.cluster}, run, w.spec, nodes,
 		slices.Collect(maps.Values(w.facts)))
 	if err != nil {
 		w.t.Fatalf("load: %v", err)
 	}
-	return plan
+	return engine
 }
 
 func committedNodes(nodes map[string]record.RunNode, commit record.Commit) map[string]record.RunNode {
@@ -284,7 +284,7 @@ func committedNodes(nodes map[string]record.RunNode, commit record.Commit) map[s
 	return nodes
 }
 
-// crash is kill -9 and a new leader: what must be in flight must be an effect again.
+// crash simulates kill -9 and a takeover. The new leader must order all work in flight again.
 func (w *world) crash() {
 	before := maps.Clone(w.orders)
 	w.forgot = nil
@@ -303,19 +303,19 @@ func (w *world) crash() {
 // resumed checks that a new leader which reads what is committed would do exactly what this one is doing.
 func (w *world) resumed() {
 	w.t.Helper()
-	if w.more || w.run.State == record.RunPending || w.behind > 0 && len(w.spec.Windows)+len(w.frozen) > 0 { // which open by the clock of each leader
+	if w.more || w.run.State == record.RunPending || w.behind > 0 && len(w.spec.Windows)+len(w.frozen) > 0 { // windows and freezes depend on each leader's clock
 		return
 	}
-	if w.peer != nil && len(w.peer.givenBack()) > 0 || w.picksBesideAHeldGroup() { // it is about to be told
+	if w.peer != nil && len(w.peer.givenBack()) > 0 || w.picksBesideAHeldGroup() { // a notification is pending
 		return
 	}
-	plan, other, now := w.fresh(false), nothing(), w.now.Add(w.behind)
+	engine, other, now := w.fresh(false), nothing(), w.now.Add(w.behind)
 	for _, node := range policy.Busy(slices.Collect(maps.Values(w.nodes))) {
 		other.locked[node] = true
 	}
 	other.others = w.others
-	knows := len(w.others) > 0 || w.peer != nil // this one may know less or more of what other runs have locked
-	commit, effects := plan.Resume(now)
+	knows := len(w.others) > 0 || w.peer != nil // the two leaders may know different locks of other runs
+	commit, effects := engine.Resume(now)
 	for {
 		if !commit.Empty() && !knows {
 			w.t.Fatalf("a new leader would change the run at once:\n%s\n%s", cmp.Diff(w.run, clone(w.t, commit.Run))+
@@ -336,10 +336,10 @@ func (w *world) resumed() {
 		if len(answers) == 0 {
 			break
 		}
-		commit, effects, _ = plan.Apply(now, answers)
+		commit, effects, _ = engine.Apply(now, answers)
 	}
 	mine := w.outstanding
-	mine.queued = other.queued // both only when it waits to begin
+	mine.queued = other.queued // only a pending run has queue effects
 	if knows {
 		mine.asked, mine.wake, other.asked, other.wake = nil, nil, nil, nil
 	}
@@ -366,8 +366,8 @@ func (w *world) resumed() {
 	}
 }
 
-// picksBesideAHeldGroup reports whether a stage picks nodes while one of its groups waits for a node that another run has locked. A new leader tries to
-// lock that one again, and so asks for fewer of the other groups.
+// picksBesideAHeldGroup reports whether a `pick` stage has a group that waits for a node which another run has locked.
+// A new leader tries to lock that node again, and so requests fewer nodes for the other groups.
 func (w *world) picksBesideAHeldGroup() bool {
 	for _, st := range w.run.Stages {
 		held := func(g record.StageGroup) bool {
@@ -425,7 +425,7 @@ func (w *world) apply(inputs ...policy.Input) {
 	w.land(commit, effects)
 }
 
-// note keeps the facts that an input brings: a new leader has them from its inventory.
+// note saves the facts of an input, because a new leader would get them from its inventory.
 func (w *world) note(input policy.Input) {
 	switch in := input.(type) {
 	case policy.Members:
@@ -458,11 +458,11 @@ func (w *world) noteAnswers(in policy.Facts) {
 	}
 }
 
-// land takes a commit in and executes its effects, until the plan has nothing more to do at once.
+// land stores a commit and executes its effects, until the engine has no immediate work left.
 func (w *world) land(commit record.Commit, effects policy.Effects) {
 	for i := 0; ; i++ {
 		if i > 1000 {
-			w.t.Fatalf("the plan wants to continue forever")
+			w.t.Fatalf("the engine wants to continue forever")
 		}
 		answers := w.take(commit, effects)
 		if len(answers) == 0 && !w.more {
@@ -590,7 +590,7 @@ func (w *world) moved(before record.Run, old, n record.RunNode) {
 	for i, a := range old.Actions {
 		args := a.Args
 		if slices.ContainsFunc(n.Actions[i+1:], func(later record.Action) bool { return later.Stage == a.Stage && later.Step == a.Step }) {
-			args = nil // of an earlier attempt only state, error and times are kept
+			args = nil // an earlier attempt keeps only its state, error and times
 		}
 		if n.Actions[i].ID != a.ID || n.Actions[i].AgentURL != a.AgentURL || !cmp.Equal(n.Actions[i].Args, args) {
 			w.t.Fatalf("%s: a saved action has changed: %+v", n.Node, n.Actions[i])
@@ -636,7 +636,7 @@ func (w *world) moved(before record.Run, old, n record.RunNode) {
 	}
 }
 
-// check is what must hold of every committed state.
+// check verifies the invariants of every committed state.
 func (w *world) check() {
 	counts := map[record.NodeState]int{}
 	type key struct {
@@ -765,7 +765,7 @@ func (w *world) checkBatches() {
 			w.t.Fatalf("stage %s has %d open batches at once; it may have %d", spec.Name, open, atOnce)
 		}
 		for key, batch := range batches {
-			if batch == 0 { // one that was open before the ladder began again
+			if batch == 0 { // the batch opened before the batch sizes started over
 				batch = before[key]
 			}
 			size := 0
@@ -789,7 +789,7 @@ func (w *world) stageSpec(name string) *playbook.Stage {
 	return nil
 }
 
-// recordOf is the number of the pass in whose record an entry is counted: ended passes of newcomers share one.
+// recordOf returns the pass number of the stage record that counts an entry. Ended passes for newcomers share one record.
 func (w *world) recordOf(e record.NodeStage) int {
 	for _, st := range w.run.Stages {
 		if st.Name == e.Name && st.Pass == e.Pass && st.PassNumber >= e.PassNumber {
@@ -799,7 +799,7 @@ func (w *world) recordOf(e record.NodeStage) int {
 	return e.PassNumber
 }
 
-// checkEntry is what must hold of the state of a node in a stage.
+// checkEntry verifies the invariants of a node's entry in a stage.
 func (w *world) checkEntry(n record.RunNode, i int, inFlight bool) {
 	e := n.Stages[i]
 	if e.State.InBatch() && (i != len(n.Stages)-1 || n.State != record.NodeRunning) {
@@ -818,12 +818,12 @@ func (w *world) checkEntry(n record.RunNode, i int, inFlight bool) {
 	}
 }
 
-// pass lets d go by, waking the plan when it wants.
+// pass advances the clock by d, and wakes the engine at its deadlines.
 func (w *world) pass(d time.Duration) {
 	end := w.now.Add(d)
 	for i := 0; w.wake != nil && !w.wake.After(end); i++ {
 		if i > 10_000 {
-			w.t.Fatalf("the plan wants to be woken forever, now at %s", w.wake)
+			w.t.Fatalf("the engine wants to be woken forever, now at %s", w.wake)
 		}
 		if w.wake.After(w.now) {
 			w.now = *w.wake
@@ -833,10 +833,10 @@ func (w *world) pass(d time.Duration) {
 	w.now = end
 }
 
-// observe answers everything that was asked, as the nodes are.
+// observe answers all requests for facts with the current state of the nodes.
 func (w *world) observe() {
 	moves := false
-	for range 3 { // the first answers may come before its look at all nodes, and by the next it may learn only what other runs have locked
+	for range 3 { // the engine may need one round to check all statuses, and another to learn the locks of other runs
 		before, requests := w.run.Rev, w.requests()
 		for _, request := range requests {
 			w.apply(w.answer(request))
@@ -857,7 +857,7 @@ func (w *world) requests() []policy.FactRequest {
 	})
 }
 
-// answer is how the nodes are now.
+// answer returns the current facts for a request.
 func (w *world) answer(request policy.FactRequest) policy.Facts {
 	names := request.Nodes
 	if request.All {
@@ -894,7 +894,7 @@ func (w *world) end(node string, state record.ActionState, code string) {
 	w.apply(in)
 }
 
-// endAll ends several actions at once, as they wait in a mailbox.
+// endAll ends several actions in one Apply, as if their results had queued up in the mailbox.
 func (w *world) endAll(states map[string]record.ActionState) {
 	var inputs []policy.Input
 	for _, node := range sorted(states) {
@@ -917,7 +917,7 @@ func (w *world) work() {
 	}
 }
 
-// step ends an action DONE, answers every request for facts or lets time pass. It is false where nothing moves.
+// step ends an action as DONE, answers all requests for facts, or lets time pass. It returns false if nothing changes.
 func (w *world) step() bool {
 	if w.approves && w.run.Waiting != nil && w.run.Waiting.For == record.WaitApproval {
 		w.apply(command(w.yes()))
@@ -936,7 +936,7 @@ func (w *world) step() bool {
 	return true
 }
 
-// story is the events in plain lines.
+// story returns the events as lines of text.
 func (w *world) story() string {
 	var b strings.Builder
 	for _, e := range w.events {

@@ -8,29 +8,29 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Request asks to lock the nodes of a batch. Limit and Admit may reduce it to the first few of them.
+// Request asks the cluster to lock the nodes of a batch. If Limit or Admit do not allow all nodes, the cluster locks only the first few.
 type Request struct {
 	Nodes []string // in the order that the batch prefers
-	Limit *Limit   // nil: none
-	// Admit returns how many of the nodes, from the first, the cluster can spare beside those that are locked; nil admits all.
-	// It reads the engine, so call it before the engine's next Apply. It does not call back.
+	Limit *Limit   // nil if there is no max_unavailable
+	// Admit returns how many nodes from the start of the list the cluster can spare, in addition to the locked nodes. A nil Admit admits all.
+	// Admit reads the engine's state, so call it before the engine's next Apply. It never calls back into the cluster.
 	Admit func(nodes []string, locked map[string]Holder) int
-	// Idle is true if the batch takes no node out of service. Its nodes then do not count for Admit.
+	// Idle is true if the batch takes no node out of service. Admit does not count the nodes of such a batch as locked.
 	Idle bool
-	// Yields is true if holds that have waited may go first.
+	// Yields is true if waiting holds may go before this batch.
 	Yields bool
-	// Unbroken is true if the batch needs maintenance, or is of stages that run together. These and holds exclude each other.
+	// Unbroken is true if the batch needs maintenance mode, or belongs to stages that run together. Such a batch never overlaps with a hold.
 	Unbroken bool
 }
 
 // Limit is how many nodes of a cluster may be out at the same time. A node is out if it is not HEALTHY, or if a run has locked it.
 type Limit struct {
 	Most  int
-	Known map[string]*record.Node // one observation of all known nodes
+	Known map[string]*record.Node // the facts of all known nodes, from one status check
 }
 
-// Exceeded returns the nodes that are out beside the locked ones, and then these, if together they are more than the limit.
-// A HEALTHY node is out too if it is not steady.
+// Exceeded returns the nodes that are out if there are more than the limit allows, and otherwise nil. The locked nodes come last.
+// A HEALTHY node also counts as out if steady returns false for it.
 func (l *Limit) Exceeded(locked map[string]Holder, steady func(node string) bool) []Out {
 	var down, taken []Out
 	for id, seen := range l.Known {
@@ -49,16 +49,16 @@ func (l *Limit) Exceeded(locked map[string]Holder, steady func(node string) bool
 	return append(down, taken...)
 }
 
-// Answer has the nodes that are now locked, or one reason why none is. After a refusal, the cluster tells the run when to try again.
+// Answer lists the nodes that are now locked, or gives one reason for a refusal. After a refusal, the cluster tells the run when to retry.
 type Answer struct {
 	Locked []string
 	// Holders are the other runs that have locked some of the nodes, or asked for them earlier.
 	Holders map[string]Holder
 	// Out are the nodes that use up the Limit.
 	Out []Out
-	// Outdated is true, with Out, if a newer observation may be within the Limit.
+	// Outdated is true if Out is based on stale facts, so that the request may fit the Limit after a new status check.
 	Outdated bool
-	// Beside are the locked nodes beside which Admit admitted none. It is nil if Admit is not the reason.
+	// Beside is set if Admit refused every node. It lists the nodes that were locked at that time.
 	Beside map[string]Holder
 }
 
@@ -67,7 +67,8 @@ type Holder struct {
 	RunID string
 	// Unsettled is true if the run is done with the node, but one of its actions may still be running there.
 	Unsettled bool
-	// Ahead is true if the run goes first: it began while the one that asks waited for the calendar, or one of the two is a hold.
+	// Ahead is true if this run has priority over the requesting run. Either it began while the requesting run waited for a window or
+	// a freeze, or one of the two runs is a hold.
 	Ahead bool
 	// Hold is set if the run that is ahead is a hold.
 	Hold *record.Hold

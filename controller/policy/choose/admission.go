@@ -8,14 +8,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// clusterState sums up the statuses, roles and shards of all nodes.
+// clusterState summarizes the statuses, roles and shards of all nodes.
 type clusterState struct {
 	down      []*ledger.Node
 	shards    map[string]*shard
 	failovers failovers
 }
 
-// Down returns the nodes that use up the default limit. Nodes that are disabled, were removed or were never HEALTHY do not.
+// Down returns the nodes that count against the default limit. It omits nodes that are disabled, were removed or were never HEALTHY.
 func (v *View) Down() []*ledger.Node { return v.state().down }
 
 func (v *View) state() *clusterState {
@@ -27,7 +27,7 @@ func (v *View) state() *clusterState {
 	return v.cluster
 }
 
-// ownLocks returns the locks of this run that an admission counts.
+// ownLocks returns the nodes that this run has locked.
 func (v *View) ownLocks() map[string]reservation.Holder {
 	own := make(map[string]reservation.Holder, len(v.Locked))
 	for n := range v.Locked {
@@ -36,16 +36,16 @@ func (v *View) ownLocks() map[string]reservation.Holder {
 	return own
 }
 
-// admission decides, node by node, whether the cluster can spare one more. It is asked when a batch opens, and again before the step that
-// takes a node out.
+// admission decides, node by node, whether the cluster can spare another node. The engine consults it when a batch opens, and again
+// before the step that takes a node out of service.
 type admission struct {
 	view       *View
 	group      *ledger.Group
-	perGroup   int // the default limit; 0: none
+	perGroup   int // the default limit, or 0 if it does not apply
 	perCluster int
-	out        map[string]bool // down, locked or admitted
+	out        map[string]bool // nodes that are down, locked or admitted
 	outInGroup int
-	stopped    map[string]bool // those of them that do not serve, or are about to stop
+	stopped    map[string]bool // the nodes in out that do not serve clients, or are about to stop
 	copies     copies
 }
 
@@ -76,7 +76,7 @@ func newAdmission(v *View, g *ledger.Group, locked map[string]reservation.Holder
 	return a
 }
 
-// inGroup reports whether a node, which may be nil, counts against the limit of one group among several.
+// inGroup reports whether a node counts against the limit of group g. It is false if n is nil, or if the stage has only one group.
 func inGroup(r *ledger.Records, g *ledger.Group, n *ledger.Node) bool {
 	if n == nil || len(r.Groups) < 2 {
 		return false
@@ -95,10 +95,13 @@ func (a *admission) add(id string, n *ledger.Node, stops bool) {
 	}
 }
 
-// lacks returns why the cluster cannot spare a node, or nil. More is 0 if the node is already counted as taken, and otherwise 1.
+// lacks returns why the cluster cannot spare a node, or nil. Pass more = 1 for a new node, and 0 for a node that is already counted.
 //
-// A healthy node counts beside all that are not. One that is not healthy but still serves counts beside those that do not, and only if a step
-// stops it: otherwise nothing could be done in a cluster whose nodes are all unwell. A node that is down, or was never HEALTHY, costs nothing.
+// The rule depends on the state of the node:
+//   - A healthy node must fit into the limit together with all nodes that are not healthy.
+//   - An unhealthy node that still serves must fit together with the nodes that do not serve, and only if a step stops it.
+//     With a stricter rule, no run could work on a cluster whose nodes are all unhealthy.
+//   - A node that is down, or was never HEALTHY, always fits.
 func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	v := a.view
 	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !serves(n) && !mayServeHolder(v.Records, n) || !stopsNode(v.StageSpec().Steps, &n.Fact))
@@ -120,7 +123,7 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	return nil
 }
 
-// admit counts one more node as out, or returns why it cannot.
+// admit counts one more node as out of service, or returns why the cluster cannot spare the node.
 func (a *admission) admit(n *ledger.Node) *shortage {
 	if a.stopped[n.ID()] || n.Fact.NeverHealthy {
 		return a.view.awaitsFailover(n)
@@ -133,7 +136,8 @@ func (a *admission) admit(n *ledger.Node) *shortage {
 	return why
 }
 
-// admitted returns how many of the nodes, from the first, the cluster can spare beside the locked ones, and why not the next.
+// admitted returns how many nodes from the start of the list the cluster can spare, in addition to the locked nodes.
+// It also returns why the next node was refused.
 func admitted(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]reservation.Holder) (int, *shortage) {
 	if admits(v) {
 		a := newAdmission(v, g, locked)

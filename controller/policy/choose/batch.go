@@ -11,21 +11,21 @@ import (
 // Condition is one condition for opening a batch.
 type Condition int
 
-// The conditions for opening a batch, in the order in which Batch checks them. Those that need no agent come first.
+// The conditions for opening a batch, in the order in which Batch checks them. Conditions that need no request to an agent come first.
 const (
 	PauseOver         Condition = iota // batch_pause has passed
 	NodesLeft                          // the group has pending nodes, and pick wants more
-	CalendarOpen                       // no freeze holds, and a window is open
-	MaintenanceAtRest                  // neither enter nor exit is under way, and no pause waits for the open batches
+	CalendarOpen                       // no freeze is in effect, and a window is open
+	MaintenanceAtRest                  // the run is not entering or exiting maintenance, and no pause is pending
 	WorthTrying                        // no lock request is under way, and something has changed since the last refusal
-	LookedAgain                        // the agents of a small cluster were asked since the run began or went on, and after the last batch
-	StillWell                          // all nodes that have passed are still HEALTHY
+	StatusChecked                      // in a small cluster, all statuses were checked since the last batch, start or resume
+	StillHealthy                       // all nodes that have passed are still HEALTHY
 	RoomInLimit                        // the run's own batches do not use up max_unavailable
-	GuardHolds                         // the stage's and the cluster's, on fresh facts of all nodes
+	GuardHolds                         // the guards of the stage and of the cluster are true on fresh facts
 	FactsKnown                         // the facts for order_by, health and max_unavailable have arrived
-	NodesReady                         // a node whose turn it is answers, and none has waited for too long
-	Spared                             // the default limit, the copies of shards and the failovers allow the first of them
-	NotHeld                            // no other run is known to work on them
+	NodesReady                         // at least one of the next nodes is ready, and none of them has timed out
+	Spared                             // the limit, copies and failover rules allow the first selected node
+	NotHeld                            // no other run is known to work on the selected nodes
 	AllMet
 )
 
@@ -35,8 +35,8 @@ var conditions = [AllMet]func(*batch) Outcome{
 	CalendarOpen:      (*batch).calendarOpen,
 	MaintenanceAtRest: (*batch).maintenanceAtRest,
 	WorthTrying:       (*batch).worthTrying,
-	LookedAgain:       (*batch).lookedAgain,
-	StillWell:         (*batch).stillWell,
+	StatusChecked:     (*batch).statusChecked,
+	StillHealthy:      (*batch).stillHealthy,
 	RoomInLimit:       (*batch).roomInLimit,
 	GuardHolds:        (*batch).guardHolds,
 	FactsKnown:        (*batch).factsKnown,
@@ -47,9 +47,9 @@ var conditions = [AllMet]func(*batch) Outcome{
 
 // Batch decides whether an idle group may open its next batch, and with which nodes.
 //
-// Before it, Run and Stage have let the stage go on, and Turn has given the group one of the places of at_once. After Open, the engine sends
-// the Reservation to the cluster, which counts the limits over all runs. The batch opens if StillWanted and CalendarAllows hold when the
-// nodes are locked.
+// The engine calls Batch after Run and Stage have let the stage continue, and Turn has given the group one of the at_once slots.
+// If the outcome is Open, the engine sends the Reservation to the cluster, which enforces the limits across all runs.
+// Once the nodes are locked, the batch opens if StillWanted and CalendarAllows are true.
 func Batch(v *View, g *ledger.Group, try Try) BatchVerdict {
 	b := batch{view: v, group: g, try: try}
 	for ; b.Stop < AllMet; b.Stop++ {
@@ -63,9 +63,9 @@ func Batch(v *View, g *ledger.Group, try Try) BatchVerdict {
 
 // Try is what the engine knows in memory about a group's next batch.
 type Try struct {
-	Wanted   int    // LeftToPick, less the nodes that other groups are about to take
+	Wanted   int    // LeftToPick, minus the nodes that other groups are about to take
 	Locking  bool   // a lock request is under way
-	Refused  bool   // the last one was refused, and the reason has not changed
+	Refused  bool   // the last lock request was refused, and the reason still applies
 	NotAfter *any   // see TurnVerdict
 	Seen     *Facts // the answer to an earlier Ask, or nil
 }
@@ -73,20 +73,20 @@ type Try struct {
 // BatchVerdict is what Batch has decided.
 type BatchVerdict struct {
 	Outcome Outcome
-	Stop    Condition // the first that is not met
+	Stop    Condition // the first condition that is not met
 
-	Nodes     []*ledger.Node // of the batch
-	Wait      *record.Wait   // for the guard, a node that is gone, or the limit
-	Err       *record.Error  // the guard has timed out, or order_by is wrong
-	Failed    []Failure      // nodes that have waited at their turn for too long
-	Lasting   LastingVerdict // why StillWell is not met
-	Need      *Need          // what the selection reads; nil: no facts
-	Seen      *Facts         // what it has read
-	Held      []*ledger.Node // nodes that wait at their turn
-	TurnWaits []NodeWait     // the waits of nodes that begin or end
+	Nodes     []*ledger.Node // the nodes selected for the batch
+	Wait      *record.Wait   // set if the batch waits for the guard, a missing node or a limit
+	Err       *record.Error  // set if the guard has timed out, or order_by cannot be evaluated
+	Failed    []Failure      // nodes that were next in line, and stayed blocked until their timeout
+	Lasting   LastingVerdict // why StillHealthy is not met
+	Need      *Need          // the facts that the selection needs, or nil if it needs none
+	Seen      *Facts         // the facts that the selection used
+	Held      []*ledger.Node // nodes that are next in line, but blocked
+	TurnWaits []NodeWait     // node waits to start or clear
 }
 
-// NodeWait is the new wait of a node; nil ends it.
+// NodeWait is a change to the wait of a node. A nil Wait clears the current wait.
 type NodeWait struct {
 	Node *ledger.Node
 	Wait *record.Wait
@@ -95,7 +95,7 @@ type NodeWait struct {
 // Met reports whether a condition was checked and is met.
 func (b *BatchVerdict) Met(c Condition) bool { return c < b.Stop }
 
-// batch is a verdict in the making.
+// batch is the working state of Batch while it checks the conditions.
 type batch struct {
 	BatchVerdict
 	view      *View
@@ -105,8 +105,8 @@ type batch struct {
 	orderErr  error
 }
 
-func waitIf(held bool) Outcome {
-	if held {
+func waitIf(blocked bool) Outcome {
+	if blocked {
 		return Wait
 	}
 	return Open
@@ -123,18 +123,18 @@ func (b *batch) nodesLeft() Outcome {
 
 func (b *batch) calendarOpen() Outcome { return waitIf(!b.try.Locking && !CalendarAllows(b.view)) }
 
-func (b *batch) maintenanceAtRest() Outcome { return waitIf(maintenanceHoldsBatches(b.view.Records)) }
+func (b *batch) maintenanceAtRest() Outcome { return waitIf(maintenanceBlocksBatches(b.view.Records)) }
 
 func (b *batch) worthTrying() Outcome { return waitIf(b.try.Locking || b.try.Refused) }
 
-func (b *batch) lookedAgain() Outcome {
-	if b.view.StageSpec().Health != nil && (NeedsLook(b.view) || limitNeedsLook(b.view)) {
+func (b *batch) statusChecked() Outcome {
+	if b.view.StageSpec().Health != nil && (NeedsStatusCheck(b.view) || limitNeedsStatusCheck(b.view)) {
 		return Ask
 	}
 	return Open
 }
 
-func (b *batch) stillWell() Outcome {
+func (b *batch) stillHealthy() Outcome {
 	if b.view.StageSpec().Health != nil {
 		b.Lasting = Lasting(b.view.Records)
 	}
@@ -166,39 +166,39 @@ func (b *batch) factsKnown() Outcome {
 
 func (b *batch) nodesReady() Outcome {
 	v, s := b.view, &b.selection
-	var held, waiting []hold
+	var blocked, waiting []blockedNode
 	if b.orderErr == nil {
-		b.Nodes, held, b.orderErr = s.nodes()
+		b.Nodes, blocked, b.orderErr = s.nodes()
 	}
 	if b.orderErr != nil {
 		b.Err = orderError(v, b.orderErr)
 		return Fail
 	}
-	for _, h := range held {
-		if h.expired == h.reason {
-			b.Failed = append(b.Failed, v.gaveUp(h.node, h.err))
+	for _, c := range blocked {
+		if c.expired == c.reason {
+			b.Failed = append(b.Failed, v.gaveUp(c.node, c.err))
 		} else {
-			b.Held, waiting = append(b.Held, h.node), append(waiting, h)
+			b.Held, waiting = append(b.Held, c.node), append(waiting, c)
 		}
 	}
 	b.TurnWaits = s.turnWaits(waiting)
 	switch {
-	case len(b.Failed) > 0: // they count against the budget before anything opens
+	case len(b.Failed) > 0: // these failures must count against max_failures before a batch opens
 		b.Nodes = nil
 		return Fail
 	case len(b.Nodes) > 0:
 		return Open
 	case len(b.Held) > 0:
 		return Wait
-	case s.held != nil:
-		b.Wait = HeldWait(v.Records, b.group, []string{s.held.Node}, map[string]reservation.Holder{s.held.Node: {RunID: s.held.RunID}})
+	case s.firstHold != nil:
+		b.Wait = HeldWait(v.Records, b.group, []string{s.firstHold.Node}, map[string]reservation.Holder{s.firstHold.Node: {RunID: s.firstHold.RunID}})
 		return Wait
 	case s.gone != nil:
 		b.Wait = &record.Wait{For: record.WaitNode, Since: *s.gone.GoneTS, Until: new(s.gone.GoneTS.Add(v.Grace)), Stage: v.StageSpec().Name,
 			Node: s.gone.ID(), Data: record.Document{"code": record.CauseKeyGone}}
 		return Wait
 	}
-	return Ask // the turn has passed to nodes that were not asked
+	return Ask // other nodes are next now, and their facts were not requested
 }
 
 func (b *batch) spared() Outcome {
@@ -212,7 +212,7 @@ func (b *batch) notHeld() Outcome {
 
 // StillWanted reports whether the answer to a lock request still matters.
 func StillWanted(r *ledger.Records) bool {
-	return r.Progresses() && !r.Ending() && !OverBudget(r) && !maintenanceHoldsBatches(r)
+	return r.Progresses() && !r.Ending() && !OverBudget(r) && !maintenanceBlocksBatches(r)
 }
 
 // AllLocked reports whether this run has locked all the nodes.
@@ -226,11 +226,12 @@ func (v *View) AnyHeld(ids []string) bool {
 }
 
 func worksOn(holders map[string]reservation.Holder, id string) bool {
-	holder, held := holders[id]
-	return held && !holder.Unsettled
+	holder, locked := holders[id]
+	return locked && !holder.Unsettled
 }
 
-// HeldWait returns a group's wait for nodes that other runs work on, or nil if they work on none. It names the same node for as long as it can.
+// HeldWait returns a group's wait for nodes that other runs have locked, or nil if there are no such nodes.
+// The wait keeps naming the same node while that node stays locked.
 func HeldWait(r *ledger.Records, g *ledger.Group, ids []string, holders map[string]reservation.Holder) *record.Wait {
 	w := r.GroupRecord(g).Waiting
 	if w != nil && w.For == record.WaitNode && worksOn(holders, w.Node) && w.Data["run"] == holders[w.Node].RunID && slices.Contains(ids, w.Node) {
@@ -278,13 +279,13 @@ func PauseAfter(r *ledger.Records, g *ledger.Group) *record.Wait {
 	return r.NewWait(record.WaitPause, pause, "", record.Document{"batch_pause": pause.String()})
 }
 
-// batchSize returns the size of the batch that follows so many others of its group. The last size of the ladder repeats.
+// batchSize returns the size of a group's next batch, given how many batches came before it. The last size in the list repeats.
 func batchSize(r *ledger.Records, before int) int {
 	stage := r.StageSpec()
 	return max(1, stage.Batch[min(before, len(stage.Batch)-1)].Of(r.Budget(stage).Total))
 }
 
-// BatchesAhead returns how many batches it takes to do the wanted number of pending nodes, if none fails.
+// BatchesAhead returns how many more batches the stage needs to process the wanted number of nodes, if no node fails.
 func BatchesAhead(r *ledger.Records, wanted int) int {
 	batches := 0
 	for _, g := range r.Groups {

@@ -25,16 +25,16 @@ func TestABatchStopsAtTheFirstConditionThatIsNotMet(t *testing.T) {
 		f.EnsureEntry(w.Node)
 		f.SetNodeWait(w.Node, w.Wait)
 	}
-	// Where it can, a row also breaks a later condition.
+	// If possible, a row also breaks a later condition, to test the order of the conditions.
 	table(t, []row{
 		{"pause", "batch_pause: 1m", given(done("a"), frozen), words(choose.PauseOver, "wait")},
 		{"no node left", "", given(done("abcd"), frozen), words(choose.NodesLeft, "wait")},
 		{"freeze", "", given(done("a"), frozen), words(choose.CalendarOpen, "wait")},
 		{"lock request under way", "", given(done("a"), locking), words(choose.WorthTrying, "wait")},
-		{"nobody asked since the run began", "", nil, words(choose.LookedAgain, "ask")},
-		{"nobody asked since a node failed", "max_failures: 1", given(asked, failed("a")), words(choose.LookedAgain, "ask")},
-		{"nobody asked since the last batch", "", given(done("a"), status("a", record.StatusUnhealthy)), words(choose.LookedAgain, "ask")},
-		{"a node that passed is sick", allHealthy, given(done("a"), status("a", record.StatusUnhealthy), asked), words(choose.StillWell, "wait")},
+		{"nobody asked since the run began", "", nil, words(choose.StatusChecked, "ask")},
+		{"nobody asked since a node failed", "max_failures: 1", given(asked, failed("a")), words(choose.StatusChecked, "ask")},
+		{"nobody asked since the last batch", "", given(done("a"), status("a", record.StatusUnhealthy)), words(choose.StatusChecked, "ask")},
+		{"a node that passed is sick", allHealthy, given(done("a"), status("a", record.StatusUnhealthy), asked), words(choose.StillHealthy, "wait")},
 		{"another group fills the limit", byZone + ", max_unavailable: 1, " + allHealthy, given(inBatch("c")), words(choose.RoomInLimit, "wait")},
 		{"false guard", allHealthy, given(status("a", record.StatusUnreachable), asked), words(choose.GuardHolds, "wait")},
 		{"no facts", "", given(func(f *fixture) { f.view.LookedAfter = 0 }), words(choose.FactsKnown, "ask")},

@@ -16,7 +16,7 @@ type Freeze struct {
 	period calendar.Period
 }
 
-// NewFreeze reads a stored freeze. If this version cannot read its times, it holds forever.
+// NewFreeze parses a stored freeze. If this version cannot parse its times, the freeze never ends.
 func NewFreeze(stored record.Freeze) Freeze {
 	period, err := playbook.PeriodOf(&stored.Spec)
 	if err != nil {
@@ -36,7 +36,8 @@ func (f *Freeze) IsFor(cluster string, labels map[string]string) bool {
 // Freezes are all freezes of a cluster.
 type Freezes []Freeze
 
-// Holding returns the freeze that holds at a time and ends last, or nil. Until is nil if it never ends.
+// Holding returns the freeze that is in effect at a given time, or nil. If several are, it returns the freeze that ends last.
+// Until is nil if that freeze never ends.
 func (fs Freezes) Holding(at time.Time) (held *Freeze, until *time.Time) {
 	for i := range fs {
 		f := &fs[i]
@@ -70,15 +71,15 @@ const maxOpenings = 200
 type calendarMemo struct {
 	known, ruled bool
 	wait         *record.Wait
-	searched     *time.Time // how far a search got that found no common opening
+	searched     *time.Time // where the search for a common opening stopped, if it gave up
 }
 
-// closed returns the wait for the end of a freeze or else for the next window. It is nil if the calendar is open.
+// closed returns the wait for the end of a freeze, or for the next window. It returns nil if neither blocks the run.
 func (v *View) closed() *record.Wait {
 	return v.closedWith(len(v.document.Windows) > 0 && v.ruled(record.RuleWindow))
 }
 
-// closedWith is closed, with the windows of the cluster if ruled is true.
+// closedWith returns the wait for a freeze or a window, or nil. It considers the cluster's windows only if ruled is true.
 func (v *View) closedWith(ruled bool) *record.Wait {
 	if v.calendar.known && v.calendar.ruled == ruled {
 		return v.calendar.wait
@@ -107,7 +108,7 @@ func isOpen(windows calendar.Windows, at time.Time) bool {
 	return len(windows) == 0 || windows.Open(at)
 }
 
-// nextOpen returns the first time, from the given one on, at which windows are open, or nil.
+// nextOpen returns the earliest time at or after from when a window is open, or nil if no window ever opens.
 func nextOpen(windows calendar.Windows, from time.Time) *time.Time {
 	if isOpen(windows, from) {
 		return &from
@@ -118,7 +119,7 @@ func nextOpen(windows calendar.Windows, from time.Time) *time.Time {
 	return nil
 }
 
-// bothOpen returns the first time, from the given one on, at which a and b are both open. If it gives up, searched is how far it got.
+// bothOpen returns the earliest time at or after from when a and b are both open. If the search gives up, searched is where it stopped.
 func bothOpen(a, b calendar.Windows, from time.Time) (opens, searched *time.Time) {
 	at := &from
 	for range maxOpenings {
@@ -131,7 +132,8 @@ func bothOpen(a, b calendar.Windows, from time.Time) (opens, searched *time.Time
 	return nil, at
 }
 
-// NextSearch returns when to search again for a common opening of the playbook's and the cluster's windows, by the leader's own clock, or nil.
+// NextSearch returns when to resume a search for a common opening of the playbook's and the cluster's windows.
+// The time is on the leader's wall clock. It is nil unless the last search gave up.
 func NextSearch(v *View) *time.Time {
 	if !v.Progresses() || v.closed() == nil {
 		return nil
@@ -139,10 +141,10 @@ func NextSearch(v *View) *time.Time {
 	return v.calendar.searched
 }
 
-// CalendarAllows reports whether freezes and windows let a batch open. They never hold a rollback or a cleanup, nor stages that run
-// together once their first batch has opened, nor the hold of a node that is known not to serve.
+// CalendarAllows reports whether freezes and windows let a batch open. They never block a rollback or a cleanup.
+// They block stages that run together only before the first batch.
 func CalendarAllows(v *View) bool {
-	return v.closed() == nil || holdsNode(v.Records, inert) || !mayHold(v.Records) || v.Together() != nil && v.Stage().Batch > 0
+	return v.closed() == nil || holdsNode(v.Records, knownNotServing) || !mayBlock(v.Records) || v.Together() != nil && v.Stage().Batch > 0
 }
 
 // CalendarWait returns the wait of a group while CalendarAllows is false.
@@ -155,10 +157,10 @@ func CalendarWait(v *View, g *ledger.Group) *record.Wait {
 	return &wait
 }
 
-// Frozen reports whether a freeze holds that the run does not override.
+// Frozen reports whether a freeze is in effect and the run does not override it.
 func Frozen(v *View) bool { return v.closed() != nil && v.closed().For == record.WaitFreeze }
 
-// NextFreeze returns when a freeze that matters to the run begins or ends, by the leader's own clock, or nil.
+// NextFreeze returns the next time at which a freeze begins or ends for this run, or nil. The time is on the leader's wall clock.
 func NextFreeze(v *View) *time.Time {
 	switch {
 	case len(v.freezes) == 0, v.Run.OverrideFreeze, v.Run.State != record.RunPending && !v.Progresses():
@@ -169,14 +171,15 @@ func NextFreeze(v *View) *time.Time {
 	return v.freezes.next(v.WallClock())
 }
 
-// Rules are what holds for every run in a cluster.
+// Rules are the restrictions that apply to every run in a cluster.
 type Rules struct {
 	Freezes  Freezes
-	Document *playbook.Cluster // nil: none
+	Document *playbook.Cluster // nil if the cluster has no document
 }
 
-// ClosedAtStart returns the freeze or window for which a run of a playbook would have to wait before its first batch, or nil.
-// The windows of the cluster count if any stage has a health check: the run would soon stand in the queue of its cluster until they open.
+// ClosedAtStart returns the freeze or window that a new run would wait for before its first batch, or nil.
+// The cluster's windows count even if only a later stage has a health check. The run would soon reach that stage, and would block the
+// cluster's queue until a window opens.
 func ClosedAtStart(rules Rules, spec *playbook.Spec, overrideFreeze, overrideWindows bool, now time.Time) *record.Wait {
 	l := ledger.New(record.Run{CreatedTS: now, OverrideFreeze: overrideFreeze}, spec)
 	v := NewView(&l.Records)

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Concerns reports whether a caveat of a node is about a step.
+// Concerns reports whether a node's caveat applies to a step.
 func Concerns(caveat *record.Caveat, step *playbook.Step, fact *record.Node) bool {
 	action := step.Action
 	if step.IsHold() {
@@ -23,7 +23,7 @@ func Concerns(caveat *record.Caveat, step *playbook.Step, fact *record.Node) boo
 	return effect.TakesOut()
 }
 
-// forbidding returns the first caveat of a node that forbids a step of a run, or nil.
+// forbidding returns the first of a node's caveats that forbids the step, or nil.
 func forbidding(run *record.Run, step *playbook.Step, fact *record.Node) *record.Caveat {
 	for _, caveat := range fact.Upkeep.AllCaveats() {
 		if caveat.Forbids(run) && Concerns(&caveat, step, fact) {
@@ -33,7 +33,7 @@ func forbidding(run *record.Run, step *playbook.Step, fact *record.Node) *record
 	return nil
 }
 
-// addUpkeep adds what is known of a node's upkeep, which may be nil, to the node of an expression.
+// addUpkeep adds needs_restart, needs_reboot and caveats to the expression variable `node`, if they are known. U may be nil.
 func addUpkeep(node map[string]any, u *record.Upkeep) {
 	if u == nil {
 		return

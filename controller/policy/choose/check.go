@@ -11,17 +11,18 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxExplainSteps bounds the explanations of one guard or one health check, in steps of expressions.
+// maxExplainSteps limits the evaluation steps spent on explaining one false guard or health check.
 const maxExplainSteps = 2_000_000
 
 // GuardVerdict says whether the guard of a stage lets a batch open.
 type GuardVerdict struct {
 	Outcome Outcome
-	Wait    *record.Wait  // with Wait and Fail
-	Err     *record.Error // with Fail
+	Wait    *record.Wait  // set if Outcome is Wait or Fail
+	Err     *record.Error // set if Outcome is Fail
 }
 
-// Guard evaluates the guards of the open stage and of the cluster. Seen are facts of all nodes from after the last batch opened, or nil.
+// Guard evaluates the guards of the open stage and of the cluster. Seen must cover all nodes, and be newer than the start of the last
+// batch. It is nil if no facts have arrived yet.
 func Guard(v *View, seen *Facts) GuardVerdict {
 	for _, guard := range v.guards() {
 		if seen == nil {
@@ -43,7 +44,7 @@ func guardWait(v *View, guard *playbook.Guard, why *record.Error) record.Wait {
 	return wait
 }
 
-// falseGuard begins or continues the wait for a guard. Each guard has its own time.
+// falseGuard begins or continues the wait for a false guard. The stage's guard and the cluster's guard have separate timeouts.
 func falseGuard(v *View, guard *playbook.Guard, why *record.Error) GuardVerdict {
 	wait := guardWait(v, guard, why)
 	if old := v.StageWait(record.WaitGuard); old != nil && ByClusterRule(old) == ByClusterRule(&wait) {
@@ -55,7 +56,7 @@ func falseGuard(v *View, guard *playbook.Guard, why *record.Error) GuardVerdict 
 	return GuardVerdict{Outcome: Wait, Wait: &wait}
 }
 
-// guardTimeout returns the error of a wait for a guard whose time is over.
+// guardTimeout returns the error for a guard that stayed false until its timeout.
 func guardTimeout(r *ledger.Records, wait *record.Wait) *record.Error {
 	err := overdue(r, record.CodeGuardTimeout, wait.Data["error"])
 	if ByClusterRule(wait) {
@@ -64,7 +65,7 @@ func guardTimeout(r *ledger.Records, wait *record.Wait) *record.Error {
 	return err
 }
 
-// GuardHoldsWithout reports whether the guards would still hold if some nodes were down. If so, the next group may use the same facts.
+// GuardHoldsWithout reports whether the guards would still be true with the given nodes down. If so, the next group may reuse the facts.
 func GuardHoldsWithout(v *View, down map[string]bool, seen *Facts) bool {
 	if seen == nil {
 		return false
@@ -87,32 +88,32 @@ func GuardHoldsWithout(v *View, down map[string]bool, seen *Facts) bool {
 	return true
 }
 
-// Deadline returns when the wait for a guard ends. A leader that has had no answer yet waits a little longer.
+// Deadline returns when the wait for a guard times out. A leader that has not received any facts yet waits a little longer.
 func Deadline(wait *record.Wait, answered bool) *time.Time {
 	if answered {
 		return wait.Until
 	}
-	return new(wait.Until.Add(AnswerPatience))
+	return new(wait.Until.Add(FirstAnswerTimeout))
 }
 
-// Check returns why a check does not hold for a node, or nil if it holds. For a guard, n is nil.
+// Check returns why a check fails for a node, or nil if the check passes. For a guard, n is nil.
 func Check(v *View, check *playbook.Check, n *ledger.Node, seen *Facts) *record.Error {
 	return evaluate(v, check, n, seen).explain(v, n, seen, new(maxExplainSteps))
 }
 
-// unmet is why a check does not hold. Explaining it costs more than finding it, so that is a second step.
+// unmet records why a check fails. The full explanation is expensive, so explain builds it only on demand.
 type unmet struct {
-	cause *record.Error // if no part of a check is the reason
+	cause *record.Error // set if the reason is not an expression, such as an agent that did not answer
 
-	part *playbook.CheckPart // the first that is false, or else the first that cannot be decided
+	part *playbook.CheckPart // the first false part, or else the first part that cannot be evaluated
 	also []string            // the names of the other false parts
-	err  error               // why part cannot be decided; nil: it is false
+	err  error               // why part cannot be evaluated, or nil if part is false
 }
 
 // ofCluster reports whether the reason is the same for every node.
 func (u *unmet) ofCluster() bool { return u.part != nil && !u.part.MentionsNode() }
 
-// evaluate returns nil if a check holds. As with &&, a false part outweighs one that cannot be decided.
+// evaluate returns nil if a check passes. As with && in CEL, a false part takes precedence over a part that cannot be evaluated.
 func evaluate(v *View, check *playbook.Check, n *ledger.Node, seen *Facts) *unmet {
 	vars := v.Vars(n, seen)
 	var u *unmet
@@ -136,7 +137,7 @@ type partResult struct {
 	err   error
 }
 
-// evaluate evaluates a part of a check, only once if it is the same for every node.
+// evaluate evaluates one part of a check. It caches the result if the part does not depend on the node.
 func (f *Facts) evaluate(part *playbook.CheckPart, vars playbook.Vars) partResult {
 	result, known := f.parts[part]
 	if known {
@@ -157,7 +158,8 @@ type explanationKey struct {
 	also string
 }
 
-// explain returns the reason as an error, or nil for a nil reason. Nodes that share a reason get the same pointer. It spends from steps.
+// explain returns the reason as an error, or nil if u is nil. Nodes that share a reason get the same pointer.
+// The cost of the explanation is subtracted from steps.
 func (u *unmet) explain(v *View, n *ledger.Node, seen *Facts, steps *int) *record.Error {
 	switch {
 	case u == nil:
@@ -177,7 +179,7 @@ func (u *unmet) explain(v *View, n *ledger.Node, seen *Facts, steps *int) *recor
 	return seen.explained[key]
 }
 
-// explainPart names the nodes that make a part false. These may be other nodes than n.
+// explainPart returns an error that names the nodes which make the part false. Node n need not be among them.
 func (u *unmet) explainPart(v *View, n *ledger.Node, seen *Facts, steps *int) *record.Error {
 	why := u.part.Explain(v.Vars(n, seen), steps)
 	data := WithValues(record.Document{"check": u.part.String()}, why.Readings)
@@ -208,7 +210,7 @@ func (u *unmet) explainPart(v *View, n *ledger.Node, seen *Facts, steps *int) *r
 	return &record.Error{Code: code, Data: data}
 }
 
-// WithValues adds the values that an expression has read to new data.
+// WithValues adds the values that an expression has read to data, in place, and returns data.
 func WithValues(data record.Document, readings []playbook.Reading) record.Document {
 	if len(readings) > 0 {
 		data["values"] = valuesData(readings)

@@ -10,17 +10,17 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// wholeCluster is the ID of the shard that nodes without shards hold together.
+// wholeCluster is the ID of an implicit shard. Each node that reports no shards counts as a copy of it.
 const wholeCluster = ""
 
-var holdsCluster = []record.Shard{{ID: wholeCluster}}
+var wholeClusterCopy = []record.Shard{{ID: wholeCluster}}
 
-// shard counts the copies of one shard. Copies on nodes that are down or disabled are missing, not forgotten.
+// shard counts the copies of one shard. A copy on a node that is down or disabled still counts toward the total.
 type shard struct {
 	copies  int
 	healthy int
-	serving int // the healthy ones too
-	needs   int // healthy copies, as probes say; 0: none says
+	serving int // includes the healthy copies
+	needs   int // the minimum of healthy copies that probes report, or 0 if they report none
 }
 
 func countCopies(v *View) map[string]*shard {
@@ -43,7 +43,7 @@ func countCopies(v *View) map[string]*shard {
 	return shards
 }
 
-// add counts the copy on a node in, or out.
+// add adds the copy on a node to the counts if by is +1, and removes the copy if by is -1.
 func (s *shard) add(v *View, n *ledger.Node, by int) {
 	if v.Simulated || n.Steady() && !n.Fact.Disabled {
 		s.healthy += by
@@ -53,7 +53,7 @@ func (s *shard) add(v *View, n *ledger.Node, by int) {
 	}
 }
 
-// lastShards returns the shards that a node has, or had when it last said.
+// lastShards returns the current shards of a node, or else the shards that it last reported.
 func lastShards(fact *record.Node) []record.Shard {
 	if fact.Shards == nil {
 		return fact.LastShards
@@ -61,20 +61,20 @@ func lastShards(fact *record.Node) []record.Shard {
 	return fact.Shards
 }
 
-// copiesOn returns the shards of which a node holds a copy. A node that a person has forgotten holds none.
+// copiesOn returns the shards that have a copy on a node. A node that an operator has forgotten has no copies.
 func copiesOn(n *ledger.Node) []record.Shard {
 	held, empty := lastShards(&n.Fact), func(s record.Shard) bool { return !s.IsCopy() }
 	switch {
 	case len(held) == 0 && n.Fact.AgentURL != "" && n.Fact.Status != record.StatusNotInCluster && !empty(record.Shard{Role: lastRole(&n.Fact)}):
-		return holdsCluster
+		return wholeClusterCopy
 	case slices.ContainsFunc(held, empty):
 		return slices.DeleteFunc(slices.Clone(held), empty)
 	}
 	return held
 }
 
-// needs returns how many healthy copies a shard needs in a stage. The whole cluster needs none, unless its probes say so, or the stage
-// does and there are no shards.
+// needs returns how many healthy copies a shard needs during a stage. A real shard needs at least one. The implicit shard wholeCluster
+// needs as many as its probes report. The stage's min_healthy_copies applies to wholeCluster only if there are no real shards.
 func (v *View) needs(stage *playbook.Stage, id string) int {
 	shards := v.state().shards
 	switch {
@@ -92,7 +92,8 @@ type Tight struct {
 	Copies, Needs int
 }
 
-// TightShards returns the shards on some nodes that a stage would leave with fewer healthy copies than they need, even if it took one at a time.
+// TightShards returns the shards on the given nodes that have no copy to spare. The stage would leave these shards with too few healthy
+// copies, even if it stopped only one node at a time.
 func TightShards(v *View, stage *playbook.Stage, nodes []*ledger.Node) (tight []Tight) {
 	listed := map[string]bool{}
 	for _, n := range nodes {
@@ -108,7 +109,7 @@ func TightShards(v *View, stage *playbook.Stage, nodes []*ledger.Node) (tight []
 // copies tracks the copies that are left while nodes are taken out.
 type copies struct {
 	view *View
-	left map[string]*shard // those of which any was taken
+	left map[string]*shard // only the shards from which a copy was taken
 }
 
 func newCopies(v *View, locked map[string]reservation.Holder) copies {
@@ -132,14 +133,14 @@ func (c copies) take(n *ledger.Node) {
 
 func (c copies) shard(id string) shard { return *cmp.Or(c.left[id], c.view.state().shards[id]) }
 
-// needed returns how many copies a shard has to keep. A complete shard can always spare one, or nothing could ever be done on its nodes.
-// The need is never lowered for copies that are missing.
+// needed returns how many copies a shard has to keep. The result is at most the total minus one, because otherwise no run could ever
+// work on the shard's nodes. Copies that are down still count toward the total, so they never lower the result.
 func (c copies) needed(id string) int {
 	return min(c.view.needs(c.view.StageSpec(), id), c.shard(id).copies-1)
 }
 
-// lacking returns the first shard that cannot do without a node. For a node that is not healthy, all copies count that serve.
-// More is 0 if the node has already been taken, and otherwise 1.
+// lacking returns the first shard that would have too few copies without a node. If the node is healthy, lacking counts healthy copies.
+// Otherwise it counts all copies that serve. Pass more = 1 for a new node, and 0 for a node that is already taken.
 func (c copies) lacking(n *ledger.Node, healthy bool, more int) (id string, lacks bool) {
 	for _, held := range copiesOn(n) {
 		left := c.shard(held.ID).serving
@@ -153,7 +154,7 @@ func (c copies) lacking(n *ledger.Node, healthy bool, more int) (id string, lack
 	return "", false
 }
 
-// copiesData describes a shard that lacks copies, and where the missing ones are.
+// copiesData describes a shard that has too few copies, and names the nodes with the missing copies.
 func copiesData(v *View, id string, locked map[string]reservation.Holder) record.Document {
 	named := []any{}
 	for _, n := range v.Nodes {

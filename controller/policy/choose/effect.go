@@ -19,8 +19,8 @@ var (
 	namedLikeStop    = regexp.MustCompile(`(^|[^a-z])(stop|shutdown)([^a-z]|$)`)
 )
 
-// EffectOf returns what a step does to a node, as its agent declares or its wait_for says. If neither does, EffectOf guesses from the name of
-// the action. The effect is empty if that says nothing either.
+// EffectOf returns what a step does to a node, based on the agent's declaration or on the step's wait_for. Without either, EffectOf
+// guesses from the name of the action. The effect is empty if the name gives no hint.
 func EffectOf(step *playbook.Step, fact *record.Node) (effect record.Effect, guessed bool) {
 	switch declared := fact.Effects[step.Action]; {
 	case declared.TakesOut():
@@ -51,7 +51,8 @@ func stopsNode(steps []playbook.Step, fact *record.Node) bool {
 	})
 }
 
-// MayStopNode is stopsNode for a stage. If it has a health check, a step of unknown effect is assumed to take the node out.
+// MayStopNode reports whether a stage may take a node out of service. If the stage has a health check, a step with an unknown effect
+// is assumed to stop the node.
 func MayStopNode(stage *playbook.Stage, fact *record.Node) bool {
 	return slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool {
 		effect, _ := EffectOf(&step, fact)
@@ -59,7 +60,7 @@ func MayStopNode(stage *playbook.Stage, fact *record.Node) bool {
 	})
 }
 
-// stepsRun returns those of the steps that have started an action in an entry.
+// stepsRun filters steps, and returns only the steps that have started an action on the node in the entry's stage.
 func stepsRun(n *ledger.Node, entry *record.NodeStage, steps []playbook.Step) []playbook.Step {
 	return slices.DeleteFunc(slices.Clone(steps), func(step playbook.Step) bool {
 		return !slices.ContainsFunc(n.Actions, func(a record.Action) bool {
@@ -90,7 +91,7 @@ func tookOut(r *ledger.Records, n *ledger.Node) bool {
 	return false
 }
 
-// cameBack reports whether a node has been seen up after the steps of an entry that take it out: by the health check, or by their wait_for.
+// cameBack reports whether the run has seen a node up again after the steps that stopped it. The evidence is a health check or a wait_for.
 func cameBack(entry *record.NodeStage, stage *playbook.Stage, fact *record.Node) bool {
 	if entry.State == record.NodeStageDone && stage.Health != nil || entry.StartID != "" && entry.StartID != entry.Start {
 		return true
@@ -119,5 +120,5 @@ func serves(n *ledger.Node) bool {
 	return !isDown(n) && n.Fact.Status != record.StatusJoining && n.Fact.Status != record.StatusNotInCluster && n.Fact.Status != ""
 }
 
-// lastRole returns the role that a node has, or had when it last said.
+// lastRole returns the current role of a node, or else the role that it last reported.
 func lastRole(fact *record.Node) string { return cmp.Or(fact.Role, fact.LastRole) }

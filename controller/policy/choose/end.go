@@ -11,10 +11,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxDone bounds how many stages and steps the cause of a node's state lists as done.
+// maxDone limits the list of completed stages and steps in the cause of a node's state.
 const maxDone = 20
 
-// Ending is how a node ends when its pass does.
+// Ending is the final state that a node gets when its pass ends.
 type Ending struct {
 	State   record.NodeState
 	Cause   *record.Error
@@ -24,7 +24,7 @@ type Ending struct {
 	EntryCause *record.Error
 }
 
-// NodeEnd decides how an open node ends when its pass ends with an outcome. No action of the node is in flight.
+// NodeEnd decides the final state of an unfinished node when its pass ends. The node must have no action in flight.
 func NodeEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Ending {
 	if n.BatchEntry() != nil {
 		return memberEnd(r, n, outcome)
@@ -37,7 +37,7 @@ func NodeEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Ending 
 	switch before, done := n.BeforeRetry(), outcome == record.RunDone; {
 	case done && n.State != record.NodeAdded:
 		end.State, end.Cause = Untaken(r, n)
-	case done: // it joined when only the cleanup was left
+	case done: // the node joined when only the cleanup was left
 		end = Ending{State: record.NodeSkipped, Cause: &record.Error{Code: record.CauseJoined, Data: record.Document{"policy": "cleanup"}}}
 	case before != nil:
 		end = Ending{State: before.State, Cause: before.Cause, Failure: true}
@@ -56,7 +56,7 @@ func NodeEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Ending 
 	return end
 }
 
-// memberEnd is NodeEnd for a member of an open batch.
+// memberEnd decides the final state of a node that is in an open batch when the pass ends.
 func memberEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Ending {
 	end := Ending{State: record.NodeNotReached, Entry: record.NodeStageNotReached, Cause: withDone(n, Position(r, n))}
 	switch {
@@ -82,7 +82,7 @@ func Position(r *ledger.Records, n *ledger.Node) *record.Error {
 	return &record.Error{Code: record.CauseBeforeHealth, Data: record.Document{"stage": entry.Name}}
 }
 
-// withDone adds to a new error what was done on a node: the stages that it has passed, and the steps of others as stage/step.
+// withDone adds a node's completed work to err, in place. It lists passed stages by name, and steps of unfinished stages as stage/step.
 func withDone(n *ledger.Node, err *record.Error) *record.Error {
 	var done []string
 	passed := n.PassedStages()
@@ -102,7 +102,7 @@ func withDone(n *ledger.Node, err *record.Error) *record.Error {
 	return err
 }
 
-// Untaken returns how a node ends for which no stage is left. It is named if a change of its role has cost it a stage.
+// Untaken returns the final state of a node that has no stage left. If the node missed a stage because its role changed, the cause says so.
 func Untaken(r *ledger.Records, n *ledger.Node) (record.NodeState, *record.Error) {
 	switch entry := n.LastWork(); {
 	case entry != nil && entry.Cause != nil && entry.Cause.Code == record.CauseRoleChanged:
@@ -115,7 +115,7 @@ func Untaken(r *ledger.Records, n *ledger.Node) (record.NodeState, *record.Error
 	return record.NodeSkipped, WhyUntouched(r, n)
 }
 
-// WhyUntouched returns why a complete run did nothing on a node: a stage picked others, or no stage was for it.
+// WhyUntouched returns why a completed run did nothing on a node. Either a stage picked other nodes, or no stage targeted the node.
 func WhyUntouched(r *ledger.Records, n *ledger.Node) *record.Error {
 	for _, change := range slices.Backward(n.History) {
 		if change.Cause != nil && change.Cause.Code == record.CauseNotPicked {
@@ -130,8 +130,8 @@ func WhyUntouched(r *ledger.Records, n *ledger.Node) *record.Error {
 	return &record.Error{Code: record.CauseNoStage}
 }
 
-// GraceEnd returns when a node whose key is gone has been gone for too long. It is nil if that decides nothing: a member of a batch ends its
-// part first, unless MayBeLost. A node that is held may be gone for as long as it takes.
+// GraceEnd returns the end of the grace period of a node whose etcd key is gone, or nil if no grace period applies.
+// A node in an open batch has none until it leaves the batch, unless MayBeLost is true.
 func GraceEnd(v *View, n *ledger.Node) *time.Time {
 	if n.GoneTS == nil || n.Removed() || v.Ended() || !v.Begun() || n.BatchEntry() != nil && !MayBeLost(v.Records, n) {
 		return nil
@@ -148,8 +148,8 @@ func GraceEnd(v *View, n *ledger.Node) *time.Time {
 // defaultLostAfter is how long the agent of an action may be silent, unless its step says otherwise.
 const defaultLostAfter = 5 * time.Minute
 
-// lostAfter returns how long the agent of a node's step may be silent. It is 0 if only the step's timeout applies: for a reboot, and for
-// revisions with the earlier defaults.
+// lostAfter returns how long a node's agent may be silent during the current step. It returns 0 if only the step's timeout applies.
+// That is the default for reboots, and for revisions without SafeDefaults.
 func lostAfter(r *ledger.Records, n *ledger.Node) time.Duration {
 	if step := r.Step(n); step.LostAfter > 0 || endsAgent(step) || !r.SafeDefaults() {
 		return step.LostAfter
@@ -157,7 +157,7 @@ func lostAfter(r *ledger.Records, n *ledger.Node) time.Duration {
 	return defaultLostAfter
 }
 
-// SilenceEnd returns when a member of a batch stops waiting for its silent agent. It is nil if the agent answers, or without a lostAfter.
+// SilenceEnd returns when the run gives up on the silent agent of a node in a batch. It is nil if the agent answers, or if lostAfter is 0.
 func SilenceEnd(v *View, n *ledger.Node) *time.Time {
 	silence, silent := v.Silent[n]
 	if !silent || n.Switched() || !n.Acts() && n.LastEntry().State != record.NodeStageSettling || lostAfter(v.Records, n) == 0 {
@@ -166,13 +166,14 @@ func SilenceEnd(v *View, n *ledger.Node) *time.Time {
 	return new(silence.Since.Add(lostAfter(v.Records, n)))
 }
 
-// MayBeLost reports whether the end of the node's action will stay unknown if its machine has died. A step that endsAgent has its whole timeout.
+// MayBeLost reports whether the node has an action in flight whose result would be lost if the machine has died.
+// It is false for a step that is expected to stop the agent, because such a step gets its whole timeout.
 func MayBeLost(r *ledger.Records, n *ledger.Node) bool {
 	entry := n.BatchEntry()
 	return entry != nil && n.Acts() && !n.Switched() && r.IsCurrent(entry) && !endsAgent(r.Step(n))
 }
 
-// endsAgent reports whether a step is expected to take its agent away.
+// endsAgent reports whether a step is expected to stop the agent.
 func endsAgent(step *playbook.Step) bool {
 	return step.Reboots() || step.OnUnknown == playbook.UnknownHealth
 }
@@ -182,7 +183,7 @@ func RollbackDue(v *View) bool {
 	return v.Run.Rollback != nil && v.Run.Rollback.State == record.RollbackPending && v.Run.Outcome == record.RunFailed && !v.Unstorable
 }
 
-// CleanupDue reports whether the stages with always have to run before the run ends. They need not if nothing has begun since they last ran.
+// CleanupDue reports whether the `always` stages have to run before the run ends. They are skipped if no stage has begun since the last cleanup.
 func CleanupDue(v *View) bool {
 	always := slices.ContainsFunc(v.Spec.Stages, func(s playbook.Stage) bool { return s.Always })
 	if !always || v.Run.StartTS == nil || v.Unstorable || v.Pass.Kind == record.PassCleanup {
@@ -191,8 +192,8 @@ func CleanupDue(v *View) bool {
 	return v.Pass.Kind != record.PassRetry || slices.ContainsFunc(v.SinceRetry(), func(st record.RunStage) bool { return st.StartTS != nil })
 }
 
-// RunEnd returns the final state and the error of a run whose nodes have all ended. A run that went through all stages still fails if a node
-// has failed and was not replaced by a pick, or if a retry or a resolve has left nodes undone.
+// RunEnd returns the final state and the error of a run whose nodes have all ended. A run that completed all stages still fails in two
+// cases: a node failed and `pick` did not replace it, or a retry or resolve command left nodes unfinished.
 func RunEnd(r *ledger.Records, outcome record.RunState) (record.RunState, *record.Error) {
 	var failed []*ledger.Node
 	if anyFailed(r) {
@@ -213,7 +214,7 @@ func RunEnd(r *ledger.Records, outcome record.RunState) (record.RunState, *recor
 	return record.RunDone, nil
 }
 
-// leftOnError returns the error of a run that has left maintenance on. It matters more than any earlier error.
+// leftOnError returns the error of a run that could not turn maintenance off. This error takes precedence, and wraps any earlier error.
 func leftOnError(r *ledger.Records) *record.Error {
 	before := cmp.Or(r.Run.Error, r.Maintenance().Error)
 	if before.Code == record.CodeMaintenanceLeftOn {

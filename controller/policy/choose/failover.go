@@ -8,19 +8,22 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A primary that has crashed may have lost writes that its replicas have. If it starts before its failover, they copy that loss. So it is left
-// alone, and no live copy of its shards is stopped, until each shard that it led has another primary or no live copy.
+// A crashed primary may have lost writes that its replicas still have. If it restarts before a failover, the replicas sync from it and
+// lose those writes too. So a run neither touches a crashed primary nor stops a live copy of its shards. The restriction ends when each
+// of those shards has a new primary, or has no live copy.
 
-// FailoverPatience is how long a run waits for the failover of a primary of which a person was warned. Some datastores never fail over.
-const FailoverPatience = 2 * time.Minute
+// FailoverTimeout limits the wait for a failover if the operator was warned at the start of the run that the primary is down.
+// The limit exists because some datastores never fail over.
+const FailoverTimeout = 2 * time.Minute
 
-// failovers are the primaries that are down, not by this run, and that nobody has replaced.
+// failovers lists the primaries that are down and have no successor yet. It omits primaries that this run has stopped.
 type failovers struct {
 	unreplaced []*ledger.Node
-	awaited    map[string]*ledger.Node // by shard, those that the run waits for
+	awaited    map[string]*ledger.Node // the primaries whose failover the run waits for, by shard
 }
 
-// LedShards returns the shards of which a node is, or last was, the primary. Without roles in shards, it leads the whole cluster.
+// LedShards returns the shards that a node leads as primary, according to its last report. If its shards report no roles, a primary
+// leads the whole cluster.
 func LedShards(fact *record.Node) (ids []string) {
 	hasRoles := false
 	for _, held := range lastShards(fact) {
@@ -48,12 +51,12 @@ func eligibleFor(n *ledger.Node) (ids []string) {
 	return ids
 }
 
-// mayBeDead reports whether nothing shows that a node's datastore works. One probe that has timed out is enough.
+// mayBeDead reports whether a node's datastore is down or in an unknown state. A single probe timeout is enough.
 func mayBeDead(n *ledger.Node) bool { return isDown(n) || n.Fact.Status == record.StatusUnknown }
 
-// mayBeLive reports whether nothing shows that it does not. Behind a silent agent it may well.
+// mayBeLive reports whether a node's datastore may be running. That includes a datastore whose agent is silent.
 func mayBeLive(n *ledger.Node) bool {
-	return !inert(n) && !n.Removed() || n.Fact.Status == record.StatusJoining
+	return !knownNotServing(n) && !n.Removed() || n.Fact.Status == record.StatusJoining
 }
 
 func findFailovers(v *View) (f failovers) {
@@ -63,14 +66,14 @@ func findFailovers(v *View) (f failovers) {
 	if len(dead) == 0 {
 		return f
 	}
-	led, live := map[string]bool{}, map[string]int{} // led has each shard that any node is or was the primary of
+	led, live := map[string]bool{}, map[string]int{} // led has a key for each shard with a known primary, dead or alive
 	for _, n := range v.Nodes {
 		for _, id := range eligibleFor(n) {
 			if mayBeLive(n) {
 				live[id]++
 			}
 		}
-		for _, id := range LedShards(&n.Fact) { // one that this run has stopped was the primary until then
+		for _, id := range LedShards(&n.Fact) { // a primary that this run has stopped needs no failover
 			led[id] = led[id] || !mayBeDead(n) || tookOut(v.Records, n)
 		}
 	}
@@ -79,7 +82,7 @@ func findFailovers(v *View) (f failovers) {
 		own := LedShards(&n.Fact)
 		orphans := slices.DeleteFunc(eligibleFor(n), func(id string) bool {
 			replaced, known := led[id]
-			unseen := !known && v.Run.HasPrimaries // a node that got the role just before it died has never been seen with it
+			unseen := !known && v.Run.HasPrimaries // the node may have become primary just before it died
 			return replaced || !unseen && !slices.Contains(own, id)
 		})
 		if len(orphans) > 0 {
@@ -95,16 +98,16 @@ func findFailovers(v *View) (f failovers) {
 	return f
 }
 
-// DeadPrimaries returns the primaries that are down, not by this run, and whose role no other node has.
+// DeadPrimaries returns the primaries that are down and have no successor yet. It omits primaries that this run has stopped.
 func (v *View) DeadPrimaries() []*ledger.Node { return v.state().failovers.unreplaced }
 
-// awaitsFailover returns the failover for which the current stage has to leave a node alone, or nil.
+// awaitsFailover returns the pending failover that keeps the current stage from touching a node, or nil.
 func (v *View) awaitsFailover(n *ledger.Node) *shortage {
 	if !v.heedsFailovers() {
 		return nil
 	}
 	f, stage := &v.state().failovers, v.StageSpec()
-	if dead := slices.Contains(f.unreplaced, n); dead && !MayStopNode(stage, &n.Fact) || !dead && (inert(n) || !stopsNode(stage.Steps, &n.Fact)) {
+	if dead := slices.Contains(f.unreplaced, n); dead && !MayStopNode(stage, &n.Fact) || !dead && (knownNotServing(n) || !stopsNode(stage.Steps, &n.Fact)) {
 		return nil
 	}
 	for _, id := range eligibleFor(n) {
@@ -115,9 +118,9 @@ func (v *View) awaitsFailover(n *ledger.Node) *shortage {
 	return nil
 }
 
-// heedsFailovers reports whether there is a failover that may hold the current stage.
+// heedsFailovers reports whether a pending failover may block the current stage.
 func (v *View) heedsFailovers() bool {
-	return !v.Simulated && mayHold(v.Records) && !v.Run.Overrides(record.RuleFailover) && len(v.state().failovers.awaited) > 0
+	return !v.Simulated && mayBlock(v.Records) && !v.Run.Overrides(record.RuleFailover) && len(v.state().failovers.awaited) > 0
 }
 
 func failoverData(why *shortage) record.Document {

@@ -21,7 +21,7 @@ type fixture struct {
 	*ledger.Ledger
 	view  *choose.View
 	try   choose.Try
-	looks int
+	polls int
 }
 
 // newFixture returns a run whose first stage has these keys, and is not open yet.
@@ -67,7 +67,7 @@ type row struct {
 
 func given(changes ...change) []change { return changes }
 
-// table checks a decision against rows, and that it leaves nothing to commit.
+// table checks a decision against each row. It also checks that the decision changes no record.
 func table(t *testing.T, rows []row, decide func(*fixture) string, first ...change) {
 	t.Helper()
 	for _, r := range rows {
@@ -118,8 +118,8 @@ func (f *fixture) facts() *choose.Facts {
 	for _, n := range f.Nodes {
 		facts = append(facts, n.Fact)
 	}
-	f.looks++
-	return choose.NewFacts(f.looks, facts)
+	f.polls++
+	return choose.NewFacts(f.polls, facts)
 }
 
 func opened(f *fixture) {
@@ -127,7 +127,7 @@ func opened(f *fixture) {
 	f.OpenStage(len(t.Targets), t.Targets, t.Groups)
 }
 
-// asked has all agents answer.
+// asked simulates an answer from all agents.
 func asked(f *fixture) { f.try.Seen, f.view.LookedAfter = f.facts(), f.BatchesOpened() }
 
 func after(d time.Duration) change {

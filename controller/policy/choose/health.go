@@ -11,29 +11,29 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// HealthVerdict is one look at the members of a batch that have passed all steps.
+// HealthVerdict is the result of one poll of the health check. It covers the nodes of a batch that have passed all steps.
 type HealthVerdict struct {
-	// Wait is the wait of the group while the check goes on. It is nil once the check is over: Failures then says who has failed.
+	// Wait is the wait of the group while the check continues. It is nil once the check is over, and Failures then lists the results.
 	Wait *record.Wait
-	// Relapse is true if the check held for all members at the last look, and does not now.
+	// Relapse is true if all nodes were healthy at the previous poll, and some are not now.
 	Relapse bool
 
-	seen    *Facts
-	unwell  map[*ledger.Node]*unmet
-	settled bool
+	seen      *Facts
+	unhealthy map[*ledger.Node]*unmet
+	settled   bool
 }
 
-// Healthy reports whether the check held for a node at this look.
-func (h *HealthVerdict) Healthy(n *ledger.Node) bool { return h.unwell[n] == nil }
+// Healthy reports whether a node was healthy in this poll.
+func (h *HealthVerdict) Healthy(n *ledger.Node) bool { return h.unhealthy[n] == nil }
 
-// Health checks the members of a group's batch. The check is over when all have been healthy together for settle, or at its timeout.
+// Health checks the nodes of a group's batch. The check ends when all nodes have stayed healthy for the settle time, or when it times out.
 func Health(v *View, g *ledger.Group, members []*ledger.Node, seen *Facts) *HealthVerdict {
-	h := &HealthVerdict{seen: seen, unwell: map[*ledger.Node]*unmet{}}
+	h := &HealthVerdict{seen: seen, unhealthy: map[*ledger.Node]*unmet{}}
 	seen.steps = playbook.Steps{}
 	reasons, settled := map[*ledger.Node]*unmet{}, true
 	for _, n := range members {
 		if why := unhealthy(v, n, seen); why != nil {
-			h.unwell[n], reasons[n] = why, why
+			h.unhealthy[n], reasons[n] = why, why
 		} else if cause := notRestarted(v.Records, g, n, seen); cause != nil {
 			reasons[n] = &unmet{cause: cause}
 		}
@@ -41,23 +41,23 @@ func Health(v *View, g *ledger.Group, members []*ledger.Node, seen *Facts) *Heal
 	}
 	wait := *v.GroupRecord(g).Waiting
 	h.settled = settled
-	if !settled && !v.Due(wait.Until) && !seen.steps.Spent() { // a check that takes too many steps would do so again
-		h.Relapse = len(h.unwell) > 0 && wait.Data["unhealthy"] == int64(0)
+	if !settled && !v.Due(wait.Until) && !seen.steps.Spent() { // an expression over its cost limit would fail again
+		h.Relapse = len(h.unhealthy) > 0 && wait.Data["unhealthy"] == int64(0)
 		wait.Data = gateData(v, members, reasons, seen)
 		h.Wait = &wait
 	}
 	return h
 }
 
-// Late reports whether the check is over only because its first look came late: all members are healthy, and have had no time to settle.
-func (h *HealthVerdict) Late() bool { return h.Wait == nil && len(h.unwell) == 0 && !h.settled }
+// Late reports whether the check timed out although all nodes are healthy. After a late first poll, they have had no time to settle.
+func (h *HealthVerdict) Late() bool { return h.Wait == nil && len(h.unhealthy) == 0 && !h.settled }
 
-// Failures yields each member of a check that is over with its error, or with nil if it passes.
+// Failures yields each node of a finished check with its error. The error is nil if the node passes.
 func (h *HealthVerdict) Failures(v *View, members []*ledger.Node) iter.Seq2[*ledger.Node, *record.Error] {
 	return func(yield func(*ledger.Node, *record.Error) bool) {
 		health, steps := v.StageSpec().Health, new(maxExplainSteps)
 		for _, n := range members {
-			err := h.unwell[n].explain(v, n, h.seen, steps)
+			err := h.unhealthy[n].explain(v, n, h.seen, steps)
 			switch settle := leastWatchTime(v.Records, n); {
 			case err != nil && !h.seen.steps.Spent():
 				err = &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{"timeout": health.Timeout.String(), "why": ledger.ErrorData(err)}}
@@ -74,7 +74,7 @@ func (h *HealthVerdict) Failures(v *View, members []*ledger.Node) iter.Seq2[*led
 	}
 }
 
-// HealthyFor returns how long the check has held for a member of a batch without a break.
+// HealthyFor returns how long a node in a batch has been continuously healthy.
 func HealthyFor(r *ledger.Records, n *ledger.Node) time.Duration {
 	if since := n.LastEntry().HealthyTS; since != nil {
 		return r.Now.Sub(*since)
@@ -82,7 +82,7 @@ func HealthyFor(r *ledger.Records, n *ledger.Node) time.Duration {
 	return 0
 }
 
-// Unhealthy returns why the stage's health check does not hold for a member of a batch, or nil.
+// Unhealthy returns why a node in a batch fails the stage's health check, or nil.
 func Unhealthy(v *View, n *ledger.Node, seen *Facts) *record.Error {
 	return unhealthy(v, n, seen).explain(v, n, seen, new(maxExplainSteps))
 }
@@ -113,18 +113,19 @@ func defaultCheck(r *ledger.Records) bool {
 	return r.StageSpec().Health != nil && r.StageSpec().Health.Check == nil
 }
 
-// WasHealthy returns what the default check remembers of a node that enters a batch, or nil for other checks.
+// WasHealthy returns whether a node is HEALTHY as it enters a batch. It returns nil unless the stage uses the default health check.
 func WasHealthy(r *ledger.Records, n *ledger.Node) *bool {
 	if !defaultCheck(r) {
 		return nil
 	}
 	if forward := n.ForwardEntry(r.StageSpec().Name); r.Pass.Kind == record.PassRollback && forward != nil && forward.WasHealthy != nil {
-		return forward.WasHealthy // what is rolled back may have made it sick
+		return forward.WasHealthy // the work being rolled back may have made the node unhealthy
 	}
 	return new(n.Fact.Status == record.StatusHealthy)
 }
 
-// gateData names a few unhealthy nodes with their reasons, and a shared reason once. If all are healthy, it says how long they have to stay so.
+// gateData describes a running health check. It names a few unhealthy nodes with their reasons, and lists a shared reason only once.
+// If all nodes are healthy, it gives the settle time instead.
 func gateData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, seen *Facts) record.Document {
 	steps, named, shared := new(maxExplainSteps), []any{}, map[*record.Error]map[string]any{}
 	for _, n := range members {
@@ -163,7 +164,8 @@ func gateData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, 
 	return data
 }
 
-// passedAndDown names a few nodes that have passed and are down now. UNHEALTHY does not count: replicas are so while their primary restarts.
+// passedAndDown names a few nodes that passed earlier and are down now. It omits UNHEALTHY nodes, because replicas are UNHEALTHY while
+// their primary restarts.
 func passedAndDown(r *ledger.Records) (named []any) {
 	for _, n := range r.Lost() {
 		if isDown(n) && len(named) < MaxNamed {
@@ -173,43 +175,46 @@ func passedAndDown(r *ledger.Records) (named []any) {
 	return named
 }
 
-// fewNodes is the size of the largest cluster whose agents are all asked before Lasting and the default limit decide. In larger ones the node
-// keys decide, whose statuses are as old as the interval of the probes.
+// fewNodes is the largest cluster in which the run polls all agents before it applies Lasting and the default limit.
+// In larger clusters the run uses the statuses in the nodes' etcd keys, which can be one probe interval old.
 const fewNodes = 100
 
-// NotLooked is View.LookedAfter before the first look at all agents, and once the run has stood still after the last.
-const NotLooked = -1
+// NotChecked is the value of View.LookedAfter if the run has not polled all agents yet, or if the last poll is stale.
+const NotChecked = -1
 
-// NeedsLook reports whether all agents have to be asked before Lasting decides.
-func NeedsLook(v *View) bool {
-	return lookDue(v) && v.SafeDefaults() && mayHold(v.Records) && slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool { return n.PassedWell() != nil })
+// NeedsStatusCheck reports whether the run has to poll all agents before it calls Lasting.
+func NeedsStatusCheck(v *View) bool {
+	return statusCheckDue(v) && v.SafeDefaults() && mayBlock(v.Records) && slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool { return n.PassedHealthy() != nil })
 }
 
-// limitNeedsLook reports whether all agents have to be asked before the default limit and the copies of shards admit a batch.
-// A guard or a max_unavailable asks them anyway.
-func limitNeedsLook(v *View) bool { return lookDue(v) && protects(v.Records) && !AsksAll(v) }
+// limitNeedsStatusCheck reports whether the run has to poll all agents before it applies the default limit and the copies rule.
+// A stage with a guard or a max_unavailable polls them anyway.
+func limitNeedsStatusCheck(v *View) bool {
+	return statusCheckDue(v) && protects(v.Records) && !AsksAll(v)
+}
 
-func lookDue(v *View) bool {
+func statusCheckDue(v *View) bool {
 	return !v.Simulated && len(v.Nodes) <= fewNodes && v.LookedAfter != v.BatchesOpened()
 }
 
-// LastingVerdict says whether the nodes that have passed are still well.
+// LastingVerdict says whether the nodes that have passed are still healthy.
 type LastingVerdict struct {
 	Outcome    Outcome
-	Recovering []*ledger.Node // they are not HEALTHY, and still have time
-	Failure    Failure        // with Fail
+	Recovering []*ledger.Node // nodes that are not HEALTHY, but still have time to recover
+	Failure    Failure        // set if Outcome is Fail
 }
 
-// Lasting decides, before a batch opens and before the run ends, whether every node that passed HEALTHY still is. One that is not, or has
-// started again, has the timeout of its health check to recover and settle. Then it is asked once more, and fails.
+// Lasting checks that every node which passed its stage as HEALTHY is still HEALTHY. It runs before each batch, and before the run ends.
+// A node that is unhealthy or has restarted gets its health timeout to recover and settle. After that timeout and one last status
+// check, the node fails.
 func Lasting(r *ledger.Records) LastingVerdict {
 	lost := r.Lost()
-	if len(lost) == 0 || !mayHold(r) {
+	if len(lost) == 0 || !mayBlock(r) {
 		return LastingVerdict{Outcome: Open}
 	}
 	for i, n := range lost {
 		if end := RecoveryEnd(r, n); r.Due(end) && !n.AskedTS.Before(*end) {
-			stage := r.SpecOf(n.PassedWell().Name)
+			stage := r.SpecOf(n.PassedHealthy().Name)
 			data := lostData(n, record.Document{"stage": stage.Name, "timeout": stage.Health.Timeout.String()})
 			return LastingVerdict{Fail, lost[:i], Failure{n, &record.Error{Code: record.CodeHealthLost, Data: data}}}
 		}
@@ -217,7 +222,7 @@ func Lasting(r *ledger.Records) LastingVerdict {
 	return LastingVerdict{Outcome: Wait, Recovering: lost}
 }
 
-// lostData adds to new data why a node is not Steady.
+// lostData adds the reason why a node is not Steady to data, in place.
 func lostData(n *ledger.Node, data map[string]any) map[string]any {
 	if n.Restarted() {
 		data["restarted"] = true
@@ -225,10 +230,10 @@ func lostData(n *ledger.Node, data map[string]any) map[string]any {
 	return WithStatus(data, currentStatus(n))
 }
 
-// RecoveryEnd returns when a node has to be HEALTHY again, or nil if the run does not wait for that.
+// RecoveryEnd returns the deadline for a node to be HEALTHY again, or nil if the run is not waiting for its recovery.
 func RecoveryEnd(r *ledger.Records, n *ledger.Node) *time.Time {
 	if n.LostTS == nil || !r.IsLost(n) {
 		return nil
 	}
-	return new(n.LostTS.Add(r.SpecOf(n.PassedWell().Name).Health.Timeout))
+	return new(n.LostTS.Add(r.SpecOf(n.PassedHealthy().Name).Health.Timeout))
 }

@@ -12,8 +12,8 @@ func (f *fixture) health() *choose.HealthVerdict {
 	return choose.Health(f.view, f.Groups[0], f.nodes("ab"), f.facts())
 }
 
-// looked is an earlier look of the health check.
-func looked(f *fixture) {
+// polled simulates an earlier poll of the health check.
+func polled(f *fixture) {
 	for _, n := range f.nodes("ab") {
 		f.NoteHealth(n, f.health().Healthy(n))
 	}
@@ -23,14 +23,14 @@ func TestAHealthCheckEndsWhenAllNodesHaveSettledOrAtItsTimeout(t *testing.T) {
 	const keys = "health: {timeout: 5m, settle: 5s}"
 	restarted, sick := reports("ab", func(n *record.Node) { n.StartID = "2" }), status("b", record.StatusUnhealthy)
 	table(t, []row{
-		{"not settled", keys, given(restarted, looked, after(4*time.Second)), "wait"},
-		{"settled", keys, given(restarted, looked, after(5*time.Second)), "a b"},
-		{"one is sick", keys, given(restarted, sick, looked, after(time.Minute)), "wait"},
-		{"sick at the timeout", keys, given(restarted, sick, looked, after(5*time.Minute)), words("a b", record.CodeHealthTimeout)},
+		{"not settled", keys, given(restarted, polled, after(4*time.Second)), "wait"},
+		{"settled", keys, given(restarted, polled, after(5*time.Second)), "a b"},
+		{"one is sick", keys, given(restarted, sick, polled, after(time.Minute)), "wait"},
+		{"sick at the timeout", keys, given(restarted, sick, polled, after(5*time.Minute)), words("a b", record.CodeHealthTimeout)},
 		{"healthy too late", keys, given(restarted, after(5*time.Minute)), words("a", record.CodeHealthTimeout, "b", record.CodeHealthTimeout)},
-		{"no restart yet", keys, given(looked, after(59*time.Second)), "wait"},
-		{"no restart after all", keys, given(looked, after(time.Minute)), "a b"},
-		{"a node died late before", keys, given(restarted, looked, func(f *fixture) { f.RaiseDelay(20 * time.Second) }, after(29*time.Second)), "wait"},
+		{"no restart yet", keys, given(polled, after(59*time.Second)), "wait"},
+		{"no restart after all", keys, given(polled, after(time.Minute)), "a b"},
+		{"a node died late before", keys, given(restarted, polled, func(f *fixture) { f.RaiseDelay(20 * time.Second) }, after(29*time.Second)), "wait"},
 		{"the playbook's own check", `health: {check: 'node.status != "UNAVAILABLE"', settle: 0s}`, given(restarted, sick), "a b"},
 	}, func(f *fixture) string {
 		verdict := f.health()
@@ -45,11 +45,11 @@ func TestAHealthCheckEndsWhenAllNodesHaveSettledOrAtItsTimeout(t *testing.T) {
 	}, opened, inBatch("ab"), actionsDone, func(f *fixture) { f.OpenGate(f.Groups[0], nil) })
 }
 
-func TestANodeThatHasPassedMustStayWell(t *testing.T) {
+func TestANodeThatHasPassedMustStayHealthy(t *testing.T) {
 	const keys = "health: {timeout: 1m}"
 	sick, recovering := status("a", record.StatusUnavailable), func(f *fixture) { f.BeginRecovery(f.Node("a")) }
 	table(t, []row{
-		{"well", keys, nil, "open"},
+		{"healthy", keys, nil, "open"},
 		{"another node is sick", keys, given(status("b", record.StatusUnavailable)), "open"},
 		{"it has time", keys, given(sick, recovering, after(59*time.Second)), "wait a"},
 		{"it has recovered", keys, given(sick, recovering, status("a", record.StatusHealthy), after(time.Hour)), "open"},

@@ -13,13 +13,13 @@ import (
 // A hold is a run like any other. This file has what is different for it, and for the runs beside it.
 
 const (
-	// waiterPatience and holderPatience are how long a holder may be silent before the grant, and while its command runs.
-	// After that command has ordered a reboot, the machine has rebootPatience.
-	waiterPatience = 15 * time.Second
-	holderPatience = 30 * time.Second
-	rebootPatience = 15 * time.Minute
-	// ReturnPatience is how long after its release a node may take to become healthy before its hold is overdue.
-	ReturnPatience = 30 * time.Minute
+	// waitingSilence and commandSilence are how long a holder may be silent before the grant, and while its command runs.
+	// After that command has ordered a reboot, the machine has rebootSilence.
+	waitingSilence = 15 * time.Second
+	commandSilence = 30 * time.Second
+	rebootSilence  = 15 * time.Minute
+	// ReturnTimeout is how long after its release a node may take to become healthy before its hold is overdue.
+	ReturnTimeout = 30 * time.Minute
 )
 
 // HolderDeadline returns when a holder that was last heard at a time counts as dead, or nil if its silence means nothing.
@@ -28,13 +28,13 @@ func HolderDeadline(r *ledger.Records, heard time.Time) *time.Time {
 	case h == nil || r.Ending() || r.Ended():
 		return nil
 	case h.Is(record.HoldWaiting):
-		return new(heard.Add(waiterPatience))
+		return new(heard.Add(waitingSilence))
 	case !h.Is(record.HoldGranted) || !h.Command:
 		return nil
 	case h.BootID != "":
-		return new(heard.Add(rebootPatience))
+		return new(heard.Add(rebootSilence))
 	}
-	return new(heard.Add(holderPatience))
+	return new(heard.Add(commandSilence))
 }
 
 // HoldOverdue returns why a hold needs a person now, or "". Only its holder can end OverdueSilent.
@@ -66,7 +66,9 @@ func NeedsNoAgent(r *ledger.Records, n *ledger.Node) bool {
 
 // mayServeHolder reports whether the run is a hold, and only the agent of its node is known to be away. No action can reach such a node, but a
 // holder can stop a datastore that still serves there.
-func mayServeHolder(r *ledger.Records, n *ledger.Node) bool { return r.Run.Hold != nil && !inert(n) }
+func mayServeHolder(r *ledger.Records, n *ledger.Node) bool {
+	return r.Run.Hold != nil && !knownNotServing(n)
+}
 
 // MayLeaveAgain reports whether a hold that is about to be cleared may have to hand a role over that its node has got since it left. It is false
 // just after a hand-over: a primary that stops in place keeps its role.
@@ -92,9 +94,9 @@ func holdsNode(r *ledger.Records, is func(*ledger.Node) bool) bool {
 	return r.Run.Hold != nil && r.Node(r.Run.Hold.Node) != nil && is(r.Node(r.Run.Hold.Node))
 }
 
-// Patient reports whether waits for guards and limits never time out. A holder decides itself how long it waits. Other runs wait for as long as
+// WaitsWithoutTimeout reports whether waits for guards and limits never time out. A holder decides itself how long it waits. Other runs wait for as long as
 // a node is held: if that takes too long, the hold calls a person.
-func Patient(r *ledger.Records) bool { return r.Run.Hold != nil || len(r.Holds) > 0 }
+func WaitsWithoutTimeout(r *ledger.Records) bool { return r.Run.Hold != nil || len(r.Holds) > 0 }
 
 // Unbroken reports whether the run is in maintenance, is about to enter it, or is in stages that run together. No hold is granted then.
 func Unbroken(r *ledger.Records) bool {
@@ -132,10 +134,10 @@ func awaits(n *ledger.Node) bool {
 	return n.BatchEntry() != nil && n.LastEntry().State == record.NodeStageAwaiting
 }
 
-// besideHolds returns a wait, which may be nil, as people have to read it while the run is Patient: without a deadline that means nothing, and
+// besideHolds returns a wait, which may be nil, as people have to read it while the run is WaitsWithoutTimeout: without a deadline that means nothing, and
 // with the hold that is in the way.
 func besideHolds(r *ledger.Records, w *record.Wait) *record.Wait {
-	if w == nil || !Patient(r) {
+	if w == nil || !WaitsWithoutTimeout(r) {
 		return w
 	}
 	at := slices.IndexFunc(r.Holds, func(h *record.Hold) bool { return h.Node == w.Node || h.RunID == w.Data["run"] })

@@ -11,17 +11,19 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Three limits bound the nodes that are out of service. The cluster checks an explicit max_unavailable, of the stage or of its own
-// document, on fresh facts when it locks nodes. An admission checks the other two: the default limit, and the copies of shards.
+// Three rules limit how many nodes are out of service:
+//   - An explicit max_unavailable, from the stage or the cluster document. The cluster checks it on fresh facts when it locks nodes.
+//   - The default limit, which admission.go checks.
+//   - The minimum of copies for each shard, which admission.go also checks.
 
-// defaultPatience is how long a batch waits for a limit if its stage has no guard.
-const defaultPatience = time.Hour
+// defaultWaitTimeout is how long a batch waits for a limit if its stage has no guard.
+const defaultWaitTimeout = time.Hour
 
 // Reservation returns the lock request for the nodes of a group's next batch.
 func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) reservation.Request {
 	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen), Idle: !TakesOut(v.StageSpec())}
-	request.Yields = mayHold(v.Records) && !request.Idle
-	request.Unbroken = mayHold(v.Records) && v.Spec.Maintenance != nil || v.Together() != nil // the first of those stages may have had no batch
+	request.Yields = mayBlock(v.Records) && !request.Idle
+	request.Unbroken = mayBlock(v.Records) && v.Spec.Maintenance != nil || v.Together() != nil // the first of the stages that run together may have had no batch
 	if admits(v) {
 		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {
 			fit, _ := admitted(v, g, v.Named(ids), locked)
@@ -31,7 +33,7 @@ func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) re
 	return request
 }
 
-// MaxUnavailable returns the explicit limit of a stage in a cluster of so many nodes, or 0 if it has none.
+// MaxUnavailable returns the max_unavailable of a stage for the given cluster size, or 0 if the stage has none.
 func MaxUnavailable(stage *playbook.Stage, nodes int) int {
 	if stage.MaxUnavailable == nil {
 		return 0
@@ -50,7 +52,7 @@ func explicitLimit(v *View, seen *Facts) *reservation.Limit {
 	return &reservation.Limit{Most: most, Known: seen.Nodes}
 }
 
-// FillsLimit reports whether the run's own open batches use up max_unavailable. No agent is asked until one of them has ended.
+// FillsLimit reports whether the run's own open batches use up max_unavailable. If so, the run requests no facts for a new batch.
 func FillsLimit(v *View) bool {
 	most, _ := v.mostOut(len(v.Nodes))
 	if most == 0 {
@@ -63,7 +65,8 @@ func FillsLimit(v *View) bool {
 	return open >= most
 }
 
-// TakesOut reports whether the batches of a stage count as out of service: it has a health check, and does more than sleep.
+// TakesOut reports whether the nodes in a stage's batches count as out of service. They do if the stage has a health check and does
+// more than sleep.
 func TakesOut(stage *playbook.Stage) bool { return stage.Health != nil && !stage.OnlySleeps() }
 
 // Disrupts reports whether the current stage takes nodes out of service under the safe defaults. A rollback and a cleanup never count.
@@ -71,18 +74,18 @@ func Disrupts(r *ledger.Records) bool {
 	return r.SafeDefaults() && r.StageSpec().Health != nil && !r.Pass.AfterOutcome()
 }
 
-// mayHold reports whether anything may hold the current stage for the cluster's sake. Nothing holds a rollback, a cleanup, or a stage
-// that runs together with the one before it. Nor the replacement of a stranded hold, whose node is out already.
-func mayHold(r *ledger.Records) bool {
+// mayBlock reports whether the rules that protect the cluster may block the current stage. They never block a rollback, a cleanup, or a
+// stage that runs together with the previous stage.
+func mayBlock(r *ledger.Records) bool {
 	return !r.Pass.AfterOutcome() && !r.LaterTogether() && !r.Run.Hold.IsReplacement()
 }
 
-// protects reports whether the default limit and the copies of shards may hold a batch.
+// protects reports whether the default limit and the copies rule apply to the current stage.
 func protects(r *ledger.Records) bool {
-	return Disrupts(r) && TakesOut(r.StageSpec()) && mayHold(r) && !r.Run.OverrideLimit
+	return Disrupts(r) && TakesOut(r.StageSpec()) && mayBlock(r) && !r.Run.OverrideLimit
 }
 
-// admits reports whether an admission may refuse any node.
+// admits reports whether any of the admission rules applies to the current stage.
 func admits(v *View) bool { return protects(v.Records) || v.heedsFailovers() }
 
 // DefaultLimit returns how many nodes of a group may be down: the stage's largest batch plus its allowed failures. It is 0 if there is no such limit.
@@ -97,8 +100,8 @@ func DefaultLimit(stage *playbook.Stage, b ledger.Budget) int {
 	return largest + max(b.Allowed, b.Accepted)
 }
 
-// Spare returns the first nodes that the cluster can spare beside the locked ones. If it can spare none, Spare returns the group's wait.
-// The wait has no deadline if only open batches are in the way, because these end by themselves.
+// Spare returns the longest prefix of nodes that the cluster can spare in addition to the locked nodes. If it can spare no node, Spare
+// returns a wait for the group. The wait has no deadline if only open batches are in the way, because batches end by themselves.
 func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]reservation.Holder) ([]*ledger.Node, *record.Wait) {
 	fit, why := admitted(v, g, nodes, locked)
 	if fit > 0 || why == nil {
@@ -106,8 +109,8 @@ func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]res
 	}
 	wait := why.wait(v, g, locked)
 	if alone, _ := admitted(v, g, nodes[:1], nil); alone == 0 {
-		patience, onTimeout := Patience(v.Records)
-		wait.Until, wait.Data["on_timeout"] = v.After(patience), string(onTimeout)
+		timeout, onTimeout := WaitTimeout(v.Records)
+		wait.Until, wait.Data["on_timeout"] = v.After(timeout), string(onTimeout)
 		if old := LimitWait(v.Records, g); old != nil && old.Until != nil {
 			wait.Until = old.Until
 		}
@@ -115,7 +118,7 @@ func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]res
 	return nil, &wait
 }
 
-// SparedBesideOwn reports whether the cluster can spare the first of the nodes beside those that this run has locked.
+// SparedBesideOwn reports whether the cluster can spare the first node, counting only the locks of this run.
 func SparedBesideOwn(v *View, g *ledger.Group, nodes []*ledger.Node) bool {
 	_, wait := Spare(v, g, nodes, v.ownLocks())
 	return wait == nil
@@ -140,7 +143,7 @@ func (why *shortage) wait(v *View, g *ledger.Group, locked map[string]reservatio
 	return wait
 }
 
-// newLimitWait returns an empty wait for a limit. It continues the group's current one.
+// newLimitWait returns a wait for a limit, without data. If the group already waits for a limit, the start time is kept.
 func newLimitWait(r *ledger.Records, g *ledger.Group) record.Wait {
 	wait := record.Wait{For: record.WaitNode, Since: r.Now, Stage: r.StageSpec().Name}
 	if old := LimitWait(r, g); old != nil {
@@ -149,7 +152,7 @@ func newLimitWait(r *ledger.Records, g *ledger.Group) record.Wait {
 	return wait
 }
 
-// limitData describes what uses up the default limit: first the nodes that are down, then those that are locked.
+// limitData lists the nodes that use up the default limit: first the nodes that are down, then the locked nodes.
 func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reservation.Holder) record.Document {
 	out := slices.DeleteFunc(ledger.IDs(v.Down()), func(id string) bool { _, held := locked[id]; return held })
 	out = append(out, slices.SortedFunc(maps.Keys(locked), record.CompareIDs)...)
@@ -182,7 +185,7 @@ func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reserv
 	return data
 }
 
-// OverLimit returns the wait of a group whose lock request exceeded max_unavailable. It has a deadline if a node is down that no run has locked.
+// OverLimit returns the wait of a group whose lock request exceeded max_unavailable. The wait has a deadline only if an unlocked node is down.
 func OverLimit(v *View, g *ledger.Group, limit *reservation.Limit, out []reservation.Out) *record.Wait {
 	named := []any{}
 	for _, o := range out[:min(len(out), MaxNamed)] {
@@ -203,8 +206,8 @@ func OverLimit(v *View, g *ledger.Group, limit *reservation.Limit, out []reserva
 		wait.Data[clusterRule] = true
 	}
 	if down := slices.IndexFunc(out, func(o reservation.Out) bool { return o.Holder.RunID == "" }); down >= 0 && (v.SafeDefaults() || ofCluster) {
-		patience, onTimeout := Patience(v.Records)
-		wait.Node, wait.Until, wait.Data["on_timeout"] = out[down].Node, new(wait.Since.Add(patience)), string(onTimeout)
+		timeout, onTimeout := WaitTimeout(v.Records)
+		wait.Node, wait.Until, wait.Data["on_timeout"] = out[down].Node, new(wait.Since.Add(timeout)), string(onTimeout)
 	}
 	return &wait
 }
@@ -218,16 +221,16 @@ func LimitWait(r *ledger.Records, g *ledger.Group) *record.Wait {
 	return nil
 }
 
-// Patience returns how long a batch waits for its guard or a limit, and what follows.
-func Patience(r *ledger.Records) (time.Duration, playbook.OnTimeout) {
+// WaitTimeout returns how long a batch waits for its guard or a limit, and what the run does after that timeout.
+func WaitTimeout(r *ledger.Records) (time.Duration, playbook.OnTimeout) {
 	if guard := r.StageSpec().Guard; guard != nil {
 		return guard.Timeout, guard.OnTimeout
 	}
-	return defaultPatience, playbook.TimeoutFail
+	return defaultWaitTimeout, playbook.TimeoutFail
 }
 
 // Overdue returns the error of a stage that has waited too long for its guard or a limit, or nil.
-// GuardSeen is false until this leader has evaluated the guard itself; it gets some more time for that.
+// GuardSeen is false until this leader has evaluated the guard itself. Until then, the guard's deadline is extended a little.
 func Overdue(r *ledger.Records, guardSeen bool) *record.Error {
 	if w := r.StageWait(record.WaitGuard); w != nil && r.Due(Deadline(w, guardSeen)) {
 		return guardTimeout(r, w)
@@ -248,6 +251,6 @@ func Overdue(r *ledger.Records, guardSeen bool) *record.Error {
 }
 
 func overdue(r *ledger.Records, code string, why any) *record.Error {
-	patience, onTimeout := Patience(r)
-	return &record.Error{Code: code, Data: record.Document{"stage": r.StageSpec().Name, "timeout": patience.String(), "on_timeout": string(onTimeout), "why": why}}
+	timeout, onTimeout := WaitTimeout(r)
+	return &record.Error{Code: code, Data: record.Document{"stage": r.StageSpec().Name, "timeout": timeout.String(), "on_timeout": string(onTimeout), "why": why}}
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxReplacements bounds how many nodes may fail in one round of an enter or exit with pick.
+// maxReplacements is how many nodes may fail in one round of entering or exiting maintenance, if `pick` chooses the nodes.
 const maxReplacements = 3
 
-// Direction says which way maintenance has to go.
+// Direction says whether the run has to enter maintenance, exit it, or do neither.
 type Direction int
 
 // The directions.
@@ -24,7 +24,7 @@ const (
 	Exit
 )
 
-// Maintenance decides whether the cluster should be in maintenance now. With Exit it returns the reason, as the data of an event.
+// Maintenance decides whether the cluster should be in maintenance now. For Exit, it also returns the reason as event data.
 // The first case that applies wins: every reason to exit comes before the reason to enter.
 func Maintenance(v *View) (Direction, record.Document) {
 	m, members := v.Maintenance(), v.Members()
@@ -67,7 +67,8 @@ func stepsDue(r *ledger.Records) bool {
 	})
 }
 
-// maintenanceAllows reports whether steps may start. A cleanup runs outside maintenance, and so does a rollback that cannot enter.
+// maintenanceAllows reports whether the state of maintenance lets steps start. A cleanup runs outside maintenance.
+// A rollback also runs outside maintenance if entering is not possible.
 func maintenanceAllows(r *ledger.Records) bool {
 	if r.Spec.Maintenance == nil || r.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) {
 		return true
@@ -76,8 +77,9 @@ func maintenanceAllows(r *ledger.Records) bool {
 	return r.Pass.AfterOutcome() && !r.InMaintenance() && (r.Pass.Kind == record.PassCleanup || m.Error != nil || len(m.Lost) > 0)
 }
 
-// maintenanceHoldsBatches reports whether no batch may open. The cluster would count a node that is locked for a task as already out.
-func maintenanceHoldsBatches(r *ledger.Records) bool {
+// maintenanceBlocksBatches reports whether new batches have to wait for a maintenance switch or a pending stop.
+// During a switch, the cluster would wrongly count a node that is locked for a task as already out of service.
+func maintenanceBlocksBatches(r *ledger.Records) bool {
 	return r.Switch() != nil || r.MaintenanceIs(record.MaintenanceUnsure) || r.Run.AfterTogether && r.Together() == nil
 }
 
@@ -86,8 +88,9 @@ func FinishesBatch(r *ledger.Records) bool {
 	return r.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) && r.BatchOpen()
 }
 
-// DownInMaintenance reports whether a node is down in a way that the run has neither caused nor accepted. UNHEALTHY does not count: replicas
-// are so while their primary restarts. A member of a batch counts only if its agent has died during an action, or it is a primary that needs its failover.
+// DownInMaintenance reports whether a node is down, and the run has neither caused nor accepted the outage. UNHEALTHY does not count,
+// because replicas are UNHEALTHY while their primary restarts. A node in a batch counts only if its agent died during an action, or if
+// it is a primary that needs a failover.
 func DownInMaintenance(v *View, n *ledger.Node) bool {
 	if entry := n.BatchEntry(); entry != nil {
 		_, silent := v.Silent[n]
@@ -97,7 +100,7 @@ func DownInMaintenance(v *View, n *ledger.Node) bool {
 	return isDown(n) && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed() && !n.Failed()
 }
 
-// LostInMaintenance returns the nodes that went down during the run's own maintenance, and still are.
+// LostInMaintenance returns the nodes that went down during the run's own maintenance, and are still down.
 func LostInMaintenance(v *View) []*ledger.Node {
 	if !v.MaintenanceIs(record.MaintenanceEntering, record.MaintenanceOn) {
 		return slices.DeleteFunc(v.Named(v.Maintenance().Lost), func(n *ledger.Node) bool { return !DownInMaintenance(v, n) })
@@ -106,14 +109,14 @@ func LostInMaintenance(v *View) []*ledger.Node {
 	return lost[:min(len(lost), ledger.MaxEventNames)]
 }
 
-// LostDeadline returns when an open batch has waited too long for nodes that were lost in maintenance, or nil.
+// LostDeadline returns when an open batch stops waiting for nodes that went down during maintenance, or nil.
 func LostDeadline(r *ledger.Records) *time.Time {
 	m := r.Maintenance()
 	if m.LostTS == nil || r.Pass.AfterOutcome() || !stepsDue(r) {
 		return nil
 	}
-	patience, _ := Patience(r)
-	return new(m.LostTS.Add(patience))
+	timeout, _ := WaitTimeout(r)
+	return new(m.LostTS.Add(timeout))
 }
 
 // LostError returns the error of a run whose LostDeadline has come.
@@ -124,7 +127,7 @@ func LostError(r *ledger.Records) *record.Error {
 	return err
 }
 
-// CannotSwitch returns why a node cannot run steps of enter or exit, or nil.
+// CannotSwitch returns why a node cannot run the steps that enter or exit maintenance, or nil.
 func CannotSwitch(v *View, n *ledger.Node) *record.Error {
 	if holder, held := v.Holders[n.ID()]; held || n.Unsettled() || n.AwaitsEnd() {
 		return &record.Error{Code: record.CodeUnsettled, Data: record.Document{"run": cmp.Or(holder.RunID, v.Run.ID), "node": n.ID()}}
@@ -135,8 +138,8 @@ func CannotSwitch(v *View, n *ledger.Node) *record.Error {
 	return nil
 }
 
-// Round decides how a round of enter or exit goes on. It returns Open if the round has succeeded, Fail if it has failed, and otherwise Wait,
-// with the nodes that get a task now.
+// Round decides how an attempt to enter or exit maintenance continues. It returns Open if the round has succeeded, and Fail if it has
+// failed. Otherwise it returns Wait, and the nodes that get a task now.
 func Round(v *View) (Outcome, []*ledger.Node) {
 	open, done, failed := 0, 0, 0
 	for _, n := range v.Nodes {
@@ -160,7 +163,7 @@ func Round(v *View) (Outcome, []*ledger.Node) {
 	switch {
 	case open+len(next) > 0:
 		return Wait, next
-	case pick == 0 && v.MaintenanceIs(record.MaintenanceExiting): // each node that still owes it fails the round
+	case pick == 0 && v.MaintenanceIs(record.MaintenanceExiting): // the round fails if any node still has to exit
 		if Entered(v.Records) {
 			return Fail, nil
 		}
@@ -170,12 +173,12 @@ func Round(v *View) (Outcome, []*ledger.Node) {
 	return Open, nil
 }
 
-// Entered reports whether exit is owed: an action of enter may have started, and exit has not undone it.
+// Entered reports whether the run still has to exit maintenance: an `enter` action may have started, and `exit` has not undone it.
 func Entered(r *ledger.Records) bool {
 	return slices.ContainsFunc(r.Nodes, func(n *ledger.Node) bool { return n.Part().Entered })
 }
 
-// Attempted reports whether this exit has tried a node's step: on that node or, with pick, on any.
+// Attempted reports whether the current exit has already tried a node's step. With `pick`, an attempt on any node counts.
 func Attempted(r *ledger.Records, n *ledger.Node) bool {
 	step := r.Switch().Steps[n.Part().Step].Name
 	tried := func(n *ledger.Node) bool {
@@ -186,8 +189,8 @@ func Attempted(r *ledger.Records, n *ledger.Node) bool {
 	return r.MaintenanceIs(record.MaintenanceExiting) && (tried(n) || r.Switch().Pick > 0 && slices.ContainsFunc(r.Nodes, tried))
 }
 
-// taskCandidates returns the nodes without a task that may get one. A pick prefers nodes whose tasks have failed least, then healthy
-// ones outside the open batch. Only exit may use a node that the run is not for.
+// taskCandidates returns the nodes that may get a task, best first. It prefers nodes with fewer failed tasks, then healthy nodes outside
+// the open batch. A node that the run leaves out may get a task only to exit maintenance.
 func taskCandidates(v *View) []*ledger.Node {
 	exit, pick := v.MaintenanceIs(record.MaintenanceExiting), v.Switch().Pick > 0
 	nodes := v.Filter(func(n *ledger.Node) bool {
@@ -214,7 +217,8 @@ func taskCandidates(v *View) []*ledger.Node {
 	return nodes
 }
 
-// Answering returns the facts of the nodes that answer, or nil for nil. Expressions of maintenance see only these: exit matters most while a node is down.
+// Answering returns only the facts of the nodes that answer, or nil if seen is nil. Maintenance expressions see only these nodes,
+// because exiting maintenance has to work while a node is down.
 func Answering(v *View, seen *Facts) *Facts {
 	if seen == nil {
 		return nil
@@ -224,13 +228,13 @@ func Answering(v *View, seen *Facts) *Facts {
 	return &Facts{Nodes: nodes}
 }
 
-// ConfirmsExit reports whether a task is at the last step of exit, and can see that maintenance is no longer on. Without that wait, the next
-// enter could take this run's own maintenance for somebody else's.
+// ConfirmsExit reports whether a task has to wait until maintenance is seen to be off. That applies to the last `exit` step, if the
+// playbook can observe maintenance. Without the wait, the next `enter` could mistake this run's maintenance for somebody else's.
 func ConfirmsExit(r *ledger.Records, n *ledger.Node) bool {
 	return r.MaintenanceIs(record.MaintenanceExiting) && n.Part().Step == len(r.Switch().Steps)-1 && r.Spec.Maintenance.IsOn() != nil
 }
 
-// TaskEffect returns the text of what a task waits for after its action.
+// TaskEffect returns the condition that a task waits for after its action, as text.
 func TaskEffect(r *ledger.Records, n *ledger.Node) string {
 	var parts []string
 	if waitFor := r.Switch().Steps[n.Part().Step].WaitFor; waitFor != nil {
@@ -255,7 +259,8 @@ func MaintenanceData(r *ledger.Records) record.Document {
 	return data
 }
 
-// maintenanceWait returns the wait for enter, for exit, or for a node that was lost in maintenance, or nil.
+// maintenanceWait returns the run's wait while it enters or exits maintenance, or waits for a node that went down during maintenance.
+// Otherwise it returns nil.
 func maintenanceWait(r *ledger.Records) *record.Wait {
 	if s := r.Switch(); s != nil {
 		wait := record.Wait{For: record.WaitMaintenance, Since: r.Now, Stage: s.Name, Data: MaintenanceData(r)}
@@ -269,7 +274,7 @@ func maintenanceWait(r *ledger.Records) *record.Wait {
 		return nil
 	}
 	n := r.Node(r.Maintenance().Lost[0])
-	_, onTimeout := Patience(r)
+	_, onTimeout := WaitTimeout(r)
 	return &record.Wait{For: record.WaitMaintenance, Since: r.Now, Until: until, Stage: r.StageSpec().Name, Node: n.ID(),
 		Data: WithStatus(record.Document{"maintenance": string(record.MaintenanceOff), "on_timeout": string(onTimeout)}, currentStatus(n))}
 }

@@ -21,25 +21,25 @@ func AtOnce(r *ledger.Records) int {
 	return 1
 }
 
-// AsksAll reports whether the stage or the cluster has a guard or a max_unavailable, which need facts of all nodes before each batch.
+// AsksAll reports whether each batch needs facts of all nodes, because the stage or the cluster has a guard or a max_unavailable.
 func AsksAll(v *View) bool { return Guarded(v) || limited(v) }
 
-// SharesFacts reports whether all groups of the open stage select their batches on one observation.
+// SharesFacts reports whether all groups of the open stage share one request for facts to select their batches.
 func SharesFacts(v *View) bool {
 	return AsksAll(v) || len(v.Stage().Groups) > 1 && ReadsFacts(v.StageSpec().OrderBy)
 }
 
-// TurnVerdict says in which order idle groups get the free places of at_once.
+// TurnVerdict gives the order in which idle groups get the free at_once slots.
 type TurnVerdict struct {
 	Outcome Outcome
-	Need    *Need         // what the decision reads; nil: no facts
-	Err     *record.Error // with Fail
+	Need    *Need         // the facts that the decision needs, or nil if it needs none
+	Err     *record.Error // set if Outcome is Fail
 	Groups  []*ledger.Group
-	// NotAfter is the last value of order_by that the first group may take before it is the second's turn; nil: any.
+	// NotAfter is the highest order_by value that the first group may take before the second group has its turn. Nil means no bound.
 	NotAfter *any
 }
 
-// Turn sorts idle groups by the order_by of their first nodes. Among equals, a group that has begun comes first, then the smaller key.
+// Turn sorts idle groups by the order_by value of their first nodes. Ties go to a group that has already begun, then to the smaller key.
 // Seen is the answer to an earlier Ask, or nil.
 func Turn(v *View, idle []*ledger.Group, seen *Facts) TurnVerdict {
 	t := TurnVerdict{Groups: slices.Clone(idle)}
@@ -105,7 +105,7 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// firstValues returns the smallest value of order_by in each group that has any.
+// firstValues returns the smallest order_by value of each group. It omits a group if no node of the group has a value.
 func firstValues(v *View, groups []*ledger.Group, seen *Facts) (map[*ledger.Group]any, error) {
 	first := map[*ledger.Group]any{}
 	var values comparer
@@ -143,10 +143,10 @@ func (c *comparer) compare(a, b any) int {
 	return by
 }
 
-// orderMemo is a node's value of order_by on one observation.
+// orderMemo caches a node's order_by value for one set of facts.
 type orderMemo struct {
 	by          *playbook.Expr
-	observation int // its number, because a pointer would keep the whole observation in memory
+	observation int // Facts.number; a pointer would keep all the facts in memory
 	value       any
 	err         error
 }
@@ -168,7 +168,7 @@ func orderError(v *View, err error) *record.Error {
 	return Place{Key: "order_by", Stage: v.StageSpec().Name}.Failure(err)
 }
 
-// A rollback has no order_by. It takes the batches of its stage again, the newest first.
+// A rollback has no order_by. It reuses the batches of the original stage, newest first.
 
 // batchID names a batch of the stage that is rolled back.
 type batchID struct {
@@ -199,7 +199,7 @@ func RollbackBatches(r *ledger.Records, nodes []*ledger.Node) int {
 	return len(batches)
 }
 
-// newestBatch returns those of the nodes whose batch began last. On a tie, the later pass wins, then the higher number.
+// newestBatch returns the nodes whose original batch began last. Ties go to the later pass, then to the higher batch number.
 func newestBatch(r *ledger.Records, nodes []*ledger.Node) []*ledger.Node {
 	stage := r.StageSpec().Name
 	began := batchesBegan(r, stage)
@@ -211,8 +211,8 @@ func newestBatch(r *ledger.Records, nodes []*ledger.Node) []*ledger.Node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *ledger.Node) bool { return forwardBatch(n, stage) != newest })
 }
 
-// batchesBegan returns when each batch of a stage started its first action. A batch may have taken over a node, with its actions, from an
-// earlier one. It still never counts as older than a batch of its group with a lower number.
+// batchesBegan returns when each batch of a stage started its first action. A node that moved to a later batch brings its old actions
+// along. So the times are adjusted: within a group, a batch is never older than a batch with a lower number.
 func batchesBegan(r *ledger.Records, stage string) map[batchID]time.Time {
 	began := map[batchID]time.Time{}
 	for _, n := range r.Nodes {

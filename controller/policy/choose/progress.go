@@ -15,12 +15,12 @@ type RunMove int
 
 // The moves of a run.
 const (
-	Rest    RunMove = iota // nothing, until an input comes
+	Rest    RunMove = iota // do nothing until the next input
 	PutBack                // take the nodes of a retry out of their final states
 	AwaitRunApproval
 	TimeOut     // spec.timeout is over
-	StopNow     // a pause or cancel has waited for stages that run together
-	Pause       // no action is in flight any more
+	StopNow     // apply a pause or cancel that was waiting for stages that run together
+	Pause       // become PAUSED, because no action is in flight any more
 	WorkOnStage // see Stage
 	LeavePass   // the outcome is decided, and no action is in flight
 )
@@ -33,7 +33,7 @@ func Run(r *ledger.Records) RunMove {
 		return PutBack
 	case r.Run.State == record.RunPendingApprove:
 		return AwaitRunApproval
-	case r.Due(r.Deadline(r.RunStopwatch())): // what stops the run comes before what could start work
+	case r.Due(r.Deadline(r.RunStopwatch())): // check the reasons to stop before anything can start work
 		return TimeOut
 	case r.Run.AfterTogether && r.Together() == nil && !(r.Run.State == record.RunPausing && FinishesBatch(r)):
 		return StopNow
@@ -58,7 +58,7 @@ const (
 	AwaitStageApproval
 	OpenStage    // see Targets
 	OnFailure    // do what on_failure says
-	FailStage    // whatever on_failure says
+	FailStage    // fail the stage, regardless of on_failure
 	ClosePick    // enough nodes are done
 	WorkOnGroups // see Turn and Batch
 )
@@ -67,8 +67,8 @@ const (
 // the answer to a lock request.
 //
 // The first case that applies wins, and the order matters. OnFailure comes before FailStage, so that a pause or a rollback is not skipped.
-// Both come before ClosePick and WorkOnGroups, so that a stage which has failed neither ends well nor opens a batch.
-// A new reason to fail also belongs in OverBudget, which holds steps and lock answers until the move is made.
+// Both come before ClosePick and WorkOnGroups, so that a failed stage neither succeeds nor opens a batch.
+// If you add a reason to fail, add it to OverBudget too. OverBudget blocks new steps and batches until the engine has made the move.
 func Stage(r *ledger.Records, locking bool) (StageMove, *record.Error) {
 	switch {
 	case r.Stage() == nil:
@@ -87,7 +87,7 @@ func Stage(r *ledger.Records, locking bool) (StageMove, *record.Error) {
 	return WorkOnGroups, nil
 }
 
-// approved reports whether the current stage may open. An approval holds for all passes.
+// approved reports whether the current stage may open. An approval is valid for all passes.
 func approved(r *ledger.Records) bool {
 	stage := r.StageSpec()
 	return stage.Approval == nil || slices.ContainsFunc(r.Run.Stages, func(st record.RunStage) bool { return st.Name == stage.Name && st.Approved })
@@ -96,15 +96,16 @@ func approved(r *ledger.Records) bool {
 // MayStart reports whether a step may start now.
 func MayStart(r *ledger.Records) bool { return MayWork(r) && maintenanceAllows(r) }
 
-// MayWork is MayStart without regard to maintenance.
+// MayWork reports whether the state of the run and the failure budget let a step start. Unlike MayStart, it ignores maintenance.
 func MayWork(r *ledger.Records) bool { return r.MayAct() && !OverBudget(r) }
 
-// OverBudget reports whether the open stage must not start anything more. In a cleanup it is false: there the open batch does all its steps.
+// OverBudget reports whether the open stage has too many failures to start anything more. It is always false in a cleanup, so that the
+// open batch finishes its steps.
 func OverBudget(r *ledger.Records) bool {
 	return r.StageOpen() && !r.Pass.AfterOutcome() && tooManyFailed(r, r.StageSpec())
 }
 
-// tooManyFailed reports whether more nodes have failed in a stage than it allows, and than an operator has accepted.
+// tooManyFailed reports whether the failures of a stage exceed both max_failures and the number that an operator has accepted.
 func tooManyFailed(r *ledger.Records, stage *playbook.Stage) bool {
 	if stage.OnFailure == playbook.FailureContinue {
 		return false
@@ -123,8 +124,8 @@ func BudgetError(r *ledger.Records, stage *playbook.Stage) *record.Error {
 	return &record.Error{Code: record.CodeMaxFailures, Data: data}
 }
 
-// Recounted returns an error of too many failures in the current stage, with the nodes that have failed since. It returns nil for other
-// errors, and if none has.
+// Recounted updates a max_failures error of the current stage with the nodes that have failed since. It returns a copy, or nil if err is
+// a different error or no more nodes have failed.
 func Recounted(r *ledger.Records, err *record.Error) *record.Error {
 	if err == nil || err.Code != record.CodeMaxFailures || r.Stage() == nil || err.Data["stage"] != r.StageSpec().Name {
 		return nil
@@ -165,7 +166,7 @@ func AnyPending(r *ledger.Records) bool {
 	return !pickedAll(r) && slices.ContainsFunc(r.Groups, func(g *ledger.Group) bool { return len(r.Pending(g)) > 0 })
 }
 
-// LeftToPick returns how many nodes the open stage needs besides those that are done or in a batch. Without pick, it has no bound.
+// LeftToPick returns how many more nodes `pick` needs, not counting nodes that are done or in a batch. Without `pick` it returns MaxInt.
 func LeftToPick(r *ledger.Records) int {
 	pick := r.StageSpec().Pick
 	if pick == nil {
@@ -179,7 +180,7 @@ func pickedAll(r *ledger.Records) bool {
 	return pick != nil && r.Picked() >= pick.Count
 }
 
-// mostPicked returns how many nodes can be done with the open stage if no more fail.
+// mostPicked returns how many nodes can complete the open stage if no more nodes fail.
 func mostPicked(r *ledger.Records) int {
 	return r.Picked() + r.Stage().Counts[record.NodeRunning] + r.Stage().Counts[record.NodePending]
 }
@@ -200,7 +201,7 @@ func NotPicked(stage string) *record.Error {
 	return &record.Error{Code: record.CauseNotPicked, Data: record.Document{"stage": stage}}
 }
 
-// fullPicks returns the stages that ended DONE with all the nodes they wanted. Other nodes have replaced those that failed there.
+// fullPicks returns the `pick` stages that ended DONE with their full count of nodes. Any node that failed in such a stage was replaced.
 func fullPicks(r *ledger.Records) []string {
 	var full []string
 	for i := range r.Spec.Stages {
@@ -212,7 +213,7 @@ func fullPicks(r *ledger.Records) []string {
 	return full
 }
 
-// endedDone reports whether a stage ended DONE in its last retry or, without one, in the main pass.
+// endedDone reports whether a stage ended DONE in its latest retry, or in the main pass if it was never retried.
 func endedDone(r *ledger.Records, stage string) bool {
 	for _, st := range slices.Backward(r.Run.Stages) {
 		if st.Name == stage && (st.Pass == record.PassMain || st.Pass == record.PassRetry) {

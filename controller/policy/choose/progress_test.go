@@ -53,7 +53,7 @@ func TestTargetsDivideTheNodes(t *testing.T) {
 		{"by role", replicas, given(asked), "open bcd"},
 		{"a node that is down is kept for the end", replicas, given(status("b", record.StatusUnavailable), asked), "open cd b"},
 		{"an absent fact", replicas, given(noRole, asked), "wait cd"},
-		{"absent for too long", replicas, given(noRole, waits, after(choose.FactsPatience), asked), "open cd b:" + record.CodeFactsAbsent},
+		{"absent for too long", replicas, given(noRole, waits, after(choose.FactsTimeout), asked), "open cd b:" + record.CodeFactsAbsent},
 		{"a wrong expression", `targets: 'int(node.id) > 0'`, given(asked), words("fail", record.CodeExpression)},
 	}, func(f *fixture) string {
 		targets := choose.Targets(f.view, f.try.Seen)

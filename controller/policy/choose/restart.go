@@ -10,16 +10,17 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A restart may return before it takes effect, and its node is HEALTHY until then. Without wait_for, the health check guards against that in two ways:
+// A restart command may return before the restart happens, and the node stays HEALTHY in between. If the step has no wait_for, the health
+// check guards against this in two ways:
 //
-//   - If the effect of an action is a restart, the check waits to see one. Each batch that passes without halves that wait, because the action may
-//     restart something else, or only what needs it.
-//   - If a node goes down after it has passed, the check watches the next nodes for longer than that took.
+//   - If an action is expected to restart the node, the check waits to see the restart. Each batch that passes without a restart halves
+//     this wait, because the action may restart something else, or restart only when needed.
+//   - If a node goes down some time after its action although it had passed, the check watches later nodes for longer than that delay.
 
 const (
-	// restartPatience is how long the first health check of a stage waits to see a restart.
-	restartPatience = time.Minute
-	// maxDelay is how long after its action a node may go down for that to count as the action's effect.
+	// restartTimeout is how long the first health check of a stage waits to see a restart.
+	restartTimeout = time.Minute
+	// maxDelay is the longest time between an action and an outage for which the action is blamed.
 	maxDelay = 2 * time.Minute
 )
 
@@ -37,7 +38,7 @@ func impliedEffect(steps []playbook.Step, fact *record.Node) (implied record.Eff
 	return implied
 }
 
-// StartID returns the value that changes with the restart or reboot that the stage implies, or "" if there is none.
+// StartID returns an ID that changes when the node restarts or reboots as the stage expects. It returns "" if there is no such ID.
 func StartID(r *ledger.Records, fact *record.Node) string {
 	if !Disrupts(r) {
 		return ""
@@ -45,7 +46,7 @@ func StartID(r *ledger.Records, fact *record.Node) string {
 	switch effect := impliedEffect(r.StageSpec().Steps, fact); {
 	case effect == record.EffectRestart:
 		return fact.StartID
-	case effect == record.EffectReboot && fact.StartTS != nil: // an agent ends with its machine
+	case effect == record.EffectReboot && fact.StartTS != nil: // a reboot also restarts the agent
 		return fact.BootID + " " + fact.StartTS.Format(time.RFC3339Nano)
 	}
 	return ""
@@ -63,7 +64,7 @@ func RestartsAgain(r *ledger.Records, n *ledger.Node) bool {
 		impliedEffect(r.StageSpec().Steps[:entry.Step], &n.Fact) == effect
 }
 
-// sameStart reports whether an action has run on a node that has not restarted since its batch took it.
+// sameStart reports whether an action has run on a node, but the node has not restarted since it entered its batch.
 func sameStart(r *ledger.Records, n *ledger.Node, fact *record.Node) bool {
 	entry := n.LastEntry()
 	a := n.LastActionOf(entry)
@@ -75,11 +76,11 @@ func notRestarted(r *ledger.Records, g *ledger.Group, n *ledger.Node, seen *Fact
 	if !sameStart(r, n, seen.Node(n.ID())) {
 		return nil
 	}
-	patience := restartPatience >> min(r.Stage().Unseen, 30)
-	if r.Now.Sub(r.GroupRecord(g).Waiting.Since) >= patience {
+	timeout := restartTimeout >> min(r.Stage().Unseen, 30)
+	if r.Now.Sub(r.GroupRecord(g).Waiting.Since) >= timeout {
 		return nil
 	}
-	return &record.Error{Code: record.CauseNotRestarted, Data: record.Document{"timeout": patience.String()}}
+	return &record.Error{Code: record.CauseNotRestarted, Data: record.Document{"timeout": timeout.String()}}
 }
 
 // PassedWithoutRestart reports whether one of the nodes has just passed without the restart that the stage implies.
@@ -89,12 +90,13 @@ func PassedWithoutRestart(r *ledger.Records, members []*ledger.Node) bool {
 	})
 }
 
-// LateEffect reports whether a node that passed the open stage has just gone down because of its action, and how long after it.
+// LateEffect reports whether a node that passed the open stage has just gone down because of its action.
+// Delay is the time since the action ended.
 func LateEffect(r *ledger.Records, n *ledger.Node) (delay time.Duration, late bool) {
 	if n.Healthy() || n.Fact.Status == record.StatusUnhealthy || r.IsLost(n) || r.HoldOn(n) != nil {
 		return 0, false
 	}
-	entry := n.PassedWell()
+	entry := n.PassedHealthy()
 	if entry == nil || !r.IsCurrent(entry) || !r.StageOpen() {
 		return 0, false
 	}
@@ -106,7 +108,7 @@ func LateEffect(r *ledger.Records, n *ledger.Node) (delay time.Duration, late bo
 	return delay, delay < maxDelay
 }
 
-// Changed reports whether an action has run on a member of a batch that may have changed anything.
+// Changed reports whether a node has run an action in its current batch, not counting test actions.
 func Changed(n *ledger.Node) bool {
 	return slices.ContainsFunc(n.Actions, func(a record.Action) bool {
 		return ledger.BelongsTo(&a, n.LastEntry()) && !strings.HasPrefix(a.Kind, testActions)
@@ -118,7 +120,7 @@ func Settle(r *ledger.Records, n *ledger.Node) time.Duration {
 	return r.StageSpec().Health.SettleAt(n.LastEntry().Rung)
 }
 
-// watchTime returns how long a node has to stay healthy before it passes: settle, or one and a half times the longest LateEffect.
+// watchTime returns how long a node has to stay healthy before it passes: the settle time, or 1.5 times the longest LateEffect if that is more.
 // It is 0 if nothing was done on the node.
 func watchTime(r *ledger.Records, n *ledger.Node) time.Duration {
 	if !Changed(n) && r.Run.Hold == nil {
@@ -128,8 +130,8 @@ func watchTime(r *ledger.Records, n *ledger.Node) time.Duration {
 	return max(Settle(r, n), min(learned, r.StageSpec().Health.Timeout*3/4))
 }
 
-// leastWatchTime returns how long a node must have been healthy to pass at the timeout. A slow start needs only settle, even with one
-// late restart. A node that has gone down more often must also have outlasted its longest time before by half.
+// leastWatchTime returns how long a node must have been healthy to pass when the health check times out. A node with at most one relapse
+// may just be slow to start, and needs only the settle time. After more relapses, it also needs 1.5 times its longest healthy period.
 func leastWatchTime(r *ledger.Records, n *ledger.Node) time.Duration {
 	if n.Relapses > 1 {
 		return min(max(Settle(r, n), n.LongestWell*3/2), watchTime(r, n))
@@ -137,7 +139,7 @@ func leastWatchTime(r *ledger.Records, n *ledger.Node) time.Duration {
 	return min(Settle(r, n), watchTime(r, n))
 }
 
-// Unseen is a stage that restarts datastores, and its nodes that report no start_id.
+// Unseen describes a stage whose restarts the run cannot observe, because some nodes report no start_id.
 type Unseen struct {
 	Stage  string
 	Settle time.Duration // the health check misses a restart that takes effect later than this

@@ -9,23 +9,23 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The document of a cluster adds its windows, its guard and its max_unavailable to those of the playbook. This file says where they apply.
+// A cluster document can add windows, a guard and a max_unavailable to the playbook's own. This file decides when these rules apply.
 
-// clusterRule is the key that marks the data of a wait or an error which is due to the document.
+// clusterRule is the data key that marks a wait or an error as caused by the cluster document.
 const clusterRule = "cluster_rule"
 
-// ByClusterRule reports whether a wait, which may be nil, is due to the document of the cluster.
+// ByClusterRule reports whether the cluster document caused a wait. W may be nil.
 func ByClusterRule(w *record.Wait) bool { return w != nil && w.Data[clusterRule] == true }
 
-// Ruled reports whether a stage is one that the rules of a cluster are for: it TakesOut, and is not a cleanup.
+// Ruled reports whether cluster rules apply to a stage. They do if the stage takes nodes out of service and is not a cleanup.
 func Ruled(stage *playbook.Stage) bool { return TakesOut(stage) && !stage.Always }
 
-// ruled reports whether a rule of the cluster holds the next batch of the current stage.
+// ruled reports whether a cluster rule applies to the next batch of the current stage.
 func (v *View) ruled(rule record.Rule) bool {
-	return !v.Run.Overrides(rule) && mayHold(v.Records) && v.Stage() != nil && Ruled(v.StageSpec())
+	return !v.Run.Overrides(rule) && mayBlock(v.Records) && v.Stage() != nil && Ruled(v.StageSpec())
 }
 
-// Describes reports whether a document, which may be nil, says the same as the one that the view has.
+// Describes reports whether the view already has an equal cluster document. Document may be nil.
 func (v *View) Describes(document *playbook.Cluster) bool {
 	if document == nil {
 		document = &playbook.Cluster{}
@@ -33,10 +33,10 @@ func (v *View) Describes(document *playbook.Cluster) bool {
 	return reflect.DeepEqual(document.Document, v.document.Document) && reflect.DeepEqual(document.Labels, v.document.Labels)
 }
 
-// ClusterAsksAll reports whether the cluster has a guard or a limit that holds the current stage.
+// ClusterAsksAll reports whether the cluster has a guard or a limit that applies to the current stage.
 func ClusterAsksAll(v *View) bool { return v.clusterGuard() != nil || v.clusterLimit(1) > 0 }
 
-// clusterGuard returns the guard of the cluster if it holds the current stage, or nil.
+// clusterGuard returns the guard of the cluster if it applies to the current stage, or nil.
 func (v *View) clusterGuard() *playbook.Guard {
 	if v.document.Guard == nil || !v.ruled(record.RuleGuard) || holdsNode(v.Records, isDown) { // it may be false until that node is repaired
 		return nil
@@ -44,7 +44,7 @@ func (v *View) clusterGuard() *playbook.Guard {
 	return v.document.Guard
 }
 
-// guards returns the guards of the next batch. The stage's own comes first, because no operator can override it.
+// guards returns the guards of the next batch. The stage's guard comes first, because no operator can override it.
 func (v *View) guards() []*playbook.Guard {
 	return slices.DeleteFunc([]*playbook.Guard{v.StageSpec().Guard, v.clusterGuard()}, func(g *playbook.Guard) bool { return g == nil })
 }
@@ -52,7 +52,7 @@ func (v *View) guards() []*playbook.Guard {
 // Guarded reports whether the stage or the cluster has a guard for the next batch.
 func Guarded(v *View) bool { return v.StageSpec().Guard != nil || v.clusterGuard() != nil }
 
-// ClusterLimit returns the max_unavailable of a cluster of so many nodes, or 0 if it has none.
+// ClusterLimit returns the max_unavailable of a cluster document for the given cluster size, or 0 if the document has none.
 func ClusterLimit(document *playbook.Cluster, nodes int) int {
 	if document.MaxUnavailable == nil {
 		return 0
@@ -60,7 +60,7 @@ func ClusterLimit(document *playbook.Cluster, nodes int) int {
 	return max(1, document.MaxUnavailable.Of(nodes))
 }
 
-// clusterLimit is ClusterLimit if that holds the current stage, and otherwise 0.
+// clusterLimit returns the cluster's max_unavailable if it applies to the current stage, and otherwise 0.
 func (v *View) clusterLimit(nodes int) int {
 	if v.document.MaxUnavailable == nil || !v.ruled(record.RuleLimit) {
 		return 0
@@ -68,7 +68,7 @@ func (v *View) clusterLimit(nodes int) int {
 	return ClusterLimit(v.document, nodes)
 }
 
-// mostOut returns the lower max_unavailable of the stage and the cluster, or 0 if neither has one. A tie counts as the stage's.
+// mostOut returns the lower of the stage's and the cluster's max_unavailable, or 0 if neither is set. On a tie, ofCluster is false.
 func (v *View) mostOut(nodes int) (most int, ofCluster bool) {
 	own, cluster := MaxUnavailable(v.StageSpec(), nodes), v.clusterLimit(nodes)
 	if cluster > 0 && (own == 0 || cluster < own) {
@@ -77,7 +77,7 @@ func (v *View) mostOut(nodes int) (most int, ofCluster bool) {
 	return own, false
 }
 
-// GuardLifted reports whether the stage waits for a guard of the cluster that was removed or overridden, or has another timeout by now.
+// GuardLifted reports whether the stage waits for a cluster guard that has since been removed, overridden or given a different timeout.
 func GuardLifted(v *View) bool {
 	w, guard := v.StageWait(record.WaitGuard), v.clusterGuard()
 	return ByClusterRule(w) && (guard == nil || w.Data["timeout"] != guard.Timeout.String() || w.Data["on_timeout"] != string(guard.OnTimeout))

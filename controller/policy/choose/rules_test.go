@@ -33,7 +33,7 @@ func windows(t *testing.T, window string) change {
 	return func(f *fixture) { f.Spec.Windows = own }
 }
 
-// whose describes a wait: its reason, whose rule it is due to, and how long it has from noon.
+// whose describes a wait by its reason, the source of its rule, and the time from noon to its deadline.
 func whose(w *record.Wait) string {
 	if w == nil {
 		return "open"
@@ -95,13 +95,13 @@ func TestABatchNeedsTheGuardOfTheStageAndOfTheCluster(t *testing.T) {
 	primary := rules(t, `guard: {check: 'nodes.exists(n, n.role == "PRIMARY")', timeout: 10m}`)
 	demoted := reports("a", func(n *record.Node) { n.Role = "SECONDARY" })
 	waits := func(f *fixture) { f.SetStageWait(choose.Guard(f.view, f.facts()).Wait) }
-	sick, well := status("d", record.StatusUnhealthy), reports("d", func(n *record.Node) { n.Status, n.Role = record.StatusHealthy, "SECONDARY" })
+	sick, recovers := status("d", record.StatusUnhealthy), reports("d", func(n *record.Node) { n.Status, n.Role = record.StatusHealthy, "SECONDARY" })
 	table(t, []row{
 		{"both hold", allHealthy, nil, "open"},
 		{"the cluster's is false", allHealthy, given(demoted), "guard cluster 10m0s"},
 		{"the stage's is false", allHealthy, given(sick), "guard playbook 1h0m0s"},
 		{"both are false", allHealthy, given(demoted, sick), "guard playbook 1h0m0s"},
-		{"each has its own time", allHealthy, given(demoted, sick, waits, after(30*time.Minute), well), "guard cluster 40m0s"},
+		{"each has its own time", allHealthy, given(demoted, sick, waits, after(30*time.Minute), recovers), "guard cluster 40m0s"},
 		{"false for too long", "", given(demoted, waits, after(10*time.Minute)), words(record.CodeGuardTimeout, "10m0s", true)},
 		{"no check", "health: none", given(demoted), "open"},
 		{"overridden", allHealthy, given(demoted, (*fixture).OverrideLimit), "open"},

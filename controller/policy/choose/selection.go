@@ -14,30 +14,30 @@ import (
 
 // selection finds the nodes of a group's next batch.
 type selection struct {
-	view     *View
-	group    *ledger.Group
-	size     int
-	queue    []candidate  // by ID; valid until the next selection
-	gone     *ledger.Node // of the pending nodes without a key, the one that has been gone longest
-	held     *record.Hold // of a pending node
-	notAfter *any         // see TurnVerdict
-	byFacts  bool         // order_by reads facts, so all candidates are asked
-	seen     *Facts
-	rank     func(*ledger.Node) int // sorts nodes of the same order; nil: by ID
+	view      *View
+	group     *ledger.Group
+	size      int
+	queue     []candidate  // sorted by ID; valid until the next selection
+	gone      *ledger.Node // the pending node whose etcd key has been gone longest
+	firstHold *record.Hold // the first hold on a pending node
+	notAfter  *any         // see TurnVerdict
+	byFacts   bool         // order_by reads facts, so all candidates are polled
+	seen      *Facts
+	rank      func(*ledger.Node) int // breaks ties of order_by; if nil, the ID does
 }
 
-// candidate is a pending node that has a live key, and that nobody holds. The grace or the holder decides about the others first.
+// candidate is a pending node that has a live etcd key and no hold. Other pending nodes wait for their grace period or their hold to end.
 type candidate struct {
 	node    *ledger.Node
-	expired record.WaitReason // what it has waited for at its turn for too long, if anything
-	order   any               // its value of order_by, once sorted
+	expired record.WaitReason // the reason of the node's wait if that wait has timed out, or ""
+	order   any               // the node's order_by value, set by sort
 }
 
-// hold is what keeps a candidate out of the batch although it is its turn.
-type hold struct {
+// blockedNode is a candidate that is next in line, but cannot enter the batch yet.
+type blockedNode struct {
 	candidate
 	reason record.WaitReason
-	err    *record.Error // if the wait expires
+	err    *record.Error // the node fails with this error if the wait times out
 }
 
 func newSelection(v *View, g *ledger.Group, try Try) selection {
@@ -50,8 +50,8 @@ func newSelection(v *View, g *ledger.Group, try Try) selection {
 		s.size = min(batchSize(v.Records, v.BatchesBefore(g)), try.Wanted)
 	}
 	for _, n := range pending {
-		if h := v.HoldOn(n); h != nil {
-			s.held = cmp.Or(s.held, h)
+		if hold := v.HoldOn(n); hold != nil {
+			s.firstHold = cmp.Or(s.firstHold, hold)
 			continue
 		}
 		if n.GoneTS != nil && !NeedsNoAgent(v.Records, n) {
@@ -72,9 +72,11 @@ func newSelection(v *View, g *ledger.Group, try Try) selection {
 
 func (s *selection) observe(seen *Facts) { s.seen, s.rank = seen, rank(s.view, seen) }
 
-// rank returns the order among nodes that order_by treats alike, or nil. A node that is down costs nothing and comes first, a primary before
-// its replicas; one that is JOINING comes last. A node that still serves is not down. Revisions with the earlier defaults prefer nodes that are
-// not HEALTHY, except primaries that serve, only once these use up max_unavailable: they would wait for them without end.
+// rank returns a function that breaks ties of order_by, or nil. Nodes that are down come first, because working on them costs no
+// availability. Among them, a primary comes before its replicas. JOINING nodes come last. A node that still serves is not down.
+//
+// Revisions without SafeDefaults reorder nodes only if unhealthy nodes use up max_unavailable, because the run would otherwise wait
+// forever. Unhealthy nodes then come first, except primaries that still serve.
 func rank(v *View, seen *Facts) func(*ledger.Node) int {
 	if protects(v.Records) {
 		return func(n *ledger.Node) int {
@@ -126,8 +128,8 @@ func (s *selection) needs() ([]string, error) {
 			return nil, err
 		}
 		turn = slices.Clip(s.take(ordered))
-		for _, h := range undecided[:min(s.size-len(turn), len(undecided))] {
-			turn = append(turn, h.candidate)
+		for _, b := range undecided[:min(s.size-len(turn), len(undecided))] {
+			turn = append(turn, b.candidate)
 		}
 	}
 	ask := make([]string, 0, len(turn))
@@ -139,10 +141,10 @@ func (s *selection) needs() ([]string, error) {
 	return ask, nil
 }
 
-// nodes returns the nodes that the batch takes, and those that are held at their turn. A node whose order cannot be decided has its turn last.
-func (s *selection) nodes() (chosen []*ledger.Node, held []hold, err error) {
+// nodes returns the nodes that the batch takes, and the nodes that are next in line but blocked. A node without an order_by value goes last.
+func (s *selection) nodes() (chosen []*ledger.Node, blocked []blockedNode, err error) {
 	queue := s.queue
-	var unreachable []hold
+	var unreachable []blockedNode
 	if s.byFacts {
 		queue, unreachable = s.reachable(queue)
 	}
@@ -153,25 +155,25 @@ func (s *selection) nodes() (chosen []*ledger.Node, held []hold, err error) {
 	if len(ordered) == 0 {
 		return nil, append(unreachable, undecided...), nil
 	}
-	ready, held := s.reachable(s.take(ordered))
+	ready, blocked := s.reachable(s.take(ordered))
 	for _, c := range ready {
 		if holder := s.view.Holders[c.node.ID()]; holder.Unsettled || c.node.Unsettled() {
-			held = append(held, hold{c, record.WaitUnsettled, &record.Error{Code: record.CodeUnsettled, Data: record.Document{"run": cmp.Or(holder.RunID, s.view.Run.ID), "node": c.node.ID()}}})
+			blocked = append(blocked, blockedNode{c, record.WaitUnsettled, &record.Error{Code: record.CodeUnsettled, Data: record.Document{"run": cmp.Or(holder.RunID, s.view.Run.ID), "node": c.node.ID()}}})
 		} else {
 			chosen = append(chosen, c.node)
 		}
 	}
-	return chosen, held, nil
+	return chosen, blocked, nil
 }
 
-// reachable divides candidates by whether their agents answered. It drops those that should have been asked and were not: their turn comes later.
-func (s *selection) reachable(turn []candidate) (ready []candidate, unreachable []hold) {
+// reachable splits candidates by whether their agents answered. It drops candidates that still have to be polled, which get a later turn.
+func (s *selection) reachable(turn []candidate) (ready []candidate, unreachable []blockedNode) {
 	ready = make([]candidate, 0, len(turn))
 	for _, c := range turn {
 		switch fact := s.seen.Node(c.node.ID()); {
 		case fact != nil && fact.Status == record.StatusUnreachable && !NeedsNoAgent(s.view.Records, c.node):
 			data := WithStatus(record.Document{"agent_url": c.node.Fact.AgentURL}, fact)
-			unreachable = append(unreachable, hold{c, record.WaitAgent, &record.Error{Code: record.CodeUnreachable, Data: data}})
+			unreachable = append(unreachable, blockedNode{c, record.WaitAgent, &record.Error{Code: record.CodeUnreachable, Data: data}})
 		case fact != nil || !s.mustAsk(c.node):
 			ready = append(ready, c)
 		}
@@ -179,8 +181,9 @@ func (s *selection) reachable(turn []candidate) (ready []candidate, unreachable 
 	return ready, unreachable
 }
 
-// sort sorts candidates by order_by, rank and ID. Those that lack a fact are undecided, unless they lack it because they are down: these come first.
-func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []hold, err error) {
+// sort sorts candidates by order_by, rank and ID. A candidate that lacks a fact for order_by is returned as undecided.
+// If the fact is missing because the node is down, the node goes first instead.
+func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []blockedNode, err error) {
 	if s.view.StageSpec().OrderBy == nil {
 		return s.ranked(queue), nil, nil
 	}
@@ -193,10 +196,10 @@ func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []ho
 			ordered = append(ordered, c)
 		case !errors.Is(err, playbook.ErrAbsent):
 			return nil, nil, fmt.Errorf("node %s: %w", c.node.ID(), err)
-		case protects(s.view.Records) && (s.rank(c.node) < 0 || unwellWithoutRole(c.node)):
+		case protects(s.view.Records) && (s.rank(c.node) < 0 || unhealthyWithoutRole(c.node)):
 			down = append(down, c)
 		default:
-			undecided = append(undecided, hold{c, record.WaitFacts, undecidable("order_by", c.node, err)})
+			undecided = append(undecided, blockedNode{c, record.WaitFacts, undecidable("order_by", c.node, err)})
 		}
 	}
 	var values comparer
@@ -210,8 +213,8 @@ func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []ho
 	return slices.Insert(ordered, 0, s.ranked(down)...), undecided, values.err
 }
 
-// unwellWithoutRole reports whether a node is too unwell to have a role, and was no primary. Waiting for its facts would be in vain.
-func unwellWithoutRole(n *ledger.Node) bool {
+// unhealthyWithoutRole reports whether a node is unhealthy, reports no role, and was not a primary. Waiting for its role would be pointless.
+func unhealthyWithoutRole(n *ledger.Node) bool {
 	return (n.Fact.Status == record.StatusUnhealthy || n.Fact.Status == record.StatusLeaving) && n.Fact.Role == "" && len(LedShards(&n.Fact)) == 0
 }
 
@@ -223,23 +226,24 @@ func (s *selection) ranked(candidates []candidate) []candidate {
 	return candidates
 }
 
-// take returns the first candidates that the cluster can spare together. If it can spare none, take returns the first: the batch waits for it.
+// take returns the first candidates that the cluster can spare together. If the cluster can spare none, take returns the first
+// candidate, and the batch waits for that node.
 func (s *selection) take(ordered []candidate) []candidate {
 	if !admits(s.view) || len(ordered) == 0 {
 		return ordered[:min(s.size, len(ordered))]
 	}
 	a := newAdmission(s.view, s.group, s.view.ownLocks())
 	taken := make([]candidate, 0, min(s.size, len(ordered)))
-	var skipped *candidate // the first
+	var skipped *candidate // the first candidate that was not admitted
 	for i, c := range ordered {
 		overtakes := skipped != nil && (!sameOrder(c.order, skipped.order) || s.rank != nil && s.rank(c.node) > 0)
-		// A condition such as node.role == "PRIMARY" puts some nodes last. They share no batch with the others.
+		// An order_by such as node.role == "PRIMARY" puts some nodes last. These nodes never share a batch with the others.
 		mixes := len(taken) > 0 && c.order == true && taken[len(taken)-1].order != true
 		if len(taken) == s.size || overtakes || mixes {
 			break
 		}
 		if skipped != nil && serves(c.node) && !c.node.Healthy() && !c.node.Fact.NeverHealthy {
-			continue // it is not down, so it keeps its place
+			continue // the node is not down, so it must not overtake the skipped node
 		}
 		if a.admit(c.node) == nil {
 			taken = append(taken, c)
@@ -261,11 +265,11 @@ func sameOrder(a, b any) bool {
 	return err == nil && by == 0
 }
 
-// turnWaits returns the waits that begin because a node is held, and those that end because it no longer is.
-func (s *selection) turnWaits(held []hold) []NodeWait {
-	holds := make(map[*ledger.Node]*hold, len(held))
-	for i := range held {
-		holds[held[i].node] = &held[i]
+// turnWaits returns a new wait for each newly blocked node, and a nil wait for each node that is no longer blocked.
+func (s *selection) turnWaits(blocked []blockedNode) []NodeWait {
+	byNode := make(map[*ledger.Node]*blockedNode, len(blocked))
+	for i := range blocked {
+		byNode[blocked[i].node] = &blocked[i]
 	}
 	var waits []NodeWait
 	for _, c := range s.queue {
@@ -273,25 +277,25 @@ func (s *selection) turnWaits(held []hold) []NodeWait {
 		if entry := s.view.Entry(c.node); entry != nil {
 			old = entry.Waiting
 		}
-		switch h := holds[c.node]; {
-		case h == nil && old != nil && c.expired == "":
+		switch b := byNode[c.node]; {
+		case b == nil && old != nil && c.expired == "":
 			waits = append(waits, NodeWait{Node: c.node})
-		case h != nil && (old == nil || old.For != h.reason):
-			waits = append(waits, NodeWait{c.node, h.wait(s.view)})
+		case b != nil && (old == nil || old.For != b.reason):
+			waits = append(waits, NodeWait{c.node, b.wait(s.view)})
 		}
 	}
 	return waits
 }
 
-func (h *hold) wait(v *View) *record.Wait {
-	patience := FactsPatience
-	switch h.reason {
+func (b *blockedNode) wait(v *View) *record.Wait {
+	timeout := FactsTimeout
+	switch b.reason {
 	case record.WaitAgent:
-		patience = v.Grace
+		timeout = v.Grace
 	case record.WaitFacts:
-		patience = v.patience(h.node)
+		timeout = v.factTimeout(b.node)
 	}
 	data := record.Document{"stage": v.StageSpec().Name}
-	maps.Copy(data, h.err.Data)
-	return v.NewWait(h.reason, patience, h.node.ID(), data)
+	maps.Copy(data, b.err.Data)
+	return v.NewWait(b.reason, timeout, b.node.ID(), data)
 }

@@ -11,30 +11,33 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A batch may open hours before the step that takes its node out of service. So the limits, the copies, the failovers and the guards are asked
-// again before that step. The members of the run's open batches count as they did when these opened: only changes outside them hold the step.
+// A batch may open hours before its stop step, which is the step that takes a node out of service. So the run checks limits, copies,
+// failovers and guards again just before that step. Nodes in the run's own open batches count with the state that they had when their
+// batch opened. Only changes to other nodes can therefore block the step.
 
-// AtStop reports whether the step of a member of a batch takes it out of service, and may be held. The steps after that one never are.
+// AtStop reports whether a node is about to start the step that takes it out of service, so that the safety rules may block it.
+// Once the node is out of service, its remaining steps are never blocked.
 func AtStop(v *View, n *ledger.Node) bool {
 	entry := n.BatchEntry()
-	if v.Simulated || entry == nil || entry.State != record.NodeStageReady || n.Unwinding() || !mayHold(v.Records) {
+	if v.Simulated || entry == nil || entry.State != record.NodeStageReady || n.Unwinding() || !mayBlock(v.Records) {
 		return false
 	}
 	step := v.Step(n)
 	if step == nil || step.Always {
 		return false
 	}
-	if step.IsHold() { // its holder may come much later than the step before
+	if step.IsHold() { // the grant may come long after the previous step
 		return true
 	}
 	effect, guessed := EffectOf(step, &n.Fact)
 	return effect.TakesOut() && !slices.ContainsFunc(stepsRun(n, entry, v.StageSpec().Steps[:entry.Step]), func(before playbook.Step) bool {
-		effect, unsure := EffectOf(&before, &n.Fact) // a guess gives way to a declaration, or to a datastore that has not started again
+		// An earlier guessed stop is ignored if the current step declares its effect, or if the datastore has not restarted.
+		effect, unsure := EffectOf(&before, &n.Fact)
 		return effect.TakesOut() && (!unsure || guessed && !sameStart(v.Records, n, &n.Fact))
 	})
 }
 
-// FirstSkipped returns where the row of steps begins that a member of a batch has skipped, or slept in, just before its current one.
+// FirstSkipped walks back from a node's current step over skipped steps and sleeps, and returns the index of the earliest one.
 func FirstSkipped(v *View, n *ledger.Node) int {
 	entry, steps := n.LastEntry(), v.StageSpec().Steps
 	first := entry.Step
@@ -44,15 +47,15 @@ func FirstSkipped(v *View, n *ledger.Node) int {
 	return first
 }
 
-// StopAsksAll reports whether all agents are asked before such a step. Otherwise the node keys speak for those outside the batch.
+// StopAsksAll reports whether the run polls all agents before a stop step. If not, nodes outside the batch are judged by their etcd keys.
 func StopAsksAll(v *View) bool {
 	return len(v.Nodes) <= fewNodes || AsksAll(v) || v.Spec.Maintenance != nil && v.Spec.Maintenance.IsOn().NeedsAllNodes()
 }
 
-// Entering returns what a batch has to remember of a node that enters it: see WasHealthy and Opened in record.NodeStage.
+// Entering returns the state to save when a node enters a batch. See WasHealthy and Opened in record.NodeStage.
 func Entering(v *View, n *ledger.Node) (wasHealthy *bool, opened *record.Node) {
 	wasHealthy = WasHealthy(v.Records, n)
-	if !mayHold(v.Records) || wasHealthy != nil && !Guarded(v) || !stopsNode(v.StageSpec().Steps, &n.Fact) {
+	if !mayBlock(v.Records) || wasHealthy != nil && !Guarded(v) || !stopsNode(v.StageSpec().Steps, &n.Fact) {
 		return wasHealthy, nil
 	}
 	f := &n.Fact
@@ -62,9 +65,10 @@ func Entering(v *View, n *ledger.Node) (wasHealthy *bool, opened *record.Node) {
 	return new(f.Status == record.StatusHealthy), opened
 }
 
-// StopClosed returns the wait of a node at such a step if its run has been paused, and the calendar has closed meanwhile. Otherwise it returns nil.
+// StopClosed returns a wait if a freeze or a closed window blocks a node's stop step, and otherwise nil.
+// This applies only if the run has been paused since the batch opened.
 func StopClosed(v *View, n *ledger.Node) *record.Wait {
-	if !n.LastEntry().Resumed || CalendarAllows(v) || inert(n) {
+	if !n.LastEntry().Resumed || CalendarAllows(v) || knownNotServing(n) {
 		return nil
 	}
 	wait := *CalendarWait(v, v.Group(n.LastEntry().Group))
@@ -72,32 +76,35 @@ func StopClosed(v *View, n *ledger.Node) *record.Wait {
 	return &wait
 }
 
-// inert reports whether a node's datastore is known not to serve. Stopping it costs nothing, and holding it would keep it down.
-func inert(n *ledger.Node) bool {
+// knownNotServing reports whether a node's datastore is known not to serve clients. Stopping such a node costs no availability, and
+// blocking its steps would keep it down.
+func knownNotServing(n *ledger.Node) bool {
 	return !serves(n) && currentStatus(n).Status != record.StatusUnreachable
 }
 
-// atStep returns a copy of the data of a wait that names the node and the step.
+// atStep returns a copy of a wait's data, with the names of the node and its step added.
 func atStep(v *View, n *ledger.Node, data record.Document) record.Document {
 	with := record.Document{"next": n.ID(), "step": v.Step(n).Name}
 	maps.Copy(with, data)
 	return with
 }
 
-// Stops decides on one look which nodes may leave service now.
+// Stops decides which nodes may leave service now, based on one status check.
 type Stops struct {
 	view        *View
 	seen        *Facts
 	locked      map[string]reservation.Holder
 	admissions  map[*ledger.Group]*admission
-	downOutside bool              // there is a hold, or a node is not healthy that no run has in a batch. Otherwise no limit blocks a step
-	out         []reservation.Out // if they exceed an explicit max_unavailable
-	guard       *playbook.Guard   // the first that is false, and why
+	downOutside bool              // limits block a step only if there is a hold, or an unhealthy node outside all batches
+	out         []reservation.Out // the nodes that are out, if they exceed an explicit max_unavailable
+	guard       *playbook.Guard   // the first false guard; why explains it
 	why         *record.Error
 }
 
-// NewStops takes in a look. Others are the nodes that runs have locked. Lifted is nil, or a hold that ended once the run had left maintenance.
-// If it was a guard's, that guard is not asked during maintenance: maintenance itself makes it false, so it would hold the run for ever.
+// NewStops prepares the decisions for one status check. Others lists the nodes that any run has locked.
+//
+// Lifted is a wait that ended when the run exited maintenance, or nil. If that wait was for a guard, the guard is skipped during
+// maintenance. Maintenance itself makes such a guard false, so the guard would block the run forever.
 func NewStops(v *View, seen *Facts, others map[string]reservation.Holder, lifted *record.Wait) *Stops {
 	s := &Stops{view: v, seen: seen, locked: v.ownLocks(), admissions: map[*ledger.Group]*admission{}}
 	for id, holder := range others {
@@ -105,7 +112,7 @@ func NewStops(v *View, seen *Facts, others map[string]reservation.Holder, lifted
 			s.locked[id] = holder
 		}
 	}
-	s.downOutside = Patient(v.Records) || slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool {
+	s.downOutside = WaitsWithoutTimeout(v.Records) || slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool {
 		holder, locked := s.locked[n.ID()]
 		forTask := holder.RunID == v.Run.ID && n.BatchEntry() == nil
 		return !n.Steady() && (!locked || holder.Unsettled || forTask)
@@ -125,7 +132,7 @@ func NewStops(v *View, seen *Facts, others map[string]reservation.Holder, lifted
 	return s
 }
 
-// asOpened returns a look in which the members of open batches are as they were when these opened. A role that has moved stays where it is now.
+// asOpened returns a copy of seen in which each node of an open batch has the facts from when its batch opened. Changed roles stay current.
 func asOpened(v *View, seen *Facts) *Facts {
 	nodes := maps.Clone(seen.Nodes)
 	for _, n := range v.Members() {
@@ -135,7 +142,7 @@ func asOpened(v *View, seen *Facts) *Facts {
 		}
 		opened := n.LastEntry().Opened
 		then := *cmp.Or(opened, now)
-		if opened == nil { // the guard is newer than the batch
+		if opened == nil { // the guard was added after the batch opened
 			then.Status = record.StatusHealthy
 		} else if now.Role != "" && now.Role != then.Role {
 			then.Role, then.Shards = now.Role, now.Shards
@@ -153,18 +160,20 @@ func (s *Stops) lacks(n *ledger.Node, healthy bool) *shortage {
 	return s.admissions[g].lacks(n, healthy, 0)
 }
 
-// Recovered reports whether a node that its batch took as down is healthy by now, and no longer fits into that batch. It needs a later one.
+// Recovered reports whether a node has to move to a later batch. That happens if the node was admitted while it was down, has recovered
+// since, and now exceeds a limit.
 func (s *Stops) Recovered(n *ledger.Node) bool {
 	was := n.LastEntry().WasHealthy
 	return was != nil && !*was && n.Healthy() && (len(s.out) > 0 || s.lacks(n, true) != nil)
 }
 
-// Hold returns why a node at its stop may not leave service now, or nil. Since is an earlier hold whose time goes on, or nil.
-func (s *Stops) Hold(n *ledger.Node, since *record.Wait) *record.Wait {
+// BlockedBy returns why a node may not start its stop step now, or nil. Since is the previous wait, or nil.
+// If the reason is unchanged, the new wait keeps the previous deadline.
+func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	v, g := s.view, s.view.Group(n.LastEntry().Group)
 	was := n.LastEntry().WasHealthy
-	healthy := n.Healthy() || !inert(n) && (was == nil || *was)
-	patience, onTimeout := Patience(v.Records)
+	healthy := n.Healthy() || !knownNotServing(n) && (was == nil || *was)
+	timeout, onTimeout := WaitTimeout(v.Records)
 	var wait record.Wait
 	caveat := forbidding(&v.Run, v.Step(n), &n.Fact)
 	switch why := s.lacks(n, healthy); {
@@ -172,18 +181,18 @@ func (s *Stops) Hold(n *ledger.Node, since *record.Wait) *record.Wait {
 		wait = why.wait(v, g, s.locked)
 	case caveat != nil:
 		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": caveat.Code, "why": caveat.Message})
-	case inert(n):
+	case knownNotServing(n):
 		return nil
 	case healthy && len(s.out) > 0 && s.downOutside:
 		wait = *OverLimit(v, g, explicitLimit(v, s.seen), s.out)
 	case s.why != nil:
-		wait, patience, onTimeout = guardWait(v, s.guard, s.why), s.guard.Timeout, s.guard.OnTimeout
+		wait, timeout, onTimeout = guardWait(v, s.guard, s.why), s.guard.Timeout, s.guard.OnTimeout
 	case n.Fact.UnsafeToStop != "" && !v.Run.Overrides(record.RuleUnsafeToStop):
 		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": record.CauseUnsafeToStop, "why": n.Fact.UnsafeToStop})
 	default:
 		return nil
 	}
-	wait.Since, wait.Until, wait.Data = v.Now, v.After(patience), atStep(v, n, wait.Data)
+	wait.Since, wait.Until, wait.Data = v.Now, v.After(timeout), atStep(v, n, wait.Data)
 	wait.Data["on_timeout"] = string(onTimeout)
 	if since != nil && since.For == wait.For && ByClusterRule(since) == ByClusterRule(&wait) {
 		wait.Since, wait.Until = since.Since, since.Until
@@ -191,12 +200,12 @@ func (s *Stops) Hold(n *ledger.Node, since *record.Wait) *record.Wait {
 	return &wait
 }
 
-// AwaitsRepair reports whether a hold is for nodes that are out of service.
-func AwaitsRepair(hold *record.Wait) bool {
-	return hold.Data["code"] == record.CauseMaxUnavailable || hold.Data["code"] == record.CauseCopies
+// AwaitsRepair reports whether a stop step waits for other nodes to return to service.
+func AwaitsRepair(wait *record.Wait) bool {
+	return wait.Data["code"] == record.CauseMaxUnavailable || wait.Data["code"] == record.CauseCopies
 }
 
-// SwitchedOff reports whether somebody has ended the maintenance that the run takes to be on.
+// SwitchedOff reports whether somebody else has turned maintenance off while the run believes that it is on.
 func SwitchedOff(v *View, seen *Facts) bool {
 	if !v.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) {
 		return false

@@ -21,29 +21,30 @@ const (
 // TargetsVerdict divides the nodes of a pass when a stage opens.
 type TargetsVerdict struct {
 	Outcome Outcome
-	Need    Need          // with Ask
-	Wait    *record.Wait  // with Wait: a fact is absent
-	Err     *record.Error // with Fail
+	Need    Need          // set if Outcome is Ask
+	Wait    *record.Wait  // set if Outcome is Wait, because a fact is missing
+	Err     *record.Error // set if Outcome is Fail
 
 	Targets   []*ledger.Node
-	Groups    map[*ledger.Node]string // the keys of the targets
-	Others    []*ledger.Node          // the stage is not for them
-	Undecided []Failure               // a fact stayed absent for too long
-	// Missed failed in an earlier stage, which picked other nodes instead. This stage would have been for them.
+	Groups    map[*ledger.Node]string // the group key of each target
+	Others    []*ledger.Node          // nodes that the stage does not target
+	Undecided []Failure               // nodes that lacked a fact for too long
+	// Missed are nodes that this stage would target, but that failed and were replaced in an earlier `pick` stage.
 	Missed []Failure
-	// Down and Later keep nodes from being left out when roles change: if no stage takes such a node, it is due to get the steps of the one
-	// named here at the end. Down are too far down to tell whether this stage is for them. Later are those that a later stage is for right now.
+	// Down and Later make sure that a role change does not leave a node out. Each assigns nodes a fallback stage, whose steps they get at
+	// the end of the run if no stage has taken them. Down lists nodes that cannot be matched because they are down, and their fallback is
+	// the current stage. Later lists nodes that currently match a later stage.
 	Down  []*ledger.Node
 	Later []Meant
 }
 
-// Meant is a node, and the stage that is meant for it.
+// Meant is a node and its fallback stage.
 type Meant struct {
 	Node  *ledger.Node
 	Stage string
 }
 
-// Targets decides which nodes the current stage is for, and their groups. Seen is the answer to an earlier Ask, or nil.
+// Targets decides which nodes the current stage targets, and groups them. Seen is the answer to an earlier Ask, or nil.
 func Targets(v *View, seen *Facts) TargetsVerdict {
 	stage, nodes := v.StageSpec(), v.Filter(v.TakesPart)
 	var by *playbook.Expr
@@ -77,7 +78,7 @@ func Targets(v *View, seen *Facts) TargetsVerdict {
 	return t
 }
 
-// place decides about one node.
+// place matches one node against the stage, and adds the result to the verdict.
 func (t *TargetsVerdict) place(v *View, n *ledger.Node, seen *Facts) {
 	due, chosen := dueInStage(v.Records, n)
 	if !due {
@@ -85,7 +86,7 @@ func (t *TargetsVerdict) place(v *View, n *ledger.Node, seen *Facts) {
 	}
 	key, matches, group, err := match(v, n, chosen, seen)
 	if v.Pass.Kind == record.PassRemaining && key == "targets" && errors.Is(err, playbook.ErrAbsent) && !n.Answers() {
-		// A node that is down matches no stage. It keeps its own, unless it may still be the primary.
+		// A node that is down matches no stage. It gets its fallback stage, unless it may still be the primary.
 		if err = nil; n.MeantFor == v.StageSpec().Name && !slices.Contains(v.DeadPrimaries(), n) {
 			key, matches, group, err = match(v, n, true, seen)
 		}
@@ -111,13 +112,13 @@ func (t *TargetsVerdict) place(v *View, n *ledger.Node, seen *Facts) {
 	}
 }
 
-// awaitFact reports whether the stage still waits for an absent fact of a node. The wait names one node until its time is over.
+// awaitFact reports whether the stage keeps waiting for a missing fact of a node. The wait names the same node until that node times out.
 func (t *TargetsVerdict) awaitFact(v *View, n *ledger.Node, place Place, err error) bool {
 	since := v.Now
 	if t.Wait != nil {
 		since = t.Wait.Since
 	}
-	until := since.Add(v.patience(n))
+	until := since.Add(v.factTimeout(n))
 	if v.Due(&until) {
 		return false
 	}
@@ -127,7 +128,7 @@ func (t *TargetsVerdict) awaitFact(v *View, n *ledger.Node, place Place, err err
 	return true
 }
 
-// dueInStage reports whether the current stage is still ahead of a node. Chosen is true if an earlier pass has decided that it is a target.
+// dueInStage reports whether a node still has to go through the current stage. Chosen is true if an earlier pass already made the node a target.
 func dueInStage(r *ledger.Records, n *ledger.Node) (due, chosen bool) {
 	switch stage := r.StageSpec(); {
 	case r.Entry(n) != nil:
@@ -144,12 +145,12 @@ func dueInStage(r *ledger.Records, n *ledger.Node) (due, chosen bool) {
 	}
 }
 
-// UndecidedTarget reports whether a node failed because targets or groups could not be decided for it.
+// UndecidedTarget reports whether a node failed because `targets` or `groups` could not be evaluated for it.
 func UndecidedTarget(cause *record.Error) bool {
 	return cause.AboutTargets()
 }
 
-// match evaluates targets, unless the node is already chosen, and then groups. Key names the last one that it evaluated.
+// match evaluates `targets` and then `groups` for a node. It skips `targets` if chosen is true. Key names the last expression evaluated.
 func match(v *View, n *ledger.Node, chosen bool, seen *Facts) (key string, matches bool, group string, err error) {
 	if !chosen {
 		if matches, err = v.Matches(v.StageSpec().Targets, n, seen); err != nil || !matches {
@@ -181,7 +182,8 @@ func groupKey(v *View, n *ledger.Node, seen *Facts) (string, error) {
 	return "", fmt.Errorf("expression %s returns neither a string nor an integer nor true or false", groups.By)
 }
 
-// missed returns TargetsVerdict.Missed. A node for which targets cannot be decided misses the stage, too.
+// missed returns the nodes that miss this stage because they failed in an earlier `pick` stage.
+// It includes such a node if `targets` cannot be evaluated for it.
 func missed(v *View, seen *Facts) []Failure {
 	if v.Pass.AfterOutcome() || v.StageSpec().Pick != nil || !anyFailed(v.Records) {
 		return nil
@@ -201,7 +203,8 @@ func missed(v *View, seen *Facts) []Failure {
 	return nodes
 }
 
-// meantForLater returns TargetsVerdict.Later when the first stage of the run opens. Stages with pick need not take every node.
+// meantForLater returns the nodes that currently match a later stage. It applies only when the first stage of the run opens.
+// It ignores `pick` stages, because they need not take every node.
 func meantForLater(v *View, others []*ledger.Node, seen *Facts) []Meant {
 	if !v.SafeDefaults() || v.Pass.Kind != record.PassMain || v.Run.StageIndex > 0 {
 		return nil
@@ -212,7 +215,7 @@ func meantForLater(v *View, others []*ledger.Node, seen *Facts) []Meant {
 			if stage.Pick != nil || stage.Targets.NeedsAllNodes() && seen == nil || stage.Targets.KnownAtRunTime() {
 				continue
 			}
-			if stage.Targets == nil { // it takes the node in any case
+			if stage.Targets == nil { // this stage takes every node, so no fallback is needed
 				break
 			}
 			if matches, err := v.Matches(stage.Targets, n, seen); err == nil && matches {
@@ -224,7 +227,7 @@ func meantForLater(v *View, others []*ledger.Node, seen *Facts) []Meant {
 	return meant
 }
 
-// NoTargets returns the error of a stage that is for no node although it has to be, or nil.
+// NoTargets returns an error if a stage targets no node and does not have allow_empty.
 func NoTargets(r *ledger.Records, t *TargetsVerdict) *record.Error {
 	stage := r.StageSpec()
 	if len(t.Targets)+len(t.Undecided) > 0 || r.Pass.Kind != record.PassMain || stage.AllowEmpty {
@@ -237,7 +240,8 @@ func NoTargets(r *ledger.Records, t *TargetsVerdict) *record.Error {
 	return &record.Error{Code: record.CodeNoTargets, Data: data}
 }
 
-// wasDue reports whether a node that no stage has taken was due to get all actions of a stage, with the same arguments.
+// wasDue reports whether a stage may stand in for a node's fallback stage. It may if the fallback stage includes all its actions, with
+// the same arguments.
 func wasDue(r *ledger.Records, n *ledger.Node, stage *playbook.Stage) bool {
 	meant := r.SpecOf(n.MeantFor)
 	return stage.Name == meant.Name || !stage.Always && stage.Pick == nil && !slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool {
@@ -245,7 +249,7 @@ func wasDue(r *ledger.Records, n *ledger.Node, stage *playbook.Stage) bool {
 	})
 }
 
-// RemainingStages returns the stages that may be for nodes which no stage has taken. Their targets decide.
+// RemainingStages returns the stages to repeat for the nodes that no stage has taken. The `targets` of each stage still apply.
 func RemainingStages(r *ledger.Records) (stages []string) {
 	if r.Pass.Kind == record.PassRemaining {
 		return nil
@@ -259,27 +263,27 @@ func RemainingStages(r *ledger.Records) (stages []string) {
 	return stages
 }
 
-// Rechecks reports whether a member of a batch has to be asked for its role: the stage's targets read it, and the node has not begun.
-// Once it has, it keeps its stage. So does the node of a stage that runs together with the one before it.
+// Rechecks reports whether the run has to check a node's role again before its first action, because `targets` depends on the role.
+// After its first action, a node stays in the stage. There is no recheck in a stage that runs together with the previous stage.
 func Rechecks(v *View, n *ledger.Node) bool {
 	stage := v.StageSpec()
 	return stage.Targets.MentionsRole() && !v.Simulated && !v.LaterTogether() &&
 		!slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Stage == stage.Name })
 }
 
-// StillTarget reports whether the stage is still for a node that Rechecks. The error is playbook.ErrAbsent if its role may have changed unseen.
+// StillTarget reports whether a node still matches `targets` after a recheck. It returns playbook.ErrAbsent if the current role is unknown.
 func StillTarget(v *View, n *ledger.Node, seen *Facts) (bool, error) {
 	was := n.LastEntry().Role
 	if role := n.Fact.Role; role == was || HasNoRole(n) && cmp.Or(n.Fact.LastRole, was) == was {
 		return true, nil
 	}
-	if HasNoRole(n) { // it had another role before it went down
+	if HasNoRole(n) { // the role changed before the node went down
 		return false, nil
 	}
 	return v.Matches(v.StageSpec().Targets, n, seen)
 }
 
-// RoleChanged returns the cause for a node that a stage is no longer for.
+// RoleChanged returns the cause for a node that no longer matches a stage.
 func RoleChanged(stage string, n *ledger.Node) *record.Error {
 	return &record.Error{Code: record.CauseRoleChanged, Data: record.Document{"stage": stage, "role": lastRole(&n.Fact)}}
 }

@@ -1,20 +1,20 @@
-// Package choose holds the decisions of a run. Each reads the records and some facts, returns a value, and changes nothing.
-// The engine carries the value out. You can change when a decision returns which value without reading the engine; its table test shows the cases.
-// A new kind of value, or another order of the conditions of a batch, needs the engine too.
+// Package choose makes the decisions of a run. Each decision reads the records and some facts, returns a value, and changes nothing.
+// The engine acts on the value. You can change the rules of a decision without reading the engine, and its table test shows the cases.
+// You have to change the engine too if you add a kind of value, or reorder the conditions of a batch.
 //
-// From the whole run down to one node:
+// The decisions, from the whole run down to one node:
 //
-//	Run, Stage      what comes next, by priority         progress.go
-//	Targets         which nodes a stage is for           targets.go
-//	Turn            which group is next                  order.go
-//	Batch           whether a batch may open             batch.go, which calls calendar.go, check.go, selection.go, limit.go and rules.go
-//	admission       whether the cluster can spare a node admission.go, with copies.go and failover.go
-//	Stops           whether a step may take its node out stop.go; effect.go says which step does
-//	Health, Lasting whether nodes are well, and stay so  health.go
-//	NodeEnd, RunEnd how nodes and the run end            end.go
-//	Maintenance     whether to enter or exit             maintenance.go
-//	Patient         what is different in and beside holds hold.go
-//	Waiting         what the run says it waits for       waiting.go
+//	Run, Stage      what comes next, by priority           progress.go
+//	Targets         which nodes a stage targets            targets.go
+//	Turn            which group is next                    order.go
+//	Batch           whether a batch may open               batch.go, with calendar.go, check.go, selection.go, limit.go and rules.go
+//	admission       whether the cluster can spare a node   admission.go, with copies.go and failover.go
+//	Stops           whether a step may stop its node       stop.go, with effect.go
+//	Health, Lasting whether nodes are and stay healthy     health.go
+//	NodeEnd, RunEnd how nodes and the run end              end.go
+//	Maintenance     whether to enter or exit maintenance   maintenance.go
+//	TraitsOf        how a hold differs from other runs     hold.go
+//	Waiting         which wait the run reports             waiting.go
 package choose
 
 import (
@@ -30,10 +30,10 @@ import (
 )
 
 const (
-	// FactsPatience is how long a node waits for an absent fact, or for another run's unsettled action.
-	FactsPatience = 2 * time.Minute
-	// AnswerPatience is how long past the timeout of a guard a leader waits if it has had no answer at all, for example because it is new.
-	AnswerPatience = 10 * time.Second
+	// FactsTimeout is how long a node waits for an absent fact, or for another run's unsettled action.
+	FactsTimeout = 2 * time.Minute
+	// FirstAnswerTimeout extends the timeout of a guard if the leader has received no facts at all, for example right after a takeover.
+	FirstAnswerTimeout = 10 * time.Second
 	// MaxNamed is how many nodes an error or a wait names.
 	MaxNamed = 3
 	// maxReasonText bounds a status_reason in the data of an error, in bytes.
@@ -45,9 +45,9 @@ type Outcome int
 
 // The outcomes.
 const (
-	Open Outcome = iota // go on
-	Wait                // until time has passed or something has changed
-	Ask                 // agents for facts, then decide again
+	Open Outcome = iota // proceed
+	Wait                // wait until time has passed or something has changed
+	Ask                 // ask agents for facts, then decide again
 	Fail
 )
 
@@ -66,33 +66,33 @@ type Failure struct {
 // View is what decisions read: the records, and what the leader knows only in memory. The engine keeps the exported fields current.
 type View struct {
 	*ledger.Records
-	// Grace is how long a node may be gone, or its agent silent at its turn.
+	// Grace is how long a node's etcd key may be gone. It is also how long a batch waits for the silent agent of its next node.
 	Grace time.Duration
-	// Simulated is true in a preview: every node counts as HEALTHY, and the default limit holds nothing.
+	// Simulated is true in a preview. Every node then counts as HEALTHY, and the default limit does not apply.
 	Simulated bool
-	// Unstorable is true if the store refuses the run. It then ends without rollback and cleanup.
+	// Unstorable is true if the store rejects the run's record. The run then ends without rollback or cleanup.
 	Unstorable bool
-	Locked     map[*ledger.Node]bool         // by this run
-	Holders    map[string]reservation.Holder // other runs, by node
-	Silent     map[*ledger.Node]Silence      // agents of actions that do not answer
+	Locked     map[*ledger.Node]bool         // nodes that this run has locked
+	Holders    map[string]reservation.Holder // locks of other runs, by node ID
+	Silent     map[*ledger.Node]Silence      // nodes whose agents stopped answering during an action
 	Blocked    map[*ledger.Node]string       // what running actions wait for, as their agents say
-	// LookedAfter is how many batches had opened when all agents were last asked whether their nodes are still well, or NotLooked.
+	// LookedAfter is the number of batches that had opened at the last status check of all nodes, or NotChecked.
 	LookedAfter int
 
 	freezes  Freezes
-	document *playbook.Cluster // of the cluster; never nil
-	steps    playbook.Steps    // bounds expressions over many nodes, for one moment
+	document *playbook.Cluster // the cluster document; never nil
+	steps    playbook.Steps    // the cost budget that expressions share during one Apply
 
-	// Memos. They make decisions faster, not different.
+	// Caches. They never change the result of a decision.
 	runVar     map[string]any
 	clusterVar map[string]any
 	calendar   calendarMemo
 	cluster    *clusterState
 	order      ledger.PerNode[orderMemo]
-	candidates []candidate // memory that each selection reuses
+	candidates []candidate // a buffer that each selection reuses
 }
 
-// Silence is why an agent does not answer, and since when this leader has known.
+// Silence records why an agent does not answer, and when this leader first noticed.
 type Silence struct {
 	Reason string
 	Since  time.Time
@@ -105,7 +105,7 @@ func NewView(r *ledger.Records) *View {
 		Blocked: map[*ledger.Node]string{},
 		runVar:  map[string]any{"id": r.Run.ID, "cluster": r.Run.Cluster, "playbook": r.Run.Playbook.Name, "requested_by": r.Run.RequestedBy},
 	}
-	v.LookedAfter = NotLooked
+	v.LookedAfter = NotChecked
 	v.SetCluster(nil)
 	return v
 }
@@ -119,28 +119,28 @@ func (v *View) StatusChanged() { v.cluster = nil }
 // SetFreezes replaces the freezes of the cluster.
 func (v *View) SetFreezes(freezes Freezes) { v.freezes, v.calendar = freezes, calendarMemo{} }
 
-// SetCluster replaces the document of the cluster. It is nil if there is none.
+// SetCluster replaces the cluster document. Pass nil if the cluster has none.
 func (v *View) SetCluster(document *playbook.Cluster) {
 	v.document, v.calendar = cmp.Or(document, &playbook.Cluster{}), calendarMemo{}
 	v.clusterVar = playbook.ClusterVar(v.Run.Cluster, v.document.Labels)
 }
 
-// Facts are one observation of some nodes. A nil *Facts means that nobody was asked.
+// Facts are the result of one status check of some nodes. A nil *Facts means that no agent was asked.
 type Facts struct {
 	Nodes map[string]*record.Node
 
 	number int
-	steps  playbook.Steps // bounds checks, for all nodes together
+	steps  playbook.Steps // the cost budget that the checks of all nodes share
 
-	// Memos.
-	vars      map[string]any // by node
-	all       []any          // the variable nodes
+	// Caches.
+	vars      map[string]any // the expression variable `node`, by node ID
+	all       []any          // the expression variable `nodes`
 	parts     map[*playbook.CheckPart]partResult
 	explained map[explanationKey]*record.Error
 	down      *int
 }
 
-// NewFacts returns an observation. Each observation that one view sees needs a number of its own.
+// NewFacts returns the result of a status check. Number is a cache key, and must be unique among the Facts used with one View.
 func NewFacts(number int, nodes []record.Node) *Facts {
 	f := &Facts{number: number, Nodes: make(map[string]*record.Node, len(nodes))}
 	for i := range nodes {
@@ -178,7 +178,7 @@ func (v *View) Vars(n *ledger.Node, seen *Facts) playbook.Vars {
 	return vars
 }
 
-// Matches reports whether a condition holds for a node. A nil condition holds for all.
+// Matches reports whether a condition is true for a node. A nil condition matches every node.
 func (v *View) Matches(condition *playbook.Expr, n *ledger.Node, seen *Facts) (bool, error) {
 	if condition == nil {
 		return true, nil
@@ -186,7 +186,7 @@ func (v *View) Matches(condition *playbook.Expr, n *ledger.Node, seen *Facts) (b
 	return v.steps.Bool(condition, v.Vars(n, seen))
 }
 
-// nodesVar returns the observed nodes by ID. It omits removed and disabled nodes: nothing waits for them.
+// nodesVar returns the expression variable `nodes`, sorted by ID. It omits removed and disabled nodes, so that no check waits for them.
 func (v *View) nodesVar(seen *Facts) []any {
 	if seen.all == nil {
 		seen.all = make([]any, 0, len(seen.Nodes))
@@ -263,7 +263,7 @@ func HasNoRole(n *ledger.Node) bool {
 	return n.Fact.Status == record.StatusUnavailable && n.Fact.Role == ""
 }
 
-// Place says where an expression stands. Node and Step may be empty.
+// Place locates an expression in the playbook. Node and Step may be empty.
 type Place struct{ Key, Stage, Step, Node string }
 
 // Data returns the data of an error or a wait for an expression that could not be evaluated.
@@ -278,12 +278,12 @@ func (p Place) Data(err error) record.Document {
 	return data
 }
 
-// Failure returns the error of an expression that is wrong.
+// Failure returns the error for an expression that could not be evaluated.
 func (p Place) Failure(err error) *record.Error {
 	return &record.Error{Code: record.CodeExpression, Data: p.Data(err)}
 }
 
-// undecidable returns the error of a node that lacks a fact which the expression of a key needs.
+// undecidable returns the error for a node that lacks a fact. Key names the expression that needs the fact, such as "order_by".
 func undecidable(key string, n *ledger.Node, err error) *record.Error {
 	code := record.CodeFactsAbsent
 	if !n.Answers() {
@@ -292,21 +292,21 @@ func undecidable(key string, n *ledger.Node, err error) *record.Error {
 	return &record.Error{Code: code, Data: WithStatus(record.Document{"what": key, "node": n.ID(), "error": err.Error()}, &n.Fact)}
 }
 
-// patience returns how long to wait for an absent fact of a node.
-func (v *View) patience(n *ledger.Node) time.Duration {
+// factTimeout returns how long to wait for a missing fact of a node.
+func (v *View) factTimeout(n *ledger.Node) time.Duration {
 	if n.Answers() {
-		return FactsPatience
+		return FactsTimeout
 	}
 	return v.Grace
 }
 
-// gaveUp returns the failure of a node whose patience is over.
+// gaveUp returns the failure of a node whose wait has timed out.
 func (v *View) gaveUp(n *ledger.Node, err *record.Error) Failure {
-	err.Data["stage"], err.Data["waited"] = v.StageSpec().Name, v.patience(n).String()
+	err.Data["stage"], err.Data["waited"] = v.StageSpec().Name, v.factTimeout(n).String()
 	return Failure{n, err}
 }
 
-// WithStatus adds the status of a node, and its agent's reason, to new data.
+// WithStatus adds a node's status and status_reason to data, in place, and returns data.
 func WithStatus(data map[string]any, fact *record.Node) map[string]any {
 	if fact != nil && fact.Status != "" {
 		data["status"] = string(fact.Status)
@@ -322,7 +322,7 @@ func StatusCause(fact *record.Node) *record.Error {
 	return &record.Error{Code: record.CauseStatus, Data: WithStatus(record.Document{}, fact)}
 }
 
-// currentStatus returns the facts that say how a node is now. A node without a key is UNREACHABLE.
+// currentStatus returns facts with the current status of a node. A node whose etcd key is gone is UNREACHABLE.
 func currentStatus(n *ledger.Node) *record.Node {
 	if n.GoneTS == nil && !n.Removed() || n.Fact.Status == record.StatusUnreachable {
 		return &n.Fact

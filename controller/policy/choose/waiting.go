@@ -12,14 +12,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Queue is the run that a queued run waits behind; empty if that is not known.
+// Queue names the run that is ahead of a queued run. It is empty if that run is not known.
 type Queue struct {
 	Behind string
 	// Needs is record.WaitPause or record.WaitApproval if that run waits for an operator.
 	Needs record.WaitReason
 }
 
-// Waiting returns what the run tells people that it waits for, or nil while it moves.
+// Waiting returns the wait that the run shows to operators, or nil if the run is making progress.
 func Waiting(v *View, queue Queue) *record.Wait {
 	next, old := besideHolds(v.Records, mostImportantWait(v, queue)), v.Run.Waiting
 	if next == nil || old == nil || next.For != old.For || next.Stage != old.Stage || next.Node != old.Node {
@@ -64,7 +64,7 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 	return recoveryWait(v.Records)
 }
 
-// pauseWait is the wait of a paused run. It names the members of batches whose steps with always the pause holds back.
+// pauseWait returns the wait of a paused run. It names the nodes whose `always` steps are delayed by the pause.
 func pauseWait(r *ledger.Records) *record.Wait {
 	data := record.Document{}
 	if r.Run.Error != nil {
@@ -112,7 +112,7 @@ func queueWait(v *View, queue Queue) *record.Wait {
 	if Frozen(v) {
 		return v.closed()
 	}
-	if queue.Behind == "" { // this leader does not know yet
+	if queue.Behind == "" { // this leader does not know yet which run is ahead
 		return runWait(v.Records, record.WaitQueue)
 	}
 	data := record.Document{"run": queue.Behind}
@@ -141,7 +141,7 @@ func unsettledWait(r *ledger.Records) *record.Wait {
 	return &record.Wait{For: record.WaitUnsettled, Since: r.Now, Node: n.ID(), Data: data}
 }
 
-// silentWait names an agent that does not answer, and when the run stops waiting for it at the latest. That time never moves later before it has passed.
+// silentWait names an agent that does not answer, and the deadline for its answer. The reported deadline is extended only after it has passed.
 func silentWait(v *View) *record.Wait {
 	n := nodeToName(v.Records, record.WaitAgent, maps.Keys(v.Silent))
 	a := n.LastAction()
@@ -172,8 +172,8 @@ func togetherWait(r *ledger.Records) *record.Wait {
 		Data: record.Document{"together": ledger.ListData(stages), "then": string(then)}}
 }
 
-// actionsWait is the wait of a run that pauses or ends once no action is in flight. It names the same nodes for as long as they all act, which
-// saves looking at the others.
+// actionsWait returns the wait of a run that will pause or end once no action is in flight. To avoid a scan of all nodes, it keeps
+// naming the same nodes while their actions are in flight.
 func actionsWait(v *View) *record.Wait {
 	then := cmp.Or(v.Run.Outcome, record.RunPaused)
 	if RollbackDue(v) {
@@ -210,7 +210,7 @@ func givenUpAt(n *ledger.Node) time.Time {
 	if a := n.LastAction(); a.CancelUntil != nil {
 		return *a.CancelUntil
 	}
-	return n.LastAction().DeadlineTS.Add(ledger.StopPatience)
+	return n.LastAction().DeadlineTS.Add(ledger.StopTimeout)
 }
 
 // namedNodes returns the nodes that the data of a wait names.
@@ -234,7 +234,7 @@ func stageWait(r *ledger.Records) *record.Wait {
 		return st.Waiting
 	}
 	for i := range st.Groups {
-		if w := st.Groups[i].Waiting; w != nil && (w.For != record.WaitGate || len(w.Data) > 0) { // a health check holds nothing before its first look
+		if w := st.Groups[i].Waiting; w != nil && (w.For != record.WaitGate || len(w.Data) > 0) { // a health check has no data before its first poll
 			return w
 		}
 	}
@@ -244,7 +244,7 @@ func stageWait(r *ledger.Records) *record.Wait {
 // nodeWaits are the reasons for which nodes wait, the most important first.
 var nodeWaits = []record.WaitReason{record.WaitAgent, record.WaitUnsettled, record.WaitFacts, record.WaitEffect, record.WaitGate, record.WaitRetry, record.WaitSleep}
 
-// nodeWait returns the wait of a node. A node that waits at its turn holds the run only while no batch is open.
+// nodeWait returns the most important wait of any node, or nil. Nodes that wait to enter a batch count only while no batch is open.
 func nodeWait(r *ledger.Records) *record.Wait {
 	for _, inBatch := range []bool{true, false} {
 		if !inBatch && r.BatchOpen() {
@@ -281,7 +281,7 @@ func nodeToName(r *ledger.Records, reason record.WaitReason, nodes iter.Seq[*led
 	return first
 }
 
-// Recovering returns the nodes whose time to recover is running, by ID.
+// Recovering returns the nodes whose recovery timeout is running, sorted by ID.
 func Recovering(r *ledger.Records) []*ledger.Node {
 	return slices.DeleteFunc(r.Lost(), func(n *ledger.Node) bool { return n.LostTS == nil })
 }
@@ -293,7 +293,7 @@ func recoveryWait(r *ledger.Records) *record.Wait {
 		return nil
 	}
 	n := slices.MinFunc(nodes, func(a, b *ledger.Node) int { return RecoveryEnd(r, a).Compare(*RecoveryEnd(r, b)) })
-	stage := n.PassedWell().Name
+	stage := n.PassedHealthy().Name
 	return &record.Wait{For: record.WaitHealth, Since: *n.LostTS, Until: RecoveryEnd(r, n), Stage: stage, Node: n.ID(),
 		Data: lostData(n, record.Document{"stage": stage, "nodes": int64(len(nodes))})}
 }

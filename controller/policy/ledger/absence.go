@@ -6,25 +6,25 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Time in which the control plane could not ask counts against nobody. This file alone gives it back. Backoffs, sleeps, pauses, the calendar and
-// the exit from maintenance get none: they need no answer, or must not wait.
+// While the control plane cannot reach agents, timeouts must not run. This file extends deadlines after such an outage. It does not extend
+// backoffs, sleeps, pauses, windows or freezes, which need no agent. It also does not extend the exit from maintenance, which is urgent.
 
-// takeoverMargin is the least time that a new leader has to ask once more before anything times out.
+// takeoverMargin is the minimum time that a new leader gets to poll agents before anything times out.
 const takeoverMargin = 10 * time.Second
 
-// absence is such a time. It ends now.
+// absence is an outage of the control plane that has just ended.
 type absence struct {
 	*Ledger
 	length time.Duration
-	// takeover is true if the length is only a bound: the time since the last commit.
+	// takeover is true after a change of leader. The length is then an upper bound: the time since the last commit.
 	takeover bool
 }
 
-// ForgiveAbsence gives back the time since the last commit after a takeover: either nobody led, or the last leader's clock was different.
-// A health check watches its nodes for the whole settle time again.
+// ForgiveAbsence extends deadlines after a takeover, by the time since the last commit. That gap means that there was no leader, or that
+// the previous leader's clock was different. Health checks restart their settle time.
 func (l *Ledger) ForgiveAbsence() { absence{l, l.Now.Sub(l.Run.UpdateTS), true}.giveBack() }
 
-// ForgiveStall gives back a time in which this leader could not ask. It does not count as settle either.
+// ForgiveStall extends deadlines by the time in which this leader could not reach agents. That time does not count as settle time either.
 func (l *Ledger) ForgiveStall(length time.Duration) { absence{l, length, false}.giveBack() }
 
 func (a absence) giveBack() {
@@ -54,7 +54,7 @@ func (a absence) giveBack() {
 	}
 }
 
-// began moves the beginning of a measurement, but not into the future.
+// began moves a start time forward by the length of the outage, but not into the future.
 func (a absence) began(since *time.Time) *time.Time {
 	return new(since.Add(max(0, min(a.length, a.Now.Sub(*since)))))
 }
@@ -90,7 +90,7 @@ func (a absence) giveBackTo(n *Node) {
 	}
 }
 
-// wait returns a wait after the absence. Shared is true if it is that of a stage or a group.
+// wait returns a wait with its deadline adjusted for the outage. Shared is true if the wait belongs to a stage or a group.
 func (a absence) wait(wait *record.Wait, shared bool) *record.Wait {
 	if wait == nil || wait.Until == nil || wait.For == record.WaitRetry || wait.For == record.WaitSleep || wait.For == record.WaitPause || ByCalendar(wait) {
 		return wait
@@ -115,8 +115,9 @@ func (a absence) wait(wait *record.Wait, shared bool) *record.Wait {
 	return &next
 }
 
-// deadline moves a deadline by the absence: always, or only if it leaves less than takeoverMargin and settle. That spares a commit of all
-// nodes, whose datastores and actions have gone on meanwhile. After a takeover, the result leaves at least that much.
+// deadline extends a deadline by the length of the outage. Unless always is true, it does so only if less than takeoverMargin + settle
+// remains. This avoids rewriting every node's record, and is fair because datastores and actions kept running during the outage.
+// After a takeover, at least takeoverMargin + settle remains.
 func (a absence) deadline(deadline time.Time, settle time.Duration, always bool) time.Time {
 	least, moved := a.Now.Add(takeoverMargin+settle), deadline.Add(a.length)
 	switch {

@@ -11,22 +11,22 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// StopPatience is how long a run waits for the end of an action after it has told the agent to stop it.
-const StopPatience = 20 * time.Second
+// StopTimeout is how long a run waits for the end of an action after it has told the agent to stop it.
+const StopTimeout = 20 * time.Second
 
 // Sizes of a node's record, in bytes.
 const (
-	// An action leaves this much of record.MaxRecord free when it starts and when it ends, for what is recorded later.
+	// This many bytes of record.MaxRecord must stay free when an action starts and when it ends, to leave room for later updates.
 	startReserve = 64 << 10
 	endReserve   = 48 << 10
 
-	roughPart   = 512 // more than an entry, an action or a line of history takes without its documents and texts
-	roughSecret = 64  // the same for the reference to a secret
-	escaped     = 6   // JSON writes one byte as at most six
+	roughPart   = 512 // upper bound for an entry, action or history line, without its documents and texts
+	roughSecret = 64  // upper bound for a secret reference, without its name and path
+	escaped     = 6   // JSON escaping turns one byte into at most six
 
-	// wholeStderr is the size below which a tail is the whole output. Agents keep 4 KiB, and masking secrets may shorten that.
+	// A stderr tail shorter than wholeStderr is the complete output. Agents keep 4 KiB, and masking secrets may shorten the tail a little.
 	wholeStderr   = 4000
-	maxStderrLine = 300 // of the line of output that an error carries
+	maxStderrLine = 300 // the longest line of stderr that an error includes
 )
 
 // ActionEnd is how an action ended: DONE, FAILED or UNKNOWN.
@@ -38,7 +38,7 @@ type ActionEnd struct {
 	StdoutTail     string
 	StderrTail     string
 	Error          *record.Error
-	Unsettled      bool // it is UNKNOWN, and may still be running
+	Unsettled      bool // the action is UNKNOWN, and may still be running
 	Replayed       bool // see record.Action
 	Digest         record.Digest
 	Warning        string
@@ -76,7 +76,7 @@ func (n *Node) NeedsLock() bool { return n.BatchEntry() != nil || n.Acts() || n.
 // OnlyUnsettled reports whether the run is done with the node, except for an action that may still be running.
 func (n *Node) OnlyUnsettled() bool { return n.BatchEntry() == nil && n.Unsettled() }
 
-// Stands reports whether an action is forward work that has not been rolled back.
+// Stands reports whether an action is still in effect: it is not part of a rollback or cleanup, and has not been rolled back.
 func (n *Node) Stands(a *record.Action) bool {
 	at := slices.IndexFunc(n.Stages, func(entry record.NodeStage) bool { return BelongsTo(a, &entry) })
 	return !a.Pass.AfterOutcome() && at > n.undoneAt(a.Stage)
@@ -92,7 +92,7 @@ func sameStep(a, b *record.Action) bool {
 	return a.Stage == b.Stage && a.Step == b.Step && (a.Pass == record.PassRollback) == (b.Pass == record.PassRollback)
 }
 
-// NextAction returns the next attempt of a node's step, without saving it. It fails if the node's record could not hold it.
+// NextAction returns the next attempt of a node's step, without saving it. It fails if the node's record would become too large.
 func (r *Records) NextAction(n *Node, args record.Document, secrets []record.SecretRef) (record.Action, *record.Error) {
 	return r.nextAction(n, n.LastEntry(), r.Step(n), args, secrets)
 }
@@ -122,7 +122,7 @@ func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.St
 	return next, nil
 }
 
-// SaveAction adds an action to a node's record. It may be sent once the commit is stored.
+// SaveAction adds an action to a node's record. The action may be sent once the commit is stored.
 func (l *Ledger) SaveAction(n *Node, action record.Action) {
 	l.addAction(n, action)
 	l.SetEntry(n, n.LastEntry(), record.NodeStageActing, nil)
@@ -147,7 +147,7 @@ func trim(a *record.Action) {
 	a.Args, a.Secrets, a.Payload, a.StdoutTail, a.StderrTail = nil, nil, nil, "", ""
 }
 
-// AcceptAction records that the agent has taken the node's action. Its timeout begins again.
+// AcceptAction records that the agent has accepted the node's action, and restarts the action's timeout.
 func (l *nodeWriter) AcceptAction(n *Node) {
 	a := n.LastAction()
 	a.State = record.ActionRunning
@@ -160,7 +160,7 @@ func (l *nodeWriter) AcceptAction(n *Node) {
 // StopAction records that the node's action is being stopped, and why.
 func (l *nodeWriter) StopAction(n *Node, code string) {
 	a := n.LastAction()
-	a.State, a.CancelCode, a.CancelUntil = record.ActionCancelling, code, l.After(StopPatience)
+	a.State, a.CancelCode, a.CancelUntil = record.ActionCancelling, code, l.After(StopTimeout)
 	l.mark(n)
 }
 
@@ -211,7 +211,7 @@ func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 	l.addResult(n, a)
 }
 
-// actionError returns the error of an action with its step, exit code and both ends of its standard error.
+// actionError returns the error of an action with its step, its exit code, and the first and last line of its stderr.
 func actionError(a *record.Action) *record.Error {
 	err := *cmp.Or(a.Error, &record.Error{Code: record.CodeFailed})
 	data := record.Document{"step": a.Step}
@@ -229,7 +229,7 @@ func actionError(a *record.Action) *record.Error {
 	return &err
 }
 
-// dropOutput removes output that cannot be stored. A DONE action becomes FAILED, so that no later step takes its payload for empty.
+// dropOutput removes output that cannot be stored. A DONE action becomes FAILED, so that later steps do not rely on the missing payload.
 func dropOutput(a *record.Action, why *record.Error) {
 	a.Payload, a.StdoutTail, a.StderrTail = nil, "", ""
 	if a.State == record.ActionDone {
@@ -237,7 +237,7 @@ func dropOutput(a *record.Action, why *record.Error) {
 	}
 }
 
-// SettleAction records that the node's unsettled action no longer runs, or is written off.
+// SettleAction records that the node's unsettled action has ended, or that the run no longer waits for it.
 func (l *Ledger) SettleAction(n *Node) {
 	n.LastAction().Unsettled = false
 	l.change().Unsettled--
@@ -250,7 +250,7 @@ func (l *nodeWriter) SetActionError(n *Node, err *record.Error) {
 	l.mark(n)
 }
 
-// RecountUnsettled corrects the run's count. If a node's record is gone from the store, nothing else would ever settle its action.
+// RecountUnsettled corrects the run's count of unsettled actions. If the store had lost a node's record, the count would never reach 0.
 func (l *runWriter) RecountUnsettled() {
 	if unsettled := len(l.Filter((*Node).Unsettled)); unsettled != l.Run.Unsettled {
 		l.change().Unsettled = unsettled
@@ -266,14 +266,14 @@ func (n *Node) Size() int {
 	return size
 }
 
-// Changed reports whether the next commit holds the node's record.
+// Changed reports whether the next commit includes the node's record.
 func (n *Node) Changed() bool { return n.dirty }
 
 func contentSize(a *record.Action) int {
 	return record.Size(a.Args) + record.Size(a.Payload) + len(a.StdoutTail) + len(a.StderrTail)
 }
 
-// larger reports whether a record takes more than most bytes as JSON. An estimate spares small records the encoding.
+// larger reports whether a record exceeds the given size as JSON. It estimates the size first, to avoid encoding small records.
 func larger(rec *record.RunNode, most int) bool {
 	rough := roughPart * (1 + len(rec.Stages) + len(rec.Actions) + len(rec.History))
 	for i := range rec.Actions {

@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A preview continues a run from these copies of its records. They are never stored.
+// This file makes the copies of records from which a preview simulates the rest of a run. The copies are never stored.
 
 // Unhindered returns a copy of a run that is approved, not paused, and waits for nothing.
 func Unhindered(run record.Run) record.Run {
@@ -33,7 +33,7 @@ func Unhindered(run record.Run) record.Run {
 	return run
 }
 
-// PastItsSteps returns a copy of a node's record in which nothing is in flight or awaited. A member of an open batch has passed its steps.
+// PastItsSteps returns a copy of a node's record without actions in flight or waits. If the node is in an open batch, its steps count as passed.
 func PastItsSteps(n record.RunNode, pass Pass) record.RunNode {
 	n.Stages, n.Actions, n.History = slices.Clone(n.Stages), slices.Clone(n.Actions), slices.Clip(n.History)
 	n.Maintenance, n.LostTS, n.GoneTS = nil, nil, nil

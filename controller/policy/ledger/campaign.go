@@ -9,7 +9,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The changes in this file are for the run of a campaign, whose nodes stand for clusters. It has only the main pass: a retry rewinds it.
+// This file changes the records of a campaign. A campaign is stored as a run in which each node record stands for a cluster.
+// It has only the main pass, which a retry rewinds.
 
 // CreateCampaign gives a new campaign its stages, and a record for each cluster. MeantFor returns the first stage for a cluster, or "".
 func CreateCampaign(create *record.Commit, spec *playbook.Spec, clusters []string, meantFor func(cluster string) string) {
@@ -26,7 +27,7 @@ func CreateCampaign(create *record.Commit, spec *playbook.Spec, clusters []strin
 	}
 }
 
-// EntryIn returns the part of a cluster in a stage, or nil.
+// EntryIn returns a cluster's entry in a stage, or nil.
 func (n *Node) EntryIn(stage string) *record.NodeStage {
 	if at := slices.IndexFunc(n.Stages, func(entry record.NodeStage) bool { return entry.Name == stage }); at >= 0 {
 		return &n.Stages[at]
@@ -34,21 +35,21 @@ func (n *Node) EntryIn(stage string) *record.NodeStage {
 	return nil
 }
 
-// SetCampaign replaces what only a campaign has, if it differs.
+// SetCampaign replaces the campaign-specific part of the run's record, if it has changed.
 func (l *runWriter) SetCampaign(campaign record.Campaign) {
 	if !reflect.DeepEqual(*l.Run.Campaign, campaign) {
 		l.change().Campaign = &campaign
 	}
 }
 
-// Keep withholds finish_ts, or stops doing so.
+// Keep sets whether the run is kept. A kept run gets no finish_ts, even after it has ended.
 func (l *runWriter) Keep(kept bool) {
 	if l.Run.Kept != kept {
 		l.change().Kept = kept
 	}
 }
 
-// SelectCluster makes a cluster pending in the current stage. It records the labels that have decided.
+// SelectCluster makes a cluster pending in the current stage. It records the labels by which the cluster was selected.
 func (l *Ledger) SelectCluster(n *Node, labels map[string]string) {
 	n.Labels = labels
 	st := l.changeStage()
@@ -71,7 +72,7 @@ func (l *runWriter) OpenClusterStage() {
 	l.AddEvent(record.Event{Type: record.EventStageStarted, Stage: st.Name, Data: record.Document{"nodes": int64(st.Total)}})
 }
 
-// CloseClusterStage gives the current stage its end, and moves on to the next.
+// CloseClusterStage ends the current stage in the given state, and moves on to the next stage.
 func (l *runWriter) CloseClusterStage(state record.StageState) {
 	if st := l.changeStage(); st.StartTS != nil && st.EndTS == nil {
 		l.endStage(st, state)
@@ -86,7 +87,8 @@ func (l *runWriter) SetStageState(stage int, state record.StageState) {
 	l.change().Stages[stage].State = state
 }
 
-// SetWave records with which entry of at_once a cluster starts, counted over all retries. It is 0 for a cluster that has to start again.
+// SetWave records the wave in which a cluster starts. Waves follow the at_once list, and are counted across retries.
+// Wave 0 means that the cluster has to start again.
 func (l *Ledger) SetWave(n *Node, entry *record.NodeStage, wave int) {
 	st := l.StageRecord(entry.Name, entry.Pass, entry.PassNumber)
 	entry.Batch, st.Batch, n.entered = wave, max(st.Batch, wave), wave > 0
@@ -99,7 +101,7 @@ func (l *runWriter) AcceptFailedClusters(stage, accepted int) {
 	l.change().Stages[stage].AcceptedFailures = accepted
 }
 
-// AddChild records a child before it is created.
+// AddChild records a child run before that run is created.
 func (l *nodeWriter) AddChild(n *Node, child record.Child) {
 	n.Children = append(n.Children, child)
 	l.mark(n)
@@ -119,7 +121,7 @@ func (l *nodeWriter) SetChild(n *Node, child record.Child) {
 	}
 }
 
-// SetWatch replaces what the campaign expects of a cluster, if it differs. Watch may be nil.
+// SetWatch replaces the campaign's health watch on a cluster, if it has changed. Watch may be nil.
 func (l *nodeWriter) SetWatch(n *Node, watch *record.Watch) {
 	if !reflect.DeepEqual(n.Watch, watch) {
 		n.Watch = watch
@@ -127,7 +129,7 @@ func (l *nodeWriter) SetWatch(n *Node, watch *record.Watch) {
 	}
 }
 
-// CommitEvery causes a commit if the last one is as old as d.
+// CommitEvery forces a commit if at least d has passed since the last commit.
 func (l *runWriter) CommitEvery(d time.Duration) {
 	l.runChanged = l.runChanged || l.Due(new(l.Run.UpdateTS.Add(d)))
 }
@@ -143,5 +145,5 @@ func (l *runWriter) Rewind(unapprove bool) {
 	}
 }
 
-// Preapprove records the approval of a stage of a new child.
+// Preapprove marks a stage of a new child run as approved.
 func (l *runWriter) Preapprove(stage int) { l.change().Stages[stage].Approved = true }

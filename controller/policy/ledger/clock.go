@@ -7,10 +7,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// heartbeat is how often a run commits at least while it measures time. The last commit tells a new leader how long nobody led.
+// heartbeat is the longest interval between commits while a timeout is running. A new leader uses the time of the last commit to
+// estimate how long there was no leader.
 const heartbeat = time.Minute
 
-// AlignClock keeps the times in the records in order. If this leader's clock is behind the last commit, it counts on from that commit.
+// AlignClock keeps the timestamps in the records in order. If this leader's clock is behind the last commit, Offset makes up the difference.
 func (l *runWriter) AlignClock(now time.Time) {
 	l.Offset = max(0, l.Run.UpdateTS.Sub(record.Time(now)))
 }
@@ -18,13 +19,13 @@ func (l *runWriter) AlignClock(now time.Time) {
 // SetNow sets the time of the next changes from the leader's clock.
 func (l *runWriter) SetNow(now time.Time) { l.Now = record.Time(now.Add(l.Offset)) }
 
-// WallClock returns the time by the leader's own clock, which decides about windows and freezes.
+// WallClock returns the time on the leader's own clock, without Offset. Windows and freezes use this time.
 func (r *Records) WallClock() time.Time { return r.Now.Add(-r.Offset) }
 
 // After returns the time d from now.
 func (r *Records) After(d time.Duration) *time.Time { return new(r.Now.Add(d)) }
 
-// Due reports whether a deadline has come. A nil deadline never does.
+// Due reports whether a deadline has been reached. A nil deadline is never due.
 func (r *Records) Due(deadline *time.Time) bool { return deadline != nil && !r.Now.Before(*deadline) }
 
 // NewWait returns a wait in the current stage that begins now.
@@ -32,17 +33,17 @@ func (r *Records) NewWait(reason record.WaitReason, timeout time.Duration, node 
 	return &record.Wait{For: reason, Since: r.Now, Until: r.After(timeout), Stage: r.StageSpec().Name, Node: node, Data: data}
 }
 
-// ByCalendar reports whether w waits for a window or for the end of a freeze. Its end is then a time of WallClock.
+// ByCalendar reports whether w waits for a window or for the end of a freeze. If so, w.Until is a WallClock time.
 func ByCalendar(w *record.Wait) bool {
 	return w != nil && (w.For == record.WaitWindow || w.For == record.WaitFreeze)
 }
 
-// Stopwatch measures working time against a limit. It stands still while the run waits for people or for the calendar, and while nobody leads.
-// A pause and the end of the run reset it. Its state is two fields of a record.
+// Stopwatch measures working time against a limit. It stops while the run waits for an operator, a window or a freeze, and while there is
+// no leader. It is reset when the run pauses or ends. It keeps its state in two fields of a record.
 type Stopwatch struct {
-	limit   time.Duration // 0: it measures nothing
-	since   **time.Time   // nil while it stands still
-	spentMS *int64        // before since
+	limit   time.Duration // 0 disables the stopwatch
+	since   **time.Time   // when the stopwatch last started; the field is nil while it is stopped
+	spentMS *int64        // the time measured before that start
 }
 
 // RunStopwatch measures the run against spec.timeout.
@@ -50,16 +51,16 @@ func (r *Records) RunStopwatch() Stopwatch {
 	return Stopwatch{r.Spec.Timeout, &r.Run.TimeoutSince, &r.Run.TimeoutSpentMS}
 }
 
-// Stopwatches lists all stopwatches. This file alone starts, stops and resets them, and carries them over a takeover.
+// Stopwatches lists all stopwatches. The ledger starts, stops and resets every stopwatch in this list, and adjusts it after a takeover.
 func (r *Records) Stopwatches() []Stopwatch { return []Stopwatch{r.RunStopwatch()} }
 
-// working reports whether time counts now. It does while one group works, even if another waits for the calendar.
+// working reports whether the stopwatches should run. They run while any group works, even if another group waits for a window or a freeze.
 func (r *Records) working() bool {
 	w := r.Run.Waiting
 	return r.Running() && (w == nil || w.For != record.WaitApproval && w.For != record.WaitQueue && !ByCalendar(w) || r.BatchWorks())
 }
 
-// Deadline returns when a stopwatch reaches its limit, or nil while it stands still.
+// Deadline returns when a stopwatch reaches its limit, or nil while the stopwatch is stopped.
 func (r *Records) Deadline(s Stopwatch) *time.Time {
 	if s.limit == 0 || *s.since == nil || !r.working() {
 		return nil
@@ -84,36 +85,36 @@ func (l *runWriter) KeepTime() {
 			*s.since, *s.spentMS, l.runChanged = since, spent, true
 		}
 	}
-	l.timeHolds()
+	l.measureBlockedTime()
 	if l.Due(l.NextHeartbeat()) {
 		l.runChanged = true
 	}
 }
 
-// timeHolds measures how long the open stage stands still. The rest of its time tells people how long its further batches will take.
-func (l *runWriter) timeHolds() {
+// measureBlockedTime measures how long the open stage is paused or blocked. Estimates for the remaining batches exclude this time.
+func (l *runWriter) measureBlockedTime() {
 	if l.Ended() || !l.StageOpen() {
 		return
 	}
 	w := l.Run.Waiting
-	held := l.Run.State == record.RunPaused || (ByCalendar(w) || w != nil && (w.For == record.WaitGuard || w.For == record.WaitQueue)) && !l.BatchWorks()
+	blocked := l.Run.State == record.RunPaused || (ByCalendar(w) || w != nil && (w.For == record.WaitGuard || w.For == record.WaitQueue)) && !l.BatchWorks()
 	switch since := l.Stage().HeldSince; {
-	case held && since == nil:
+	case blocked && since == nil:
 		l.changeStage().HeldSince = new(l.Now)
-	case !held && since != nil:
+	case !blocked && since != nil:
 		st := l.changeStage()
 		st.HeldMS, st.HeldSince = st.HeldMS+max(0, l.Now.Sub(*since).Milliseconds()), nil
 	}
 }
 
-// resetStopwatches gives each stopwatch its whole limit again at a resume. The run still has the error that paused it.
+// resetStopwatches resets all stopwatches when the run resumes. At this point, Run.Error is still the error that paused the run.
 func (l *runWriter) resetStopwatches() {
 	for _, s := range l.Stopwatches() {
 		*s.spentMS = 0
 	}
 }
 
-// NextHeartbeat returns when the run has to commit again, or nil while no stopwatch, approval or guard measures time.
+// NextHeartbeat returns when the run has to commit again. It returns nil if no stopwatch, approval timeout or guard timeout is running.
 func (r *Records) NextHeartbeat() *time.Time {
 	switch approval := r.StageWait(record.WaitApproval); {
 	case slices.ContainsFunc(r.Stopwatches(), func(s Stopwatch) bool { return *s.since != nil }),
@@ -125,7 +126,7 @@ func (r *Records) NextHeartbeat() *time.Time {
 	return nil
 }
 
-// ActionDeadline returns when an action in flight is stopped or, if it is being stopped, given up.
+// ActionDeadline returns when the run stops an action in flight. If the action is already being stopped, it returns when the run gives up on it.
 func ActionDeadline(a *record.Action) time.Time {
 	if a.State == record.ActionCancelling {
 		return *a.CancelUntil

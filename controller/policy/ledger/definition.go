@@ -8,21 +8,21 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// An agent's commands and scripts may change during a run. This file keeps the records true when they do.
+// An agent's commands and scripts may change during a run. This file records what each action really ran, and warns about differences.
 
 // maxDifferences bounds the warnings of a run about steps whose digests differ.
 const maxDifferences = 10
 
-// digestKey names one part of the digests of a step.
+// digestKey identifies a step and one of record.DigestParts.
 type digestKey struct {
 	stage, step, part string
 	rollback          bool
 }
 
-// nodeDigest is a part of a digest, and a node that has run it.
+// nodeDigest is one part of a digest, with the node that reported it.
 type nodeDigest struct{ node, digest string }
 
-// declaredEffect returns the effect that a node declares for a command. That of other actions cannot change.
+// declaredEffect returns the effect that a node declares for a command. It returns "" for other actions, whose effects cannot change.
 func declaredEffect(n *Node, kind string) record.Effect {
 	if !strings.HasPrefix(kind, record.CommandPrefix) {
 		return ""
@@ -30,18 +30,18 @@ func declaredEffect(n *Node, kind string) record.Effect {
 	return n.Fact.Effects[kind]
 }
 
-// keepEffects lets a command that was sent to take a node out of service keep that effect, even if the agent no longer declares it.
+// keepEffects remembers that a command took the node out of service, even if the agent no longer declares that effect.
 func (n *Node) keepEffects() {
 	for i := range n.Actions {
 		if a := &n.Actions[i]; a.Effect.TakesOut() && !n.Fact.Effects[a.Kind].TakesOut() {
-			effects := map[string]record.Effect{} // facts share theirs
+			effects := map[string]record.Effect{} // copy the map, because other facts share it
 			maps.Copy(effects, n.Fact.Effects)
 			effects[a.Kind], n.Fact.Effects = a.Effect, effects
 		}
 	}
 }
 
-// setDigest records the digest of a node's latest action, and warns if another attempt of its step had another one.
+// setDigest records the digest of a node's latest action. It warns if another attempt of the same step, on any node, had a different digest.
 func (l *Ledger) setDigest(n *Node, digest record.Digest) {
 	if digest == (record.Digest{}) {
 		return
@@ -65,7 +65,8 @@ func (l *Ledger) setDigest(n *Node, digest record.Digest) {
 	}
 }
 
-// firstDigests returns the first known digest of an action's step, for each of record.DigestParts. It may be that of the action.
+// firstDigests returns the first known digest of an action's step, for each of record.DigestParts.
+// If none is known yet, it records and returns the action's own digest.
 func (r *Records) firstDigests(n *Node, a *record.Action) (first []nodeDigest) {
 	for _, part := range record.DigestParts {
 		key := digestKey{a.Stage, a.Step, part, a.Pass == record.PassRollback}
@@ -77,7 +78,7 @@ func (r *Records) firstDigests(n *Node, a *record.Action) (first []nodeDigest) {
 	return first
 }
 
-// warnOfDifference gives a step one warning. One about its program replaces one about its action.
+// warnOfDifference adds at most one warning for each step. A warning about differing programs replaces a warning about differing actions.
 func (l *runWriter) warnOfDifference(a *record.Action, part string, one, other nodeDigest) {
 	warnings, count := slices.Clone(l.Run.Warnings), 0
 	for i, w := range slices.Backward(warnings) {

@@ -29,7 +29,7 @@ func (r *Records) IsCurrent(entry *record.NodeStage) bool {
 	return entry.Name == r.StageSpec().Name && entry.Pass == r.Pass.Kind && entry.PassNumber == r.Pass.Number
 }
 
-// WaitsAtTurn reports whether a batch would have taken the node, but something held it.
+// WaitsAtTurn reports whether the node is next in line for a batch, but blocked.
 func (n *Node) WaitsAtTurn() bool {
 	entry := n.LastEntry()
 	return entry != nil && entry.State == record.NodeStagePending && entry.Waiting != nil
@@ -41,20 +41,20 @@ func (n *Node) AwaitsEnd() bool {
 	return entry != nil && (entry.State == record.NodeStageSettling || entry.State == record.NodeStageVerifying) || n.InDoubt()
 }
 
-// InDoubt reports whether the node waits for a new boot id to learn how the action of a reboot ended.
+// InDoubt reports whether the result of the node's reboot action is unknown, and the run waits for a new boot ID.
 func (n *Node) InDoubt() bool {
 	entry := n.LastEntry()
 	return entry != nil && entry.Waiting != nil && entry.Waiting.Data["in_doubt"] == true
 }
 
-// Sleeps reports whether the node is at a step with sleep that has begun.
+// Sleeps reports whether the node is in the middle of a `sleep` step.
 func (n *Node) Sleeps() bool {
 	entry := n.LastEntry()
 	return entry != nil && entry.Waiting != nil && entry.Waiting.For == record.WaitSleep
 }
 
-// PassedWell returns the entry of the node's last batch if the node passed it HEALTHY, or nil.
-func (n *Node) PassedWell() *record.NodeStage {
+// PassedHealthy returns the entry of the node's last batch if the node passed that batch and was HEALTHY then. Otherwise it returns nil.
+func (n *Node) PassedHealthy() *record.NodeStage {
 	if entry := n.LastBatch(); entry != nil && entry.Well && entry.State == record.NodeStageDone {
 		return entry
 	}
@@ -87,7 +87,8 @@ func (n *Node) idleRollback(entry *record.NodeStage) bool {
 	return entry.Pass == record.PassRollback && entry.State != record.NodeStageDone && n.LastActionOf(entry) == nil
 }
 
-// LastWork returns the node's last entry, or nil. It skips cleanups, rollbacks that did nothing, and a stage that the node missed by losing its health.
+// LastWork returns the node's last entry of regular work, or nil. It skips cleanups, rollbacks that did nothing, and a stage that the
+// node missed because it became unhealthy.
 func (n *Node) LastWork() *record.NodeStage {
 	for i := len(n.Stages) - 1; i >= 0; i-- {
 		entry := &n.Stages[i]
@@ -99,7 +100,8 @@ func (n *Node) LastWork() *record.NodeStage {
 	return nil
 }
 
-// ForwardEntry returns the last entry in which a stage acted on the node, or else the last in which a batch took it, or nil.
+// ForwardEntry returns the node's last entry in a stage that has an action, ignoring rollbacks.
+// If no entry has an action, it returns the last entry that was in a batch, or nil.
 func (n *Node) ForwardEntry(stage string) *record.NodeStage {
 	var taken *record.NodeStage
 	for i := len(n.Stages) - 1; i >= 0; i-- {
@@ -144,7 +146,7 @@ func failedIn(entry *record.NodeStage) bool {
 	return entry.State == record.NodeStageFailed || entry.State == record.NodeStageUnknown
 }
 
-// ResumesAt returns the place in the playbook of the first stage that is left for the node.
+// ResumesAt returns the playbook index of the first stage that the node still has to do.
 func (r *Records) ResumesAt(n *Node) int {
 	entry := n.LastWork()
 	if entry == nil {
@@ -167,7 +169,7 @@ func (l *nodeWriter) EnsureEntry(n *Node) *record.NodeStage {
 	return n.LastEntry()
 }
 
-// continueEntry makes a node's entry in a retry. It continues at the step that the node was at, or at the first after a rollback.
+// continueEntry creates a node's entry in a retry. The node continues at the step where it stopped. After a rollback it starts over.
 func (l *nodeWriter) continueEntry(n *Node) {
 	step, wasHealthy, role := 0, (*bool)(nil), ""
 	switch before := n.LastWork(); {
@@ -209,7 +211,7 @@ func countedAs(state record.NodeStageState) record.NodeState {
 	return record.NodeState(state)
 }
 
-// DropEntry removes the node's last entry, which is PENDING, as if the stage had not been for it.
+// DropEntry removes the node's last entry, which must be PENDING, as if the stage had never targeted the node.
 func (l *nodeWriter) DropEntry(n *Node) {
 	l.SetNodeWait(n, nil)
 	n.Stages = n.Stages[:len(n.Stages)-1]
@@ -224,7 +226,7 @@ func (l *Ledger) Requeue(n *Node, step int, cause *record.Error) {
 	l.AddPending(l.byKey[entry.Group], n)
 }
 
-// PutOff is Requeue for a member of a batch that has become HEALTHY since it entered.
+// PutOff moves a node from its batch back to the pending nodes, because it has become HEALTHY since it entered the batch.
 func (l *Ledger) PutOff(n *Node, cause *record.Error) {
 	n.LastEntry().WasHealthy = new(true)
 	l.Requeue(n, n.LastEntry().Step, cause)
@@ -238,7 +240,7 @@ func (l *Ledger) Dismiss(n *Node, cause *record.Error) {
 	l.TrackHealth(n)
 }
 
-// SetHeld records whether the step that takes a member of a batch out of service is held.
+// SetHeld records whether a safety rule blocks the step that takes the node out of service.
 func (l *nodeWriter) SetHeld(n *Node, held bool) {
 	if entry := n.LastEntry(); entry.Held != held {
 		entry.Held = held
@@ -246,15 +248,15 @@ func (l *nodeWriter) SetHeld(n *Node, held bool) {
 	}
 }
 
-// SetResumed records that the batch of a node has been paused.
+// SetResumed records that the run was paused and resumed while the node was in its batch.
 func (l *nodeWriter) SetResumed(n *Node) {
 	n.LastEntry().Resumed = true
 	l.mark(n)
 }
 
-// PassStage ends the entry of a member of a batch DONE. With well, the node has to stay HEALTHY.
-func (l *Ledger) PassStage(n *Node, well bool) {
-	n.LastEntry().Well, n.LastEntry().Restarted = well, false
+// PassStage marks the entry of a node in a batch as DONE. If mustStayHealthy is true, the run keeps watching the node's health.
+func (l *Ledger) PassStage(n *Node, mustStayHealthy bool) {
+	n.LastEntry().Well, n.LastEntry().Restarted = mustStayHealthy, false
 	l.SetEntry(n, n.LastEntry(), record.NodeStageDone, nil)
 }
 
@@ -264,7 +266,7 @@ type waitKey struct {
 	inBatch bool
 }
 
-// Waiting returns the set of nodes that wait for a reason, either in an open batch or at their turn.
+// Waiting returns the nodes that wait for the given reason. InBatch selects nodes in an open batch, or else nodes that wait to enter one.
 func (r *Records) Waiting(reason record.WaitReason, inBatch bool) map[*Node]struct{} {
 	return r.waits[waitKey{reason, inBatch}]
 }
@@ -280,7 +282,7 @@ func (l *nodeWriter) ExplainNodeWait(n *Node, data record.Document) {
 	}
 }
 
-// ForgetTurns ends the waits of idle groups and of their nodes. They have their full time again at their next turn.
+// ForgetTurns clears the waits of idle groups and of their nodes. Their timeouts start over at their next turn.
 func (l *Ledger) ForgetTurns(groups ...*Group) {
 	if len(groups) == 0 {
 		return

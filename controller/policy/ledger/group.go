@@ -12,7 +12,7 @@ import (
 // MaxEventNames is how many nodes the event of a batch or a retry names.
 const MaxEventNames = 100
 
-// Group is a group of the open stage. It has at most one open batch. A stage without groups has one, whose key is empty.
+// Group is a group of the open stage. It has at most one open batch. A stage without `groups` has a single group with an empty key.
 type Group struct {
 	Key     string
 	Index   int      // in Records.Groups
@@ -21,8 +21,8 @@ type Group struct {
 	Passed  int      // members that have passed all steps and wait for the health check
 
 	pending []*Node // see Records.Pending
-	version int     // of the records when pending was last cleaned
-	entered []*Node // the open batch
+	version int     // Records.version when pending was last filtered
+	entered []*Node // the nodes that have entered the open batch
 }
 
 func (g *Group) count(state record.NodeStageState, by int) {
@@ -38,7 +38,7 @@ func passedSteps(state record.NodeStageState) bool {
 	return state == record.NodeStagePassed || state == record.NodeStageChecking
 }
 
-// PassedNodes returns the members of the open batch that wait for the health check, by ID.
+// PassedNodes returns the members of the open batch that wait for the health check, sorted by ID.
 func (g *Group) PassedNodes() []*Node {
 	members := make([]*Node, 0, g.Passed)
 	for _, n := range g.entered {
@@ -50,7 +50,7 @@ func (g *Group) PassedNodes() []*Node {
 	return slices.Compact(members)
 }
 
-// Members returns the members of all open batches, by ID.
+// Members returns the members of all open batches, sorted by ID.
 func (r *Records) Members() []*Node {
 	var members []*Node
 	for _, g := range r.Groups {
@@ -67,10 +67,10 @@ func (r *Records) Members() []*Node {
 // Group returns a group of the open stage, or nil.
 func (r *Records) Group(key string) *Group { return r.byKey[key] }
 
-// GroupRecord returns what is stored of a group.
+// GroupRecord returns the stored record of a group.
 func (r *Records) GroupRecord(g *Group) *record.StageGroup { return &r.Stage().Groups[g.Index] }
 
-// Pending returns the nodes of a group that no batch has taken, by ID. The slice is valid until the next change.
+// Pending returns the nodes of a group that no batch has taken, sorted by ID. The slice is valid until the next change.
 func (r *Records) Pending(g *Group) []*Node {
 	if g.version != r.version {
 		g.pending = slices.DeleteFunc(g.pending, func(n *Node) bool { return r.PendingIn(n) != g })
@@ -112,12 +112,12 @@ func (r *Records) BatchesOpened() int {
 	return opened
 }
 
-// BatchesBefore returns how far a group has climbed the ladder of batch sizes.
+// BatchesBefore returns a group's position in the stage's list of batch sizes.
 func (r *Records) BatchesBefore(g *Group) int {
 	return r.climbed(g, func(rec *record.StageGroup) int { return rec.Batch - rec.LadderFrom })
 }
 
-// climbed adds up a count of a group over all passes that share the stage's budget.
+// climbed sums one counter of a group over all passes that share the stage's failure budget.
 func (r *Records) climbed(g *Group, count func(*record.StageGroup) int) (sum int) {
 	for st := range r.sharing(r.StageSpec().Name) {
 		for i := range st.Groups {
@@ -129,7 +129,7 @@ func (r *Records) climbed(g *Group, count func(*record.StageGroup) int) (sum int
 	return sum
 }
 
-// CountActed moves a group on to the next entry of settle.
+// CountActed advances a group to the next value in the stage's list of settle times.
 func (l *runWriter) CountActed(g *Group) { l.changeStage().Groups[g.Index].Acted++ }
 
 // Acted reports whether the open batch of a group has started any action.
@@ -231,20 +231,20 @@ func (l *runWriter) DropChosen() (dropped []string) {
 	return dropped
 }
 
-// SetOpened keeps the facts of a node that has just entered a batch.
+// SetOpened saves the facts that a node had when it entered its batch.
 func (l *nodeWriter) SetOpened(n *Node, facts *record.Node) {
 	n.LastEntry().Opened = facts
 	l.mark(n)
 }
 
-// EnterBatch makes a node a member of the open batch. The health check compares with wasHealthy and start: see record.NodeStage.
+// EnterBatch adds a node to the open batch. WasHealthy and start are the baseline for the health check: see record.NodeStage.
 func (l *Ledger) EnterBatch(g *Group, n *Node, wasHealthy *bool, start string) {
 	entry := l.EnsureEntry(n)
 	entry.Batch, entry.WasHealthy, entry.Start = l.GroupRecord(g).Batch, cmp.Or(entry.WasHealthy, wasHealthy), start
 	if health := l.StageSpec().Health; health != nil && len(health.LaterSettles) > 0 {
 		entry.Rung = l.climbed(g, func(rec *record.StageGroup) int { return rec.Acted })
 	}
-	n.Absent, n.entered = false, true // it may have no key, but its agent has answered
+	n.Absent, n.entered = false, true // the node may have no etcd key, but its agent has answered
 	l.SetEntry(n, entry, record.NodeStageReady, nil)
 	l.SetNode(n, record.NodeRunning, nil)
 	l.TrackHealth(n)
@@ -261,12 +261,12 @@ func (l *Ledger) OpenGate(g *Group, members []*Node) {
 	}
 }
 
-// ReportUnhealthy adds the event that the health check of a batch held, and is false again. Why is the data of its wait.
+// ReportUnhealthy adds the event that a batch was healthy and has become unhealthy again. Why is the data of the batch's wait.
 func (l *runWriter) ReportUnhealthy(g *Group, why record.Document) {
 	l.batchEvent(record.EventBatchUnhealthy, l.StageSpec().Name, l.GroupRecord(g), record.Document{"about": map[string]any(why)})
 }
 
-// CloseBatch ends a batch whose nodes have all ended their part.
+// CloseBatch ends a batch after all its nodes have finished the stage.
 func (l *runWriter) CloseBatch(g *Group) {
 	rec, state := l.GroupRecord(g), record.StageDone
 	for _, n := range g.entered {
@@ -278,7 +278,7 @@ func (l *runWriter) CloseBatch(g *Group) {
 	g.entered = nil
 }
 
-// endBatch makes a group idle. Every batch that opened gets this event, whatever becomes of its run.
+// endBatch makes a group idle. Every batch that opened gets EventBatchFinished, however its run ends.
 func (l *runWriter) endBatch(stage string, rec *record.StageGroup, state record.StageState) {
 	if rec.State != record.GroupIdle {
 		l.batchEvent(record.EventBatchFinished, stage, rec, record.Document{"state": string(state)})

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// NoteHealth keeps since when a member of a batch has been healthy, and reports whether that changed. It causes no commit.
+// NoteHealth updates the time since which a node in a batch has been healthy, and reports whether the time changed. It causes no commit.
 func (l *nodeWriter) NoteHealth(n *Node, healthy bool) bool {
 	entry := n.LastEntry()
 	if healthy == (entry.HealthyTS != nil) {
@@ -19,7 +19,7 @@ func (l *nodeWriter) NoteHealth(n *Node, healthy bool) bool {
 	return true
 }
 
-// StoreHealth is NoteHealth with a commit.
+// StoreHealth updates the time since which a node has been healthy, and puts any change into the next commit.
 func (l *nodeWriter) StoreHealth(n *Node, healthy bool) {
 	changed := l.NoteHealth(n, healthy)
 	if changed {
@@ -27,15 +27,15 @@ func (l *nodeWriter) StoreHealth(n *Node, healthy bool) {
 	}
 }
 
-// NoteStart replaces the start that the health check waits to see end. It is stored with the node's next action.
+// NoteStart replaces the start ID that the health check expects to change. The ID is stored with the node's next action.
 func (l *nodeWriter) NoteStart(n *Node, start string) { n.LastEntry().Start = start }
 
-// Lost returns the nodes that passed their last stage HEALTHY and are no longer so, or have not settled after another start, by ID.
+// Lost returns the nodes that passed their last stage as HEALTHY, but are now unhealthy or still settling after a restart, sorted by ID.
 func (r *Records) Lost() []*Node {
 	return slices.DeleteFunc(r.Watched(), func(n *Node) bool { return !r.IsLost(n) })
 }
 
-// Watched returns the lost nodes, and the failed ones that have started again and have not settled, by ID.
+// Watched returns the Lost nodes, plus the failed nodes that are still settling after a restart, sorted by ID.
 func (r *Records) Watched() []*Node {
 	if len(r.lost) == 0 {
 		return nil
@@ -43,13 +43,12 @@ func (r *Records) Watched() []*Node {
 	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(r.lost), CompareNodes), func(n *Node) bool { return n.checked() == nil })
 }
 
-// IsLost reports whether Lost has the node.
-// A node that somebody holds is that hold's concern.
+// IsLost reports whether a node that must stay healthy is unhealthy, or is still settling after a restart.
 func (r *Records) IsLost(n *Node) bool {
-	return r.lost[n] && n.PassedWell() != nil && r.HoldOn(n) == nil
+	return r.lost[n] && n.PassedHealthy() != nil && r.HoldOn(n) == nil
 }
 
-// noteStart begins settle again if the datastore has started since the health check began to hold.
+// noteStart restarts the settle time if the datastore has restarted since the node became healthy.
 func (l *nodeWriter) noteStart(n *Node) {
 	entry := n.LastBatch()
 	if entry == nil || entry.StartID == "" || n.Fact.StartID == "" || entry.StartID == n.Fact.StartID {
@@ -63,7 +62,7 @@ func (l *nodeWriter) noteStart(n *Node) {
 	}
 }
 
-// Resettle takes in a look at a watched node. One that has started again has recovered once it has been HEALTHY for its settle time.
+// Resettle updates a watched node after a status check. A restarted node has recovered once it has been HEALTHY for its settle time.
 func (l *nodeWriter) Resettle(n *Node) {
 	entry := n.checked()
 	if !entry.Restarted || !n.Healthy() {
@@ -80,10 +79,10 @@ func (l *nodeWriter) Resettle(n *Node) {
 	}
 }
 
-// TrackHealth updates Lost after a node's status, its start or its last batch has changed.
+// TrackHealth updates the set of Lost nodes after a node's status, start ID or last batch has changed.
 func (l *nodeWriter) TrackHealth(n *Node) {
 	l.noteStart(n)
-	if watched := n.Restarted() || n.PassedWell() != nil && !n.Healthy(); watched && !n.Fact.Disabled && !n.Removed() {
+	if watched := n.Restarted() || n.PassedHealthy() != nil && !n.Healthy(); watched && !n.Fact.Disabled && !n.Removed() {
 		l.lost[n] = true
 	} else {
 		delete(l.lost, n)
@@ -97,7 +96,7 @@ func (l *nodeWriter) TrackHealth(n *Node) {
 	}
 }
 
-// EndRecovery ends the time that a node has to recover. If it is still lost, BeginRecovery gives it the whole time again.
+// EndRecovery clears a node's recovery timeout. If the node is still lost, the next BeginRecovery starts a full timeout.
 func (l *nodeWriter) EndRecovery(n *Node) {
 	if n.LostTS != nil {
 		n.LostTS = nil
@@ -105,7 +104,7 @@ func (l *nodeWriter) EndRecovery(n *Node) {
 	}
 }
 
-// BeginRecovery begins the time that a lost node has to recover, unless it has begun.
+// BeginRecovery starts the recovery timeout of a lost node, unless the timeout is already running.
 func (l *nodeWriter) BeginRecovery(n *Node) {
 	if n.LostTS == nil {
 		n.LostTS = new(l.Now)

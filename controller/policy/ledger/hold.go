@@ -6,15 +6,15 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// SetHold replaces the hold that the run is.
+// SetHold replaces the run's own hold record.
 func (l *runWriter) SetHold(h record.Hold) { l.change().Hold = &h }
 
-// SetHolds replaces the holds of the cluster that have locked their nodes. It drops the run's own.
+// SetHolds replaces the list of holds that have locked a node in the cluster. It omits the run's own hold.
 func (l *runWriter) SetHolds(holds []*record.Hold) {
 	l.Holds = slices.DeleteFunc(slices.Clone(holds), func(h *record.Hold) bool { return h.RunID == l.Run.ID })
 }
 
-// HoldOn returns the other run's hold that has a node, or nil.
+// HoldOn returns another run's hold on a node, or nil.
 func (r *Records) HoldOn(n *Node) *record.Hold {
 	for _, h := range r.Holds {
 		if h.Node == n.ID() {

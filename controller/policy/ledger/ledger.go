@@ -1,9 +1,12 @@
 // Package ledger holds the records of one run, and is the only code that changes them.
 //
-// Records answers questions. Ledger adds the changes: each keeps the counts and indexes right, and puts what it touched into the next
-// commit. The ledger decides nothing. Other packages may read its fields; a test in internal/imports refuses assignments to them.
+// Records has the methods that read. Ledger adds the methods that write. Each write updates the counts and indexes, and puts the changed
+// records into the next commit. The ledger makes no decisions. Other packages may read its fields, and a test in internal/imports checks
+// that they never assign them.
 //
-// Readers of a committed run share its waits, errors and documents. These are therefore replaced, never changed in place.
+// An entry (record.NodeStage) records one node's progress in one stage of one pass. A member is a node in an open batch.
+//
+// Readers of a committed run share its waits, errors and documents with the ledger. Always replace these values, and never modify them.
 package ledger
 
 import (
@@ -15,14 +18,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Records are the records of a run and what follows from them.
+// Records are the stored records of a run, and the indexes derived from them.
 type Records struct {
 	Run    record.Run
 	Spec   *playbook.Spec
 	Pass   Pass
-	Nodes  []*Node  // by ID
-	Groups []*Group // of the open stage, in the order of its record
-	// Holds are those of other runs that have locked their nodes. They are not stored with this run.
+	Nodes  []*Node  // sorted by ID
+	Groups []*Group // the groups of the open stage, in stored order
+	// Holds are the other holds that have locked a node in the cluster. They are not stored with this run.
 	Holds []*record.Hold
 	// ActionsInFlight counts the actions whose end the run waits for.
 	ActionsInFlight int
@@ -35,13 +38,13 @@ type Records struct {
 	waits        map[waitKey]map[*Node]struct{}
 	lost         map[*Node]bool           // see Lost
 	results      map[string]any           // see Results
-	digests      map[digestKey]nodeDigest // see firstDigests; nil until an action ends with one
+	digests      map[digestKey]nodeDigest // see firstDigests; nil until an action reports a digest
 	pickedBefore int                      // see Picked
 	version      int                      // grows with each change of a node record
 }
 
-// Ledger changes the records, and collects the changes into commits. Its own methods are those that concern both halves of a commit.
-// Only New and Load return a usable one. It must not be copied, and is not safe for concurrent use.
+// Ledger changes the records, and collects the changes into commits. Methods that change both the run and a node are defined on Ledger
+// itself. Create a Ledger with New or Load. It must not be copied, and is not safe for concurrent use.
 type Ledger struct {
 	Records
 	runWriter
@@ -61,7 +64,7 @@ type runWriter struct {
 type nodeWriter struct {
 	*Records
 	marked      []*Node
-	markedBytes int // roughly
+	markedBytes int // the estimated size of the marked records
 }
 
 // New returns the ledger of a run without its nodes. That is enough to evaluate expressions before the run is stored.
@@ -82,7 +85,7 @@ func (l *Ledger) startCommit(marked []*Node) {
 	l.runWriter, l.nodeWriter = runWriter{Records: &l.Records}, nodeWriter{Records: &l.Records, marked: marked[:0]}
 }
 
-// Load returns the ledger of stored records, which it then owns. Known are the latest facts of the cluster's nodes.
+// Load builds a ledger from stored records, and takes ownership of them. Known has the latest facts of the cluster's nodes.
 func Load(run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []record.Node) (*Ledger, error) {
 	l := New(run, spec)
 	for _, stage := range l.Pass.Stages {
@@ -139,10 +142,10 @@ func (l *Ledger) Changed() bool {
 	return l.runChanged || len(l.marked) > 0 || len(l.events) > 0 || len(l.requests) > 0
 }
 
-// ChangedNodes returns the nodes that the next commit holds.
+// ChangedNodes returns the nodes in the next commit.
 func (l *nodeWriter) ChangedNodes() []*Node { return l.marked }
 
-// ChangedBytes returns roughly how many bytes of node records the next commit holds.
+// ChangedBytes estimates the size of the node records in the next commit.
 func (l *nodeWriter) ChangedBytes() int { return l.markedBytes }
 
 // Commit returns all changes since the last commit. It is empty if there are none.

@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Maintenance returns the state of spec.maintenance. It is OFF until the run first enters.
+// Maintenance returns the state of spec.maintenance. The state is OFF until the run first enters maintenance.
 func (r *Records) Maintenance() record.Maintenance {
 	if r.Run.Maintenance == nil {
 		return record.Maintenance{State: record.MaintenanceOff}
@@ -26,7 +26,7 @@ func (r *Records) InMaintenance() bool {
 	return !r.MaintenanceIs(record.MaintenanceOff, record.MaintenanceLeftOn)
 }
 
-// Switch returns enter or exit while it is under way, or nil.
+// Switch returns the playbook's `enter` or `exit` section while the run is executing it, and otherwise nil.
 func (r *Records) Switch() *playbook.Switch {
 	switch r.Maintenance().State {
 	case record.MaintenanceEntering:
@@ -37,7 +37,7 @@ func (r *Records) Switch() *playbook.Switch {
 	return nil
 }
 
-// Part returns the node's part in maintenance.
+// Part returns the node's maintenance record.
 func (n *Node) Part() record.NodeMaintenance {
 	if n.Maintenance == nil {
 		return record.NodeMaintenance{}
@@ -45,12 +45,12 @@ func (n *Node) Part() record.NodeMaintenance {
 	return *n.Maintenance
 }
 
-// Switched reports whether the node's latest action belongs to enter or exit, and not to a stage.
+// Switched reports whether the node's latest action enters or exits maintenance, rather than belonging to a stage.
 func (n *Node) Switched() bool {
 	return len(n.Actions) > 0 && n.LastAction().Pass == record.PassMaintenance
 }
 
-// Switches reports whether an action of enter or exit is in flight on the node.
+// Switches reports whether the node has an action in flight that enters or exits maintenance.
 func (n *Node) Switches() bool { return n.Acts() && n.Switched() }
 
 // Worked reports whether any stage has started an action on the node.
@@ -61,7 +61,7 @@ func (n *Node) Worked() bool {
 // SetMaintenance replaces the state of spec.maintenance.
 func (l *runWriter) SetMaintenance(m record.Maintenance) { l.change().Maintenance = &m }
 
-// SetPart replaces a node's part in maintenance.
+// SetPart replaces the node's maintenance record.
 func (l *nodeWriter) SetPart(n *Node, part record.NodeMaintenance) {
 	if part == n.Part() {
 		return
@@ -73,20 +73,21 @@ func (l *nodeWriter) SetPart(n *Node, part record.NodeMaintenance) {
 	l.mark(n)
 }
 
-// SetTask changes how far a node is with its step of enter or exit.
+// SetTask sets the state and the deadline of a node's maintenance task.
 func (l *nodeWriter) SetTask(n *Node, state record.TaskState, until *time.Time) {
 	part := n.Part()
 	part.Task, part.Until = state, until
 	l.SetPart(n, part)
 }
 
-// NextTaskAction is NextAction for a node's step of enter or exit.
+// NextTaskAction returns the next attempt of a node's `enter` or `exit` step, without saving it.
 func (r *Records) NextTaskAction(n *Node, args record.Document, secrets []record.SecretRef) (record.Action, *record.Error) {
 	entry := record.NodeStage{Name: r.Switch().Name, Pass: record.PassMaintenance, PassNumber: 1}
 	return r.nextAction(n, &entry, &r.Switch().Steps[n.Part().Step], args, secrets)
 }
 
-// SaveTaskAction is SaveAction for a step of enter or exit. The same commit records that the node has entered, so no crash can lose that.
+// SaveTaskAction adds an `enter` or `exit` action to a node's record. For `enter`, the same commit marks the node as entered, so that
+// the run still exits maintenance after a crash.
 func (l *nodeWriter) SaveTaskAction(n *Node, action record.Action) {
 	l.addAction(n, action)
 	part := n.Part()
@@ -94,7 +95,8 @@ func (l *nodeWriter) SaveTaskAction(n *Node, action record.Action) {
 	l.SetPart(n, part)
 }
 
-// allowMaintenance lets the run enter again after a resume or a retry. Maintenance that it had left on is its task again.
+// allowMaintenance lets the run enter maintenance again after a resume or a retry. If the run had left maintenance on, it becomes
+// responsible for turning it off again.
 func (l *runWriter) allowMaintenance() {
 	if l.Run.Maintenance != nil {
 		m := l.Maintenance()

@@ -13,17 +13,17 @@ import (
 type Node struct {
 	record.RunNode
 	Fact record.Node // not stored with the run
-	// Relapses counts how often the node has lost its health again during the current health check, and LongestWell is how long it had
-	// been healthy before at most. They are not stored either.
+	// Relapses counts how often the node went from healthy to unhealthy during the current health check.
+	// LongestWell is the longest healthy period before a relapse. Neither field is stored.
 	Relapses    int
 	LongestWell time.Duration
-	// AskedTS is when its agent was last asked for facts. It is not stored either.
+	// AskedTS is when the node's agent was last asked for facts. It is not stored.
 	AskedTS time.Time
 
 	index    int              // see PerNode
-	reported record.NodeState // by the last event
-	entered  bool             // it has entered a batch, and no event says so yet
-	dirty    bool             // it is in the next commit
+	reported record.NodeState // the state that the last event reported
+	entered  bool             // the node has entered a batch, and no event has reported that yet
+	dirty    bool             // the record is in the next commit
 }
 
 // PerNode keeps a value for each node of one ledger, faster than a map. The zero value is ready to use.
@@ -55,7 +55,7 @@ func CompareNodes(a, b *Node) int { return record.CompareIDs(a.ID(), b.ID()) }
 // Node returns a node of the run, or nil.
 func (r *Records) Node(id string) *Node { return r.byID[id] }
 
-// Named returns the nodes with these ids, as far as the run has them.
+// Named returns the nodes with the given IDs. It skips IDs that the run does not know.
 func (r *Records) Named(ids []string) []*Node {
 	nodes := make([]*Node, 0, len(ids))
 	for _, id := range ids {
@@ -66,7 +66,7 @@ func (r *Records) Named(ids []string) []*Node {
 	return nodes
 }
 
-// Filter returns the nodes for which keep is true, by ID.
+// Filter returns the nodes for which keep is true, sorted by ID.
 func (r *Records) Filter(keep func(*Node) bool) []*Node {
 	var nodes []*Node
 	for _, n := range r.Nodes {
@@ -80,7 +80,7 @@ func (r *Records) Filter(keep func(*Node) bool) []*Node {
 // Failed reports whether the node has ended FAILED or UNKNOWN.
 func (n *Node) Failed() bool { return n.State == record.NodeFailed || n.State == record.NodeUnknown }
 
-// Removed reports whether the node has been gone for longer than its grace.
+// Removed reports whether the node has been gone for longer than its grace period.
 func (n *Node) Removed() bool { return n.Membership == record.MemberRemoved }
 
 // Reopened reports whether the node had ended, and is now in a stage of a rollback or a cleanup.
@@ -94,18 +94,19 @@ func (n *Node) Healthy() bool {
 // Steady reports whether the node is Healthy, and has settled since its last start.
 func (n *Node) Steady() bool { return n.Healthy() && !n.Restarted() }
 
-// Restarted reports whether the node has started again after its health check, and has not settled since.
+// Restarted reports whether the node has restarted after its health check, and has not settled since.
 func (n *Node) Restarted() bool {
 	entry := n.checked()
 	return entry != nil && entry.Restarted
 }
 
-// checked returns the entry of the node's last batch if the node passed it HEALTHY, or failed in it. A failed node may be in a crash loop.
+// checked returns the entry of the node's last batch if the node passed as HEALTHY or failed, and otherwise nil.
+// Failed nodes are included because they may be in a crash loop.
 func (n *Node) checked() *record.NodeStage {
 	if entry := n.LastBatch(); entry != nil && entry.State == record.NodeStageFailed {
 		return entry
 	}
-	return n.PassedWell()
+	return n.PassedHealthy()
 }
 
 // Answers reports whether the node's agent answers and its datastore is up, by its latest facts.
@@ -117,7 +118,7 @@ func (n *Node) Answers() bool {
 	return true
 }
 
-// Remains reports whether a stage was meant for the node, and no stage has taken it.
+// Remains reports whether the node has a fallback stage (MeantFor), and no stage has taken the node yet.
 func (n *Node) Remains() bool {
 	return n.MeantFor != "" && n.LastBatch() == nil && n.State == record.NodePending && !n.Removed()
 }
@@ -130,7 +131,7 @@ func (n *Node) LeftOut() string {
 	return ""
 }
 
-// BeforeRetry returns how the node had failed, if a retry has put it back and done nothing on it yet. Otherwise it returns nil.
+// BeforeRetry returns the node's earlier failure if a retry has requeued the node but not worked on it yet. Otherwise it returns nil.
 func (n *Node) BeforeRetry() *record.NodeChange {
 	if len(n.History) < 2 || n.lastCause() != record.CauseRetried {
 		return nil
@@ -161,7 +162,7 @@ func (l *Ledger) SetNode(n *Node, state record.NodeState, cause *record.Error) {
 	}
 }
 
-// AddHistory is SetNode without an event. It also records a new cause for the same state.
+// AddHistory changes the state of a node without an event. Unlike SetNode, it records the cause even if the state stays the same.
 func (l *Ledger) AddHistory(n *Node, state record.NodeState, cause *record.Error) {
 	l.count(l.Run.Counts, n.State, state)
 	n.State = state
@@ -190,7 +191,7 @@ func (l *nodeWriter) SetNodeError(n *Node, err *record.Error) {
 	l.mark(n)
 }
 
-// SetMeantFor records the stage that takes the node if no other stage does. The first such stage stands.
+// SetMeantFor records the fallback stage, which takes the node if no other stage does. Only the first call has an effect.
 func (l *nodeWriter) SetMeantFor(n *Node, stage string) {
 	if n.MeantFor == "" {
 		n.MeantFor = stage
@@ -236,12 +237,12 @@ func (l *nodeWriter) AddNode(fact *record.Node) *Node {
 // SetFact replaces the latest facts of a node.
 func (l *nodeWriter) SetFact(n *Node, fact *record.Node) {
 	n.Fact = *fact
-	if fact.NodeID != "" { // otherwise it is forgotten
+	if fact.NodeID != "" { // a forgotten node has empty facts
 		n.keepEffects()
 	}
 }
 
-// NoteAsked keeps that the node's agent has just been asked.
+// NoteAsked notes that the node's agent has just been asked for facts.
 func (l *nodeWriter) NoteAsked(n *Node) { n.AskedTS = l.Now }
 
 // SetDisabledDead records whether a node that is being disabled is a primary that awaits its failover.
@@ -252,13 +253,13 @@ func (l *nodeWriter) SetDisabledDead(n *Node, dead bool) {
 	}
 }
 
-// EndFailoverWait forgets that a person was warned of a primary that was down. If it goes down again, nobody has been.
+// EndFailoverWait clears the failover deadline of a primary that has recovered. The operator's warning does not cover a later outage.
 func (l *nodeWriter) EndFailoverWait(n *Node) {
 	n.FailoverUntil = nil
 	l.mark(n)
 }
 
-// SetMember records that a node belongs to the run, as a newcomer or from its start.
+// SetMember records that a node belongs to the run. Newcomer is true if the node joined after the run began.
 func (l *nodeWriter) SetMember(n *Node, newcomer bool) {
 	n.Newcomer, n.Membership = newcomer, record.MemberKnown
 	if newcomer {
@@ -267,19 +268,19 @@ func (l *nodeWriter) SetMember(n *Node, newcomer bool) {
 	l.mark(n)
 }
 
-// SetGone begins the grace of a node whose key is gone.
+// SetGone starts the grace period of a node whose etcd key is gone.
 func (l *nodeWriter) SetGone(n *Node) {
 	n.GoneTS = new(l.Now)
 	l.mark(n)
 }
 
-// ClearGone ends the grace of a node that stays in the run. Absent is true if it still has no key.
+// ClearGone ends the grace period of a node that stays in the run. Absent is true if the node still has no etcd key.
 func (l *nodeWriter) ClearGone(n *Node, absent bool) {
 	n.GoneTS, n.Absent = nil, absent
 	l.mark(n)
 }
 
-// SetRemoved records that a node has been gone for longer than its grace.
+// SetRemoved records that a node has been gone for longer than its grace period.
 func (l *Ledger) SetRemoved(n *Node) {
 	n.Membership = record.MemberRemoved
 	l.mark(n)
@@ -296,8 +297,8 @@ type report struct {
 	batch      int
 }
 
-// ReportStates adds events for the changes of nodes that have none yet, one for all nodes with the same change.
-// Whoever follows the events thus knows the state of each node without reading its record.
+// ReportStates adds events for the node changes that are not reported yet. Nodes with the same change share an event.
+// A client that follows the events therefore knows the state of each node without reading its record.
 func (l *Ledger) ReportStates() {
 	nodes := map[report][]string{}
 	for _, n := range l.marked {

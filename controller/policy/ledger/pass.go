@@ -9,14 +9,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Pass is one walk of some nodes through some stages.
+// Pass takes a set of nodes through a list of stages once. Examples are the main pass, a retry and a rollback.
 type Pass struct {
 	Kind   record.PassKind
-	Number int               // from 1, for each kind
+	Number int               // counts the passes of this kind, starting at 1
 	Stages []*playbook.Stage // as this pass runs them
 }
 
-// newPass builds the stages of a pass. Names select those of a retry, a rollback, or a pass for remaining nodes.
+// newPass builds a pass. For a retry, a rollback or a pass for remaining nodes, names selects the stages.
 func newPass(spec *playbook.Spec, kind record.PassKind, number int, names []string) Pass {
 	p := Pass{Kind: kind, Number: number}
 	for i := range spec.Stages {
@@ -34,12 +34,12 @@ func newPass(spec *playbook.Spec, kind record.PassKind, number int, names []stri
 	return p
 }
 
-// rollbackStage returns the stage that undoes another. It has only these keys: nothing holds a rollback, and failures do not stop it.
+// rollbackStage returns the stage that undoes s. It copies only a few keys, because nothing may block a rollback, and failures must not stop it.
 func rollbackStage(s *playbook.Stage) *playbook.Stage {
 	return &playbook.Stage{Name: s.Name, Steps: s.Rollback, Health: s.Health, OnFailure: playbook.FailureContinue}
 }
 
-// cleanupStage returns a stage with always as the cleanup runs it. It has only these keys: no guard, limit or approval holds a cleanup.
+// cleanupStage returns an `always` stage as the cleanup runs it. It drops guards, limits and approvals, because they must not block a cleanup.
 func cleanupStage(s *playbook.Stage) *playbook.Stage {
 	return &playbook.Stage{
 		Name: s.Name, Targets: s.Targets, OrderBy: s.OrderBy, Groups: s.Groups, Batch: s.Batch, BatchPause: s.BatchPause,
@@ -66,7 +66,7 @@ func currentPass(spec *playbook.Spec, run *record.Run) Pass {
 	return newPass(spec, run.Pass, run.PassNumber, names)
 }
 
-// MainPass returns the first pass of a run: all stages except those with always.
+// MainPass returns the first pass of a run, which has all stages except the `always` stages.
 func MainPass(spec *playbook.Spec) Pass { return newPass(spec, record.PassMain, 1, nil) }
 
 // NewRecords returns the stage records of the pass before it begins.
@@ -81,7 +81,7 @@ func (p Pass) NewRecords() []record.RunStage {
 // AfterOutcome reports whether the pass runs after the outcome of the run is decided: it is a rollback or a cleanup.
 func (p Pass) AfterOutcome() bool { return p.Kind.AfterOutcome() }
 
-// Covers reports whether the pass is for nodes like this one.
+// Covers reports whether the pass applies to a node.
 func (p Pass) Covers(n *Node) bool {
 	switch p.Kind {
 	case record.PassMain:
@@ -104,7 +104,7 @@ func (n *Node) needsCleanup() bool {
 	return n.State != record.NodeSkipped || n.lastCause() == record.CauseNoStage || n.lastCause() == record.CauseNotPicked
 }
 
-// TakesPart reports whether a stage of the current pass may be for the node. Only a rollback and a cleanup take nodes that have ended.
+// TakesPart reports whether a stage of the current pass may target the node. Only a rollback and a cleanup take nodes that have ended.
 func (r *Records) TakesPart(n *Node) bool {
 	open := n.State == record.NodePending || n.State == record.NodeRunning || n.State == record.NodeWaiting
 	return (open || r.Pass.AfterOutcome()) && r.Pass.Covers(n)
@@ -147,7 +147,7 @@ func (r *Records) SinceRetry() []record.RunStage {
 	return stages
 }
 
-// BeginPass begins the next pass of a kind. Stages name those of a retry, a rollback, or a pass for remaining nodes.
+// BeginPass begins the next pass of a kind. For a retry, a rollback or a pass for remaining nodes, stages names the stages to run.
 func (l *runWriter) BeginPass(kind record.PassKind, stages []string) {
 	l.Pass = newPass(l.Spec, kind, l.Passes(kind)+1, stages)
 	l.foldEnded(kind)
@@ -177,8 +177,9 @@ func (l *runWriter) EndPass(outcome record.RunState) {
 	l.Groups, l.byKey = nil, nil
 }
 
-// foldEnded merges the ended passes of a kind into one record for each stage, under the last number. This bounds the run's record,
-// however often it is retried and however many nodes join. A retry folds all passes. Other passes fold only those of newcomers.
+// foldEnded merges ended passes of the same kind into one record per stage, which keeps the latest pass number. This limits the size of
+// the run's record, however often the run is retried and however many nodes join. Before a retry, all passes are merged. Before any
+// other pass, only the passes for newcomers are.
 func (l *runWriter) foldEnded(next record.PassKind) {
 	type stageInPass struct {
 		name string
@@ -227,7 +228,7 @@ func fold(st *record.RunStage, later record.RunStage) {
 	}
 }
 
-// Together returns the stages of the pass that run together with the current one, once the first of them has opened. Otherwise it returns nil.
+// Together returns the stages that run together with the current stage. It returns nil until the first of them has opened.
 func (r *Records) Together() []string {
 	if r.Pass.AfterOutcome() || !r.StageOpen() && !r.LaterTogether() {
 		return nil

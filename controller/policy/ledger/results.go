@@ -43,7 +43,7 @@ func ResultVar(payload record.Document, err *record.Error) map[string]any {
 		result["payload"] = map[string]any(payload)
 	}
 	if err != nil {
-		message, _ := err.Data["message"].(string) // the agent's
+		message, _ := err.Data["message"].(string) // the agent's own message
 		result["error"] = map[string]any{"code": err.Code, "message": message}
 	}
 	return result

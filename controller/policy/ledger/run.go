@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A run stops in two steps. A failure or a cancel sets its outcome, and a pause makes it PAUSING: from then on no step starts. Once no action
-// is in flight, the run ends or is PAUSED. "In flight" always means actions, never the rest of their batch.
+// A run stops in two phases. First, a failure or a cancel sets the outcome, or a pause makes the run PAUSING. From then on no step starts.
+// Second, once no action is in flight, the run ends or becomes PAUSED. It does not wait for the remaining steps of the batch.
 
 // Begun reports whether the run has left the queue of its cluster.
 func (r *Records) Begun() bool {
@@ -75,7 +75,7 @@ func (l *runWriter) RequireApproval(timeout time.Duration) {
 	}
 }
 
-// DropApprovalTimeout makes the run wait for its approval without end.
+// DropApprovalTimeout makes the run wait for its approval indefinitely.
 func (l *runWriter) DropApprovalTimeout() { l.change().ApprovalUntil = nil }
 
 // Enqueue gives an approved run a place in the queue of its cluster.
@@ -84,7 +84,7 @@ func (l *runWriter) Enqueue(place time.Time) {
 	run.State, run.QueuedTS, run.ApprovalUntil = record.RunPending, &place, nil
 }
 
-// Start begins a queued run. The grace of nodes that are gone begins now.
+// Start begins a queued run, and restarts the grace period of nodes that are gone.
 func (l *Ledger) Start() {
 	run := l.change()
 	run.State, run.Pass, run.PassNumber = record.RunRunning, l.Pass.Kind, l.Pass.Number
@@ -101,7 +101,7 @@ func (l *Ledger) Start() {
 	l.AddEvent(record.Event{Type: record.EventRunStarted})
 }
 
-// Fail sets the outcome FAILED. It overrides a pause, and a stop that waits for stages that run together.
+// Fail sets the outcome to FAILED. This overrides a pause, and any stop that StopAfterTogether has deferred.
 func (l *runWriter) Fail(err *record.Error) {
 	if l.Run.State == record.RunPausing || l.Run.State == record.RunPaused || l.Run.AfterTogether {
 		l.Run.State = record.RunRunning
@@ -128,7 +128,7 @@ func (l *runWriter) StopAfterTogether(state record.RunState) {
 // SetKill records whether actions in flight are stopped instead of awaited.
 func (l *runWriter) SetKill(kill bool) { l.change().Kill = kill }
 
-// Resume takes back a pause, and resets the stopwatches.
+// Resume ends a pause, and resets the stopwatches.
 func (l *runWriter) Resume() {
 	l.resetStopwatches()
 	run := l.change()
@@ -145,7 +145,7 @@ func (l *Ledger) End(state record.RunState, err *record.Error) {
 	l.AddEvent(record.Event{Type: record.EventRunFinished, Data: WithCause(record.Document{"state": string(state)}, err)})
 }
 
-// StampFinish sets finish_ts once the run has ended and none of its actions is unsettled, unless it is kept. It clears it after a retry.
+// StampFinish sets finish_ts once the run has ended, has no unsettled action, and is not kept by a campaign. After a retry it clears finish_ts.
 func (l *runWriter) StampFinish() {
 	switch finished := l.Ended() && l.Run.Unsettled == 0 && !l.Run.Kept; {
 	case finished && l.Run.FinishTS == nil:
@@ -155,7 +155,7 @@ func (l *runWriter) StampFinish() {
 	}
 }
 
-// Reopen takes back the end of the run, and queues it for a retry of some stages.
+// Reopen puts an ended run back into the queue, to retry the given stages.
 func (l *runWriter) Reopen(place time.Time, stages []string) {
 	run := l.change()
 	run.EndTS, run.Outcome, run.Error, run.Rollback = nil, "", nil, nil
@@ -171,10 +171,10 @@ func (l *runWriter) SetPutBack(nodes []string) { l.change().PutBack = nodes }
 // SetRollback replaces the record of the run's rollback.
 func (l *runWriter) SetRollback(rollback record.RunRollback) { l.change().Rollback = &rollback }
 
-// OverrideLimit records that the default limit, missing copies and the rules of the cluster do not hold the run.
+// OverrideLimit records that the run ignores the default limit, missing copies and the rules of the cluster.
 func (l *runWriter) OverrideLimit() { l.change().OverrideLimit = true }
 
-// Override records that rules do not hold the run.
+// Override records that the run ignores the given rules.
 func (l *runWriter) Override(rules []record.Rule) {
 	all := slices.Concat(l.Run.Override, rules)
 	slices.Sort(all)
@@ -195,10 +195,10 @@ func (l *runWriter) SetLastCommand(c record.Command, actor string) {
 	l.change().LastCommand = &record.LastCommand{Verb: c.Verb, Actor: actor, Reason: c.Reason, TS: l.Now}
 }
 
-// RequestedBy reports whether somebody has asked for what the run does.
+// RequestedBy reports whether the named actor is one of the run's requesters.
 func (r *Records) RequestedBy(name string) bool { return r.Run.AskedFor(name) }
 
-// AddRequesters records that others, too, have asked for what the run does.
+// AddRequesters adds actors to the run's requesters.
 func (l *runWriter) AddRequesters(names ...string) {
 	for _, name := range names {
 		if !l.RequestedBy(name) {
@@ -207,7 +207,7 @@ func (l *runWriter) AddRequesters(names ...string) {
 	}
 }
 
-// SetRunWait records what the run waits for. A new wait is an event; more detail about the same wait is not.
+// SetRunWait records what the run waits for. A new wait causes an event, but new details of the same wait do not.
 func (l *runWriter) SetRunWait(next *record.Wait) {
 	old := l.Run.Waiting
 	l.replaceWait(&l.Run.Waiting, next)
@@ -234,7 +234,7 @@ func (l *runWriter) SetRunWait(next *record.Wait) {
 	l.AddEvent(event)
 }
 
-// worthAnEvent returns nil for the wait of healthy nodes to settle, which follows every batch. It returns other waits unchanged.
+// worthAnEvent returns w, or nil if w only waits for healthy nodes to settle. That wait follows every batch, so it gets no event.
 func (r *Records) worthAnEvent(w *record.Wait) *record.Wait {
 	if w != nil && w.For == record.WaitGate && r.SafeDefaults() && w.Data["unhealthy"] == int64(0) {
 		return nil

@@ -37,7 +37,7 @@ func (r *Records) StageOpen() bool {
 // LastStage reports whether the current stage is the last of its pass.
 func (r *Records) LastStage() bool { return r.Run.StageIndex == len(r.Pass.Stages)-1 }
 
-// StageRecord returns the record of a stage in a pass, or nil. Folded passes share one record.
+// StageRecord returns the record of a stage in a pass, or nil. Passes that foldEnded has merged share one record.
 func (r *Records) StageRecord(name string, kind record.PassKind, number int) *record.RunStage {
 	if at := r.RecordIndex(name, kind, number); at >= 0 {
 		return &r.Run.Stages[at]
@@ -45,7 +45,7 @@ func (r *Records) StageRecord(name string, kind record.PassKind, number int) *re
 	return nil
 }
 
-// RecordIndex returns the place of StageRecord in the run's record, or -1.
+// RecordIndex returns the index of a stage's record in Run.Stages, or -1.
 func (r *Records) RecordIndex(name string, kind record.PassKind, number int) int {
 	for i := range r.Run.Stages {
 		if st := &r.Run.Stages[i]; st.Name == name && st.Pass == kind && st.PassNumber >= number {
@@ -55,12 +55,12 @@ func (r *Records) RecordIndex(name string, kind record.PassKind, number int) int
 	return -1
 }
 
-// SpecIndex returns the place of a stage in the playbook, or -1.
+// SpecIndex returns the index of a stage in the playbook, or -1.
 func (r *Records) SpecIndex(name string) int {
 	return slices.IndexFunc(r.Spec.Stages, func(s playbook.Stage) bool { return s.Name == name })
 }
 
-// SpecOf returns a stage as the playbook has it.
+// SpecOf returns a stage as the playbook defines it.
 func (r *Records) SpecOf(name string) *playbook.Stage { return &r.Spec.Stages[r.SpecIndex(name)] }
 
 // StageWait returns the wait of the current stage if it has this reason, or nil.
@@ -130,7 +130,8 @@ func (l *runWriter) changeStage() *record.RunStage {
 	return l.Stage()
 }
 
-// OpenStage opens the current stage for total nodes. Batches will take the targets among them, each in the group of its key.
+// OpenStage opens the current stage. Targets are the nodes that batches will take, and keys gives the group of each target.
+// Total also counts the nodes that fail or miss the stage without entering a batch.
 func (l *Ledger) OpenStage(total int, targets []*Node, keys map[*Node]string) {
 	st := l.changeStage()
 	st.State, st.StartTS, st.Waiting, st.Total = record.StageRunning, new(l.Now), nil, total
@@ -163,7 +164,7 @@ func (l *Ledger) OpenStage(total int, targets []*Node, keys map[*Node]string) {
 	l.AddEvent(record.Event{Type: record.EventStageStarted, Stage: st.Name, Data: l.WithPass(record.Document{"nodes": int64(total)})})
 }
 
-// listsTargets reports whether each target gets an entry when the stage opens. A stage that is simply for all nodes saves these writes.
+// listsTargets reports whether each target gets an entry when the stage opens. A stage that targets all nodes avoids these writes.
 func (r *Records) listsTargets() bool {
 	stage := r.StageSpec()
 	return stage.Targets != nil || stage.Groups != nil || r.Pass.Kind != record.PassMain && r.Pass.Kind != record.PassNewcomers
@@ -175,7 +176,7 @@ func (l *runWriter) SetBatchesAhead(batches int) { l.changeStage().Batches = l.S
 // SetStageWait records what the current stage waits for.
 func (l *runWriter) SetStageWait(wait *record.Wait) { l.replaceWait(&l.Stage().Waiting, wait) }
 
-// DropStageWait ends the wait of the current stage if it has this reason. The next such wait has its full time.
+// DropStageWait clears the wait of the current stage if it has the given reason. The next such wait gets a full timeout.
 func (l *runWriter) DropStageWait(reason record.WaitReason) {
 	if l.StageWait(reason) != nil {
 		l.SetStageWait(nil)
@@ -196,7 +197,7 @@ func (l *runWriter) AcceptFailures() {
 	l.changeStage().AcceptedFailures = l.Budget(l.StageSpec()).Failed
 }
 
-// RestartLadder begins the batch sizes and settle times of the open stage again, and accepts exactly the failures that are left.
+// RestartLadder returns the open stage to its first batch size and first settle time. The failures that remain count as accepted.
 func (l *runWriter) RestartLadder() {
 	for st := range l.sharing(l.StageSpec().Name) {
 		st.AcceptedFailures = 0
@@ -210,7 +211,7 @@ func (l *runWriter) RestartLadder() {
 	}
 }
 
-// CountUnseenRestart records that a batch has passed without the restart that its action is named after.
+// CountUnseenRestart records that a batch has passed although the expected restart was not observed.
 func (l *runWriter) CountUnseenRestart() { l.changeStage().Unseen++ }
 
 // RaiseDelay records how long after its action a node went down, if that is the longest delay so far.
@@ -227,7 +228,7 @@ func (l *runWriter) UncountPending() {
 	delete(st.Counts, record.NodePending)
 }
 
-// CloseStage ends the current stage and moves on to the next. It ends FAILED if it has an error, or more failures than max_failures.
+// CloseStage ends the current stage and moves on to the next. The stage is FAILED if it has an error, or more failures than max_failures.
 func (l *runWriter) CloseStage() {
 	st, state := l.changeStage(), record.StageDone
 	if b := l.Budget(l.StageSpec()); b.Failed > b.Allowed || st.Error != nil {

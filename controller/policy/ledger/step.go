@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Step returns the step that a member of an open batch is at, or nil if it has passed all.
+// Step returns the current step of a node in an open batch, or nil if the node has passed all steps.
 func (r *Records) Step(n *Node) *playbook.Step {
 	if steps, at := r.StageSpec().Steps, n.LastEntry().Step; at < len(steps) {
 		return &steps[at]
@@ -16,8 +16,8 @@ func (r *Records) Step(n *Node) *playbook.Step {
 	return nil
 }
 
-// StepToRetry returns the step at which a retry continues an entry: the same, or the next if its action turned out to be DONE.
-// After steps with always it begins again, because these have undone what earlier steps prepared.
+// StepToRetry returns the step at which a retry continues. This is the step where the node stopped, or the next step if the action turned
+// out to be DONE. If `always` steps have run since, the node starts over, because they have undone what earlier steps prepared.
 func (r *Records) StepToRetry(n *Node, entry *record.NodeStage) int {
 	steps := r.StageSpec().Steps
 	if entry.Interrupted != nil {
@@ -44,7 +44,7 @@ func (l *nodeWriter) CountAttempt(n *Node, neverStarted bool) {
 	l.mark(n)
 }
 
-// NoteBefore keeps what wait_for compares with. It is stored with the node's next change, at the latest with its action.
+// NoteBefore saves the baseline for wait_for. The baseline is stored with the node's next change, at the latest with its action.
 func (l *nodeWriter) NoteBefore(n *Node, before record.Document) { n.LastEntry().Before = before }
 
 // ConfirmAction makes an ended action of the node DONE, because its effect has been seen.
@@ -64,7 +64,7 @@ func (l *Ledger) SkipTo(n *Node, step int) {
 	l.SetEntry(n, entry, record.NodeStageReady, nil)
 }
 
-// AcceptEntry ends a failed entry on an operator's word, at a step. The node has passed the stage if no step is left.
+// AcceptEntry records that an operator has resolved a failed entry, and moves the entry to step. The node has passed the stage if no step is left.
 func (l *Ledger) AcceptEntry(n *Node, entry *record.NodeStage, step int, cause *record.Error) {
 	state := record.NodeStageDone
 	if step < len(l.SpecOf(entry.Name).Steps) {
@@ -77,8 +77,9 @@ func (l *Ledger) AcceptEntry(n *Node, entry *record.NodeStage, step int, cause *
 	l.SetEntry(n, entry, state, cause)
 }
 
-// AlwaysLeft returns the names of the steps with always, from an index on, that are outstanding in an entry in which an action has run. After
-// unwinding these are the steps that did not succeed. Rollbacks and cleanups have none, because no retry continues them.
+// AlwaysLeft returns the names of the `always` steps that a node still needs, starting at index from. If the node has already unwound,
+// these are the steps that did not succeed. The result is empty if no action has run in the entry. It is also empty for rollbacks and
+// cleanups, because no retry continues them.
 func (r *Records) AlwaysLeft(n *Node, entry *record.NodeStage, from int) []string {
 	if entry.Pass.AfterOutcome() || n.LastActionOf(entry) == nil {
 		return nil
@@ -102,7 +103,7 @@ func (r *Records) AlwaysLeft(n *Node, entry *record.NodeStage, from int) []strin
 	return names
 }
 
-// Unwinding reports whether a member of a batch has stopped, and now runs only its steps with always.
+// Unwinding reports whether a node in a batch was interrupted, and now runs only its `always` steps.
 func (n *Node) Unwinding() bool {
 	entry := n.BatchEntry()
 	return entry != nil && entry.Interrupted != nil && !entry.Interrupted.Done
@@ -111,7 +112,7 @@ func (n *Node) Unwinding() bool {
 // AnyUnwinding reports whether any node is unwinding.
 func (r *Records) AnyUnwinding() bool { return slices.ContainsFunc(r.Members(), (*Node).Unwinding) }
 
-// Interrupt begins to unwind a node at its step. The first step and the first error stand.
+// Interrupt begins to unwind a node at its current step. Later calls change neither the recorded step nor the first error.
 func (l *nodeWriter) Interrupt(n *Node, state record.NodeState, err *record.Error) {
 	entry := n.LastEntry()
 	stop := *cmp.Or(entry.Interrupted, &record.Interruption{Step: entry.Step})
@@ -122,7 +123,7 @@ func (l *nodeWriter) Interrupt(n *Node, state record.NodeState, err *record.Erro
 	l.mark(n)
 }
 
-// EndUnwinding puts a node back at the step where it stopped or, if it has passed all steps after all, behind the last.
+// EndUnwinding puts a node back at the step where it was interrupted. If passed is true, the node moves past the last step instead.
 func (l *Ledger) EndUnwinding(n *Node, passed bool) {
 	entry := n.LastEntry()
 	stop := *entry.Interrupted

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// maxActionWarnings bounds the different warnings of actions that a run shows.
+	// maxActionWarnings is how many distinct action warnings a run shows.
 	maxActionWarnings = 10
-	// maxWarned bounds the nodes that each of them names.
+	// maxWarned is how many nodes one warning names.
 	maxWarned = 4
 )
 

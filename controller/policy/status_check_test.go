@@ -42,7 +42,7 @@ func TestABatchDoesNotTrustAStatusFromBeforeTheRunBeganOrWentOn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 3, today+`  stages: [{name: s, targets: 'node.id != "node-3"', `+checkedStep+"}]\n")
-			w.checks = basicChecks // the others assume that keys are up to date
+			w.checks = basicChecks // the other checks assume that etcd keys are up to date
 			history(w)
 			w.observe()
 			if len(w.orders) > 0 || w.run.HeldByLimit() == nil || w.run.Waiting.Node != "node-3" {
