@@ -180,8 +180,9 @@ func (m timerMode) matters(state record.NodeStageState) bool {
 	return false
 }
 
-// nextWake returns the earliest deadline of a node, a group, the stage or the run, or nil. The time is on the leader's wall clock.
-func (e *Engine) nextWake() *time.Time {
+// nextWake returns the earliest of the extra deadlines and the deadlines of the nodes, the groups, the stage and the run, or nil.
+// The time is on the leader's wall clock.
+func (e *Engine) nextWake(extra []*time.Time) *time.Time {
 	next := alarm{now: e.ledger.Now}
 	if e.timers.Len() > 0 {
 		next.add(&e.timers.heap[0].at)
@@ -191,9 +192,8 @@ func (e *Engine) nextWake() *time.Time {
 	}
 	next.add(e.ledger.NextHeartbeat())
 	next.add(e.ledger.Run.ApprovalUntil)
-	if h := e.ledger.Run.Hold; h != nil && !e.ledger.Ended() {
-		next.add(h.ExpiresTS)
-		next.add(choose.HolderDeadline(e.Records(), e.holder.heard))
+	for _, deadline := range extra {
+		next.add(deadline)
 	}
 	next.add(e.ledger.Maintenance().NextTS)
 	next.add(choose.LostDeadline(e.Records()))

@@ -156,8 +156,9 @@ func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 func (e *Engine) Apply(now time.Time, inputs []Input) (record.Commit, Effects, map[int]*record.RejectedError) {
 	e.begin(now)
 	for _, input := range inputs {
-		if stall, is := input.(Stalled); is {
+		if stall, is := input.(Stalled); is && !e.ledger.Ended() {
 			e.onStalled(stall.For)
+			e.holder.heard = e.ledger.Now // the holder could not reach this leader either
 		}
 	}
 	var rejected map[int]*record.RejectedError
@@ -230,7 +231,8 @@ func (e *Engine) finish() (record.Commit, Effects) {
 	effects.UnlockNodes = slices.DeleteFunc(effects.UnlockNodes, func(id string) bool { return e.view.Locked[e.ledger.Node(id)] })
 	e.updateTimers()
 	commit := e.ledger.Commit()
-	effects.WakeAt, effects.Unbroken = e.nextWake(), choose.Unbroken(e.Records())
+	effects.WakeAt = e.nextWake(e.holderDeadlines())
+	effects.Unbroken = choose.Unbroken(e.Records())
 	return commit, *effects
 }
 

@@ -15,11 +15,11 @@ import (
 // again. ledger.ForgiveAbsence extends a deadline that is nearly due, and restarts the settle time.
 func (e *stager) checkHealth(g *group) bool {
 	members := g.PassedNodes()
-	if n := members[0]; choose.ForgotRejoin(e.Records(), n) {
+	if step := choose.LostStep(e.Records(), members[0]); step >= 0 { // a run that repeats lost steps has only one node
 		e.facts.cancel(e.stageKey(ForGate, g))
 		e.ledger.SetGroupWait(g.Group, nil)
-		e.ledger.SkipTo(n, n.LastEntry().Step-1)
-		e.agenda.add(n)
+		e.ledger.SkipTo(members[0], step)
+		e.agenda.add(members[0])
 		return true
 	}
 	if rec := e.ledger.GroupRecord(g.Group); rec.State != record.GroupChecking || rec.Waiting == nil {

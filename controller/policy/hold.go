@@ -63,6 +63,16 @@ func (e *Engine) audit(request *record.RequestRecord) {
 	}
 }
 
+// handOverDue reports whether a hold has to go back to its hand-over before the grant, and returns the index of that step.
+func (e *stepper) handOverDue(n *ledger.Node, seen *choose.Facts) (step int, due bool) {
+	if !choose.MayLeaveAgain(e.Records(), n) {
+		return 0, false
+	}
+	step = choose.HandOverStep(e.Records())
+	due, err := e.when(n, &e.ledger.StageSpec().Steps[step], e.view.Vars(n, seen))
+	return step, err == nil && due
+}
+
 // clearHold notes that the node of a hold may leave service. Fact is the node's state in the status check that cleared it.
 func (e *stepper) clearHold(n *ledger.Node, fact *record.Node) {
 	e.facts.cancel(nodeKey(ForStep, n))
@@ -171,6 +181,15 @@ func (e *stepper) watchHolder() bool {
 		e.ledger.SetHold(h)
 	}
 	return h.Overdue != before
+}
+
+// holderDeadlines returns the times at which watchHolder has to run again. Each may be nil.
+func (e *stepper) holderDeadlines() []*time.Time {
+	h := e.ledger.Run.Hold
+	if h == nil || e.ledger.Ended() {
+		return nil
+	}
+	return []*time.Time{h.ExpiresTS, choose.HolderDeadline(e.Records(), e.holder.heard)}
 }
 
 // onHolds updates the list of other holds in the cluster. When a hold begins or ends, the timeouts that it affects start over.

@@ -13,11 +13,7 @@ import (
 const staleAfter = 8 * time.Second
 
 func (e *Engine) onStalled(length time.Duration) {
-	if e.ledger.Ended() {
-		return
-	}
 	e.ledger.ForgiveStall(length)
-	e.holder.heard = e.ledger.Now
 	if length >= staleAfter {
 		clear(e.stops.cleared)
 		e.invalidateStatuses()
@@ -33,7 +29,7 @@ func (e *Engine) onStalled(length time.Duration) {
 // A run that is already ending continues to its end.
 func (e *stepper) restored() {
 	e.ledger.SetRestored()
-	if e.ledger.Run.Outcome != "" || e.ledger.Pass.AfterOutcome() || e.ledger.Run.Hold != nil {
+	if e.ledger.Run.Outcome != "" || e.ledger.Pass.AfterOutcome() || choose.TraitsOf(e.Records()).ExternalWork {
 		return
 	}
 	err := &record.Error{Code: record.CodeRestored}

@@ -116,12 +116,10 @@ func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choos
 	if wait != nil && e.wouldStart(n, seen) { // a step that will be skipped is never blocked
 		return wait
 	}
-	if choose.MayLeaveAgain(e.Records(), n) {
-		if due, err := e.when(n, &e.ledger.StageSpec().Steps[0], e.view.Vars(n, seen)); err == nil && due {
-			e.endClearanceWait(n)
-			e.ledger.SkipTo(n, 0)
-			return nil
-		}
+	if step, due := e.handOverDue(n, seen); due {
+		e.endClearanceWait(n)
+		e.ledger.SkipTo(n, step)
+		return nil
 	}
 	if wait == nil && n.LastEntry().Held && e.ledger.Spec.Maintenance != nil && !e.ledger.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) {
 		s.lifted = old

@@ -63,7 +63,7 @@ func Caveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (a
 		for _, caveat := range n.Fact.Upkeep.AllCaveats() {
 			if !slices.ContainsFunc(spec.Stages, func(stage playbook.Stage) bool {
 				matches, err := v.Matches(stage.Targets, n, seen)
-				return (matches || err != nil || caveat.Code == record.CodeNoHandOver) &&
+				return (matches || err != nil || caveat.ExcludesNode()) &&
 					slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool { return choose.Concerns(&caveat, &step, &n.Fact) })
 			}) {
 				continue

@@ -2,6 +2,8 @@ package choose
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/controller/reservation"
@@ -104,7 +106,9 @@ func (a *admission) add(id string, n *ledger.Node, stops bool) {
 //   - A node that is down, or was never HEALTHY, always fits.
 func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	v := a.view
-	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !serves(n) && !mayServeHolder(v.Records, n) || !stopsNode(v.StageSpec().Steps, &n.Fact))
+	// No action reaches a node whose agent is silent, but an outside tool can still stop a datastore that serves there.
+	stoppable := serves(n) || TraitsOf(v.Records).ExternalWork && !knownNotServing(n)
+	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !stoppable || !stopsNode(v.StageSpec().Steps, &n.Fact))
 	if why := v.awaitsFailover(n); why != nil || !protects(v.Records) || free {
 		return why
 	}
@@ -148,4 +152,37 @@ func admitted(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]
 		}
 	}
 	return len(nodes), nil
+}
+
+// limitData lists the nodes that use up the default limit: first the nodes that are down, then the locked nodes.
+func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reservation.Holder) record.Document {
+	out := slices.DeleteFunc(ledger.IDs(v.Down()), func(id string) bool { _, held := locked[id]; return held })
+	out = append(out, slices.SortedFunc(maps.Keys(locked), record.CompareIDs)...)
+	for _, h := range v.Holds {
+		if !slices.Contains(out, h.Node) && v.Node(h.Node) != nil {
+			out = append(out, h.Node)
+		}
+	}
+	out = slices.DeleteFunc(out, func(id string) bool { return id == why.node.ID() || why.ofGroup && !inGroup(v.Records, g, v.Node(id)) })
+	named := []any{}
+	for _, id := range out[:min(len(out), MaxNamed)] {
+		item := map[string]any{"node": id}
+		if holder, held := locked[id]; held {
+			item["run"], item["unsettled"] = holder.RunID, holder.Unsettled
+		} else if n := v.Node(id); v.HoldOn(n) != nil && n.Steady() {
+			item["run"] = v.HoldOn(n).RunID
+		} else {
+			lostData(n, item)
+		}
+		named = append(named, item)
+	}
+	data := record.Document{"code": record.CauseMaxUnavailable, "default": v.StageSpec().MaxUnavailable == nil, "max_unavailable": int64(why.limit),
+		"nodes": int64(len(v.Nodes)), "out": int64(len(out)), "named": named}
+	if stopsNode(v.StageSpec().Steps, &why.node.Fact) {
+		data["restarts"] = true
+	}
+	if why.ofGroup {
+		data["group"] = g.Key
+	}
+	return data
 }

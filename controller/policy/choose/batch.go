@@ -190,12 +190,9 @@ func (b *batch) nodesReady() Outcome {
 		return Open
 	case len(b.Held) > 0:
 		return Wait
-	case s.firstHold != nil:
-		b.Wait = HeldWait(v.Records, b.group, []string{s.firstHold.Node}, map[string]reservation.Holder{s.firstHold.Node: {RunID: s.firstHold.RunID}})
-		return Wait
-	case s.gone != nil:
-		b.Wait = &record.Wait{For: record.WaitNode, Since: *s.gone.GoneTS, Until: new(s.gone.GoneTS.Add(v.Grace)), Stage: v.StageSpec().Name,
-			Node: s.gone.ID(), Data: record.Document{"code": record.CauseKeyGone}}
+	}
+	b.Wait = s.nonCandidateWait()
+	if b.Wait != nil {
 		return Wait
 	}
 	return Ask // other nodes are next now, and their facts were not requested
@@ -249,17 +246,6 @@ func HeldWait(r *ledger.Records, g *ledger.Group, ids []string, holders map[stri
 		}
 	}
 	return nil
-}
-
-// aheadWait returns the wait for a run that goes first.
-func aheadWait(r *ledger.Records, holder reservation.Holder) *record.Wait {
-	data := record.Document{"run": holder.RunID}
-	if holder.Hold != nil {
-		data["hold"] = holder.Hold.Data()
-	} else if r.Run.Hold != nil {
-		data["unbroken"] = true
-	}
-	return &record.Wait{For: record.WaitQueue, Since: r.Now, Stage: r.StageSpec().Name, Data: data}
 }
 
 // BatchPause returns the wait of a group that pauses after a batch, or nil.

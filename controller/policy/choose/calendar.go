@@ -144,7 +144,7 @@ func NextSearch(v *View) *time.Time {
 // CalendarAllows reports whether freezes and windows let a batch open. They never block a rollback or a cleanup.
 // They block stages that run together only before the first batch.
 func CalendarAllows(v *View) bool {
-	return v.closed() == nil || holdsNode(v.Records, knownNotServing) || !mayBlock(v.Records) || v.Together() != nil && v.Stage().Batch > 0
+	return v.closed() == nil || TraitsOf(v.Records).IgnoresCalendar || !mayBlock(v.Records) || v.Together() != nil && v.Stage().Batch > 0
 }
 
 // CalendarWait returns the wait of a group while CalendarAllows is false.

@@ -1,26 +1,14 @@
 package choose
 
 import (
-	"slices"
-
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // Concerns reports whether a node's caveat applies to a step.
 func Concerns(caveat *record.Caveat, step *playbook.Step, fact *record.Node) bool {
-	action := step.Action
-	if step.IsHold() {
-		action = record.ActionLeave
-	}
-	if action == record.ActionLeave && (fact.Status == record.StatusUnavailable || fact.Status == record.StatusUnreachable) {
-		return false // the caveat is of when it served; the rule about failovers protects it now
-	}
-	if len(caveat.Actions) > 0 {
-		return slices.Contains(caveat.Actions, action)
-	}
 	effect, _ := EffectOf(step, fact)
-	return effect.TakesOut()
+	return caveat.AppliesTo(step.CaveatKind(), effect, fact.Status)
 }
 
 // forbidding returns the first of a node's caveats that forbids the step, or nil.

@@ -4,15 +4,11 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
-
-// testActions is the prefix of the built-in actions that change nothing.
-const testActions = "agent.replicante.io/test."
 
 var (
 	namedLikeRestart = regexp.MustCompile(`(^|[^a-z])(restart|reboot|upgrade|update|patch|bounce|deploy|install|maintenance|recycle)([^a-z]|$)`)
@@ -25,11 +21,9 @@ func EffectOf(step *playbook.Step, fact *record.Node) (effect record.Effect, gue
 	switch declared := fact.Effects[step.Action]; {
 	case declared.TakesOut():
 		return declared, false
-	case step.IsHold():
-		return record.EffectStop, false
-	case step.WaitFor != nil && step.WaitFor.Kind != playbook.EffectTrue:
-		return record.Effect(step.WaitFor.Kind), false
-	case declared != "" || step.IsWait() || strings.HasPrefix(step.Action, testActions):
+	case step.AwaitedEffect() != "":
+		return step.AwaitedEffect(), false
+	case declared != "" || step.IsWait() || record.IsTestAction(step.Action):
 		return record.EffectNone, false
 	}
 	if name := namedLikeRestart.FindStringSubmatch(step.Action); name != nil && name[2] == string(record.EffectReboot) {
@@ -69,6 +63,20 @@ func stepsRun(n *ledger.Node, entry *record.NodeStage, steps []playbook.Step) []
 	})
 }
 
+// LacksAction reports whether the run skips a step because the node's agent has no driver, or does not allow the action.
+func LacksAction(r *ledger.Records, n *ledger.Node, step *playbook.Step) bool {
+	return TraitsOf(r).OptionalActions && step.Action != "" && !slices.Contains(n.Fact.Kinds, step.Action)
+}
+
+// LostStep returns the index of a step that a node has to repeat because its agent has lost the step's result, or -1.
+func LostStep(r *ledger.Records, n *ledger.Node) int {
+	a := n.LastAction()
+	if !TraitsOf(r).RepeatsLostSteps || a == nil || !a.ResultLost(&n.Fact) {
+		return -1
+	}
+	return slices.IndexFunc(r.StageSpec().Steps, func(step playbook.Step) bool { return step.Name == a.Step })
+}
+
 // tookOut reports whether this run may have stopped a node, and has not seen it healthy since.
 func tookOut(r *ledger.Records, n *ledger.Node) bool {
 	for i := range slices.Backward(n.Stages) {
@@ -98,7 +106,7 @@ func cameBack(entry *record.NodeStage, stage *playbook.Stage, fact *record.Node)
 	}
 	done := min(entry.Step, len(stage.Steps))
 	for i, step := range slices.Backward(stage.Steps[:done]) {
-		if step.WaitFor != nil && step.WaitFor.Kind != playbook.EffectTrue {
+		if step.AwaitedEffect() != "" {
 			staysDown := step.Reboots() && slices.ContainsFunc(stage.Steps[:i], func(before playbook.Step) bool {
 				effect, _ := EffectOf(&before, fact)
 				return effect == record.EffectStop

@@ -136,7 +136,7 @@ func GraceEnd(v *View, n *ledger.Node) *time.Time {
 	if n.GoneTS == nil || n.Removed() || v.Ended() || !v.Begun() || n.BatchEntry() != nil && !MayBeLost(v.Records, n) {
 		return nil
 	}
-	if v.HoldOn(n) != nil || NeedsNoAgent(v.Records, n) {
+	if v.HoldOn(n) != nil || NeedsNoAgent(v.Records, n) { // a held node may be gone for as long as its holder needs
 		return nil
 	}
 	if MayBeLost(v.Records, n) {

@@ -6,23 +6,63 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A hold is a run like any other. This file has what is different for it, and for the runs beside it.
+// A hold is a run that lets an outside tool, the holder, take one node out of service. This file has the decisions that are specific to
+// holds: how a hold differs from other runs, and how it affects the other runs of its cluster.
 
+// Traits are the ways in which a run departs from the usual rules. The zero value describes an ordinary run.
+// Other files read these traits, and never ask whether the run is a hold.
+type Traits struct {
+	// ExternalWork is true if an outside tool works on the run's node. The node can then be stopped or changed without any action, even
+	// while its agent is silent. The run need not pause after a restore, because it does nothing without the tool.
+	ExternalWork bool
+	// OptionalActions is true if the run skips the actions that a node's agent does not offer.
+	OptionalActions bool
+	// RepeatsLostSteps is true if the run repeats a step after the agent has lost the step's result.
+	RepeatsLostSteps bool
+	// AgentOptionalOn is the ID of a node that the run takes even if its agent is silent, or "".
+	AgentOptionalOn string
+
+	// These traits exempt the run from rules that protect the cluster.
+	IgnoresAllRules     bool
+	IgnoresCalendar     bool
+	IgnoresClusterGuard bool
+}
+
+// TraitsOf returns the current traits of a run. They can change with the status of its nodes.
+func TraitsOf(r *ledger.Records) Traits {
+	h := r.Run.Hold
+	if h == nil {
+		return Traits{}
+	}
+	t := Traits{ExternalWork: true, OptionalActions: true, RepeatsLostSteps: true}
+	t.IgnoresAllRules = h.IsReplacement() // the node of a stranded hold is already out of service
+	// An operator may hold a node whose machine is down. A node that requests its own hold is up, so its agent has to answer.
+	if !h.ByNode {
+		t.AgentOptionalOn = h.Node
+	}
+	if n := r.Node(h.Node); n != nil {
+		t.IgnoresCalendar = knownNotServing(n) // stopping the node costs no availability
+		t.IgnoresClusterGuard = isDown(n)      // the guard may stay false until the holder has repaired the node
+	}
+	return t
+}
+
+// How long a holder may be silent before it counts as dead.
 const (
-	// waitingSilence and commandSilence are how long a holder may be silent before the grant, and while its command runs.
-	// After that command has ordered a reboot, the machine has rebootSilence.
-	waitingSilence = 15 * time.Second
-	commandSilence = 30 * time.Second
-	rebootSilence  = 15 * time.Minute
-	// ReturnTimeout is how long after its release a node may take to become healthy before its hold is overdue.
-	ReturnTimeout = 30 * time.Minute
+	waitingSilence = 15 * time.Second // before the grant
+	commandSilence = 30 * time.Second // while the holder's command runs
+	rebootSilence  = 15 * time.Minute // after that command has ordered a reboot
 )
 
-// HolderDeadline returns when a holder that was last heard at a time counts as dead, or nil if its silence means nothing.
+// ReturnTimeout is how long a node may take to become healthy after its release. After that, the hold is overdue.
+const ReturnTimeout = 30 * time.Minute
+
+// HolderDeadline returns when the holder counts as dead, given the time of its last request. It returns nil if the holder need not send requests.
 func HolderDeadline(r *ledger.Records, heard time.Time) *time.Time {
 	switch h := r.Run.Hold; {
 	case h == nil || r.Ending() || r.Ended():
@@ -37,7 +77,7 @@ func HolderDeadline(r *ledger.Records, heard time.Time) *time.Time {
 	return new(heard.Add(commandSilence))
 }
 
-// HoldOverdue returns why a hold needs a person now, or "". Only its holder can end OverdueSilent.
+// HoldOverdue returns why a hold needs an operator now, or "". OverdueSilent stays until the holder sends another request.
 func HoldOverdue(r *ledger.Records, heard time.Time) record.Overdue {
 	switch h := r.Run.Hold; {
 	case r.Run.Unsettled > 0:
@@ -52,51 +92,34 @@ func HoldOverdue(r *ledger.Records, heard time.Time) record.Overdue {
 	return record.OverdueExpired
 }
 
-// LacksAction reports whether a hold skips a step because its node has no driver, or does not allow the action.
-func LacksAction(r *ledger.Records, n *ledger.Node, step *playbook.Step) bool {
-	return r.Run.Hold != nil && step.Action != "" && !slices.Contains(n.Fact.Kinds, step.Action)
+// HandOverStep returns the index of the step in which a hold hands over the primary role, or -1 if the hold has no such step.
+func HandOverStep(r *ledger.Records) int {
+	return slices.IndexFunc(r.StageSpec().Steps, func(step playbook.Step) bool { return step.HandsOver() })
 }
 
-// NeedsNoAgent reports whether the run takes a node although its agent is silent. A person may hold such a node. One that asks for itself
-// is not down, and its agent has to say what it is like.
-func NeedsNoAgent(r *ledger.Records, n *ledger.Node) bool {
-	h := r.Run.Hold
-	return h != nil && !h.ByNode && h.Node == n.ID()
+// ranHandOver reports whether a node in a batch has started a hand-over.
+func ranHandOver(r *ledger.Records, n *ledger.Node) bool {
+	return slices.ContainsFunc(stepsRun(n, n.LastEntry(), r.StageSpec().Steps), func(step playbook.Step) bool { return step.HandsOver() })
 }
 
-// mayServeHolder reports whether the run is a hold, and only the agent of its node is known to be away. No action can reach such a node, but a
-// holder can stop a datastore that still serves there.
-func mayServeHolder(r *ledger.Records, n *ledger.Node) bool {
-	return r.Run.Hold != nil && !knownNotServing(n)
-}
-
-// MayLeaveAgain reports whether a hold that is about to be cleared may have to hand a role over that its node has got since it left. It is false
-// just after a hand-over: a primary that stops in place keeps its role.
+// MayLeaveAgain reports whether a hold may have to go back to its hand-over before the grant. The node may have become the primary since it
+// left service. The result is false right after a hand-over, because a primary that stops in place keeps its role.
 func MayLeaveAgain(r *ledger.Records, n *ledger.Node) bool {
-	entry := n.LastEntry()
-	return r.Run.Hold != nil && r.Step(n).IsHold() && (entry.Held || len(stepsRun(n, entry, r.StageSpec().Steps[:1])) == 0)
+	return r.Run.Hold != nil && r.Step(n).IsHold() && HandOverStep(r) >= 0 && (n.LastEntry().Held || !ranHandOver(r, n))
 }
 
-// ForgotRejoin reports whether the agent of a hold has a new journal since its last step. It has then forgotten what that step left it to do.
-func ForgotRejoin(r *ledger.Records, n *ledger.Node) bool {
-	a := n.LastAction()
-	return r.Run.Hold != nil && a != nil && a.Kind == record.ActionRejoin && a.JournalID != "" && n.Fact.JournalID != "" && a.JournalID != n.Fact.JournalID
-}
-
-// HandedOver reports whether a hold has run its first step, which is only for a primary, and its node has another role now.
+// HandedOver reports whether a hold has run its hand-over, and its node is no longer the primary.
 func HandedOver(r *ledger.Records) bool {
 	n := r.Node(r.Run.Hold.Node)
-	return n.BatchEntry() != nil && len(stepsRun(n, n.LastEntry(), r.StageSpec().Steps[:1])) > 0 && lastRole(&n.Fact) != record.RolePrimary
+	return n.BatchEntry() != nil && ranHandOver(r, n) && lastRole(&n.Fact) != record.RolePrimary
 }
 
-// holdsNode reports whether the run is the hold of a node that is in some state.
-func holdsNode(r *ledger.Records, is func(*ledger.Node) bool) bool {
-	return r.Run.Hold != nil && r.Node(r.Run.Hold.Node) != nil && is(r.Node(r.Run.Hold.Node))
-}
+// anyHold reports whether the run is a hold, or another hold has locked a node of the cluster.
+func anyHold(r *ledger.Records) bool { return r.Run.Hold != nil || len(r.Holds) > 0 }
 
-// WaitsWithoutTimeout reports whether waits for guards and limits never time out. A holder decides itself how long it waits. Other runs wait for as long as
-// a node is held: if that takes too long, the hold calls a person.
-func WaitsWithoutTimeout(r *ledger.Records) bool { return r.Run.Hold != nil || len(r.Holds) > 0 }
+// WaitsWithoutTimeout reports whether waits for guards and limits never time out. A hold needs no timeout, because its holder decides how
+// long to wait. Other runs wait as long as a node is held, because a hold that takes too long alerts an operator itself.
+func WaitsWithoutTimeout(r *ledger.Records) bool { return anyHold(r) }
 
 // Unbroken reports whether the run is in maintenance, is about to enter it, or is in stages that run together. No hold is granted then.
 func Unbroken(r *ledger.Records) bool {
@@ -106,7 +129,8 @@ func Unbroken(r *ledger.Records) bool {
 	return r.InMaintenance() || r.Spec.Maintenance != nil && r.BatchOpen() || r.Stage() != nil && r.Together() != nil && (r.LaterTogether() || r.Stage().Batch > 0)
 }
 
-// heldSuccessor reports whether a node that somebody holds could get the role of a primary. Its holder may stop it at any time.
+// heldSuccessor reports whether a held node could take over from a primary. If so, the primary must not stop, because the holder
+// may stop the successor at any time.
 func heldSuccessor(r *ledger.Records, primary *ledger.Node) bool {
 	return slices.ContainsFunc(r.Holds, func(h *record.Hold) bool {
 		held := r.Node(h.Node)
@@ -115,10 +139,10 @@ func heldSuccessor(r *ledger.Records, primary *ledger.Node) bool {
 	})
 }
 
-// ownHoldWait returns the wait of a hold for its holder or for its node's agent, or of one that is overdue. Otherwise it returns nil.
+// ownHoldWait returns the wait of a hold that is overdue, or that waits for its release or for its node's agent. Otherwise it returns nil.
 func ownHoldWait(r *ledger.Records) *record.Wait {
 	h := r.Run.Hold
-	if h == nil || h.Is(record.HoldWaiting) || r.Ending() || h.Overdue == "" && !holdsNode(r, awaits) {
+	if h == nil || h.Is(record.HoldWaiting) || r.Ending() || h.Overdue == "" && !awaits(r.Node(h.Node)) {
 		return nil
 	}
 	wait := record.Wait{For: record.WaitHold, Since: r.Now, Node: h.Node, Data: record.Document{"hold": h.Data()}}
@@ -131,11 +155,11 @@ func ownHoldWait(r *ledger.Records) *record.Wait {
 }
 
 func awaits(n *ledger.Node) bool {
-	return n.BatchEntry() != nil && n.LastEntry().State == record.NodeStageAwaiting
+	return n != nil && n.BatchEntry() != nil && n.LastEntry().State == record.NodeStageAwaiting
 }
 
-// besideHolds returns a wait, which may be nil, as people have to read it while the run is WaitsWithoutTimeout: without a deadline that means nothing, and
-// with the hold that is in the way.
+// besideHolds adjusts a wait for display while the run waits without a timeout. It removes the deadline, which does not apply, and adds
+// the hold that is in the way. W may be nil.
 func besideHolds(r *ledger.Records, w *record.Wait) *record.Wait {
 	if w == nil || !WaitsWithoutTimeout(r) {
 		return w
@@ -152,4 +176,15 @@ func besideHolds(r *ledger.Records, w *record.Wait) *record.Wait {
 		shown.Data["hold"] = r.Holds[max(at, 0)].Data()
 	}
 	return &shown
+}
+
+// aheadWait returns the wait for a run that has priority. If either run is a hold, the wait says so.
+func aheadWait(r *ledger.Records, holder reservation.Holder) *record.Wait {
+	data := record.Document{"run": holder.RunID}
+	if holder.Hold != nil {
+		data["hold"] = holder.Hold.Data()
+	} else if r.Run.Hold != nil {
+		data["unbroken"] = true
+	}
+	return &record.Wait{For: record.WaitQueue, Since: r.Now, Stage: r.StageSpec().Name, Data: data}
 }

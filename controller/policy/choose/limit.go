@@ -1,7 +1,6 @@
 package choose
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -77,7 +76,7 @@ func Disrupts(r *ledger.Records) bool {
 // mayBlock reports whether the rules that protect the cluster may block the current stage. They never block a rollback, a cleanup, or a
 // stage that runs together with the previous stage.
 func mayBlock(r *ledger.Records) bool {
-	return !r.Pass.AfterOutcome() && !r.LaterTogether() && !r.Run.Hold.IsReplacement()
+	return !r.Pass.AfterOutcome() && !r.LaterTogether() && !TraitsOf(r).IgnoresAllRules
 }
 
 // protects reports whether the default limit and the copies rule apply to the current stage.
@@ -150,39 +149,6 @@ func newLimitWait(r *ledger.Records, g *ledger.Group) record.Wait {
 		wait.Since = old.Since
 	}
 	return wait
-}
-
-// limitData lists the nodes that use up the default limit: first the nodes that are down, then the locked nodes.
-func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reservation.Holder) record.Document {
-	out := slices.DeleteFunc(ledger.IDs(v.Down()), func(id string) bool { _, held := locked[id]; return held })
-	out = append(out, slices.SortedFunc(maps.Keys(locked), record.CompareIDs)...)
-	for _, h := range v.Holds {
-		if !slices.Contains(out, h.Node) && v.Node(h.Node) != nil {
-			out = append(out, h.Node)
-		}
-	}
-	out = slices.DeleteFunc(out, func(id string) bool { return id == why.node.ID() || why.ofGroup && !inGroup(v.Records, g, v.Node(id)) })
-	named := []any{}
-	for _, id := range out[:min(len(out), MaxNamed)] {
-		item := map[string]any{"node": id}
-		if holder, held := locked[id]; held {
-			item["run"], item["unsettled"] = holder.RunID, holder.Unsettled
-		} else if n := v.Node(id); v.HoldOn(n) != nil && n.Steady() {
-			item["run"] = v.HoldOn(n).RunID
-		} else {
-			lostData(n, item)
-		}
-		named = append(named, item)
-	}
-	data := record.Document{"code": record.CauseMaxUnavailable, "default": v.StageSpec().MaxUnavailable == nil, "max_unavailable": int64(why.limit),
-		"nodes": int64(len(v.Nodes)), "out": int64(len(out)), "named": named}
-	if stopsNode(v.StageSpec().Steps, &why.node.Fact) {
-		data["restarts"] = true
-	}
-	if why.ofGroup {
-		data["group"] = g.Key
-	}
-	return data
 }
 
 // OverLimit returns the wait of a group whose lock request exceeded max_unavailable. The wait has a deadline only if an unlocked node is down.

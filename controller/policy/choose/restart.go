@@ -93,11 +93,11 @@ func PassedWithoutRestart(r *ledger.Records, members []*ledger.Node) bool {
 // LateEffect reports whether a node that passed the open stage has just gone down because of its action.
 // Delay is the time since the action ended.
 func LateEffect(r *ledger.Records, n *ledger.Node) (delay time.Duration, late bool) {
-	if n.Healthy() || n.Fact.Status == record.StatusUnhealthy || r.IsLost(n) || r.HoldOn(n) != nil {
+	if n.Healthy() || n.Fact.Status == record.StatusUnhealthy || r.IsLost(n) || !r.MustStayHealthy(n) {
 		return 0, false
 	}
 	entry := n.PassedHealthy()
-	if entry == nil || !r.IsCurrent(entry) || !r.StageOpen() {
+	if !r.IsCurrent(entry) || !r.StageOpen() {
 		return 0, false
 	}
 	a := n.LastActionOf(entry)
@@ -111,7 +111,7 @@ func LateEffect(r *ledger.Records, n *ledger.Node) (delay time.Duration, late bo
 // Changed reports whether a node has run an action in its current batch, not counting test actions.
 func Changed(n *ledger.Node) bool {
 	return slices.ContainsFunc(n.Actions, func(a record.Action) bool {
-		return ledger.BelongsTo(&a, n.LastEntry()) && !strings.HasPrefix(a.Kind, testActions)
+		return ledger.BelongsTo(&a, n.LastEntry()) && !record.IsTestAction(a.Kind)
 	})
 }
 
@@ -123,7 +123,7 @@ func Settle(r *ledger.Records, n *ledger.Node) time.Duration {
 // watchTime returns how long a node has to stay healthy before it passes: the settle time, or 1.5 times the longest LateEffect if that is more.
 // It is 0 if nothing was done on the node.
 func watchTime(r *ledger.Records, n *ledger.Node) time.Duration {
-	if !Changed(n) && r.Run.Hold == nil {
+	if !Changed(n) && !TraitsOf(r).ExternalWork {
 		return 0
 	}
 	learned := time.Duration(r.Stage().DelayMS) * time.Millisecond * 3 / 2

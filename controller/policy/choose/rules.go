@@ -38,7 +38,7 @@ func ClusterAsksAll(v *View) bool { return v.clusterGuard() != nil || v.clusterL
 
 // clusterGuard returns the guard of the cluster if it applies to the current stage, or nil.
 func (v *View) clusterGuard() *playbook.Guard {
-	if v.document.Guard == nil || !v.ruled(record.RuleGuard) || holdsNode(v.Records, isDown) { // it may be false until that node is repaired
+	if v.document.Guard == nil || !v.ruled(record.RuleGuard) || TraitsOf(v.Records).IgnoresClusterGuard {
 		return nil
 	}
 	return v.document.Guard

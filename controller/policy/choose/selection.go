@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -68,6 +69,24 @@ func newSelection(v *View, g *ledger.Group, try Try) selection {
 	}
 	v.candidates = s.queue
 	return s
+}
+
+// NeedsNoAgent reports whether the run takes a node even if its agent is silent.
+func NeedsNoAgent(r *ledger.Records, n *ledger.Node) bool {
+	return TraitsOf(r).AgentOptionalOn == n.ID()
+}
+
+// nonCandidateWait returns the group's wait for a pending node that is held or gone, or nil if there is no such node.
+func (s *selection) nonCandidateWait() *record.Wait {
+	v := s.view
+	switch hold := s.firstHold; {
+	case hold != nil:
+		return HeldWait(v.Records, s.group, []string{hold.Node}, map[string]reservation.Holder{hold.Node: {RunID: hold.RunID}})
+	case s.gone != nil:
+		return &record.Wait{For: record.WaitNode, Since: *s.gone.GoneTS, Until: new(s.gone.GoneTS.Add(v.Grace)), Stage: v.StageSpec().Name,
+			Node: s.gone.ID(), Data: record.Document{"code": record.CauseKeyGone}}
+	}
+	return nil
 }
 
 func (s *selection) observe(seen *Facts) { s.seen, s.rank = seen, rank(s.view, seen) }

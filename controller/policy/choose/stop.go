@@ -112,7 +112,7 @@ func NewStops(v *View, seen *Facts, others map[string]reservation.Holder, lifted
 			s.locked[id] = holder
 		}
 	}
-	s.downOutside = WaitsWithoutTimeout(v.Records) || slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool {
+	s.downOutside = anyHold(v.Records) || slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool {
 		holder, locked := s.locked[n.ID()]
 		forTask := holder.RunID == v.Run.ID && n.BatchEntry() == nil
 		return !n.Steady() && (!locked || holder.Unsettled || forTask)

@@ -45,7 +45,7 @@ func (r *Records) Watched() []*Node {
 
 // IsLost reports whether a node that must stay healthy is unhealthy, or is still settling after a restart.
 func (r *Records) IsLost(n *Node) bool {
-	return r.lost[n] && n.PassedHealthy() != nil && r.HoldOn(n) == nil
+	return r.lost[n] && r.MustStayHealthy(n)
 }
 
 // noteStart restarts the settle time if the datastore has restarted since the node became healthy.

@@ -23,3 +23,9 @@ func (r *Records) HoldOn(n *Node) *record.Hold {
 	}
 	return nil
 }
+
+// MustStayHealthy reports whether the run watches the health of a node that has passed its stage.
+// The run does not watch a held node, because the hold is responsible for that node.
+func (r *Records) MustStayHealthy(n *Node) bool {
+	return n.PassedHealthy() != nil && r.HoldOn(n) == nil
+}

@@ -1,0 +1,28 @@
+package playbook
+
+import "github.com/replicante-io/playbooks/record"
+
+// The engine of runs asks for these properties instead of naming built-in actions or steps. Each property is derived from the
+// step's keys, so it also applies to the playbook copies in stored runs.
+
+// AwaitedEffect returns the effect on the node that the step's wait_for implies, or "" if it implies none.
+func (s *Step) AwaitedEffect() record.Effect {
+	switch {
+	case s.WaitFor == nil || s.WaitFor.Kind == EffectTrue:
+		return ""
+	case s.IsHold():
+		return record.EffectStop
+	}
+	return record.Effect(s.WaitFor.Kind)
+}
+
+// CaveatKind returns the action kind whose caveats apply to the step. A hold step has no action, and counts as leaving service.
+func (s *Step) CaveatKind() string {
+	if s.IsHold() {
+		return record.ActionLeave
+	}
+	return s.Action
+}
+
+// HandsOver reports whether the step moves the primary role to another node with the built-in action.
+func (s *Step) HandsOver() bool { return s.Action == record.ActionHandOver }
