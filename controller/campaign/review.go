@@ -50,7 +50,7 @@ func (r Review) Find(spec *playbook.Spec, nodes []record.RunNode, known []record
 				f.changed, touched[n.ID()], stopped = true, true, effect == record.EffectStop
 			}
 		}
-		healthy[n.ID()] = n.PassedWell() != nil
+		healthy[n.ID()] = n.PassedHealthy() != nil
 		if stopped && !healthy[n.ID()] {
 			w.Stopped = append(w.Stopped, n.ID())
 		}

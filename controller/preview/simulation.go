@@ -222,7 +222,7 @@ func (s *Simulation) passTime() bool {
 	if s.idle > maxIdle || wake == nil && len(s.asked) == 0 {
 		return false
 	}
-	s.now = s.now.Add(max(s.engine.Grace(), choose.FactsPatience)) // facts never change, so only the end of a wait matters
+	s.now = s.now.Add(max(s.engine.Grace(), choose.FactsTimeout)) // facts never change, so only the end of a wait matters
 	if wake != nil && wake.Before(s.now) {
 		s.now = *wake
 	}

@@ -202,7 +202,7 @@ func (m *Manager) holdRun(ctx context.Context, node record.NodeKey, runID string
 // next holder may need the node to repair it.
 func (m *Manager) supersede(ctx context.Context, node record.NodeKey) error {
 	for _, h := range m.OpenOn(node) {
-		if h.Is(record.HoldReleased) && m.Clock.Now().Sub(*h.ExpiresTS) >= supersedeAfter-choose.ReturnPatience &&
+		if h.Is(record.HoldReleased) && m.Clock.Now().Sub(*h.ExpiresTS) >= supersedeAfter-choose.ReturnTimeout &&
 			slices.ContainsFunc(m.Inventory.EnabledNodes(node.Cluster), func(n record.Node) bool { return n.NodeID == node.Node && n.Status != record.StatusHealthy }) {
 			_, err := m.Runners.Tell(ctx, h.RunID, policy.Superseded{})
 			return err

@@ -155,7 +155,7 @@ func (m *Manager) RejoinAfterResolve(ctx context.Context, runID string, c record
 		return nil
 	}
 	return m.replaceHold(ctx, node, record.Hold{Replaces: runID, Holder: run.Hold.Holder, Reason: run.Hold.Reason,
-		State: record.HoldReleased, ExpiresTS: new(m.Clock.Now().Add(choose.ReturnPatience))})
+		State: record.HoldReleased, ExpiresTS: new(m.Clock.Now().Add(choose.ReturnTimeout))})
 }
 
 // replaceHold starts the run of a hold that replaces a stranded one.

@@ -165,7 +165,7 @@ func (f *Fleet) addWarnings(create *record.Commit, spec *playbook.Spec, byPerson
 	create.Run.Warnings, dead = policy.Warnings(create, spec, f.Inventory.Known(create.Run.Cluster), byPerson)
 	for i := range create.Nodes {
 		if _, found := slices.BinarySearchFunc(dead, create.Nodes[i].Node, record.CompareIDs); found {
-			create.Nodes[i].FailoverUntil = new(create.Run.CreatedTS.Add(choose.FailoverPatience))
+			create.Nodes[i].FailoverUntil = new(create.Run.CreatedTS.Add(choose.FailoverTimeout))
 		}
 	}
 }
