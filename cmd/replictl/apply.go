@@ -46,7 +46,7 @@ themselves, and runs refer to them.`,
 			if err != nil {
 				return err
 			}
-			t.warnOf(stored)
+			t.printWarnings(stored)
 			items := make([]applied, len(stored))
 			for i := range stored {
 				items[i].Applied = stored[i]
@@ -66,7 +66,7 @@ themselves, and runs refer to them.`,
 	return cmd
 }
 
-// applyFlags say what apply does, and so what diff shows.
+// applyFlags are the flags that apply and diff share.
 type applyFlags struct {
 	from   files.Sources
 	prune  bool
@@ -110,9 +110,9 @@ func (a *applied) result() string {
 	return "unchanged"
 }
 
-// warnOf prints the warnings about accepted documents, and says what a playbook gains from the current defaults. It prints nothing for JSON and YAML,
-// which contain both.
-func (t *tool) warnOf(items []client.Applied) {
+// printWarnings prints the warnings about accepted documents, and the protections that a playbook gains from the current defaults.
+// It prints nothing with -o json or -o yaml, because that output already contains both.
+func (t *tool) printWarnings(items []client.Applied) {
 	if !t.ForPeople() {
 		return
 	}
@@ -149,7 +149,7 @@ func (t *tool) validate() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			t.warnOf(items)
+			t.printWarnings(items)
 			return t.List(items, layout.List(layout.Table{Columns: "KIND\tNAME\tVERSION\tRESULT", Name: "NAME"}, items, func(a *client.Applied) []string {
 				return []string{a.Kind, a.Name, layout.Dash(a.Version), "valid"}
 			}))
@@ -173,20 +173,20 @@ func (t *tool) validateFiles(ctx context.Context, found []client.File, offline b
 	}
 	items, err := c.Validate(ctx, found)
 	var answer *client.Error
-	if errors.As(err, &answer) { // the API uses the same message for apply
+	if errors.As(err, &answer) { // the API's message is worded for apply, but validate never stores anything
 		answer.Message = strings.TrimSuffix(answer.Message, "; nothing was stored")
 	}
 	return items, err
 }
 
-// validation is the result of validate for programs.
+// validation is the JSON or YAML output of validate.
 type validation struct {
 	Valid     bool             `json:"valid"`
 	Documents []client.Applied `json:"documents"`
 	Problems  []client.Problem `json:"problems"`
 }
 
-// printValidation prints the result for programs. If err lists problems, it prints them as the result, and the exit code is 1.
+// printValidation prints the result as JSON or YAML. If err lists problems, they become the result, and the exit code is 1.
 func (t *tool) printValidation(items []client.Applied, err error) error {
 	var answer *client.Error
 	if err != nil && (!errors.As(err, &answer) || len(answer.Problems) == 0) {

@@ -31,7 +31,7 @@ func TestAWrongCommandLineSaysWhatToType(t *testing.T) {
 	}
 }
 
-func TestArgumentsAndFlagsAreReadWithoutWhatIsAroundThem(t *testing.T) {
+func TestArgumentsAndFlagsAreTrimmed(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file+"\r")
 	d.ok("playbook", "get", "\ufeffrestart\r\n", "--revision", "1\r")

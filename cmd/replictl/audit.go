@@ -35,7 +35,7 @@ func (t *tool) audit() *cobra.Command {
 					return err
 				}
 			}
-			if cmd.Flags().Changed("cluster") { // the cluster of a context would hide most refusals, which name no cluster
+			if cmd.Flags().Changed("cluster") { // ignore the context's cluster: most denied requests name no cluster, and would be hidden
 				filter.Cluster = t.settings.Cluster
 			}
 			limit := t.limitOf(cmd, filter.Limit)

@@ -49,7 +49,7 @@ Exit: 0 you may, 1 you may not.`,
 				return err
 			}
 			permission, cluster := access.Permission(args[0]), t.settings.Cluster
-			if permission == access.Audit && !cmd.Flags().Changed("cluster") { // as replictl audit does
+			if permission == access.Audit && !cmd.Flags().Changed("cluster") { // replictl audit ignores the context's cluster too
 				cluster = ""
 			}
 			answer, err := c.CanI(cmd.Context(), args[0], cluster, playbook)

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxBehind is the most nodes that the server lists.
+// maxBehind is the maximum number of nodes that the server lists.
 const maxBehind = 10_000
 
 func clusterBehind(t *tool) *cobra.Command {

@@ -100,7 +100,7 @@ func TestACampaignShowsItsChildrenAndTakesTheCommandsOfRuns(t *testing.T) {
 	d.Move(id, apitest.Change{State: record.RunRunning, Event: record.EventRunWaiting,
 		Waiting: &record.Wait{For: record.WaitChild, Node: "other", Data: record.Document{"run": paused, "needs": "pause"}}})
 	d.fails(exit.NotFinished, "run get "+paused, "run", "watch", id)
-	d.Memory.Delete(id) // as for somebody who may not read the campaign
+	d.Memory.Delete(id) // simulate a user who may not read the campaign
 	d.shows(d.ok("run", "get", "last"), "run "+running)
 }
 

@@ -23,7 +23,7 @@ func flagWords(message string) string {
 		"query.permission: expected value to be", "PERMISSION must be", "body.role: expected value to be", "ROLE must be").Replace(message)
 }
 
-// errorText returns the lines for an error that exists only as text. Its advice gets a line of its own.
+// errorText formats a plain error message. If the message ends with advice, the advice goes on a second line.
 func errorText(message string) string { return "replictl: " + text.ExplainLine(message).String() }
 
 // conclude prints the error that cmd ended with, suggests what to type next, and returns the exit code.
@@ -69,7 +69,7 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 	corrected := t.find.Correct(ctx, cmd, answer.Code)
 	if message := corrected.Apply(err.Error()); answer.Explanation != nil && message == answer.Message {
 		t.NoteWrapped(flagWords(strings.Join(render.Message("replictl: ", answer.Explanation), "\n")))
-	} else { // the server's explanation would lack what replictl has added
+	} else { // the server sent no explanation, or replictl has added details that the explanation lacks
 		t.NoteWrapped(errorText(flagWords(message)))
 	}
 	if answer.Code == "" { // errors of the API have a code, so a proxy may have answered
@@ -82,7 +82,8 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 	return exit.Error
 }
 
-// subjects returns the arguments of cmd for use in a suggestion. "last" keeps its --cluster, so that it names the same run.
+// subjects returns the arguments of cmd for use in a suggested command. The argument "last" keeps its --cluster flag, so that
+// the suggestion refers to the same run.
 func (t *tool) subjects(cmd *cobra.Command) []string {
 	if usage.FirstArgument(cmd) == "RUN" && cmd.Flags().Arg(0) == lookup.LastRun && cmd.Flags().Changed("cluster") {
 		return []string{lookup.LastRun + " --cluster " + t.settings.Cluster}

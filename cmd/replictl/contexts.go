@@ -118,7 +118,7 @@ func (t *tool) contextDelete() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a context", Args: usage.Needs("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			all, err := contexts.ReadAll(t.settings.ContextsFile)
-			if dev, ok := all.Contexts[args[0]]; ok && contexts.IsDev(args[0]) { // a replicore dev that was killed has left it behind
+			if dev, ok := all.Contexts[args[0]]; ok && contexts.IsDev(args[0]) { // a killed replicore dev leaves its context behind
 				return contexts.DeleteDev(t.settings.ContextsFile, dev)
 			}
 			if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 )
 
-// errDiffers ends a diff that has found differences. Its code is that of diff(1) and kubectl.
+// errDiffers means that diff has found differences. The exit code is 1, as with diff(1) and kubectl diff.
 var errDiffers = &exit.Status{Code: 1}
 
 func diffCommand(t *tool) *cobra.Command {
@@ -50,8 +50,8 @@ The exit code is 0 if nothing would change, 1 if something would, and above 1 af
 	return cmd
 }
 
-// codeOfDiff returns the exit code of a command. After an error, that of diff is above 1.
-func codeOfDiff(cmd *cobra.Command, err error, code int) int {
+// diffExitCode changes the exit code from 1 to 2 if replictl diff has failed, because diff uses 1 to report differences.
+func diffExitCode(cmd *cobra.Command, err error, code int) int {
 	if cmd.CommandPath() == "replictl diff" && code == exit.Error && !errors.Is(err, errDiffers) {
 		return exit.Usage
 	}
@@ -69,18 +69,18 @@ func withPruned(ctx context.Context, t *tool, c *client.Client, items []client.D
 	for i := range items {
 		inFiles[playbook.DocumentName{Kind: items[i].Kind, Name: items[i].Name}] = true
 	}
-	for _, one := range toPrune(t, stored, labels, inFiles, hidden) {
-		manifest, err := one.manifest(ctx)
+	for _, document := range toPrune(t, stored, labels, inFiles, hidden) {
+		manifest, err := document.manifest(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("read %s %s: %w", strings.ToLower(one.kind), one.name, err)
+			return nil, fmt.Errorf("read %s %s: %w", strings.ToLower(document.kind), document.name, err)
 		}
-		items = append(items, client.Difference{Kind: one.kind, Name: one.name, Result: "deleted", Revision: one.revision,
+		items = append(items, client.Difference{Kind: document.kind, Name: document.name, Result: "deleted", Revision: document.revision,
 			Before: &client.DocumentVersion{Manifest: json.RawMessage(layout.JSON(manifest))}})
 	}
 	return items, nil
 }
 
-// shownDifference is the result for one document, for programs.
+// shownDifference is the JSON or YAML output for one document.
 type shownDifference struct {
 	client.Difference
 	Diff string `json:"diff,omitempty"`
@@ -92,7 +92,7 @@ func showDiff(t *tool, items []client.Difference) error {
 	shown := make([]shownDifference, len(items))
 	for i, item := range items {
 		shown[i].Difference = item
-		t.warnOf([]client.Applied{{Warnings: item.Warnings}})
+		t.printWarnings([]client.Applied{{Warnings: item.Warnings}})
 		if item.Result == "unchanged" {
 			continue
 		}
@@ -112,7 +112,8 @@ func showDiff(t *tool, items []client.Difference) error {
 	return outcome
 }
 
-// unifiedDiff compares the texts of a document, which have its comments. It compares the manifests if texts are missing, or do not show the change.
+// unifiedDiff compares the source texts of a document's two versions, including comments. It compares the manifests instead if
+// a text is missing, or if the texts do not show the change.
 func unifiedDiff(d *client.Difference) (string, error) {
 	byText := d.After != nil && d.After.Text != "" &&
 		(d.Before == nil || d.Result == "text_changed" || d.Before.Text != "" && d.Before.Text != d.After.Text)

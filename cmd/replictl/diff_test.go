@@ -18,13 +18,13 @@ func TestDiffShowsWhatApplyWouldChange(t *testing.T) {
 	d := newOperator(t)
 	all := strings.Join([]string{apitest.Playbook, apitest.Campaign, nightlySchedule, freezeOf("sale", "repo: dba"), demoCluster}, "---\n")
 	d.write(d.file, all)
-	for range 2 { // the first has stored nothing
+	for range 2 { // the second diff proves that the first stored nothing
 		if got := d.fails(1, "", "diff", "-f", d.file); strings.Count(got.out, ": created\n") != 5 || strings.Count(got.out, "\n+kind: ") != 5 {
 			t.Errorf("want five new documents; got %s", got.out)
 		}
 	}
 	d.ok("apply", "-f", d.file)
-	d.ok("schedule", "suspend", "nightly") // apply keeps that
+	d.ok("schedule", "suspend", "nightly") // apply would keep the schedule suspended, so this is no difference
 	if got := d.ok("diff", "-f", d.file); got != "" {
 		t.Errorf("want no differences; got %s", got)
 	}

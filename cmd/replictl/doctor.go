@@ -48,21 +48,22 @@ The exit code is 1 after an error or a warning, also if no server answers. With 
 		})}
 }
 
-// askedServer is one of the client's servers, with what it tells without a login.
-type askedServer struct {
+// serverStatus is one server's response to a readiness request, which needs no login.
+type serverStatus struct {
 	url string
 	client.Readiness
 	err error
 }
 
-// examine gets the checkup of a replica, and adds what only a client can see. If there is none, it returns what the servers tell everybody.
+// examine requests a checkup from a replica, and adds problems that only the client can see, such as an unreachable server.
+// If no replica returns a checkup, the result is built from the servers' readiness responses.
 func examine(ctx context.Context, c *client.Client) record.Checkup {
-	servers := make([]askedServer, len(c.Servers))
+	servers := make([]serverStatus, len(c.Servers))
 	var asking sync.WaitGroup
 	for i, url := range c.Servers {
 		asking.Go(func() {
 			ready, err := c.Ready(ctx, url)
-			servers[i] = askedServer{url, ready, err}
+			servers[i] = serverStatus{url, ready, err}
 		})
 	}
 	asking.Wait()
@@ -79,7 +80,7 @@ func examine(ctx context.Context, c *client.Client) record.Checkup {
 		case s.err != nil:
 			add(record.FindingServerUnreachable, s.err.Error())
 			continue
-		case err == nil: // the checkup has more
+		case err == nil: // the checkup already describes the replicas in more detail
 		case s.NotReady != "":
 			add(record.FindingReplicaNotReady, s.NotReady)
 		default:
@@ -90,7 +91,7 @@ func examine(ctx context.Context, c *client.Client) record.Checkup {
 		}
 	}
 	answer := new(client.Error)
-	_ = errors.As(err, &answer) // else its status is 0
+	_ = errors.As(err, &answer) // for any other error, answer.Status stays 0
 	switch {
 	case err == nil:
 	case answer.Status == http.StatusUnauthorized, answer.Status == http.StatusTooManyRequests:
@@ -103,10 +104,11 @@ func examine(ctx context.Context, c *client.Client) record.Checkup {
 	return checkup
 }
 
-// askForCheckup asks the servers that answer, those that are ready first. If none answers, it returns neither a checkup nor an error.
-func askForCheckup(ctx context.Context, config client.Config, servers []askedServer) (record.Checkup, error) {
-	config.Servers, config.Patience, config.Delayed = nil, time.Nanosecond, nil // each is tried once
-	for _, s := range slices.SortedStableFunc(slices.Values(servers), func(a, b askedServer) int { return cmp.Compare(a.NotReady, b.NotReady) }) {
+// askForCheckup requests a checkup from the reachable servers, trying ready servers first. If no server is reachable, it
+// returns an empty checkup and no error.
+func askForCheckup(ctx context.Context, config client.Config, servers []serverStatus) (record.Checkup, error) {
+	config.Servers, config.Patience, config.Delayed = nil, time.Nanosecond, nil // try each server only once
+	for _, s := range slices.SortedStableFunc(slices.Values(servers), func(a, b serverStatus) int { return cmp.Compare(a.NotReady, b.NotReady) }) {
 		if s.err == nil {
 			config.Servers = append(config.Servers, s.url)
 		}

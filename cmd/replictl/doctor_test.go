@@ -22,18 +22,18 @@ import (
 
 const day = 24 * time.Hour
 
-// patient is an installation without problems, until a test changes it.
-type patient struct {
+// installation is a test control plane that is healthy until a test breaks it.
+type installation struct {
 	*operator
 	etcd         record.EtcdState
 	certificates []record.Certificate
 	others       []election.Leader
 	changes      []func(*api.Config)
-	servers      []string // beside its own
+	servers      []string // additional server URLs to pass to replictl
 }
 
 // examine serves the installation, and runs the doctor.
-func (p *patient) examine(args ...string) result {
+func (p *installation) examine(args ...string) result {
 	server := p.Serve("core-1", append([]func(*api.Config){func(c *api.Config) {
 		c.StoreKind, c.Replicas = "sqlite", func() []election.Leader { return p.others }
 		c.Etcd = func(context.Context) record.EtcdState { return p.etcd }
@@ -42,18 +42,18 @@ func (p *patient) examine(args ...string) result {
 	return p.run(append([]string{"doctor", "--server", strings.Join(append(p.servers, server.URL), ",")}, args...)...)
 }
 
-func (p *patient) with(change func(*api.Config)) { p.changes = append(p.changes, change) }
+func (p *installation) with(change func(*api.Config)) { p.changes = append(p.changes, change) }
 
 // replica adds a replica to the election.
-func (p *patient) replica(version string, handler http.Handler) *httptest.Server {
+func (p *installation) replica(version string, handler http.Handler) *httptest.Server {
 	server := httptest.NewServer(handler)
 	p.t.Cleanup(server.Close)
 	p.others = append(p.others, election.Leader{Name: "core-2", Instance: "2", Version: version, Advertise: server.URL})
 	return server
 }
 
-// nodes stores healthy nodes db-1, db-2, … of the cluster orders, with what each differs in.
-func (p *patient) nodes(changes ...func(*record.Node)) {
+// nodes stores one healthy node per change in the cluster orders, as db-1, db-2 and so on. Each change modifies its own node.
+func (p *installation) nodes(changes ...func(*record.Node)) {
 	nodes := make([]record.Node, len(changes))
 	for i, change := range changes {
 		nodes[i] = record.Node{ClusterID: "orders", NodeID: fmt.Sprint("db-", i+1), Present: true, Status: record.StatusHealthy, AgentVersion: "test"}
@@ -66,7 +66,7 @@ func (p *patient) nodes(changes ...func(*record.Node)) {
 }
 
 // schedule stores a schedule that works, unless change breaks it.
-func (p *patient) schedule(change func(*record.Schedule)) {
+func (p *installation) schedule(change func(*record.Schedule)) {
 	p.ok("apply", "-f", p.file)
 	p.write(p.file, "apiVersion: replicante.io/v1\nkind: Schedule\nmetadata: {name: nightly}\nspec: {playbook: restart, cluster: demo, cron: 0 3 * * *}\n")
 	p.ok("apply", "-f", p.file)
@@ -79,12 +79,12 @@ func (p *patient) schedule(change func(*record.Schedule)) {
 	}
 }
 
-// lasting returns a certificate with a life of which so much is left.
+// lasting returns a certificate with the given total and remaining lifetime.
 func lasting(life, left time.Duration) *record.Certificate {
 	return &record.Certificate{Name: "a.crt", Authority: life > 365*day, NotBefore: record.Now().Add(left - life), NotAfter: record.Now().Add(left)}
 }
 
-// memberOf makes a node the member id of a datastore that also has others.
+// memberOf makes a node report id as its own member id, and others as the remaining members of its datastore.
 func memberOf(mark, id string, others ...string) func(*record.Node) {
 	return func(n *record.Node) {
 		n.Upkeep = &record.Upkeep{Driver: "redis", Marks: strings.Fields(mark), MemberID: id, MemberCount: len(others) + 1}
@@ -98,7 +98,7 @@ func gone(n *record.Node) {
 	n.Present, n.GoneTS, n.Status, n.StatusReason = false, new(record.Now()), record.StatusUnreachable, "its agent has stopped"
 }
 
-// checked is a store whose Check has this result.
+// checked is a store whose Check returns a fixed result.
 type checked struct {
 	store.Store
 	problems []string
@@ -119,26 +119,26 @@ func TestTheDoctorFindsEachProblemAndSaysWhatToDo(t *testing.T) {
 		name, codes string
 		exit        int
 		shown       string
-		harm        func(*patient)
+		harm        func(*installation)
 	}{
-		{"all is well", "", 0, "no problems found", func(p *patient) {
+		{"all is well", "", 0, "no problems found", func(p *installation) {
 			p.replica("test", p.Replica("core-2"))
 			p.certificates = []record.Certificate{*lasting(7*day, 2*day+8*time.Hour), *lasting(3650*day, 200*day)}
 			p.nodes(memberOf("old", "a", "b", "c"), memberOf("old new", "b", "a", "c"), memberOf("new", "c", "a", "b"))
 			p.schedule(rejectedFor(record.CodeFrozen))
 		}},
-		{"a server is down", "server_unreachable", 1, "http://***@127.0.0.1", func(p *patient) {
+		{"a server is down", "server_unreachable", 1, "http://***@127.0.0.1", func(p *installation) {
 			broken := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 			p.t.Cleanup(broken.Close)
 			p.servers = []string{strings.Replace(broken.URL, "//", "//me:secret@", 1)}
 		}},
-		{"the token has expired", "replica_not_ready login_refused", 1, "replictl login", func(p *patient) {
+		{"the token has expired", "replica_not_ready login_refused", 1, "replictl login", func(p *installation) {
 			p.with(func(c *api.Config) {
 				c.Login, c.Directory = api.LoginRequired, api.NewDirectory(p.Memory, record.Access{}, hclog.NewNullLogger())
 				c.NotReady = func(context.Context) []string { return []string{"etcd: no answer"} }
 			})
 		}},
-		{"the server is older, and its clock is ahead", "incomplete clock_differs", 1, "ahead of that of this machine", func(p *patient) {
+		{"the server is older, and its clock is ahead", "incomplete clock_differs", 1, "ahead of that of this machine", func(p *installation) {
 			old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				w.Header().Set("Date", time.Now().Add(time.Hour).UTC().Format(http.TimeFormat))
 				if r.URL.Path != "/readyz" {
@@ -150,96 +150,96 @@ func TestTheDoctorFindsEachProblemAndSaysWhatToDo(t *testing.T) {
 			p.t.Cleanup(old.Close)
 			p.servers = []string{old.URL}
 		}},
-		{"nobody leads", "no_leader", 1, "no replica leads", func(p *patient) { p.Elect("", "") }},
-		{"another replica answers at the address", "replica_unreachable", 1, "replica core-3 answers at", func(p *patient) { p.replica("test", p.Replica("core-3")) }},
-		{"a replica is not ready", "replica_not_ready", 1, "core-2: file descriptors", func(p *patient) {
+		{"nobody leads", "no_leader", 1, "no replica leads", func(p *installation) { p.Elect("", "") }},
+		{"another replica answers at the address", "replica_unreachable", 1, "replica core-3 answers at", func(p *installation) { p.replica("test", p.Replica("core-3")) }},
+		{"a replica is not ready", "replica_not_ready", 1, "core-2: file descriptors", func(p *installation) {
 			p.replica("test", p.Replica("core-2", func(c *api.Config) {
 				c.NotReady = func(context.Context) []string { return []string{"file descriptors: none left", api.NoLeaderKnown} }
 			}))
 		}},
-		{"a replica is older", "replica_versions", 1, "core-2: 0.9", func(p *patient) { p.replica("0.9", http.NotFoundHandler()) }},
-		{"a replica's clock is behind", "clock_differs", 1, "behind that of core-1", func(p *patient) {
+		{"a replica is older", "replica_versions", 1, "core-2: 0.9", func(p *installation) { p.replica("0.9", http.NotFoundHandler()) }},
+		{"a replica's clock is behind", "clock_differs", 1, "behind that of core-1", func(p *installation) {
 			p.replica("test", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				fmt.Fprintf(w, `{"name": "core-2", "version": "test", "ts": %q}`, time.Now().Add(-time.Hour).Format(time.RFC3339))
 			}))
 		}},
-		{"one replica on MongoDB", "single_replica", 0, "note: only one", func(p *patient) { p.with(func(c *api.Config) { c.StoreKind = "mongodb" }) }},
-		{"etcd is unwell", "etcd_unreachable etcd_alarm etcd_nearly_full certificate_expires etcd_not_compacted", 1, "90.0 MiB of 100.0 MiB", func(p *patient) {
+		{"one replica on MongoDB", "single_replica", 0, "note: only one", func(p *installation) { p.with(func(c *api.Config) { c.StoreKind = "mongodb" }) }},
+		{"etcd is unhealthy", "etcd_unreachable etcd_alarm etcd_nearly_full certificate_expires etcd_not_compacted", 1, "90.0 MiB of 100.0 MiB", func(p *installation) {
 			p.etcd = record.EtcdState{Uncompacted: 20_000, Members: []record.EtcdMember{{Error: "no answer"}, {Alarms: []string{"NOSPACE"}},
 				{Bytes: 90 << 20, Quota: 100 << 20}, {Certificate: lasting(365*day, 20*day)}}}
 		}},
-		{"the embedded etcd is full", "etcd_alarm", 1, "systemctl restart replicore", func(p *patient) {
+		{"the embedded etcd is full", "etcd_alarm", 1, "systemctl restart replicore", func(p *installation) {
 			p.etcd = record.EtcdState{Embedded: true, Uncompacted: 20_000, Members: []record.EtcdMember{{Alarms: []string{"NOSPACE"}}}}
 		}},
-		{"the store is down", "store_unreachable", 1, "cannot be reached", func(p *patient) {
+		{"the store is down", "store_unreachable", 1, "cannot be reached", func(p *installation) {
 			p.with(func(c *api.Config) {
 				c.Store = checked{Store: c.Store, err: store.ErrUnavailable}
 				c.NotReady = func(context.Context) []string { return []string{"the primary store: no answer"} }
 			})
 		}},
-		{"the store has a problem", "store_problem", 1, "make room on it", func(p *patient) {
+		{"the store has a problem", "store_problem", 1, "make room on it", func(p *installation) {
 			p.with(func(c *api.Config) { c.Store = checked{Store: c.Store, problems: []string{"make room on it"}} })
 		}},
-		{"certificates end", "certificate_expired authority_expired certificate_expires authority_expires", 1, "a.crt of core-1: expires at", func(p *patient) {
+		{"certificates end", "certificate_expired authority_expired certificate_expires authority_expires", 1, "a.crt of core-1: expires at", func(p *installation) {
 			p.certificates = []record.Certificate{*lasting(7*day, -day), *lasting(3650*day, -day), *lasting(7*day, day), *lasting(3650*day, 100*day)}
 		}},
-		{"the authority is gone", "authority_unusable", 1, "no such file", func(p *patient) {
+		{"the authority is gone", "authority_unusable", 1, "no such file", func(p *installation) {
 			p.with(func(c *api.Config) {
 				c.Certificates = func() ([]record.Certificate, error) { return nil, errors.New("no such file") }
 			})
 		}},
-		{"certificates of nodes end", "node_certificate_expired node_certificate_expires", 1, "node invite --node db-2 -c orders", func(p *patient) {
+		{"certificates of nodes end", "node_certificate_expired node_certificate_expires", 1, "node invite --node db-2 -c orders", func(p *installation) {
 			p.nodes(func(n *record.Node) { n.Certificate = lasting(7*day, day) }, func(n *record.Node) { gone(n); n.Certificate = lasting(7*day, -day) })
 			if shown := p.ok("node", "get", "db-2", "--cluster", "orders"); !strings.Contains(shown, "its certificate expired at ") {
 				p.t.Errorf("want node get to name the certificate; got:\n%s", shown)
 			}
 		}},
-		{"many nodes are gone", "node_unreachable", 1, "- and 1490 more", func(p *patient) { p.nodes(slices.Repeat([]func(*record.Node){gone}, 1500)...) }},
-		{"nodes are unwell", "node_unhealthy node_without_health agent_version node_disabled node_claimed_twice", 1, "node enable db-4 -c orders", func(p *patient) {
+		{"many nodes are gone", "node_unreachable", 1, "- and 1490 more", func(p *installation) { p.nodes(slices.Repeat([]func(*record.Node){gone}, 1500)...) }},
+		{"nodes are unhealthy", "node_unhealthy node_without_health agent_version node_disabled node_claimed_twice", 1, "node enable db-4 -c orders", func(p *installation) {
 			p.nodes(func(n *record.Node) { n.Status = record.StatusUnavailable }, func(n *record.Node) { n.NoProbe = true },
 				func(n *record.Node) { n.AgentVersion = "0.9" }, func(n *record.Node) { gone(n); n.Disabled = true },
 				func(n *record.Node) { n.Refused = []record.RefusedAgent{{Machine: "clone"}} })
 		}},
-		{"a reload has failed", "node_warns", 1, "the last reload has failed", func(p *patient) {
+		{"a reload has failed", "node_warns", 1, "the last reload has failed", func(p *installation) {
 			p.nodes(func(n *record.Node) { n.StatusReason = "the last reload has failed" })
 		}},
-		{"dpkg has not finished", "unfinished_packages", 1, "orders/db-1: package a is not configured", func(p *patient) {
+		{"dpkg has not finished", "unfinished_packages", 1, "orders/db-1: package a is not configured", func(p *installation) {
 			p.nodes(func(n *record.Node) { n.Upkeep = &record.Upkeep{UnfinishedPackages: "package a is not configured"} })
 		}},
-		{"a node is in another datastore", "node_foreign", 1, "orders/db-1: it is not in the datastore of db-2", func(p *patient) {
+		{"a node is in another datastore", "node_foreign", 1, "orders/db-1: it is not in the datastore of db-2", func(p *installation) {
 			p.nodes(memberOf("y", "x", "z"), memberOf("m", "a", "b"), memberOf("m", "b", "a"))
 		}},
-		{"a node has another driver", "node_foreign", 1, "its driver is mongodb", func(p *patient) {
+		{"a node has another driver", "node_foreign", 1, "its driver is mongodb", func(p *installation) {
 			p.nodes(memberOf("m", "a"), func(n *record.Node) { n.Upkeep = &record.Upkeep{Driver: "mongodb"} })
 		}},
-		{"a cluster has two datastores", "several_datastores", 0, "db-1 and db-3", func(p *patient) {
+		{"a cluster has two datastores", "several_datastores", 0, "db-1 and db-3", func(p *installation) {
 			p.nodes(memberOf("m", "a", "b"), memberOf("m", "b", "a"), memberOf("n", "c", "d"), memberOf("n", "d", "c"))
 		}},
-		{"a member has no agent", "member_without_agent", 1, "orders: 1 of 3 members: c:6379", func(p *patient) {
+		{"a member has no agent", "member_without_agent", 1, "orders: 1 of 3 members: c:6379", func(p *installation) {
 			p.nodes(memberOf("m", "a", "b", "c"), memberOf("m", "b", "a", "c"))
 		}},
-		{"a node that is gone is still a member's", "node_unreachable", 1, "node forget db-2 -c orders", func(p *patient) {
+		{"a node that is gone is still a member's", "node_unreachable", 1, "node forget db-2 -c orders", func(p *installation) {
 			p.nodes(memberOf("m", "a", "b"), func(n *record.Node) { memberOf("old", "b", "a")(n); gone(n) })
 		}},
-		{"a schedule lacks its playbook", "schedule_cannot_start", 1, "nightly: there is no playbook other", func(p *patient) {
+		{"a schedule lacks its playbook", "schedule_cannot_start", 1, "nightly: there is no playbook other", func(p *installation) {
 			p.schedule(func(s *record.Schedule) { s.Spec.Playbook = "other" })
 		}},
-		{"a schedule lacks its cluster", "schedule_cannot_start", 1, "did you mean demo", func(p *patient) {
+		{"a schedule lacks its cluster", "schedule_cannot_start", 1, "did you mean demo", func(p *installation) {
 			p.schedule(func(s *record.Schedule) { s.Spec.Cluster = "demos" })
 		}},
-		{"a schedule does not fit", "schedule_cannot_start", 1, "colour", func(p *patient) {
+		{"a schedule does not fit", "schedule_cannot_start", 1, "colour", func(p *installation) {
 			p.schedule(func(s *record.Schedule) { s.Spec.Params = record.Document{"colour": "red"} })
 		}},
-		{"a schedule has run ahead", "schedule_cannot_start", 1, "suspend and resume it", func(p *patient) {
+		{"a schedule has run ahead", "schedule_cannot_start", 1, "suspend and resume it", func(p *installation) {
 			p.schedule(func(s *record.Schedule) { s.SinceTS = record.Now().Add(100 * day) })
 		}},
-		{"a start was rejected", "schedule_rejected", 1, "no room", func(p *patient) { p.schedule(rejectedFor(record.CodeScheduleError)) }},
-		{"a schedule is suspended", "schedule_suspended", 0, "schedule resume nightly", func(p *patient) {
+		{"a start was rejected", "schedule_rejected", 1, "no room", func(p *installation) { p.schedule(rejectedFor(record.CodeScheduleError)) }},
+		{"a schedule is suspended", "schedule_suspended", 0, "schedule resume nightly", func(p *installation) {
 			p.schedule(func(s *record.Schedule) { s.Spec.Suspended = true })
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := &patient{operator: newOperator(t)}
+			p := &installation{operator: newOperator(t)}
 			c.harm(p)
 			if got := p.examine(); got.code != c.exit || !strings.Contains(got.out, c.shown) || strings.Contains(got.out, "secret") {
 				t.Errorf("want exit %d and %q; got %d:\n%s%s", c.exit, c.shown, got.code, got.out, got.err)

@@ -18,23 +18,24 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// kind describes one kind of document, for the commands that all kinds share. Its list returns Items, and its get returns a Document.
+// kind configures the list, get and delete commands for one kind of document. Item is an element of the list, and Document is
+// the result of get.
 type kind[Item, Document any] struct {
 	name  string        // such as freeze
 	names lookup.Source // for completion
 
 	listHelp string
 	list     func(*client.Client, context.Context) ([]Item, error)
-	table    func([]Item) layout.Listing // called only for people
+	table    func([]Item) layout.Listing // not called for JSON or YAML output
 
 	getHelp, getDetails string
 	get                 func(*client.Client, context.Context, string) (Document, error)
-	show                func(*Document) string // called only for people; if it is nil, they get the document as with -o yaml
+	show                func(*Document) string // renders the text output; if nil, the document is printed as YAML
 	manifest            func(*Document) record.Manifest
 	source              func(*Document) string // the text that was applied; nil if the server does not keep it
 
 	deleteHelp string
-	deleted    string // what the answer calls the deleted document, if not name
+	deleted    string // what the output calls the deleted document; defaults to name
 	delete     func(*client.Client, context.Context, string) error
 }
 
@@ -131,7 +132,7 @@ func (t *tool) schedule() *cobra.Command {
 	return group("schedule", "Show, suspend and delete schedules", k.listCommand(t), k.getCommand(t), k.deleteCommand(t), t.scheduleSuspend(true), t.scheduleSuspend(false))
 }
 
-// scheduleTable prints the warnings about the revisions that schedules start, and returns the table of the schedules.
+// scheduleTable prints any warnings about the scheduled playbooks, and returns the table of the schedules.
 func (t *tool) scheduleTable(items []client.WarnedSchedule) layout.Listing {
 	var schedules []record.Schedule
 	var warnings []record.Error
@@ -195,11 +196,12 @@ func (t *tool) cluster() *cobra.Command {
 	return group("cluster", "Show clusters, and delete their documents", list, k.getCommand(t), clusterBehind(t), remove)
 }
 
-// confirmClusterDelete says what deleting the document of a cluster changes and leaves. On a terminal, it asks unless yes is true.
+// confirmClusterDelete prints the consequences of deleting a cluster's document. On a terminal, it then asks for confirmation,
+// unless yes is true.
 func confirmClusterDelete(ctx context.Context, t *tool, c *client.Client, name string, yes bool) error {
 	if consequence, err := c.IfClusterDeleted(ctx, name); err == nil {
 		t.NoteWrapped("without the document of cluster " + name + ", " + consequence)
-	} else if _, err := c.ClusterDocument(ctx, name); err != nil && t.Asks && !yes { // a replica of an earlier version cannot say it
+	} else if _, err := c.ClusterDocument(ctx, name); err != nil && t.Asks && !yes { // older replicas cannot report the consequences
 		return err
 	}
 	if !t.Asks || yes {

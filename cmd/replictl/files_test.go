@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// tree writes files, by their paths below a new folder.
+// tree writes files into a new folder, and returns its path. The map's keys are relative paths.
 func (d *operator) tree(files map[string]string) string {
 	d.t.Helper()
 	root := d.t.TempDir()
@@ -36,7 +36,7 @@ func named(name string) string {
 	return strings.Replace(apitest.Playbook, "name: restart", "name: "+name, 1)
 }
 
-func TestOnlyDocumentsOfPeopleAreReadInAFolder(t *testing.T) {
+func TestOnlyVisibleDocumentFilesAreReadInAFolder(t *testing.T) {
 	d := offline(t)
 	root := d.tree(map[string]string{"a.yaml": named("a"), "B.YAML": named("b"), "c.Yml": named("c"), "later.yaml": "# not yet:\n# kind: Schedule\n",
 		".yamllint.yaml": "extends: default\n", "._a.yaml": "\x00\x05\x16\x07", "a.yaml~": "old", "README.md": "text", ".git/config.yaml": "x", "below/d.yaml": named("d")})

@@ -69,7 +69,7 @@ func freezeEnd(cmd *cobra.Command, length time.Duration, until string, now time.
 	return &end, nil
 }
 
-// createFreeze applies a freeze and shows it. It replaces one of the same name only if that is over.
+// createFreeze stores a freeze and prints it. An existing freeze with the same name is replaced only if it has ended.
 func createFreeze(ctx context.Context, t *tool, freeze *record.Freeze) error {
 	for label := range freeze.Spec.Selector {
 		if strings.HasSuffix(label, "!") {
@@ -92,7 +92,7 @@ func createFreeze(ctx context.Context, t *tool, freeze *record.Freeze) error {
 		return err
 	}
 	stored, err := c.Apply(ctx, []client.File{{Name: "freeze", Data: document}})
-	if errors.As(err, &refused) && len(refused.Problems) > 0 { // its place is in a text that the user has never seen
+	if errors.As(err, &refused) && len(refused.Problems) > 0 { // omit line and column: the user never saw the generated document
 		return exit.Usagef("%s", refused.Problems[0].Message)
 	} else if err != nil {
 		return err

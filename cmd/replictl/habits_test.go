@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// applyText applies documents that lack their apiVersion.
+// applyText adds an apiVersion to each document, and applies the documents.
 func (d *operator) applyText(documents ...string) {
 	d.t.Helper()
 	const version = "apiVersion: replicante.io/v1\n"
@@ -144,7 +144,7 @@ func TestPlanTakesTheNameFromTheFile(t *testing.T) {
 	d.fails(exit.Error, "stepz: unknown key", "plan", "-f", d.file)
 }
 
-func TestSlipsInDocumentsGetOneHint(t *testing.T) {
+func TestMistakesInDocumentsGetOneHint(t *testing.T) {
 	d := newOperator(t)
 	stage := func(targets string) string {
 		return strings.Replace(apitest.Playbook, "      steps:", "      targets: "+targets+"\n      steps:", 1)

@@ -16,7 +16,7 @@ func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 	root.AddCommand(commands...)
 }
 
-// commandsFirst makes the help of root print its commands after the first paragraph of its description, and the other paragraphs last.
+// commandsFirst reorders the top-level help: the first paragraph of the description, then the commands, then the other paragraphs.
 func commandsFirst(root *cobra.Command) {
 	usual := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
@@ -40,7 +40,7 @@ func addExamples(cmd *cobra.Command) {
 	}
 }
 
-// examples has what follows each command in its examples. Every command that takes arguments needs one.
+// examples maps each command to the arguments of its examples. Every command that takes arguments needs an example.
 var examples = map[string][]string{
 	"apply":    {"-f restart.yaml", "-f playbooks/ --prune --label repo=dba"},
 	"diff":     {"-f restart.yaml", "-f playbooks/ --prune --label repo=dba"},

@@ -49,7 +49,7 @@ cluster and node; role, status and attributes are there for relabelling, as __me
 	return cmd
 }
 
-// knownNodes returns the nodes of a cluster, or of all clusters if it is empty.
+// knownNodes returns the nodes of a cluster, or of all clusters if cluster is "".
 func (t *tool) knownNodes(ctx context.Context, cluster string) ([]record.Node, error) {
 	c, err := t.conn.Client()
 	if err != nil {
@@ -63,7 +63,7 @@ func (t *tool) knownNodes(ctx context.Context, cluster string) ([]record.Node, e
 			return nil, err
 		}
 		for _, cluster := range clusters {
-			if cluster.Nodes > 0 { // it may have only a document
+			if cluster.Nodes > 0 { // a cluster may have a document but no nodes
 				names = append(names, cluster.ClusterID)
 			}
 		}

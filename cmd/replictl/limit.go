@@ -9,7 +9,8 @@ import (
 // errNegativeLimit rejects a --limit below 0.
 var errNegativeLimit = exit.Usagef("--limit cannot be negative; 0 lists all")
 
-// limitOf returns how many items a list shows; 0 is all. JSON, YAML and names have no default limit: a program would take a part for the whole.
+// limitOf returns how many items to list, or 0 for all. The default limit does not apply to -o json, yaml and name, because
+// a script would not notice that the list is truncated.
 func (t *tool) limitOf(cmd *cobra.Command, limit int) int {
 	if (!t.ForPeople() || t.OnlyNames()) && !cmd.Flags().Changed("limit") {
 		return 0

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	// loginPatience is how long somebody may take to confirm a login in the browser.
-	loginPatience = 10 * time.Minute
-	// loginEvery is how often to check whether the login has been confirmed.
-	loginEvery = 2 * time.Second
+	// loginTimeout is how long the user has to confirm a login in the browser.
+	loginTimeout = 10 * time.Minute
+	// loginPollInterval is how often to check whether the login has been confirmed.
+	loginPollInterval = 2 * time.Second
 )
 
 func (t *tool) login() *cobra.Command {
@@ -58,7 +58,8 @@ lasts 12 hours and is kept in the context. If there is no context, one named "de
 		}}
 }
 
-// ownContext returns the context in which to keep a login. It creates the context if needed, and refuses one that is for other servers.
+// ownContext returns the contexts file and the name of the context in which to save the login. It creates the context if needed,
+// and fails if the context points to different servers.
 func (t *tool) ownContext() (contexts.File, string, error) {
 	file, err := contexts.Read(t.settings.ContextsFile)
 	if err != nil {
@@ -85,11 +86,11 @@ func (t *tool) ownContext() (contexts.File, string, error) {
 	return file, name, err
 }
 
-// awaitLogin asks the person to log in, and waits until somebody has.
+// awaitLogin prints the login URL, and polls until the login is confirmed in a browser.
 func (t *tool) awaitLogin(ctx context.Context, c *client.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, loginPatience)
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
-	every := time.NewTicker(loginEvery)
+	every := time.NewTicker(loginPollInterval)
 	defer every.Stop()
 	for asked := false; ; {
 		accepted, err := c.LoggedIn(ctx, t.settings.Token)
@@ -149,7 +150,7 @@ func endLogin(ctx context.Context, c *client.Client) error {
 		err = c.RevokeOwnToken(ctx)
 	}
 	if refused := new(client.Error); errors.As(err, &refused) && refused.Status == http.StatusUnauthorized {
-		return nil // it has expired, or was revoked
+		return nil // the token has already expired or been revoked
 	}
 	return err
 }

@@ -1,7 +1,7 @@
 // Command replictl is the operator's tool: it applies playbooks, starts and watches runs, and sends them commands.
 //
-// It links package playbook, and with it the compiler of expressions, which about doubles its size. Most mistakes in a playbook are in its
-// expressions, so validate --offline would be of little use without. It links no part of a server.
+// The binary includes package playbook and the expression compiler, which roughly doubles its size. validate --offline needs the
+// compiler, because most mistakes in playbooks are in expressions. The binary includes no server code.
 package main
 
 import (
@@ -28,7 +28,7 @@ func main() {
 	os.Exit(code)
 }
 
-// sizeOf returns the size of the first file that is a terminal and reports one.
+// sizeOf returns the size of the first terminal among files whose size is known. The default is 80 by 24.
 func sizeOf(files ...*os.File) (width, height int) {
 	for _, file := range files {
 		if width, height, err := term.GetSize(int(file.Fd())); err == nil && width > 0 && height > 0 { // 0 means unknown

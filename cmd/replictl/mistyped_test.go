@@ -26,7 +26,7 @@ func TestAMistypedNameIsFollowedByTheOneThatWasMeant(t *testing.T) {
 		"node get NODE-1":                "\"demo\"; did you mean node-1?\n",
 		"node disable node2":             "did you mean node-2?",
 		"node enable node-03":            "did you mean node-3?",
-		"node disable node-9":            "of cluster \"demo\"\n", // another node, not another spelling
+		"node disable node-9":            "of cluster \"demo\"\n", // no hint: a different number is not a typo
 		"node get node-1 --cluster dmeo": "did you mean demo?\n  to see the clusters with known nodes: replictl cluster list\n",
 		"inventory --cluster dmeo":       "replictl cluster list\n",
 		"run logs last NODE-1":           "did you mean node-1?\n  to see the nodes of the run: replictl run nodes " + run.ID,

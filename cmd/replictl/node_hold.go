@@ -38,7 +38,7 @@ func (f *holdFlags) connect(ctx context.Context, t *tool, node string) (*holder.
 	return &holder.Holder{Client: c, Cluster: cluster, Node: node, Name: f.holder, Say: t.Note, OnTerminal: t.DrawsErr}, err
 }
 
-// holdExit returns an error, which may be nil, with the exit code that belongs to it.
+// holdExit attaches the matching exit code to a busy or timeout error. It returns any other err, including nil, unchanged.
 func holdExit(err error) error {
 	switch {
 	case errors.Is(err, holder.ErrBusy):
@@ -95,7 +95,7 @@ func nodeRelease(t *tool) *cobra.Command {
 			}
 			h, err := f.connect(cmd.Context(), t, args[0])
 			if err == nil {
-				_, err = h.Client.Node(cmd.Context(), h.Cluster, h.Node) // a misspelt node is not held either
+				_, err = h.Client.Node(cmd.Context(), h.Cluster, h.Node) // check that the node exists, or releasing a misspelt name would succeed
 			}
 			if err != nil {
 				return err

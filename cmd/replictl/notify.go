@@ -53,7 +53,7 @@ The hook may receive some events twice, with the same ids.`,
 	return t.complete.Args(cmd, lookup.Hooks, lookup.Runs)
 }
 
-// runsToResend returns the runs whose events to send again: the one in args, or all that have pending events for the hook.
+// runsToResend returns the run named in args. If args names only a hook, it returns all runs with pending events for that hook.
 func (t *tool) runsToResend(ctx context.Context, c *client.Client, args []string) ([]string, error) {
 	if len(args) == 2 {
 		run, err := t.find.RunID(ctx, c, args[1])

@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-func TestWhatHooksWereNotToldIsShownAndRetried(t *testing.T) {
+func TestUndeliveredNotificationsAreShownAndRetried(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
 	runs := make([]string, 2)

@@ -60,7 +60,7 @@ func TestWhatANodeSaysIsEscaped(t *testing.T) {
 	d.fails(exit.Error, "no node", "run", "logs", run.ID, "node-9")
 }
 
-// full is a device without space.
+// full is a writer that always fails, like a full disk.
 type full struct{ reason error }
 
 func (f full) Write([]byte) (int, error) { return 0, f.reason }

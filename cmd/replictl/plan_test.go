@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// somePlan is a plan that has all that a table shows.
+// somePlan returns a plan that exercises every part of the text output.
 func somePlan() record.Plan {
 	node := func(name string, steps ...record.PlanNodeStep) record.PlanNode {
 		return record.PlanNode{Node: name, Steps: steps}

@@ -50,9 +50,9 @@ func TestAFileIsPlannedWithoutBeingApplied(t *testing.T) {
 
 func TestTheChoicesOfAParamAreCompleted(t *testing.T) {
 	d := newOperator(t)
-	d.write(d.file, strings.Replace(apitest.Playbook, "default: none", "default: none, choices: [none, long], description: How patient it is.", 1))
+	d.write(d.file, strings.Replace(apitest.Playbook, "default: none", "default: none, choices: [none, long], description: How long to wait.", 1))
 	d.ok("apply", "-f", d.file)
-	for word, want := range map[string]string{"": "grace=\tstring, default none: How patient it is.\n", "grace=": "grace=none\ngrace=long\n"} {
+	for word, want := range map[string]string{"": "grace=\tstring, default none: How long to wait.\n", "grace=": "grace=none\ngrace=long\n"} {
 		if out := d.ok("__complete", "run", "start", "restart", "-p", word); !strings.Contains(out, want) {
 			t.Errorf("%q: %q", word, out)
 		}

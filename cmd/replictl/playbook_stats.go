@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxStatsRuns is the most runs that the API includes in statistics.
+// maxStatsRuns is the maximum number of runs that the API includes in statistics.
 const maxStatsRuns = 200
 
 func (t *tool) playbookStats() *cobra.Command {
@@ -29,7 +29,7 @@ one line for each. Only runs that have ended count.`,
 			if err != nil {
 				return err
 			}
-			if t.settings.ClusterGiven { // the cluster of a context would hide most of the history
+			if t.settings.ClusterGiven { // ignore the context's cluster, which would hide most of the history
 				options.Cluster = t.settings.Cluster
 			}
 			if len(args) == 0 {

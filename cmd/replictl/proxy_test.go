@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 )
 
-// TestARefusalByAProxyIsNotTakenForTheServers runs the tool in a process of its own, since a process reads its proxies once.
+// This test runs replictl in a separate process, because Go reads the proxy environment variables only once per process.
 func TestARefusalByAProxyIsNotTakenForTheServers(t *testing.T) {
 	if os.Getenv("REPLICTL_BEHIND_PROXY") != "" {
 		os.Exit(execute(t.Context(), []string{"leader", "--server", "http://core.invalid:16016"}, console.Terminal{In: strings.NewReader(""), Out: io.Discard, Err: os.Stderr}))

@@ -30,36 +30,36 @@ func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]st
 	for i := range items {
 		inFiles[playbook.DocumentName{Kind: items[i].Kind, Name: items[i].Name}] = true
 	}
-	for _, one := range stored {
-		if inFiles[playbook.DocumentName{Kind: one.kind, Name: one.name}] && !has(one.labels, labels) {
+	for _, document := range stored {
+		if inFiles[playbook.DocumentName{Kind: document.kind, Name: document.name}] && !has(document.labels, labels) {
 			t.NoteWrapped(fmt.Sprintf("%s %s is in the files, but does not have the labels %s: once it is in none, --prune will not delete it",
-				strings.ToLower(one.kind), one.name, render.Labels(labels)))
+				strings.ToLower(document.kind), document.name, render.Labels(labels)))
 		}
 	}
-	for _, one := range toPrune(t, stored, labels, inFiles, hidden) {
-		if err := one.remove(ctx, one.name); err != nil {
-			return items, fmt.Errorf("everything in the files is stored, but %s %s was not deleted: run it again: %w", strings.ToLower(one.kind), one.name, err)
+	for _, document := range toPrune(t, stored, labels, inFiles, hidden) {
+		if err := document.remove(ctx, document.name); err != nil {
+			return items, fmt.Errorf("everything in the files is stored, but %s %s was not deleted: run it again: %w", strings.ToLower(document.kind), document.name, err)
 		}
-		items = append(items, applied{Applied: client.Applied{Kind: one.kind, Name: one.name}, Deleted: true})
+		items = append(items, applied{Applied: client.Applied{Kind: document.kind, Name: document.name}, Deleted: true})
 	}
 	return items, nil
 }
 
-// toPrune returns the stored documents that have these labels and are in none of the files. It spares documents in hidden files, and says so,
-// because earlier versions applied those files.
+// toPrune returns the stored documents that have these labels and are in none of the files. A document in a hidden file is kept,
+// with a note to the user, because earlier versions of replictl applied hidden files.
 func toPrune(t *tool, stored []labelled, labels map[string]string, inFiles map[playbook.DocumentName]bool, hidden map[playbook.DocumentName]string) (gone []labelled) {
-	for _, one := range stored {
-		name := playbook.DocumentName{Kind: one.kind, Name: one.name}
-		if inFiles[name] || !has(one.labels, labels) {
+	for _, document := range stored {
+		name := playbook.DocumentName{Kind: document.kind, Name: document.name}
+		if inFiles[name] || !has(document.labels, labels) {
 			continue
 		}
 		if path, found := hidden[name]; found {
-			kind := strings.ToLower(one.kind)
-			t.NoteWrapped(fmt.Sprintf("%s %s is not deleted, because the hidden file %s has it; rename the file to apply it", kind, one.name, path))
-			t.Suggest(render.Suggest("delete it", kind+" delete "+one.name))
+			kind := strings.ToLower(document.kind)
+			t.NoteWrapped(fmt.Sprintf("%s %s is not deleted, because the hidden file %s has it; rename the file to apply it", kind, document.name, path))
+			t.Suggest(render.Suggest("delete it", kind+" delete "+document.name))
 			continue
 		}
-		gone = append(gone, one)
+		gone = append(gone, document)
 	}
 	return gone
 }
@@ -106,7 +106,7 @@ func has(labels, wanted map[string]string) bool {
 	return true
 }
 
-// manifestOf returns a function that gives a manifest which has been read already.
+// manifestOf wraps an already loaded manifest for use as labelled.manifest.
 func manifestOf(manifest record.Manifest) func(context.Context) (record.Manifest, error) {
 	return func(context.Context) (record.Manifest, error) { return manifest, nil }
 }

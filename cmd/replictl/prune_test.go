@@ -14,7 +14,7 @@ func freezeOf(name, labels string) string {
 	return "apiVersion: replicante.io/v1\nkind: Freeze\nmetadata: {name: " + name + ", labels: {" + labels + "}}\nspec: {clusters: [demo], reason: test}\n"
 }
 
-// TestPruneDeletesWhatARepositoryNoLongerHas also checks that it deletes nothing that others own.
+// This test also checks that --prune keeps the documents of other owners.
 func TestPruneDeletesWhatARepositoryNoLongerHas(t *testing.T) {
 	d := newOperator(t)
 	file := filepath.Join(t.TempDir(), "freezes.yaml")

@@ -35,7 +35,7 @@ type operator struct {
 	*apitest.Plane
 	t    *testing.T
 	url  string
-	file string // has a playbook
+	file string // path of a playbook file
 }
 
 func newOperator(t *testing.T) *operator {
@@ -210,7 +210,7 @@ func TestParamsAreSentAsWritten(t *testing.T) {
 	d.fails(exit.Error, "there is no playbook", "run", "start", "other", "--cluster", "demo")
 }
 
-// during runs a command line while do changes the run that it has started.
+// during runs a command line that starts a run. While the command is running, the callback can change that run.
 func (d *operator) during(at console.Terminal, do func(run record.Run), args ...string) result {
 	d.t.Helper()
 	done := make(chan result, 1)
@@ -353,10 +353,10 @@ func TestWaitReturnsWhenTheRunWaitsForAnApproval(t *testing.T) {
 	if s.code != exit.NotFinished || !strings.Contains(s.err, "replictl run approve "+id) || !strings.Contains(s.err, "replictl run reject "+id+" --reason WHY") {
 		t.Fatalf("want an unfinished run, and how to approve or reject it; got %+v", s)
 	}
-	d.ok("run", "approve", "last", "--stage", "canary", "--reason", "looks well")
+	d.ok("run", "approve", "last", "--stage", "canary", "--reason", "looks good")
 	d.ok("run", "reject", id)
 	_, _, commands := d.Received()
-	want := []record.Command{{Verb: record.VerbApprove, Stage: "canary", Reason: "looks well"}, {Verb: record.VerbReject}}
+	want := []record.Command{{Verb: record.VerbApprove, Stage: "canary", Reason: "looks good"}, {Verb: record.VerbReject}}
 	if fmt.Sprint(commands) != fmt.Sprint(want) {
 		t.Fatalf("want each command as it was given; got %+v", commands)
 	}
@@ -663,7 +663,7 @@ func TestTheContextOfReplicoreDevIsUsedWhereNothingElseIsChosen(t *testing.T) {
 	}
 	d.fails(exit.Error, "belongs to replicore dev", "context", "set", "replicore-dev", "--server", "http://core-1.invalid")
 
-	d.ok("context", "set", "prod", "--server", "http://core-1.invalid") // the first one
+	d.ok("context", "set", "prod", "--server", "http://core-1.invalid") // the first context becomes current
 	if out := d.ok("context", "list"); !strings.Contains(out, "*        prod") {
 		t.Error(out)
 	}
@@ -728,7 +728,7 @@ func TestAFlagWinsOverTheEnvironmentAndThatOverTheContext(t *testing.T) {
 		}
 		return text
 	}
-	if got := names(); got != "node-1 node-2 node-3 " { // the server of the environment, the cluster of context one
+	if got := names(); got != "node-1 node-2 node-3 " { // the server comes from the environment, the cluster from context "one"
 		t.Fatal(got)
 	}
 	d.ok("context", "use", "Two.B")

@@ -21,14 +21,14 @@ import (
 	"github.com/replicante-io/playbooks/internal/version"
 )
 
-// tool is one invocation of replictl. Its methods make the commands, and carry them out.
+// tool is the state of one replictl invocation. Its methods build and run the commands.
 type tool struct {
 	*console.Console
 	settings *settings.Settings
 	conn     *connection.Connection
 	find     *lookup.Finder
 	complete *complete.Completer
-	parsed   bool // arguments and flags were valid: errors are no longer about usage
+	parsed   bool // true once the command line is validated; later errors do not print the usage
 }
 
 func newTool(terminal console.Terminal, args []string) *tool {
@@ -50,11 +50,11 @@ func execute(ctx context.Context, args []string, terminal console.Terminal) (cod
 	root.SetOut(t.Out)
 	root.SetErr(t.Err)
 	cmd, err := root.ExecuteContextC(ctx)
-	defer func() { code = codeOfDiff(cmd, err, code) }()
+	defer func() { code = diffExitCode(cmd, err, code) }()
 	if err != nil && !t.parsed {
 		err = exit.Usagef("%w\nUsage: %s (see %s --help)", err, cmd.UseLine(), cmd.CommandPath())
 	}
-	if errors.Is(t.OutputError(), syscall.EPIPE) { // the reader has gone, so replictl ends silently
+	if errors.Is(t.OutputError(), syscall.EPIPE) { // the pipe was closed, for example by head, so exit silently
 		return exit.Error
 	}
 	code = t.conclude(ctx, cmd, err)
@@ -144,17 +144,17 @@ func (t *tool) versionCommand() *cobra.Command {
 		}}
 }
 
-// yesFlag adds the flag of every command that asks a question.
+// yesFlag adds --yes to a command that asks for confirmation.
 func yesFlag(cmd *cobra.Command, yes *bool) {
 	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask")
 }
 
-// allClustersFlag adds the flag of every command that otherwise takes the cluster of the settings. The package settings reads it.
+// allClustersFlag adds --all-clusters to a command that defaults to the configured cluster. Package settings reads the flag.
 func allClustersFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolP("all-clusters", "A", false, "for all clusters")
 }
 
-// calling returns the RunE of a command that first needs a client.
+// calling returns a RunE function that creates the API client and passes it to run.
 func (t *tool) calling(run func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		c, err := t.conn.Client()
@@ -165,7 +165,7 @@ func (t *tool) calling(run func(ctx context.Context, c *client.Client, args []st
 	}
 }
 
-// listing returns the RunE of a command that reads a list and prints it. It calls table only if the list is for people.
+// listing returns a RunE function that reads a list and prints it. The table function is not called for JSON or YAML output.
 func listing[T any](t *tool, read func(*client.Client, context.Context) ([]T, error), table func([]T) layout.Listing) func(*cobra.Command, []string) error {
 	return t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 		items, err := read(c, ctx)

@@ -48,7 +48,7 @@ func clusterOnlyWithLast(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// withRun calls do with a client and the id of the run that name stands for.
+// withRun resolves name to a run id, and passes the id and a client to the callback.
 func (t *tool) withRun(ctx context.Context, name string, do func(c *client.Client, runID string) error) error {
 	c, err := t.conn.Client()
 	if err != nil {
@@ -87,8 +87,8 @@ func (t *tool) showRun(ctx context.Context, c *client.Client, runID string) erro
 		}
 		shown.Disabled, shown.NoProbe = text.CreatedWithout(&created)
 	}
-	picture := render.Picture(shown, t.Width(render.PlainWidth), layout.Unbounded, t.Now())
-	return t.Show(run, layout.Lines(append(picture, render.SuggestionLines(render.AfterRun(shown), t.Width(render.MaxSuggestion))...)...))
+	overview := render.Overview(shown, t.Width(render.PlainWidth), layout.Unbounded, t.Now())
+	return t.Show(run, layout.Lines(append(overview, render.SuggestionLines(render.AfterRun(shown), t.Width(render.MaxSuggestion))...)...))
 }
 
 func (t *tool) runNodes() *cobra.Command {
@@ -123,8 +123,8 @@ func (t *tool) runNodes() *cobra.Command {
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
-// clusterStandings returns how the clusters of a campaign stand. It returns none if the server is too old for that, or its store does not
-// answer: the records of the clusters then have to do.
+// clusterStandings returns the progress of each cluster in a campaign. It returns nothing if the server is too old or the store
+// is unavailable. The caller then falls back to the campaign's own records of the clusters.
 func clusterStandings(ctx context.Context, c *client.Client, runID string, states []string) []record.CampaignCluster {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

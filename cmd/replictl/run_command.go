@@ -116,9 +116,9 @@ func (t *tool) approvalCommand(verb record.Verb, short, long string) *cobra.Comm
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
-// decide approves or rejects what waits for an approval. If a stage waits and none was given, decide names that stage in the command. The server then
-// refuses the command if the run has moved on. It also prints the stage, so that an operator who repeats the command by mistake sees that it is about
-// another stage.
+// decide sends an approval, a rejection or a confirmation. Without --stage, it puts the currently waiting stage into the command,
+// so that the server refuses the command if the run has moved on. It also prints that stage, so that an operator who repeats the
+// command by mistake notices that a different stage is waiting now.
 func (t *tool) decide(ctx context.Context, name string, command record.Command, yes bool) error {
 	return t.withRun(ctx, name, func(c *client.Client, runID string) error {
 		if command.Stage != "" {
@@ -153,7 +153,7 @@ With --kill, it stops them instead. Finished work is not undone, but the run exi
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
-// command sends a command to a run and shows the run after it.
+// command sends a command to a run, and prints the run's new state.
 func (t *tool) command(ctx context.Context, name string, command record.Command) error {
 	return t.withRun(ctx, name, func(c *client.Client, runID string) error { return t.send(ctx, c, runID, command) })
 }
@@ -200,7 +200,7 @@ repeated. If the node has work left, it continues in its open stage, or becomes 
 	return t.complete.Args(cmd, lookup.Runs, lookup.ResolvableNodes, lookup.Fixed(string(record.NodeDone), string(record.NodeFailed)))
 }
 
-// resolve sends an operator's decision about a node, and shows what it did.
+// resolve sends an operator's decision about a node, and prints the new state of the run and the node.
 func (t *tool) resolve(ctx context.Context, name string, command record.Command) error {
 	return t.withRun(ctx, name, func(c *client.Client, runID string) error {
 		run, err := c.Command(ctx, runID, command)

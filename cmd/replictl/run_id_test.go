@@ -135,7 +135,7 @@ spec:
 
 func TestAPlaybookThatIsPrintedCanBeAppliedAgain(t *testing.T) {
 	d := newOperator(t)
-	d.StoreOld(quoted) // without a text
+	d.StoreOld(quoted) // stored without its source text
 	for _, args := range [][]string{{}, {"-o", "yaml"}} {
 		out := d.ok(append([]string{"playbook", "get", "quoted"}, args...)...)
 		for _, want := range []string{`"yes": "no"`, `"012": "1:30"`, `"2026-01-02": "2026-01-02"`, `"010"`, `"7.10"`, `"1e3"`, `plain: text`} {

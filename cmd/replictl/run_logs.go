@@ -62,7 +62,7 @@ They print both streams to standard output, and lines that begin with ==> to sta
 	return t.complete.Args(cmd, lookup.Runs, lookup.RunNodes)
 }
 
-// childLogs returns the logs of a campaign's runs in the cluster name, or in all clusters if name is empty.
+// childLogs returns the logs of a campaign's child runs in the named cluster, or in all clusters if name is empty.
 func childLogs(ctx context.Context, c *client.Client, clusters []record.RunNode, name string) ([]render.ActionLog, error) {
 	logs := []render.ActionLog{}
 	for i := range clusters {

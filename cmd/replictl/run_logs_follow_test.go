@@ -64,7 +64,7 @@ func TestLogsFollowANodeThroughAttemptsAndBrokenConnections(t *testing.T) {
 	d.write(gate, "")
 	wait.ForText(t, "a line", out.String)
 	actions[0].State, actions[0].Error = record.ActionFailed, &record.Error{Code: record.CodeExit, Data: record.Document{"exit_code": int64(3)}}
-	agents.Close() // its idle connections are broken
+	agents.Close() // drop the idle connections, which are now broken
 	act("second")
 	wait.ForText(t, "again", out.String)
 	actions[1].State = record.ActionDone

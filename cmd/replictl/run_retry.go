@@ -61,7 +61,7 @@ A campaign can be retried while it runs, and --node names its clusters. Their ru
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
-// readRevision puts --revision into a retry.
+// readRevision parses the value of --revision into command.
 func readRevision(text string, command *record.Command) (err error) {
 	command.Latest = text == "latest"
 	if text == "" || command.Latest {
@@ -96,7 +96,7 @@ func (t *tool) retry(ctx context.Context, name string, command record.Command, w
 	})
 }
 
-// showRetried shows the new run that a retry with another revision has started.
+// showRetried shows the new run that retry --revision has started.
 func (t *tool) showRetried(ctx context.Context, c *client.Client, old string, run *record.Run, wait bool, timeout time.Duration) error {
 	applied, _ := c.WarnedPlaybook(ctx, run.Playbook.Name, run.Playbook.Revision) // the retry has succeeded even if this read fails
 	t.Warn(slices.Concat(applied.Warnings, run.Warnings))

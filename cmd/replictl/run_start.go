@@ -18,19 +18,19 @@ import (
 )
 
 type startFlags struct {
-	params      []string
-	where       string
-	nodes       []string
-	reason      string
-	ifBusy      string
-	revision    int64
-	override    bool // --override-freeze
-	pastLimit   bool
-	pastRules   []record.Rule
-	at          string
-	file        string // only for plan
-	yes, wait   bool
-	waitTimeout time.Duration
+	params         []string
+	where          string
+	nodes          []string
+	reason         string
+	ifBusy         string
+	revision       int64
+	overrideFreeze bool
+	overrideLimit  bool
+	overrideRules  []record.Rule
+	at             string
+	file           string // only for plan
+	yes, wait      bool
+	waitTimeout    time.Duration
 }
 
 func (t *tool) runStart() *cobra.Command {
@@ -52,8 +52,8 @@ a context or of RCTL_CLUSTER does not narrow it.`,
 	f.StringArrayVar(&flags.nodes, "node", nil, "run only on this `node`; repeatable")
 	f.StringVar(&flags.reason, "reason", "", "the reason, recorded with the run")
 	f.StringVar(&flags.ifBusy, "if-busy", "", "what to do while another run of the cluster is in the way: queue (default) or fail")
-	f.BoolVar(&flags.override, "override-freeze", false, "start even if the cluster is frozen; --reason is required")
-	overrideFlags(cmd, &flags.pastLimit, &flags.pastRules)
+	f.BoolVar(&flags.overrideFreeze, "override-freeze", false, "start even if the cluster is frozen; --reason is required")
+	overrideFlags(cmd, &flags.overrideLimit, &flags.overrideRules)
 	f.Int64Var(&flags.revision, "revision", 0, "the revision of the playbook; 0 is the latest")
 	f.StringVar(&flags.at, "at", "", "start it at this `time`, such as 03:00, '2026-12-29 03:00' or +2h")
 	yesFlag(cmd, &flags.yes)
@@ -66,12 +66,12 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	switch {
 	case flags.ifBusy != "" && flags.ifBusy != "queue" && flags.ifBusy != "fail":
 		return exit.Usagef("%q is not a valid --if-busy: use queue or fail", flags.ifBusy)
-	case flags.override && flags.reason == "":
+	case flags.overrideFreeze && flags.reason == "":
 		return exit.Usagef("--override-freeze requires --reason: why this run cannot wait")
 	case flags.waitTimeout < 0 || flags.revision < 0:
 		return exit.Usagef("--wait-timeout and --revision cannot be negative")
 	}
-	if err := checkOverride(flags.pastLimit, flags.pastRules, flags.reason); err != nil {
+	if err := checkOverride(flags.overrideLimit, flags.overrideRules, flags.reason); err != nil {
 		return err
 	}
 	at, err := readAt(flags, time.Now())
@@ -86,7 +86,7 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	if err != nil {
 		return err
 	}
-	// Pin the revision, so that the confirmed one is the one that starts.
+	// Pin the revision, so that the run uses the same revision that the user confirms.
 	found, err := c.WarnedPlaybook(ctx, name, flags.revision)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	t.Warn(found.Warnings)
 	start := record.RunRequest{Playbook: name, Revision: applied.Revision, Cluster: cluster, Params: params,
 		Where: flags.where, Nodes: flags.nodes,
-		Reason: flags.reason, IfBusy: flags.ifBusy, OverrideFreeze: flags.override, OverrideLimit: flags.pastLimit, Override: flags.pastRules}
+		Reason: flags.reason, IfBusy: flags.ifBusy, OverrideFreeze: flags.overrideFreeze, OverrideLimit: flags.overrideLimit, Override: flags.overrideRules}
 	if t.Asks && !flags.yes {
 		if err := t.confirm(ctx, c, &applied, &render.Start{RunRequest: start, Servers: t.settings.Servers, TypedParams: flags.params, At: at}); err != nil {
 			return err
@@ -139,7 +139,7 @@ func readParams(given []string) (map[string]any, error) {
 	return params, nil
 }
 
-// confirm shows a person what would start, and asks.
+// confirm prints a summary of the requested run, and asks the user for confirmation.
 func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Playbook, start *render.Start) error {
 	plan, err := c.Plan(ctx, start.RunRequest)
 	if record.IsCampaign(applied.Spec) || record.IsPattern(start.Cluster) && start.Where != "" && start.At.IsZero() {
@@ -167,8 +167,8 @@ func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Pl
 	return t.Ask(ctx, "Start it then? [y/N] ", "not scheduled")
 }
 
-// noNodes changes the code of a "not found" for a cluster's nodes to CodeNoNodes. After run start, "not found" would suggest that the playbook is
-// missing.
+// noNodes converts a "not found" error from listing a cluster's nodes to CodeNoNodes. Otherwise run start would print the
+// suggestions for a missing playbook.
 func noNodes(err error) error {
 	var answer *client.Error
 	if !errors.As(err, &answer) || answer.Code != render.NotFound {
@@ -200,9 +200,9 @@ func readAt(flags startFlags, now time.Time) (time.Time, error) {
 		name, why string
 	}{
 		{flags.wait || flags.waitTimeout != 0, "--wait", "replictl schedule get shows what has become of it"},
-		{flags.override, "--override-freeze", "choose a time at which the cluster is not frozen"},
-		{flags.pastLimit, "--override-limit", "it is for what is down now"},
-		{len(flags.pastRules) > 0, "--override", "it is for what blocks a run now"},
+		{flags.overrideFreeze, "--override-freeze", "choose a time at which the cluster is not frozen"},
+		{flags.overrideLimit, "--override-limit", "it is for what is down now"},
+		{len(flags.overrideRules) > 0, "--override", "it is for what blocks a run now"},
 		{flags.ifBusy == "fail", "--if-busy fail", "without it, the run starts within an hour or not at all"},
 	} {
 		if other.given {

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 )
 
-func TestSettingsAreReadWithoutWhatIsAroundThem(t *testing.T) {
+func TestSettingsAreTrimmed(t *testing.T) {
 	d := newOperator(t)
 	for name, value := range map[string]string{"SERVER": d.url + "\r", "TOKEN": "\ufeffrpl_x\r\n", "CLUSTER": " demo\n", "OUTPUT": "json\r"} {
 		t.Setenv("RCTL_"+name, value)
@@ -34,7 +34,7 @@ func TestSettingsAreReadWithoutWhatIsAroundThem(t *testing.T) {
 	d.ok("context", "set", "one", "--token-file", "/dev/null")
 }
 
-func TestWhatWasPastedIntoParamsAndExpressionsIsRefusedWhereItIsNotWhatItLooksLike(t *testing.T) {
+func TestConfusableCharactersInParamsAndExpressionsAreRejected(t *testing.T) {
 	d := newOperator(t)
 	for _, command := range []string{"plan", "run start"} {
 		args := append(strings.Fields(command), "restart", "--cluster", "demo")

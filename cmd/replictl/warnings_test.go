@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-func TestWhoStartsAPlaybookWithEarlierDefaultsIsToldTheCure(t *testing.T) {
+func TestStartingAPlaybookWithEarlierDefaultsPrintsTheFix(t *testing.T) {
 	d := newOperator(t)
 	d.StoreOld(apitest.Playbook)
 	d.write(d.file, "apiVersion: replicante.io/v1\nkind: Schedule\nmetadata: {name: nightly}\nspec: {playbook: restart, cluster: demo, cron: '0 2 * * *'}\n")
@@ -18,7 +18,7 @@ func TestWhoStartsAPlaybookWithEarlierDefaultsIsToldTheCure(t *testing.T) {
 			t.Errorf("%v: exit %d, beside the output %q", args, s.code, s.err)
 		}
 	}
-	d.write(d.file, d.ok("playbook", "get", "restart")+"  defaults: 2\n") // the cure
+	d.write(d.file, d.ok("playbook", "get", "restart")+"  defaults: 2\n") // the fix that the warning recommends
 	s := d.run("apply", "-f", d.file)
 	if s.code != 0 || !strings.HasPrefix(s.err, "playbook restart revision 2 has the current defaults, so this no longer applies:\n  stage restart: batches open however") {
 		t.Errorf("exit %d, beside the output %q", s.code, s.err)

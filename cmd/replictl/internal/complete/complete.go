@@ -19,10 +19,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// timeout is how long a shell waits for names.
+// timeout limits how long tab completion waits for the server.
 const timeout = 2 * time.Second
 
-// Completer gives commands their functions for completion.
+// Completer registers shell completion functions on commands.
 type Completer struct{ find *lookup.Finder }
 
 // New returns a completer that reads names with find.
@@ -83,7 +83,7 @@ func stateNames(cmd *cobra.Command) []string {
 	return render.Names(record.RunStates[:])
 }
 
-// inList completes one of words, also after a comma.
+// inList completes the last item of a comma-separated list from words.
 func inList(words []string) cobra.CompletionFunc {
 	return func(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		before := typed[:strings.LastIndex(typed, ",")+1]
@@ -117,11 +117,11 @@ func (c *Completer) Flag(cmd *cobra.Command, name string, source lookup.Source) 
 
 func register(cmd *cobra.Command, flag string, complete cobra.CompletionFunc) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, complete); err != nil {
-		panic(err) // a mistake in replictl: the flag does not exist, or is completed already
+		panic(err) // a bug: the flag does not exist, or already has a completion function
 	}
 }
 
-// nodesOfFlag completes --node: with the nodes of the run for run retry, and with those of the cluster otherwise.
+// nodesOfFlag completes --node. It offers the run's nodes for run retry, and the cluster's nodes for other commands.
 func (c *Completer) nodesOfFlag(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	if cmd.Name() != "retry" {
 		return c.read(cmd, args, lookup.Nodes)
@@ -132,13 +132,13 @@ func (c *Completer) nodesOfFlag(cmd *cobra.Command, args []string, _ string) ([]
 	return c.read(cmd, args, lookup.RunNodes)
 }
 
-// read returns the names of source. If they cannot be read, the shell completes nothing.
+// read returns the completions from source, or nothing after an error.
 func (c *Completer) read(cmd *cobra.Command, args []string, source lookup.Source) ([]string, cobra.ShellCompDirective) {
 	nothing := cobra.ShellCompDirectiveNoFileComp
 	if err := c.find.Settings.Load(cmd.Flags()); err != nil {
 		return nil, nothing
 	}
-	c.find.Settings.Choice, c.find.Patience = "", time.Nanosecond // print no note, and ask each server only once
+	c.find.Settings.Choice, c.find.RetryTimeout = "", time.Nanosecond // print no note, and ask each server only once
 	api, err := c.find.Client()
 	if err != nil {
 		return nil, nothing

@@ -1,4 +1,4 @@
-// Package connection connects replictl to its servers, and tells the person if calls are delayed or go through a proxy.
+// Package connection connects replictl to its servers, and tells the user if requests are delayed or go through a proxy.
 package connection
 
 import (
@@ -18,23 +18,23 @@ import (
 	"github.com/replicante-io/playbooks/internal/version"
 )
 
-// Connection makes the client for the servers in the settings, when it is first needed.
+// Connection lazily creates the API client for the configured servers.
 type Connection struct {
-	Settings  *settings.Settings
-	Console   *console.Console
-	Patience  time.Duration  // how long calls are repeated; 0 is the client's default
-	Stream    Stream         // set it before the client follows a stream
-	Connected *client.Client // nil until Client has succeeded
+	Settings     *settings.Settings
+	Console      *console.Console
+	RetryTimeout time.Duration  // how long failed requests are retried; 0 uses the client's default
+	Stream       Stream         // set it before the client follows a stream
+	Connected    *client.Client // nil until Client has succeeded
 }
 
-// Stream holds callbacks about a stream that the client follows. They run on the goroutine that follows it. Interrupted gets nil when the stream is
-// open again. Waiting gets "" when the primary store answers again.
+// Stream holds callbacks that report the state of a streaming request. They run on the goroutine that reads the stream.
+// Interrupted is called with nil after a reconnect. Waiting is called with "" when the primary store is available again.
 type Stream struct {
 	Interrupted func(error)
 	Waiting     func(message string)
 }
 
-// Client returns the client for the servers in the settings. The first call makes it.
+// Client returns the API client for the configured servers, creating it on the first call.
 func (c *Connection) Client() (*client.Client, error) {
 	if c.Connected != nil {
 		return c.Connected, nil
@@ -47,7 +47,7 @@ func (c *Connection) Client() (*client.Client, error) {
 		}
 	}
 	made, err := client.New(client.Config{
-		Servers: c.Settings.Servers, TLS: tls, Token: c.Settings.Token, Version: version.Text(), Patience: c.Patience,
+		Servers: c.Settings.Servers, TLS: tls, Token: c.Settings.Token, Version: version.Text(), Patience: c.RetryTimeout,
 		Interrupted: func(err error) {
 			if c.Stream.Interrupted != nil {
 				c.Stream.Interrupted(err)
@@ -59,7 +59,7 @@ func (c *Connection) Client() (*client.Client, error) {
 			}
 		},
 		Delayed: func(reason error, left time.Duration) {
-			if c.Stream.Interrupted == nil { // whoever follows a stream reports delays itself
+			if c.Stream.Interrupted == nil { // otherwise the stream's callback reports the delay
 				c.Console.Note("%v; trying again for up to %s", reason, left.Round(time.Second))
 			}
 		},
@@ -76,7 +76,8 @@ func (c *Connection) Client() (*client.Client, error) {
 	return made, nil
 }
 
-// proxyLine names the proxy that calls to the servers go through, or returns "". An answer such as 403 Forbidden may come from that proxy.
+// proxyLine returns a note that names the HTTP proxy in use, or "" if there is none. The user needs to know, because a response
+// such as 403 Forbidden may come from the proxy.
 func proxyLine(servers []string, proxyOf func(*http.Request) (*url.URL, error)) string {
 	for _, server := range servers {
 		if !strings.Contains(server, "://") {
@@ -96,7 +97,7 @@ func proxyLine(servers []string, proxyOf func(*http.Request) (*url.URL, error)) 
 	return ""
 }
 
-// NoteProxy prints which proxy may have caused an error, if there is one.
+// NoteProxy tells the user that an HTTP proxy may have caused an error. Without a proxy, it prints nothing.
 func (c *Connection) NoteProxy() {
 	if line := proxyLine(c.Settings.Servers, http.ProxyFromEnvironment); line != "" {
 		c.Console.NoteWrapped(line)

@@ -1,4 +1,4 @@
-// Package console holds the state of the terminal: where results and notes go, in which format and width, and whether a person can answer.
+// Package console prints results and notes in the chosen format and at the terminal's width, and prompts the user.
 package console
 
 import (
@@ -21,9 +21,9 @@ import (
 type Terminal struct {
 	In       io.Reader
 	Out, Err io.Writer
-	Asks     bool              // a person can answer questions
-	Draws    bool              // Out is a terminal that can be drawn on
-	DrawsErr bool              // Err is a terminal that can be drawn on
+	Asks     bool              // the session is interactive, so replictl may prompt the user
+	Draws    bool              // Out is a terminal that supports cursor movement
+	DrawsErr bool              // Err is a terminal that supports cursor movement
 	Size     func() (int, int) // columns and lines
 	Now      func() time.Time  // nil means the real clock
 }
@@ -35,10 +35,10 @@ type Console struct {
 	NoHeaders bool
 	results   *output
 	warned    []string    // the warnings that have been shown
-	typed     chan string // the read of a question that was withdrawn; nil: none
+	typed     chan string // the pending stdin read of a cancelled prompt, or nil
 }
 
-// New returns a console on a terminal. The caller sets its Format before it prints a result.
+// New returns a console for a terminal. The caller must set Format before printing a result.
 func New(t Terminal) *Console {
 	if t.Now == nil {
 		t.Now = record.Now
@@ -68,13 +68,13 @@ func (c *Console) OutputError() error { return c.results.err }
 // ForPeople reports whether results are printed as text, and not as JSON or YAML.
 func (c *Console) ForPeople() bool { return c.Format != "json" && c.Format != "yaml" }
 
-// OnlyNames reports whether lists and runs are printed as their names.
+// OnlyNames reports whether the output format is -o name.
 func (c *Console) OnlyNames() bool { return c.Format == "name" }
 
-// Width returns the columns of Out. It returns otherwise if Out is not a terminal.
-func (c *Console) Width(otherwise int) int {
+// Width returns the width of Out in columns, or fallback if Out is not a terminal.
+func (c *Console) Width(fallback int) int {
 	if !c.Draws {
-		return otherwise
+		return fallback
 	}
 	width, _ := c.Size()
 	return width
@@ -88,7 +88,7 @@ func (c *Console) noteWidth() (width int) {
 	return width
 }
 
-// List prints items: as their listing for people, and as an array otherwise.
+// List prints items as a JSON or YAML array if that is the output format. Otherwise it prints the listing.
 func (c *Console) List(items any, listing layout.Listing) error {
 	if !c.ForPeople() {
 		return c.Print(items)
@@ -97,7 +97,8 @@ func (c *Console) List(items any, listing layout.Listing) error {
 	return err
 }
 
-// Show prints one item: as text for people, and as an object otherwise. It escapes text, which must end with a line break.
+// Show prints item as JSON or YAML if that is the output format. Otherwise it prints text, with control characters escaped.
+// The text must end with a line break.
 func (c *Console) Show(item any, text string) error {
 	if !c.ForPeople() {
 		return c.Print(item)
@@ -117,8 +118,8 @@ func (c *Console) Print(value any) error {
 	return layout.WriteJSON(c.Out, value)
 }
 
-// PrintDocument writes a document so that it can be applied again. It writes source, the text that was applied, if there is one and the
-// terminal can show all of it. Otherwise it writes the manifest as YAML.
+// PrintDocument prints a document in a form that can be applied again. It prefers source, the text that was originally applied.
+// If source is empty, or has characters that the terminal cannot show, it prints the manifest as YAML.
 func (c *Console) PrintDocument(manifest record.Manifest, source string) error {
 	if c.Draws && strings.ContainsFunc(strings.ReplaceAll(source, "\r\n", "\n"), layout.NotPrintedInYAML) {
 		c.NoteWrapped("the text has characters that cannot be seen, so it is shown without its comments; to get it as it was applied, write it to a file")
@@ -127,7 +128,7 @@ func (c *Console) PrintDocument(manifest record.Manifest, source string) error {
 	if source == "" {
 		return layout.WriteYAML(c.Out, manifest)
 	}
-	if c.Draws && !strings.HasSuffix(source, "\n") { // in a file, a line break could change the last value
+	if c.Draws && !strings.HasSuffix(source, "\n") { // only on a terminal: an added line break could change the last YAML value
 		source += "\n"
 	}
 	_, err := io.WriteString(c.Out, source)
@@ -139,12 +140,12 @@ func (c *Console) Printf(format string, args ...any) {
 	_, _ = io.WriteString(c.Out, escape.Lines(fmt.Sprintf(format+"\n", args...)))
 }
 
-// Note prints a line beside the output.
+// Note prints a line to stderr.
 func (c *Console) Note(format string, args ...any) {
 	_, _ = io.WriteString(c.Err, escape.Lines(fmt.Sprintf(format+"\n", args...)))
 }
 
-// NoteWrapped prints text beside the output, in lines that fit a terminal.
+// NoteWrapped prints text to stderr, wrapped to the terminal's width.
 func (c *Console) NoteWrapped(text string) {
 	for line := range strings.SplitSeq(text, "\n") {
 		if width := c.noteWidth(); width > 0 {
@@ -154,26 +155,26 @@ func (c *Console) NoteWrapped(text string) {
 	}
 }
 
-// NoteMessage prints a message in its three parts, beside the output.
+// NoteMessage prints the headline, cause and advice of a message to stderr.
 func (c *Console) NoteMessage(label string, e *record.Explanation) {
 	c.NoteWrapped(strings.Join(render.Message(label, e), "\n"))
 }
 
-// NoteLines prints lines beside the output.
+// NoteLines prints lines to stderr.
 func (c *Console) NoteLines(lines []string) {
 	for _, line := range lines {
 		c.Note("%s", line)
 	}
 }
 
-// Suggest prints suggestions beside the output.
+// Suggest prints suggested commands to stderr.
 func (c *Console) Suggest(suggestions ...render.Suggestion) {
 	for _, s := range suggestions {
 		c.NoteLines(s.Lines(c.noteWidth()))
 	}
 }
 
-// Warn prints each warning beside the output, unless it has been shown before.
+// Warn prints each warning to stderr, unless it has been shown before.
 func (c *Console) Warn(warnings []record.Error) {
 	for _, w := range warnings {
 		if !slices.Contains(c.warned, w.Message) {
@@ -183,13 +184,13 @@ func (c *Console) Warn(warnings []record.Error) {
 	}
 }
 
-// Ask asks a person a question. If the answer is not yes, it returns an error with the message otherwise.
-func (c *Console) Ask(ctx context.Context, question, otherwise string) error {
+// Ask prompts the user with a yes/no question. Unless the answer is yes, it returns an error with the text of ifDeclined.
+func (c *Console) Ask(ctx context.Context, question, ifDeclined string) error {
 	_, _ = fmt.Fprint(c.Err, question)
 	lines := c.typed
-	if lines == nil || len(lines) > 0 { // a late answer to the last question is none to this one
+	if lines == nil || len(lines) > 0 { // discard a late answer to the previous question
 		lines = make(chan string, 1)
-		go func() { // nobody waits for it: a read from a terminal cannot be interrupted, so it ends with the process
+		go func() { // a terminal read cannot be interrupted, so this goroutine may live until the process exits
 			line, _ := bufio.NewReader(c.In).ReadString('\n')
 			lines <- line
 		}()
@@ -200,7 +201,7 @@ func (c *Console) Ask(ctx context.Context, question, otherwise string) error {
 		if answer := strings.ToLower(strings.TrimSpace(line)); answer == "y" || answer == "yes" {
 			return nil
 		}
-		return exit.Failure(otherwise)
+		return exit.Failure(ifDeclined)
 	case <-ctx.Done():
 		c.typed = lines
 		c.Note("")

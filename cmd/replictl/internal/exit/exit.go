@@ -1,4 +1,4 @@
-// Package exit has the exit codes of replictl, and the error that chooses one.
+// Package exit defines the exit codes of replictl, and an error type that carries an exit code.
 package exit
 
 import (
@@ -57,7 +57,7 @@ func Of(run record.Run) error {
 	return &Status{Code: NotFinished}
 }
 
-// Failure returns a Status with the code Error. It prints message, and then suggests next.
+// Failure returns a Status with the code Error, the given message, and suggested next commands.
 func Failure(message string, next ...render.Suggestion) error {
 	return &Status{Code: Error, Err: errors.New(message), Next: next}
 }

@@ -25,13 +25,13 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Limits on what is read. They make a wrong folder, such as /, end in an error.
+// These limits stop the search with an error if the user names the wrong folder, such as /.
 const (
 	maxFiles       = 10_000
 	maxFolders     = 10_000
 	maxFolderDepth = 32
 	maxTotalText   = 64 << 20
-	maxFileName    = 255 // the most bytes that the API accepts
+	maxFileName    = 255 // the API's limit, in bytes
 )
 
 // Sources are the files and folders that a command reads, as they were typed.
@@ -49,7 +49,8 @@ type Set struct {
 	seen    map[string]bool // files by their real paths
 }
 
-// visit records a file, and reports whether it is new. A link can lead to a file twice, and so can naming both a file and its folder.
+// visit marks a file as seen, and reports whether this is the first visit. A file can be found twice through a symlink, or if the
+// user names both the file and its folder.
 func (s *Set) visit(path string) bool {
 	resolved, err := filepath.EvalSymlinks(path)
 	if err == nil {
@@ -63,7 +64,7 @@ func (s *Set) visit(path string) bool {
 	return first
 }
 
-// Read reads the files of -f and those that args name. In folders it reads .yaml, .yml and .json files that are not hidden.
+// Read reads the files named by -f and by args. In folders it reads .yaml, .yml and .json files that are not hidden.
 func Read(c *console.Console, s Sources, args []string) (*Set, error) {
 	var names []string
 	for _, value := range s.Values {
@@ -89,8 +90,7 @@ func Read(c *console.Console, s Sources, args []string) (*Set, error) {
 	return all, nil
 }
 
-// splitNames returns the names in a value of -f. If a file has exactly that name, the value is that file. Otherwise it may be several names, separated
-// by commas and quoted as in CSV.
+// splitNames splits a value of -f at commas, with CSV quoting. If the whole value is the name of an existing file, it is not split.
 func splitNames(value string) ([]string, error) {
 	if _, err := os.Lstat(value); err == nil || !strings.ContainsAny(value, `,"`) {
 		return []string{value}, nil
@@ -152,7 +152,7 @@ func (s *Set) readNamed(name string, recursive bool) error {
 	return nil
 }
 
-// fileHint offers the file that was probably meant by a path that does not exist.
+// fileHint returns a "did you mean" hint for a path that does not exist, or "" if no file has a similar name.
 func fileHint(path string) string {
 	folder, name := filepath.Split(path)
 	entries, _ := os.ReadDir(filepath.Clean(folder)) // only for a hint
@@ -168,8 +168,8 @@ func fileHint(path string) string {
 	return ""
 }
 
-// hasOnlyComments reports whether a text has comments and no document. An empty file does not count: it is an error, even in a folder. The program
-// that should have written it has probably failed, and --prune would delete its documents.
+// hasOnlyComments reports whether text has comments but no document. It returns false for an empty file, so that the file causes
+// an error instead of being skipped. An empty file often comes from a failed generator, and --prune would delete its documents.
 func hasOnlyComments(text []byte) bool {
 	if len(bytes.TrimSpace(text)) == 0 {
 		return false
@@ -190,7 +190,7 @@ func (s *Set) addFile(path string) error {
 	return s.add(path, file)
 }
 
-// add reads a file and checks its size. The server could refuse a large file before it has read the name, so its error would not name the file.
+// add reads a file and checks its size. The server checks sizes too, but may reject the request without naming the file.
 func (s *Set) add(name string, from io.Reader) error {
 	data, err := io.ReadAll(io.LimitReader(from, record.MaxPlaybookText+1))
 	if err != nil {
@@ -207,7 +207,7 @@ func (s *Set) add(name string, from io.Reader) error {
 	return nil
 }
 
-// sentName returns a path as the API accepts it. It escapes the path, and cuts off the beginning if it is too long.
+// sentName converts a path to a file name that the API accepts. It escapes the path, and keeps only the end of a long path.
 func sentName(path string) string {
 	path = escape.Text(path)
 	if len(path) <= maxFileName {

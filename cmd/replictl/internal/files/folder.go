@@ -12,7 +12,7 @@ import (
 // folder holds the result of searching a folder.
 type folder struct {
 	paths  []string // the files to read, in the order of their names
-	hidden []string // hidden files with the same extensions
+	hidden []string // hidden .yaml, .yml and .json files
 	root   string
 	below  []string        // subfolders that were not searched
 	seen   map[string]bool // folders by their real paths
@@ -42,7 +42,7 @@ func findFiles(root string, recursive bool) (*folder, error) {
 	return f, nil
 }
 
-// search searches the folder at path, whose real path is real.
+// search collects the files in the folder at path. The parameter real is the same path with symlinks resolved.
 func (f *folder) search(path, real string, recursive bool, depth int) error {
 	if f.seen[real] {
 		return nil
@@ -69,7 +69,7 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 		}
 		info, err := os.Stat(below)
 		switch {
-		case err != nil && !document && !recursive: // a broken link; with recursive it is an error, because it may stand for a missing folder
+		case err != nil && !document && !recursive: // ignore a broken symlink, except with -R, when its target may be a missing folder
 		case err != nil:
 			return unreadable(below, err)
 		case info.IsDir() && !recursive:
@@ -111,7 +111,7 @@ func within(path, parent string) bool {
 	return err == nil && relative != ".." && !strings.HasPrefix(relative, ".."+string(filepath.Separator))
 }
 
-// isDocument reports whether files with this name are read in folders.
+// isDocument reports whether a file name has a YAML or JSON extension.
 func isDocument(name string) bool {
 	return slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name)))
 }

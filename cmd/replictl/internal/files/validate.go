@@ -10,8 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Validate checks documents as a server does, except for checks that need stored data. Unchecked names the schedules whose playbook is not among the
-// files: their params and where cannot be checked.
+// Validate runs the server's checks on documents, except for checks that need stored data. It cannot check a schedule's `params`
+// and `where` unless the playbook is among the files. It returns the names of such schedules in unchecked.
 func Validate(files []client.File) (items []client.Applied, unchecked []string, err error) {
 	var problems record.Problems
 	var schedules []*playbook.Schedule
@@ -32,7 +32,7 @@ func Validate(files []client.File) (items []client.Applied, unchecked []string, 
 			if problem := from.Add(f.Name, playbook.DocumentName{Kind: kind, Name: name}); problem != nil {
 				problems = append(problems, *problem)
 			}
-			items = append(items, client.Applied{Kind: kind, Name: name, Version: version, Warnings: asAnswered(warnings)})
+			items = append(items, client.Applied{Kind: kind, Name: name, Version: version, Warnings: apiProblems(warnings)})
 		}
 		for _, p := range documents.Playbooks {
 			add("Playbook", p.Name, p.Version, p.Spec.Warnings())
@@ -72,15 +72,15 @@ func Validate(files []client.File) (items []client.Applied, unchecked []string, 
 	if len(problems) == 0 {
 		return items, unchecked, nil
 	}
-	answer := &client.Error{Code: "invalid_playbook", Message: fmt.Sprintf("%d problems were found", len(problems)), Problems: asAnswered(problems)}
+	answer := &client.Error{Code: "invalid_playbook", Message: fmt.Sprintf("%d problems were found", len(problems)), Problems: apiProblems(problems)}
 	if len(problems) == 1 {
 		answer.Message = "one problem was found"
 	}
 	return nil, nil, answer
 }
 
-// asAnswered returns problems as a server sends them.
-func asAnswered(problems record.Problems) (answered []client.Problem) {
+// apiProblems converts problems to the type used in API responses.
+func apiProblems(problems record.Problems) (answered []client.Problem) {
 	for _, p := range problems {
 		answered = append(answered, client.Problem(p))
 	}

@@ -90,7 +90,8 @@ func reportedHost(machine string) string {
 	return name
 }
 
-// untemplated marks texts that Ansible would run as templates. Agents report these texts, and a template can run programs on Ansible's machine.
+// untemplated marks strings as unsafe if Ansible would evaluate them as templates. The strings come from agents, and a template
+// can run programs on the Ansible control node.
 func untemplated(value any) any {
 	switch value := value.(type) {
 	case string:

@@ -15,7 +15,7 @@ import (
 
 // JSON returns a value as JSON on one line.
 func JSON(value any) string {
-	text, _ := json.Marshal(value) // the value comes from an answer, which was JSON
+	text, _ := json.Marshal(value) // cannot fail: the value was decoded from a JSON response
 	return string(text)
 }
 
@@ -32,7 +32,7 @@ func WriteJSON(w io.Writer, value any) error {
 	return err
 }
 
-// EscapedJSON escapes the unprintable characters in JSON text. It keeps line breaks, the only such characters outside strings.
+// EscapedJSON escapes the unprintable characters in JSON text. It keeps line breaks, which are part of the JSON's formatting.
 func EscapedJSON(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && escape.Needed(r) }) {
 		return text
@@ -52,7 +52,7 @@ func EscapedJSON(text string) string {
 	return out.String()
 }
 
-// WriteYAML writes value as YAML, with the names and the order of its JSON. It quotes values that YAML readers disagree about.
+// WriteYAML writes value as YAML, with the same field names and order as in JSON. It quotes values that YAML parsers disagree about.
 func WriteYAML(w io.Writer, value any) error {
 	text, err := json.Marshal(value)
 	if err != nil {

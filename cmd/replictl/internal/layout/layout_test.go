@@ -61,7 +61,7 @@ func TestTextsAreMeasuredByTheColumnsThatTheyTake(t *testing.T) {
 	}
 }
 
-func TestATableGivesWayWhereItMattersLeast(t *testing.T) {
+func TestANarrowTableDropsItsLeastImportantColumns(t *testing.T) {
 	nodes := Table{Columns: "NODE\tSTATUS\tAGENT\tREASON", Text: "REASON", Spare: []string{"AGENT"}}
 	cells := func() [][]string {
 		return [][]string{{"node-1", "HEALTHY", "https://node-1", "-"}, {"node-2", "UNREACHABLE", "https://node-2", "connection refused, again and again"}}

@@ -10,38 +10,38 @@ import (
 	"github.com/replicante-io/playbooks/internal/escape"
 )
 
-// Table describes the columns of a list, and how they give way on a narrow terminal.
+// Table describes the columns of a list, and how to shrink them for a narrow terminal.
 type Table struct {
 	// Columns are the names, separated by tabs. The first column names the items, and is never cut.
 	Columns string
 	// Runs is true if the first column has ids of runs. They may be shortened, because every command accepts a unique prefix.
 	Runs bool
-	// Text names the column with long texts. They move below their rows.
+	// Text names the column with long text. On a narrow terminal, that text is printed below its row instead.
 	Text string
 	// Spare names the columns that may be left out, the least important first.
 	Spare []string
 	// Wide names the columns that only -o wide shows.
 	Wide []string
-	// Name is the column that -o name shows, if that is not the first.
+	// Name is the column that -o name prints. The default is the first column.
 	Name string
 }
 
-// Style is how a list is drawn.
+// Style holds the options for printing a list.
 type Style struct {
-	Width     int  // the most columns of text; 0 is unlimited
-	Wide      bool // all columns, in any width
+	Width     int  // maximum line width; 0 is unlimited
+	Wide      bool // print all columns, and ignore Width
 	Names     bool // only the names of the items
 	NoHeaders bool
 }
 
 const (
-	// minRunID is the shortest prefix of a run's id that is shown. It has the time of creation in milliseconds.
+	// minRunID is the minimum length of a shortened run id. A prefix of this length encodes the creation time in milliseconds.
 	minRunID = len("01a298c5-56ab")
 	// minColumn is the smallest width to which a column is cut.
 	minColumn = 8
 )
 
-// Fitted returns the table with these rows, in at most width columns if that is possible. A width of 0 is unlimited.
+// Fitted formats cells as a table, and shrinks the table to fit width if possible. A width of 0 is unlimited.
 func (t Table) Fitted(cells [][]string, width int) string {
 	names := strings.Split(t.Columns, "\t")
 	lines := append([][]string{slices.Clone(names)}, cells...)
@@ -107,7 +107,7 @@ func widthsOf(lines [][]string) (widths []int) {
 	return widths
 }
 
-// excess returns by how many columns a table is wider than width.
+// excess returns the table's width minus the available width.
 func excess(lines [][]string, width int) int {
 	all := -2 // no gap follows the last column
 	for _, column := range widthsOf(lines) {
@@ -137,7 +137,7 @@ func shortenIDs(lines [][]string) {
 	}
 }
 
-// cutWidest makes a table narrower by excess columns. It cuts the widest columns, but never the first.
+// cutWidest reduces a table's width by excess characters. It truncates the widest columns, but never the first column.
 func cutWidest(lines [][]string, excess int) {
 	widths := widthsOf(lines)
 	for ; excess > 0 && len(widths) > 1; excess-- {
@@ -201,7 +201,7 @@ func (t Table) styled(cells [][]string, style Style) string {
 	return text
 }
 
-// Rows aligns cells in columns, by their width on a terminal. Cells may contain any text: it escapes them in place.
+// Rows aligns cells in columns, by their display width. It escapes the cells in place, so they may contain any text.
 func Rows(lines [][]string) string {
 	escapeCells(lines)
 	widths := widthsOf(lines)

@@ -1,4 +1,5 @@
-// Package layout makes text fit a terminal: it escapes, cuts and wraps lines, aligns tables, and writes JSON and YAML. It knows no records.
+// Package layout makes text fit a terminal: it escapes, truncates and wraps lines, aligns tables, and writes JSON and YAML.
+// It knows nothing about runs, nodes or other records.
 package layout
 
 import (
@@ -24,9 +25,8 @@ func Cut(text string, width int) string {
 	return runewidth.Truncate(text, max(width, 0), "…")
 }
 
-// Wrap breaks text between words, into lines of at most width columns. It makes at most most lines, and cuts the last one. It indents the lines after
-// the first.
-func Wrap(text string, width, most int) []string {
+// Wrap word-wraps text to width, and indents continuation lines. Text that needs more than maxLines lines is truncated.
+func Wrap(text string, width, maxLines int) []string {
 	text = OneLine(text)
 	if runewidth.StringWidth(text) <= width {
 		return []string{text}
@@ -42,18 +42,18 @@ func Wrap(text string, width, most int) []string {
 		switch {
 		case i == 0 || runewidth.StringWidth(longer) <= width:
 			line = longer
-		case most > 0 && len(lines) >= most-1:
+		case maxLines > 0 && len(lines) >= maxLines-1:
 			return append(lines, Cut(line+" "+strings.Join(words[i:], " "), width))
 		default:
 			lines = append(lines, line)
 			line = indent + "  " + word
 		}
-		for most == Unbounded && runewidth.StringWidth(line) > width && len(indent)+3 < width { // a word that is longer than a line
+		for maxLines == Unbounded && runewidth.StringWidth(line) > width && len(indent)+3 < width { // a word that is longer than a line
 			first := runewidth.Truncate(line, width, "")
 			lines = append(lines, first)
 			line = indent + "  " + line[len(first):]
 		}
-		if most != Unbounded {
+		if maxLines != Unbounded {
 			line = Cut(line, width)
 		}
 	}

@@ -18,12 +18,12 @@ import (
 const (
 	// clustersTimeout is how long a command waits for the list of clusters.
 	clustersTimeout = 5 * time.Second
-	// maxOffered is the most clusters for which an error suggests a command line each.
+	// maxOffered is the maximum number of clusters that get their own suggested command when --cluster is missing.
 	maxOffered = 5
 )
 
-// ClusterFor returns the cluster that a command works on: the one in the settings, or else the only one that the caller can see. Name is the playbook
-// or campaign to start, or "". A campaign is for all clusters unless --cluster is given.
+// ClusterFor returns the cluster that a command works on. If no cluster is configured and the caller can see only one, it returns
+// that cluster. name is the playbook or campaign to start, or "". A campaign covers all clusters unless --cluster is given.
 func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
 	if f.Settings.Cluster != "" && (name == "" || f.Settings.ClusterGiven) {
 		return f.Settings.Cluster, nil
@@ -69,7 +69,8 @@ func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
 	return f.Settings.Cluster, nil
 }
 
-// isCampaign reports whether name, which may be empty, is a campaign. It ignores "not found" and "forbidden": the start reports them.
+// isCampaign reports whether name, which may be empty, is a campaign. It ignores "not found" and "forbidden" errors, because the
+// start request will report them.
 func (f *Finder) isCampaign(ctx context.Context, c *client.Client, name string) (bool, error) {
 	if name == "" {
 		return false, nil

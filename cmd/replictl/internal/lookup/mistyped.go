@@ -14,9 +14,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Correction improves the error of a command whose line has a mistyped name.
+// Correction is a hint to add to an error if the user has mistyped a name.
 type Correction struct {
-	hint string              // ends the message
+	hint string              // appended to the error message
 	Next []render.Suggestion // if set, these replace the suggestions for the error's code
 }
 
@@ -130,7 +130,7 @@ func nodesHint(nodes, known []string) string {
 	return ""
 }
 
-// Apply adds the hint to a message of the API, unless the message has its own.
+// Apply appends the hint to an API error message, unless the message already has a "did you mean" hint.
 func (c Correction) Apply(message string) string {
 	if c.hint == "" || strings.Contains(message, "did you mean") {
 		return message

@@ -1,4 +1,5 @@
-// Package lookup asks the server what a person means: the run behind "last" or a prefix, the only cluster, the name that was mistyped.
+// Package lookup resolves names with the server's help. It expands "last" and id prefixes to runs, picks the default cluster, and
+// suggests corrections for mistyped names.
 package lookup
 
 import (
@@ -19,7 +20,7 @@ type Finder struct {
 	Typed []string // the words of the command line
 }
 
-// Source reads the names that may be typed. A tab and a description may follow each name.
+// Source lists the valid values of an argument or flag. Each value may be followed by a tab and a description.
 type Source func(ctx context.Context, f *Finder, c *client.Client, args []string) ([]string, error)
 
 // Fixed returns a source of words that never change.
@@ -39,7 +40,7 @@ func namesOf[T any](items []T, name func(*T) string) (names []string) {
 	return names
 }
 
-// listedRuns is how many runs Runs lists.
+// listedRuns is the number of recent runs that completion offers.
 const listedRuns = 50
 
 // Clusters lists the clusters.
@@ -52,7 +53,7 @@ func Clusters(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]s
 func Playbooks(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
 	items, err := c.Playbooks(ctx)
 	if err == nil {
-		builtin, _ := c.BuiltinPlaybooks(ctx) // the stored ones are worth showing without them
+		builtin, _ := c.BuiltinPlaybooks(ctx) // if this fails, still list the stored playbooks
 		items = append(items, builtin...)
 	}
 	return namesOf(items, func(p *record.Playbook) string { return p.Name }), err
@@ -70,7 +71,7 @@ func Freezes(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]st
 	return namesOf(items, func(f *record.Freeze) string { return f.Name }), err
 }
 
-// Nodes lists the nodes of the cluster in the settings, or else of the only cluster.
+// Nodes lists the nodes of the configured cluster. If no cluster is configured and only one exists, it uses that cluster.
 func Nodes(ctx context.Context, f *Finder, c *client.Client, _ []string) ([]string, error) {
 	cluster := f.Settings.Cluster
 	if cluster == "" {
@@ -99,7 +100,7 @@ func RunNodes(ctx context.Context, f *Finder, c *client.Client, args []string) (
 	return namesInRun(ctx, f, c, args, func(*record.RunNode) bool { return true })
 }
 
-// ResolvableNodes lists those of RunNodes that can be resolved.
+// ResolvableNodes lists the nodes of a run that run resolve accepts.
 func ResolvableNodes(ctx context.Context, f *Finder, c *client.Client, args []string) ([]string, error) {
 	return namesInRun(ctx, f, c, args, func(n *record.RunNode) bool {
 		return n.State == record.NodeUnknown || n.State == record.NodeFailed || n.Unsettled()
@@ -121,7 +122,7 @@ func namesInRun(ctx context.Context, f *Finder, c *client.Client, args []string,
 	return found, err
 }
 
-// Suggested returns a source of values that the newest runs have.
+// Suggested returns a source of values taken from recent runs, such as their reasons or requesters.
 func Suggested(values func(record.RunSuggestions) []string) Source {
 	return func(ctx context.Context, f *Finder, c *client.Client, _ []string) ([]string, error) {
 		suggestions, err := c.RunSuggestions(ctx, f.Settings.Cluster, "")

@@ -23,7 +23,7 @@ const recentRuns = 100
 // LastRun names the newest run. If the settings have a cluster, it is the newest run of that cluster.
 const LastRun = "last"
 
-// RunID returns the id of the run that name stands for. Name is an id, a unique prefix of one, or "last".
+// RunID resolves name to a run id. The name may be a full id, a unique prefix of an id, or "last".
 func (f *Finder) RunID(ctx context.Context, c *client.Client, name string) (string, error) {
 	if uuid.Validate(name) == nil {
 		return name, nil
@@ -56,7 +56,7 @@ func (f *Finder) RunID(ctx context.Context, c *client.Client, name string) (stri
 	return "", exit.Usagef("%q is the beginning of the ids of %d runs: %s; write more of the one that you mean", name, len(found), text.List(found))
 }
 
-// CampaignID is RunID for a campaign. If the last run is a child, it returns that child's campaign.
+// CampaignID resolves name to the id of a campaign's run. If "last" resolves to a child run, it returns the child's campaign.
 func (f *Finder) CampaignID(ctx context.Context, c *client.Client, name string) (string, error) {
 	id, err := f.RunID(ctx, c, name)
 	if err != nil || name != LastRun {
@@ -69,8 +69,8 @@ func (f *Finder) CampaignID(ctx context.Context, c *client.Client, name string) 
 	return id, err
 }
 
-// lastRunID returns the newest run. Without --cluster, a child stands for its campaign, if the caller may read the campaign. Otherwise "last" would
-// change its meaning a moment after a campaign starts.
+// lastRunID returns the id of the newest run. If that run is a child, it returns the campaign instead, so that "last" keeps its
+// meaning when the campaign starts children. It returns the child if --cluster is given, or the caller may not read the campaign.
 func (f *Finder) lastRunID(ctx context.Context, c *client.Client) (string, error) {
 	runs, err := f.RunsInSettings(ctx, c, client.RunFilter{Cluster: f.Settings.Cluster, Limit: recentRuns})
 	switch {
@@ -88,7 +88,8 @@ func (f *Finder) lastRunID(ctx context.Context, c *client.Client) (string, error
 	return campaign.ID, err
 }
 
-// RunsInSettings lists runs. If their cluster comes from a context or the environment, it adds the campaigns that cover it.
+// RunsInSettings lists runs. If the cluster filter comes from a context or the environment, the list includes the campaigns that
+// cover that cluster.
 func (f *Finder) RunsInSettings(ctx context.Context, c *client.Client, filter client.RunFilter) ([]record.Run, error) {
 	runs, err := c.Runs(ctx, filter)
 	if err != nil || filter.Cluster == "" || f.Settings.ClusterGiven {

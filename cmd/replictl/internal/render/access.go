@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Audit lists entries of the audit.
+// Audit lists audit log entries.
 func Audit(items []record.AuditEntry) layout.Listing {
 	as := layout.Table{Columns: "TIME\tCALLER\tADDRESS\tOPERATION\tTARGET\tRESULT\tID", Text: "TARGET", Spare: []string{"ADDRESS"},
 		Wide: []string{"ID"}, Name: "ID"}
@@ -28,7 +28,7 @@ func Tokens(items []record.Token) layout.Listing {
 	})
 }
 
-// Bindings lists who has which role for what.
+// Bindings lists role bindings, with the clusters and playbooks that they cover.
 func Bindings(items []record.Binding) layout.Listing {
 	as := layout.Table{Columns: "BINDING\tWHO\tROLE\tCLUSTERS\tPLAYBOOKS"}
 	return layout.List(as, items, func(b *record.Binding) []string {
@@ -51,12 +51,12 @@ func Identity(who *record.Caller, bindings []record.Binding) string {
 	return layout.Rows(lines)
 }
 
-// Caller names a caller. If it acts on behalf of a user, it names both.
+// Caller returns the display name of a caller. For a caller that acts on behalf of a user, it returns "USER (by CALLER)".
 func Caller(caller *record.Caller) string {
 	if caller.OnBehalfOf != "" {
 		return caller.OnBehalfOf + " (by " + caller.Name + ")"
 	}
-	if name, _, _ := strings.Cut(caller.Name, "/"); caller.Kind == record.CallerCampaign { // the id of its run follows the slash
+	if name, _, _ := strings.Cut(caller.Name, "/"); caller.Kind == record.CallerCampaign { // a campaign's caller name is CAMPAIGN/RUN_ID
 		return name + " (campaign)"
 	}
 	return caller.Actor()

@@ -57,7 +57,7 @@ func Commanded(run *record.Run) string {
 	return out
 }
 
-// NotUndone says on how many nodes a run has done work that its end does not undo. It returns "" if there are none.
+// NotUndone returns a line that says how many nodes a cancelled run has already worked on, or "" if there are none.
 func NotUndone(run *record.Run) string {
 	touched, all := 0, 0
 	for state, n := range run.Counts {

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Behind lists nodes with their needs.
+// Behind lists nodes that need an upgrade, a restart or a reboot, or that have replication lag.
 func Behind(items []record.BehindNode) layout.Listing {
 	as := layout.Table{Columns: "NODE\tCLUSTER\tVERSION\tOBSERVED\tBEHIND", Text: "BEHIND", Spare: []string{"OBSERVED"}}
 	return layout.List(as, items, func(n *record.BehindNode) []string {
@@ -23,7 +23,7 @@ func Behind(items []record.BehindNode) layout.Listing {
 	})
 }
 
-// Remedies returns the command that starts each remedy, and what it leaves out.
+// Remedies returns a suggested command for each remedy, with notes about the clusters that the command does not cover.
 func Remedies(remedies []record.Remedy) (lines []string) {
 	for _, r := range remedies {
 		to := optional(" to ", strings.TrimSpace(r.Datastore+" "+r.Version))

@@ -22,8 +22,8 @@ func waitsForChild(run *record.Run) bool {
 	return run.Waiting != nil && run.Waiting.For == record.WaitChild && Field(run.Waiting.Data, "needs") != ""
 }
 
-// familyLines names the campaign that has started a run, or the selector of a campaign.
-func familyLines(run *record.Run) []string {
+// campaignLines names the campaign that has started a run, or the selector of a campaign.
+func campaignLines(run *record.Run) []string {
 	switch {
 	case run.Parent != nil:
 		return []string{"started by stage " + run.Parent.Stage + " of campaign " + run.Parent.Campaign + ", run " + run.Parent.RunID}
@@ -33,8 +33,8 @@ func familyLines(run *record.Run) []string {
 	return nil
 }
 
-// familyText says whose child a run is, or that it is a campaign.
-func familyText(run *record.Run) string {
+// campaignColumn returns the CAMPAIGN column of run list, which marks campaigns and their child runs.
+func campaignColumn(run *record.Run) string {
 	switch {
 	case run.Parent != nil:
 		return "child of " + run.Parent.Campaign + ", stage " + run.Parent.Stage
@@ -51,7 +51,7 @@ func attentionLines(run *record.Run) []string {
 	if run.Campaign == nil || run.Campaign.AttentionTotal == 0 {
 		return nil
 	}
-	lines, named := []string{""}, run.Campaign.Attention[:min(len(run.Campaign.Attention), MaxUnwell)]
+	lines, named := []string{""}, run.Campaign.Attention[:min(len(run.Campaign.Attention), MaxProblemNodes)]
 	for _, child := range named {
 		lines = append(lines, fmt.Sprintf("  %s needs a person: run %s %s", child.Cluster, child.RunID, needsText(child.Needs)))
 	}
@@ -61,7 +61,7 @@ func attentionLines(run *record.Run) []string {
 	return lines
 }
 
-// openLines names the open children that attentionLines leaves out.
+// openLines lists a campaign's unfinished child runs, except for those that attentionLines already shows.
 func openLines(v View) []string {
 	var lines []string
 	for i := range v.Open {
@@ -76,13 +76,13 @@ func openLines(v View) []string {
 	return append([]string{""}, lines...)
 }
 
-// needsPerson reports whether the run of a campaign in a cluster waits for a person.
+// needsPerson reports whether the child run in a campaign's cluster is waiting for an operator.
 func needsPerson(n *record.RunNode) bool {
 	return n.State == record.NodeRunning && n.Child() != nil && n.Child().Needs != ""
 }
 
-// SortClusters puts the clusters of a campaign in the order of their standings. Without those, clusters that need a person come first, and then
-// those that have failed.
+// SortClusters sorts a campaign's clusters into the same order as standings. If standings is empty, clusters that need an operator
+// come first, followed by failed clusters.
 func SortClusters(clusters []record.RunNode, standings []record.CampaignCluster) {
 	places := map[string]int{}
 	for i := range standings {
@@ -96,7 +96,7 @@ func SortClusters(clusters []record.RunNode, standings []record.CampaignCluster)
 	})
 }
 
-// RunClusters lists the clusters of a campaign, with the reasons of their standings if it has them.
+// RunClusters lists the clusters of a campaign. The REASON column comes from standings, if available.
 func RunClusters(items []record.RunNode, standings []record.CampaignCluster) layout.Listing {
 	reasons := map[string]string{}
 	for i := range standings {

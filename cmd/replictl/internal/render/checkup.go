@@ -50,7 +50,7 @@ func joinGiven(between string, parts ...string) string {
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), between)
 }
 
-// checked has a row for each part that has been examined.
+// checked returns a summary row for each component that the checkup covers.
 func checked(c *record.Checkup) (rows [][2]string) {
 	var replicas []string
 	for _, r := range c.Replicas {

@@ -16,7 +16,7 @@ func Playbooks(items []record.Playbook) layout.Listing {
 	as := layout.Table{Columns: "PLAYBOOK\tREVISION\tVERSION\tAPPLIED\tSOURCE", Text: "SOURCE"}
 	kinds := slices.ContainsFunc(items, func(p record.Playbook) bool { return record.IsCampaign(p.Spec) })
 	if kinds {
-		as.Columns += "\tKIND" // it comes last, because scripts count columns
+		as.Columns += "\tKIND" // last, because scripts select the other columns by position
 	}
 	return layout.List(as, items, func(p *record.Playbook) []string {
 		row := []string{p.Name, strconv.FormatInt(p.Revision, 10), layout.Dash(p.Version), layout.When(&p.CreatedTS), layout.Dash(sourceText(p.Source))}
@@ -99,7 +99,7 @@ func nextText(s *record.Schedule) string {
 	return layout.When(s.NextTS)
 }
 
-// lastDue returns the last due time that has passed, even if its result is still open.
+// lastDue returns a schedule's most recent due time, even if the schedule is still waiting to start that run.
 func lastDue(s *record.Schedule) *time.Time {
 	if s.Waiting != nil {
 		return &s.Waiting.DueTS
@@ -121,7 +121,7 @@ func lastResult(s *record.Schedule) string {
 	return text
 }
 
-// resultText names the run that a due time has started, or says why there is none.
+// resultText names the run that a schedule started at one due time, or says why no run started.
 func resultText(r record.ScheduleResult) string {
 	text := string(r.State) + optional(" run ", r.RunID) + optional(", which is ", string(r.RunState))
 	if r.Reason != nil {
@@ -144,7 +144,7 @@ func Freeze(f *record.Freeze) string {
 		{"Now:", nowText(f.Now)}, {"When:", periodText(&f.Spec)}, {"Reason:", layout.Dash(layout.OneLine(f.Spec.Reason))}})
 }
 
-// nowText says whether a freeze holds now, and when that changes.
+// nowText says whether a freeze is in effect now, and when that changes.
 func nowText(now *record.FreezeNow) string {
 	switch {
 	case now == nil: // an older replica does not send it
@@ -159,7 +159,7 @@ func nowText(now *record.FreezeNow) string {
 	return "over"
 }
 
-// periodText says when a freeze holds.
+// periodText says when a freeze is in effect.
 func periodText(spec *record.FreezeSpec) string {
 	var parts []string
 	for _, w := range spec.Windows {

@@ -11,15 +11,15 @@ import (
 )
 
 // EventPrinter prints events, one per line, with the cause and the advice of an error or a wait indented below.
-// Untouched nodes that end in the same way share a line.
+// Consecutive SKIPPED or NOT_REACHED nodes share one line if their state and reason are the same.
 type EventPrinter struct {
 	To       io.Writer
-	Campaign bool           // its nodes are clusters
+	Campaign bool           // the events belong to a campaign, so print "cluster" instead of "node"
 	OneLine  bool           // keep the whole message on the event's line, for scripts
 	kept     []record.Event // events that will share the next line
 }
 
-// Print prints an event, or keeps it back for a shared line. Call Flush after the last one.
+// Print prints an event, or buffers it if it may share a line with the next event. Call Flush after the last event.
 func (p *EventPrinter) Print(event record.Event) {
 	if len(p.kept) > 0 && untouchedText(p.kept[0]) != untouchedText(event) {
 		p.Flush()
@@ -46,7 +46,7 @@ func (p *EventPrinter) write(event record.Event) {
 	}
 }
 
-// maxEventLine is the greatest width of an event's line.
+// maxEventLine is the maximum width of an event's line.
 const maxEventLine = 1000
 
 // PrintAll prints events, and flushes. It leaves out the end of a wait if the next wait follows at once.
@@ -59,7 +59,7 @@ func (p *EventPrinter) PrintAll(items []record.Event) {
 	p.Flush()
 }
 
-// Flush prints the events that Print has kept back.
+// Flush prints the buffered events.
 func (p *EventPrinter) Flush() {
 	switch kept := p.kept; len(kept) {
 	case 0:
@@ -75,7 +75,7 @@ func (p *EventPrinter) Flush() {
 	p.kept = nil
 }
 
-// untouchedText returns the state and the reason of a node that has ended untouched. It returns "" for any other event.
+// untouchedText returns the state and reason from the event of a SKIPPED or NOT_REACHED node. It returns "" for any other event.
 func untouchedText(event record.Event) string {
 	state := record.NodeState(Field(event.Data, "state"))
 	if event.Type != record.EventNodeState || state != record.NodeNotReached && state != record.NodeSkipped {
@@ -89,7 +89,8 @@ func EndsWait(e record.Event) bool {
 	return e.Type == record.EventRunWaiting && Field(e.Data, "message")+Field(e.Data, "state") == ""
 }
 
-// WaitsForSwitch reports whether an event says only that the run waits to enter or exit maintenance. Both have events of their own.
+// WaitsForSwitch reports whether an event says only that the run is waiting to enter or exit maintenance. Such an event is
+// redundant, because entering and exiting have their own events.
 func WaitsForSwitch(e record.Event) bool {
 	return e.Type == record.EventRunWaiting && Field(e.Data, "for") == string(record.WaitMaintenance) && e.Node == ""
 }

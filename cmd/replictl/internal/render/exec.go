@@ -8,7 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Exec returns a row for each node. Only the first node of an answer has its output, unless the style is wide. No output is cut.
+// Exec returns a row for each node. Identical output is printed only for the first node, except with -o wide. Lines are never
+// truncated to the terminal's width.
 func Exec(exec *record.Exec) layout.Listing {
 	return func(style layout.Style) string {
 		var rows [][]string
@@ -38,7 +39,7 @@ func Exec(exec *record.Exec) layout.Listing {
 	}
 }
 
-// execLines returns at least one line for an answer.
+// execLines returns the OUTPUT column for a group of nodes with the same result. It returns at least one line.
 func execLines(g *record.ExecGroup) (lines []string) {
 	add := func(prefix, output string) {
 		for line := range strings.Lines(output) {

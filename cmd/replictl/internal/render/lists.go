@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Runs lists runs. If they were searched, it keeps the columns that may have matched.
+// Runs lists runs. For search results, it always shows BY and REASON, because the search may have matched those columns.
 func Runs(items []record.Run, searched bool) layout.Listing {
 	as := layout.Table{Columns: "RUN\tPLAYBOOK\tREV\tCLUSTER\tSTATE\tNODES\tCREATED\tENDED", Runs: true, Spare: []string{"ENDED", "REV", "CREATED"}}
 	family := slices.ContainsFunc(items, func(r record.Run) bool { return r.Campaign != nil || r.Parent != nil })
@@ -29,7 +29,7 @@ func Runs(items []record.Run, searched bool) layout.Listing {
 		row := []string{r.ID, r.Playbook.Name, strconv.FormatInt(r.Playbook.Revision, 10), r.Cluster, string(r.State),
 			counts(r.Counts), layout.When(&r.CreatedTS), layout.When(r.EndTS)}
 		if family {
-			row = append(row, familyText(r))
+			row = append(row, campaignColumn(r))
 		}
 		return append(row, layout.Dash(r.RequestedBy), layout.Dash(layout.OneLine(r.Reason)))
 	})
@@ -43,7 +43,7 @@ func RunNodes(items []record.RunNode, run *record.Run) layout.Listing {
 		as.Columns, as.Spare = as.Columns+"\tPROGRAM", append(as.Spare, "PROGRAM")
 	}
 	return layout.List(as, items, func(n *record.RunNode) []string {
-		reasons := slices.DeleteFunc([]string{cmp.Or(nodeReason(n), keptReason(n, run)), maintenanceReason(n)}, func(s string) bool { return s == "" })
+		reasons := slices.DeleteFunc([]string{cmp.Or(nodeReason(n), runWaitReason(n, run)), maintenanceReason(n)}, func(s string) bool { return s == "" })
 		row := []string{n.Node, string(n.State), string(n.Membership), layout.Dash(lastStage(n)), strconv.Itoa(len(n.Actions)),
 			layout.Dash(strings.Join(strings.Fields(strings.Join(reasons, "; ")), " "))}
 		if digests {

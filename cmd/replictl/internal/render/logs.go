@@ -79,7 +79,7 @@ func Logs(logs []ActionLog, wide bool) string {
 	return w.String()
 }
 
-// followed reports whether another attempt of the same step has followed an action. The record then keeps how the action ended, but not its output.
+// followed reports whether logs[i] has no output because its step was retried. The run keeps only the result of an earlier attempt.
 func followed(logs []ActionLog, i int) bool {
 	if i+1 == len(logs) || logs[i].Stdout+logs[i].Stderr != "" || len(logs[i].Payload) > 0 {
 		return false

@@ -24,13 +24,13 @@ func TestTheLogsSayThatAnEarlierAttemptKeepsNoOutput(t *testing.T) {
 	}
 }
 
-func TestLogsNodesAndThePictureShowDigests(t *testing.T) {
+func TestLogsNodesAndTheOverviewShowDigests(t *testing.T) {
 	node := record.RunNode{Node: "a", Actions: []record.Action{{Digest: record.Digest{Action: "77ab", Program: "3fa9"}}, {}}}
 	run := record.Run{Warnings: []record.Error{{Code: record.CodeRanDifferently, Message: "they differ"}}}
 	for want, got := range map[string]string{
 		"\n  digest: program 3fa9, action 77ab\n": Logs(LogsOf(&node), true),
 		" 3fa9\n":              RunNodes([]record.RunNode{node}, &run)(layout.Style{}),
-		"warning: they differ": strings.Join(Picture(View{Run: run}, PlainWidth, MaxReasonLines, time.Now()), "\n"),
+		"warning: they differ": strings.Join(Overview(View{Run: run}, PlainWidth, MaxReasonLines, time.Now()), "\n"),
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("want %q; got %q", want, got)

@@ -38,7 +38,7 @@ func TestMaintenanceShowsInRunsNodesAndPlans(t *testing.T) {
 func TestAFailedNodeCanBeAcceptedOnceItsRunHasStopped(t *testing.T) {
 	failed := []record.RunNode{{Node: "a", State: record.NodeFailed, Actions: []record.Action{{State: record.ActionFailed}}}}
 	for state, want := range map[record.RunState]bool{record.RunFailed: true, record.RunPaused: true, record.RunRunning: false} {
-		got := fmt.Sprint(AfterRun(View{Run: record.Run{ID: "r", State: state}, Unwell: failed}))
+		got := fmt.Sprint(AfterRun(View{Run: record.Run{ID: "r", State: state}, ProblemNodes: failed}))
 		if strings.Contains(got, "run resolve r a DONE --reason") != want {
 			t.Errorf("a run that is %s suggests %s", state, got)
 		}

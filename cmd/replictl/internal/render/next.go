@@ -48,9 +48,9 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 	case code == record.CodeFrozen:
 		return []Suggestion{Suggest("see the freezes", "freeze list"), Suggest("start it all the same", "run start "+subject+" --cluster "+cluster+" --override-freeze --reason WHY")}
 	case code == record.CodeDataLoss && path == "node hold":
-		return []Suggestion{Suggest(pastRule[record.RuleDataLoss], "node hold "+subject+" --cluster "+cluster+" --override data_loss --reason WHY")}
+		return []Suggestion{Suggest(overridePurposes[record.RuleDataLoss], "node hold "+subject+" --cluster "+cluster+" --override data_loss --reason WHY")}
 	case code == record.CodeDataLoss, code == record.CodeSharedMachine:
-		return []Suggestion{Suggest(pastRule[record.Rule(code)], "run start "+subject+" --cluster "+cluster+" --override "+code+" --reason WHY")}
+		return []Suggestion{Suggest(overridePurposes[record.Rule(code)], "run start "+subject+" --cluster "+cluster+" --override "+code+" --reason WHY")}
 	case code == record.CodeNodesDisabled:
 		return []Suggestion{Suggest("let a node in again", "node enable NODE --cluster "+cluster)}
 	case code == record.CodeClusterBusy:
@@ -73,12 +73,14 @@ func waitsForApproval(run *record.Run) bool {
 	return waits
 }
 
-// known returns the run with those of its nodes that the view has.
-func (v *View) known() command.Run { return command.With(&v.Run, slices.Concat(v.Unwell, v.Open)...) }
+// known returns the run and its loaded nodes, for checking which commands the run accepts.
+func (v *View) known() command.Run {
+	return command.With(&v.Run, slices.Concat(v.ProblemNodes, v.Open)...)
+}
 
 func (v *View) takes(c record.Command) bool { return v.known().Takes(c) }
 
-// nodeDown returns a node that counts against the default limit and that no run has locked, or "".
+// nodeDown returns a node that is down and counts against the default limit, or "". It skips nodes that a run has locked.
 func nodeDown(held record.Document) string {
 	for _, one := range Items(held, "named") {
 		if held["default"] == true && Field(one, "status") != "" && Field(one, "run") == "" {
@@ -88,15 +90,15 @@ func nodeDown(held record.Document) string {
 	return ""
 }
 
-// nodeToAccept returns the node that has failed after an action, if the run is paused or has ended. It returns "NODE" if there are several, and "" if
-// there is none.
+// nodeToAccept returns the FAILED node to name in a suggested run resolve command, if the run is paused or has ended. Only nodes
+// that have run an action qualify. It returns the placeholder "NODE" if several nodes qualify, and "" if none does.
 func nodeToAccept(v View) string {
 	if !v.Run.State.Final() && v.Run.State != record.RunPaused {
 		return ""
 	}
 	name := ""
-	for i := range v.Unwell {
-		if n := &v.Unwell[i]; n.State == record.NodeFailed && len(n.Actions) > 0 && !n.Unsettled() && !failedInApt(n) {
+	for i := range v.ProblemNodes {
+		if n := &v.ProblemNodes[i]; n.State == record.NodeFailed && len(n.Actions) > 0 && !n.Unsettled() && !failedInApt(n) {
 			if name != "" {
 				return "NODE"
 			}
@@ -106,7 +108,8 @@ func nodeToAccept(v View) string {
 	return name
 }
 
-// failedInApt reports whether the last action of a node has failed to download or install packages. The node's health is no cure for that.
+// failedInApt reports whether a node's last action failed to download or install packages. Such a node should not be resolved as
+// DONE just because it is healthy.
 func failedInApt(n *record.RunNode) bool {
 	last := &n.Actions[len(n.Actions)-1]
 	return last.State == record.ActionFailed && slices.Contains(record.AptActions, last.Kind)
@@ -135,7 +138,7 @@ func AfterCancel(run *record.Run) []Suggestion {
 	return []Suggestion{Suggest("stop its running actions, instead of waiting for them", "run cancel "+run.ID+" --kill")}
 }
 
-// ReleaseSuggestion suggests how the holder ends a hold.
+// ReleaseSuggestion returns the command that releases a hold.
 func ReleaseSuggestion(h *record.Hold) Suggestion {
 	line := "node release " + h.Node + " --cluster " + h.Cluster
 	if h.Holder != h.Actor {
@@ -144,7 +147,8 @@ func ReleaseSuggestion(h *record.Hold) Suggestion {
 	return Suggest("release it when the work is done", line)
 }
 
-// afterGone suggests forgetting nodes that have a new name, or were gone before the run was requested. One that left later may only be rebooting.
+// afterGone suggests forgetting nodes that were renamed, or were already gone when the run was requested. It skips nodes that left
+// later, because they may only be rebooting.
 func afterGone(v View) (all []Suggestion) {
 	for i := range v.Gone {
 		n := &v.Gone[i]
@@ -160,9 +164,9 @@ func afterGone(v View) (all []Suggestion) {
 
 // Blamed returns some of the nodes that a run has failed on or waits for.
 func Blamed(v View) (names []string) {
-	for i := range v.Unwell {
-		if v.Unwell[i].State == record.NodeFailed || v.Unwell[i].State == record.NodeUnknown {
-			names = append(names, v.Unwell[i].Node)
+	for i := range v.ProblemNodes {
+		if v.ProblemNodes[i].State == record.NodeFailed || v.ProblemNodes[i].State == record.NodeUnknown {
+			names = append(names, v.ProblemNodes[i].Node)
 		}
 	}
 	var reasons []record.Document
@@ -183,7 +187,7 @@ func Blamed(v View) (names []string) {
 	}
 	slices.SortFunc(names, record.CompareIDs)
 	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
-	return names[:min(len(names), MaxUnwell)]
+	return names[:min(len(names), MaxProblemNodes)]
 }
 
 // AfterRun suggests what to type for a run in its current state.
@@ -230,7 +234,7 @@ func AfterRun(v View) []Suggestion {
 		}
 		for _, verb := range []record.Verb{record.VerbResume, record.VerbRetry} {
 			if v.takes(record.Command{Verb: verb, Override: []record.Rule{rule}}) {
-				add(pastRule[rule], "run "+string(verb)+" "+run.ID+" --override "+string(rule)+" --reason WHY")
+				add(overridePurposes[rule], "run "+string(verb)+" "+run.ID+" --override "+string(rule)+" --reason WHY")
 				break
 			}
 		}
@@ -248,7 +252,7 @@ func AfterRun(v View) []Suggestion {
 	}
 	const afterALook = ", after a look at it"
 	unknown := []string{}
-	for _, node := range v.Unwell {
+	for _, node := range v.ProblemNodes {
 		if node.State == record.NodeUnknown {
 			unknown = append(unknown, node.Node)
 		}
@@ -278,8 +282,8 @@ func AfterRun(v View) []Suggestion {
 	return all
 }
 
-// pastRule says what it means to override a rule.
-var pastRule = map[record.Rule]string{
+// overridePurposes describes the effect of overriding each rule, for use in suggestions.
+var overridePurposes = map[record.Rule]string{
 	record.RuleLimit:         "go on although nodes are down",
 	record.RuleCopies:        "go on although copies are missing",
 	record.RuleFailover:      "go on without a failover, which can lose writes",
@@ -290,7 +294,7 @@ var pastRule = map[record.Rule]string{
 	record.RuleSharedMachine: "go on although the machine is shared",
 }
 
-// afterCampaign is AfterRun for a campaign, without the approvals.
+// afterCampaign suggests commands for a campaign in its current state. The caller adds the commands for approvals.
 func afterCampaign(v View) (all []Suggestion) {
 	run := &v.Run
 	add := func(purpose, command string) { all = append(all, Suggest(purpose, command)) }
@@ -301,8 +305,8 @@ func afterCampaign(v View) (all []Suggestion) {
 	if len(run.Campaign.Attention) > 0 {
 		add("see what cluster "+run.Campaign.Attention[0].Cluster+" needs", "run get "+run.Campaign.Attention[0].RunID)
 	}
-	if at := slices.IndexFunc(v.Unwell, func(n record.RunNode) bool { return n.Child() != nil && n.Child().State != "" }); at >= 0 {
-		add("see what happened in cluster "+v.Unwell[at].Node, "run get "+v.Unwell[at].Child().RunID)
+	if at := slices.IndexFunc(v.ProblemNodes, func(n record.RunNode) bool { return n.Child() != nil && n.Child().State != "" }); at >= 0 {
+		add("see what happened in cluster "+v.ProblemNodes[at].Node, "run get "+v.ProblemNodes[at].Child().RunID)
 	}
 	if v.takes(record.Command{Verb: record.VerbRetry}) {
 		add("retry the clusters that are not done", "run retry "+run.ID)
@@ -325,7 +329,7 @@ func afterCampaign(v View) (all []Suggestion) {
 	return all
 }
 
-// Blocked reports whether only an operator can move the run.
+// Blocked reports whether the run cannot continue without an operator.
 func Blocked(run *record.Run) bool {
 	return run.State == record.RunPaused || waitsForApproval(run) || waitsForChild(run)
 }

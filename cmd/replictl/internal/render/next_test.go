@@ -49,9 +49,9 @@ func TestARunThatNeedsAnOperatorIsFollowedByCommands(t *testing.T) {
 	limit := record.Document{"code": record.CauseMaxUnavailable, "default": true, "named": []any{
 		map[string]any{"node": "b", "run": "r0"}, map[string]any{"node": "a", "status": "UNREACHABLE"}}}
 	for name, c := range map[string]struct {
-		run    record.Run
-		unwell []record.RunNode
-		want   string
+		run          record.Run
+		problemNodes []record.RunNode
+		want         string
 	}{
 		"running": {record.Run{State: record.RunRunning}, nil, ""},
 		"failed":  {record.Run{State: record.RunFailed}, []record.RunNode{{Node: "a", State: record.NodeFailed}}, ""},
@@ -81,7 +81,7 @@ func TestARunThatNeedsAnOperatorIsFollowedByCommands(t *testing.T) {
 			"run retry r1; node disable a --cluster c --reason WHY; run retry r1 --override limit --reason WHY"},
 	} {
 		c.run.ID = "r1"
-		if got := commandsOf(AfterRun(View{Run: c.run, Unwell: c.unwell})); got != c.want {
+		if got := commandsOf(AfterRun(View{Run: c.run, ProblemNodes: c.problemNodes})); got != c.want {
 			t.Errorf("%s: %q, wanted %q", name, got, c.want)
 		}
 	}

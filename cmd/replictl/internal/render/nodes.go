@@ -21,12 +21,12 @@ func Nodes(items []record.Node, allClusters bool) layout.Listing {
 	}
 	return layout.List(as, items, func(n *record.Node) []string {
 		return []string{n.NodeID, string(n.Status), layout.Dash(n.Role), presence(*n), layout.Dash(n.StoreVersion), layout.When(n.ObservedTS), agentPlace(n.AgentURL),
-			layout.Dash(layout.OneLine(heldAndWhy(n))), n.ClusterID, layout.Dash(n.AgentVersion), layout.Dash(n.Machine)}
+			layout.Dash(layout.OneLine(holderAndReason(n))), n.ClusterID, layout.Dash(n.AgentVersion), layout.Dash(n.Machine)}
 	})
 }
 
-// heldAndWhy says who holds a node, and why it has its status.
-func heldAndWhy(n *record.Node) string {
+// holderAndReason returns the REASON column of node list: the node's holder, if any, and its status reason.
+func holderAndReason(n *record.Node) string {
 	if n.Hold == nil {
 		return n.StatusReason
 	}
@@ -40,7 +40,7 @@ func heldAndWhy(n *record.Node) string {
 	return strings.TrimSuffix(verb+" by "+n.Hold.Holder+"; "+n.StatusReason, "; ")
 }
 
-// Node shows all that is known of a node.
+// Node shows the details of a node.
 func Node(n record.Node) string {
 	attributes := "-"
 	if len(n.Attributes) > 0 {
@@ -106,7 +106,7 @@ func Node(n record.Node) string {
 	return layout.Rows(lines)
 }
 
-// agentPlace says where an agent is reached.
+// agentPlace returns an agent's URL, or "dials out" if the agent opens no port.
 func agentPlace(url string) string {
 	if url != "" && record.AgentAddress(url) == "" {
 		return "dials out"
@@ -114,7 +114,7 @@ func agentPlace(url string) string {
 	return layout.Dash(url)
 }
 
-// agentLine is agentPlace with the agent's version.
+// agentLine returns an agent's address and version.
 func agentLine(n record.Node) string {
 	if record.AgentAddress(n.AgentURL) == "" && n.AgentVersion != "" {
 		return agentPlace(n.AgentURL) + ", version " + n.AgentVersion
@@ -137,7 +137,7 @@ func status(n record.Node) string {
 	return string(n.Status) + layout.OneLine(optional(": ", n.StatusReason))
 }
 
-// upkeepLines shows what maintenance a node needs. U may be nil.
+// upkeepLines returns the rows for a node's driver, start times, pending restarts and caveats. u may be nil.
 func upkeepLines(u *record.Upkeep) (lines [][]string) {
 	if u == nil {
 		return nil

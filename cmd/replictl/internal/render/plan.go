@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// How much of a plan is shown: the batches of a stage, the nodes of a list, and the roles of a batch.
+// A printed plan shows at most this many batches per stage, nodes per list, and roles per batch.
 const (
 	maxPlanRows  = 50
 	maxPlanNodes = 20

@@ -38,7 +38,7 @@ func planStageLines(st *record.PlanStage, width int) []string {
 	if len(st.Groups) > 0 {
 		names := slices.Clone(st.Groups)
 		if i := slices.Index(names, ""); i >= 0 {
-			names[i] = "-" // the group of the nodes that lack the value
+			names[i] = "-" // the group of nodes that have no value for groups.by
 		}
 		add("groups: %s, %d at a time", text.List(names), st.AtOnce)
 	}

@@ -7,12 +7,12 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-func unwellLines(v View) []string {
-	if len(v.Unwell)+len(v.Resolved) == 0 {
+func problemNodeLines(v View) []string {
+	if len(v.ProblemNodes)+len(v.Resolved) == 0 {
 		return nil
 	}
 	lines := []string{""}
-	for _, nodes := range [][]record.RunNode{v.Unwell, v.Resolved} {
+	for _, nodes := range [][]record.RunNode{v.ProblemNodes, v.Resolved} {
 		for i := range nodes {
 			lines = append(lines, Message(fmt.Sprintf("  %s %s: ", nodes[i].Node, nodes[i].State), explainNode(&nodes[i]))...)
 		}
@@ -24,13 +24,13 @@ func unwellLines(v View) []string {
 			states = append(states, string(state))
 		}
 	}
-	if more := total - len(v.Unwell); more > 0 {
+	if more := total - len(v.ProblemNodes); more > 0 {
 		lines = append(lines, fmt.Sprintf("  and %d more: replictl run nodes %s --state %s", more, v.Run.ID, strings.Join(states, ",")))
 	}
 	return lines
 }
 
-// explainNode says why a node is in its state. Only the error of a node that has ended has three parts.
+// explainNode says why a node is in its state. The result has only a headline, unless the node has ended with an error.
 func explainNode(node *record.RunNode) *record.Explanation {
 	if node.State.Final() && node.State != record.NodeDone && node.Error != nil {
 		return node.Error.Explained()
@@ -38,7 +38,7 @@ func explainNode(node *record.RunNode) *record.Explanation {
 	return &record.Explanation{Headline: nodeReason(node)}
 }
 
-// gateReasons says why each node is not healthy yet. It covers only the nodes that the run's open health gates name.
+// gateReasons maps nodes to the reason why they are not healthy yet. It covers only nodes named by a health check in progress.
 func gateReasons(run *record.Run) map[string]string {
 	reasons := map[string]string{}
 	for i := range run.Stages {
@@ -56,8 +56,8 @@ func gateReasons(run *record.Run) map[string]string {
 	return reasons
 }
 
-// keptReason says what a running node waits for, if only the record of its run has that reason.
-func keptReason(node *record.RunNode, run *record.Run) string {
+// runWaitReason says what a running node is waiting for. It covers the waits that are stored in the run's record, not in the node's.
+func runWaitReason(node *record.RunNode, run *record.Run) string {
 	if node.State != record.NodeRunning || len(node.Stages) == 0 {
 		return ""
 	}
@@ -92,7 +92,7 @@ func nodeReason(node *record.RunNode) string {
 	return ""
 }
 
-// ResolvedReason returns the operator's decision that gave the node its state, or "".
+// ResolvedReason returns the recorded reason if the node got its state from run resolve, and "" otherwise.
 func ResolvedReason(node *record.RunNode) string {
 	if len(node.History) == 0 {
 		return ""

@@ -1,4 +1,4 @@
-// Package render turns records into the lines that replictl prints. It makes no calls, and knows nothing of flags or of the terminal's state.
+// Package render turns records into the lines that replictl prints. It sends no requests, and reads no flags or terminal state.
 package render
 
 import (
@@ -13,54 +13,54 @@ import (
 )
 
 const (
-	// PlainWidth is the width of a picture that does not go to a terminal.
+	// PlainWidth is the line width of runs and plans if the output is not a terminal.
 	PlainWidth = 160
-	// MaxSuggestion is the width of suggestions that do not go to a terminal. It keeps each command on one line.
+	// MaxSuggestion is the line width of suggestions if the output is not a terminal. It keeps each command on one line.
 	MaxSuggestion = 1000
 )
 
-// View has everything that the picture of a run shows.
+// View holds the data that run get and run watch show about a run.
 type View struct {
-	Run         record.Run
-	Unwell      []record.RunNode  // some of the nodes that are in one of record.UnwellStates
-	Resolved    []record.RunNode  // nodes that the run's error names, and that an operator has since resolved as DONE
-	Open        []record.RunNode  // some clusters of a campaign whose runs are open
-	Working     []record.RunNode  // some of the nodes at work
-	Roles       map[string]string // of the nodes in Working
-	Gone        []record.Node     // nodes that the run has failed on or waits for, and that are gone
-	Disabled    string            // the nodes that the run leaves out because they are disabled
-	NoProbe     string            // the nodes that have no probe
-	Lost        error             // why the stream of events was interrupted; nil while it is open
-	StreamWaits string            // what the stream waits for, such as the primary store
+	Run          record.Run
+	ProblemNodes []record.RunNode  // a sample of the nodes that have failed or were left unfinished (record.UnwellStates)
+	Resolved     []record.RunNode  // nodes that the run's error names, and that an operator has since resolved as DONE
+	Open         []record.RunNode  // a sample of a campaign's clusters that have an unfinished child run
+	Working      []record.RunNode  // a sample of the RUNNING nodes
+	Roles        map[string]string // the role of each node in Working
+	Gone         []record.Node     // nodes that failed or block the run, and whose agent is gone
+	Disabled     string            // the nodes that the run leaves out because they are disabled
+	NoProbe      string            // the nodes that have no probe
+	Lost         error             // why the stream of events was interrupted; nil while it is open
+	StreamWaits  string            // what the stream waits for, such as the primary store
 }
 
-// MaxUnwell is the most unwell nodes that a picture shows.
-const MaxUnwell = 8
+// MaxProblemNodes is the maximum number of nodes with problems that a run's overview lists.
+const MaxProblemNodes = 8
 
-// MaxReasonLines is how many lines a reason may take in a picture that is drawn again and again.
+// MaxReasonLines is the maximum number of lines per message in the live display of run watch.
 const MaxReasonLines = 6
 
-// Picture draws a run in lines of at most width columns. A long reason is wrapped, into at most most lines.
-func Picture(v View, width, most int, now time.Time) []string {
+// Overview renders a run for run get and run watch. It wraps each long message to width, and truncates it after maxLines lines.
+func Overview(v View, width, maxLines int, now time.Time) []string {
 	var lines []string
 	for _, line := range headLines(v, now) {
-		lines = append(lines, layout.Wrap(line, width, most)...)
+		lines = append(lines, layout.Wrap(line, width, maxLines)...)
 	}
-	if w := v.Run.Waiting; w != nil && v.StreamWaits == "" { // wrapping may have cut off the end of the wait
-		lines = withEnd(lines, w.Until, width)
+	if w := v.Run.Waiting; w != nil && v.StreamWaits == "" { // truncation may have removed the wait's deadline
+		lines = withDeadline(lines, w.Until, width)
 	}
 	lines = append(lines, "")
 	for _, line := range append(stageLines(&v.Run, width), workLines(v, now)...) {
 		lines = append(lines, layout.Cut(line, width))
 	}
-	for _, line := range slices.Concat(stageErrorLines(&v.Run), attentionLines(&v.Run), unwellLines(v), openLines(v)) {
-		lines = append(lines, layout.Wrap(line, width, most)...)
+	for _, line := range slices.Concat(stageErrorLines(&v.Run), attentionLines(&v.Run), problemNodeLines(v), openLines(v)) {
+		lines = append(lines, layout.Wrap(line, width, maxLines)...)
 	}
 	return lines
 }
 
-// withEnd adds a line with the end of the wait, unless one of the lines has it.
-func withEnd(lines []string, until *time.Time, width int) []string {
+// withDeadline appends a line with the wait's deadline, unless the lines already show that time.
+func withDeadline(lines []string, until *time.Time, width int) []string {
 	if until == nil {
 		return lines
 	}
@@ -78,7 +78,7 @@ func headLines(v View, now time.Time) []string {
 		string(run.State) + age(run, now),
 		timesLine(run),
 	}
-	lines = append(lines, familyLines(run)...)
+	lines = append(lines, campaignLines(run)...)
 	if run.Where != "" {
 		lines = append(lines, "where: "+run.Where)
 	}
@@ -104,7 +104,7 @@ func headLines(v View, now time.Time) []string {
 		lines = append(lines, Message("error: ", headError(v))...)
 	}
 	for _, w := range run.Warnings {
-		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns { // the start has shown the others
+		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns { // run start has already printed the other warnings
 			lines = append(lines, Message("warning: ", w.Explained())...)
 		}
 	}
@@ -126,11 +126,11 @@ func headLines(v View, now time.Time) []string {
 	return lines
 }
 
-// headError returns the run's error, without the causes that the lines of its nodes show below.
+// headError returns the run's error, without the causes that are printed next to the failed nodes.
 func headError(v View) *record.Explanation {
 	explained := v.Run.Error.Explained()
-	for i := range v.Unwell {
-		explained = withoutRepeats(explained, explainNode(&v.Unwell[i]), "Node "+v.Unwell[i].Node+": ")
+	for i := range v.ProblemNodes {
+		explained = withoutRepeats(explained, explainNode(&v.ProblemNodes[i]), "Node "+v.ProblemNodes[i].Node+": ")
 	}
 	return explained
 }
@@ -211,7 +211,7 @@ func Summary(run record.Run) string {
 	return layout.OneLine(line)
 }
 
-// maintenanceNotes explain the states of maintenance whose names do not say enough.
+// maintenanceNotes explain the maintenance states that are not self-explanatory.
 var maintenanceNotes = map[record.MaintenanceState]string{
 	record.MaintenanceAlreadyOn: "; the run did not begin it, and will not end it",
 	record.MaintenanceUnsure:    "; it may be on or off, so the run enters or exits again",

@@ -33,7 +33,7 @@ func runningView() View {
 					Counts: nodeCounts{record.NodeDone: 2, record.NodeFailed: 2, record.NodeRunning: 1, record.NodePending: 5}},
 				{Name: "verify_everything", State: record.StagePending},
 			}},
-		Unwell: []record.RunNode{
+		ProblemNodes: []record.RunNode{
 			{Node: "node-2", State: record.NodeFailed, Error: &record.Error{Code: "exit", Message: `step stop failed: exit code 1: "redis: cannot stop: busy"`}},
 		},
 	}
@@ -54,7 +54,7 @@ func TestARunIsDrawnToFitTheWidth(t *testing.T) {
 	large := runningView()
 	large.Run.Counts = nodeCounts{record.NodeDone: 9990, record.NodeUnknown: 1, record.NodeRunning: 9}
 	large.Run.Stages = large.Run.Stages[:1]
-	large.Unwell, large.Roles = nil, map[string]string{"db-0": "PRIMARY", "db-1": "SECONDARY"}
+	large.ProblemNodes, large.Roles = nil, map[string]string{"db-0": "PRIMARY", "db-1": "SECONDARY"}
 	for i, state := range []record.NodeStageState{record.NodeStageActing, record.NodeStageChecking, record.NodeStageReady, record.NodeStagePassed,
 		record.NodeStageActing, record.NodeStageActing, record.NodeStageActing, record.NodeStageActing} {
 		action := record.Action{Stage: "prepare", Step: "drain", State: record.ActionDone, StartTS: started}
@@ -78,15 +78,15 @@ func TestARunIsDrawnToFitTheWidth(t *testing.T) {
 			Counts: nodeCounts{record.NodeDone: 1}},
 		record.RunStage{Name: "restart", Pass: record.PassNewcomers, PassNumber: 2, State: record.StageCancelled, Batch: 1, Batches: 1,
 			Counts: nodeCounts{record.NodeCancelled: 1}, Error: &record.Error{Message: "stage restart: 1 of 2 nodes failed"}})
-	passes.Unwell = []record.RunNode{{Node: "node-2", State: record.NodeUnknown, Error: &record.Error{Code: record.CodeUnknown,
+	passes.ProblemNodes = []record.RunNode{{Node: "node-2", State: record.NodeUnknown, Error: &record.Error{Code: record.CodeUnknown,
 		Message: "its agent did not report how step stop ended"}},
 		{Node: "node-1", State: record.NodeIncomplete, History: []record.NodeChange{{State: record.NodeIncomplete,
 			Reason: "the run ended before step start of stage restart; done on it: drain and restart/stop"}}}}
 	open := passes.Run.OpenStage()
-	passes.Unwell[0].Stages = []record.NodeStage{{Name: open.Name, Pass: open.Pass, PassNumber: open.PassNumber}}
+	passes.ProblemNodes[0].Stages = []record.NodeStage{{Name: open.Name, Pass: open.Pass, PassNumber: open.PassNumber}}
 
 	retried := failed
-	retried.Run.State, retried.Run.Error, retried.Run.Reason, retried.Unwell = record.RunDone, nil, "", nil
+	retried.Run.State, retried.Run.Error, retried.Run.Reason, retried.ProblemNodes = record.RunDone, nil, "", nil
 	retried.Run.Counts = nodeCounts{record.NodeDone: 10}
 	retried.Run.LastCommand = &record.LastCommand{Verb: record.VerbRetry, Actor: "ann@desk", TS: started}
 	retried.Run.Stages = append(slices.Clone(failed.Run.Stages),
@@ -103,7 +103,7 @@ func TestARunIsDrawnToFitTheWidth(t *testing.T) {
 		"new-80.txt": {View{Run: record.Run{ID: "0195-bb", Cluster: "demo", State: record.RunPending, CreatedTS: started,
 			Waiting: &record.Wait{For: record.WaitQueue, Message: "run 0195-aa of the same cluster has to end first"}}}, 80},
 	} {
-		lines := Picture(c.view, c.width, MaxReasonLines, started.Add(61*time.Second+300*time.Millisecond))
+		lines := Overview(c.view, c.width, MaxReasonLines, started.Add(61*time.Second+300*time.Millisecond))
 		lines = append(lines, SuggestionLines(AfterRun(c.view), c.width)...)
 		for _, line := range lines {
 			if n := utf8.RuneCountInString(line); n > c.width {
@@ -120,14 +120,14 @@ func TestTheEndOfAWaitIsVisibleWhereverItsTextIsCut(t *testing.T) {
 	v.Run.Waiting.Until = &until
 	for _, most := range []int{layout.Unbounded, MaxReasonLines} {
 		for _, width := range []int{40, 160} {
-			if text := strings.Join(Picture(v, width, most, started), "\n"); strings.Count(text, "2026-03-01T12:01:00Z") != 1 {
+			if text := strings.Join(Overview(v, width, most, started), "\n"); strings.Count(text, "2026-03-01T12:01:00Z") != 1 {
 				t.Errorf("in %d columns, %d lines at most:\n%s", width, most, text)
 			}
 		}
 	}
 }
 
-func TestANodeThatIsKeptBySomethingInTheRecordOfItsRunSaysSo(t *testing.T) {
+func TestANodeShowsAWaitThatIsStoredInItsRun(t *testing.T) {
 	run := record.Run{Waiting: &record.Wait{For: record.WaitAgent, Node: "c", Message: "the agent of node c does not answer"}, Stages: []record.RunStage{{Groups: []record.StageGroup{{Waiting: &record.Wait{For: record.WaitGate, Data: record.Document{
 		"named": []any{map[string]any{"node": "a", "message": "its status is UNHEALTHY"}}}}}}}}}
 	for _, c := range []struct {
@@ -142,7 +142,7 @@ func TestANodeThatIsKeptBySomethingInTheRecordOfItsRunSaysSo(t *testing.T) {
 		{"c", record.NodeStageActing, "the agent of node c does not answer"},
 	} {
 		node := record.RunNode{Node: c.node, State: record.NodeRunning, Stages: []record.NodeStage{{State: c.state}}}
-		if got := keptReason(&node, &run); got != c.want {
+		if got := runWaitReason(&node, &run); got != c.want {
 			t.Errorf("%s in %s: %q", c.node, c.state, got)
 		}
 	}
@@ -150,8 +150,8 @@ func TestANodeThatIsKeptBySomethingInTheRecordOfItsRunSaysSo(t *testing.T) {
 
 func TestControlCharactersFromAnAgentAreNotPrinted(t *testing.T) {
 	v := runningView()
-	v.Unwell[0].Error.Message = "\x1b[2Jgone\r\nsecond\tline\u009b1A"
-	for _, line := range Picture(v, 200, MaxReasonLines, started) {
+	v.ProblemNodes[0].Error.Message = "\x1b[2Jgone\r\nsecond\tline\u009b1A"
+	for _, line := range Overview(v, 200, MaxReasonLines, started) {
 		if strings.ContainsAny(line, "\x1b\r\n\t\u009b") {
 			t.Errorf("want no control character; got %q", line)
 		}
@@ -255,8 +255,8 @@ func TestAReasonThatIsShownBelowIsNotRepeatedInTheError(t *testing.T) {
 		"another reason":          {Code: record.CauseResolved},
 		"no reason":               nil,
 	} {
-		view := View{Run: run, Unwell: []record.RunNode{{Node: "a", State: record.NodeFailed, Error: text.ForError(ofNode)}}}
-		picture := strings.Join(Picture(view, PlainWidth, MaxReasonLines, started), "\n")
+		view := View{Run: run, ProblemNodes: []record.RunNode{{Node: "a", State: record.NodeFailed, Error: text.ForError(ofNode)}}}
+		picture := strings.Join(Overview(view, PlainWidth, MaxReasonLines, started), "\n")
 		for _, part := range []string{"error: 1 of 2 nodes failed in stage s\n", "exit code 3", "disk full", "Read the step's output", "allows no failure"} {
 			if strings.Count(picture, part) != 1 {
 				t.Errorf("the node has %s: want %q once; got\n%s", name, part, picture)

@@ -13,7 +13,7 @@ import (
 // stageColumns is the width of a stage's line without its name and its counts.
 const stageColumns = 29
 
-// stageLines returns a line for each stage and pass, and a bar for all nodes. The width of the bar depends only on that of the picture.
+// stageLines returns a line for each stage and pass, followed by a progress bar. The bar's size depends only on width.
 func stageLines(run *record.Run, width int) []string {
 	if run.Campaign != nil { // a campaign has no batches
 		plain := *run
@@ -45,7 +45,7 @@ func stageLines(run *record.Run, width int) []string {
 	return lines
 }
 
-// stageName returns the name of a stage, with its pass unless that is the main one.
+// stageName returns the display name of a stage, such as "restart" or "restart (retry 2)".
 func stageName(stage *record.RunStage) string {
 	return PassName(stage.Name, stage.Pass, stage.PassNumber)
 }
@@ -61,7 +61,7 @@ func PassName(stage string, pass record.PassKind, number int) string {
 	return fmt.Sprintf("%s (%s)", stage, pass)
 }
 
-// stageMarks begin the lines of stages.
+// stageMarks are the symbols that show a stage's state at the start of its line.
 var stageMarks = map[record.StageState]string{record.StageRunning: ">", record.StageFailed: "!", record.StageDone: "+", record.StageCancelled: "x"}
 
 func mark(state record.StageState) string { return cmp.Or(stageMarks[state], " ") }
@@ -112,7 +112,7 @@ func lastRetry(run *record.Run) int {
 	return first
 }
 
-// shownStates lists the states in the order in which they are shown, each with its mark in a meter.
+// shownStates lists the node states in display order, each with its symbol in the progress bar.
 var shownStates = []struct {
 	state record.NodeState
 	mark  byte
@@ -163,7 +163,7 @@ func counts(counts map[record.NodeState]int) string {
 	return strings.Join(parts, ", ")
 }
 
-// minBarLine is the width of the narrowest picture that has a bar.
+// minBarLine is the minimum terminal width at which the progress bar is shown.
 const minBarLine = 60
 
 // meter draws counts as a bar. Every count above 0 gets at least one mark.
@@ -189,7 +189,7 @@ func meter(counts map[record.NodeState]int, width int) string {
 	return "[" + bar.String() + "] "
 }
 
-// legend explains the marks that the meter of these counts uses.
+// legend explains the symbols in the progress bar for these counts.
 func legend(counts map[record.NodeState]int) string {
 	parts := []string{}
 	at := map[byte]int{}

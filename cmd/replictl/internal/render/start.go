@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Start is a start that a person is asked to confirm.
+// Start is a run request that the user is asked to confirm.
 type Start struct {
 	record.RunRequest
 	Servers     []string
@@ -19,8 +19,8 @@ type Start struct {
 	At          time.Time // zero if the run starts at once
 }
 
-// OfPlaybook shows what would start on which of the cluster's nodes, in which order, and which open runs may be in the way. Stages are those of
-// the plan, or nil if there is none.
+// OfPlaybook summarises a playbook run for the confirmation prompt: the nodes, their order, and other runs that may block it.
+// stages comes from the plan, and is nil if no plan is available.
 func (s *Start) OfPlaybook(applied *record.Playbook, nodes []record.Node, stages []record.PlanStage, open []record.Run) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	names, disabled, unreachable, noted := []string{}, []string{}, []string{}, []string{}
@@ -75,7 +75,7 @@ func (s *Start) OfPlaybook(applied *record.Playbook, nodes []record.Node, stages
 	if len(s.Override) > 0 {
 		add("overrides: %s", text.List(record.RuleNames(s.Override)))
 	}
-	if !s.At.IsZero() { // the runs that are open now say nothing about that time
+	if !s.At.IsZero() { // omit the other runs, which may have ended by the scheduled time
 		return append(lines, "starts:    "+Ahead(s.At, time.Now()))
 	}
 	for _, run := range open {
@@ -123,7 +123,7 @@ func handingOver(stage *record.PlanStage) (nodes []string) {
 	return nodes
 }
 
-// OfCampaign shows which clusters a campaign would take.
+// OfCampaign summarises a campaign for the confirmation prompt, with the clusters of each stage.
 func (s *Start) OfCampaign(plan *record.Plan) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	add("server:    %s", text.List(s.Servers))

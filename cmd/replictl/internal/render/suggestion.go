@@ -34,7 +34,7 @@ func (s Suggestion) Lines(width int) []string {
 	return append(lines, line)
 }
 
-// SuggestionLines returns suggestions as the last lines of a picture, cut to width.
+// SuggestionLines formats suggestions for the end of a run's overview. It truncates lines that exceed width.
 func SuggestionLines(suggestions []Suggestion, width int) []string {
 	lines := []string{}
 	for i, s := range suggestions {

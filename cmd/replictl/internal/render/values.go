@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Field returns a value of data as text, or "" if there is none.
+// Field returns data[key] as text, or "" if the value is missing or nil.
 func Field(data record.Document, key string) string {
 	value, ok := data[key]
 	if !ok || value == nil {

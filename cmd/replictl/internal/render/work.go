@@ -10,10 +10,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// MaxWorking is the most nodes at work that a picture shows.
+// MaxWorking is the maximum number of RUNNING nodes that a run's overview lists.
 const MaxWorking = 8
 
-// workLines returns a row for each node at work, with its role and its step.
+// workLines returns a row for each RUNNING node, with its role and its step.
 func workLines(v View, now time.Time) []string {
 	if len(v.Working) == 0 {
 		return nil
@@ -38,7 +38,7 @@ var betweenActions = map[record.NodeStageState]string{
 	record.NodeStageChecking: "done; its health is being checked",
 }
 
-// work returns the step that a node is at, as stage/step, and what happens there. Between steps, that is the last step that it has begun.
+// work returns a node's current step, as stage/step, and its progress. Between steps, it returns the step that began last.
 func work(n *record.RunNode, now time.Time) (step, doing string) {
 	entry := cmp.Or(n.LastEntry(), &record.NodeStage{})
 	step, doing = entry.Name, cmp.Or(workReason(n), betweenActions[entry.State])

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 )
 
-// keysOf returns the settings that a context sets.
+// keysOf returns the non-empty settings of a context, by key.
 func keysOf(c contexts.Context) map[string]any {
 	keys := map[string]any{}
 	for key, value := range map[string]string{"server": c.Server, "cluster": c.Cluster, "output": c.Output, "ca_file": c.CAFile, "token": c.Token} {
@@ -33,17 +33,20 @@ func SetContext(file *contexts.File, name string, context contexts.Context, path
 	return file.Write(path)
 }
 
-// SeeContexts ends a message about an unknown context.
+// SeeContexts is the hint to append to an error about an unknown context.
 const SeeContexts = "; to see the contexts: replictl context list"
 
-// ContextHint suggests the context that name misspells, or returns "".
+// ContextHint returns a "did you mean" hint for a misspelt context name, or "".
 func ContextHint(name string, file contexts.File) string {
 	return usage.NameHint(name, append(slices.Sorted(maps.Keys(file.Contexts)), contexts.Dev))
 }
 
-// usual returns the context to use if none is named. If the named server is that of a replicore dev, it is that one's context. Otherwise it is the
-// current context. Without one, and without a named server, it is the context of replicore dev.
-func usual(file contexts.File, servers []string) string {
+// defaultContext returns the context to use if the user names none. The first match wins:
+//
+//  1. The context of the replicore dev that listens at the given server address.
+//  2. The current context.
+//  3. The context of a running replicore dev, if no server is given.
+func defaultContext(file contexts.File, servers []string) string {
 	for name, context := range file.Contexts {
 		if contexts.IsDev(name) && len(servers) == 1 && address(servers[0]) == address(context.Server) {
 			return name

@@ -32,7 +32,7 @@ type Settings struct {
 	Choice                    string // a note that says which server was chosen, if that is not obvious
 }
 
-// layers reads keys from the sources of settings. It keeps the first invalid value as problem.
+// layers reads settings from flags, the environment and the context. It records the first validation error in problem.
 type layers struct {
 	*viper.Viper
 	flags   *pflag.FlagSet
@@ -42,7 +42,7 @@ type layers struct {
 // text returns the value of a key, without the spaces that editors and shells leave around it.
 func (l *layers) text(key string) string { return l.clean(key, l.GetString(key)) }
 
-// servers returns the URLs in the key server.
+// servers returns the URLs in the "server" setting.
 func (l *layers) servers() (servers []string) {
 	for _, entry := range l.GetStringSlice("server") {
 		for _, url := range strings.FieldsFunc(l.clean("server", entry), func(r rune) bool { return r == ',' || r == ' ' }) {
@@ -63,7 +63,7 @@ func (l *layers) clean(key, value string) string {
 	return line
 }
 
-// origin names the source of the value of a key.
+// origin names the flag, environment variable or context key that a setting comes from.
 func (l *layers) origin(key string) string {
 	name, variable := flagOf(key), "RCTL_"+strings.ToUpper(key)
 	if flag := l.flags.Lookup(name); flag != nil && flag.Changed {
@@ -124,7 +124,7 @@ func (s *Settings) Load(flags *pflag.FlagSet) error {
 	return nil
 }
 
-// readContext adds the settings of the chosen context. The environment wins over them, unless --context has chosen it.
+// readContext adds the settings of the chosen context. Environment variables take precedence, unless --context is given.
 func (s *Settings) readContext(v *layers, flags *pflag.FlagSet, file contexts.File) error {
 	s.ContextName = v.text("context")
 	if s.ContextName == "" {
@@ -132,7 +132,7 @@ func (s *Settings) readContext(v *layers, flags *pflag.FlagSet, file contexts.Fi
 		if v.IsSet("server") { // not just the flag's default
 			servers = v.servers()
 		}
-		s.ContextName = usual(file, servers)
+		s.ContextName = defaultContext(file, servers)
 		if len(servers) > 0 && contexts.IsDev(s.ContextName) {
 			v.Set("server", file.Contexts[s.ContextName].Server) // the same server, under the name in its certificate
 		} else if s.ContextName == contexts.Dev {

@@ -1,4 +1,4 @@
-// Package usage checks a command line without a server, and says what was probably meant by a wrong one.
+// Package usage validates a command line without a server, and suggests corrections for mistakes.
 package usage
 
 import (
@@ -19,7 +19,7 @@ import (
 // Permissions are what replictl auth can-i can ask about.
 var Permissions = []string{"read", "start", "control", "approve", "reject", "write", "forget", "enroll", "grant", "audit", "describe"}
 
-// arguments explains each argument, by its name in the usage of commands.
+// arguments explains each placeholder that appears in usage lines, for the error about a missing argument.
 var arguments = map[string]string{
 	"RUN":         "an id, the beginning of one, or last; to see the runs: replictl run list",
 	"PLAYBOOK":    "the name of a playbook; to see the playbooks: replictl playbook list",
@@ -54,7 +54,7 @@ func Needs(names ...string) cobra.PositionalArgs {
 	}
 }
 
-// FirstArgument returns what the usage of cmd calls its first argument, such as RUN.
+// FirstArgument returns the first placeholder in cmd's usage line, such as RUN.
 func FirstArgument(cmd *cobra.Command) string {
 	_, rest, _ := strings.Cut(cmd.Use, " ")
 	first, _, _ := strings.Cut(rest, " ")
@@ -112,10 +112,10 @@ func WrongFlag(cmd *cobra.Command, err error) error {
 	return err
 }
 
-// valueForms say how the values of flags are written, by their type.
+// valueForms describes the valid values of each flag type, for error messages.
 var valueForms = map[string]string{"int": "a whole number", "int64": "a whole number", "bool": "true or false", "duration": "a duration such as 90s, 1h30m or 7d"}
 
-// dryRuns maps a command to the one that shows what it would do.
+// dryRuns maps a command to its dry-run equivalent.
 var dryRuns = map[string]string{"apply": "diff", "start": "plan"}
 
 // flagHint suggests what was probably meant by an unknown flag.

@@ -12,10 +12,10 @@ import (
 	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
-// maxMeant is the most commands that an error names.
+// maxMeant is the maximum number of commands in a "did you mean" hint.
 const maxMeant = 5
 
-// Synonyms maps words from other tools to the commands that do the same. It names a command by its last word, or by its whole path.
+// Synonyms maps verbs from other tools to the equivalent replictl commands. Each value is a command's last word or its full path.
 var Synonyms = map[string][]string{
 	"backup":   {"run start"},
 	"campaign": {"run start", "run list", "playbook list"},
@@ -43,13 +43,13 @@ var Synonyms = map[string][]string{
 	"upgrade":  {"run start"},
 }
 
-// elsewhere maps a word that people try in a group, such as "playbook apply", to the command that does it.
+// elsewhere maps a subcommand that users try in the wrong group, as in "playbook apply", to the correct command.
 var elsewhere = map[string]string{
 	"add": "apply", "apply": "apply", "create": "apply", "edit": "apply", "update": "apply", "check": "validate", "validate": "validate",
 	"plan": "plan", "run": "run start", "start": "run start",
 }
 
-// commandHint ends the message for args[0], which is not a subcommand of cmd.
+// commandHint returns the hint to append to the error about the unknown subcommand args[0].
 func commandHint(cmd *cobra.Command, args []string) string {
 	word, alike := strings.ToLower(args[0]), meant(cmd, args)
 	switch {
@@ -167,7 +167,8 @@ func either(words []string) string {
 // numberInName matches a number without its leading zeros.
 var numberInName = regexp.MustCompile(`[1-9][0-9]*`)
 
-// NameHint suggests the known name that name misspells. It suggests none with different numbers: db-4 is another node, not a typo for db-1.
+// NameHint returns a "did you mean" hint for a misspelt name, or "". It never suggests a name with different numbers, because db-4
+// is another node, not a typo for db-1.
 func NameHint(name string, known []string) string {
 	if slices.Contains(known, name) {
 		return ""

@@ -12,8 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// ParseAt reads the value of a flag such as --at in the time zone that TZ names. Go silently uses UTC if it cannot load that zone, as in a container without tzdata.
-// ParseAt then loads the zone itself, or refuses a time that depends on it.
+// ParseAt parses the value of a flag such as --at in the time zone of $TZ. Go silently falls back to UTC if it cannot load the zone,
+// as in a container without tzdata. ParseAt then loads the zone itself. If that fails too, it rejects times that depend on the zone.
 func ParseAt(flag, text string, now time.Time) (time.Time, error) {
 	name := strings.TrimPrefix(yamltree.Trim(os.Getenv("TZ")), ":")
 	if name == "" || name == "UTC0" || now.Location().String() != "UTC" {

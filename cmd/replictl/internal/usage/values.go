@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// Check cleans the names in args and in the flags of cmd, in place. It rejects values that are empty, or are not what they look like.
+// Check trims the names in args and in cmd's flags, in place. It rejects empty values, and invisible or confusable characters.
 func Check(cmd *cobra.Command, args []string) error {
 	if err := cleanNames(cmd, args); err != nil {
 		return err
@@ -22,7 +22,8 @@ func Check(cmd *cobra.Command, args []string) error {
 	return checkVisible(cmd)
 }
 
-// WithoutCarriageReturns removes the carriage return that a script with Windows line ends leaves on a word. It leaves words of several lines alone.
+// WithoutCarriageReturns strips the trailing \r that a script with Windows line endings adds to an argument. Multi-line arguments
+// are left unchanged.
 func WithoutCarriageReturns(words []string) []string {
 	clean := make([]string, 0, len(words))
 	for _, word := range words {
@@ -74,7 +75,7 @@ func cleanFlag(value pflag.Value) (err error) {
 	return value.Set(items[0])
 }
 
-// VisibleLine trims a value of one line. It refuses invisible characters, and those that look like others.
+// VisibleLine trims a single-line value. It rejects invisible and confusable characters.
 func VisibleLine(value string) (string, error) {
 	line, err := yamltree.Line(value)
 	if err != nil {
@@ -99,8 +100,8 @@ func checkFilled(cmd *cobra.Command) error {
 	return err
 }
 
-// checkVisible rejects params and expressions with pasted characters that are invisible or look like others. Such a character could leave a node out,
-// or change the value that a command gets.
+// checkVisible rejects invisible and confusable characters in --param and --where. Such characters come from pasted text, and could
+// silently exclude a node or change a command's argument.
 func checkVisible(cmd *cobra.Command) error {
 	if where := cmd.Flags().Lookup("where"); where != nil {
 		if err := yamltree.CheckVisible(where.Value.String()); err != nil {

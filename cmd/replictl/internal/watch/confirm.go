@@ -10,18 +10,18 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// offerConfirmation asks the person at the terminal, once for each confirmation that the run waits for. Anything but a yes leaves the run waiting.
+// offerConfirmation prompts the user once for each confirmation that the run waits for. Any answer but yes leaves the run waiting.
 func (w *watcher) offerConfirmation(ctx context.Context) {
 	wait := w.shown.Run.Waiting
 	if !w.Asks || !wait.IsConfirmation() || sameQuestion(wait, w.asked) || w.lastSeq < w.shown.Run.Seq {
 		return
 	}
 	w.asked, w.stale = wait, true
-	if w.live != nil { // the next picture goes below the question
+	if w.live != nil { // draw the next frame below the prompt
 		w.live = &console.Live{Out: w.live.Out, Size: w.Size}
 	}
 	w.NoteWrapped(render.Question(w.RunID, wait))
-	if w.askWhile(ctx, wait) != nil || w.movedOn(ctx, wait) { // a confirmation without a stage would answer the next one too
+	if w.askWhile(ctx, wait) != nil || w.movedOn(ctx, wait) { // check again: a command without a stage could confirm a later wait
 		w.read(ctx)
 		return
 	}
@@ -33,7 +33,7 @@ func (w *watcher) offerConfirmation(ctx context.Context) {
 	w.shown.Run = run
 }
 
-// askWhile returns nil for a yes. It withdraws the question when the wait ends in another way.
+// askWhile prompts the user, and returns nil if the answer is yes. It cancels the prompt if the run stops waiting in the meantime.
 func (w *watcher) askWhile(ctx context.Context, wait *record.Wait) error {
 	ctx, withdraw := context.WithCancel(ctx)
 	var reader sync.WaitGroup
@@ -51,7 +51,7 @@ func (w *watcher) askWhile(ctx context.Context, wait *record.Wait) error {
 	return w.Ask(ctx, "Confirm it? [y/N] ", "")
 }
 
-// movedOn reports whether the run is known to have left a wait.
+// movedOn reports whether the run has stopped waiting for this confirmation. It returns false if the run cannot be read.
 func (w *watcher) movedOn(ctx context.Context, wait *record.Wait) bool {
 	run, err := w.client.Run(ctx, w.RunID)
 	return err == nil && !sameQuestion(wait, run.Waiting)

@@ -10,16 +10,16 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// ReadNodes reads the nodes that the picture of v.Run shows: open clusters, unwell nodes and resolved ones.
+// ReadNodes loads a campaign's running clusters, the nodes with problems, and the resolved nodes into v.
 func ReadNodes(ctx context.Context, c *client.Client, v *render.View) error {
 	v.Open = nil
 	if v.Run.Campaign != nil && v.Run.Counts[record.NodeRunning] > 0 {
 		var err error
-		if v.Open, err = c.RunNodes(ctx, v.Run.ID, []string{string(record.NodeRunning)}, render.MaxUnwell); err != nil {
+		if v.Open, err = c.RunNodes(ctx, v.Run.ID, []string{string(record.NodeRunning)}, render.MaxProblemNodes); err != nil {
 			return err
 		}
 	}
-	v.Unwell = nil
+	v.ProblemNodes = nil
 	halfway := len(record.UnwellStates) - 1
 	for _, states := range [][]record.NodeState{record.UnwellStates[:halfway], record.UnwellStates[halfway:]} {
 		names := []string{}
@@ -28,7 +28,7 @@ func ReadNodes(ctx context.Context, c *client.Client, v *render.View) error {
 				names = append(names, string(state))
 			}
 		}
-		left := render.MaxUnwell - len(v.Unwell)
+		left := render.MaxProblemNodes - len(v.ProblemNodes)
 		if len(names) == 0 || left == 0 {
 			continue
 		}
@@ -37,7 +37,7 @@ func ReadNodes(ctx context.Context, c *client.Client, v *render.View) error {
 			return err
 		}
 		slices.SortFunc(nodes, func(a, b record.RunNode) int { return record.CompareIDs(a.Node, b.Node) })
-		v.Unwell = append(v.Unwell, nodes...)
+		v.ProblemNodes = append(v.ProblemNodes, nodes...)
 	}
 	return readResolved(ctx, c, v)
 }
@@ -49,9 +49,9 @@ func readResolved(ctx context.Context, c *client.Client, v *render.View) error {
 		return nil
 	}
 	named := render.Items(v.Run.Error.Data, "named")
-	for _, one := range named[:min(len(named), render.MaxUnwell)] {
+	for _, one := range named[:min(len(named), render.MaxProblemNodes)] {
 		name := render.Field(one, "node")
-		if name == "" || slices.ContainsFunc(v.Unwell, func(n record.RunNode) bool { return n.Node == name }) {
+		if name == "" || slices.ContainsFunc(v.ProblemNodes, func(n record.RunNode) bool { return n.Node == name }) {
 			continue
 		}
 		node, err := c.RunNode(ctx, v.Run.ID, name)
@@ -65,7 +65,7 @@ func readResolved(ctx context.Context, c *client.Client, v *render.View) error {
 	return nil
 }
 
-// ReadWork reads the nodes at work.
+// ReadWork loads a sample of the RUNNING nodes into v.Working.
 func ReadWork(ctx context.Context, c *client.Client, v *render.View) error {
 	if v.Run.Campaign != nil || v.Run.Counts[record.NodeRunning] == 0 {
 		v.Working = nil
@@ -80,8 +80,8 @@ func ReadWork(ctx context.Context, c *client.Client, v *render.View) error {
 	return nil
 }
 
-// ReadFacts reads what the cluster knows of the nodes in a picture: the roles of those at work, and which of the blamed ones are gone. It leaves
-// out what cannot be read.
+// ReadFacts loads the roles of the running nodes into v.Roles. It also fills v.Gone with the failed or blocking nodes whose agent
+// is gone. It skips nodes that cannot be read.
 func ReadFacts(ctx context.Context, c *client.Client, v *render.View) {
 	v.Roles, v.Gone = map[string]string{}, nil
 	if v.Run.Campaign != nil {

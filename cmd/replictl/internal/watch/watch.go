@@ -21,7 +21,7 @@ const (
 	readInterval = 200 * time.Millisecond
 	// drawInterval is how often the run is drawn without new events, to update its age.
 	drawInterval = time.Second
-	// factsInterval is how often nodes at work are read without new events: their roles change without one.
+	// factsInterval is how often running nodes are polled. Polling is needed because a role change produces no event.
 	factsInterval = 2 * time.Second
 	readTimeout   = 3 * time.Second
 )
@@ -29,9 +29,9 @@ const (
 // Request says which run to show, and for how long.
 type Request struct {
 	RunID        string
-	After        int64         // the seq of the last event to leave out
-	Timeout      time.Duration // 0 is none
-	UntilBlocked bool          // also stop when only an operator can move the run
+	After        int64         // show only events with a higher sequence number
+	Timeout      time.Duration // 0 means no timeout
+	UntilBlocked bool          // also stop when the run cannot continue without an operator
 }
 
 // watcher shows one run. Only the goroutine that calls watch uses its fields.
@@ -47,7 +47,7 @@ type watcher struct {
 	asked     *record.Wait // the last confirmation that the person was asked for
 	stale     bool         // events have arrived since the run was read
 	factsRead time.Time    // when ReadFacts was last called
-	drawn     time.Time    // when the run was last drawn; zero draws it again at once
+	drawn     time.Time    // when the run was last drawn; the zero time forces a redraw
 }
 
 // Run shows a run until it ends, and then prints it. It returns the exit status for the run's state.
@@ -68,7 +68,7 @@ func Run(ctx context.Context, conn *connection.Connection, r Request) error {
 	return w.wait(ctx, &conn.Stream)
 }
 
-// wait watches the run, and says how the watch has ended.
+// wait watches the run, prints the outcome, and returns the exit status.
 func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
 	waiting := ctx
 	if w.Timeout > 0 {
@@ -87,7 +87,7 @@ func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
 	case err != nil:
 		return err
 	}
-	if w.live == nil { // the picture has them
+	if w.live == nil { // the live display already shows these warnings
 		w.Warn(slices.DeleteFunc(slices.Clone(run.Warnings), func(e record.Error) bool { return e.Code != record.CodeActionWarns }))
 	}
 	if !w.ForPeople() || w.OnlyNames() {
@@ -122,7 +122,8 @@ func (w *watcher) timedOut(ctx context.Context) error {
 	return exit.Of(run)
 }
 
-// watch shows the run until it ends, or until it is blocked if UntilBlocked is set. It returns the run as it is then. It sets the callbacks in stream.
+// watch shows the run until it ends, and returns its last state. With UntilBlocked, watch also returns when the run needs an
+// operator. It overwrites the callbacks in stream.
 func (w *watcher) watch(ctx context.Context, stream *connection.Stream) (record.Run, error) {
 	run, err := w.client.Run(ctx, w.RunID)
 	if err != nil {
@@ -160,7 +161,7 @@ func (w *watcher) watch(ctx context.Context, stream *connection.Stream) (record.
 	return w.show(ctx, updates, ended)
 }
 
-// show carries out updates, in the order of the stream, until the stream has ended or the run is blocked.
+// show applies updates in the order of their arrival, until the stream ends or the run is blocked.
 func (w *watcher) show(ctx context.Context, updates <-chan func(), ended <-chan error) (record.Run, error) {
 	tick := time.NewTicker(readInterval)
 	defer tick.Stop()
@@ -186,7 +187,7 @@ func (w *watcher) show(ctx context.Context, updates <-chan func(), ended <-chan 
 func (w *watcher) event(event record.Event) {
 	w.lastSeq, w.stale = event.Seq, true
 	if w.lines != nil {
-		// The next event shows that the run continues, and the events of batches name the nodes that start.
+		// Skip redundant events. Any later event implies that a wait has ended, and batch events already name the nodes that start.
 		if !render.EndsWait(event) && !render.WaitsForSwitch(event) && event.Type != record.EventNodesState {
 			w.lines.Print(event)
 		}
@@ -208,7 +209,7 @@ func (w *watcher) streamWaits(message string) {
 	w.shown.StreamWaits, w.drawn = message, time.Time{}
 }
 
-// refresh reads the run again if events have arrived, and draws it if that is due.
+// refresh reloads the run if events have arrived, and redraws it after a change or after drawInterval.
 func (w *watcher) refresh(ctx context.Context) {
 	if w.lines != nil {
 		w.lines.Flush()
@@ -219,7 +220,7 @@ func (w *watcher) refresh(ctx context.Context) {
 	}
 	if w.live != nil && w.Now().Sub(w.drawn) >= drawInterval {
 		w.live.Draw(func(width int) []string {
-			return append(render.Picture(w.shown, width, render.MaxReasonLines, w.Now()), render.SuggestionLines(render.AfterRun(w.shown), width)...)
+			return append(render.Overview(w.shown, width, render.MaxReasonLines, w.Now()), render.SuggestionLines(render.AfterRun(w.shown), width)...)
 		})
 		w.drawn = w.Now()
 	}
@@ -238,7 +239,7 @@ func (w *watcher) read(ctx context.Context) {
 	if w.live == nil {
 		return
 	}
-	_ = ReadWork(ctx, w.client, &w.shown) // likewise
+	_ = ReadWork(ctx, w.client, &w.shown) // the next read tries again
 	isNew := func(n record.RunNode) bool { _, known := w.shown.Roles[n.Node]; return !known }
 	if w.Now().Sub(w.factsRead) >= factsInterval || slices.ContainsFunc(w.shown.Working, isNew) {
 		ReadFacts(ctx, w.client, &w.shown)
@@ -253,9 +254,9 @@ func (w *watcher) finish(ctx context.Context) (record.Run, error) {
 		return run, err
 	}
 	w.shown = render.View{Run: run}
-	_ = ReadNodes(ctx, w.client, &w.shown) // the picture is useful without them
+	_ = ReadNodes(ctx, w.client, &w.shown) // the overview is still useful without the nodes
 	if w.live != nil {
-		w.live.Draw(func(width int) []string { return render.Picture(w.shown, width, render.MaxReasonLines, w.Now()) })
+		w.live.Draw(func(width int) []string { return render.Overview(w.shown, width, render.MaxReasonLines, w.Now()) })
 	}
 	return run, nil
 }
