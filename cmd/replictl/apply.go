@@ -23,16 +23,16 @@ import (
 
 func (t *tool) apply() *cobra.Command {
 	var flags applyFlags
-	cmd := &cobra.Command{Use: "apply -f FILE…", Short: "Store playbooks, campaigns, schedules, freezes and clusters: all of them, or none", Args: cobra.ArbitraryArgs,
-		Long: `Store the documents in files: all of them, or none if one has a problem. An unchanged document
+	cmd := &cobra.Command{Use: "apply -f FILE…", Short: "Store the playbooks, campaigns, schedules, freezes and clusters defined in files", Args: cobra.ArbitraryArgs,
+		Long: `Store the documents that the files define. If any document is invalid, nothing is stored. An unchanged document
 gets no new revision.
 
-A file may contain several documents; - is the standard input. In a folder, the .yaml, .yml and .json files are read,
-except hidden ones. With -R, subfolders are read too.
+A file may contain several documents. Use -f - to read standard input. In a folder, apply reads the .yaml, .yml and .json
+files that are not hidden. With -R, it reads subfolders too.
 
-With --prune, schedules, freezes and documents of clusters are deleted afterwards if they have the labels of --label and
-are in none of the files. Subfolders are then always read. Playbooks and campaigns are never pruned: they do nothing by
-themselves, and runs refer to them.`,
+With --prune, apply also deletes the schedules, freezes and cluster documents that match --label but are no longer in
+the files. --prune implies -R. Playbooks and campaigns are never pruned, because they do nothing by themselves, and runs
+refer to them.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			found, err := flags.read(t, args)
 			if err != nil {
@@ -62,7 +62,7 @@ themselves, and runs refer to them.`,
 				return []string{a.Kind, a.Name, revision, layout.Dash(a.Version), a.result()}
 			})), err)
 		}}
-	flags.add(cmd, "delete schedules, freezes and clusters with the labels of --label that are in none of the files")
+	flags.add(cmd, "delete schedules, freezes and cluster documents that match --label but are not in the files")
 	return cmd
 }
 
@@ -82,7 +82,7 @@ func (f *applyFlags) add(cmd *cobra.Command, pruneHelp string) {
 // read checks the flags, and reads the files that they name.
 func (f *applyFlags) read(t *tool, args []string) (none *files.Set, _ error) {
 	if f.prune != (len(f.labels) > 0) {
-		return none, exit.Usagef("--prune and --label belong together: --prune --label repo=dba deletes what has the label and is in none of the files")
+		return none, exit.Usagef("--prune and --label must be used together; give both, as in --prune --label repo=dba")
 	}
 	f.from.Recursive = f.from.Recursive || f.prune // otherwise a document whose file has moved into a subfolder would be pruned
 	return files.Read(t.Console, f.from, args)
@@ -91,7 +91,7 @@ func (f *applyFlags) read(t *tool, args []string) (none *files.Set, _ error) {
 // fileFlags adds the flags that name files.
 func fileFlags(cmd *cobra.Command, s *files.Sources) {
 	cmd.Flags().StringArrayVarP(&s.Values, "file", "f", nil, "a `file` or folder, or - for the standard input; repeatable")
-	cmd.Flags().BoolVarP(&s.Recursive, "recursive", "R", false, "read the subfolders of folders too")
+	cmd.Flags().BoolVarP(&s.Recursive, "recursive", "R", false, "also read subfolders")
 }
 
 // applied is the result for one document of apply.
@@ -125,7 +125,7 @@ func (t *tool) printWarnings(items []client.Applied) {
 			t.NoteWrapped(fmt.Sprintf("%s %s: only comments or layout differ; revision %d has the new text", strings.ToLower(item.Kind), item.Name, item.Revision))
 		}
 		if len(item.Gained) > 0 {
-			t.NoteWrapped(fmt.Sprintf("playbook %s revision %d has the current defaults, so this no longer applies:", item.Name, item.Revision))
+			t.NoteWrapped(fmt.Sprintf("playbook %s revision %d has the current defaults, which fix these problems:", item.Name, item.Revision))
 		}
 		for _, was := range item.Gained {
 			t.NoteWrapped("  " + was.Message)
@@ -163,7 +163,10 @@ func (t *tool) validateFiles(ctx context.Context, found []client.File, offline b
 	if offline {
 		items, unchecked, err := files.Validate(found)
 		for _, name := range unchecked {
-			t.NoteWrapped("replictl: the params and where of schedule " + name + " are not checked: that needs its playbook, which is not among the files")
+			t.NoteMessage("replictl: ", &record.Explanation{
+				Headline: "schedule " + name + " is only partly checked",
+				Cause:    []string{"Checking its `params` and `where` needs its playbook, which is not among the files."},
+			})
 		}
 		return items, err
 	}

@@ -13,7 +13,7 @@ import (
 func (t *tool) audit() *cobra.Command {
 	var filter client.AuditFilter
 	var run, since string
-	cmd := &cobra.Command{Use: "audit", Short: "List the audit: who requested what, newest first", Args: usage.Needs(),
+	cmd := &cobra.Command{Use: "audit", Short: "List the audit log, newest first", Args: usage.Needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if filter.Limit < 0 {
 				return errNegativeLimit
@@ -50,10 +50,10 @@ func (t *tool) audit() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringP("cluster", "c", "", "only requests about this `cluster`")
 	flags.StringVar(&run, "run", "", "only requests about this `run`")
-	flags.StringVar(&filter.Caller, "caller", "", "only requests of this `caller`, or on behalf of this user")
+	flags.StringVar(&filter.Caller, "caller", "", "only requests made by this `caller`, or on behalf of this user")
 	flags.StringVar(&filter.Operation, "operation", "", "only this `operation`, such as start-run")
 	flags.StringVar(&filter.Result, "result", "", "only requests with this `result`: done, rejected or denied")
 	flags.StringVar(&since, "since", "", "only requests at this `time` or later: 7d, 12h, today or 2026-12-24")
-	flags.IntVar(&filter.Limit, "limit", 100, "the maximum `number` of entries to list; 0 lists all, as -o json and -o yaml do")
+	flags.IntVar(&filter.Limit, "limit", 100, "the maximum `number` of entries to list; 0 lists all, and is the default with -o json or -o yaml")
 	return t.complete.Args(cmd)
 }

@@ -20,11 +20,11 @@ import (
 )
 
 func (t *tool) auth() *cobra.Command {
-	return group("auth", "Show and change who may do what", t.whoAmI(), t.canI(),
+	return group("auth", "Manage tokens and roles", t.whoAmI(), t.canI(),
 		group("token", "Create, list and revoke tokens", t.tokenCreate(), t.tokenList(),
-			t.removeByID("revoke TOKEN", "Revoke a token, within 5 seconds", "revoked", lookup.Tokens, (*client.Client).RevokeToken)),
+			t.removeByID("revoke TOKEN", "Revoke a token (takes effect within 5 seconds)", "revoked", lookup.Tokens, (*client.Client).RevokeToken)),
 		t.bindings(), t.bind(),
-		t.removeByID("unbind BINDING", "Take a role away", "deleted", lookup.Bindings, (*client.Client).Unbind))
+		t.removeByID("unbind BINDING", "Remove a role binding", "deleted", lookup.Bindings, (*client.Client).Unbind))
 }
 
 func (t *tool) whoAmI() *cobra.Command {
@@ -40,9 +40,9 @@ func (t *tool) whoAmI() *cobra.Command {
 
 func (t *tool) canI() *cobra.Command {
 	var playbook string
-	cmd := &cobra.Command{Use: "can-i PERMISSION", Short: "Tell whether you may do something", Args: usage.Needs("PERMISSION"),
-		Long: `Tell whether you may do something: ` + strings.Join(usage.Permissions, ", ") + `.
-Exit: 0 you may, 1 you may not.`,
+	cmd := &cobra.Command{Use: "can-i PERMISSION", Short: "Check whether you have a permission", Args: usage.Needs("PERMISSION"),
+		Long: `Check whether you have a permission: ` + strings.Join(usage.Permissions, ", ") + `.
+The exit code is 0 if you have the permission, and 1 if you do not.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := t.conn.Client()
 			if err != nil {
@@ -58,10 +58,10 @@ Exit: 0 you may, 1 you may not.`,
 			}
 			switch {
 			case !answer.Allowed && cluster == "" && permission != access.Read:
-				t.Note("this is the answer for all clusters; --cluster asks about one")
+				t.Note("this is the answer for all clusters; use --cluster to check a single cluster")
 			case answer.Allowed && cluster != "" && permission == access.Write:
 				if everywhere, err := c.CanI(cmd.Context(), args[0], "", playbook); err == nil && !everywhere.Allowed {
-					t.Note("you may write schedules and freezes of cluster %s, but not playbooks: these need the role for all clusters", cluster)
+					t.Note("you may write schedules and freezes of cluster %s, but not playbooks, which need the role for all clusters", cluster)
 				}
 			}
 			shown := "yes\n"
@@ -111,8 +111,8 @@ The token has the roles that are bound to the name CALLER. With --user, it has t
 			t.Printf("%s", text)
 			return nil
 		}}
-	cmd.Flags().StringVar(&user, "user", "", "the `user` who owns the token and gives it their roles; without it, the token is for a program")
-	cmd.Flags().DurationVar(&ttl, "ttl", defaultTokenLife, "the `duration` after which it expires, at most 8784h")
+	cmd.Flags().StringVar(&user, "user", "", "the `user` who owns the token, and whose roles it gets; omit this for a program's token")
+	cmd.Flags().DurationVar(&ttl, "ttl", defaultTokenLife, "the `duration` after which the token expires, at most 8784h (366 days)")
 	return t.complete.Args(cmd)
 }
 
@@ -121,12 +121,12 @@ func (t *tool) tokenList() *cobra.Command {
 }
 
 func (t *tool) bindings() *cobra.Command {
-	return &cobra.Command{Use: "bindings", Short: "List who has which role for what", Args: usage.Needs(), RunE: listing(t, (*client.Client).Bindings, render.Bindings)}
+	return &cobra.Command{Use: "bindings", Short: "List the role bindings", Args: usage.Needs(), RunE: listing(t, (*client.Client).Bindings, render.Bindings)}
 }
 
 func (t *tool) bind() *cobra.Command {
 	var binding record.Binding
-	cmd := &cobra.Command{Use: "bind ROLE", Short: "Give a role to a user, a group or all tokens with a name", Args: usage.Needs("ROLE"),
+	cmd := &cobra.Command{Use: "bind ROLE", Short: "Give a role to a user, a group, or all tokens with a given name", Args: usage.Needs("ROLE"),
 		RunE: t.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			binding.Role = record.Role(args[0])
 			made, err := c.Bind(ctx, binding)
@@ -170,7 +170,7 @@ func (t *tool) byTokenName(ctx context.Context, c *client.Client, name string, e
 	var next []render.Suggestion
 	for i := range tokens {
 		if tokens[i].Name == name && tokens[i].Usable(time.Now()) {
-			next = append(next, render.Suggest("revoke the one created at "+layout.When(&tokens[i].CreatedTS), "auth token revoke "+tokens[i].ID))
+			next = append(next, render.Suggest("revoke the token created at "+layout.When(&tokens[i].CreatedTS), "auth token revoke "+tokens[i].ID))
 		}
 	}
 	if len(next) == 0 {

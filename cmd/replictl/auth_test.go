@@ -44,7 +44,7 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 		t.Error(out)
 	}
 	d.ok("auth", "token", "create", "by-name")
-	d.fails(exit.Error, "revoke takes its id; nothing was revoked\n  to revoke the one created at", "auth", "token", "revoke", "by-name")
+	d.fails(exit.Error, "revoke takes its id; nothing was revoked\n  to revoke the token created at", "auth", "token", "revoke", "by-name")
 	d.ok("apply", "-f", d.file)
 	made := strings.TrimSpace(d.ok("auth", "token", "create", "ci", "--ttl", "1h"))
 	if !strings.HasPrefix(made, access.TokenPrefix) || strings.ContainsAny(made, " \n") {

@@ -18,10 +18,10 @@ const maxBehind = 10_000
 func clusterBehind(t *tool) *cobra.Command {
 	var selector []string
 	var need string
-	cmd := &cobra.Command{Use: "behind", Short: "List the nodes that are behind, and what helps", Args: usage.Needs(),
+	cmd := &cobra.Command{Use: "behind", Short: "List the nodes that lag, or need an upgrade, a restart or a reboot", Args: usage.Needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !slices.Contains([]record.Need{"", record.NeedVersion, record.NeedRestart, record.NeedReboot, record.NeedLag}, record.Need(need)) {
-				return exit.Usagef("%q is not a valid --need: use version, restart, reboot or lag", need)
+				return exit.Usagef("%q is not a valid --need; use version, restart, reboot or lag", need)
 			}
 			c, err := t.conn.Client()
 			if err != nil {
@@ -35,7 +35,7 @@ func clusterBehind(t *tool) *cobra.Command {
 				return err
 			}
 			if behind.Total > len(behind.Nodes) {
-				t.Note("replictl: these are the first %d of %d nodes; --need or --selector lists others", len(behind.Nodes), behind.Total)
+				t.Note("replictl: these are the first %d of %d nodes; use --need or --selector to narrow the list", len(behind.Nodes), behind.Total)
 			}
 			if t.ForPeople() && !t.OnlyNames() {
 				t.NoteLines(render.Remedies(behind.Remedies))
@@ -43,6 +43,6 @@ func clusterBehind(t *tool) *cobra.Command {
 			return nil
 		}}
 	cmd.Flags().StringArrayVarP(&selector, "selector", "l", nil, "only clusters with these `labels`; repeatable")
-	cmd.Flags().StringVar(&need, "need", "", "only this `need`: version, restart, reboot or lag")
+	cmd.Flags().StringVar(&need, "need", "", "only nodes with this `need`: version, restart, reboot or lag")
 	return cmd
 }

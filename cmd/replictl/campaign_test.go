@@ -55,7 +55,7 @@ func TestOnlyTheFlagNarrowsACampaign(t *testing.T) {
 	d.ok("run", "start", "everywhere")
 	t.Setenv("RCTL_CLUSTER", "demo")
 	d.shows(d.ok("plan", "everywhere"), "on all clusters", "stage s: 2 clusters", "at once: 1, then 5", "a - can begin", "b - it is frozen by freeze sales",
-		"no stage is for: 1 cluster: x", "without nodes, so skipped: 1 cluster: y")
+		"not selected by any stage: 1 cluster (x)", "skipped for having no nodes: 1 cluster (y)")
 	d.ok("run", "start", "everywhere", "--at", "+2h")
 	d.ok("run", "start", "everywhere", "--cluster", "de*")
 	d.ok("run", "start", "restart")

@@ -26,7 +26,7 @@ func TestTheOnlyClusterNeedNotBeNamed(t *testing.T) {
 func TestWithSeveralClustersTheRefusalHasTheCommandToType(t *testing.T) {
 	d := newOperator(t)
 	d.Nodes("orders", "db-1")
-	s := d.fails(exit.Usage, "the cluster is missing; there are demo, orders", "run", "start", "restart", "--where", `node.role == "PRIMARY"`)
+	s := d.fails(exit.Usage, "the cluster is missing\n  Choose one of demo, orders", "run", "start", "restart", "--where", `node.role == "PRIMARY"`)
 	for _, want := range []string{"demo", "orders"} {
 		if line := `replictl run start restart --where 'node.role == "PRIMARY"' --cluster ` + want + "\n"; !strings.Contains(s.err, line) {
 			t.Errorf("it does not say %q:\n%s", line, s.err)
@@ -35,7 +35,7 @@ func TestWithSeveralClustersTheRefusalHasTheCommandToType(t *testing.T) {
 	for _, cluster := range []string{"a", "b", "c", "d"} {
 		d.Nodes(cluster, "n")
 	}
-	if s := d.fails(exit.Usage, "there are a, b, c, d, demo, orders", "node", "list"); !strings.Contains(s.err, "replictl node list --cluster CLUSTER\n") {
+	if s := d.fails(exit.Usage, "Choose one of a, b, c, d, demo, orders", "node", "list"); !strings.Contains(s.err, "replictl node list --cluster CLUSTER\n") {
 		t.Error(s.err)
 	}
 }
@@ -44,7 +44,7 @@ func TestWithoutAServerTheClusterIsMissing(t *testing.T) {
 	d := newOperator(t)
 	gone := d.Serve("core-2")
 	gone.Close()
-	s := d.fails(exit.Usage, "the cluster is missing: give it with --cluster", "node", "list", "--server", gone.URL)
+	s := d.fails(exit.Usage, "the cluster is missing; give it with --cluster", "node", "list", "--server", gone.URL)
 	if !strings.Contains(s.err, "the clusters could not be read from "+gone.URL) {
 		t.Errorf("the cause is not named: %s", s.err)
 	}

@@ -47,14 +47,14 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 	switch {
 	case errors.Is(err, client.ErrNoServer) && answered:
 		t.NoteWrapped("replictl: " + err.Error())
-		t.NoteWrapped("Tried " + text.List(t.settings.Servers) + ". A control plane answers but cannot do this now: its /readyz lists what is missing.")
+		t.NoteWrapped("Tried " + text.List(t.settings.Servers) + ". A control plane answers, but cannot serve this request now. Its /readyz endpoint lists what is missing.")
 		if answer.Code == "" {
 			t.conn.NoteProxy()
 		}
 		return exit.NoServer
 	case errors.Is(err, client.ErrNoServer):
 		t.NoteWrapped("replictl: " + err.Error())
-		t.NoteWrapped("Tried " + text.List(t.settings.Servers) + ". Is a control plane running at this address? Give another one with --server, RCTL_SERVER or a context.")
+		t.NoteWrapped("Tried " + text.List(t.settings.Servers) + ". Is a control plane running at this address? Set another address with --server, RCTL_SERVER or a context.")
 		t.conn.NoteProxy()
 		return exit.NoServer
 	case !answered:

@@ -55,7 +55,7 @@ func TestDiffShowsWhatApplyWouldChange(t *testing.T) {
 func TestAnErrorOfDiffIsNotADifference(t *testing.T) {
 	d := newOperator(t)
 	d.fails(exit.Usage, "no such file", "diff", "-f", "missing.yaml")
-	d.fails(exit.Usage, "belong together", "diff", "-f", d.file, "--prune")
+	d.fails(exit.Usage, "must be used together", "diff", "-f", d.file, "--prune")
 	d.write(d.file, apitest.Playbook+"  nonsense: 1\n")
 	d.fails(exit.Usage, "nonsense", "diff", "-f", d.file)
 }

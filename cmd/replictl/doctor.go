@@ -25,7 +25,8 @@ func doctor(t *tool) *cobra.Command {
 	return &cobra.Command{Use: "doctor", Short: "Check the installation, and say what to do about each problem", Args: usage.Needs(),
 		Long: `Check replicas, etcd, the store, clocks, certificates, and the nodes and schedules that you may read. It changes nothing.
 
-The exit code is 1 after an error or a warning, also if no server answers. With -o json, it prints what a bug report needs, without secrets.`,
+The exit code is 1 if doctor reports an error or a warning, or if no server answers. The output of -o json contains no
+secrets, so you can attach it to a bug report.`,
 		RunE: t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			report := struct {
 				Replictl string `json:"replictl"`

@@ -14,14 +14,16 @@ import (
 
 func execCommand(t *tool) *cobra.Command {
 	var asked record.ExecRequest
-	cmd := &cobra.Command{Use: "exec ACTION", Short: "Run a read-only action on nodes, and show their answers", Args: usage.Needs("ACTION"),
-		Long: `Run an action on the nodes of a cluster, and print a row for each. Equal answers are printed once, the most common first;
--o wide repeats them. The agent's file must mark the action read_only: true. It gets no arguments, and waits for no run.
+	cmd := &cobra.Command{Use: "exec ACTION", Short: "Run a read-only action on nodes, and show the output", Args: usage.Needs("ACTION"),
+		Long: `Run an action on the nodes of a cluster, and print a row for each node. Identical output is printed only once, and the
+most common output comes first. Use -o wide to print the output of every node.
+
+The action must have read_only: true in the agent's config file. It gets no arguments, and does not wait for runs to finish.
 
 The exit code is 3 unless the action has succeeded on every chosen node.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if asked.Timeout <= 0 || asked.Timeout > record.MaxExecTimeout {
-				return exit.Usagef("--timeout must be above 0s and at most %s; for more, use a playbook", record.MaxExecTimeout)
+				return exit.Usagef("--timeout must be above 0s and at most %s; use a playbook for actions that take longer", record.MaxExecTimeout)
 			}
 			asked.Action = args[0]
 			asked.Cluster, err = t.find.ClusterFor(cmd.Context(), "")
@@ -42,7 +44,7 @@ The exit code is 3 unless the action has succeeded on every chosen node.`,
 	f.StringP("cluster", "c", "", "the `cluster`")
 	f.StringVar(&asked.Where, "where", "", "only nodes for which this `expression` is true")
 	f.StringArrayVar(&asked.Nodes, "node", nil, "only this `node`; repeatable")
-	f.DurationVar(&asked.Timeout, "timeout", record.DefaultExecTimeout, "for each node; at most 20s")
+	f.DurationVar(&asked.Timeout, "timeout", record.DefaultExecTimeout, "how long to wait for each node, at most 20s")
 	return cmd
 }
 

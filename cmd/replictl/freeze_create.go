@@ -23,7 +23,7 @@ func freezeCreate(t *tool) *cobra.Command {
 	var until string
 	cmd := &cobra.Command{Use: "create FREEZE [--cluster C]", Short: "Freeze clusters from now on", Args: usage.Needs("FREEZE"),
 		Long: `Freeze clusters from now on: no run starts in them, and open runs wait before their next batch. Without --for or --until,
-the freeze lasts until it is deleted. For one that begins later or repeats, apply a document.`,
+the freeze lasts until it is deleted. To create a freeze that begins later or repeats, apply a Freeze document.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if spec.To, err = freezeEnd(cmd, length, until, time.Now()); err != nil {
 				return err
@@ -42,8 +42,8 @@ the freeze lasts until it is deleted. For one that begins later or repeats, appl
 	f.StringP("cluster", "c", "", "the `clusters` or patterns, separated by commas")
 	allClustersFlag(cmd)
 	f.StringToStringVarP((*map[string]string)(&spec.Selector), "selector", "l", nil, "only clusters with these `labels`, such as env=production")
-	f.DurationVar(&length, "for", 0, "end it after this `duration`")
-	f.StringVar(&until, "until", "", "end it at this `time`, such as 03:00")
+	f.DurationVar(&length, "for", 0, "end the freeze after this `duration`")
+	f.StringVar(&until, "until", "", "end the freeze at this `time`, such as 03:00")
 	f.StringVar(&spec.Reason, "reason", "", "the reason, shown to whoever starts a run")
 	_ = cmd.RegisterFlagCompletionFunc("for", cobra.NoFileCompletions)
 	return t.complete.Args(cmd)
@@ -56,7 +56,7 @@ func freezeEnd(cmd *cobra.Command, length time.Duration, until string, now time.
 	case !given && until == "":
 		return nil, nil
 	case given && until != "":
-		return nil, exit.Usagef("--for and --until exclude each other")
+		return nil, exit.Usagef("--for and --until cannot be used together")
 	case until != "":
 		var err error
 		if end, err = usage.ParseAt("--until", until, now); err != nil {

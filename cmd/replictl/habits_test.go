@@ -47,7 +47,7 @@ func TestListsAreWideOrBareAndOfAllClusters(t *testing.T) {
 	d.matches(`ENDED +BY\n`, "run list -A")
 	d.matches(`BY +REASON\n.* patch\n`, "run list -A -o wide")
 	d.matches(`^restart\n$`, "playbook list -o name")
-	d.fails(exit.Usage, "exclude each other", "node", "list", "-A", "-c", "demo")
+	d.fails(exit.Usage, "cannot be used together", "node", "list", "-A", "-c", "demo")
 }
 
 func TestTheAuditNamesPlaybookClusterAndGrantee(t *testing.T) {

@@ -16,19 +16,21 @@ func (t *tool) inventory() *cobra.Command {
 	var format string
 	var port int
 	cmd := &cobra.Command{Use: "inventory", Short: "Print the known nodes for Ansible or Prometheus", Args: usage.Needs(),
-		Long: `Print the known nodes, without those that are disabled, as other tools read them: all, or with --cluster those of one cluster.
+		Long: `Print the known nodes in a format that another tool reads. Disabled nodes are left out. Use --cluster to print only the
+nodes of one cluster.
 
-ansible is a dynamic inventory. A host is named by its node; where several clusters have a node of that name, by NODE.CLUSTER.
-Clusters, roles and statuses are groups: cluster_orders, role_primary, status_healthy.
+--for ansible prints a dynamic inventory. Each host has the name of its node, or NODE.CLUSTER if several clusters have a
+node of that name. Hosts are grouped by cluster, role and status, for example cluster_orders, role_primary, status_healthy.
 
-prometheus is a file for file_sd_configs: the targets are the machines of the nodes, with the --port of an exporter, labelled with
-cluster and node; role, status and attributes are there for relabelling, as __meta_replicante_role and so on.`,
+--for prometheus prints a file for file_sd_configs. Each target is a node's machine, with the exporter port from --port.
+Targets have the labels cluster and node. The role, status and attributes are available for relabelling, in labels such
+as __meta_replicante_role.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if format != "ansible" && format != "prometheus" {
 				return exit.Usagef("--for must be ansible or prometheus, not %s", format)
 			}
 			if format == "prometheus" && (port < 1 || port > 65535) {
-				return exit.Usagef("--port is missing: it is the port of the exporter on each node, such as --port 9121")
+				return exit.Usagef("--port is missing; give the port of the exporter on each node, such as --port 9121")
 			}
 			nodes, err := t.knownNodes(cmd.Context(), t.settings.Cluster)
 			if err != nil {
@@ -42,7 +44,7 @@ cluster and node; role, status and attributes are there for relabelling, as __me
 		}}
 	flags := cmd.Flags()
 	flags.StringP("cluster", "c", "", "only the nodes of this `cluster`")
-	flags.StringVar(&format, "for", "ansible", "ansible or prometheus")
+	flags.StringVar(&format, "for", "ansible", "the tool that reads the output: ansible or prometheus")
 	flags.IntVar(&port, "port", 0, "the `port` of the targets for Prometheus")
 	allClustersFlag(cmd)
 	t.complete.Cluster(cmd)

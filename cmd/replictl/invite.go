@@ -20,24 +20,26 @@ func nodeInvite(t *tool) *cobra.Command {
 	var node, revoke string
 	var uses int
 	var ttl time.Duration
-	cmd := &cobra.Command{Use: "invite [--cluster C]", Short: "Print the command with which nodes join a cluster", Args: usage.Needs(),
-		Long: `Print the command with which nodes join a cluster. Run it on each node. The cluster need not exist yet.
+	cmd := &cobra.Command{Use: "invite [--cluster C]", Short: "Print the command that joins a node to a cluster", Args: usage.Needs(),
+		Long: `Print the command that joins a node to a cluster. Run it on each node. The cluster need not exist yet.
 
-The invitation admits only new nodes. With --node it admits that node once, and replaces a node of that name: use this for a new
-machine, or when a certificate has expired. The token is shown only now; -o json has it in a field of its own.
+By default, an invitation admits only new nodes. With --node, it works once, and replaces any existing node of that name.
+Use --node to move a node to a new machine, or when its certificate has expired.
+
+The token is shown only once. With -o json, it is also in a separate field.
 
 replictl auth token list shows the invitations and their ids.`,
 		Example: `  replictl node invite -c orders
   replictl node invite -c orders --node db-2
   replictl node invite -c orders --revoke 4f1c0a9be2d37a65`}
-	cmd.Flags().StringVar(&node, "node", "", "the only `node` that may join; it replaces one of that name")
+	cmd.Flags().StringVar(&node, "node", "", "the only `node` that may join; it replaces any existing node of that name")
 	cmd.Flags().IntVar(&uses, "uses", 10, "the `number` of nodes that may join, at most 1000")
-	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "the `duration` after which it expires, at most 7d")
+	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "the `duration` after which the invitation expires, at most 7d")
 	cmd.Flags().StringVar(&revoke, "revoke", "", "revoke the invitation with this `id` instead")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		switch given := cmd.Flags().Changed; {
 		case given("revoke") && (revoke == "" || given("node") || given("uses") || given("ttl")):
-			return exit.Usagef("--revoke takes the id of an invitation, and none of --node, --uses and --ttl")
+			return exit.Usagef("--revoke takes the id of an invitation, and cannot be used with --node, --uses or --ttl")
 		case given("node") && node == "":
 			return exit.Usagef("--node is empty")
 		case ttl <= 0 || ttl > 7*24*time.Hour:

@@ -29,8 +29,10 @@ const (
 
 func (t *tool) login() *cobra.Command {
 	return &cobra.Command{Use: "login", Short: "Log in with a browser, on this machine or another one", Args: usage.Needs(),
-		Long: `Log in with a browser, on this machine or another one: open the printed address, log in, and compare the code. The login
-lasts 12 hours and is kept in the context. If there is no context, one named "default" is created for --server.`,
+		Long: `Log in with a browser, on this machine or another one. Open the printed address, log in, and check that the
+browser shows the same code as replictl.
+
+The login lasts 12 hours and is saved in the context. If there is no context, replictl creates one named "default".`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			file, name, err := t.ownContext()
 			if err != nil {
@@ -72,7 +74,7 @@ func (t *tool) ownContext() (contexts.File, string, error) {
 	kept, exists := file.Contexts[name]
 	switch {
 	case exists && kept.Server != servers:
-		return file, "", exit.Usagef("the context %s is for %s, not for %s; make another one: replictl context set NAME --server %s, then: replictl login --context NAME",
+		return file, "", exit.Usagef("the context %s is for %s, not for %s; add another context and log in with: replictl context set NAME --server %s && replictl login --context NAME",
 			name, kept.Server, servers, servers)
 	case !exists:
 		made := contexts.Context{Server: servers}
@@ -98,12 +100,12 @@ func (t *tool) awaitLogin(ctx context.Context, c *client.Client) error {
 		case ctx.Err() != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded):
 			return ctx.Err()
 		case ctx.Err() != nil:
-			return errors.New("nobody has logged in within 10 minutes; to try again: replictl login")
+			return errors.New("nobody has logged in within 10 minutes; try again with: replictl login")
 		case err != nil || accepted:
 			return err
 		case !asked:
 			asked = true
-			t.Note("Open this address in a browser, on any machine:\n\n  %s\n\nand let replictl log in if it shows this code: %s\n",
+			t.Note("Open this address in a browser, on any machine:\n\n  %s\n\nAllow the login only if the page shows this code: %s\n",
 				c.LoginURL(t.settings.Token), access.ConfirmCode(access.HashToken(t.settings.Token)))
 		}
 		select {
@@ -114,8 +116,8 @@ func (t *tool) awaitLogin(ctx context.Context, c *client.Client) error {
 }
 
 func (t *tool) logout() *cobra.Command {
-	return &cobra.Command{Use: "logout", Short: "Forget the token of the context, and end the login", Args: usage.Needs(),
-		Long: "Forget the token of the context. A token from replictl login is revoked; any other token stays valid.",
+	return &cobra.Command{Use: "logout", Short: "Log out, and remove the token from the context", Args: usage.Needs(),
+		Long: "Remove the token from the context. A token from replictl login is revoked; any other token stays valid.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			file, err := contexts.Read(t.settings.ContextsFile)
 			if err != nil {
@@ -136,7 +138,7 @@ func (t *tool) logout() *cobra.Command {
 				return err
 			}
 			if failed != nil {
-				return fmt.Errorf("the token is forgotten here, but could not be revoked, and expires within 12 hours: %w", failed)
+				return fmt.Errorf("the token was removed from the context, but stays valid for up to 12 hours because revoking it failed: %w", failed)
 			}
 			t.Printf("logged out")
 			return nil

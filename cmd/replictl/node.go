@@ -71,8 +71,9 @@ func (t *tool) nodeGet() *cobra.Command {
 
 func (t *tool) nodeForget() *cobra.Command {
 	cmd := &cobra.Command{Use: "forget NODE [--cluster C]", Short: "Forget a node that is gone for good", Args: usage.Needs("NODE"),
-		Long: `Forget a node that is gone for good. Its actions no longer count as running, in open and in finished runs: make sure that
-its machine is off. Its copies no longer count as missing. A node whose agent is present cannot be forgotten.
+		Long: `Forget a node that is gone for good. First make sure that its machine is off, because all runs will assume that the
+node's actions have stopped. The node's data copies no longer count as missing. You cannot forget a node while its agent
+is present.
 
 A forgotten node is disabled. It comes back when it enrols again, or after replictl node enable.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -86,7 +87,7 @@ A forgotten node is disabled. It comes back when it enrols again, or after repli
 func (t *tool) nodeHistory() *cobra.Command {
 	var limit int
 	cmd := &cobra.Command{Use: "history NODE [--cluster C]", Short: "List what runs did to a node, newest first", Args: usage.Needs("NODE"),
-		Long: "List the runs that acted on a node or failed it, with the steps that ran there. To see their output: replictl run logs.",
+		Long: "List the runs that acted on a node or marked it as failed, with the steps that ran there.\nUse replictl run logs to see the output of the steps.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 0 {
 				return errNegativeLimit
@@ -103,7 +104,7 @@ func (t *tool) nodeHistory() *cobra.Command {
 			items = cutList(t, items, limit, "runs")
 			return t.List(items, render.NodeHistory(items))
 		}}
-	cmd.Flags().IntVar(&limit, "limit", 100, "the maximum `number` of runs to list; 0 lists all, as -o json and -o yaml do")
+	cmd.Flags().IntVar(&limit, "limit", 100, "the maximum `number` of runs to list; 0 lists all, and is the default with -o json or -o yaml")
 	return t.complete.Args(cmd, lookup.Nodes)
 }
 
@@ -209,6 +210,6 @@ The token works once. Without --node, it can enrol any node of the cluster, even
 			return nil
 		}}
 	cmd.Flags().StringVar(&node, "node", "", "the `node` that may use the token (default: any of the cluster)")
-	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "the `duration` after which it expires, at most 168h")
+	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "the `duration` after which the token expires, at most 168h (7 days)")
 	return t.complete.Args(cmd)
 }

@@ -24,9 +24,9 @@ type holdFlags struct {
 }
 
 func (f *holdFlags) add(cmd *cobra.Command, waitsFor string) {
-	cmd.Flags().StringVar(&f.holder, "holder", "", "the holder's `name`, if several use one login")
-	cmd.Flags().StringVar(&f.reason, "reason", "", "the reason, for those who wait and for the audit")
-	cmd.Flags().DurationVar(&f.timeout, "timeout", time.Hour, "the `duration` to wait for "+waitsFor+"; 0: no limit")
+	cmd.Flags().StringVar(&f.holder, "holder", "", "the holder's `name`, if several holders share a login")
+	cmd.Flags().StringVar(&f.reason, "reason", "", "the reason, shown to others who are waiting and recorded in the audit log")
+	cmd.Flags().DurationVar(&f.timeout, "timeout", time.Hour, "the `duration` to wait for "+waitsFor+"; 0 means no limit")
 	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait for "+waitsFor)
 }
 
@@ -53,15 +53,15 @@ func nodeHold(t *tool) *cobra.Command {
 	var f holdFlags
 	var ask record.HoldRequest
 	var lasts time.Duration
-	cmd := &cobra.Command{Use: "hold NODE [--cluster C]", Short: "Wait until a node may leave service, and keep it for work by hand", Args: usage.Needs("NODE"),
-		Long: `Wait until the cluster can spare a node, and hand a primary's role over. The node then counts as down until replictl node release.
-Repeat the command to extend the hold.`,
+	cmd := &cobra.Command{Use: "hold NODE [--cluster C]", Short: "Wait until the cluster can spare a node, and reserve the node for manual work", Args: usage.Needs("NODE"),
+		Long: `Wait until the cluster can spare a node, and reserve the node for manual work. A primary first hands its role over.
+The node counts as down until you run replictl node release. Repeat the command to extend the hold.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case lasts < time.Second || lasts > record.MaxHoldFor:
 				return exit.Usagef("--for must be from 1s to 7d")
 			case ask.OverrideFreeze && f.reason == "":
-				return exit.Usagef("--override-freeze requires --reason: why this hold cannot wait")
+				return exit.Usagef("--override-freeze requires --reason; give the reason why this hold cannot wait")
 			}
 			if err := checkOverride(false, ask.Override, f.reason); err != nil {
 				return err
@@ -77,9 +77,9 @@ Repeat the command to extend the hold.`,
 			})
 			return holdExit(err)
 		}}
-	f.add(cmd, "the grant")
-	cmd.Flags().DurationVar(&lasts, "for", record.DefaultHoldFor, "the `duration` after which the hold calls a person; that frees nothing")
-	cmd.Flags().BoolVar(&ask.OverrideFreeze, "override-freeze", false, "hold it even if the cluster is frozen; --reason is required")
+	f.add(cmd, "the hold to be granted")
+	cmd.Flags().DurationVar(&lasts, "for", record.DefaultHoldFor, "the `duration` after which the hold is reported as overdue; the node stays held")
+	cmd.Flags().BoolVar(&ask.OverrideFreeze, "override-freeze", false, "hold the node even if the cluster is frozen; --reason is required")
 	rulesFlag(cmd, &ask.Override)
 	return t.complete.Args(cmd, lookup.Nodes)
 }
@@ -88,10 +88,10 @@ func nodeRelease(t *tool) *cobra.Command {
 	var f holdFlags
 	var force bool
 	cmd := &cobra.Command{Use: "release NODE [--cluster C]", Short: "Release a held node, and wait until it is healthy", Args: usage.Needs("NODE"),
-		Long: "Release your own hold, or one that is overdue, and wait until the node is healthy again. It is no error if nobody holds the node.",
+		Long: "Release your own hold, or one that is overdue, and wait until the node is healthy again. If nobody holds the node,\nthe command still succeeds.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if force && f.reason == "" {
-				return exit.Usagef("--force requires --reason: why the holder cannot release the node")
+				return exit.Usagef("--force requires --reason; give the reason why the holder cannot release the node")
 			}
 			h, err := f.connect(cmd.Context(), t, args[0])
 			if err == nil {
@@ -106,7 +106,7 @@ func nodeRelease(t *tool) *cobra.Command {
 			}
 			return t.Show(status, "")
 		}}
-	f.add(cmd, "the node's health")
-	cmd.Flags().BoolVar(&force, "force", false, "release another holder's hold that is not overdue; --reason is required")
+	f.add(cmd, "the node to become healthy")
+	cmd.Flags().BoolVar(&force, "force", false, "release someone else's hold, even if it is not overdue; --reason is required")
 	return t.complete.Args(cmd, lookup.Nodes)
 }

@@ -36,7 +36,7 @@ UNDELIVERED: the hook did not accept them for a day. replictl notify retry sends
 
 func (t *tool) notifyRetry() *cobra.Command {
 	cmd := &cobra.Command{Use: "retry HOOK [RUN]", Short: "Send undelivered events to a hook again", Args: usage.Needs("HOOK", "[RUN]"),
-		Long: `Send undelivered events to a hook again, of one run or of all runs. Events that wait for their next try are sent now.
+		Long: `Send undelivered events to a hook again, for one run or for all runs. Events that are waiting for a retry are sent now.
 The hook may receive some events twice, with the same ids.`,
 		RunE: t.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			runs, err := t.runsToResend(ctx, c, args)

@@ -30,20 +30,20 @@ func (t *tool) plan() *cobra.Command {
 		Long: `Show what a run of a playbook on a cluster would do: its stages, its batches of nodes in order, the arguments, and the
 waits between them. The plan assumes that nothing fails and that the nodes stay as they are. Nothing is started or stored.
 
-PLAYBOOK may be a campaign. It is for all clusters, unless --cluster gives a pattern or --node names some. The cluster of
-a context or of RCTL_CLUSTER does not narrow it.
+PLAYBOOK may be a campaign, which covers all clusters by default. To narrow it, pass a pattern to --cluster, or cluster
+names to --node. A campaign ignores RCTL_CLUSTER and the cluster of the context.
 
-With --file, PLAYBOOK is needed only if the file has several.`,
+With --file, PLAYBOOK is needed only if the file has several playbooks.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return t.showPlan(cmd.Context(), strings.Join(args, ""), flags)
 		}}
 	f := cmd.Flags()
 	f.StringP("cluster", "c", "", "the `cluster` to plan for")
-	f.StringArrayVarP(&flags.params, "param", "p", nil, "a param as `name=value`, lists and maps as YAML or JSON; repeatable")
+	f.StringArrayVarP(&flags.params, "param", "p", nil, "a param as `name=value` (write lists and maps as YAML or JSON); repeatable")
 	f.StringVar(&flags.where, "where", "", "plan only for the nodes for which this `expression` is true, such as 'node.attributes.zone == \"a\"'")
 	f.StringArrayVar(&flags.nodes, "node", nil, "plan only for this `node`; repeatable")
 	f.Int64Var(&flags.revision, "revision", 0, "the revision of the playbook; 0 is the latest")
-	f.StringVarP(&flags.file, "file", "f", "", "plan the playbook as this `file` has it, without applying it; - for the standard input")
+	f.StringVarP(&flags.file, "file", "f", "", "plan the playbook in this `file` without applying it; use - for standard input")
 	return t.complete.Args(cmd, lookup.Playbooks)
 }
 
@@ -86,14 +86,14 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 // readDraft reads the file of plan --file. It returns the file, the name of the playbook or campaign in it, and the cluster to plan for.
 func (t *tool) readDraft(ctx context.Context, given string, flags startFlags) (draft client.File, name, cluster string, err error) {
 	if flags.revision != 0 {
-		return draft, "", "", exit.Usagef("--file and --revision cannot be given together: plan a file, or a stored revision")
+		return draft, "", "", exit.Usagef("--file and --revision cannot be given together; choose either a file or a stored revision")
 	}
 	found, err := files.Read(t.Console, files.Sources{}, []string{flags.file})
 	if err != nil {
 		return draft, "", "", err
 	}
 	if len(found.Files) > 1 {
-		return draft, "", "", exit.Usagef("--file must be one file, and %s has %d", flags.file, len(found.Files))
+		return draft, "", "", exit.Usagef("--file must be one file, but %s has %d", flags.file, len(found.Files))
 	}
 	draft, name = found.Files[0], given
 	parsed, unread := playbook.Parse(draft.Name, draft.Data)
@@ -130,7 +130,7 @@ func onlyPlaybook(draft client.File) (string, error) {
 
 func (t *tool) runPlan() *cobra.Command {
 	var fresh bool
-	cmd := &cobra.Command{Use: "plan RUN", Short: "Show what a run will still do, and what has changed since its request", Args: usage.Needs("RUN"),
+	cmd := &cobra.Command{Use: "plan RUN", Short: "Show a run's remaining work, and what has changed since the run was requested", Args: usage.Needs("RUN"),
 		Long: `Show the batches that a run has not opened yet, with their steps, and what has changed in the cluster since the run was
 requested. The plan assumes that the run goes on now, and that nothing fails. Whoever may read a run may see its plan.`,
 		RunE: t.onRun(func(ctx context.Context, c *client.Client, runID string) error {
@@ -140,7 +140,7 @@ requested. The plan assumes that the run goes on now, and that nothing fails. Wh
 			}
 			return t.printPlan(plan)
 		})}
-	cmd.Flags().BoolVar(&fresh, "fresh", false, "ask all agents first; it needs the right to approve or to start the run")
+	cmd.Flags().BoolVar(&fresh, "fresh", false, "get the current status from all agents first; requires permission to approve or start the run")
 	return t.complete.Args(cmd, lookup.Runs)
 }
 

@@ -86,7 +86,7 @@ func TestAPlanOfManyBatchesIsCutInATableAndWholeAsJSON(t *testing.T) {
 			Nodes: []record.PlanNode{{Node: fmt.Sprintf("n-%d", i), Steps: []record.PlanNodeStep{{Step: "restart"}}}}})
 	}
 	d.Planned(plan)
-	if out := d.ok("plan", "restart", "--cluster", "orders"); !strings.Contains(out, "… and 9950 more batches; -o json has all") || strings.Count(out, "\n") > 100 {
+	if out := d.ok("plan", "restart", "--cluster", "orders"); !strings.Contains(out, "… and 9950 more batches (use -o json to see all)") || strings.Count(out, "\n") > 100 {
 		t.Errorf("%d lines: %.3000s", strings.Count(out, "\n"), out)
 	}
 	whole := read[record.Plan](t, d.ok("plan", "restart", "--cluster", "orders", "-o", "json"))

@@ -20,7 +20,7 @@ func (t *tool) playbookStats() *cobra.Command {
 	var options client.StatsOptions
 	cmd := &cobra.Command{Use: "stats [PLAYBOOK]", Short: "Show how long the runs of a playbook take, and what fails", Args: usage.Needs("[PLAYBOOK]"),
 		Long: `Show how long the last runs of a playbook took, how many failed, and the steps and nodes that failed most. Without a playbook, show
-one line for each. Only runs that have ended count.`,
+one line per playbook. Only runs that have ended count.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if options.Limit < 1 || options.Limit > maxStatsRuns {
 				return exit.Usagef("--limit must be from 1 to %d", maxStatsRuns)
@@ -44,8 +44,8 @@ one line for each. Only runs that have ended count.`,
 			}
 			return t.Show(stats, render.Stats(&stats, t.Width(0)))
 		}}
-	cmd.Flags().StringP("cluster", "c", "", "only runs on this `cluster` count")
-	cmd.Flags().IntVar(&options.Limit, "limit", 50, "the `number` of last runs that count")
+	cmd.Flags().StringP("cluster", "c", "", "include only runs on this `cluster`")
+	cmd.Flags().IntVar(&options.Limit, "limit", 50, "the `number` of recent runs to include")
 	return t.complete.Args(cmd, lookup.Playbooks)
 }
 

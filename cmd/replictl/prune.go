@@ -32,13 +32,13 @@ func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]st
 	}
 	for _, document := range stored {
 		if inFiles[playbook.DocumentName{Kind: document.kind, Name: document.name}] && !has(document.labels, labels) {
-			t.NoteWrapped(fmt.Sprintf("%s %s is in the files, but does not have the labels %s: once it is in none, --prune will not delete it",
+			t.NoteWrapped(fmt.Sprintf("%s %s does not have the labels %s, so --prune will not delete it if you remove it from the files",
 				strings.ToLower(document.kind), document.name, render.Labels(labels)))
 		}
 	}
 	for _, document := range toPrune(t, stored, labels, inFiles, hidden) {
 		if err := document.remove(ctx, document.name); err != nil {
-			return items, fmt.Errorf("everything in the files is stored, but %s %s was not deleted: run it again: %w", strings.ToLower(document.kind), document.name, err)
+			return items, fmt.Errorf("everything in the files is stored, but %s %s was not deleted: %w; run the command again", strings.ToLower(document.kind), document.name, err)
 		}
 		items = append(items, applied{Applied: client.Applied{Kind: document.kind, Name: document.name}, Deleted: true})
 	}
@@ -55,7 +55,7 @@ func toPrune(t *tool, stored []labelled, labels map[string]string, inFiles map[p
 		}
 		if path, found := hidden[name]; found {
 			kind := strings.ToLower(document.kind)
-			t.NoteWrapped(fmt.Sprintf("%s %s is not deleted, because the hidden file %s has it; rename the file to apply it", kind, document.name, path))
+			t.NoteWrapped(fmt.Sprintf("%s %s is not deleted, because it is in the hidden file %s; rename the file to apply it", kind, document.name, path))
 			t.Suggest(render.Suggest("delete it", kind+" delete "+document.name))
 			continue
 		}

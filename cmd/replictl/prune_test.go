@@ -25,14 +25,14 @@ func TestPruneDeletesWhatARepositoryNoLongerHas(t *testing.T) {
 	if done.code != exit.Done || !strings.Contains(done.out, "Freeze  old   -         -        deleted") || strings.Contains(done.out, "theirs") {
 		t.Errorf("want only the freeze old deleted; got %+v", done)
 	}
-	if !strings.Contains(done.err, "freeze bare is in the files, but does not have the labels repo=dba") {
+	if !strings.Contains(done.err, "freeze bare does not have the labels repo=dba") {
 		t.Errorf("the output says of documents without the label: %q", done.err)
 	}
 	if left := d.ok("freeze", "list"); strings.Contains(left, "old") || !strings.Contains(left, "mine") || !strings.Contains(left, "theirs") || !strings.Contains(left, "bare") {
 		t.Error(left)
 	}
-	d.fails(exit.Usage, "belong together", "apply", "-f", file, "--prune")
-	d.fails(exit.Usage, "belong together", "apply", "-f", file, "--label", "repo=dba")
+	d.fails(exit.Usage, "must be used together", "apply", "-f", file, "--prune")
+	d.fails(exit.Usage, "must be used together", "apply", "-f", file, "--label", "repo=dba")
 }
 
 // TestTheCommandsOfTheWorkflowWork runs the commands of examples/repository on a folder.
@@ -73,7 +73,7 @@ func TestPruneKeepsWhatHasMovedWithinTheFolder(t *testing.T) {
 		}
 	}
 	done := d.run("apply", "-f", root, "--prune", "--label", "repo=dba")
-	if done.code != exit.Done || strings.Count(done.out, "deleted") != 1 || !strings.Contains(done.err, "freeze c is not deleted, because the hidden file "+filepath.Join(root, ".c.yaml")) {
+	if done.code != exit.Done || strings.Count(done.out, "deleted") != 1 || !strings.Contains(done.err, "freeze c is not deleted, because it is in the hidden file "+filepath.Join(root, ".c.yaml")) {
 		t.Errorf("want one deletion, and a note about the hidden file; got %+v", done)
 	}
 	if left := strings.Fields(d.ok("freeze", "list", "-o", "json")); !strings.Contains(strings.Join(left, ""), `"name":"a"`) || strings.Contains(strings.Join(left, ""), `"name":"d"`) {

@@ -594,7 +594,7 @@ func TestAMistakeInTheCommandLineIsAUsageError(t *testing.T) {
 		}
 	}
 	for want, args := range map[string][]string{
-		"RUN is missing: an id, the beginning of one, or last":     {"run", "get"},
+		"RUN is missing: a run id, a prefix of an id, or \"last\"": {"run", "get"},
 		"NODE is missing: the name of a node":                      {"run", "resolve", "last"},
 		"DONE|FAILED is missing: how the node ended":               {"run", "resolve", "last", "node-1"},
 		`"b" is one argument too many: replictl run get takes RUN`: {"run", "get", "a", "b"},

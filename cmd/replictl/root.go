@@ -71,13 +71,13 @@ func (t *tool) root() *cobra.Command {
 		Short: "Run playbooks over the nodes of clusters",
 		Long: `replictl applies playbooks to a control plane, starts and watches runs, and sends them commands.
 
-Environment: RCTL_SERVER, RCTL_CLUSTER, RCTL_CONTEXT, RCTL_TOKEN, RCTL_CA_FILE, RCTL_OUTPUT, RCTL_CONFIG. A flag wins over the
-environment, and the environment over the context (see replictl context).
+Environment: RCTL_SERVER, RCTL_CLUSTER, RCTL_CONTEXT, RCTL_TOKEN, RCTL_CA_FILE, RCTL_OUTPUT, RCTL_CONFIG. Flags override the
+environment, which overrides the context (see replictl context).
 
 Exit codes:
   0    done
-  1    error; for diff: there are differences
-  2    wrong usage; for diff: also an error
+  1    error (diff uses 1 to report differences)
+  2    wrong usage (diff also uses 2 for errors)
   3    the run ended FAILED, or exec did not succeed on every node
   4    the run ended CANCELLED
   5    no server could answer
@@ -109,14 +109,14 @@ Exit codes:
 	f.String("ca-file", "", "the `file` with the root certificates that verify the servers (default: those of the system)")
 	f.String("context", "", "the `name` of the context to use")
 	f.String("config", "", "the `file` with contexts (default: replictl/config.yaml in the user's configuration directory)")
-	f.StringP("output", "o", "table", "table, wide (all columns), name (of lists and runs), json or yaml")
+	f.StringP("output", "o", "table", "the output format: table, wide (all columns), name (only names or ids), json or yaml")
 	f.BoolVar(&t.NoHeaders, "no-headers", false, "print lists without their headers")
 	f.String("log-level", "warn", "trace, debug, info, warn, error or off")
 	f.String("log-format", "text", "text or json")
 	addGroup(root, "Run playbooks", t.plan(), t.run(), t.schedule(), t.freeze())
 	addGroup(root, "Write playbooks and other documents", t.apply(), diffCommand(t), t.validate(), t.playbook(), t.schema())
-	addGroup(root, "Look after the fleet", t.node(), t.cluster(), execCommand(t), t.inventory(), t.page())
-	addGroup(root, "Look after the control plane", doctor(t), t.replica(), t.leader(), t.notify())
+	addGroup(root, "Manage the fleet", t.node(), t.cluster(), execCommand(t), t.inventory(), t.page())
+	addGroup(root, "Manage the control plane", doctor(t), t.replica(), t.leader(), t.notify())
 	addGroup(root, "Log in and give access", t.login(), t.logout(), t.contexts(), t.auth(), t.audit())
 	root.AddCommand(t.versionCommand())
 	commandsFirst(root)
@@ -146,7 +146,7 @@ func (t *tool) versionCommand() *cobra.Command {
 
 // yesFlag adds --yes to a command that asks for confirmation.
 func yesFlag(cmd *cobra.Command, yes *bool) {
-	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask for confirmation")
 }
 
 // allClustersFlag adds --all-clusters to a command that defaults to the configured cluster. Package settings reads the flag.

@@ -25,14 +25,14 @@ func (t *tool) run() *cobra.Command {
 		t.runRetry(), t.runResolve())
 	cmd.Long = `Start, watch and control runs.
 
-RUN is the id of a run, a unique prefix of an id, or "last". "last" is the newest run; if --cluster or the settings name
-a cluster, it is the newest run of that cluster. If a campaign has started that run, "last" is the campaign,
-unless you give --cluster or may not read the campaign.
+RUN is a run id, a unique prefix of an id, or "last" for the newest run. If --cluster, RCTL_CLUSTER or the context names
+a cluster, "last" is the newest run of that cluster.
 
-The run of a campaign takes the same commands. Its nodes are clusters, and each gets a run of its own: a child.`
+The same commands work on campaigns. A campaign works on clusters instead of nodes, and starts a child run in each cluster.
+If the newest run is a child, "last" means its campaign, unless you give --cluster or may not read the campaign.`
 	for _, sub := range cmd.Commands() {
 		if usage.FirstArgument(sub) == "RUN" {
-			sub.Flags().StringP("cluster", "c", "", "the `cluster` whose newest run is meant by last")
+			sub.Flags().StringP("cluster", "c", "", "if RUN is \"last\", use the newest run of this `cluster`")
 			sub.Args = cobra.MatchAll(sub.Args, clusterOnlyWithLast)
 			t.complete.Cluster(sub)
 		}
@@ -43,7 +43,7 @@ The run of a campaign takes the same commands. Its nodes are clusters, and each 
 // clusterOnlyWithLast rejects --cluster with the id of a run. The flag would seem to limit the command to that cluster, but it does not.
 func clusterOnlyWithLast(cmd *cobra.Command, args []string) error {
 	if cmd.Flags().Changed("cluster") && args[0] != lookup.LastRun {
-		return errors.New("--cluster only chooses which run is last; leave it out with the id of a run")
+		return errors.New("--cluster cannot be used with a run id; remove the flag, or write \"last\" instead of the id")
 	}
 	return nil
 }
@@ -160,19 +160,19 @@ func (t *tool) runEvents() *cobra.Command {
 			(&render.EventPrinter{To: &lines, Campaign: run.Campaign != nil, OneLine: !t.Draws}).PrintAll(items)
 			return t.Show(items, lines.String())
 		})}
-	cmd.Flags().Int64Var(&after, "after", 0, "only the events after this `number`")
+	cmd.Flags().Int64Var(&after, "after", 0, "only the events after this sequence `number`")
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
 func (t *tool) runWatch() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{Use: "watch RUN", Short: "Show a run until it ends", Args: usage.Needs("RUN"),
-		Long: "Show a run until it ends: live on a terminal, else one line per event. The exit code says how it ended.",
+		Long: "Show a run until it ends. A terminal gets a live display, and a file or pipe gets the run's events.\nThe exit code says how the run ended.",
 		RunE: t.onRun(func(ctx context.Context, c *client.Client, runID string) error {
 			// On a terminal, keep watching a paused run: the person sees the pause, and may wait for a resume.
 			return watch.Run(ctx, t.conn, watch.Request{RunID: runID, Timeout: timeout, UntilBlocked: !t.Draws})
 		})}
-	cmd.Flags().DurationVar(&timeout, "wait-timeout", 0, "how long to watch, such as 10m (then exit code 6)")
+	cmd.Flags().DurationVar(&timeout, "wait-timeout", 0, "exit with code 6 after this long, such as 10m; the run continues")
 	return t.complete.Args(cmd, lookup.Runs)
 }
 

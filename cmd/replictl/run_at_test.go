@@ -29,7 +29,7 @@ func TestARunIsStartedAtATimeListedAndRevoked(t *testing.T) {
 		t.Error(out)
 	}
 	d.ok("schedule", "delete", name)
-	d.fails(exit.Usage, "has passed: it is", "run", "start", "restart", "--cluster", "demo", "--at", "2020-01-01 03:00")
+	d.fails(exit.Usage, "has passed (it is", "run", "start", "restart", "--cluster", "demo", "--at", "2020-01-01 03:00")
 	d.fails(exit.Usage, "--at cannot be given together with --wait", "run", "start", "restart", "--cluster", "demo", "--at", "+2h", "--wait")
 	d.fails(exit.Usage, "is not a valid --at", "run", "start", "restart", "--cluster", "demo", "--at", "soon")
 }

@@ -19,14 +19,14 @@ import (
 
 func (t *tool) runPause() *cobra.Command {
 	command := record.Command{Verb: record.VerbPause}
-	cmd := &cobra.Command{Use: "pause RUN", Short: "Start no further action until the run is resumed", Args: usage.Needs("RUN"),
-		Long: `Start no further action until the run is resumed. Stages that run together end first. A run that is in maintenance finishes
-its open batch and exits maintenance first; it enters again when it is resumed.
+	cmd := &cobra.Command{Use: "pause RUN", Short: "Pause a run, so that it starts no new actions", Args: usage.Needs("RUN"),
+		Long: `Pause a run, so that it starts no new actions until you resume it. Stages that the playbook lists under "together" finish
+first. A run in maintenance first finishes its current batch and exits maintenance. It re-enters maintenance when resumed.
 
-A campaign begins no further cluster. Its open runs go on, unless --all pauses them too.`,
+A paused campaign starts no new child runs. Its existing child runs continue, unless you give --all.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return t.command(cmd.Context(), args[0], command) }}
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
-	cmd.Flags().BoolVar(&command.All, "all", false, "pause the open runs of a campaign too")
+	cmd.Flags().BoolVar(&command.All, "all", false, "also pause a campaign's child runs")
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
@@ -35,8 +35,8 @@ func (t *tool) runResume() *cobra.Command {
 	cmd := &cobra.Command{Use: "resume RUN", Short: "Continue a paused run, or one that waits because nodes are down", Args: usage.Needs("RUN"),
 		Long: `Continue a paused run.
 
-With --override, the rules that it names no longer block the run. --override-limit lifts limit, copies, guard and window
-together. Both also work on a run that such a rule blocks, and that is not paused.`,
+--override lets the run ignore the named rule. --override-limit overrides four rules at once: limit, copies, guard and
+window. Both flags also work on a run that is blocked by a rule but not paused.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkOverride(command.OverrideLimit, command.Override, command.Reason); err != nil {
 				return err
@@ -44,7 +44,7 @@ together. Both also work on a run that such a rule blocks, and that is not pause
 			return t.command(cmd.Context(), args[0], command)
 		}}
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
-	cmd.Flags().BoolVar(&command.All, "all", false, "also resume the runs of a campaign that pause --all has paused")
+	cmd.Flags().BoolVar(&command.All, "all", false, "also resume the child runs that were paused with --all")
 	overrideFlags(cmd, &command.OverrideLimit, &command.Override)
 	return t.complete.Args(cmd, lookup.Runs)
 }
@@ -58,7 +58,7 @@ func overrideFlags(cmd *cobra.Command, limit *bool, rules *[]record.Rule) {
 // rulesFlag adds --override.
 func rulesFlag(cmd *cobra.Command, rules *[]record.Rule) {
 	names := record.RuleNames(record.Rules)
-	cmd.Flags().Var((*ruleList)(rules), "override", "lift one `rule`: "+strings.Join(names, ", ")+"; repeatable; --reason is required")
+	cmd.Flags().Var((*ruleList)(rules), "override", "ignore this `rule` ("+strings.Join(names, ", ")+"); repeatable, and requires --reason")
 	_ = cmd.RegisterFlagCompletionFunc("override", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp))
 }
 
@@ -83,25 +83,25 @@ func (l *ruleList) Set(given string) error {
 func checkOverride(limit bool, rules []record.Rule, reason string) error {
 	switch {
 	case limit && reason == "":
-		return exit.Usagef("--override-limit requires --reason: why the cluster can spare more nodes")
+		return exit.Usagef("--override-limit requires --reason; give the reason why the cluster can spare more nodes")
 	case len(rules) > 0 && reason == "":
-		return exit.Usagef("--override requires --reason: why that is safe")
+		return exit.Usagef("--override requires --reason; give the reason why the override is safe")
 	}
 	return nil
 }
 
 func (t *tool) runApprove() *cobra.Command {
 	return t.approvalCommand(record.VerbApprove, "Approve a run or a stage that waits for approval",
-		"Approve a run or a stage that waits for approval. Without --stage, this approves whatever waits now. If that is a stage,\nreplictl names it, and on a terminal asks first.")
+		"Approve a run or a stage that waits for approval. Without --stage, the command answers the pending approval.\nIf a stage is waiting, replictl prints its name and, on a terminal, asks you to confirm.")
 }
 
 func (t *tool) runReject() *cobra.Command {
 	return t.approvalCommand(record.VerbReject, "End a run that waits for an approval",
-		"Reject a run or a stage that waits for approval: the run ends CANCELLED. The work of earlier stages is not undone.\nWithout --stage, this rejects whatever waits now.")
+		"Reject a run or a stage that waits for approval: the run ends CANCELLED. The work of earlier stages is not undone.\nWithout --stage, the command answers the pending approval.")
 }
 
 func runConfirm(t *tool) *cobra.Command {
-	return t.approvalCommand(record.VerbConfirm, "Confirm a run or a stage, even your own",
+	return t.approvalCommand(record.VerbConfirm, "Confirm a waiting run or stage, even if you started the run",
 		"Confirm a run or a stage that waits for a confirmation. To refuse, cancel the run.")
 }
 
@@ -145,8 +145,8 @@ func (t *tool) decide(ctx context.Context, name string, command record.Command, 
 func (t *tool) runCancel() *cobra.Command {
 	command := record.Command{Verb: record.VerbCancel}
 	cmd := &cobra.Command{Use: "cancel RUN", Short: "Cancel a run", Args: usage.Needs("RUN"),
-		Long: `Cancel a run: no further action starts. The run waits for its running actions, and for stages that run together to end.
-With --kill, it stops them instead. Finished work is not undone, but the run exits its maintenance.`,
+		Long: `Cancel a run, so that it starts no new actions. Running actions finish first, and so do stages that the playbook lists
+under "together". With --kill, the run stops them instead. Finished work is not undone, but the run does exit maintenance.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return t.command(cmd.Context(), args[0], command) }}
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	cmd.Flags().BoolVar(&command.Kill, "kill", false, "stop the actions in flight instead of waiting for them")
@@ -173,7 +173,7 @@ func (t *tool) send(ctx context.Context, c *client.Client, runID string, command
 func (t *tool) runResolve() *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{Use: "resolve RUN NODE DONE|FAILED --reason WHY", Short: "Decide how an UNKNOWN node ended, or accept a FAILED one", Args: usage.Needs("RUN", "NODE", "DONE|FAILED"),
-		Long: `Decide how an UNKNOWN node ended, or accept a FAILED one. Look at the node first: the run relies on your answer.
+		Long: `Decide how an UNKNOWN node ended, or accept a FAILED one. Check the node first, because the run relies on your answer.
 
 If the result of the node's action is not known:
 
@@ -185,18 +185,19 @@ If the result of the node's action is not known:
 In both cases the action no longer counts as running, so other runs may use the node. A run that has ended keeps its state.
 
 DONE also accepts a FAILED node that is in fact healthy. The step or health check that failed counts as done, and is not
-repeated. If the node has work left, it continues in its open stage, or becomes INCOMPLETE; run retry then does the rest.`,
+repeated. If the node has work left, it continues in its open stage, or else becomes INCOMPLETE. Use replictl run retry to
+finish an INCOMPLETE node.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			state := record.NodeState(strings.ToUpper(args[2]))
 			if state != record.NodeDone && state != record.NodeFailed {
-				return exit.Usagef("%q is not a valid result: resolve a node as DONE or FAILED", args[2])
+				return exit.Usagef("%q is not a valid result; use DONE or FAILED", args[2])
 			}
 			if reason == "" {
-				return exit.Usagef("the reason is missing: give it with --reason, for example what you saw on the node")
+				return exit.Usagef("the reason is missing; give it with --reason, for example what you saw on the node")
 			}
 			return t.resolve(cmd.Context(), args[0], record.Command{Verb: record.VerbResolve, Node: args[1], State: state, Reason: reason})
 		}}
-	cmd.Flags().StringVar(&reason, "reason", "", "how you know, recorded with the event")
+	cmd.Flags().StringVar(&reason, "reason", "", "how you verified the result, recorded with the event")
 	return t.complete.Args(cmd, lookup.Runs, lookup.ResolvableNodes, lookup.Fixed(string(record.NodeDone), string(record.NodeFailed)))
 }
 

@@ -20,13 +20,14 @@ func (t *tool) runLogs() *cobra.Command {
 	var follow, full bool
 	cmd := &cobra.Command{Use: "logs RUN [NODE]", Short: "Show what the actions of a run printed and returned", Args: usage.Needs("RUN", "[NODE]"),
 		Long: `Show each action of a run, or of one of its nodes: how it ended, the last part of its standard output and error, and its
-payload. For an attempt that was retried, only how it ended is kept. For a campaign, NODE is a cluster.
+payload. For an attempt that was retried, only the result is kept. For a campaign, NODE is a cluster.
 
---follow and --full read the output from the agent of NODE instead, which by default keeps the last 10 MiB of each attempt for a day.
-They print both streams to standard output, and lines that begin with ==> to standard error.`,
+--follow and --full read the output from NODE's agent instead. By default, an agent keeps the last 10 MiB of each attempt
+for a day. With these flags, the action's stdout and stderr both go to standard output. replictl's own notes begin with ==>
+and go to standard error.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (follow || full) && len(args) < 2 {
-				return exit.Usagef("--follow and --full are for one node: replictl run logs RUN NODE --follow")
+				return exit.Usagef("--follow and --full are for one node; name the node, as in: replictl run logs RUN NODE --follow")
 			}
 			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
 				if follow || full {

@@ -26,15 +26,16 @@ func (t *tool) runRetry() *cobra.Command {
 	cmd := &cobra.Command{Use: "retry RUN", Short: "Retry the nodes that are not done, from where they stopped", Args: usage.Needs("RUN"),
 		Long: `Retry a run that has ended or is paused. Each node that is not done begins again at the step that failed.
 
-A run that has ended is queued again, and takes these nodes through their remaining stages. A paused run puts back the
-nodes that failed in its open stage, and resumes. Budgets start again from zero, and batches start again at the first size.
-If an action may still be running on a node, resolve that node first.
+A run that has ended is queued again, and takes these nodes through their remaining stages. A paused run resumes, and
+retries the nodes that failed in its current stage. Failures are counted from zero again, and batches restart at the first
+batch size. If an action may still be running on a node, use replictl run resolve on that node first.
 
-The run keeps its revision of the playbook. With --revision, a run that has ended stays as it is. A new run of that
-revision then takes the nodes that are not done, each from its first step, with the same params.
+A retry uses the run's original revision of the playbook. To use another revision after the run has ended, give --revision.
+This starts a new run with the same params, in which each unfinished node begins at its first step. The old run is unchanged.
 
-A campaign can be retried while it runs, and --node names its clusters. Their runs continue where they stopped. With
---revision latest, the same campaign starts new runs for their unfinished nodes, and uses the latest playbooks from then on.`,
+You can retry a campaign while it is still running. Use --node to select clusters. The child runs continue where they
+stopped. With --revision latest, the campaign starts new child runs for the unfinished nodes instead, and uses the latest
+playbooks from then on.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if timeout < 0 {
 				return exit.Usagef("--wait-timeout cannot be negative")
@@ -43,7 +44,7 @@ A campaign can be retried while it runs, and --node names its clusters. Their ru
 				return err
 			}
 			if command.Failed && len(command.Nodes) > 0 {
-				return exit.Usagef("--failed and --node exclude each other")
+				return exit.Usagef("--failed and --node cannot be used together")
 			}
 			if err := readRevision(revision, &command); err != nil {
 				return err
@@ -51,13 +52,13 @@ A campaign can be retried while it runs, and --node names its clusters. Their ru
 			return t.retry(cmd.Context(), args[0], command, wait || timeout > 0, timeout)
 		}}
 	f := cmd.Flags()
-	f.StringArrayVar(&command.Nodes, "node", nil, "a `node` to retry; repeatable; without it, all nodes that are not done")
+	f.StringArrayVar(&command.Nodes, "node", nil, "retry only this `node` instead of all unfinished nodes; repeatable")
 	f.BoolVar(&command.Failed, "failed", false, "retry only the nodes that have failed, not those that the run did not reach")
 	f.StringVar(&revision, "revision", "", "retry in a new run with this `revision` of the playbook, a number or latest")
 	f.StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	overrideFlags(cmd, &command.OverrideLimit, &command.Override)
 	f.BoolVarP(&wait, "wait", "w", false, "wait until the run ends")
-	f.DurationVar(&timeout, "wait-timeout", 0, "how long to wait, such as 10m; then the run continues (exit code 6)")
+	f.DurationVar(&timeout, "wait-timeout", 0, "stop waiting and exit with code 6 after this long, such as 10m; the run continues")
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
@@ -69,7 +70,7 @@ func readRevision(text string, command *record.Command) (err error) {
 	}
 	command.Revision, err = strconv.ParseInt(text, 10, 64)
 	if err != nil || command.Revision < 1 {
-		return exit.Usagef("%q is not a valid --revision: use a number from 1, or latest", text)
+		return exit.Usagef("%q is not a valid --revision; use a number from 1, or latest", text)
 	}
 	return nil
 }
@@ -78,7 +79,7 @@ func (t *tool) retry(ctx context.Context, name string, command record.Command, w
 	return t.withRun(ctx, name, func(c *client.Client, runID string) error {
 		if command.Revision > 0 {
 			if run, err := c.Run(ctx, runID); err == nil && run.Campaign != nil {
-				return exit.Usagef("a campaign takes only --revision latest: it may start several playbooks")
+				return exit.Usagef("a campaign takes only --revision latest, because it may start several playbooks")
 			}
 		}
 		run, err := c.Command(ctx, runID, command)
@@ -103,19 +104,21 @@ func (t *tool) showRetried(ctx context.Context, c *client.Client, old string, ru
 	if wait {
 		return watch.Run(ctx, t.conn, watch.Request{RunID: run.ID, Timeout: timeout, UntilBlocked: true})
 	}
-	return t.Show(run, "run "+old+" stays as it ended; a new run does the nodes that it left, from their first step\n"+render.Started(run, render.MaxSuggestion))
+	return t.Show(run, "run "+old+" is unchanged; a new run retries its unfinished nodes from their first step\n"+render.Started(run, render.MaxSuggestion))
 }
 
 // noteNewerRevisions names the playbooks that have a newer revision than the run or campaign uses.
 func (t *tool) noteNewerRevisions(ctx context.Context, c *client.Client, run *record.Run) {
 	revisions := map[string]int64{run.Playbook.Name: run.Playbook.Revision}
-	note := "the run keeps revision %d of playbook %s; to have revision %d do what it leaves, once it has ended: replictl run retry %s --revision latest"
+	subject, purpose := "run", "retry with revision %d after the run has ended"
 	if run.Campaign != nil {
-		revisions, note = run.Campaign.Revisions, "the campaign keeps revision %d of playbook %s; to use revision %d: replictl run retry %s --revision latest"
+		revisions = run.Campaign.Revisions
+		subject, purpose = "campaign", "use revision %d"
 	}
 	for name, kept := range revisions {
 		if latest, err := c.Playbook(ctx, name, 0); err == nil && latest.Revision > kept { // the retry has succeeded even if this read fails
-			t.NoteWrapped(fmt.Sprintf(note, kept, name, latest.Revision, run.ID))
+			t.NoteWrapped(fmt.Sprintf("the %s keeps revision %d of playbook %s", subject, kept, name))
+			t.Suggest(render.Suggest(fmt.Sprintf(purpose, latest.Revision), "run retry "+run.ID+" --revision latest"))
 		}
 	}
 }

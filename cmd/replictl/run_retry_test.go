@@ -31,7 +31,7 @@ func TestARetrySendsItsRevisionAndItsNodes(t *testing.T) {
 		t.Errorf("want %+v; got %+v", want, got)
 	}
 	for _, wrong := range []string{"0", "-1", "newest"} {
-		d.fails(exit.Usage, "use a number from 1, or latest", "run", "retry", id, "--revision="+wrong)
+		d.fails(exit.Usage, "Use a number from 1, or latest", "run", "retry", id, "--revision="+wrong)
 	}
 	d.Fail(&record.RejectedError{Code: record.CodeKeepsRevision, Data: record.Document{"run": id, "state": "RUNNING", "revision": 1}})
 	d.fails(exit.Error, "replictl run cancel "+id, "run", "retry", id, "--revision", "2")

@@ -38,36 +38,36 @@ func (t *tool) runStart() *cobra.Command {
 	cmd := &cobra.Command{Use: "start PLAYBOOK [--cluster C]", Short: "Run a playbook on a cluster, or a campaign on many", Args: usage.Needs("PLAYBOOK"),
 		Long: `Run a playbook on a cluster. With --wait, show the run until it ends; the exit code says how it ended.
 
-With --at, the run starts once, at that time. This creates a schedule; replictl schedule delete revokes it. Write the time
-as 03:00 (the next one), '2026-12-29 03:00', 2026-12-29T03:00:00+01:00, or relative to now, such as +2h or +6d. A time
-without an offset is in your time zone.
+With --at, replictl creates a schedule that starts the run once, at that time. To cancel it, use replictl schedule delete.
+Write the time as 03:00 (today or tomorrow), '2026-12-29 03:00', 2026-12-29T03:00:00+01:00, or relative to now, such as
++2h or +6d. A time without an offset is in your time zone.
 
-PLAYBOOK may be a campaign. It is for all clusters, unless --cluster gives a pattern or --node names some. The cluster of
-a context or of RCTL_CLUSTER does not narrow it.`,
+PLAYBOOK may be a campaign, which covers all clusters by default. To narrow it, pass a pattern to --cluster, or cluster
+names to --node. A campaign ignores RCTL_CLUSTER and the cluster of the context.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return t.start(cmd.Context(), args[0], flags) }}
 	f := cmd.Flags()
 	f.StringP("cluster", "c", "", "the `cluster` to run on")
-	f.StringArrayVarP(&flags.params, "param", "p", nil, "a param as `name=value`, lists and maps as YAML or JSON; repeatable")
+	f.StringArrayVarP(&flags.params, "param", "p", nil, "a param as `name=value` (write lists and maps as YAML or JSON); repeatable")
 	f.StringVar(&flags.where, "where", "", "run only on the nodes for which this `expression` is true, such as 'node.attributes.zone == \"a\"'")
 	f.StringArrayVar(&flags.nodes, "node", nil, "run only on this `node`; repeatable")
 	f.StringVar(&flags.reason, "reason", "", "the reason, recorded with the run")
-	f.StringVar(&flags.ifBusy, "if-busy", "", "what to do while another run of the cluster is in the way: queue (default) or fail")
+	f.StringVar(&flags.ifBusy, "if-busy", "", "what to do if the cluster is busy with another run: queue (default) or fail")
 	f.BoolVar(&flags.overrideFreeze, "override-freeze", false, "start even if the cluster is frozen; --reason is required")
 	overrideFlags(cmd, &flags.overrideLimit, &flags.overrideRules)
 	f.Int64Var(&flags.revision, "revision", 0, "the revision of the playbook; 0 is the latest")
-	f.StringVar(&flags.at, "at", "", "start it at this `time`, such as 03:00, '2026-12-29 03:00' or +2h")
+	f.StringVar(&flags.at, "at", "", "start the run at this `time`, such as 03:00, '2026-12-29 03:00' or +2h")
 	yesFlag(cmd, &flags.yes)
 	f.BoolVarP(&flags.wait, "wait", "w", false, "wait until the run ends")
-	f.DurationVar(&flags.waitTimeout, "wait-timeout", 0, "how long to wait, such as 10m; then the run continues (exit code 6)")
+	f.DurationVar(&flags.waitTimeout, "wait-timeout", 0, "stop waiting and exit with code 6 after this long, such as 10m; the run continues")
 	return t.complete.Args(cmd, lookup.Playbooks)
 }
 
 func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	switch {
 	case flags.ifBusy != "" && flags.ifBusy != "queue" && flags.ifBusy != "fail":
-		return exit.Usagef("%q is not a valid --if-busy: use queue or fail", flags.ifBusy)
+		return exit.Usagef("%q is not a valid --if-busy; use queue or fail", flags.ifBusy)
 	case flags.overrideFreeze && flags.reason == "":
-		return exit.Usagef("--override-freeze requires --reason: why this run cannot wait")
+		return exit.Usagef("--override-freeze requires --reason; give the reason why this run cannot wait")
 	case flags.waitTimeout < 0 || flags.revision < 0:
 		return exit.Usagef("--wait-timeout and --revision cannot be negative")
 	}
@@ -129,7 +129,7 @@ func readParams(given []string) (map[string]any, error) {
 	for _, text := range given {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok || name == "" {
-			return nil, exit.Usagef("%q is not a valid param: write it as name=value", text)
+			return nil, exit.Usagef("%q is not a valid param; write it as name=value", text)
 		}
 		if _, twice := params[name]; twice {
 			return nil, exit.Usagef("param %s is given twice", name)
@@ -164,7 +164,7 @@ func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Pl
 	if start.At.IsZero() {
 		return t.Ask(ctx, "Start it? [y/N] ", "not started")
 	}
-	return t.Ask(ctx, "Start it then? [y/N] ", "not scheduled")
+	return t.Ask(ctx, "Schedule it? [y/N] ", "not scheduled")
 }
 
 // noNodes converts a "not found" error from listing a cluster's nodes to CodeNoNodes. Otherwise run start would print the
@@ -199,14 +199,14 @@ func readAt(flags startFlags, now time.Time) (time.Time, error) {
 		given     bool
 		name, why string
 	}{
-		{flags.wait || flags.waitTimeout != 0, "--wait", "replictl schedule get shows what has become of it"},
+		{flags.wait || flags.waitTimeout != 0, "--wait", "check the result later with replictl schedule get"},
 		{flags.overrideFreeze, "--override-freeze", "choose a time at which the cluster is not frozen"},
-		{flags.overrideLimit, "--override-limit", "it is for what is down now"},
-		{len(flags.overrideRules) > 0, "--override", "it is for what blocks a run now"},
-		{flags.ifBusy == "fail", "--if-busy fail", "without it, the run starts within an hour or not at all"},
+		{flags.overrideLimit, "--override-limit", "use that flag only for nodes that are down now"},
+		{len(flags.overrideRules) > 0, "--override", "use that flag only for a rule that blocks a run now"},
+		{flags.ifBusy == "fail", "--if-busy fail", "remove that flag, because a scheduled run already gives up if it cannot start within an hour"},
 	} {
 		if other.given {
-			return time.Time{}, exit.Usagef("--at cannot be given together with %s: %s", other.name, other.why)
+			return time.Time{}, exit.Usagef("--at cannot be given together with %s; %s", other.name, other.why)
 		}
 	}
 	at, err := usage.ParseAt("--at", flags.at, now)
@@ -214,7 +214,7 @@ func readAt(flags startFlags, now time.Time) (time.Time, error) {
 		return at, err
 	}
 	if !at.After(now) {
-		return at, exit.Usagef("--at %s has passed: it is %s now; write a later time", render.Clock(at), render.Clock(now))
+		return at, exit.Usagef("--at %s has passed (it is %s now); write a later time", render.Clock(at), render.Clock(now))
 	}
 	return at, nil
 }

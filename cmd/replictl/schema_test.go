@@ -60,7 +60,7 @@ func TestASchedulesParamsAreValidatedWithItsPlaybookOnly(t *testing.T) {
 	d.write(file, "apiVersion: replicante.io/v1\nkind: Schedule\nmetadata: {name: nightly}\n"+
 		"spec: {playbook: restart, cluster: demo, cron: '0 2 * * *', params: {nothing: 1}}\n")
 	s := d.run("validate", "--offline", "-f", file)
-	if s.code != exit.Done || !strings.Contains(s.err, "schedule nightly are not checked") {
+	if s.code != exit.Done || !strings.Contains(s.err, "schedule nightly is only partly checked") {
 		t.Errorf("want success, with a note about the unchecked params; got %+v", s)
 	}
 	d.fails(exit.Error, `unknown param "nothing"`, "validate", "--offline", "-f", file, "-f", d.file)

@@ -20,7 +20,7 @@ func TestStartingAPlaybookWithEarlierDefaultsPrintsTheFix(t *testing.T) {
 	}
 	d.write(d.file, d.ok("playbook", "get", "restart")+"  defaults: 2\n") // the fix that the warning recommends
 	s := d.run("apply", "-f", d.file)
-	if s.code != 0 || !strings.HasPrefix(s.err, "playbook restart revision 2 has the current defaults, so this no longer applies:\n  stage restart: batches open however") {
+	if s.code != 0 || !strings.HasPrefix(s.err, "playbook restart revision 2 has the current defaults, which fix these problems:\n  stage restart: batches open however") {
 		t.Errorf("exit %d, beside the output %q", s.code, s.err)
 	}
 	if s := d.run("schedule", "list"); s.code != 0 || s.err != "" {

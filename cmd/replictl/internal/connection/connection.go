@@ -43,7 +43,7 @@ func (c *Connection) Client() (*client.Client, error) {
 	if c.Settings.CAFile != "" {
 		var err error
 		if tls, err = transport.NewCredentials(transport.TLSFiles{CAFile: c.Settings.CAFile}, nil); err != nil {
-			return nil, exit.Usagef("read the roots of the servers: %w", err)
+			return nil, exit.Usagef("read the CA file: %w", err)
 		}
 	}
 	made, err := client.New(client.Config{
@@ -91,7 +91,7 @@ func proxyLine(servers []string, proxyOf func(*http.Request) (*url.URL, error)) 
 		if err != nil || proxy == nil {
 			continue
 		}
-		return fmt.Sprintf("Calls of %s go through the proxy %s://%s, which may have refused this one. To call the server directly, add %s to NO_PROXY.",
+		return fmt.Sprintf("Requests to %s go through the proxy %s://%s, which may have refused this request. To call the server directly, add %s to NO_PROXY.",
 			server, proxy.Scheme, proxy.Host, target.Hostname())
 	}
 	return ""

@@ -22,7 +22,7 @@ func TestTheProxyOfCallsIsNamedWithoutItsPassword(t *testing.T) {
 		t.Error(line)
 	}
 	line := proxyLine([]string{"core-1:16016", "https://core-3:16016"}, proxyOf)
-	if !strings.HasPrefix(line, "Calls of https://core-3:16016 go through the proxy http://proxy:3128,") || !strings.Contains(line, "add core-3 to NO_PROXY") {
+	if !strings.HasPrefix(line, "Requests to https://core-3:16016 go through the proxy http://proxy:3128,") || !strings.Contains(line, "add core-3 to NO_PROXY") {
 		t.Error(line)
 	}
 }

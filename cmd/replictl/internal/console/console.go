@@ -122,7 +122,11 @@ func (c *Console) Print(value any) error {
 // If source is empty, or has characters that the terminal cannot show, it prints the manifest as YAML.
 func (c *Console) PrintDocument(manifest record.Manifest, source string) error {
 	if c.Draws && strings.ContainsFunc(strings.ReplaceAll(source, "\r\n", "\n"), layout.NotPrintedInYAML) {
-		c.NoteWrapped("the text has characters that cannot be seen, so it is shown without its comments; to get it as it was applied, write it to a file")
+		c.NoteMessage("", &record.Explanation{
+			Headline: "the document is shown without its comments",
+			Cause:    []string{"Its original text has unprintable characters."},
+			Advice:   "Redirect the output to a file to get the original text.",
+		})
 		source = ""
 	}
 	if source == "" {

@@ -32,7 +32,7 @@ func hasBegun(run *record.Run) bool {
 // Scheduled shows the schedule that starts a run at a later time, and how to revoke it.
 func Scheduled(s *record.Schedule, at time.Time, width int) string {
 	return fmt.Sprintf("schedule %s starts %s revision %d on %s at %s\n", s.Name, s.Spec.Playbook, s.Spec.Revision, Place(s.Spec.Cluster), Ahead(at, time.Now())) +
-		Suggestions(width, Suggest("see what becomes of it", "schedule get "+s.Name), Suggest("revoke it", "schedule delete "+s.Name))
+		Suggestions(width, Suggest("see its result", "schedule get "+s.Name), Suggest("revoke it", "schedule delete "+s.Name))
 }
 
 // Question says which approval or confirmation a run waits for.
@@ -75,7 +75,7 @@ func NotUndone(run *record.Run) string {
 // Resolved shows a run after an operator has resolved one of its nodes or clusters.
 func Resolved(node *record.RunNode, run *record.Run) string {
 	if run.Campaign != nil {
-		return Commanded(run) + fmt.Sprintf("cluster %s: %s; it counts as done with its stage\n", node.Node, node.State)
+		return Commanded(run) + fmt.Sprintf("cluster %s: %s; its stage counts as done\n", node.Node, node.State)
 	}
 	return Commanded(run) + resolvedLine(node, run) + "\n"
 }
@@ -85,14 +85,14 @@ func resolvedLine(node *record.RunNode, run *record.Run) string {
 	line := "node " + node.Node + ": " + string(node.State)
 	switch {
 	case node.State == record.NodeIncomplete:
-		line += "; a retry of the ended run does what is left on it: replictl run retry " + run.ID
+		line += "; finish its remaining steps after the run has ended with: replictl run retry " + run.ID
 	case node.Error != nil && node.Error.Data["always_left"] != nil:
 		left, _ := node.Error.Data["always_left"].([]any)
-		line += "; steps with always are outstanding on it (" + text.List(Names(left)) + "), and a retry runs them: replictl run retry " + run.ID
+		line += "; run its outstanding `always` steps (" + text.List(Names(left)) + ") with: replictl run retry " + run.ID
 	case node.State.Final() && run.State.Final():
-		line += "; the run had ended and stays " + string(run.State) + "; other runs may use the node"
+		line += "; the run had ended and stays " + string(run.State) + ", but other runs may use the node"
 	case node.State.Final():
-		line += "; nothing more is done on it in this run; other runs may use it"
+		line += "; this run has finished with the node, and other runs may use it"
 	case node.State == record.NodeWaiting:
 		line += "; it continues with its next step, in the next batch of its stage"
 	default:

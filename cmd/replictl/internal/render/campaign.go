@@ -43,7 +43,7 @@ func campaignColumn(run *record.Run) string {
 	case run.Campaign.AttentionTotal > 0:
 		return "a person is needed in " + text.Plural(run.Campaign.AttentionTotal, "cluster")
 	}
-	return "yes; it counts clusters"
+	return "yes (NODES counts clusters)"
 }
 
 // attentionLines names the children that wait for a person.

@@ -116,7 +116,7 @@ func lastResult(s *record.Schedule) string {
 	}
 	text := resultText(s.Results[0])
 	if s.Results[0].RunID == "" && s.LastRunState != "" {
-		text += "; the run before is " + string(s.LastRunState)
+		text += "; the previous run is " + string(s.LastRunState)
 	}
 	return text
 }

@@ -23,7 +23,7 @@ func Exec(exec *record.Exec) layout.Listing {
 				if n == 1 && !style.Wide && g.Stdout+g.Stderr+g.Reason != "" {
 					lines = []string{"(same as " + g.Nodes[0] + ")"}
 					if g.Truncated {
-						lines = []string{"(begins as " + g.Nodes[0] + ")"}
+						lines = []string{"(starts like " + g.Nodes[0] + ")"}
 					}
 				}
 				rows = append(rows, []string{node, string(g.Result), code, lines[0]})

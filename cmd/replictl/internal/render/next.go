@@ -24,7 +24,7 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 	group, _, _ := strings.Cut(path, " ")
 	switch {
 	case code == "unauthenticated":
-		return []Suggestion{Suggest("log in with a browser", "login"), Suggest("log in with a token, or set RCTL_TOKEN", "context set NAME --server URL --token-file FILE")}
+		return []Suggestion{Suggest("log in with a browser", "login"), Suggest("log in with a token (or set RCTL_TOKEN)", "context set NAME --server URL --token-file FILE")}
 	case code == "forbidden":
 		return []Suggestion{Suggest("see your roles", "auth whoami")}
 	case record.IsBuiltin(subject) && (code == record.CodePlaybookNotFound || code == NotFound):
@@ -46,13 +46,13 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 	case code == NotFound && group == "run":
 		return []Suggestion{Suggest("see the runs", "run list")}
 	case code == record.CodeFrozen:
-		return []Suggestion{Suggest("see the freezes", "freeze list"), Suggest("start it all the same", "run start "+subject+" --cluster "+cluster+" --override-freeze --reason WHY")}
+		return []Suggestion{Suggest("see the freezes", "freeze list"), Suggest("start the run anyway", "run start "+subject+" --cluster "+cluster+" --override-freeze --reason WHY")}
 	case code == record.CodeDataLoss && path == "node hold":
 		return []Suggestion{Suggest(overridePurposes[record.RuleDataLoss], "node hold "+subject+" --cluster "+cluster+" --override data_loss --reason WHY")}
 	case code == record.CodeDataLoss, code == record.CodeSharedMachine:
 		return []Suggestion{Suggest(overridePurposes[record.Rule(code)], "run start "+subject+" --cluster "+cluster+" --override "+code+" --reason WHY")}
 	case code == record.CodeNodesDisabled:
-		return []Suggestion{Suggest("let a node in again", "node enable NODE --cluster "+cluster)}
+		return []Suggestion{Suggest("enable a node again", "node enable NODE --cluster "+cluster)}
 	case code == record.CodeClusterBusy:
 		return []Suggestion{Suggest("see the runs of the cluster", "run list --cluster "+cluster)}
 	case code == record.CodeKeepsRevision:
@@ -208,7 +208,7 @@ func AfterRun(v View) []Suggestion {
 	}
 	if m := run.Maintenance; m != nil && (m.State == record.MaintenanceLeftOn || m.Rounds > 0) {
 		add("see the steps that end maintenance", fmt.Sprintf("playbook get %s --revision %d", run.Playbook.Name, run.Playbook.Revision))
-		add("see where they failed", "run nodes "+run.ID)
+		add("see where those steps failed", "run nodes "+run.ID)
 	}
 	if w := run.Waiting; w != nil && w.For == record.WaitMaintenance && w.Node != "" {
 		add("leave out node "+w.Node+" while it is repaired", "node disable "+w.Node+" --cluster "+run.Cluster+" --reason WHY")
@@ -217,8 +217,8 @@ func AfterRun(v View) []Suggestion {
 	retries := v.takes(record.Command{Verb: record.VerbRetry})
 	switch _, nodes := v.known().Retries(record.Command{}); {
 	case run.State == record.RunPaused && retries && nodes > 0:
-		add("retry the nodes that failed, and resume it", "run retry "+run.ID)
-		add("resume it without them", "run resume "+run.ID)
+		add("retry the failed nodes and resume the run", "run retry "+run.ID)
+		add("resume the run without the failed nodes", "run resume "+run.ID)
 	case retries && nodes > 0:
 		add("retry the nodes that are not done", "run retry "+run.ID)
 	case retries:
@@ -250,31 +250,31 @@ func AfterRun(v View) []Suggestion {
 	if w := run.Waiting; w != nil && w.For == record.WaitFreeze {
 		add("see what is frozen, and until when", "freeze get "+Field(w.Data, "freeze"))
 	}
-	const afterALook = ", after a look at it"
+	const checkFirst = " (check the node first)"
 	unknown := []string{}
 	for _, node := range v.ProblemNodes {
 		if node.State == record.NodeUnknown {
 			unknown = append(unknown, node.Node)
 		}
 		if e := node.Error; e != nil && e.Code == record.CodeUnsettled && Field(e.Data, "run") != "" {
-			resolve(Field(e.Data, "run"), node.Node, "release node "+node.Node+afterALook)
+			resolve(Field(e.Data, "run"), node.Node, "release node "+node.Node+checkFirst)
 		}
 	}
 	if node := nodeToAccept(v); node != "" {
-		add("accept a FAILED node that is in fact healthy"+afterALook, "run resolve "+run.ID+" "+node+" DONE --reason WHY")
+		add("accept a FAILED node that is in fact healthy"+checkFirst, "run resolve "+run.ID+" "+node+" DONE --reason WHY")
 	}
 	switch {
 	case len(unknown) == 1:
-		resolve(run.ID, unknown[0], "decide how node "+unknown[0]+" ended"+afterALook)
+		resolve(run.ID, unknown[0], "decide how node "+unknown[0]+" ended"+checkFirst)
 	case len(unknown) > 1:
-		resolve(run.ID, "NODE", "decide how an UNKNOWN node ended"+afterALook)
+		resolve(run.ID, "NODE", "decide how an UNKNOWN node ended"+checkFirst)
 	}
 	if w := run.Waiting; w != nil && w.For == record.WaitUnsettled && w.Node != "" {
 		runID := Field(w.Data, "run")
 		if runID == "" {
 			runID = run.ID
 		}
-		resolve(runID, w.Node, "stop waiting for node "+w.Node+afterALook)
+		resolve(runID, w.Node, "stop waiting for node "+w.Node+checkFirst)
 	}
 	if run.Parent != nil {
 		add("see its campaign", "run get "+run.Parent.RunID)
@@ -284,14 +284,14 @@ func AfterRun(v View) []Suggestion {
 
 // overridePurposes describes the effect of overriding each rule, for use in suggestions.
 var overridePurposes = map[record.Rule]string{
-	record.RuleLimit:         "go on although nodes are down",
-	record.RuleCopies:        "go on although copies are missing",
-	record.RuleFailover:      "go on without a failover, which can lose writes",
-	record.RuleUnsafeToStop:  "go on although nodes object",
-	record.RuleGuard:         "go on past the guard of the cluster",
-	record.RuleWindow:        "go on outside the windows of the cluster",
-	record.RuleDataLoss:      "go on, and lose that data",
-	record.RuleSharedMachine: "go on although the machine is shared",
+	record.RuleLimit:         "continue although nodes are down",
+	record.RuleCopies:        "continue although copies are missing",
+	record.RuleFailover:      "continue without a failover, which can lose writes",
+	record.RuleUnsafeToStop:  "continue although nodes report that they are unsafe to stop",
+	record.RuleGuard:         "continue despite the cluster's guard",
+	record.RuleWindow:        "continue outside the cluster's windows",
+	record.RuleDataLoss:      "continue and accept the data loss",
+	record.RuleSharedMachine: "continue although the machine is shared",
 }
 
 // afterCampaign suggests commands for a campaign in its current state. The caller adds the commands for approvals.
@@ -313,7 +313,7 @@ func afterCampaign(v View) (all []Suggestion) {
 		add("retry them with corrected playbooks", "run retry "+run.ID+" --revision latest")
 	}
 	if v.known().Children().PausedWith > 0 && v.takes(record.Command{Verb: record.VerbResume, All: true}) {
-		add("resume it and the runs that were paused with it", "run resume "+run.ID+" --all")
+		add("resume the campaign and the runs that were paused with it", "run resume "+run.ID+" --all")
 	}
 	if run.State == record.RunPaused {
 		resume := "resume it"

@@ -95,12 +95,12 @@ func TestAStartSaysWhyTheRunHasEndedAtOnce(t *testing.T) {
 }
 
 func TestASuggestionThatIsWiderThanTheTerminalCanStillBeCopied(t *testing.T) {
-	s := Suggest("start it all the same", "run start restart-everything --cluster orders --override-freeze --reason WHY")
+	s := Suggest("start the run anyway", "run start restart-everything --cluster orders --override-freeze --reason WHY")
 	for width, want := range map[int]string{
-		0:   "  to start it all the same: replictl run start restart-everything --cluster orders --override-freeze --reason WHY",
-		200: "  to start it all the same: replictl run start restart-everything --cluster orders --override-freeze --reason WHY",
-		100: "  to start it all the same:\n    replictl run start restart-everything --cluster orders --override-freeze --reason WHY",
-		60:  "  to start it all the same:\n    replictl run start restart-everything --cluster orders \\\n      --override-freeze --reason WHY",
+		0:   "  to start the run anyway: replictl run start restart-everything --cluster orders --override-freeze --reason WHY",
+		200: "  to start the run anyway: replictl run start restart-everything --cluster orders --override-freeze --reason WHY",
+		100: "  to start the run anyway:\n    replictl run start restart-everything --cluster orders --override-freeze --reason WHY",
+		60:  "  to start the run anyway:\n    replictl run start restart-everything --cluster orders \\\n      --override-freeze --reason WHY",
 	} {
 		if got := strings.Join(s.Lines(width), "\n"); got != want {
 			t.Errorf("in %d columns:\n%s", width, got)

@@ -70,7 +70,7 @@ func planLines(plan *record.Plan, width int) []string {
 	if plan.Campaign != nil {
 		same = "clusters"
 	}
-	add("as of %s, where nothing fails and the %s stay as they are", layout.When(&plan.ObservedTS), same)
+	add("as of %s, assuming that nothing fails and the %s stay as they are", layout.When(&plan.ObservedTS), same)
 	lines = append(lines, runPlanLines(plan)...)
 	if len(plan.Params) > 0 {
 		add("params: %s", layout.JSON(plan.Params))
@@ -82,21 +82,13 @@ func planLines(plan *record.Plan, width int) []string {
 		add("only: %s", text.List(plan.Only))
 	}
 	if plan.Behind != "" {
-		add("queue: it would wait for run %s, which is in the way now", plan.Behind)
+		add("queue: the run would wait behind run %s", plan.Behind)
 	}
 	if plan.WouldWait != nil {
 		lines = append(lines, Message("would wait now: ", plan.WouldWait.Explained())...)
 	}
-	if f := plan.Freeze; f != nil {
-		line := "freeze: the start would be refused now: " + f.Name
-		if plan.RunID != "" {
-			line = "freeze: no batch opens now: " + f.Name
-		}
-		if f.Until != nil {
-			line += " lasts until " + layout.When(f.Until)
-		}
-		line += optional(": ", f.Reason)
-		add("%s", line)
+	if plan.Freeze != nil {
+		lines = append(lines, Message("freeze: ", explainFreeze(plan))...)
 	}
 	if plan.Windows != nil {
 		add("windows: %s", windowLine(plan.Windows))
@@ -106,7 +98,7 @@ func planLines(plan *record.Plan, width int) []string {
 		add("%s", approvalLine(plan.Approval, "the run begins"))
 	}
 	for _, stages := range plan.Together {
-		add("together: nothing stops between the stages %s", strings.Join(stages, ", "))
+		add("together: the run does not stop between the stages %s", strings.Join(stages, ", "))
 	}
 	for i := range plan.Warnings {
 		lines = append(lines, Message("warning: ", plan.Warnings[i].Explained())...)
@@ -124,6 +116,22 @@ func planLines(plan *record.Plan, width int) []string {
 		lines = append(lines, Message("error: ", plan.Error.Explained())...)
 	}
 	return lines
+}
+
+// explainFreeze says how plan.Freeze affects the planned run.
+func explainFreeze(plan *record.Plan) *record.Explanation {
+	freeze := plan.Freeze
+	e := &record.Explanation{Headline: freeze.Name + " blocks new runs"}
+	if plan.RunID != "" {
+		e.Headline = freeze.Name + " blocks new batches"
+	}
+	if freeze.Until != nil {
+		e.Headline += " until " + layout.When(freeze.Until)
+	}
+	if freeze.Reason != "" {
+		e.Cause = []string{"Reason: " + freeze.Reason}
+	}
+	return e
 }
 
 // runPlanLines returns the lines that only the plan of an existing run has.
@@ -162,10 +170,10 @@ func planNodeLines(plan *record.Plan) []string {
 			lines = append(lines, "  "+line(i))
 		}
 		if count > maxPlanNodes {
-			lines = append(lines, fmt.Sprintf("  … and %d more; -o json has all", count-maxPlanNodes))
+			lines = append(lines, fmt.Sprintf("  … and %d more (use -o json to see all)", count-maxPlanNodes))
 		}
 	}
-	add("cannot be decided about now: %s; the run would wait for them before they fail", len(plan.Undecided), func(i int) string {
+	add("%s cannot be evaluated now (the run waits for such a node, and fails it if the problem persists):", len(plan.Undecided), func(i int) string {
 		u := &plan.Undecided[i]
 		return fmt.Sprintf("%s (stage %s): %s", u.Node, u.Stage, errorLine(u.Error))
 	})
@@ -174,17 +182,17 @@ func planNodeLines(plan *record.Plan) []string {
 		return node.NodeID + optional(" by ", node.DisabledBy) + optional(": ", node.Reason)
 	})
 	if len(plan.NoProbe) > 0 {
-		lines = append(lines, "", fmt.Sprintf("without a probe, so nothing says whether they are healthy: %s: %s", text.Plural(len(plan.NoProbe), "node"), text.List(plan.NoProbe)))
+		lines = append(lines, "", fmt.Sprintf("no probe checks the health of %s: %s", text.Plural(len(plan.NoProbe), "node"), text.List(plan.NoProbe)))
 	}
 	if len(plan.LeftOut) > 0 {
-		lines = append(lines, "", fmt.Sprintf("left out: %s: %s", text.Plural(len(plan.LeftOut), "node"), text.List(plan.LeftOut)))
+		lines = append(lines, "", fmt.Sprintf("left out: %s (%s)", text.Plural(len(plan.LeftOut), "node"), text.List(plan.LeftOut)))
 	}
 	if len(plan.Untouched) > 0 {
-		why := "no stage is for"
+		why := "not selected by any stage"
 		if slices.ContainsFunc(plan.Stages, func(st record.PlanStage) bool { return st.Pick != nil }) {
-			why = "no stage is for them, or it picks others"
+			why = "not selected or picked by any stage"
 		}
-		lines = append(lines, "", fmt.Sprintf("%s: %s: %s", why, text.Plural(len(plan.Untouched), "node"), text.List(plan.Untouched)))
+		lines = append(lines, "", fmt.Sprintf("%s: %s (%s)", why, text.Plural(len(plan.Untouched), "node"), text.List(plan.Untouched)))
 	}
 	return lines
 }
@@ -198,9 +206,9 @@ func windowLine(w *record.PlanWindows) string {
 	line := "batches open only at " + strings.Join(windows, ", ")
 	switch {
 	case w.ClosesTS != nil:
-		line += "; one is open now, until " + layout.When(w.ClosesTS)
+		line += "; a window is open now, until " + layout.When(w.ClosesTS)
 	case w.OpensTS != nil:
-		line += "; the next opens at " + layout.When(w.OpensTS)
+		line += "; the next window opens at " + layout.When(w.OpensTS)
 	}
 	return line
 }

@@ -17,9 +17,9 @@ func campaignPlanLines(plan *record.PlanCampaign, width int) (lines []string) {
 	for _, out := range []struct {
 		why   string
 		names []string
-	}{{"no stage is for", plan.Unselected}, {"without nodes, so skipped", plan.WithoutNodes}} {
+	}{{"not selected by any stage", plan.Unselected}, {"skipped for having no nodes", plan.WithoutNodes}} {
 		if len(out.names) > 0 {
-			lines = append(lines, "", fmt.Sprintf("%s: %s: %s", out.why, text.Plural(len(out.names), "cluster"), strings.Join(out.names, ", ")))
+			lines = append(lines, "", fmt.Sprintf("%s: %s (%s)", out.why, text.Plural(len(out.names), "cluster"), strings.Join(out.names, ", ")))
 		}
 	}
 	return lines
@@ -35,7 +35,7 @@ func campaignStageLines(st *record.PlanCampaignStage, width int) []string {
 	add("at once: %s", strings.ReplaceAll(strings.Trim(fmt.Sprint(st.AtOnce), "[]"), " ", ", then "))
 	add("failures: at most %d, then %s", st.MaxFailures, st.OnFailure)
 	if st.WaitAfter != "" {
-		add("wait after it: %s", st.WaitAfter)
+		add("wait after the stage: %s", st.WaitAfter)
 	}
 	if len(st.Clusters) == 0 {
 		return lines
@@ -66,7 +66,7 @@ func campaignStageLines(st *record.PlanCampaignStage, width int) []string {
 	shown := layout.Table{Columns: "  CLUSTER\tPARAMS\tNOW", Text: "NOW"}.Fitted(cells, width)
 	lines = append(lines, strings.Split(strings.TrimSuffix(shown, "\n"), "\n")...)
 	if more > 0 {
-		add("… and %s that can begin; -o json has all", text.Plural(more, "more cluster"))
+		add("… and %s that can begin (use -o json to see all)", text.Plural(more, "more cluster"))
 	}
 	return lines
 }

@@ -19,7 +19,7 @@ func planStageLines(st *record.PlanStage, width int) []string {
 		size = "its nodes are known at run time"
 	}
 	if st.Pass == record.PassCleanup {
-		size += "; always, after whatever happened before"
+		size += " (always runs, even after a failure)"
 	}
 	if st.PassNumber > 0 && st.Pass != record.PassMain && st.Pass != record.PassCleanup {
 		size += fmt.Sprintf("; %s %d", st.Pass, st.PassNumber)
@@ -49,17 +49,17 @@ func planStageLines(st *record.PlanStage, width int) []string {
 		lines = append(lines, guardLines(st.Guard)...)
 	}
 	if st.MaxUnavailable > 0 {
-		add("unavailable: a batch opens only where it leaves at most %s of the cluster out", text.Plural(st.MaxUnavailable, "node"))
+		add("unavailable: a batch opens only if it leaves at most %s of the cluster unavailable", text.Plural(st.MaxUnavailable, "node"))
 	}
 	if st.DefaultLimit > 0 {
 		of := ""
 		if len(st.Groups) > 0 {
 			of = " of its group"
 		}
-		add("down: a batch opens only where it leaves at most %s%s down", text.Plural(st.DefaultLimit, "node"), of)
+		add("down: a batch opens only if it leaves at most %s%s down", text.Plural(st.DefaultLimit, "node"), of)
 	}
 	if st.KeepsCopies {
-		add("copies: a batch leaves each shard the healthy copies that it needs")
+		add("copies: a batch opens only if each shard keeps enough healthy copies")
 	}
 	for i := range st.Steps {
 		add("step %s", planStepLine(st, &st.Steps[i]))
@@ -77,7 +77,7 @@ func planStageLines(st *record.PlanStage, width int) []string {
 		add("rollback step %s", planStepLine(&record.PlanStage{}, &st.Rollback[i]))
 	}
 	if st.Stops {
-		add("%s cannot be decided about now: if that stays so, the run stops here (%s)", text.Plural(st.Undecided, "node"), st.OnFailure)
+		add("%s cannot be evaluated now; if that persists, the run stops here (%s)", text.Plural(st.Undecided, "node"), st.OnFailure)
 	}
 	if st.Error != nil {
 		lines = append(lines, Message("  error: ", st.Error.Explained())...)
@@ -92,10 +92,10 @@ func pickLine(st *record.PlanStage) string {
 		line += fmt.Sprintf(", and at least %d", pick.AtLeast)
 	}
 	if st.MaxFailures > 0 || st.OnFailure == "continue" {
-		line += "; where one fails, the next takes its place"
+		line += "; if a node fails, the next takes its place"
 	}
 	if st.AtOnce > 1 {
-		line += "; which group gives the last ones depends on which is faster"
+		line += "; the last nodes come from whichever group is faster"
 	}
 	return line
 }
@@ -129,7 +129,7 @@ func planBatchLines(st *record.PlanStage, width int) []string {
 		if more == 1 {
 			batches = "1 more batch"
 		}
-		lines = append(lines, fmt.Sprintf("  … and %s; -o json has all", batches))
+		lines = append(lines, fmt.Sprintf("  … and %s (use -o json to see all)", batches))
 	}
 	return lines
 }
@@ -204,7 +204,7 @@ func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
 	if len(args) > 0 {
 		line += " " + first
 		if differ {
-			line += " for " + of + ", others for other nodes"
+			line += " for " + of + " (arguments differ by node)"
 		}
 	}
 	line += optional(", when ", step.When)
@@ -212,12 +212,12 @@ func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
 		line += ", then waits for " + step.WaitFor
 	}
 	if step.Guessed {
-		line += "; effect: " + string(step.Effect) + ", guessed from its name (declare effect in the agent's file)"
+		line += "; effect: " + string(step.Effect) + ", guessed from its name (set `effect` in the agent's config file)"
 	} else if step.Effect != "" && string(step.Effect) != step.WaitFor {
 		line += "; effect: " + string(step.Effect)
 	}
 	if step.Always {
-		line += "; always, also after a failure"
+		line += "; always runs, even after a failure"
 	}
 	line += optional("; its agent may be silent for ", step.LostAfter)
 	if len(step.AtRunTime) > 0 {
@@ -259,7 +259,7 @@ func gateLines(health *record.PlanHealth) []string {
 	}
 	line = "  gate after each batch: " + line + " within " + health.Timeout
 	if health.Settle != "" || len(health.LaterSettles) > 0 {
-		line += ", and stay so for " + strings.Join(append([]string{cmp.Or(health.Settle, "0s")}, health.LaterSettles...), ", then ")
+		line += ", and stable for " + strings.Join(append([]string{cmp.Or(health.Settle, "0s")}, health.LaterSettles...), ", then ")
 	}
 	switch {
 	case health.Holds == nil:

@@ -71,7 +71,7 @@ func runWaitReason(node *record.RunNode, run *record.Run) string {
 		if why := gateReasons(run)[node.Node]; why != "" {
 			return why
 		}
-		return "the health check of its batch is open"
+		return "the health check of its batch is in progress"
 	}
 	return ""
 }
@@ -106,7 +106,7 @@ func ResolvedReason(node *record.RunNode) string {
 func workReason(node *record.RunNode) string {
 	if len(node.Stages) > 0 {
 		if stopped := node.Stages[len(node.Stages)-1].Interrupted; stopped != nil && !stopped.Done && stopped.Error != nil {
-			return "it runs its steps with always, after: " + stopped.Error.Message
+			return "running its `always` steps after an error: " + stopped.Error.Message
 		}
 		if w := node.Stages[len(node.Stages)-1].Waiting; w != nil {
 			return w.Message

@@ -89,10 +89,10 @@ func headLines(v View, now time.Time) []string {
 		lines = append(lines, "disabled, so left out: "+v.Disabled)
 	}
 	if v.NoProbe != "" {
-		lines = append(lines, "without a probe, so nothing says whether they are healthy: "+v.NoProbe)
+		lines = append(lines, "no probe checks the health of "+v.NoProbe)
 	}
 	if run.OverrideLimit && !run.State.Final() {
-		lines = append(lines, "limit: overridden; the run goes on however many nodes are down")
+		lines = append(lines, "limit: overridden; the run continues no matter how many nodes are down")
 	}
 	if len(run.Override) > 0 && !run.State.Final() {
 		lines = append(lines, "overridden: "+text.List(record.RuleNames(run.Override)))
@@ -186,7 +186,7 @@ func timesLine(run *record.Run) string {
 		line += ", ended at " + layout.When(run.EndTS)
 	}
 	if run.EndTS != nil && run.FinishTS != nil && run.Parent == nil && run.Campaign == nil && run.FinishTS.Sub(*run.EndTS) >= time.Second {
-		line += ", nothing unsettled since " + layout.When(run.FinishTS)
+		line += ", last action settled at " + layout.When(run.FinishTS)
 	}
 	return line
 }
@@ -213,9 +213,9 @@ func Summary(run record.Run) string {
 
 // maintenanceNotes explain the maintenance states that are not self-explanatory.
 var maintenanceNotes = map[record.MaintenanceState]string{
-	record.MaintenanceAlreadyOn: "; the run did not begin it, and will not end it",
-	record.MaintenanceUnsure:    "; it may be on or off, so the run enters or exits again",
-	record.MaintenanceLeftOn:    "; look at the cluster, and run the commands of maintenance.exit by hand",
+	record.MaintenanceAlreadyOn: "Maintenance was on before the run, so the run will not turn it off.",
+	record.MaintenanceUnsure:    "Maintenance may be on or off, so the run will repeat its enter or exit steps.",
+	record.MaintenanceLeftOn:    "Check the cluster, and run the commands of maintenance.exit by hand.",
 }
 
 // maintenanceLines returns the state of a run's maintenance, and what that means for a pause. It returns nothing for a run without maintenance.
@@ -224,21 +224,21 @@ func maintenanceLines(run *record.Run) []string {
 	if m == nil {
 		return nil
 	}
-	line := "maintenance: " + string(m.State) + " since " + layout.When(&m.Since) + maintenanceNotes[m.State]
+	e := &record.Explanation{Headline: string(m.State) + " since " + layout.When(&m.Since), Advice: maintenanceNotes[m.State]}
 	if m.State == record.MaintenanceOff && m.AlreadyOn {
-		line = "maintenance: it was on before the run, and the run has left it as it was"
+		e.Headline = "it was on before the run, and the run did not change it"
 	}
 	if m.NextTS != nil {
-		line += "; the next round begins at " + layout.When(m.NextTS)
+		e.Cause = append(e.Cause, "The run retries the exit steps at "+layout.When(m.NextTS)+".")
 	}
 	if len(m.Lost) > 0 {
-		line += "; went down while it was on: " + text.List(m.Lost)
+		e.Cause = append(e.Cause, "These nodes went down during maintenance: "+text.List(m.Lost)+".")
 	}
 	if len(m.Released) > 0 {
-		line += "; not ended on disabled or forgotten nodes: " + text.List(m.Released)
+		e.Cause = append(e.Cause, "The exit steps did not run on these disabled or forgotten nodes: "+text.List(m.Released)+".")
 	}
 	if run.AfterTogether && m.State == record.MaintenanceOn && (run.Waiting == nil || run.Waiting.For != record.WaitTogether) {
-		line += "; the run finishes its open batch and exits maintenance before it stops"
+		e.Advice = "The run finishes its open batch and exits maintenance before it stops."
 	}
-	return []string{line}
+	return Message("maintenance: ", e)
 }

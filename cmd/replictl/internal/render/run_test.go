@@ -136,7 +136,7 @@ func TestANodeShowsAWaitThatIsStoredInItsRun(t *testing.T) {
 		want  string
 	}{
 		{"a", record.NodeStageChecking, "not healthy yet: its status is UNHEALTHY"},
-		{"b", record.NodeStageChecking, "the health check of its batch is open"},
+		{"b", record.NodeStageChecking, "the health check of its batch is in progress"},
 		{"b", record.NodeStagePassed, "it has passed its steps and waits for the other nodes of its batch"},
 		{"b", record.NodeStageActing, ""},
 		{"c", record.NodeStageActing, "the agent of node c does not answer"},
@@ -256,10 +256,10 @@ func TestAReasonThatIsShownBelowIsNotRepeatedInTheError(t *testing.T) {
 		"no reason":               nil,
 	} {
 		view := View{Run: run, ProblemNodes: []record.RunNode{{Node: "a", State: record.NodeFailed, Error: text.ForError(ofNode)}}}
-		picture := strings.Join(Overview(view, PlainWidth, MaxReasonLines, started), "\n")
+		overview := strings.Join(Overview(view, PlainWidth, MaxReasonLines, started), "\n")
 		for _, part := range []string{"error: 1 of 2 nodes failed in stage s\n", "exit code 3", "disk full", "Read the step's output", "allows no failure"} {
-			if strings.Count(picture, part) != 1 {
-				t.Errorf("the node has %s: want %q once; got\n%s", name, part, picture)
+			if strings.Count(overview, part) != 1 {
+				t.Errorf("the node has %s: want %q once; got\n%s", name, part, overview)
 			}
 		}
 	}
@@ -296,10 +296,10 @@ func TestADecisionAboutANodeSaysWhatFollows(t *testing.T) {
 		node record.RunNode
 		run  record.RunState
 	}{
-		"node a: DONE; the run had ended and stays FAILED; other runs may use the node":    {record.RunNode{State: record.NodeDone}, record.RunFailed},
-		"node a: FAILED; nothing more is done on it in this run; other runs may use it":    {record.RunNode{State: record.NodeFailed}, record.RunRunning},
-		"node a: WAITING; it continues with its next step, in the next batch of its stage": {record.RunNode{State: record.NodeWaiting}, record.RunRunning},
-		"node a: FAILED; steps with always are outstanding on it (sync), and a retry runs them: replictl run retry r": {record.RunNode{State: record.NodeFailed,
+		"node a: DONE; the run had ended and stays FAILED, but other runs may use the node": {record.RunNode{State: record.NodeDone}, record.RunFailed},
+		"node a: FAILED; this run has finished with the node, and other runs may use it":    {record.RunNode{State: record.NodeFailed}, record.RunRunning},
+		"node a: WAITING; it continues with its next step, in the next batch of its stage":  {record.RunNode{State: record.NodeWaiting}, record.RunRunning},
+		"node a: FAILED; run its outstanding `always` steps (sync) with: replictl run retry r": {record.RunNode{State: record.NodeFailed,
 			Error: &record.Error{Data: record.Document{"always_left": []any{"sync"}}}}, record.RunFailed},
 		"node a: RUNNING; it continues: attempt 2 of 3 starts at 12:00": {record.RunNode{State: record.NodeRunning,
 			Stages: []record.NodeStage{{Waiting: wait}}}, record.RunRunning},

@@ -70,7 +70,7 @@ func (s *Start) OfPlaybook(applied *record.Playbook, nodes []record.Node, stages
 		add("freezes:   are overridden")
 	}
 	if s.OverrideLimit {
-		add("limit:     it goes on however many nodes are down")
+		add("limit:     overridden; the run continues no matter how many nodes are down")
 	}
 	if len(s.Override) > 0 {
 		add("overrides: %s", text.List(record.RuleNames(s.Override)))
@@ -151,7 +151,7 @@ func (s *Start) OfCampaign(plan *record.Plan) (lines []string) {
 		add("freezes:   are overridden in all these clusters")
 	}
 	if s.OverrideLimit {
-		add("limit:     it goes on however many nodes are down, and whatever the rules of the clusters say")
+		add("limit:     overridden; the runs ignore nodes that are down, and the clusters' rules")
 	}
 	if len(s.Override) > 0 {
 		add("overrides: %s, in all these clusters", text.List(record.RuleNames(s.Override)))

@@ -111,15 +111,15 @@ func (s *Settings) Load(flags *pflag.FlagSet) error {
 	}
 	switch {
 	case s.AllClusters && s.ClusterGiven:
-		return errors.New("--all-clusters and --cluster exclude each other")
+		return errors.New("--all-clusters and --cluster cannot be used together")
 	case v.problem != nil:
 		return v.problem
 	case !slices.Contains(Formats, s.Format):
-		return fmt.Errorf("%q is not a valid output: use table, wide, name, json or yaml", s.Format)
+		return fmt.Errorf("%q is not a valid output; use table, wide, name, json or yaml", s.Format)
 	case hclog.LevelFromString(s.LogLevel) == hclog.NoLevel:
-		return fmt.Errorf("%q is not a valid log level: use trace, debug, info, warn, error or off", s.LogLevel)
+		return fmt.Errorf("%q is not a valid log level; use trace, debug, info, warn, error or off", s.LogLevel)
 	case s.LogFormat != "text" && s.LogFormat != "json":
-		return fmt.Errorf("%q is not a valid log format: use text or json", s.LogFormat)
+		return fmt.Errorf("%q is not a valid log format; use text or json", s.LogFormat)
 	}
 	return nil
 }

@@ -21,19 +21,19 @@ var Permissions = []string{"read", "start", "control", "approve", "reject", "wri
 
 // arguments explains each placeholder that appears in usage lines, for the error about a missing argument.
 var arguments = map[string]string{
-	"RUN":         "an id, the beginning of one, or last; to see the runs: replictl run list",
-	"PLAYBOOK":    "the name of a playbook; to see the playbooks: replictl playbook list",
-	"ACTION":      "an action that the agent's file marks read_only: true; to see the actions of a node: replictl node get NODE",
-	"SCHEDULE":    "the name of a schedule; to see the schedules: replictl schedule list",
-	"FREEZE":      "the name of a freeze; to see the freezes: replictl freeze list",
-	"CLUSTER":     "the name of a cluster; to see the clusters: replictl cluster list",
-	"NODE":        "the name of a node; to see the nodes of a cluster: replictl node list --cluster C",
-	"NAME":        "the name of a context; to see the contexts: replictl context list",
-	"HOOK":        "the name of a hook, as notify in replicore.yaml has it; to see those with something to send: replictl notify list",
+	"RUN":         "a run id, a prefix of an id, or \"last\"; list the runs with: replictl run list",
+	"PLAYBOOK":    "the name of a playbook; list the playbooks with: replictl playbook list",
+	"ACTION":      "an action that is marked read_only in the agent's config file; list the actions of a node with: replictl node get NODE",
+	"SCHEDULE":    "the name of a schedule; list the schedules with: replictl schedule list",
+	"FREEZE":      "the name of a freeze; list the freezes with: replictl freeze list",
+	"CLUSTER":     "the name of a cluster; list the clusters with: replictl cluster list",
+	"NODE":        "the name of a node; list the nodes of a cluster with: replictl node list --cluster C",
+	"NAME":        "the name of a context; list the contexts with: replictl context list",
+	"HOOK":        "the name of a hook from the notify section of replicore.yaml; list the hooks that have pending events with: replictl notify list",
 	"KIND":        "a kind of file: " + strings.Join(schema.Kinds, ", "),
-	"TOKEN":       "the id of a token; to see the tokens: replictl auth token list",
-	"BINDING":     "the id of a binding; to see the bindings: replictl auth bindings",
-	"CALLER":      "the name of the program that the token is for, which bindings name",
+	"TOKEN":       "the id of a token; list the tokens with: replictl auth token list",
+	"BINDING":     "the id of a binding; list the bindings with: replictl auth bindings",
+	"CALLER":      "the name of the program that the token is for, as used in role bindings",
 	"ROLE":        "a role: " + render.Roles(record.Roles),
 	"PERMISSION":  "what you want to do: " + strings.Join(Permissions, ", "),
 	"DONE|FAILED": "how the node ended, DONE or FAILED",
@@ -66,7 +66,7 @@ func flagMeant(cmd *cobra.Command, args []string) string {
 	for _, arg := range args {
 		switch name := strings.TrimLeft(arg, "-‐‑–—−"); {
 		case name != arg && name != "" && arg[0] != '-':
-			return "; its dash is a typographic one: write " + strings.Repeat("-", min(len(name), 2)) + name
+			return "; use plain hyphens instead of a typographic dash, as in " + strings.Repeat("-", min(len(name), 2)) + name
 		case strings.Contains(arg, "=") && cmd.Flags().Lookup("param") != nil:
 			return "; for a param, write -p " + layout.ShellWord(arg)
 		}

@@ -34,7 +34,7 @@ func Output(ctx context.Context, conn *connection.Connection, runID, node string
 	}
 	err = c.Output(ctx, runID, client.OutputRequest{Nodes: []string{node}, Follow: follow}, p.print)
 	if answer := new(client.Error); errors.As(err, &answer) && answer.Code == "no_such_path" {
-		return exit.Failure("the replicas are of an earlier version, which has no live output",
+		return exit.Failure("the control plane is too old to show live output",
 			render.Suggest("show what the run has stored", "run logs "+runID+" "+node))
 	}
 	if err == nil && !p.printed {
