@@ -1,3 +1,3 @@
-// Package imports has tests of the structure of the source: which package may import which, that the policy is pure, and how
-// large files, functions and types are. `make check` runs them.
+// Package imports tests the structure of the source code. It checks which packages may import which, that the policy has no side
+// effects, and that the engine's functions are short. `make check` runs these tests.
 package imports

@@ -11,15 +11,16 @@ import (
 	"testing"
 )
 
-// madeByTransport are the names of net/http that make a server or a client, or use the default ones, which have no limits.
+// madeByTransport lists the net/http types that only internal/transport may create. withoutLimits lists the defaults and shortcuts
+// of net/http, which have no timeouts or size limits.
 var madeByTransport = []string{"Server", "Client", "Transport"}
 var withoutLimits = []string{"DefaultClient", "DefaultTransport", "Get", "Head", "Post", "PostForm",
 	"ListenAndServe", "ListenAndServeTLS", "Serve", "ServeTLS"}
 
-// ownHTTP may do so, with the reason.
+// ownHTTP lists the packages that may create their own HTTP servers or clients, each with the reason.
 var ownHTTP = map[string]string{
-	drivers + "etcd":     "it reads /metrics with the TLS settings of the datastore, within the deadline of a look",
-	drivers + "patroni":  "it calls the REST API with the TLS settings of the datastore, within the deadline of a look or an action",
+	drivers + "etcd":     "it reads /metrics with the TLS settings of the datastore, within the deadline of a status check",
+	drivers + "patroni":  "it calls the REST API with the TLS settings of the datastore, within the deadline of a status check or an action",
 	"internal/transport": "it is the place for it",
 	"internal/failpoint": "internal/transport imports it; it serves tests",
 }
@@ -49,8 +50,8 @@ func TestOnlyTransportMakesHTTPServersAndClients(t *testing.T) {
 	}
 }
 
-// httpOf finds where a file makes a server or a client of net/http (a value of such a type; a pointer to one may be passed
-// on), or uses a default one.
+// httpOf returns the places where a file creates a net/http server or client, or uses the default client or server. Passing a
+// pointer to an existing server or client is allowed.
 func httpOf(t *testing.T, path string) []string {
 	t.Helper()
 	files := token.NewFileSet()

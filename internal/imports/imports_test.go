@@ -19,8 +19,8 @@ const ctl = "cmd/replictl/internal/"
 // drivers is the folder of the drivers of datastores.
 const drivers = "agent/internal/driver/"
 
-// allowed lists, for each package of ours, the packages of ours that it may import. A package that is not listed follows its
-// nearest parent that is.
+// allowed lists the packages of this module that each package may import. An unlisted package uses the entry of its nearest listed
+// parent.
 var allowed = map[string][]string{
 	strings.TrimSuffix(module, "/"): {}, // the embedded documents
 	"playbook":                      {"internal/calendar", "internal/keys", "internal/spelling", "internal/yamltree", "internal/expr", "record"},
@@ -38,7 +38,7 @@ var allowed = map[string][]string{
 	"agent/datastore":               {"agent", "agent/internal/apt", drivers + "*", "agent/internal/driver", "agent/internal/machine", "agent/internal/units", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record"},
 	"agent/health":                  {"agent", "agent/wire", "internal/config", "internal/expr", "internal/jsonkeys", "internal/transport", "internal/yamltree", "record"},
 	"agent/internal/apt":            {"agent/internal/machine", "agent/internal/units", "internal/retry", "record"},
-	"agent/internal/driver":         {"agent", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // and so each driver
+	"agent/internal/driver":         {"agent", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // also applies to each driver
 	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	drivers + "kafka":               {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "record"},
 	drivers + "patroni":             {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
@@ -148,8 +148,8 @@ var allowed = map[string][]string{
 	"tests/robustness/cluster":  {"internal/installation"},
 	"tests/robustness/traffic":  {"access", "api/client", "internal/retry", "internal/transport", "record", "tests/robustness/cluster", "tests/robustness/harm", "tests/robustness/validate"},
 	"tests/robustness/faults":   {"internal/failpoint", "internal/retry", "tests/robustness/cluster", "tests/robustness/harm"},
-	"tests/robustness/harm":     {},                        // it knows a datastore, and nothing of ours
-	"tests/robustness/validate": {"tests/robustness/harm"}, // it judges, and shares no code with what it judges
+	"tests/robustness/harm":     {},                        // the model must be independent of the product
+	"tests/robustness/validate": {"tests/robustness/harm"}, // the checker must share no code with the product
 	"tests/walkthrough":         {},
 	"tests/packages":            {"tests/testenv", "tests/walkthrough"},
 	"tests/clients":             {"tests/testenv"},
@@ -158,7 +158,7 @@ var allowed = map[string][]string{
 
 var everything = []string{"*"}
 
-// only lists packages of others, by prefix, with the packages of ours that may import them.
+// only restricts third-party imports. It maps an import path prefix to the packages of this module that may use it.
 var only = map[string][]string{
 	"go.etcd.io/etcd/client/":               {"election", "membership", "internal/etcd", "cmd/internal", "tests/etcdtest", drivers + "etcd"},
 	"go.etcd.io/etcd/server/":               {"internal/etcd", "tests/robustness"},
@@ -237,7 +237,7 @@ func under(path string, places []string) bool {
 	})
 }
 
-// rule returns what a package may import: its own entry, or that of its nearest parent.
+// rule returns the allowed imports of a package, from its own entry or from its nearest parent's entry.
 func rule(path string) ([]string, bool) {
 	for {
 		if may, ok := allowed[path]; ok {
@@ -278,7 +278,8 @@ func TestPackagesImportOnlyWhatTheirRuleAllows(t *testing.T) {
 	}
 }
 
-// sameRule reports whether a has no entry of its own and is below b: internal/etcd/embedded and internal/etcd.
+// sameRule reports whether package a is below b, and has no entry of its own. An example is internal/etcd/embedded below
+// internal/etcd.
 func sameRule(a, b string) bool {
 	return under(a, []string{b}) && allowed[a] == nil
 }
@@ -296,7 +297,7 @@ func TestOnlyProgramsAndTheirTestsLinkTheServerOfEtcd(t *testing.T) {
 	}
 }
 
-// floors are the top-level folders, from the top down. CONTRIBUTING.md has the picture.
+// floors lists the top-level folders as layers, highest first. CONTRIBUTING.md has the diagram.
 var floors = []string{"cmd", "api", "web", "controller", "text", "playbook", "store", "agent", "election", "membership", "access", "internal", "record"}
 
 func TestNoImportRunsUpward(t *testing.T) {
@@ -351,7 +352,7 @@ func TestWhatRendersForATerminalKnowsNeitherFlagsNorAClient(t *testing.T) {
 	}
 }
 
-// TestFailpointsDoNothingWithoutTheirTag: what the package imports without it is enough for nothing else.
+// Without the build tag, package failpoint must import too little to have any effect.
 func TestFailpointsDoNothingWithoutTheirTag(t *testing.T) {
 	for _, p := range list(t, "./internal/failpoint") {
 		if !slices.Equal(p.Imports, []string{"context", "net", "time"}) {

@@ -68,7 +68,7 @@ func newChecker(t *testing.T) checker {
 	return checker{set, importer.ForCompiler(set, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })}
 }
 
-// changes returns where a package changes a record. Sources are by file name; a nil source is read from its file.
+// changes returns the positions at which a package modifies a record. sources is keyed by file name. A nil source is read from disk.
 func (c checker) changes(t *testing.T, sources map[string]any) (found []token.Position) {
 	var files []*ast.File
 	for name, source := range sources {
@@ -106,7 +106,8 @@ func assigned(node ast.Node) []ast.Expr {
 	return nil
 }
 
-// inRecord reports whether a target lies in a record that is reached by a pointer or a slice. A local copy may be changed.
+// inRecord reports whether an assignment to target modifies a record through a pointer or a slice. Modifying a local copy is
+// allowed.
 func inRecord(info *types.Info, target ast.Expr, inside bool) bool {
 	switch e := ast.Unparen(target).(type) {
 	case *ast.StarExpr:

@@ -11,12 +11,12 @@ import (
 	"testing"
 )
 
-// pure are the packages that decide: the policy, and what it imports of ours.
+// pure lists the packages that must have no side effects: the policy, and the packages of this module that it imports.
 var pure = []string{"controller/policy", "controller/policy/choose", "controller/policy/ledger", "controller/campaign", "controller/preview", "controller/reservation",
 	"record", "playbook", "internal/expr", "internal/calendar", "internal/command", "internal/duration", "internal/keys", "internal/spelling", "internal/yamltree"}
 
-// impure is what none of them may import: a decision uses no network, disk, process, log or waiting. What CEL and YAML import,
-// which playbook uses, is not checked.
+// impure lists the imports that are forbidden in pure packages. A decision must not use the network, disk, processes or logs, and
+// must not wait. The imports of the CEL and YAML libraries, which playbook uses, are not checked.
 var impure = []string{"net", "os", "log", "syscall", "context", "database/sql", "io/ioutil", "io/fs", "embed", "plugin",
 	"runtime", "sync", "crypto/rand", "math/rand", "math/rand/v2", "testing",
 	"golang.org/x/sys", "github.com/hashicorp/go-hclog", "google.golang.org/grpc", "go.etcd.io", "go.mongodb.org"}
@@ -27,7 +27,7 @@ var allowedImpure = map[string][]string{
 	"internal/calendar": {"embed"}, // its database of time zones is part of the program
 }
 
-// clock is what reads the clock or waits.
+// clock lists the functions of package time that read the clock or wait.
 var clock = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick"}
 
 func TestThePolicyImportsNothingImpure(t *testing.T) {
@@ -59,8 +59,8 @@ func patterns(paths []string) []string {
 	return out
 }
 
-// TestThePolicyNeverReadsTheClock follows calls by name from every function of the policy. A name stands for every function or
-// method of that name in the pure packages, so the test may report too much and never too little.
+// This test follows the calls from every function of the policy. It matches calls by name across all pure packages, so it can report
+// false positives, but never misses a call.
 func TestThePolicyNeverReadsTheClock(t *testing.T) {
 	functions := map[string][]function{}
 	for _, p := range list(t, patterns(pure)...) {
@@ -104,7 +104,7 @@ func TestThePolicyNeverReadsTheClock(t *testing.T) {
 	}
 }
 
-// TestALeaderReadsTheTimeFromTheClockOfItsTerm: a step of the wall clock during a term would end or extend what waits.
+// If a leader read the wall clock, a clock jump during its term would shorten or extend waits.
 func TestALeaderReadsTheTimeFromTheClockOfItsTerm(t *testing.T) {
 	checked := 0
 	for _, p := range list(t, "./controller/...") {
@@ -129,7 +129,7 @@ func TestALeaderReadsTheTimeFromTheClockOfItsTerm(t *testing.T) {
 	}
 }
 
-// function is one declaration: the names that it mentions, and those of the clock.
+// function describes one declaration. uses has the names that it mentions, and clock has the clock functions that it uses.
 type function struct {
 	name, where string
 	uses, clock []string
@@ -141,7 +141,7 @@ func parse(t *testing.T, pkg, path string) []function {
 	if err != nil {
 		t.Fatal(err)
 	}
-	foreign := map[string]string{} // by the name in this file
+	foreign := map[string]string{} // keyed by the import's name in this file
 	for _, spec := range file.Imports {
 		imported := strings.Trim(spec.Path.Value, `"`)
 		name := imported[strings.LastIndexByte(imported, '/')+1:]
@@ -185,7 +185,7 @@ func parse(t *testing.T, pkg, path string) []function {
 	return all
 }
 
-// declared are the names of a declaration that can be called: a function, or variables that may hold one.
+// declared returns the callable names in a declaration. Variables count too, because they may hold functions.
 func declared(decl ast.Decl) []string {
 	var names []string
 	switch decl := decl.(type) {

@@ -1,5 +1,5 @@
-// Package apitest is a control plane for tests of its clients: the real API on a store in memory, with a controller that only
-// records what it is asked for. The test changes the runs.
+// Package apitest provides a fake control plane for testing API clients. It serves the real API on an in-memory store. Its
+// controller only records requests, so the test must advance the runs itself.
 package apitest
 
 import (
@@ -48,7 +48,7 @@ spec:
       run: {playbook: restart}
 `
 
-// Plane is a control plane of replicas on one store. It is the controller of the replica that leads.
+// Plane is a set of replicas that share one store. It also acts as the leader's controller.
 type Plane struct {
 	*storetest.Memory
 	t    testing.TB
@@ -65,7 +65,7 @@ type Plane struct {
 	turns    map[string]record.Turn
 	planned  record.Plan
 	executed []record.ExecGroup
-	delayed  string // message of the runs' wait for the store; "" where they do not wait
+	delayed  string // the message set by Delay; empty if runs are not waiting for the store
 }
 
 // New makes a plane that knows the nodes node-1 to node-3 of the cluster demo. No replica leads.
@@ -85,7 +85,7 @@ func (p *Plane) must(err error) {
 	}
 }
 
-// Nodes makes nodes known.
+// Nodes stores healthy nodes with the given names.
 func (p *Plane) Nodes(cluster string, names ...string) {
 	p.t.Helper()
 	now := record.Now()
@@ -103,7 +103,7 @@ func (p *Plane) Know(nodes ...record.Node) {
 	p.must(p.SaveNodes(context.Background(), p.term, nodes))
 }
 
-// Replica is the API of one replica; change may change its configuration.
+// Replica returns the API handler of one replica. The change functions can modify its configuration.
 func (p *Plane) Replica(name string, change ...func(*api.Config)) http.Handler {
 	config := api.Config{Store: p.Memory, Name: name, Instance: name + "-instance", Version: "test", Log: hclog.NewNullLogger(),
 		Leader: func() (election.Leader, bool) {
@@ -138,10 +138,10 @@ func (p *Plane) Serve(name string, change ...func(*api.Config)) *httptest.Server
 	return server
 }
 
-// Elect makes a replica lead; "" makes none.
+// Elect makes the named replica the leader. An empty name leaves the plane without a leader.
 func (p *Plane) Elect(name, advertise string) { p.elect(name, advertise, true) }
 
-// ElectOnly makes a replica win the election, and not lead yet.
+// ElectOnly makes a replica win the election, without starting to lead yet.
 func (p *Plane) ElectOnly(name, advertise string) { p.elect(name, advertise, false) }
 
 func (p *Plane) elect(name, advertise string, leading bool) {
@@ -157,7 +157,7 @@ func (p *Plane) Apply(ctx context.Context, documents record.Documents, written *
 	return store.Apply(ctx, p.Memory, p.term, documents, written, answer)
 }
 
-// StoreOld stores a playbook as it was stored before the defaults had versions.
+// StoreOld stores a playbook in the old format, which has no "defaults" version.
 func (p *Plane) StoreOld(text string) {
 	p.t.Helper()
 	parsed, err := playbook.Parse("", []byte(text))
@@ -203,7 +203,7 @@ func (p *Plane) DeleteCluster(ctx context.Context, request record.Request, name 
 	})
 }
 
-// RetryDelivery has what a hook was not told sent again; nobody sends it.
+// RetryDelivery marks a hook's undelivered events for another attempt. The fake never sends them.
 func (p *Plane) RetryDelivery(ctx context.Context, request record.Request, runID, hook string) error {
 	return p.write(ctx, request, func(written *record.RequestRecord) error {
 		delivery, err := p.Delivery(ctx, runID, hook)
@@ -217,7 +217,7 @@ func (p *Plane) RetryDelivery(ctx context.Context, request record.Request, runID
 	})
 }
 
-// GiveUp makes a hook one that was not told of the last event of a run.
+// GiveUp records that the delivery of a run's last event to a hook was given up.
 func (p *Plane) GiveUp(runID, hook, reason string) {
 	p.t.Helper()
 	ctx := context.Background()
@@ -236,13 +236,13 @@ func (p *Plane) GiveUp(runID, hook, reason string) {
 	p.must(err)
 }
 
-// Save has something stored.
+// Save calls save with the current term, unless the request has already been handled.
 func (p *Plane) Save(ctx context.Context, request record.Request, about record.AuditTarget,
 	save func(ctx context.Context, term int64, written *record.RequestRecord) error) error {
 	return p.write(ctx, request, func(written *record.RequestRecord) error { return save(ctx, p.term, written.About(about)) })
 }
 
-// write carries out a request that is about no run, unless it was before.
+// write handles a request that does not concern a run. A repeated request has no effect.
 func (p *Plane) write(ctx context.Context, request record.Request, do func(written *record.RequestRecord) error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -261,14 +261,15 @@ func (p *Plane) Fail(err error) {
 	p.failure = err
 }
 
-// Delay makes the controller report that the commits of its runs wait for the store, with this message; "" ends it.
+// Delay makes the controller report that its runs are waiting for the store, with the given message. An empty message ends the
+// delay.
 func (p *Plane) Delay(message string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.delayed = message
 }
 
-// CommittedRun is what is stored.
+// CommittedRun returns a run from the store, with the wait that Delay has set.
 func (p *Plane) CommittedRun(runID string) (run record.Run, delayed, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -279,13 +280,13 @@ func (p *Plane) CommittedRun(runID string) (run record.Run, delayed, ok bool) {
 	return run, p.delayed != "", err == nil && run.FinishTS == nil
 }
 
-// CommittedNodes is what is stored.
+// CommittedNodes returns a run's node records from the store.
 func (p *Plane) CommittedNodes(runID string) ([]record.RunNode, bool) {
 	nodes, _, err := p.RunNodes(context.Background(), runID, nil, store.Page{})
 	return nodes, err == nil
 }
 
-// CommittedRuns is what is stored.
+// CommittedRuns returns the stored runs that CommittedRun reports, without their playbook specs.
 func (p *Plane) CommittedRuns() []record.Run {
 	runs, _, err := p.Runs(context.Background(), store.RunFilter{}, store.Page{})
 	p.must(err)
@@ -299,14 +300,14 @@ func (p *Plane) CommittedRuns() []record.Run {
 	return open
 }
 
-// Received is what the controller was asked for, in order.
+// Received returns the requests that the controller has received, in order.
 func (p *Plane) Received() ([]record.Request, []record.RunRequest, []record.Command) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.requests, p.starts, p.commands
 }
 
-// once carries a request out, unless it was before.
+// once handles a request, or replays the result if the request has already been handled.
 func (p *Plane) once(ctx context.Context, request record.Request, do func(written *record.RequestRecord) (record.Run, error)) (record.Run, error) {
 	return store.DoOnce(ctx, &p.keys, store.Once[record.Run]{
 		Request: request,
@@ -321,14 +322,14 @@ func (p *Plane) once(ctx context.Context, request record.Request, do func(writte
 	})
 }
 
-// Planned makes the controller answer with a plan.
+// Planned sets the result of Plan and PlanRun.
 func (p *Plane) Planned(plan record.Plan) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.planned = plan
 }
 
-// Plan is the answer to Planned.
+// Plan returns the plan that the test has set with Planned.
 func (p *Plane) Plan(_ context.Context, request record.Request, start record.RunRequest) (record.Plan, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -336,7 +337,7 @@ func (p *Plane) Plan(_ context.Context, request record.Request, start record.Run
 	return p.planned, p.failure
 }
 
-// PlanRun is the answer to Planned, for a run.
+// PlanRun returns the plan that the test has set with Planned, under the given run ID.
 func (p *Plane) PlanRun(_ context.Context, runID string, _ bool) (record.Plan, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -345,14 +346,14 @@ func (p *Plane) PlanRun(_ context.Context, runID string, _ bool) (record.Plan, e
 	return plan, p.failure
 }
 
-// Wait makes the controller say that the clusters of any campaign wait for this.
+// Wait sets what the clusters of every campaign are waiting for.
 func (p *Plane) Wait(turns map[string]record.Turn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.turns = turns
 }
 
-// Turns is the answer to Wait.
+// Turns returns the values that the test has set with Wait.
 func (p *Plane) Turns(context.Context, string) (map[string]record.Turn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -365,14 +366,14 @@ func (p *Plane) Glance(ctx context.Context, cluster, _ string) ([]record.Node, m
 	return nodes, nil, err
 }
 
-// Executed makes the controller give these answers to an exec.
+// Executed sets the answers that Exec returns.
 func (p *Plane) Executed(answers ...record.ExecGroup) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.executed = answers
 }
 
-// Exec is the answer to Executed.
+// Exec returns the answers that the test has set with Executed.
 func (p *Plane) Exec(_ context.Context, _ record.Request, exec record.ExecRequest) (record.Exec, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -421,7 +422,7 @@ func (p *Plane) create(ctx context.Context, request record.Request, start record
 	return run, p.Create(ctx, p.term, commit)
 }
 
-// members returns the nodes of a new run or, of a campaign, its clusters.
+// members returns the nodes of a new run, or the clusters of a new campaign.
 func (p *Plane) members(ctx context.Context, run *record.Run) (names []string, err error) {
 	if run.Campaign != nil {
 		clusters, err := p.Clusters(ctx)
@@ -439,7 +440,7 @@ func (p *Plane) members(ctx context.Context, run *record.Run) (names []string, e
 	return names, err
 }
 
-// StartChild gives a cluster of a campaign a run of the playbook restart, in a state. It returns the id of that run.
+// StartChild creates a campaign's child run in a cluster, with the playbook "restart" and the given state. It returns the run ID.
 func (p *Plane) StartChild(campaignID, cluster string, state record.RunState) string {
 	p.t.Helper()
 	ctx, now := context.Background(), record.Now()
@@ -495,21 +496,21 @@ func (p *Plane) Forget(ctx context.Context, request record.Request, node record.
 	})
 }
 
-// Change is a change of a run: its state, with an event, and the records of some nodes. An EventNodesState has their names, and the state of
-// the first.
+// Change describes an update of a run: a new state, an event, and changed node records. If Event is EventNodesState, the event lists
+// the names of Nodes, and the state of the first node.
 type Change struct {
 	State  record.RunState
 	Event  record.EventType
 	Nodes  []record.RunNode
 	Stages []record.RunStage
 	Error  *record.Error
-	// Waiting is what the run waits for since.
+	// Waiting is what the run waits for after the change.
 	Waiting *record.Wait
-	// Campaign replaces that of the run, unless it is nil.
+	// Campaign replaces the run's Campaign field, unless it is nil.
 	Campaign *record.Campaign
 }
 
-// Move changes a run. A final state ends it.
+// Move applies a change to a run. A final state ends the run.
 func (p *Plane) Move(runID string, change Change) record.Run {
 	p.t.Helper()
 	run, err := p.move(context.Background(), runID, nil, change)
@@ -564,22 +565,22 @@ func (p *Plane) move(ctx context.Context, runID string, written *record.RequestR
 	return run, p.Commit(ctx, p.term, commit)
 }
 
-// Hold refuses: the plane advances no runs, so it has no holds.
+// Hold always fails. The fake does not advance runs, so it cannot support holds.
 func (p *Plane) Hold(context.Context, record.Request, record.NodeKey, record.HoldRequest, time.Duration) (record.Run, error) {
 	return record.Run{}, errNoHolds
 }
 
-// RenewHold refuses too.
+// RenewHold always fails, because the fake does not support holds.
 func (p *Plane) RenewHold(context.Context, string, record.NodeKey, string) (record.Run, error) {
 	return record.Run{}, errNoHolds
 }
 
-// ReplaceLostHold refuses too.
+// ReplaceLostHold always fails, because the fake does not support holds.
 func (p *Plane) ReplaceLostHold(context.Context, record.NodeKey, string) (record.Run, error) {
 	return record.Run{}, errNoHolds
 }
 
-// Release refuses too.
+// Release always fails, because the fake does not support holds.
 func (p *Plane) Release(context.Context, record.Request, record.NodeKey, record.ReleaseRequest) (record.Run, error) {
 	return record.Run{}, errNoHolds
 }

@@ -69,7 +69,7 @@ func proxied(t *testing.T) (address, dir string) {
 	config := strings.NewReplacer("listen 443 ssl", "listen "+address+" ssl", "/etc/nginx/playbooks.crt", dir+"/own.crt", "/etc/nginx/playbooks.key", dir+"/own.key",
 		"/etc/nginx/replicante-ca.crt", dir+"/ca.crt", "server core-1:16016;", "server "+replica.Listener.Addr().String()+";", "server core-2:16016;", "").Replace(string(block[1]))
 	user := ""
-	if os.Geteuid() == 0 { // else its workers may not use the directory of the test
+	if os.Geteuid() == 0 { // otherwise the nginx workers cannot access the test's directory
 		user = "user root;"
 	}
 	files := map[string][]byte{"own.crt": certificate, "own.key": key, "ca.crt": ca.EncodeCertificates(issuing.Root()), "nginx.conf": fmt.Appendf(nil,
@@ -120,7 +120,8 @@ func TestNginxPassesOnWhoCallsAndWhatTheySend(t *testing.T) {
 	if status, text := ask("GET", "/api/v1/whoami", ""); status != http.StatusOK || !strings.Contains(text, `"address":"127.0.0.2"`) {
 		t.Errorf("the caller is %d %s", status, text)
 	}
-	large := strings.Repeat("#", 3<<20) // more than one document may have, which only the replica knows; nginx would answer 413
+	// This document is too large. The refusal must come from the replica, which knows the limit, and not as a 413 from nginx.
+	large := strings.Repeat("#", 3<<20)
 	if status, text := ask("POST", "/api/v1/apply", large); !strings.Contains(text, "the text has 3145728 bytes") {
 		t.Errorf("a large file: %d %s", status, text)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// npm returns a new directory in which Node.js finds these packages, each with its version. They are fetched once for each user of the machine.
+// npm returns a new directory with the given Node.js packages (NAME@VERSION). Downloads are kept in the user's cache directory.
 func npm(t *testing.T, packages ...string) string {
 	t.Helper()
 	program := testenv.Program(t, "npm", "npm")

@@ -53,7 +53,7 @@ func describe(t *testing.T, p *testenv.Dev, file string) {
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
-// TestGeneratedClientsStartARun has clients made from /openapi.json by what people use for that: they are compiled, and do the same.
+// This test generates clients from /openapi.json with popular generators. Each client must compile, and run the same scenario.
 func TestGeneratedClientsStartARun(t *testing.T) {
 	p := testenv.StartDev(t, "--agents", "1")
 	t.Run("TypeScript", func(t *testing.T) {
@@ -79,7 +79,7 @@ func TestGeneratedClientsStartARun(t *testing.T) {
 	})
 }
 
-// trusting is a client that trusts the authority of a control plane.
+// trusting returns an HTTP client that trusts the CA in caFile.
 func trusting(t *testing.T, caFile string) *http.Client {
 	t.Helper()
 	pem, err := os.ReadFile(caFile)

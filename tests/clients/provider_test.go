@@ -22,9 +22,9 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-const redirectURL = "http://127.0.0.1:1/login/callback" // nobody is asked there: the browser of the test stops before
+const redirectURL = "http://127.0.0.1:1/login/callback" // never requested: the test's browser stops at this redirect
 
-// printed waits until a program has printed something into its log, and returns the first group of the pattern.
+// printed waits until a program's log matches pattern, and returns the first capture group.
 func printed(t *testing.T, log string, pattern *regexp.Regexp) string {
 	t.Helper()
 	var found [][]byte
@@ -38,7 +38,7 @@ func printed(t *testing.T, log string, pattern *regexp.Regexp) string {
 	return string(found[1])
 }
 
-// browser follows redirects up to that to redirectURL.
+// browser returns an HTTP client that follows redirects, but stops at the redirect to redirectURL.
 func browser(t *testing.T) *http.Client {
 	t.Helper()
 	jar, err := cookiejar.New(nil)
@@ -59,8 +59,8 @@ var (
 	abort      = regexp.MustCompile(`<a href="([^"]+/abort)"`)
 )
 
-// logIn goes through the pages of the provider, and returns the query with which it sends the browser back. Where aborts is true the person
-// does not log in.
+// logIn walks through the provider's login pages, and returns the query of the final redirect. If aborts is true, the user cancels
+// the login.
 func logIn(t *testing.T, at, name string, aborts bool) url.Values {
 	t.Helper()
 	client := browser(t)

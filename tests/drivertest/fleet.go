@@ -22,7 +22,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// Main is the TestMain of a driver's tests. The test's program is also the command by which agents ask the test for a restart.
+// Main is the TestMain of a driver's tests. The test binary also serves as the agents' restart command: with the arguments "restart
+// URL", it asks the running test to restart a server.
 func Main(m *testing.M) {
 	if len(os.Args) != 3 || os.Args[1] != "restart" {
 		os.Exit(testenv.Main(m))
@@ -38,7 +39,7 @@ func Main(m *testing.M) {
 	}
 }
 
-// Quick is builtin.restart as a user would copy it, with shorter times to settle.
+// Quick names a copy of builtin.restart that has shorter settle times.
 const Quick = "quick-restart"
 
 // ClusterID is the cluster of a fleet's nodes.
@@ -51,10 +52,10 @@ const MaxLag = 3 * time.Second
 type Fleet struct {
 	testenv.Installation
 	Lab    *Lab
-	Agents map[string]*cluster.Member // by the name of the server, which is the id of its node
+	Agents map[string]*cluster.Member // by server name, which is also the node ID
 
 	manager *httptest.Server
-	timing  string // keys of each agent's datastore, each after a comma
+	timing  string // extra keys for each agent's datastore section, each preceded by a comma
 }
 
 // Attach starts a control plane, and an agent for each server that has a Datastore. It returns when their nodes are known.
@@ -63,8 +64,8 @@ func (l *Lab) Attach() *Fleet {
 	return l.attach(cluster.Config{Programs: testenv.Programs(l, "failpoints"), LeaseTTL: 10 * time.Second}, fmt.Sprintf(", max_lag: %s, interval: 1s", MaxLag))
 }
 
-// AttachAsInstalled is Attach for measurements. The programs have no failpoints, all times are the defaults, and the agents dial out with TLS,
-// as after repliagent join.
+// AttachAsInstalled starts a control plane and agents as they run in production, for measurements. The programs have no failpoints
+// and use the default timings. The agents dial out with TLS, as they do after repliagent join.
 func (l *Lab) AttachAsInstalled() *Fleet {
 	l.Helper()
 	return l.attach(cluster.Config{TLS: true, NoPort: func(string, string) bool { return true }, LeaseTTL: 5 * time.Second}, "")
@@ -86,7 +87,7 @@ func (l *Lab) attach(config cluster.Config, timing string) *Fleet {
 	return f
 }
 
-// CopyRestart stores a copy of builtin.restart that has another time to settle.
+// CopyRestart stores a copy of builtin.restart with a different settle time.
 func (f *Fleet) CopyRestart(name string, settle time.Duration) {
 	f.T.Helper()
 	for _, p := range builtin.All() {
@@ -97,7 +98,7 @@ func (f *Fleet) CopyRestart(name string, settle time.Duration) {
 	}
 }
 
-// RestartCommand returns the command by which the agent of a server restarts it.
+// RestartCommand returns the command that an agent runs to restart the server s.
 func (f *Fleet) RestartCommand(s *Server) []string {
 	f.T.Helper()
 	self, err := os.Executable()
@@ -105,7 +106,7 @@ func (f *Fleet) RestartCommand(s *Server) []string {
 	return []string{self, "restart", f.manager.URL + "/" + s.Name}
 }
 
-// StartAgentOf starts the agent of a server with its Datastore as that is now. It first kills the one that runs.
+// StartAgentOf starts an agent for s, with the current value of s.Datastore. If s already has an agent, that agent is killed first.
 func (f *Fleet) StartAgentOf(s *Server) {
 	f.T.Helper()
 	if running := f.Agents[s.Name]; running != nil {
@@ -159,7 +160,7 @@ func (f *Fleet) Nodes() []record.Node {
 	return nodes
 }
 
-// AwaitNode waits until the control plane knows a node as check wants it, and returns the node.
+// AwaitNode waits until the control plane's record of the server's node passes check, and returns the record.
 func (f *Fleet) AwaitNode(s *Server, what string, check func(record.Node) bool) (n record.Node) {
 	f.T.Helper()
 	f.Timeout.For(f.T, s.Name+" "+what, func() error {
@@ -187,7 +188,7 @@ func (f *Fleet) AwaitWell() {
 	})
 }
 
-// Check runs repliagent check with the file of a server's agent, and returns what it printed, and whether it succeeded.
+// Check runs repliagent check with the config file of the server's agent. It returns the output, and whether the check passed.
 func (f *Fleet) Check(s *Server) (printed string, ok bool) {
 	ctx, cancel := context.WithTimeout(f.T.Context(), wait.Timeout)
 	defer cancel()
@@ -198,12 +199,12 @@ func (f *Fleet) Check(s *Server) (printed string, ok bool) {
 // AwaitDone waits for the end of a run, which has to be DONE.
 func (f *Fleet) AwaitDone(id string) {
 	f.T.Helper()
-	patient := f.Plane
-	patient.Timeout = 2 * f.Timeout // for all nodes
-	patient.AwaitState(id, record.RunDone)
+	longer := f.Plane
+	longer.Timeout = 2 * f.Timeout // long enough to restart all nodes
+	longer.AwaitState(id, record.RunDone)
 }
 
-// ShowIfFailed logs the nodes and the last run if the test has failed. Defer it: a cleanup comes too late.
+// ShowIfFailed logs the nodes and the last run if the test has failed. Call it with defer, because t.Cleanup runs too late.
 func (f *Fleet) ShowIfFailed() {
 	if f.T.Failed() {
 		for _, args := range [][]string{{"node", "list"}, {"run", "get", "last"}, {"run", "events", "last"}} {
@@ -212,7 +213,7 @@ func (f *Fleet) ShowIfFailed() {
 	}
 }
 
-// Refuses checks that a start of builtin.restart is refused with all of these texts.
+// Refuses checks that starting builtin.restart fails with a message that contains all the texts.
 func (f *Fleet) Refuses(texts ...string) {
 	f.T.Helper()
 	printed := f.Try("", nil, "run", "start", "builtin.restart", "--yes")

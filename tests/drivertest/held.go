@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 )
 
-// held has a person on each node restart its server by hand, all at the same moment, each inside a hold.
+// held simulates one person per node. All request a hold at the same moment, and each restarts the server by hand during the hold.
 func (tr *trial) held() {
 	tr.write(trickle)
-	tr.note()
+	tr.recordBaseline()
 	var granted atomic.Int32
 	var people sync.WaitGroup
 	for name := range tr.Agents {

@@ -1,7 +1,7 @@
-// Package drivertest is the one suite for all drivers. A driver's tests describe topologies of real servers, and Run takes each through
-// builtin.restart, undisturbed and with faults, while a client counts acknowledged writes.
+// Package drivertest is the test suite that all drivers share. A driver's tests describe topologies of real servers. Run restarts
+// each topology with builtin.restart, with and without faults, while a client counts acknowledged writes.
 //
-// The suite knows no driver, and a Cluster must not use the driver to answer: it asks its servers as a client would.
+// The suite is independent of the drivers. A Cluster must query its servers as a client would, and never through the driver.
 package drivertest
 
 import (
@@ -26,19 +26,20 @@ import (
 // Topology is one way to run a datastore.
 type Topology struct {
 	Name string
-	// Start starts at least three servers by Lab.Server, with passwords and TLS. It returns when the cluster takes writes.
+	// Start starts at least three servers with Lab.Server, using passwords and TLS. It returns when the cluster accepts writes.
 	Start func(*Lab) Cluster
-	// Elections is at most how often an undisturbed restart may move the role of a primary.
+	// Elections is the maximum number of primary changes during a rolling restart without faults.
 	Elections int
 	// FailsOver is true if another server takes the place of a primary that is killed.
 	FailsOver bool
 	// WritesNeedAllCopies is true if the new primary acknowledges no write until the killed server is back.
 	WritesNeedAllCopies bool
-	// HandOverPoints is how often one hand-over passes failpoint.HandingOver. The agent is killed at each. With 0, it is killed at a restart.
+	// HandOverPoints is how many times a hand-over reaches failpoint.HandingOver. The suite kills the agent at each of these points.
+	// If the value is 0, the suite kills the agent during a restart instead.
 	HandOverPoints int
-	// HandOverRestarts is true if the datastore cannot demote a primary without starting it again. That start comes on top of the run's.
+	// HandOverRestarts is true if the datastore must restart a primary to demote it. The primary then restarts twice in a run.
 	HandOverRestarts bool
-	// Only names the trials to run. Without any, all run.
+	// Only lists the trials to run. If it is empty, all trials run.
 	Only []string
 }
 
@@ -48,17 +49,18 @@ type Cluster interface {
 	Write(ctx context.Context, n int) error
 	// Written returns the numbers that the primaries have.
 	Written(ctx context.Context) (map[int]bool, error)
-	// Primaries returns the servers that are up and lead now. If all take writes, as in Galera, it returns one of them.
+	// Primaries returns the servers that are currently running as primaries. If all servers accept writes, as in Galera, it returns
+	// one.
 	Primaries(ctx context.Context) []*Server
 	// Elections returns a number that grows by one whenever a primary's role moves.
 	Elections(ctx context.Context) (int, error)
 	// Lag makes a replica fall behind while it still answers, until lift is called.
 	Lag(replica *Server) (lift func())
-	// Paused returns an error if anything that a hand-over may pause or switch off still is.
+	// Paused returns an error if a hand-over has left anything paused or switched off.
 	Paused(ctx context.Context) error
 }
 
-// Password is that of the driver's user. It has characters that break careless quoting.
+// Password is the password of the driver's database user. It has characters that break careless quoting.
 const Password = `s3cr@t/p:w#%&?`
 
 // Lab is where the servers of one topology run. Every user may read its files.
@@ -71,10 +73,10 @@ type Lab struct {
 	Servers      []*Server
 }
 
-// NewLab returns an empty lab, until the test ends.
+// NewLab returns an empty lab, which is removed when the test ends.
 func NewLab(t *testing.T) *Lab {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "lab-") // short, for the paths of sockets
+	dir, err := os.MkdirTemp("", "lab-") // a short name, because socket paths are limited in length
 	l := &Lab{T: t, Dir: dir}
 	l.Must(err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
@@ -115,7 +117,7 @@ func (l *Lab) ClientTLS() *tls.Config {
 	return config
 }
 
-// Secured returns the keys password and tls of an agent's datastore, for a flow mapping.
+// Secured returns the password and tls keys of an agent's datastore section, in YAML flow style.
 func (l *Lab) Secured() string {
 	return fmt.Sprintf("password: {file: %s}, tls: {ca_file: %s, cert_file: %s, key_file: %s}", l.PasswordFile, l.TLS.CAFile, l.TLS.CertFile, l.TLS.KeyFile)
 }
@@ -129,7 +131,7 @@ func (l *Lab) Unprivileged(command ...string) []string {
 	return append([]string{"setpriv", "--reuid", strconv.Itoa(uid), "--regid", strconv.Itoa(gid), "--clear-groups", "--pdeathsig", "KILL"}, command...)
 }
 
-// Own gives all below a path to the user of Unprivileged.
+// Own recursively changes the owner of path to the user that Unprivileged commands run as.
 func (l *Lab) Own(path string) {
 	l.Helper()
 	if os.Geteuid() != 0 {

@@ -19,20 +19,21 @@ type Server struct {
 	Name    string
 	Command []string
 	Env     []string
-	// Datastore has the keys of its agent's datastore, for a flow mapping. The suite adds max_lag, interval, allow and replace.
-	// With "" it gets no agent.
+	// Datastore holds the keys of the agent's datastore section, in YAML flow style. The suite adds max_lag, interval, allow and
+	// replace. If Datastore is empty, the server gets no agent.
 	Datastore string
-	// Actions, Replace and Allow have more entries for its agent's actions, datastore.replace and datastore.allow, each after a comma.
+	// Actions, Replace and Allow add entries to actions, datastore.replace and datastore.allow in the agent's config file. Each
+	// entry must be preceded by a comma.
 	Actions, Replace, Allow string
-	// More has further top-level keys of its agent's file.
+	// More adds top-level keys to the agent's config file.
 	More string
-	// StopSignal stops it cleanly. By default it is SIGTERM.
+	// StopSignal is the signal that stops the server cleanly. The default is SIGTERM.
 	StopSignal syscall.Signal
-	// OwnRestart is true if the driver restarts it without a service manager.
+	// OwnRestart is true if the driver restarts the server without a service manager.
 	OwnRestart bool
-	// Daemon returns a process of the server that is not below Command's, or 0. It may be nil.
+	// Daemon returns the PID of a server process that has detached from Command, or 0 if there is none. Daemon may be nil.
 	Daemon func() int
-	// Revive is what an operator does after starting a primary that was killed. It may be nil.
+	// Revive performs the manual steps that a killed primary needs after it has started again. Revive may be nil.
 	Revive func()
 
 	log     string
@@ -41,7 +42,7 @@ type Server struct {
 	stopped func() // called once, after the next Stop
 }
 
-// Server starts a server, until the test ends. It does not wait until it answers.
+// Server starts s, and kills it when the test ends. It does not wait for the server to be ready.
 func (l *Lab) Server(s *Server) *Server {
 	l.Helper()
 	s.log = filepath.Join(l.Dir, s.Name+".log")
@@ -56,7 +57,7 @@ func (l *Lab) Server(s *Server) *Server {
 	return s
 }
 
-// Start starts the server unless it runs.
+// Start starts the server unless it is already running.
 func (s *Server) Start() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,10 +73,10 @@ func (s *Server) Start() error {
 
 // Stop stops the server cleanly, and waits for its end.
 func (s *Server) Stop() error {
-	const patience = 2 * time.Minute
+	const stopTimeout = 2 * time.Minute
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_ = s.process.Cmd.Process.Signal(cmp.Or(s.StopSignal, syscall.SIGTERM)) // it may have ended
+	_ = s.process.Cmd.Process.Signal(cmp.Or(s.StopSignal, syscall.SIGTERM)) // the process may have exited already
 	s.signal(syscall.SIGCONT)
 	select {
 	case <-s.process.Done():
@@ -84,12 +85,12 @@ func (s *Server) Stop() error {
 			s.stopped = nil
 		}
 		return nil
-	case <-time.After(patience):
-		return fmt.Errorf("%s has not stopped within %s", s.Name, patience)
+	case <-time.After(stopTimeout):
+		return fmt.Errorf("%s has not stopped within %s", s.Name, stopTimeout)
 	}
 }
 
-// OnStop makes the next Stop call stopped when the server has ended.
+// OnStop registers a callback that the next Stop calls once the server has exited.
 func (s *Server) OnStop(stopped func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,7 +101,7 @@ func (s *Server) OnStop(stopped func()) {
 func (s *Server) Kill() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.signal(syscall.SIGSTOP) // so that none sees the end of another
+	s.signal(syscall.SIGSTOP) // so that no process can react to the death of another
 	s.signal(syscall.SIGKILL)
 	<-s.process.Done()
 }
@@ -116,7 +117,7 @@ func (s *Server) Freeze() (thaw func()) {
 	return func() { locked(syscall.SIGCONT) }
 }
 
-// Log returns all that the server has printed.
+// Log returns the server's output.
 func (s *Server) Log() string {
 	text, _ := os.ReadFile(s.log)
 	return string(text)

@@ -39,7 +39,7 @@ func Run(t *testing.T, topology Topology) {
 		try  func(*trial)
 	}
 	trials := []named{
-		{"check", (*trial).check}, {"look", (*trial).look}, {"idle", (*trial).idle}, {"load", (*trial).load}, {"held", (*trial).held},
+		{"check", (*trial).check}, {"status check", (*trial).statusCheck}, {"idle", (*trial).idle}, {"load", (*trial).load}, {"held", (*trial).held},
 		{"primary killed", (*trial).killPrimary}, {"replica hangs", (*trial).hang}, {"replica lags", (*trial).lag},
 	}
 	for point := range max(1, topology.HandOverPoints) {
@@ -56,13 +56,14 @@ func Run(t *testing.T, topology Topology) {
 			defer own.ShowIfFailed()
 			one.try(&trial{Fleet: &own, topology: topology, cluster: cluster})
 		})
-		if !passed && one.name != "look" { // that trial changes nothing, so the later ones still find a sound cluster
+		// The status check trial changes nothing, so the later trials can run even if it fails.
+		if !passed && one.name != "status check" {
 			return
 		}
 	}
 }
 
-// trial is one way in which a topology is tried.
+// trial holds the state of one test scenario on a topology.
 type trial struct {
 	*Fleet
 	topology Topology
@@ -95,7 +96,8 @@ func (tr *trial) check() {
 	}
 }
 
-// identity checks that the nodes name their product, share a mark, and know each other as members. It also checks that all this stays the same.
+// identity checks that the nodes report their product, share an entry of Upkeep.Marks, and list each other as members. It also
+// checks that a second status check reports the same values.
 func (tr *trial) identity() {
 	upkeeps := func() map[string]*record.Upkeep {
 		byNode := map[string]*record.Upkeep{}
@@ -130,7 +132,7 @@ func (tr *trial) identity() {
 			}
 		}
 		if !reflect.DeepEqual(all, upkeeps()) {
-			return errors.New("the next look differs")
+			return errors.New("the next status check differs")
 		}
 		return nil
 	})
@@ -143,26 +145,27 @@ func (tr *trial) identity() {
 	tr.T.Logf("%s is %s: %+v", first.NodeID, product[1], first.Upkeep)
 }
 
-// look checks what a look says of the datastore. It measures the processor time of a fresh look in the agent, with its HTTP.
-func (tr *trial) look() {
+// statusCheck verifies the identity that the agents report. It then measures the agent's CPU time for one uncached status check,
+// including the HTTP handling.
+func (tr *trial) statusCheck() {
 	tr.identity()
-	const looks, most = 200, 10 * time.Millisecond
+	const checks, most = 200, 10 * time.Millisecond
 	var worst time.Duration
 	for name, agent := range tr.Agents {
 		before := processorTime(agent.Pid())
-		for range looks {
+		for range checks {
 			answer, err := http.Get(agent.URL + "/api/unstable/info/node?max_age=0s")
 			tr.Must(err)
-			_, err = io.Copy(io.Discard, answer.Body) // so that the connection is used again, as the leader's is
+			_, err = io.Copy(io.Discard, answer.Body) // drain the body to reuse the connection, as the leader does
 			tr.Must(errors.Join(err, answer.Body.Close()))
 		}
-		cost := (processorTime(agent.Pid()) - before) / looks
+		cost := (processorTime(agent.Pid()) - before) / checks
 		worst = max(worst, cost)
 		if cost > most {
-			tr.T.Errorf("want a look at %s to cost at most %s; got %s", name, most, cost)
+			tr.T.Errorf("want a status check of %s to cost at most %s; got %s", name, most, cost)
 		}
 	}
-	tr.T.Logf("figure: %s, version %s: a look costs %s", tr.topology.Name, tr.Nodes()[0].StoreVersion, worst.Round(100*time.Microsecond))
+	tr.T.Logf("figure: %s, version %s: a status check costs %s", tr.topology.Name, tr.Nodes()[0].StoreVersion, worst.Round(100*time.Microsecond))
 }
 
 func processorTime(pid int) time.Duration {
@@ -185,8 +188,8 @@ func (tr *trial) awaitWrites() {
 	tr.Timeout.Until(tr.T, "writes are acknowledged", func() bool { return tr.writer.Count() >= before+20 })
 }
 
-// note keeps what judge compares with.
-func (tr *trial) note() {
+// recordBaseline saves the start IDs, primaries and election count, so that judge can compare them after the run.
+func (tr *trial) recordBaseline() {
 	tr.starts, tr.primaries = map[string]string{}, tr.cluster.Primaries(tr.ctx())
 	for _, n := range tr.Nodes() {
 		tr.starts[n.NodeID] = n.StartID
@@ -195,7 +198,7 @@ func (tr *trial) note() {
 }
 
 func (tr *trial) start(playbook string) {
-	tr.note()
+	tr.recordBaseline()
 	tr.run = tr.StartRun(record.RunRequest{Playbook: playbook, Cluster: ClusterID}).ID
 }
 
@@ -226,7 +229,8 @@ func (tr *trial) finish(excused func(time.Time) bool) {
 	tr.judge(excused)
 }
 
-// judge checks that all servers have restarted without harm. Writes that were acknowledged at an excused time may be lost.
+// judge checks that all servers have restarted without harm. A write may be lost only if excused returns true for the time of its
+// acknowledgement.
 func (tr *trial) judge(excused func(time.Time) bool) {
 	if err := tr.cluster.Paused(tr.ctx()); err != nil {
 		tr.T.Errorf("want nothing left paused; got %v", err)
@@ -254,18 +258,18 @@ func (tr *trial) judge(excused func(time.Time) bool) {
 
 func never(time.Time) bool { return false }
 
-// undisturbed runs a playbook, and checks that it has done no more than it had to.
+// undisturbed runs a playbook without faults, and checks that the run causes no unnecessary restarts or elections.
 func (tr *trial) undisturbed(playbook string) {
 	tr.start(playbook)
 	seen := map[string][]string{} // the start ids of each node
-	patient := 2 * tr.Timeout
-	patient.Until(tr.T, "the run ends", func() bool {
+	longer := 2 * tr.Timeout
+	longer.Until(tr.T, "the run ends", func() bool {
 		for _, n := range tr.Nodes() {
 			if n.StartID != "" && n.StartID != tr.starts[n.NodeID] && !slices.Contains(seen[n.NodeID], n.StartID) {
 				seen[n.NodeID] = append(seen[n.NodeID], n.StartID)
 			}
 		}
-		time.Sleep(200 * time.Millisecond) // it only spares the processors
+		time.Sleep(200 * time.Millisecond) // poll less often, to save CPU time
 		return tr.Run(tr.run).State.Final()
 	})
 	tr.finish(never)
@@ -292,7 +296,8 @@ func (tr *trial) load() {
 	tr.T.Logf("figure: %s: the longest pause of %d writes was %s", tr.topology.Name, tr.writer.Count(), tr.writer.LongestPause().Round(100*time.Millisecond))
 }
 
-// afterFirst starts a run, and holds it by a freeze between its first and its second node. It then calls fault with the first, which calls goOn.
+// afterFirst starts a run, and uses a freeze to block it after the first node. It then calls fault with that node's server. The
+// fault function must call goOn to let the run continue.
 func (tr *trial) afterFirst(fault func(first *Server)) {
 	tr.write(trickle)
 	tr.start(Quick)
@@ -343,7 +348,8 @@ func (tr *trial) killPrimary() {
 
 var addressKey = regexp.MustCompile(`address: '?([^',]+)`)
 
-// awaitWaiting waits until the run says that it waits because of a server. If it waits for a replica of that server, the reason has only its address.
+// awaitWaiting waits until the run reports that it is waiting because of s. The reason may name s by its address only, which happens
+// if the run waits for a replica of s.
 func (tr *trial) awaitWaiting(s *Server) {
 	address := addressKey.FindStringSubmatch(s.Datastore)[1]
 	tr.Timeout.For(tr.T, "the run waits, and names "+s.Name, func() error {
@@ -358,7 +364,7 @@ func (tr *trial) awaitWaiting(s *Server) {
 	})
 }
 
-// hold checks that the run takes no node while a replica has a fault.
+// hold checks that the run restarts no further node while a replica has a fault.
 func (tr *trial) hold(fault func(*Server) (lift func())) {
 	tr.afterFirst(func(first *Server) {
 		lift := sync.OnceFunc(fault(first))
@@ -369,9 +375,9 @@ func (tr *trial) hold(fault func(*Server) (lift func())) {
 		}
 		tr.goOn()
 		tr.awaitWaiting(first)
-		time.Sleep(3 * time.Second) // nothing may happen
+		time.Sleep(3 * time.Second) // give the run time to restart a node by mistake
 		if restarts := tr.restarts(); len(restarts) != tr.begun {
-			tr.T.Errorf("want no further restart while %s is not well; got %v", first.Name, restarts)
+			tr.T.Errorf("want no further restart while %s is unhealthy; got %v", first.Name, restarts)
 		}
 	})
 	tr.finish(never)
@@ -381,7 +387,8 @@ func (tr *trial) hang() { tr.hold((*Server).Freeze) }
 
 func (tr *trial) lag() { tr.hold(tr.cluster.Lag) }
 
-// killAgent kills the agent of a primary at a point of its hand-over. Without a hand-over, it kills it as soon as its server has stopped.
+// killAgent kills the primary's agent at the given point of the hand-over. If the topology has no hand-over, the agent is killed as
+// soon as its server has stopped.
 func (tr *trial) killAgent(point int) {
 	tr.write(trickle)
 	victim := tr.cluster.Primaries(tr.ctx())[0]
@@ -393,12 +400,13 @@ func (tr *trial) killAgent(point int) {
 	}
 	tr.start(Quick)
 	(2 * tr.Timeout).Until(tr.T, "the agent is killed", func() bool { return !agent.Running() })
-	time.Sleep(2 * time.Second) // as RestartSec of its unit
+	time.Sleep(2 * time.Second) // like RestartSec in the agent's systemd unit
 	tr.Must(agent.Start(tr.ctx()))
 	tr.finish(never)
 }
 
-// wrongPassword checks that a server which refuses the driver is not taken for one that is down, and that a new password needs no restart.
+// wrongPassword checks that a server is not reported as down when it rejects the driver's password. It also checks that the agent
+// picks up a new password without a restart.
 func (tr *trial) wrongPassword() {
 	s := tr.Server(tr.Nodes()[0].NodeID)
 	tr.Must(os.WriteFile(tr.Lab.PasswordFile, []byte("a-wrong-one"), 0o644))

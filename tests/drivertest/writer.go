@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// Writer writes numbers to a cluster, and remembers which were acknowledged when.
+// Writer writes numbers to a cluster, and records the time of each acknowledged write.
 type Writer struct {
 	cluster Cluster
 	stop    context.CancelFunc
 	work    sync.WaitGroup
 
 	mu    sync.Mutex // no other lock is taken under it
-	acked []ack      // in the order of time
+	acked []ack      // oldest first
 }
 
 type ack struct {
@@ -26,7 +26,7 @@ type ack struct {
 // written counts the writes of all writers, so that no number is written twice.
 var written atomic.Int64
 
-// StartWriter writes with two clients, each with a pause between its writes. A client gives a write up after 2 s.
+// StartWriter starts two clients, each of which pauses between its writes. A write times out after 2 s.
 func StartWriter(cluster Cluster, pause time.Duration) *Writer {
 	ctx, stop := context.WithCancel(context.Background())
 	w := &Writer{cluster: cluster, stop: stop}
@@ -69,7 +69,8 @@ func (w *Writer) Count() int {
 	return len(w.acked)
 }
 
-// Lost returns the acknowledged numbers that are not stored, except those whose time is excused. The writer must have stopped.
+// Lost returns the numbers that were acknowledged but are missing from stored. It skips a write if excused returns true for the time
+// of its acknowledgement. The writer must have stopped.
 func (w *Writer) Lost(stored map[int]bool, excused func(time.Time) bool) (lost []int) {
 	for _, a := range w.acked {
 		if !stored[a.n] && !excused(a.at) {

@@ -28,7 +28,7 @@ func Start(t testing.TB, members int) *integration.Cluster {
 	return cluster
 }
 
-// quiet drops what the members log below the level of errors: thousands of lines would hide why a test has failed.
+// quiet drops etcd's log lines below the error level, because thousands of lines would hide why a test has failed.
 type quiet struct{ testing.TB }
 
 func (q quiet) Logf(format string, args ...any) {
@@ -37,10 +37,11 @@ func (q quiet) Logf(format string, args ...any) {
 	}
 }
 
-// Skip does nothing. etcd would skip the test with -short, and so in make race, which needs it most.
+// Skip does nothing. etcd's test framework skips tests under -short, which would exclude them from make race, where they matter
+// most.
 func (quiet) Skip(...any) {}
 
-// Dial returns a client of all members, and the link between it and them.
+// Dial returns a client for all members, and a Link with which the test can break the client's network.
 func Dial(t testing.TB, cluster *integration.Cluster) (*clientv3.Client, *Link) {
 	t.Helper()
 	link := &Link{healed: make(chan struct{}), conns: map[*conn]bool{}}
@@ -83,7 +84,7 @@ func (l *Link) Cut() {
 	l.healed = make(chan struct{})
 }
 
-// Heal lets new connections through; those that were cut are closed.
+// Heal allows new connections again, and closes the connections that were cut.
 func (l *Link) Heal() {
 	l.mu.Lock()
 	select {
@@ -108,7 +109,7 @@ func (l *Link) Drop() {
 	}
 }
 
-// Stall drops everything that is sent on the oldest connection that is not stalled, as if its member hung.
+// Stall drops all traffic on the oldest working connection, as if its etcd member had hung.
 func (l *Link) Stall() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,4 +1,5 @@
-// Package figures writes the table of docs/performance.md. The tests that make figures runs each add their rows to the file $FIGURES.
+// Package figures writes the table in docs/performance.md. Under "make figures", each measuring test appends its rows to the file
+// $FIGURES.
 package figures
 
 import (
@@ -11,10 +12,10 @@ import (
 	"testing"
 )
 
-// Pairs is how often each thing is measured, in turn with what it is compared with.
+// Pairs is the number of samples per measurement. Samples of the product alternate with samples of the baseline.
 const Pairs = 5
 
-// Wanted skips a test unless make figures runs it.
+// Wanted skips the test unless it runs under "make figures".
 func Wanted(t *testing.T) {
 	t.Helper()
 	if os.Getenv("FIGURES") == "" {
@@ -22,10 +23,10 @@ func Wanted(t *testing.T) {
 	}
 }
 
-// Row is a row of the table. Other is the floor, or Ansible. Any cell may be empty.
+// Row is a row of the table. Other is the baseline, which is either a lower bound or Ansible. Any cell may be empty.
 type Row struct{ What, Ours, Other, Ratio, Goal string }
 
-// Compared returns the row of pairs of samples. Its ratio is that of each pair.
+// Compared builds a row from paired samples. It computes the ratio separately for each pair.
 func Compared(what, unit string, ours, other []float64, goal string) Row {
 	ratios := make([]float64, len(ours))
 	for i := range ours {
@@ -51,7 +52,7 @@ func Add(t *testing.T, rows ...Row) {
 	}
 }
 
-// Spread returns the median of samples, and the least and the most if they differ: "2.1 s (1.9–2.6)".
+// Spread formats the median of the samples, with their range if they differ. For example: "2.1 s (1.9–2.6)".
 func Spread(unit string, samples ...float64) string {
 	sorted := slices.Sorted(slices.Values(samples))
 	median := strings.TrimSpace(number((sorted[(len(sorted)-1)/2]+sorted[len(sorted)/2])/2) + " " + unit)
@@ -62,7 +63,7 @@ func Spread(unit string, samples ...float64) string {
 	return fmt.Sprintf("%s (%s–%s)", median, least, most)
 }
 
-// number rounds to two digits, but keeps all before the point.
+// number formats n with two significant digits, but keeps all digits before the decimal point.
 func number(n float64) string {
 	if n == 0 {
 		return "0"

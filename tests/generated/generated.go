@@ -1,4 +1,4 @@
-// Package generated keeps the parts of the documents current that are made from the code.
+// Package generated keeps the generated parts of the manual in sync with the code.
 package generated
 
 import (
@@ -10,8 +10,8 @@ import (
 
 const end = "<!-- end of generated -->\n"
 
-// Part fails unless a file has text between the lines "<!-- generated: NAME -->" and "<!-- end of generated -->".
-// With UPDATE=1 in the environment it writes the text there. make generated does so for all tests named TestGenerated….
+// Part checks that file contains exactly text between the lines "<!-- generated: NAME -->" and "<!-- end of generated -->". With
+// UPDATE=1 in the environment, it writes the text there instead. "make generated" runs all TestGenerated… tests in that mode.
 func Part(t testing.TB, file, name, text string) {
 	t.Helper()
 	lock, err := os.Open(file) // the tests of several packages may write parts of one file at the same time

@@ -26,14 +26,14 @@ func Table(rows [][]string) string {
 // Plain escapes a text that was not written as Markdown.
 var Plain = strings.NewReplacer("*", `\*`, "<", `\<`, "[", `\[`).Replace
 
-// Commands returns a section for cmd and for each command below it that does something. keys adds the flags that stand for
-// configuration keys: these are linked, not listed. It is nil if the program has none. A flag that an earlier command has with the same
-// meaning is a link to that command.
+// Commands returns a Markdown section for cmd and for each runnable subcommand. The optional function keys registers the flags that
+// mirror config keys. Those flags get a link instead of a description. A flag that an earlier command already describes links to
+// that command.
 func Commands(t testing.TB, cmd *cobra.Command, keys func(*pflag.FlagSet)) string {
 	return commands(t, cmd, keys, map[[2]string]string{})
 }
 
-// commands keeps in described the anchor of the command that has each row.
+// commands renders the sections recursively. described maps each flag's row to the anchor of the command that describes the flag.
 func commands(t testing.TB, cmd *cobra.Command, keys func(*pflag.FlagSet), described map[[2]string]string) string {
 	configuration := pflag.NewFlagSet("", pflag.ContinueOnError)
 	if keys != nil {

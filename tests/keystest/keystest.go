@@ -7,13 +7,13 @@ import (
 	"github.com/replicante-io/playbooks/internal/keys"
 )
 
-// place is a key of one of the mappings of a table. A mapping that stands in several places is one.
+// place identifies a key within a mapping. A mapping that the table uses in several places counts only once.
 type place struct {
 	mapping *keys.Mapping
 	key     string
 }
 
-// Unused are the keys of the table that none of the documents uses, such as spec.stages.batch.
+// Unused returns the paths of the table's keys that no document uses, such as spec.stages.batch.
 func Unused(table *keys.Mapping, documents ...any) []string {
 	unused := map[place]string{}
 	all(table, "", unused)
@@ -28,7 +28,7 @@ func Unused(table *keys.Mapping, documents ...any) []string {
 	return paths
 }
 
-// all adds the paths of all keys, but for other names of them.
+// all adds the path of every key to paths, except for aliases.
 func all(t keys.Type, path string, paths map[place]string) {
 	switch t := t.(type) {
 	case *keys.Mapping:
@@ -56,7 +56,7 @@ func all(t keys.Type, path string, paths map[place]string) {
 	}
 }
 
-// use removes the keys that the value has.
+// use removes from paths every key that occurs in value.
 func use(t keys.Type, value any, paths map[place]string) {
 	switch t := t.(type) {
 	case *keys.Mapping:

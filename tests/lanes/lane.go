@@ -22,16 +22,17 @@ import (
 const (
 	unit        = "unit" // files without a tag
 	integration = "integration"
-	// race is no lane of its own. It repeats the unit tests of packages with goroutines, and takes their integration tests with it.
+	// race has no build tag. It selects the unit and integration tests of the packages that use goroutines.
 	race = "race"
-	// long is no lane of its own either. It repeats the unit tests of packages that do less under -short, which make test passes.
+	// long has no build tag. It selects the unit tests of the packages that do less under -short, the flag that "make test" passes.
 	long = "long"
 )
 
-// tags put the tests of a file into a lane. The last one that the file names decides, so `integration && soak` can use the helpers of both.
+// tags are the build tags that assign a file's tests to a lane. If a file has several, the last tag in this list wins. A file with
+// `integration && soak` is therefore in the soak lane, and can use the helpers of both lanes.
 var tags = []string{integration, "outside", "lab", "soak"}
 
-// targets say how each lane is run.
+// targets has the make command for each lane.
 var targets = map[string]string{
 	unit: "make test", long: "make test-long", race: "make race", integration: "make installations",
 	"outside": "make outside", "lab": "make lab", "soak": "make soak",
@@ -43,11 +44,11 @@ var laneNames = unit + " (no build tag), " + strings.Join(tags, ", ") + "; " + r
 // test is a function that go test runs.
 type test struct {
 	pkg, name string
-	file      string // from the working directory
+	file      string // relative to the working directory
 	lane      string
-	raced     bool // its package is for the race detector
+	raced     bool // its package runs under the race detector
 	shortened bool // its package does less under -short
-	waits     bool // its package spends time without a processor
+	waits     bool // its package mostly waits, and uses little CPU
 }
 
 // compiledIn reports whether go test finds the test when it runs a lane.
@@ -67,12 +68,12 @@ func (t test) belongsTo(lane string) bool {
 	return t.lane == lane
 }
 
-// parts are the names by which the test can be chosen: those of its folders, and the words of its file's name.
+// parts returns the names that select this test: its folder names, and the words in its file name.
 func (t test) parts() []string {
 	return strings.FieldsFunc(strings.TrimSuffix(t.file, "_test.go"), func(r rune) bool { return r == '/' || r == '_' })
 }
 
-// choose returns the tests of a lane; with parts, only those that have one of them.
+// choose returns the tests of a lane. If parts is not empty, a test must also match one of the parts.
 func choose(all []test, lane string, parts []string) ([]test, error) {
 	if targets[lane] == "" {
 		return nil, fmt.Errorf("there is no lane %q; there are: %s", lane, laneNames)
@@ -101,7 +102,7 @@ func choose(all []test, lane string, parts []string) ([]test, error) {
 	return chosen, nil
 }
 
-// noTests says what runs the tests instead, if there are any.
+// noTests returns the error for an empty selection. The error names the make targets that do run these tests, if any.
 func noTests(all []test, lane string) error {
 	var others []string
 	for _, other := range slices.Sorted(maps.Keys(targets)) {
@@ -115,7 +116,7 @@ func noTests(all []test, lane string) error {
 	return fmt.Errorf("%s has no tests here; use %s", targets[lane], strings.Join(others, " or "))
 }
 
-// findTests returns the tests of all lanes in some packages; by default in all below the working directory.
+// findTests returns the tests of all lanes in the packages that match patterns. The default pattern is "./...".
 func findTests(patterns []string) ([]test, error) {
 	if len(patterns) == 0 {
 		patterns = []string{"./..."}
@@ -192,7 +193,7 @@ func readPackage(pkg, dir string) ([]test, error) {
 	return found, nil
 }
 
-// laneOf returns the lane of a file with tests. It refuses a constraint by which no lane would run them, or two.
+// laneOf returns the lane of a test file. It returns an error unless the file's build constraint selects exactly one lane.
 func laneOf(file *ast.File) (string, error) {
 	if len(file.Comments) == 0 || !constraint.IsGoBuild(file.Comments[0].List[0].Text) {
 		return unit, nil
@@ -209,13 +210,13 @@ func laneOf(file *ast.File) (string, error) {
 	return "", fmt.Errorf("tests need exactly one lane, and %q is none: use no build tag, or one of %s", expression, strings.Join(tags, ", "))
 }
 
-// imports reports whether a file imports a package whose path ends so.
+// imports reports whether a file imports a package whose path ends with suffix.
 func imports(file *ast.File, suffix string) bool {
 	return slices.ContainsFunc(file.Imports, func(i *ast.ImportSpec) bool { return strings.HasSuffix(i.Path.Value, suffix+`"`) })
 }
 
-// obeysShort reports whether a file asks testing.Short, or has property tests: rapid tries fewer inputs under -short.
-// The suite of the stores has property tests too.
+// obeysShort reports whether a file's tests do less under -short. That is the case if the file calls testing.Short or has property
+// tests, because rapid then tries fewer inputs. storetest.Run includes property tests.
 func obeysShort(file *ast.File) bool {
 	for node := range ast.Preorder(file) {
 		if selector, ok := node.(*ast.SelectorExpr); ok && slices.Contains([]string{"testing.Short", "storetest.Run"}, types.ExprString(selector)) {
@@ -225,7 +226,7 @@ func obeysShort(file *ast.File) bool {
 	return imports(file, "pgregory.net/rapid")
 }
 
-// isConcurrent reports whether a file starts goroutines, or is prepared for those of others.
+// isConcurrent reports whether a file starts goroutines or uses synchronisation.
 func isConcurrent(file *ast.File) (found bool) {
 	found = imports(file, "sync") || imports(file, "sync/atomic")
 	ast.Inspect(file, func(n ast.Node) bool {

@@ -1,5 +1,5 @@
-// Lanes runs the tests of one lane, and reports on them for people. tools/gotest builds and calls it.
-// CONTRIBUTING.md says which tests belong to which lane.
+// Lanes runs one lane (group) of tests, and prints a readable report. tools/gotest builds and calls it. CONTRIBUTING.md says which
+// tests belong to which lane.
 package main
 
 import (
@@ -23,7 +23,7 @@ func main() {
 	}
 }
 
-// errFailed means that the report has said what failed.
+// errFailed means that tests have failed. The report has already printed the details.
 var errFailed = errors.New("tests have failed")
 
 func run(args []string) error {
@@ -42,7 +42,7 @@ func run(args []string) error {
 		fmt.Fprintln(flags.Output(), "Usage: tools/gotest [FLAGS] [PACKAGE…] [-- FLAGS OF GO TEST]")
 		flags.PrintDefaults()
 	}
-	_ = flags.Parse(args) // it exits
+	_ = flags.Parse(args) // exits on error
 
 	all, err := findTests(flags.Args())
 	if err != nil {
@@ -52,7 +52,7 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	for _, pattern := range flags.Args() { // a package that was named must not be left out without a word
+	for _, pattern := range flags.Args() { // never silently skip a package that the user has named
 		named := slices.DeleteFunc(slices.Clone(all), func(t test) bool { return filepath.Dir(t.file) != filepath.Clean(pattern) })
 		if _, err := choose(named, *lane, nil); err != nil && len(named) > 0 {
 			fmt.Fprintf(os.Stderr, "gotest: %s: %v\n", pattern, err)
@@ -70,8 +70,8 @@ func run(args []string) error {
 	return execute(goTest(*lane, chosen, all, goFlags), *events, newReport(os.Stdout, *verbose || slices.Contains(goFlags, "-v")))
 }
 
-// goCommand returns a go command with the flags that build a lane. To be faster it links without symbols. The compiler and the linker collect
-// less garbage, and give way to tests that run.
+// goCommand returns a go command with the build flags for a lane. For speed, it links without symbols, and makes the compiler and
+// linker collect garbage less often. Both tools run at a lower priority than the tests.
 func goCommand(lane, verb string, args ...string) *exec.Cmd {
 	flags := []string{verb, "-ldflags=-s -w", "-toolexec=env GOGC=400 nice -n 5"}
 	env := os.Environ()
@@ -79,7 +79,8 @@ func goCommand(lane, verb string, args ...string) *exec.Cmd {
 	case unit, long:
 		env = append(env, "GOGC=400") // the tests have small heaps, and would spend a quarter of their time collecting garbage
 	case race:
-		// -race needs cgo, and compiles everything again. It also checks each use of unsafe, of which SQLite, translated from C, consists.
+		// -race needs cgo, and recompiles everything. It also enables checkptr, which we disable for SQLite, because that code is
+		// translated from C and uses unsafe everywhere.
 		flags = append(flags, "-race", "-gcflags=all=-dwarf=false", "-gcflags=modernc.org/...=-dwarf=false -d=checkptr=0", "-tags="+integration)
 		env = append(env, "CGO_ENABLED=1", "GOGC=200")
 	case integration:
@@ -92,7 +93,7 @@ func goCommand(lane, verb string, args ...string) *exec.Cmd {
 	return command
 }
 
-// packagesOf returns the packages of some tests. Those that wait go first, so that those that compute fill the gaps.
+// packagesOf returns the packages of the tests. Packages that mostly wait come first, so that CPU-bound packages can run meanwhile.
 func packagesOf(tests []test) (packages []string) {
 	for _, waits := range []bool{true, false} {
 		for _, t := range tests {

@@ -13,8 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// TestTheAnsibleRoleInstallsJoinsAndUpdatesAnAgent runs the play of docs/install/ansible.md, and again with replicante_agent_config. One machine is the
-// node, the control plane, and where Ansible runs.
+// This test runs the play from docs/install/ansible.md, first as written and then with replicante_agent_config. The node, the
+// control plane and Ansible share one machine.
 func TestTheAnsibleRoleInstallsJoinsAndUpdatesAnAgent(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine", "ansible")
 	run(t, "cp", "-a", "testdata/ansible/root", root)

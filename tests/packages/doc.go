@@ -1,2 +1,2 @@
-// Package packages tests the packages of make packages: they are installed, upgraded, removed and purged on a machine.
+// Package packages tests the output of "make packages" by installing, upgrading, removing and purging it on a machine.
 package packages

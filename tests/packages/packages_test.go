@@ -41,14 +41,14 @@ func packages(t *testing.T) string {
 	return filepath.Join(temporary, "dist")
 }
 
-// TestPackagesAreInstalledUpgradedRemovedAndPurged uses the packages on a machine that gets nothing else. It follows
-// the released page for one machine, goes on to TLS by that for many nodes, and installs again as docs/install/packages.md says.
+// This test gives a machine only the packages. It follows the released guide for one machine, and then switches to TLS with the
+// released guide for many nodes. Finally it reinstalls as docs/install/packages.md says.
 func TestPackagesAreInstalledUpgradedRemovedAndPurged(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine")
 	run(t, "cp", "-a", "testdata/root", root)
 	run(t, "cp", "-a", packages(t), filepath.Join(root, "srv/replicante"))
 	writeSteps(t, filepath.Join(root, "root/one-machine"), "released/one-machine.md")
-	writeSteps(t, filepath.Join(root, "root/many-nodes"), "released/many-nodes.md", "-        created", "- unchanged") // it has the playbook by then
+	writeSteps(t, filepath.Join(root, "root/many-nodes"), "released/many-nodes.md", "-        created", "- unchanged") // the playbook is already applied by then
 	writeSteps(t, filepath.Join(root, "root/again"), "install/packages.md")
 	want := strings.TrimSpace(`
 packages=as shown
@@ -106,7 +106,7 @@ func TestLintianAcceptsThePackages(t *testing.T) {
 
 func TestTheSameSourceGivesTheSamePackages(t *testing.T) {
 	first, elsewhere := packages(t), filepath.Join(t.TempDir(), "elsewhere")
-	// The programs that make the packages are taken along: to build them again would prove nothing.
+	// Copy the packaging tools too, because rebuilding them would prove nothing.
 	run(t, "bash", "-c", `mkdir -p "$1/.cache" && cd ../.. && cp -a .git "$1" && cp -a .cache/{nfpm,licenses,cyclonedx-gomod} "$1/.cache" &&
 		git ls-files -co --exclude-standard -z | tar -c --null -T - | tar -x -C "$1"`, "bash", elsewhere)
 	run(t, "make", "-C", elsewhere, "-s", "packages")

@@ -12,8 +12,9 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// writeSteps writes the steps of a page into dir: 01.sh with the commands of the first, 01.pattern with what it has to print, and 01.check if it
-// may be repeated until it does. Texts are replaced in pairs. The machine has no curl, so steps that call it are left out.
+// writeSteps writes the steps of a guide into dir. For the first step, 01.sh has the commands, and 01.pattern the expected output.
+// 01.check exists if the step may be retried until its output matches. replacements has old/new pairs. Steps that call curl are
+// skipped, because the machine has no curl.
 func writeSteps(t *testing.T, dir, page string, replacements ...string) {
 	t.Helper()
 	steps, err := walkthrough.Steps(page)

@@ -20,7 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// installation is a small one with one run, of one node after the other.
+// installation is a small installation with a single run, which works on one node at a time.
 type installation struct {
 	testenv.Installation
 	leader   *cluster.Member
@@ -28,7 +28,7 @@ type installation struct {
 	run      record.Run
 }
 
-// start starts an installation whose programs break promises, and a run.
+// start starts an installation and a run. broken lists the guarantees that the programs violate on purpose.
 func start(t *testing.T, broken string) *installation {
 	t.Helper()
 	config := cluster.Config{Dir: t.TempDir(), Programs: testenv.Programs(t, "failpoints"), Replicas: 2, Agents: 8, Env: []string{"REPLICANTE_BREAK=" + broken}}
@@ -42,7 +42,8 @@ func start(t *testing.T, broken string) *installation {
 	_, err = in.Client.Apply(t.Context(), traffic.Playbooks())
 	in.Must(err)
 	in.run = in.StartRun(record.RunRequest{Playbook: "rolling", Cluster: in.Cluster, Reason: "one"})
-	in.leader, in.follower = in.AwaitLeader(), in.Replicas[0] // only now: on a busy machine, the first leader may have lost its lease meanwhile
+	// Find the leader only now, because on a busy machine the first leader may already have lost its lease.
+	in.leader, in.follower = in.AwaitLeader(), in.Replicas[0]
 	if in.follower == in.leader {
 		in.follower = in.Replicas[1]
 	}
@@ -56,7 +57,8 @@ func (in *installation) executions() []validate.Execution {
 	return executions
 }
 
-// awaitEnd waits until the replica that followed reports the end of the run. A run pauses instead if an agent has done more than the store knows.
+// awaitEnd waits until the former follower reports that the run has ended or paused. A run pauses if an agent has run actions that
+// are not in the store.
 func (in *installation) awaitEnd() {
 	in.T.Helper()
 	wait.Until(in.T, "the run ends", func() bool {
@@ -65,7 +67,7 @@ func (in *installation) awaitEnd() {
 	})
 }
 
-// validate returns the violations once all runs have ended, or 10 s later.
+// validate waits up to 10 s for all runs to end, and returns the violations.
 func (in *installation) validate() []validate.Violation {
 	in.T.Helper()
 	var evidence validate.Evidence
@@ -85,7 +87,7 @@ func TestABrokenPromiseIsReported(t *testing.T) {
 	tests := []struct {
 		broken string
 		faults func(in *installation)
-		rules  []string // one of these reports it; none where nothing is wrong
+		rules  []string // one of these rules must report a violation; empty if none is expected
 	}{
 		{failpoint.Deadline, stopLeaderUntilTheRunEnds, nil},
 		{failpoint.Deadline + "," + failpoint.Fence, stopLeaderUntilTheRunEnds, []string{"saved before sent", "events", "finished records", "ended"}},
@@ -114,7 +116,7 @@ func TestABrokenPromiseIsReported(t *testing.T) {
 	}
 }
 
-// stopLeaderUntilTheRunEnds stops the leader before a commit, and continues it when another leader has brought the run to its end.
+// stopLeaderUntilTheRunEnds freezes the leader just before a commit, and thaws it after another leader has finished the run.
 func stopLeaderUntilTheRunEnds(in *installation) {
 	in.Must(in.leader.Arm(in.T.Context(), failpoint.Decided, 4, "stop"))
 	wait.Until(in.T, "the leader is stopped", in.leader.Frozen)
@@ -126,14 +128,15 @@ func stopLeaderUntilTheRunEnds(in *installation) {
 	})
 }
 
-// killLeaderWithoutStore cuts the leader off from the store in the middle of the run, and kills it once an action has started
-// that is not saved. A cut in the middle of a commit shows nothing: then it is repeated.
+// killLeaderWithoutStore disconnects the leader from the store during the run, and kills it once it has started an unsaved action.
+// If the disconnect interrupts a commit, no such action starts, so the function tries again.
 func killLeaderWithoutStore(in *installation) {
 	for try := 0; ; try++ {
 		before := len(in.executions())
 		wait.Until(in.T, "another action starts that is saved", func() bool { return len(in.executions()) > before && !in.unsaved() })
 		in.Must(in.leader.Disconnect(in.T.Context(), failpoint.Store))
-		// What stays unsaved cannot be watched. A command takes 300 ms at most; the next one has started by then.
+		// Sleep, because polling cannot show that an action stays unsaved. A command takes at most 300 ms, so the next command
+		// starts within this time.
 		time.Sleep(1500 * time.Millisecond)
 		if in.unsaved() || try == 3 {
 			break

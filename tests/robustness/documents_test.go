@@ -20,7 +20,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/traffic"
 )
 
-// These tests apply the documents of make outside and make soak, which .ci/run does not run, to the real API on a store in memory.
+// .ci/run does not run make outside or make soak. These tests check that the documents of those suites are still valid, by applying
+// them to the real API with an in-memory store.
 
 const (
 	root       = "../.."
@@ -33,7 +34,7 @@ func TestTheDocumentsOfChaosCanBeApplied(t *testing.T) {
 	}
 }
 
-// TestTheDocumentsOfLongTestsCanBeApplied applies the YAML files of each folder together, and each text in a program or a script alone.
+// The YAML files of a folder are applied together. A document that is embedded in Go code or in a script is applied alone.
 func TestTheDocumentsOfLongTestsCanBeApplied(t *testing.T) {
 	list := exec.Command("git", "grep", "--untracked", "-lF", apiVersion, "--", ".", ":!*.md",
 		":!tests/apitest", ":!tests/compat", ":!tests/page", ":!tests/robustness/traffic") // other tests of .ci/run apply those
@@ -68,7 +69,7 @@ func TestTheDocumentsOfLongTestsCanBeApplied(t *testing.T) {
 
 var longLane = regexp.MustCompile(`^//go:build .*\b(outside|lab|soak)\b`)
 
-// servesLongTests reports whether a file is a test of a long lane, or a helper or an example that such a test may use.
+// servesLongTests reports whether a file is a long-running test, or a helper or example that such a test may use.
 func servesLongTests(name string, data []byte) bool {
 	if strings.HasSuffix(name, "_test.go") {
 		return longLane.Match(data)
@@ -79,11 +80,12 @@ func servesLongTests(name string, data []byte) bool {
 var (
 	// quoted finds documents in backquotes, single quotes and double quotes, and in a here-document that ends with YAML.
 	quoted = regexp.MustCompile(strings.ReplaceAll("`(BEGIN[^`]*)`"+`|'(BEGIN[^']*)'|"(BEGIN(?:\\.|[^"])*)"|<<YAML(BEGIN(?s:.*?))\nYAML`, "BEGIN", `\s*\{?`+apiVersion))
-	// filledIn gives a value to what a test inserts into a document.
+	// filledIn replaces the placeholders in a document with sample values.
 	filledIn = strings.NewReplacer("%s", "name", "%t", "true", "%d", "1", "${playbook}", "name", `\n`, "\n", `\"`, `"`)
 )
 
-// documentsIn returns the documents in the text of a program. The test fails if it has others, which would not be checked.
+// documentsIn extracts the documents that are embedded in source code. It fails the test if it cannot extract a document, because
+// that document would go unchecked.
 func documentsIn(t *testing.T, name, source string) (texts []string) {
 	t.Helper()
 	for _, groups := range quoted.FindAllStringSubmatch(source, -1) {

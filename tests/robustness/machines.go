@@ -9,8 +9,9 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/validate"
 )
 
-// RunMachines does what Run does with an installation on machines, which are broken as a whole: one run follows the other in each cluster. It needs a process
-// that is lab.Inside. The sizes of the installation and the programs are those of the lab.
+// RunMachines runs the chaos test on lab machines, and injects faults into whole machines. Each cluster executes one run after
+// another. The lab determines the size of the installation and its programs. The calling process must have been started by
+// lab.Enter.
 func RunMachines(ctx context.Context, config Config, prepared lab.Config) (Summary, error) {
 	summary := Summary{Seed: config.Seed, Dir: config.Dir}
 	begin := time.Now()

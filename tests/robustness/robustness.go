@@ -1,6 +1,6 @@
-// Package robustness breaks an installation of several replicas in every way that it must survive, while operators use it, and
-// then judges what is left: package cluster runs the installation, traffic uses it, faults breaks it, and validate judges. An installation on machines
-// of its own, which are broken as a whole, is that of package lab.
+// Package robustness is the chaos test. It injects faults into an installation while simulated operators use it, and then checks the
+// result. Package cluster runs the installation, traffic simulates the operators, faults injects the faults, and validate checks the
+// result. Package lab provides an installation on whole machines.
 package robustness
 
 import (
@@ -23,46 +23,46 @@ import (
 
 const (
 	database = "replicante"
-	clusters = 4 // the last one has gentle faults only
-	foreign  = 2 // agents that somebody else wrote, in the last one
+	clusters = 4 // the last cluster gets only gentle faults
+	foreign  = 2 // number of third-party agents in the last cluster
 )
 
-// Config is the size of the installation, and how long it is broken.
+// Config sets the size of the installation, and the duration of the test.
 type Config struct {
-	Dir      string // for everything that is written
-	Mongod   string // program
-	Seed     uint64 // of the faults and of the operators
+	Dir      string // directory for all files
+	Mongod   string // path of mongod
+	Seed     uint64 // determines the faults and the operators' choices
 	Duration time.Duration
 	// SettleTimeout bounds how long runs may take to end once the faults are over and everything runs again.
 	SettleTimeout time.Duration
 	LeaseTTL      time.Duration
-	// Campaigns has the operators run campaigns, and fewer runs of their own.
+	// Campaigns makes the operators start campaigns, and fewer single runs.
 	Campaigns bool
 
 	Replicas, Etcds, Mongods, Agents int
 
 	Env []string  // added to the environment of the programs
-	Log io.Writer // of the progress
+	Log io.Writer // receives progress messages
 }
 
-// Summary is what happened.
+// Summary is the result of a chaos test.
 type Summary struct {
 	Seed       uint64               `json:"seed"`
 	Seconds    float64              `json:"seconds"`
 	Faults     map[string]int       `json:"faults"`              // by kind
 	Missed     int                  `json:"missed"`              // faults that found nothing to break, or came too late
 	Runs       map[string]int       `json:"runs"`                // by final state
-	Campaigns  int                  `json:"campaigns,omitempty"` // among Runs
-	Children   int                  `json:"children,omitempty"`  // among Runs
-	Holds      int                  `json:"holds,omitempty"`     // among Runs
-	Grants     int                  `json:"grants,omitempty"`    // of Holds
-	Starts     int                  `json:"starts"`              // of commands
+	Campaigns  int                  `json:"campaigns,omitempty"` // included in Runs
+	Children   int                  `json:"children,omitempty"`  // included in Runs
+	Holds      int                  `json:"holds,omitempty"`     // included in Runs
+	Grants     int                  `json:"grants,omitempty"`    // how many holds were granted
+	Starts     int                  `json:"starts"`              // how many commands were started
 	Takeovers  int64                `json:"takeovers"`
 	Violations []validate.Violation `json:"violations"`
 	Dir        string               `json:"dir"`
 }
 
-// Run builds the programs, starts an installation, uses and breaks it, and judges what is left.
+// Run builds the programs, starts an installation, injects faults under load, and validates the result.
 func Run(ctx context.Context, config Config) (Summary, error) {
 	summary := Summary{Seed: config.Seed, Dir: config.Dir}
 	if config.Replicas < 2 || config.Etcds < 1 || config.Mongods < 2 || config.Agents < clusters {
@@ -119,7 +119,7 @@ func Run(ctx context.Context, config Config) (Summary, error) {
 		},
 		ResetProbe: func(node string) error { return traffic.ResetProbe(config.Dir, node) },
 		Foreign:    strangers,
-		Suffer:     datastores.Suffer,
+		ApplyEvent: datastores.ApplyEvent,
 	})
 	working, stop := context.WithCancel(ctx)
 	var work sync.WaitGroup
@@ -137,16 +137,16 @@ func Run(ctx context.Context, config Config) (Summary, error) {
 	if evidence.Executions, err = traffic.Executions(config.Dir); err != nil {
 		return summary, err
 	}
-	if evidence.Said, err = traffic.Said(config.Dir); err != nil {
+	if evidence.ProbeResults, err = traffic.ProbeResults(config.Dir); err != nil {
 		return summary, err
 	}
-	datastores.Testify(&evidence)
+	datastores.AddEvidence(&evidence)
 	requests, commands, unexpected := operators.Recorded()
 	evidence.Requests, evidence.Commands, evidence.Gentle = requests, commands, gentle(installation)
 	if evidence.Commits, err = validate.ReadCommits(ctx, installation.ReplicaSet.URL, database, since); err != nil {
 		return summary, err
 	}
-	if evidence.Told, err = validate.ReadTold(ctx, installation.ReplicaSet.URL, database, since); err != nil {
+	if evidence.StoredStatuses, err = validate.ReadStoredStatuses(ctx, installation.ReplicaSet.URL, database, since); err != nil {
 		return summary, err
 	}
 	for _, f := range processes.Agents() {
@@ -159,7 +159,8 @@ func Run(ctx context.Context, config Config) (Summary, error) {
 	return summary, nil
 }
 
-// judge says what has happened since begin, and what is wrong with that. before is what the store had then; rejected are requests that were, for which there is no reason.
+// judge fills in the statistics and the violations for the time since begin. before is the store's content at that time. rejected
+// lists the requests that were rejected unexpectedly.
 func (s *Summary) judge(begin time.Time, before, evidence validate.Evidence, injected faults.Result, rejected []string) {
 	s.Violations = validate.Validate(evidence)
 	for _, text := range injected.Wrong {
@@ -192,7 +193,7 @@ func (s *Summary) judge(begin time.Time, before, evidence validate.Evidence, inj
 	}
 }
 
-// logger returns a function that writes lines, for several goroutines.
+// logger returns a log function that is safe for concurrent use.
 func (c Config) logger() func(string, ...any) {
 	var mu sync.Mutex
 	return func(format string, args ...any) {
@@ -211,12 +212,12 @@ func (c Config) show(schedule []faults.Fault, log func(string, ...any)) {
 
 func clusterOf(i int) string { return fmt.Sprintf("cluster-%d", i%clusters+1) }
 
-// noPort chooses the agents without a port: all of the third cluster, and the first of the first and of the last.
+// noPort selects the agents without a port: all agents of the third cluster, and one agent each in the first and the last cluster.
 func noPort(in, node string) bool {
 	return in == clusterOf(2) || node == cluster.NodeID(0) || node == cluster.NodeID(clusters-1)
 }
 
-// gentle are the nodes of the last cluster.
+// gentle returns the nodes of the last cluster, which get only mild faults.
 func gentle(installation *cluster.Installation) []string {
 	var nodes []string
 	for i, node := range installation.Nodes {
@@ -272,7 +273,7 @@ func (c Config) inject(ctx context.Context, injector *faults.Injector, schedule 
 	progress.Wait()
 }
 
-// settle waits until no run needs a leader, or the timeout: the rules will report what is missing.
+// settle waits until all runs are finished. A timeout is not an error, because the rules report unfinished runs.
 func (c Config) settle(ctx context.Context, installation *cluster.Installation, operators *traffic.Operators, log func(string, ...any)) (validate.Evidence, error) {
 	begin := time.Now()
 	for {
@@ -290,7 +291,7 @@ func (c Config) settle(ctx context.Context, installation *cluster.Installation, 
 	}
 }
 
-// keep writes down what the rules see.
+// keep saves the evidence to evidence.json.
 func (c Config) keep(evidence validate.Evidence) error {
 	text, err := json.MarshalIndent(evidence, "", " ")
 	if err == nil {

@@ -19,7 +19,7 @@ func token(id string, kind record.TokenKind) record.Token {
 	return record.Token{ID: id, Name: "ci", Hash: "hash of " + id, Kind: kind, CreatedTS: start, ExpireTS: *startPlus(time.Hour)}
 }
 
-// access reads the access, whose revision must not be less than that before.
+// access reads the access records, and checks that their revision has not decreased since before.
 func access(tb testing.TB, s store.Store, before record.Access) record.Access {
 	tb.Helper()
 	now, err := store.Access(tb.Context(), s)
@@ -119,7 +119,7 @@ func invitationAdmitsItsUses(t *testing.T, backend Backend) {
 				return err
 			}
 			admitted.Add(1)
-			return join(guest) // which uses nothing up
+			return join(guest) // joining again does not count as another use
 		})
 	}
 	must(t, group.Wait())
@@ -130,7 +130,7 @@ func invitationAdmitsItsUses(t *testing.T, backend Backend) {
 	}
 }
 
-// singleUseTokenIsUsedOnce has many use one token at once, also while it is revoked.
+// singleUseTokenIsUsedOnce lets many callers use one token concurrently, sometimes while the token is being revoked.
 func singleUseTokenIsUsedOnce(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	ctx := t.Context()

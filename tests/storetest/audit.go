@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// auditOf lists the IDs of the entries of a filter, newest first.
+// auditOf returns the IDs of the audit entries that match filter, newest first.
 func auditOf(tb testing.TB, s store.Store, filter store.AuditFilter) []string {
 	tb.Helper()
 	entries, _, err := s.AuditEntries(tb.Context(), filter, store.Page{})
@@ -17,7 +17,8 @@ func auditOf(tb testing.TB, s store.Store, filter store.AuditFilter) []string {
 	return namesOf(entries, func(entry record.AuditEntry) string { return entry.ID })
 }
 
-// auditIsWrittenWithItsWrite tries every write that takes the record of a request: once, again, and in a term that is over.
+// auditIsWrittenWithItsWrite tests every write that accepts a request record. Each write is made normally, repeated, and made in a
+// stale term.
 func auditIsWrittenWithItsWrite(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	ctx := t.Context()
@@ -29,7 +30,7 @@ func auditIsWrittenWithItsWrite(t *testing.T, backend Backend) {
 	saved.Rev++
 	run := create(t, s, term, 1)
 	create, commit := newRun(term, 1), nextCommit(run)
-	commit.Fence = true // so that the stale term is refused by the terms record too
+	commit.Fence = true // also check the term against the store's latest term
 	for _, write := range []struct {
 		name string
 		do   func(term int64, request *record.RequestRecord) error
@@ -126,7 +127,7 @@ func auditEntriesAreSavedOnce(t *testing.T, backend Backend) {
 	one, two := Filled[record.AuditEntry](), audited("two")
 	one.TS = *startPlus(time.Hour)
 	must(t, s.SaveAudit(ctx, []record.AuditEntry{one}))
-	must(t, s.SaveAudit(ctx, []record.AuditEntry{one, two})) // as after no answer
+	must(t, s.SaveAudit(ctx, []record.AuditEntry{one, two})) // like a retry after a lost response
 	entries, _, err := s.AuditEntries(ctx, store.AuditFilter{}, store.Page{})
 	must(t, err)
 	same(t, "audit", entries, []record.AuditEntry{one, two})
@@ -137,7 +138,7 @@ func auditIsPagedAndFiltered(t *testing.T, backend Backend) {
 	ctx := t.Context()
 	var entries []record.AuditEntry
 	var want []string
-	for i := range 12 { // three at each moment
+	for i := range 12 { // three entries per timestamp
 		entry := record.AuditEntry{
 			ID: fmt.Sprintf("%02d", 11-i), TS: *startPlus(time.Duration(-i/3) * time.Second), Operation: []string{"start", "pause"}[i%2],
 			Caller: record.Caller{Name: []string{"alice", "bot"}[i%2]}, Result: record.AuditDone,

@@ -13,8 +13,8 @@ var (
 	documentType = reflect.TypeFor[record.Document]()
 )
 
-// clone copies value so that nothing is shared, as a store would give it back: times in UTC and whole milliseconds,
-// documents normalised. It panics on what no store can hold, such as NaN.
+// clone returns a deep copy of value, in the form that a real store would return. Times are in UTC and whole milliseconds, and
+// documents are normalised. It panics on values that no store can hold, such as NaN.
 func clone[T any](value T) T {
 	return deep(reflect.ValueOf(&value).Elem()).Interface().(T)
 }

@@ -65,7 +65,7 @@ func waitingIsSet(t *testing.T, backend Backend) {
 		same(t, "nodes", sameNodes, nodes)
 		same(t, "events", sameEvents, events)
 	}
-	must(t, s.Commit(t.Context(), first, nextCommit(want))) // its owner has lost nothing
+	must(t, s.Commit(t.Context(), first, nextCommit(want))) // the run's owner can still commit
 	claimed, _, err := s.Claim(t.Context(), term, want.ID)
 	must(t, err)
 	same(t, "waiting", claimed.Waiting, want.Waiting)
@@ -180,12 +180,12 @@ func fenceCommitIsRefused(t *testing.T, backend Backend) {
 		addEvents(&commit, 1)
 		wantError(t, "a fence commit", s.Commit(t.Context(), first, commit), store.ErrStaleTerm)
 	})
-	// A commit that only continues a run that nobody has claimed yet is not refused.
+	// The old leader can still make ordinary commits to a run until a new leader claims the run.
 	must(t, s.Commit(t.Context(), first, nextCommit(admitted.Run)))
 }
 
-// newLeaderSeesOrRefuses races a leader's last admission with the next leader's first list of open runs: either the list has
-// the run, or the admission is refused.
+// newLeaderSeesOrRefuses lets the old leader admit a run while the new leader lists the open runs. Either the list must contain the
+// run, or the admission must be refused.
 func newLeaderSeesOrRefuses(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	ctx := t.Context()

@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// told is a delivery to a hook of the events of a commit.
-func told(hook string, commit record.Commit) record.Delivery {
+// newDelivery returns a delivery of the commit's events to a hook.
+func newDelivery(hook string, commit record.Commit) record.Delivery {
 	first, last := commit.Events[0], commit.Events[len(commit.Events)-1]
 	return record.Delivery{Hook: hook, RunID: commit.Run.ID, Cluster: commit.Run.Cluster, Playbook: commit.Run.Playbook.Name,
 		Seq: first.Seq - 1, Until: last.Seq, SinceTS: first.TS}
@@ -29,7 +29,7 @@ func deliveriesFollowTheirEvents(t *testing.T, backend Backend) {
 	ctx := t.Context()
 	term := beginTerm(t, s)
 	first := newRun(term, 1)
-	first.Deliveries = []record.Delivery{told("a", first), told("b", first)}
+	first.Deliveries = []record.Delivery{newDelivery("a", first), newDelivery("b", first)}
 	must(t, s.Create(ctx, term, first))
 	id := first.Run.ID
 	read := func(hook string) record.Delivery {
@@ -44,13 +44,13 @@ func deliveriesFollowTheirEvents(t *testing.T, backend Backend) {
 
 	next := nextCommit(first.Run)
 	addEvents(&next, 3)
-	next.Deliveries = []record.Delivery{told("a", next)}
+	next.Deliveries = []record.Delivery{newDelivery("a", next)}
 	must(t, s.Commit(ctx, term, next))
 	must(t, s.Commit(ctx, term, next)) // repeated
 	want.Until = next.Run.Seq
 	same(t, "after a commit", read("a"), want)
 
-	// What is saved does not take back what was committed meanwhile.
+	// Saving a delivery does not drop the events that were committed in the meantime.
 	want.Seq, want.Until, want.Attempts, want.Reason = 2, 2, 7, "no answer"
 	saved := saveDelivery(t, s, term, want)
 	want.Rev, want.Until = 2, next.Run.Seq
@@ -59,12 +59,12 @@ func deliveriesFollowTheirEvents(t *testing.T, backend Backend) {
 	_, err := s.SaveDelivery(ctx, term, want, nil)
 	wantError(t, "save the same rev", err, store.ErrConflict)
 
-	// What is undelivered is kept, and does not keep what comes next.
+	// Events whose delivery was given up are kept, and do not block later events.
 	want.GiveUp(*startPlus(time.Hour))
 	want = saveDelivery(t, s, term, want)
 	late := nextCommit(next.Run)
 	addEvents(&late, 2)
-	late.Deliveries = []record.Delivery{told("a", late)}
+	late.Deliveries = []record.Delivery{newDelivery("a", late)}
 	must(t, s.Commit(ctx, term, late))
 	want.Seq, want.Until, want.SinceTS = late.Run.Seq-2, late.Run.Seq, late.Events[0].TS
 	same(t, "after something was given up", read("a"), want)
@@ -98,7 +98,7 @@ func deliveriesAreFenced(t *testing.T, backend Backend) {
 	ctx := t.Context()
 	earlier := beginTerm(t, s)
 	create := newRun(earlier, 0)
-	create.Deliveries = []record.Delivery{told("a", create)}
+	create.Deliveries = []record.Delivery{newDelivery("a", create)}
 	must(t, s.Create(ctx, earlier, create))
 	delivery, err := s.Delivery(ctx, create.Run.ID, "a")
 	must(t, err)
@@ -122,9 +122,9 @@ func deliveriesArePaged(t *testing.T, backend Backend) {
 	all, ofB := 0, 0
 	for i := range 7 {
 		create := newRun(term, 0)
-		create.Deliveries = []record.Delivery{told("a", create)}
+		create.Deliveries = []record.Delivery{newDelivery("a", create)}
 		if i%2 == 0 {
-			create.Deliveries = append(create.Deliveries, told("b", create))
+			create.Deliveries = append(create.Deliveries, newDelivery("b", create))
 			ofB++
 		}
 		all += len(create.Deliveries)

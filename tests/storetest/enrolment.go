@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// joining lets machines join a store as the node db of the cluster orders.
+// joining is a fixture in which machines join as node "db" of cluster "orders".
 type joining struct {
 	t     *testing.T
 	store store.Store
@@ -31,7 +31,8 @@ func (j *joining) invite(id, node string, after time.Duration) record.Token {
 	return given
 }
 
-// join joins at the time start, as a machine that is named like the invitation. The check before it must have the same result.
+// join uses the invitation at the time start, with the invitation's ID as the machine name. Both CheckInvitation and Join must
+// return want.
 func (j *joining) join(given record.Token, want error) {
 	j.t.Helper()
 	guest := record.Guest{Node: joinedNode.Node, Machine: given.ID}
@@ -41,7 +42,7 @@ func (j *joining) join(given record.Token, want error) {
 	wantError(j.t, "join with "+given.ID, joined, want)
 }
 
-// refusedBefore checks from before when the node's certificates are refused. No time means that none are.
+// refusedBefore checks the cutoff time: the node's certificates from before that time are refused. An empty want means no cutoff.
 func (j *joining) refusedBefore(what string, want ...time.Time) {
 	j.t.Helper()
 	replacements, err := store.Replacements(j.t.Context(), j.store)
@@ -58,7 +59,7 @@ func joinedNameIsTaken(t *testing.T, backend Backend) {
 	j := newJoining(t, backend)
 	first, second := j.invite("first", "", 0), j.invite("second", "", 0)
 	j.join(first, nil)
-	j.join(second, store.ErrNameTaken) // no agent has started
+	j.join(second, store.ErrNameTaken) // the name is taken although no agent has started yet
 	j.join(first, nil)
 	j.refusedBefore("the first machine has joined twice")
 

@@ -17,7 +17,7 @@ func stampedRunExpires(t *testing.T, backend Backend) {
 	withKey := func(key string) record.Run {
 		commit := newRun(term, 20)
 		commit.Requests = requests(record.IdempotencyRecord{Key: key, Digest: "d", RunID: commit.Run.ID})
-		commit.Deliveries = []record.Delivery{told("hook", commit)}
+		commit.Deliveries = []record.Delivery{newDelivery("hook", commit)}
 		must(t, s.Create(ctx, term, commit))
 		return commit.Run
 	}
@@ -34,7 +34,7 @@ func stampedRunExpires(t *testing.T, backend Backend) {
 	again.Fence = true
 	again.Run.EndTS, again.Run.FinishTS = nil, nil
 	must(t, s.Commit(ctx, term, again))
-	// Two ended long ago with something unsettled, and that of one is settled now: its time begins now.
+	// Two runs ended long ago with an unsettled action. One run's action settles now, which starts that run's retention period.
 	unsettled = endUnsettled(t, s, term, unsettled, record.Now().Add(-2*time.Minute))
 	settled = settle(t, s, term, endUnsettled(t, s, term, settled, record.Now().Add(-2*time.Minute)), record.Now().Add(time.Minute))
 	unstamped = finish(t, s, term, unstamped, record.Now().Add(-2*time.Minute))
@@ -94,7 +94,7 @@ func stampedRunExpires(t *testing.T, backend Backend) {
 	})
 }
 
-// settle finishes a run that ended with something unsettled.
+// settle finishes a run that ended with an unsettled action.
 func settle(t *testing.T, s store.Store, term int64, run record.Run, when time.Time) record.Run {
 	t.Helper()
 	commit := nextCommit(run)

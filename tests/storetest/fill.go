@@ -11,19 +11,19 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// values makes the values that fill gives to the fields of a record.
+// values generates the field values for fill.
 type values interface {
 	text() string
-	key() string // of a map
+	key() string // a map key
 	number() int64
 	boolean() bool
 	time() time.Time
 	document() record.Document
-	size() int     // of a list or map
-	present() bool // whether a pointer is not nil
+	size() int     // the length of a list or map
+	present() bool // whether to set a pointer or leave it nil
 }
 
-// fill sets every field below value that JSON has.
+// fill recursively sets every field of value that is encoded in JSON.
 func fill(value reflect.Value, from values) {
 	switch value.Type() {
 	case timeType:
@@ -73,7 +73,7 @@ func fill(value reflect.Value, from values) {
 	}
 }
 
-// counted makes values that are not empty, and different from each other as far as their type allows.
+// counted generates non-empty values, which are distinct if their type allows it.
 type counted struct{ n int }
 
 func (c *counted) number() int64             { c.n++; return int64(c.n) }
@@ -85,14 +85,14 @@ func (c *counted) document() record.Document { return document() }
 func (c *counted) size() int                 { return 2 }
 func (c *counted) present() bool             { return true }
 
-// Filled is a record without an empty field.
+// Filled returns a record in which every field is set.
 func Filled[T any]() T {
 	var value T
 	fill(reflect.ValueOf(&value).Elem(), &counted{})
 	return value
 }
 
-// random draws any values, also empty ones.
+// random generates arbitrary values, including empty values.
 type random struct{ t *rapid.T }
 
 func (r random) text() string { return rapid.String().Draw(r.t, "text") }
@@ -104,7 +104,7 @@ func (r random) boolean() bool { return rapid.Bool().Draw(r.t, "boolean") }
 func (r random) size() int     { return rapid.IntRange(0, 2).Draw(r.t, "size") }
 func (r random) present() bool { return rapid.IntRange(0, 3).Draw(r.t, "present") > 0 }
 
-// time is in the future, so that no record expires.
+// time returns a time in the future, so that no record expires.
 func (r random) time() time.Time {
 	return *startPlus(time.Duration(rapid.Int64Range(0, 1<<40).Draw(r.t, "ms")) * time.Millisecond)
 }
@@ -133,7 +133,8 @@ func drawn[T any](t *rapid.T) T {
 	return value
 }
 
-// document holds what documents may hold: whole numbers stay whole, others do not become so, and any name is a key.
+// document returns a document with every kind of value and with unusual keys. A store must keep integers as integers, and floats as
+// floats.
 func document() record.Document {
 	values := map[string]any{
 		"null": nil, "true": true, "false": false, "empty": "", "text": "plain", "unicode": "naïve 日本 \U0001f600 \u0000 <&>\"\\\n",

@@ -23,7 +23,7 @@ func startPlus(d time.Duration) *time.Time {
 
 func nodeName(i int) string { return fmt.Sprintf("node-%05d", i) }
 
-// newRun is a run of n nodes as the first commit creates it, with two events.
+// newRun returns the commit that creates a run with n nodes and two events.
 func newRun(term int64, n int) record.Commit {
 	id := uuid.NewString()
 	commit := record.Commit{
@@ -55,7 +55,7 @@ func newRun(term int64, n int) record.Commit {
 	return commit
 }
 
-// nextCommit is a commit to run that changes nothing.
+// nextCommit returns the run's next commit, with no changes yet.
 func nextCommit(run record.Run) record.Commit {
 	commit := record.Commit{ID: uuid.NewString(), After: run.CommitID, Run: clone(run)}
 	commit.Run.Rev++
@@ -63,7 +63,7 @@ func nextCommit(run record.Run) record.Commit {
 	return commit
 }
 
-// addEvents continues the run's sequence by n events.
+// addEvents appends n events to the commit, with the run's next sequence numbers.
 func addEvents(commit *record.Commit, n int) {
 	for range n {
 		commit.Run.Seq++
@@ -74,7 +74,7 @@ func addEvents(commit *record.Commit, n int) {
 	}
 }
 
-// busyNode is a node record of about 1 KB, as they are in the middle of a run.
+// busyNode returns a node record of about 1 KB, which is typical for the middle of a run.
 func busyNode(runID string, i int) record.RunNode {
 	name := nodeName(i)
 	healthy := true
@@ -94,7 +94,7 @@ func busyNode(runID string, i int) record.RunNode {
 	}
 }
 
-// endUnsettled ends the run by a commit; an action of it is unsettled.
+// endUnsettled commits the end of the run, with one action still unsettled.
 func endUnsettled(tb testing.TB, s store.Store, term int64, run record.Run, when time.Time) record.Run {
 	tb.Helper()
 	commit := nextCommit(run)
@@ -104,7 +104,7 @@ func endUnsettled(tb testing.TB, s store.Store, term int64, run record.Run, when
 	return commit.Run
 }
 
-// finish ends the run by a commit, with nothing unsettled.
+// finish commits the end of the run, with no unsettled actions.
 func finish(tb testing.TB, s store.Store, term int64, run record.Run, when time.Time) record.Run {
 	tb.Helper()
 	commit := nextCommit(run)
@@ -143,7 +143,7 @@ func readAll(tb tester, s store.Store, runID string) (record.Run, []record.RunNo
 	return run, nodes, events
 }
 
-// unchanged runs do, and fails if anything of the run is different afterwards.
+// unchanged calls do, and fails the test if the run, its nodes or its events have changed.
 func unchanged(tb testing.TB, s store.Store, runID string, do func()) {
 	tb.Helper()
 	run, nodes, events := readAll(tb, s, runID)
@@ -154,7 +154,7 @@ func unchanged(tb testing.TB, s store.Store, runID string, do func()) {
 	same(tb, "events", events2, events)
 }
 
-// request is the record of a request with this key, and an audit entry of its own.
+// request returns a request record with the given idempotency key and a new audit entry.
 func request(key record.IdempotencyRecord) *record.RequestRecord {
 	entry := audited("request")
 	entry.Target.RunID = key.RunID

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// followed follows a run from the event after seq to the one numbered last, and checks that it gets each once and in order.
+// followed follows a run's events from seq+1 to last, and checks that each event arrives once and in order.
 func followed(ctx context.Context, s store.Store, runID string, seq, last int64) error {
 	next := seq + 1
 	enough := errors.New("enough")

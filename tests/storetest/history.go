@@ -10,7 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// createAt stores a run of n nodes that was created some minutes after start, as change leaves it.
+// createAt stores a run of n nodes, created the given number of minutes after start. If change is not nil, it edits the commit
+// first.
 func createAt(tb testing.TB, s store.Store, term int64, minute, n int, change func(*record.Commit)) record.Run {
 	tb.Helper()
 	commit := newRun(term, n)
@@ -22,7 +23,7 @@ func createAt(tb testing.TB, s store.Store, term int64, minute, n int, change fu
 	return commit.Run
 }
 
-// end makes a run one that began at its creation and ended in a state.
+// end marks a run as ended in the given state. The run starts at its creation time, and lasts for the duration took.
 func end(run *record.Run, state record.RunState, took time.Duration) {
 	run.State, run.StartTS, run.EndTS = state, new(run.CreatedTS), new(run.CreatedTS.Add(took))
 }
@@ -49,7 +50,7 @@ func runsAreFoundByTimeAndText(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	term := beginTerm(t, s)
 	var ids []string
-	for minute, texts := range [][]string{ // playbook, cluster, reason, and who has requested it
+	for minute, texts := range [][]string{ // playbook, cluster, reason, requester
 		{"rolling-restart", "orders-eu", "Kernel für CVE-7 [urgent]", "Alice@example.org"},
 		{"backup", "orders-us", "", "schedule/nightly", "bob", "a<b"},
 		{"upgrade", "carts", `100% "new" a*b c\d`, "bob"},
@@ -273,7 +274,7 @@ func nodeRunsArePaged(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	term := beginTerm(t, s)
 	var want []string
-	for minute := range 56 { // more than one read of the store has
+	for minute := range 56 { // more runs than one read of the store returns
 		run := createAt(t, s, term, minute, 1+minute%2, func(c *record.Commit) {
 			switch node := &c.Nodes[len(c.Nodes)-1]; minute {
 			case 1, 3, 53:

@@ -24,7 +24,7 @@ func runsArePaged(t *testing.T, backend Backend) {
 		if i%4 > 1 {
 			commit.Run.Parent = &record.Parent{RunID: fmt.Sprint("campaign-", i%4)}
 		}
-		commit.Run.CreatedTS = start.Add(time.Duration(i/2) * 100 * time.Millisecond) // pairs of one moment
+		commit.Run.CreatedTS = start.Add(time.Duration(i/2) * 100 * time.Millisecond) // two runs per timestamp
 		must(t, s.Create(t.Context(), term, commit))
 		runs = append(runs, commit.Run)
 	}
@@ -60,7 +60,7 @@ func runsArePaged(t *testing.T, backend Backend) {
 	}
 }
 
-// runsAreOrdered creates runs with every order of created_ts and queued_ts, two of each, and then queues some of them again.
+// runsAreOrdered creates two runs for each combination of created_ts and queued_ts, and then queues some of the runs again.
 func runsAreOrdered(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	ctx := t.Context()
@@ -85,7 +85,7 @@ func runsAreOrdered(t *testing.T, backend Backend) {
 	check := func(what string) {
 		t.Helper()
 		id := func(run record.Run) string { return run.ID }
-		// With one digit of seconds before the id, texts are in the order of both.
+		// Prefix each ID with its one-digit time, so that the strings sort by time and then by ID.
 		order := func(seconds map[string]int) []string {
 			var keys []string
 			for id, n := range seconds {
@@ -109,7 +109,7 @@ func runsAreOrdered(t *testing.T, backend Backend) {
 	for n, id := range slices.Sorted(maps.Keys(runs)) {
 		if n%3 == 0 {
 			commit := nextCommit(runs[id])
-			commit.Run.CreatedTS = *startPlus(9 * time.Second) // which no commit changes
+			commit.Run.CreatedTS = *startPlus(9 * time.Second) // the store must ignore this, because created_ts is immutable
 			commit.Run.QueuedTS = startPlus(time.Duration(n%5) * time.Second)
 			queued[id] = n % 5
 			must(t, s.Commit(ctx, term, commit))

@@ -11,8 +11,8 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Memory is a store.Store in memory, for tests: it does what the suite asks of every store, without I/O, goroutines or
-// timers, so that it may be used inside testing/synctest. Records expire when the store is next used after their time.
+// Memory is an in-memory store.Store for tests, which passes the same suite as the real stores. It uses no I/O, goroutines or
+// timers, so it works inside testing/synctest. Expired records are deleted on the next call.
 type Memory struct {
 	mu          sync.Mutex // not held while an interceptor runs
 	config      store.Config
@@ -32,7 +32,7 @@ type memoryRun struct {
 	nodes   map[string]record.RunNode
 	events  []record.Event
 	changed chan struct{}
-	// deliveries are by hook.
+	// deliveries is keyed by hook name.
 	deliveries map[string]record.Delivery
 }
 
@@ -58,7 +58,7 @@ func (m *Memory) KeepFinished(ttl time.Duration) {
 	m.config.ChangeTTL(m.term)
 }
 
-// Know makes steps those that lead from schema 1 to the latest that the store knows.
+// Know sets the schema migrations that the store knows. The steps lead from schema 1 to the latest schema.
 func (m *Memory) Know(steps ...store.Step) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -76,16 +76,17 @@ func newEmptyMemory() *Memory {
 	}
 }
 
-// Intercept passes every later call of a method that writes through interceptor, in the caller's goroutine.
-// It gets the name of the method, or the Call of a store.Write, and do, which makes the call: it may
-// run do before or after waiting for something, or not at all, and returns the error of the method. nil removes it.
+// Intercept routes all later writes through interceptor, which runs in the caller's goroutine. The interceptor gets the method name
+// (or the Call of a store.Write), and a function do that performs the write. It may delay or skip do, and the caller gets the error
+// that it returns. Pass nil to remove the interceptor.
 func (m *Memory) Intercept(interceptor func(method string, do func() error) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.interceptor = interceptor
 }
 
-// FailNext makes the next call of method return ErrUnavailable, whether it is applied or not. It replaces the interceptor.
+// FailNext makes the next call of method return ErrUnavailable. If applied is true, the write still takes effect. FailNext replaces
+// the current interceptor.
 func (m *Memory) FailNext(method string, applied bool) {
 	m.Intercept(func(called string, do func() error) error {
 		if called != method {
@@ -101,7 +102,7 @@ func (m *Memory) FailNext(method string, applied bool) {
 	})
 }
 
-// write passes a write through the interceptor, if there is one, and runs it as locked does.
+// write runs a write under the store's lock. The write goes through the interceptor, if there is one.
 func (m *Memory) write(ctx context.Context, method string, write func() error) error {
 	m.mu.Lock()
 	interceptor := m.interceptor
@@ -126,7 +127,7 @@ func (m *Memory) locked(ctx context.Context, do func() error) error {
 	return do()
 }
 
-// expire deletes what finished longer than the TTL ago.
+// expire deletes the records whose TTL has passed.
 func (m *Memory) expire() {
 	m.expireAccess(time.Now())
 	if m.term == nil || m.term.FinishedTTL() == 0 {
@@ -184,7 +185,7 @@ func (m *Memory) Maintain(ctx context.Context) error {
 // Close keeps everything: the store may be used again.
 func (m *Memory) Close() error { return nil }
 
-// Ping finds out whether Term would.
+// Ping returns an error if the terms record cannot be read.
 func (m *Memory) Ping(ctx context.Context) error {
 	_, err := m.Term(ctx)
 	return err

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// commitDeliveries stores those of a commit.
+// commitDeliveries stores the deliveries of a commit.
 func (r *memoryRun) commitDeliveries(committed []record.Delivery) {
 	for _, delivery := range committed {
 		var stored *record.Delivery
@@ -61,7 +61,7 @@ func (m *Memory) SaveDelivery(ctx context.Context, term int64, delivery record.D
 	return next, err
 }
 
-// Delivery reads what a hook still has to be told about a run.
+// Delivery reads the pending delivery of a run's events to a hook.
 func (m *Memory) Delivery(ctx context.Context, runID, hook string) (found record.Delivery, err error) {
 	err = m.locked(ctx, func() (err error) {
 		found, err = m.findDelivery(runID, hook)
@@ -71,7 +71,7 @@ func (m *Memory) Delivery(ctx context.Context, runID, hook string) (found record
 	return found, err
 }
 
-// Deliveries pages through what hooks still have to be told.
+// Deliveries pages through the pending deliveries.
 func (m *Memory) Deliveries(ctx context.Context, hook string, page store.Page) ([]record.Delivery, string, error) {
 	var found []record.Delivery
 	var next string

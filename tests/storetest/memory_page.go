@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// readPage cuts a page out of items, which are ordered by key; a cursor holds the key of the last item before.
+// readPage returns one page of items, which must be sorted by key. The cursor holds the last key of the previous page.
 func readPage[T any](list string, items []T, page store.Page, key func(T) string) ([]T, string, error) {
 	if page.Cursor != "" {
 		text, err := base64.RawURLEncoding.DecodeString(page.Cursor)
@@ -62,7 +62,7 @@ func (m *Memory) OpenRuns(ctx context.Context) ([]record.Run, error) {
 	return open, err
 }
 
-// isFor reports whether a run is of a cluster and a playbook that one of the bindings is for.
+// isFor reports whether any of the bindings matches both the run's cluster and its playbook.
 func isFor(bindings []record.Binding, run *record.Run) bool {
 	matches := func(patterns []string, name string) bool {
 		return slices.ContainsFunc(patterns, func(pattern string) bool {
@@ -111,7 +111,7 @@ func (m *Memory) RunNodeHeads(ctx context.Context, runID string) ([]record.RunNo
 	return heads, err
 }
 
-// headOfNode is what RunNodeHeads has of a record.
+// headOfNode copies the fields of a node record that RunNodeHeads returns.
 func headOfNode(n record.RunNode) record.RunNode {
 	head := record.RunNode{Node: n.Node, State: n.State}
 	for _, st := range n.Stages {

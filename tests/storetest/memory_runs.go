@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// find returns the run as it is kept.
+// find returns the stored run itself, not a copy.
 func (m *Memory) find(runID string) (*memoryRun, error) {
 	run, ok := m.runs[runID]
 	if !ok {
@@ -77,7 +77,7 @@ func (m *Memory) Commit(ctx context.Context, term int64, commit record.Commit) e
 	})
 }
 
-// apply stores what the commit has beside the run.
+// apply stores the records that a commit carries in addition to the run, such as nodes and events.
 func (m *Memory) apply(run *memoryRun, term int64, commit record.Commit) {
 	run.run.CommitID, run.run.Term, run.run.Stamped = commit.ID, term, false
 	for _, node := range commit.Nodes {
@@ -132,7 +132,7 @@ func (m *Memory) SetWaiting(ctx context.Context, term int64, runID string, wait 
 	})
 }
 
-// StampFinished stamps everything of a finished run.
+// StampFinished sets finish_ts on all records of a finished run.
 func (m *Memory) StampFinished(ctx context.Context, term int64, runID string) error {
 	return m.write(ctx, "StampFinished", func() error {
 		run, err := m.find(runID)
@@ -167,7 +167,7 @@ func (m *Memory) StampFinished(ctx context.Context, term int64, runID string) er
 	})
 }
 
-// removeStamps takes back what StampFinished stamped.
+// removeStamps clears the finish_ts that StampFinished has set.
 func (m *Memory) removeStamps(run *memoryRun) {
 	for name, node := range run.nodes {
 		node.FinishTS = nil

@@ -18,7 +18,7 @@ type memoryTable map[string]any
 func tableKey(key store.Key) string { return strings.Join(key.Parts, "\x00") }
 
 func decode(value, into any) error {
-	if reflect.TypeOf(into).Elem() != reflect.TypeOf(value) { // a type with some of its fields
+	if reflect.TypeOf(into).Elem() != reflect.TypeOf(value) { // the target type has only some of the record's fields
 		text, err := json.Marshal(value)
 		if err != nil {
 			return err
@@ -68,7 +68,7 @@ func (m *Memory) Write(ctx context.Context, write store.Write) error {
 	})
 }
 
-// memoryTx implements store.Tx. It makes its changes at the end.
+// memoryTx implements store.Tx. It buffers its changes until the transaction commits.
 type memoryTx struct {
 	m       *Memory
 	changes []func()

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Upgrade takes the runs and their node records to a schema.
+// Upgrade migrates the runs and their node records to the given schema.
 func (m *Memory) Upgrade(ctx context.Context, term int64, schema int) (record.Term, error) {
 	var upgraded record.Term
 	err := m.write(ctx, "Upgrade", func() error {
@@ -52,7 +52,7 @@ func (m *Memory) changeAll(collection string, change store.Change) error {
 	return nil
 }
 
-// changeRecord makes a change to a record as a store does that keeps its JSON.
+// changeRecord applies a migration to the JSON form of a record, like a store that keeps records as JSON.
 func changeRecord[T any](value *T, change store.Change) error {
 	var document record.Document
 	text, err := json.Marshal(value)

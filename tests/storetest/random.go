@@ -16,7 +16,7 @@ import (
 
 var kinds = []error{store.ErrStaleTerm, store.ErrConflict, store.ErrNotFound, store.ErrExists, store.ErrKeyReused}
 
-// kind is the sentinel that err wraps, err itself if it wraps none.
+// kind returns the sentinel error that err wraps, or err itself if there is none.
 func kind(err error) error {
 	for _, kind := range kinds {
 		if errors.Is(err, kind) {
@@ -33,7 +33,7 @@ type history struct {
 	model    *Memory
 	terms    []int64
 	runs     []string
-	versions map[string][]record.Run // of each run, from which a leader may decide
+	versions map[string][]record.Run // the versions of each run on which a leader may base a commit
 	tried    []attempt
 }
 
@@ -59,7 +59,7 @@ func (h *history) both(what string, do func(s store.Store) (any, error)) error {
 func (h *history) term() int64 { return rapid.SampledFrom(h.terms).Draw(h.tb, "term") }
 func (h *history) run() string { return rapid.SampledFrom(h.runs).Draw(h.tb, "run") }
 
-// learn reads the run as a leader may know it from now on.
+// learn remembers the current version of a run, so that later commits can be based on it.
 func (h *history) learn(runID string) {
 	run, err := h.model.Run(h.tb.Context(), runID)
 	if err != nil {
@@ -178,7 +178,7 @@ func (h *history) stamp(*rapid.T) {
 	}
 }
 
-// compare reads everything from both.
+// compare checks that the store and the model have the same contents.
 func (h *history) compare(*rapid.T) {
 	for _, runID := range h.runs {
 		_ = h.both("run", func(s store.Store) (any, error) { return s.Run(h.tb.Context(), runID) })
@@ -202,7 +202,7 @@ func (h *history) compare(*rapid.T) {
 	}
 }
 
-// checkFor checks a property as rapid does. A slow store gets fewer cases: as many as it has time for.
+// checkFor runs rapid.Check within a time budget, so a slow store gets fewer cases.
 func checkFor(t *testing.T, budget time.Duration, property func(t *rapid.T)) {
 	deadline := time.Now().Add(budget)
 	failed := false

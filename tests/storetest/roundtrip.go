@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// full is the creation of a run with a node and an event, all of whose fields are filled.
+// full returns a commit that creates a run with one node and one event. Every field of every record is set.
 func full(term int64) record.Commit {
 	commit := record.Commit{
 		Run: Filled[record.Run](), Nodes: []record.RunNode{Filled[record.RunNode]()}, Events: []record.Event{Filled[record.Event]()},
@@ -21,7 +21,7 @@ func full(term int64) record.Commit {
 	return commit
 }
 
-// identify sets the fields of a filled creation by which its records are found and checked.
+// identify gives a generated commit consistent IDs, term and sequence numbers, so that a store accepts it.
 func identify(commit *record.Commit, term int64) {
 	bare := newRun(term, 0)
 	commit.ID = bare.ID
@@ -82,7 +82,7 @@ func checkRoundTrip(tb tester, s store.Store, term int64, want record.Commit) {
 	same(tb, "claimed nodes", nodes, want.Nodes)
 }
 
-// checkCommit commits to a run what next has, and reads it back.
+// checkCommit commits next, and checks that the same run and nodes are read back.
 func checkCommit(tb tester, s store.Store, term int64, next record.Commit) {
 	tb.Helper()
 	must(tb, s.Commit(tb.Context(), term, next))
@@ -189,7 +189,7 @@ func nothingIsShared(t *testing.T, backend Backend) {
 	given := full(term)
 	want := clone(given)
 	must(t, s.Create(ctx, term, given))
-	spoil := func(run record.Run, node record.RunNode, event record.Event) {
+	mutate := func(run record.Run, node record.RunNode, event record.Event) {
 		run.Playbook.Spec["n"], run.Params["n"], run.Stages[0].Name, run.Error.Code = "x", "x", "x", "x"
 		run.Counts["x"] = 1
 		*run.FinishTS = start
@@ -197,17 +197,17 @@ func nothingIsShared(t *testing.T, backend Backend) {
 		node.Stages[0].Name, *node.Stages[0].HealthyTS = "x", start
 		event.Data["n"] = "x"
 	}
-	spoil(given.Run, given.Nodes[0], given.Events[0])
+	mutate(given.Run, given.Nodes[0], given.Events[0])
 	for range 2 {
 		run, nodes, events := readAll(t, s, want.Run.ID)
 		same(t, "run", run, want.Run)
 		same(t, "nodes", nodes, want.Nodes)
 		same(t, "events", events, want.Events)
-		spoil(run, nodes[0], events[0])
+		mutate(run, nodes[0], events[0])
 	}
 	claimed, nodes, err := s.Claim(ctx, term, want.Run.ID)
 	must(t, err)
-	spoil(claimed, nodes[0], Filled[record.Event]())
+	mutate(claimed, nodes[0], Filled[record.Event]())
 	_, nodes, _ = readAll(t, s, want.Run.ID)
 	same(t, "nodes after a claim", nodes, want.Nodes)
 }

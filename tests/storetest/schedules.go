@@ -29,7 +29,7 @@ func schedulesAreApplied(t *testing.T, backend Backend) {
 	given.Schedules[0].AppliedBy = "alice"
 	first := applyDocuments(t, s, given)
 	same(t, "revisions", []int64{first.Playbooks[0].Revision, first.Schedules[0].Revision, first.Freezes[0].Revision}, []int64{1, 1, 1})
-	given.Schedules[0].AppliedBy = "bob" // who changes nothing
+	given.Schedules[0].AppliedBy = "bob" // a different author alone is not a change
 	same(t, "applied again", applyDocuments(t, s, given), first)
 	decided := first.Schedules[0]
 	decided.AddResult(record.ScheduleResult{DueTS: *startPlus(1 * time.Second), TS: *startPlus(2 * time.Second), State: record.FiringStarted, RunID: "r"})

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// stamps counts the records of a run with finish_ts when, and those without finish_ts.
+// stamps counts the run's records whose finish_ts equals when, and the records that have no finish_ts.
 func stamps(tb testing.TB, s store.Store, runID string, when time.Time) (stamped, bare int) {
 	tb.Helper()
 	_, nodes, events := readAll(tb, s, runID)
@@ -96,7 +96,7 @@ func interruptedStampIsResumed(t *testing.T, backend Backend) {
 		run, err := s.Run(t.Context(), run.ID)
 		must(t, err)
 		if run.Stamped {
-			break // it was applied, although the call did not learn it
+			break // the write took effect, although the call returned an error
 		}
 	}
 	stamped, bare := stamps(t, s, ended.ID, *ended.FinishTS)

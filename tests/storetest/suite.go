@@ -1,5 +1,5 @@
-// Package storetest tests what every store.Store promises (Run), measures it (BenchmarkCreate10000 and others), and has a
-// store in memory (Memory) that passes the same tests, for tests of what uses a store.
+// Package storetest has the conformance tests (Run) and the benchmarks for implementations of store.Store. It also provides Memory,
+// an in-memory store for the tests of other packages.
 package storetest
 
 import (
@@ -18,10 +18,10 @@ type Backend func(tb testing.TB) Database
 
 // Database is where one store keeps its data. It is empty at first.
 type Database struct {
-	// Open opens a store on the database, whatever the config's URL and Database. After Close it may be opened again, with the
-	// same data.
+	// Open opens a store on this database, ignoring the config's URL and Database. The data survives closing and reopening the
+	// store.
 	Open func(config store.Config) (store.Store, error)
-	// Shared means that several stores may be open at once, as those of several replicas are.
+	// Shared is true if several stores can have the database open at once, as they do with several replicas.
 	Shared bool
 	// SetSchema changes the recorded version of the schema.
 	SetSchema func(version int) error
@@ -105,7 +105,7 @@ var tests = []struct {
 
 	{"runs are found by their time and by parts of their texts", runsAreFoundByTimeAndText},
 	{"runs with unknown ends are found", runsWithUnknownEndsAreFound},
-	{"a search looks at a bounded number of runs, and its cursor continues it", searchIsBoundedAndContinued},
+	{"a search scans a bounded number of runs, and its cursor continues it", searchIsBoundedAndContinued},
 	{"summaries are those of the runs", summariesAreThoseOfTheRuns},
 	{"the first failure of each node is found, also after a retry", failuresOutliveRetries},
 	{"statistics cover the last runs that a reader sees", statsCoverTheLastRuns},
@@ -115,7 +115,7 @@ var tests = []struct {
 	{"following ends with its context and with deliver's error", followEnds},
 	{"a replica follows what another one writes", replicaFollows},
 
-	{"what hooks have to be told follows the events, until it is delivered", deliveriesFollowTheirEvents},
+	{"deliveries track new events until they are delivered", deliveriesFollowTheirEvents},
 	{"deliveries of a stale term are refused", deliveriesAreFenced},
 	{"deliveries are paged by hook", deliveriesArePaged},
 
@@ -155,7 +155,7 @@ func Run(t *testing.T, backend Backend) {
 // neverExpires is a TTL that no test outlives.
 const neverExpires = 24 * time.Hour
 
-// open opens a store that is set up on a new database, and maintains it until the test ends.
+// open returns an initialised store on a new database, and runs its Maintain loop until the test ends.
 func open(tb testing.TB, backend Backend) store.Store {
 	tb.Helper()
 	return openDatabase(tb, backend(tb), neverExpires)
@@ -194,7 +194,7 @@ func beginTerm(tb testing.TB, s store.Store) int64 {
 	return term.Term
 }
 
-// tester is what helpers need of a test: testing.TB and *rapid.T have it.
+// tester has the methods that the helpers need. Both testing.TB and *rapid.T implement it.
 type tester interface {
 	Context() context.Context
 	Errorf(format string, args ...any)
@@ -209,7 +209,7 @@ func must(tb tester, err error) {
 	}
 }
 
-// same compares records: an empty list or object is equal to one that is absent.
+// same fails the test if two records differ. It treats empty and nil lists or maps as equal.
 func same(tb tester, what string, got, want any) {
 	tb.Helper()
 	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
@@ -239,7 +239,7 @@ func allPages[T any](tb testing.TB, limit int, list func(page store.Page) ([]T, 
 	}
 }
 
-// namesOf maps items to what identifies them.
+// namesOf returns the name of each item.
 func namesOf[T any](items []T, name func(T) string) []string {
 	var found []string
 	for _, item := range items {

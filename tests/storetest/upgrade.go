@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// reasonStep makes the cluster of each run its reason, and takes its where away.
+// reasonStep returns a migration that copies each run's "cluster" field to "reason", and removes its "where" field.
 func reasonStep(called func()) store.Step {
 	return store.Step{Name: "runs have a reason", Changes: map[string]store.Change{
 		"playbook_runs": func(stored record.Document) record.Document {
@@ -37,7 +37,7 @@ func stepsLeadToLaterSchemas(t *testing.T, backend Backend) {
 	}
 	must(t, s.Close())
 
-	// The version that knows the step is interrupted in the middle of it, as when its process dies.
+	// Interrupt the newer version in the middle of the migration, as if its process had died.
 	interrupted, stop := context.WithCancel(t.Context())
 	calls := 0
 	config := store.Config{FinishedTTL: neverExpires, Steps: []store.Step{reasonStep(func() {
@@ -61,7 +61,7 @@ func stepsLeadToLaterSchemas(t *testing.T, backend Backend) {
 	s, err = database.Open(config)
 	must(t, err)
 	term = beginTerm(t, s)
-	for range 2 { // it may be repeated
+	for range 2 { // the upgrade is idempotent
 		upgraded, err := s.Upgrade(t.Context(), term, 2)
 		must(t, err)
 		if upgraded.Schema != 2 || upgraded.Upgrading || upgraded.Term != term {

@@ -43,7 +43,7 @@ complete=yes`)
 	}
 }
 
-// TestAKernelThatTheAgentInstallsCanBoot compares its initramfs with one that root makes outside the agent's unit.
+// This test compares the kernel's initramfs with an initramfs that root builds outside the agent's unit.
 func TestAKernelThatTheAgentInstallsCanBoot(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine", "kernel")
 	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
@@ -55,7 +55,7 @@ func TestAKernelThatTheAgentInstallsCanBoot(t *testing.T) {
 	}
 }
 
-// TestBuiltInPlaybooksUpgradePatchAndRebootAMachine uses Debian's Redis. Its later versions are that package with another number.
+// This test uses Debian's Redis. It simulates newer versions by republishing the same package with a higher version number.
 func TestBuiltInPlaybooksUpgradePatchAndRebootAMachine(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine")
 	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
@@ -94,7 +94,7 @@ complete=yes`)
 	}
 }
 
-// TestDebiansPostgreSQLIsRestartedAndRebootedByItsOwnUnit has the unit of a template, which an empty one starts at boot.
+// Debian runs PostgreSQL as an instance of a template unit. An empty umbrella unit starts that instance at boot.
 func TestDebiansPostgreSQLIsRestartedAndRebootedByItsOwnUnit(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine", "lab")
 	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
@@ -106,7 +106,7 @@ func TestDebiansPostgreSQLIsRestartedAndRebootedByItsOwnUnit(t *testing.T) {
 	}
 }
 
-// TestAMachineIsRebootedWhileItsDatastoreStaysStopped has a command that the shutdown cuts off.
+// The shutdown kills the command that has requested the reboot.
 func TestAMachineIsRebootedWhileItsDatastoreStaysStopped(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine")
 	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")

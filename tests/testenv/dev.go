@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// Dev is a replicore dev with its data. It can be killed and started again.
+// Dev is a "replicore dev" process with its data directory. A test can kill and restart it.
 type Dev struct {
 	Plane
 	Programs string // directory
@@ -21,7 +21,7 @@ type Dev struct {
 	URL      string
 	CAFile   string
 	Token    string
-	Env      []string // by which replictl finds it, and nothing of the user's
+	Env      []string // points replictl to this process, instead of the user's own config
 	flags    []string
 	log      string
 	process  *cluster.Process
@@ -50,7 +50,7 @@ func StartDev(t *testing.T, flags ...string) *Dev {
 	return d
 }
 
-// Start starts it again after Kill, and waits until it is ready.
+// Start restarts the process after Kill, and waits until it is ready.
 func (d *Dev) Start() {
 	d.T.Helper()
 	var err error
@@ -70,14 +70,14 @@ func (d *Dev) Start() {
 	d.Client = d.newClient([]string{d.URL}, d.Token, d.CAFile)
 }
 
-// Kill ends it as a failure of its machine does.
+// Kill kills the process, as a machine crash would.
 func (d *Dev) Kill() {
 	if d.process != nil {
 		d.process.Kill()
 	}
 }
 
-// Output returns what it has printed since it was last started.
+// Output returns the process's output since its last start.
 func (d *Dev) Output() string {
 	d.T.Helper()
 	text, err := d.process.Output()

@@ -10,7 +10,8 @@ import (
 
 var codeSpan = regexp.MustCompile("`([^`\n]+)`")
 
-// DocumentedCommands are the command lines of a program in the documents below root, each with its place, as lists of words.
+// DocumentedCommands finds the command lines for program in the Markdown files below root. It returns the words of each command,
+// keyed by its location.
 func DocumentedCommands(t testing.TB, root, program string) map[string][]string {
 	t.Helper()
 	found := map[string][]string{}
@@ -51,7 +52,7 @@ func DocumentedCommands(t testing.TB, root, program string) map[string][]string 
 	return found
 }
 
-// wordsOf are the words after the program's name in a command line; nil where it is not one of the program.
+// wordsOf returns the arguments in a command line, or nil if the line does not call program.
 func wordsOf(command, program string) []string {
 	command, _, _ = strings.Cut(command, " #")
 	command, _, _ = strings.Cut(command, "; ")

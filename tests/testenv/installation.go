@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// SQLite as the Store of a cluster.Config is a new file in the installation's directory.
+// SQLite is a value for cluster.Config.Store. It selects a new SQLite file in the installation's directory.
 const SQLite = "sqlite://"
 
 // Installation is a running installation whose Client asks all replicas.
@@ -27,10 +27,10 @@ type Installation struct {
 	Plane
 }
 
-// Start starts an installation, and waits until it knows the nodes of its agents. It is stopped when the test ends.
+// Start starts an installation, and waits until all its nodes are registered. The installation stops when the test ends.
 //
-// By default it has one etcd, one replica with a lease of 2 s, and a database of its own in the package's MongoDB. If the test fails, the ends
-// of the logs are shown; the whole logs are copied to the directory that KEEP_LOGS names.
+// The default is one etcd member, one replica with a lease of 2 s, and a new database in the package's shared MongoDB. If the test
+// fails, the tail of each log is printed. Set KEEP_LOGS to a directory to keep the full logs.
 func Start(t *testing.T, config cluster.Config) Installation {
 	t.Helper()
 	if config.Dir == "" {
@@ -108,7 +108,7 @@ func (in Installation) AwaitLeader() *cluster.Member {
 	return leader
 }
 
-// StartedOnce checks that no action in a file of cluster.RecordStart was started twice, and returns the ids of all of them.
+// StartedOnce reads a log written by cluster.RecordStart, checks that no action started twice, and returns the action IDs.
 func (in Installation) StartedOnce(file string) map[string]bool {
 	in.T.Helper()
 	starts, err := cluster.ReadStarts(file)
@@ -124,7 +124,7 @@ func (in Installation) StartedOnce(file string) map[string]bool {
 }
 
 func (in Installation) showLogs() {
-	const shown = 3 // agents: there may be fifty
+	const shown = 3 // how many agent logs to print; there may be fifty agents
 	for _, m := range slices.Concat(in.Replicas, in.Agents[:min(shown, len(in.Agents))]) {
 		in.T.Logf("$ tail %s.log\n%s", m.Name, m.LogTail())
 	}

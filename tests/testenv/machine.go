@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// patience is how long a machine may take for everything.
-const patience = 10 * time.Minute
+// machineTimeout limits the total running time of a test machine.
+const machineTimeout = 10 * time.Minute
 
-// Machine returns a copy of the root directory of a machine with systemd, which only root can boot. script is the path of
-// tools/machine, args are for it.
+// Machine returns a copy of the root directory of a machine with systemd. Booting it requires root. script is the path of
+// tools/machine, and args are that script's arguments.
 func Machine(t testing.TB, script string, args ...string) string {
 	t.Helper()
 	root := filepath.Join(t.TempDir(), "root")
@@ -25,7 +25,8 @@ func Machine(t testing.TB, script string, args ...string) string {
 	return root
 }
 
-// MachineRoot returns the root directory itself, which many machines can begin with. script is the path of tools/machine, args are for it.
+// MachineRoot returns the shared base root directory, without copying it. script is the path of tools/machine, and args are that
+// script's arguments.
 func MachineRoot(t testing.TB, script string, args ...string) string {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -45,8 +46,9 @@ func MachineRoot(t testing.TB, script string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Boot boots the machine in root, without a network. There systemd runs /root/inside.sh, which writes lines NAME=VALUE to /root/result,
-// at last complete=yes, and powers the machine off. It runs again after each reboot. Boot returns these lines, and all lines: those with # are for people.
+// Boot boots the machine in the directory root, without a network. At each boot, systemd runs /root/inside.sh. That script writes
+// NAME=VALUE lines to /root/result, ends with complete=yes, and powers the machine off. Boot returns these lines as result. The
+// second value also includes the debugging lines, which start with #.
 func Boot(t testing.TB, root string) (result, all string) {
 	t.Helper()
 	unit := "[Unit]\nAfter=network.target redis-server.service\n[Service]\nExecStart=/bin/bash /root/inside.sh\n"
@@ -69,7 +71,7 @@ func Boot(t testing.TB, root string) (result, all string) {
 	if err != nil {
 		t.Fatalf("wait for other machines: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), machineTimeout)
 	defer cancel()
 	var output []byte
 	for rebooted := true; rebooted; {

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
 
-// Mongod returns the server's program.
+// Mongod returns the path of mongod.
 func Mongod(t testing.TB) string {
 	t.Helper()
 	program := cluster.FindMongod()
@@ -17,7 +17,7 @@ func Mongod(t testing.TB) string {
 	return program
 }
 
-// NewMongod starts a server with args besides its directory and port, until the test ends. Without --replSet it is a
+// NewMongod starts a server with the extra arguments args, and kills it when the test ends. Without --replSet, the server is a
 // standalone.
 func NewMongod(t testing.TB, args ...string) *cluster.Mongod {
 	t.Helper()
@@ -32,7 +32,7 @@ func NewMongod(t testing.TB, args ...string) *cluster.Mongod {
 // Set is a running replica set, for one test.
 type Set struct{ *cluster.ReplicaSet }
 
-// MongoSet starts a replica set of n members, each with args, until the test ends.
+// MongoSet starts a replica set of n members with the arguments args, and stops it when the test ends.
 func MongoSet(t testing.TB, n int, args ...string) Set {
 	t.Helper()
 	set, err := cluster.StartReplicaSet(Mongod(t), t.TempDir(), n, args...)
@@ -72,7 +72,7 @@ var sharedSet struct {
 	err error
 }
 
-// Mongo returns the URL of a replica set of one that all tests of a package share: use a database of your own. The
+// Mongo returns the URL of a single-member replica set. All tests of a package share it, so each test must use its own database. The
 // package's TestMain must call Main.
 func Mongo(t testing.TB) string {
 	t.Helper()

@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// Plane is a control plane as an operator with all rights uses it. Whatever goes wrong ends the test.
+// Plane lets a test use a control plane as an administrator. Any error fails the test immediately.
 type Plane struct {
 	T      *testing.T
 	Client *client.Client
@@ -89,7 +89,8 @@ func (p Plane) Events(id string) []record.Event {
 	return events
 }
 
-// AwaitRun waits until something holds of a run, and returns the run. The test ends at once if the run has finished for good without it.
+// AwaitRun waits until a run meets a condition, and returns the run. The test fails immediately if the run finishes without meeting
+// the condition.
 func (p Plane) AwaitRun(id, what string, holds func(record.Run) bool) (run record.Run) {
 	p.T.Helper()
 	p.Timeout.For(p.T, what, func() (err error) {
@@ -111,7 +112,7 @@ func (p Plane) AwaitState(id string, state record.RunState) record.Run {
 	return p.AwaitRun(id, "the run is "+string(state), func(run record.Run) bool { return run.State == state })
 }
 
-// AwaitNodes waits until a cluster has so many nodes, all of them in one of the statuses if any are given.
+// AwaitNodes waits until a cluster has count nodes. If statuses are given, each node must have one of them.
 func (p Plane) AwaitNodes(cluster string, count int, status ...record.Status) {
 	p.T.Helper()
 	p.Timeout.For(p.T, fmt.Sprintf("cluster %s has %d nodes", cluster, count), func() error {
@@ -128,13 +129,13 @@ func (p Plane) AwaitNodes(cluster string, count int, status ...record.Status) {
 	})
 }
 
-// Printed is how a call of replictl has ended.
+// Printed holds the exit code and the output of a replictl call.
 type Printed struct {
 	Exit           int
 	Stdout, Stderr string
 }
 
-// Try runs replictl with a text as its input and more variables in its environment. It may fail.
+// Try runs replictl with input on stdin and extra environment variables. A non-zero exit code does not fail the test.
 func (p Plane) Try(input string, env []string, args ...string) Printed {
 	p.T.Helper()
 	ctx, cancel := context.WithTimeout(p.T.Context(), time.Duration(p.Timeout))
@@ -158,7 +159,7 @@ func (p Plane) Do(args ...string) string {
 	return printed.Stdout
 }
 
-// Read is Do with -o json.
+// Read runs replictl with -o json, and decodes the output. The command must succeed.
 func (p Plane) Read(into any, args ...string) {
 	p.T.Helper()
 	p.Must(json.Unmarshal([]byte(p.Do(append(args, "-o", "json")...)), into))

@@ -42,7 +42,7 @@ func Programs(t testing.TB, tags ...string) string {
 	return dir
 }
 
-// Program returns the path of a program of a server that a test needs.
+// Program looks up a program on PATH. If the program is missing, the test is skipped or fails with a hint to install server.
 func Program(t testing.TB, server, program string) string {
 	t.Helper()
 	path, err := exec.LookPath(program)
@@ -58,7 +58,7 @@ func Redis(t testing.TB) string {
 	return Program(t, "redis", "redis-server")
 }
 
-// NewProgram starts a program that appends its output to the file log, until the test ends.
+// NewProgram starts a program, and kills it when the test ends. The program's output is appended to the file log.
 func NewProgram(t testing.TB, log, path string, args ...string) *cluster.Process {
 	t.Helper()
 	process, err := cluster.StartProcess(log, nil, path, args...)
@@ -79,7 +79,7 @@ func FreePort(t testing.TB) int {
 	return port
 }
 
-// FreeAddress is FreePort with its host.
+// FreeAddress returns a loopback address with a free port.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	return fmt.Sprintf("127.0.0.1:%d", FreePort(t))

@@ -1,9 +1,10 @@
-// Package testenv is the harness of tests that use real programs. Start starts a whole installation, and StartDev a replicore dev; both
-// give a Plane, by which a test acts as an operator. It also starts MongoDB, and finds other servers, such as Redis, etcd and PostgreSQL.
+// Package testenv is the harness for tests that use real programs. Start starts a whole installation, and StartDev starts "replicore
+// dev". Both provide a Plane, through which the test acts as an operator. The package also starts MongoDB, and finds other servers,
+// such as Redis, etcd and PostgreSQL.
 //
-// It installs nothing. A test whose server is not on this machine is skipped with a message that says how to install it. It fails instead
-// if the environment variable REQUIRE is set.
-// Servers are stopped when the test ends, shared ones when Main returns, and all of them when the test's process ends in any other way.
+// The package installs nothing. If a server is missing, the test is skipped with a message that says how to install it. The test
+// fails instead if the environment variable REQUIRE is set. A test's own servers stop when the test ends, and shared servers stop
+// when Main returns. All servers also stop if the test process dies.
 package testenv
 
 import (
@@ -30,7 +31,7 @@ func Main(m *testing.M) int {
 	return code
 }
 
-// atEnd makes Main call stop.
+// atEnd registers a function that Main calls after all tests.
 func atEnd(stop func()) {
 	shared.Lock()
 	defer shared.Unlock()

@@ -21,7 +21,7 @@ import (
 
 // Authority signs certificates.
 type Authority struct {
-	Name string // of the installation
+	Name string // the installation's name
 	root *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
@@ -36,21 +36,21 @@ func NewAuthority(t testing.TB, installation string) *Authority {
 	return a
 }
 
-// PEM is the root.
+// PEM returns the root certificate in PEM format.
 func (a *Authority) PEM() []byte { return encode("CERTIFICATE", a.root.Raw) }
 
-// Controller is the peer of a replica of the installation.
+// Controller returns the identity of a replica in this installation.
 func (a *Authority) Controller(name string) transport.Peer {
 	return transport.Peer{Installation: a.Name, Controller: name}
 }
 
-// Node is the peer of a node of the installation.
+// Node returns the identity of a node in this installation.
 func (a *Authority) Node(cluster, node string) transport.Peer {
 	return transport.Peer{Installation: a.Name, Cluster: cluster, Node: node}
 }
 
-// Files writes a new certificate for a peer, its key and the root into directory as cert.pem, key.pem and ca.pem. The certificate is for
-// this machine too. Change may change it before it is signed.
+// Files issues a certificate for a peer, and writes cert.pem, key.pem and ca.pem into directory. The certificate is also valid for
+// localhost. The change functions can modify the certificate before it is signed.
 func (a *Authority) Files(t testing.TB, directory string, peer transport.Peer, change ...func(*x509.Certificate)) transport.TLSFiles {
 	t.Helper()
 	certificate := &x509.Certificate{
@@ -82,7 +82,7 @@ func (a *Authority) Files(t testing.TB, directory string, peer transport.Peer, c
 	return files
 }
 
-// Credentials are those of a peer, in files of their own.
+// Credentials issues a certificate for a peer into a new directory, and loads it.
 func (a *Authority) Credentials(t testing.TB, peer transport.Peer) *transport.Credentials {
 	t.Helper()
 	files := a.Files(t, t.TempDir(), peer)
@@ -103,7 +103,7 @@ func newKey(t testing.TB) *ecdsa.PrivateKey {
 	return key
 }
 
-// sign signs for an hour, unless the certificate has other times. Without a parent it signs itself.
+// sign signs a certificate, which is valid for an hour by default. If parent is nil, the certificate is self-signed.
 func sign(t testing.TB, certificate, parent *x509.Certificate, signer *ecdsa.PrivateKey, public *ecdsa.PublicKey) *x509.Certificate {
 	t.Helper()
 	if parent == nil {

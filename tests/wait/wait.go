@@ -1,4 +1,4 @@
-// Package wait is how tests wait for something that they can only find out by asking again. It also works in a bubble of testing/synctest.
+// Package wait lets tests poll for a condition. It also works inside testing/synctest.
 package wait
 
 import (
@@ -9,25 +9,25 @@ import (
 	"time"
 )
 
-// Timeout bounds a wait for something that takes seconds on an idle machine. It judges nothing: the machine may be busy.
+// Timeout is the default limit for waits that take seconds on an idle machine. It is generous, because the machine may be busy.
 const Timeout = 3 * time.Minute
 
-// Within is another bound than Timeout: for what takes minutes, or what has to happen in time.
+// Within is a custom timeout. Use it for waits that take minutes, or to assert that something happens quickly.
 type Within time.Duration
 
-// For repeats try until it succeeds. If that does not happen, the test ends with what was waited for, and the last error.
+// For calls try until it succeeds. After Timeout, the test fails with the given description and the last error.
 func For(t testing.TB, what string, try func() error) {
 	t.Helper()
 	Within(Timeout).For(t, what, try)
 }
 
-// Until is For with a condition that has no reason to give.
+// Until polls a condition until it is true. After Timeout, the test fails.
 func Until(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	Within(Timeout).Until(t, what, holds)
 }
 
-// ForText waits until what read returns contains a part, and returns it.
+// ForText calls read until its result contains part, and returns that result.
 func ForText(t testing.TB, part string, read func() string) (text string) {
 	t.Helper()
 	For(t, fmt.Sprintf("the text %q", part), func() error {
@@ -39,12 +39,12 @@ func ForText(t testing.TB, part string, read func() string) (text string) {
 	return text
 }
 
-// For is the function For with this bound.
+// For calls try until it succeeds. After the timeout w, the test fails.
 func (w Within) For(t testing.TB, what string, try func() error) {
 	t.Helper()
 	begun := time.Now()
 	for {
-		late := time.Since(begun) > time.Duration(w) // before the try: the last one begins after the bound
+		late := time.Since(begun) > time.Duration(w) // checked first, so that one last try starts after the timeout
 		err := try()
 		if err == nil {
 			return
@@ -53,14 +53,14 @@ func (w Within) For(t testing.TB, what string, try func() error) {
 			t.Fatalf("waited %s in vain: %s: %v", time.Duration(w), what, err)
 			return
 		}
-		// A short wait ends at once, and a long one leaves the processors to what it waits for.
+		// Back off gradually. Short waits end quickly, and long waits leave the CPU to the work that they wait for.
 		time.Sleep(min(max(time.Since(begun)/20, time.Millisecond), 50*time.Millisecond))
 	}
 }
 
 var errFalse = errors.New("it is not so")
 
-// Until is the function Until with this bound.
+// Until polls a condition until it is true. After the timeout w, the test fails.
 func (w Within) Until(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	w.For(t, what, func() error {

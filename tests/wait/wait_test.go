@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// ended notes why a test would have ended.
+// ended is a fake testing.TB that records the failure message.
 type ended struct {
 	testing.TB
 	why string

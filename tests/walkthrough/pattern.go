@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// masks are the parts of an output that differ from one installation to the next. The first that matches counts.
+// masks match the parts of an output that differ between installations. The first matching mask wins.
 var masks = []string{
 	`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`,
 	`\b[0-9a-f]{8}-[0-9a-f-]{27}\b`,
@@ -19,11 +19,11 @@ var masks = []string{
 
 var variable = regexp.MustCompile(`…|` + strings.Join(masks, "|"))
 
-// delays are lines that a slow machine may print anywhere: further events, such as a wait or a new leader, and notes about retries.
+// delays matches the extra lines that a slow machine may print anywhere, such as waits, leader changes and retries.
 const delays = `(?:(?:\d{4}-\d\d-\d\dT|.*(?:waiting|run continues|trying again|\[WARN\])).*\n)*`
 
-// Pattern returns a regular expression, for Go and for grep -P, that matches what the page shows with any ids, times, addresses and
-// versions. A line "…" stands for any lines; within a line, "…" stands for any text.
+// Pattern returns a regular expression for the step's expected output, valid in Go and in grep -P. IDs, times, addresses and
+// versions may differ from the page. A line with only "…" matches any number of lines. Within a line, "…" matches any text.
 func (s Step) Pattern() string {
 	pattern := `\A` + delays
 	for line := range strings.Lines(s.Shown) {

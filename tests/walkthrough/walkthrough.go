@@ -1,7 +1,7 @@
 // Package walkthrough reads the pages that people follow step by step, so that tests can run their commands and compare the output.
 //
-// A step is a block of the language sh. A first line such as "# On core-1, core-2 and core-3" names its machines. A block of the language text
-// after it shows what it prints; without one, it prints nothing.
+// A step is an "sh" code block. A first line such as "# On core-1, core-2 and core-3" names the step's machines. A "text" block
+// after the step shows its expected output. A step without such a block must print nothing.
 package walkthrough
 
 import (
@@ -14,7 +14,7 @@ import (
 	playbooks "github.com/replicante-io/playbooks"
 )
 
-// Admin is the machine of a step that names no other: the reader's own.
+// Admin is the reader's own machine. A step runs there unless it names other machines.
 const Admin = "admin"
 
 // Block is a fenced block of a page.
@@ -25,7 +25,7 @@ type Block struct {
 	Text     string
 }
 
-// released has the steps of earlier pages. Installations that were made by them have to keep working.
+// released has the steps from earlier releases of the guides. Installations that followed those guides must keep working.
 //
 //go:embed released
 var released embed.FS
@@ -108,11 +108,11 @@ func File(page, name string) (string, error) {
 	return "", fmt.Errorf("docs/%s does not write %s", page, name)
 }
 
-// Step is a block that people paste into a shell. Its Text begins with what earlier steps have exported on its machine.
+// Step is a block that readers paste into a shell. Its Text is prefixed with the exports of earlier steps on the same machine.
 type Step struct {
 	Block
 	Machines []string
-	Shown    string // what it prints on the first of them
+	Shown    string // the expected output on the first machine
 }
 
 var (
@@ -149,7 +149,7 @@ func Steps(page string) ([]Step, error) {
 	return steps, nil
 }
 
-// On returns the step for one of its machines: N is the number of that machine.
+// On adapts the step to one of its machines, and sets the shell variable N to that machine's number.
 func (s Step) On(name string) Step {
 	s.Text = strings.Replace(s.Text, "\nN=1\n", "\nN="+name[len(name)-1:]+"\n", 1)
 	s.Shown = strings.ReplaceAll(s.Shown, s.Machines[0], name)
@@ -167,7 +167,7 @@ func (s Step) Replace(pairs ...string) Step {
 
 var check = regexp.MustCompile(`^(N=|export |curl |replictl (node list|audit))`)
 
-// IsCheck reports whether the step only looks at something. It may have to be repeated until it prints what the page shows.
+// IsCheck reports whether the step is read-only. Such a step may need to be repeated until it prints the expected output.
 func (s Step) IsCheck() bool {
 	for _, c := range s.Commands() {
 		if !check.MatchString(c) {
@@ -179,7 +179,8 @@ func (s Step) IsCheck() bool {
 
 var remote = regexp.MustCompile(`root@(\S+)\.example:(\S*)`)
 
-// CopyLocally turns the scp commands of a script into cp. path says where a file of a machine is; a relative one is in the home of root.
+// CopyLocally replaces the scp commands in a script with cp. The function path maps a machine's file to a local path. A relative
+// file name refers to root's home directory.
 func CopyLocally(script string, path func(machine, file string) string) string {
 	return remote.ReplaceAllStringFunc(strings.ReplaceAll(script, "scp ", "cp "), func(target string) string {
 		parts := remote.FindStringSubmatch(target)

@@ -63,7 +63,7 @@ func TestTheExamplesHaveTheSettingsOfThePage(t *testing.T) {
 	}
 }
 
-// TestTheReadmeHasTheFourCommandsOfThePage compares them with those that tests/robustness/quickstart runs.
+// This test compares the README's commands with the commands that tests/robustness/quickstart runs.
 func TestTheReadmeHasTheFourCommandsOfThePage(t *testing.T) {
 	steps, err := Steps("install.md")
 	if err != nil {

@@ -1,2 +1,2 @@
-// Package apt lets apt and systemd fail under the built-in playbooks, on booted machines with Debian's Redis.
+// Package apt tests how the built-in playbooks handle failures of apt and systemd. It uses booted machines with Debian's Redis.
 package apt

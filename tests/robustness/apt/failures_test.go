@@ -22,7 +22,7 @@ const (
 	retry   = "run retry last"
 )
 
-// failsUntouched checks that a command ends FAILED with some texts, and changes nothing on any node.
+// failsUntouched checks that the command's run ends FAILED, that the output contains the texts, and that no node has changed.
 func (s *site) failsUntouched(t *testing.T, command string, texts ...string) {
 	t.Helper()
 	before := s.states(t)
@@ -38,7 +38,8 @@ func (s *site) setRefusal(refuse func(node, path string) bool) {
 	s.refuse = refuse
 }
 
-// publishRedis offers Debian's Redis with a higher number, which it returns. More is a command that may change the package before it is built.
+// publishRedis republishes Debian's Redis package with a higher version, and returns that version. The shell command more can modify
+// the package before it is built.
 func (s *site) publishRedis(t *testing.T, more string) string {
 	t.Helper()
 	const ask = `redis-server --version | sed 's/.* v=\([0-9.]*\).*/\1/'`
@@ -58,7 +59,7 @@ func (s *site) wantRedis(t *testing.T, version string) {
 	}
 }
 
-// addSource gives a node one more source, until the test ends.
+// addSource adds an apt source to a node, and removes it when the test ends.
 func addSource(t *testing.T, m *lab.Machine, line string) {
 	t.Helper()
 	const file = "/etc/apt/sources.list.d/more.list"
@@ -81,15 +82,15 @@ func TestADownloadThatFailsOnOneNodeStopsNoServer(t *testing.T) {
 
 func TestAnInstallScriptThatFailsStopsTheUpgradeAtItsNode(t *testing.T) {
 	s := theSite(t)
-	mended := s.Shared() + "/redis-is-mended"
-	next := s.publishRedis(t, "sed -i '1a test -e "+mended+" || exit 1' /root/package/DEBIAN/postinst")
+	fixed := s.Shared() + "/redis-is-fixed"
+	next := s.publishRedis(t, "sed -i '1a test -e "+fixed+" || exit 1' /root/package/DEBIAN/postinst")
 	before := s.states(t)
 	wantTexts(t, s.follow(t, record.RunFailed, upgrade), "error processing package redis-server", "run dpkg --configure -a")
 	touched := s.touched(t, before)
 	if changes := s.changes(t, record.ActionUpgrade); len(touched) != 1 || len(changes) != 1 || strings.Contains(changes[touched[0].Name], "redis-server") {
 		t.Fatalf("want one node touched, and redis-server not listed as changed; got %+v and %v", s.states(t), changes)
 	}
-	run(t, touched[0], "touch "+mended+" && dpkg --configure -a")
+	run(t, touched[0], "touch "+fixed+" && dpkg --configure -a")
 	s.follow(t, record.RunDone, retry)
 	s.wantRedis(t, next)
 }
@@ -124,7 +125,7 @@ func TestAnInterruptedDpkgStopsTheRunWhileAllNodesServe(t *testing.T) {
 	s.publish(t, "local", `own victim 1 'test -e /killed || { touch /killed; kill -KILL $PPID; }'`)
 	run(t, m, "! dpkg -i "+s.Shared()+"/local/victim_1_all.deb")
 	s.failsUntouched(t, patch, m.Name, "package victim is not configured", "Run dpkg --configure -a")
-	run(t, m, "dpkg --configure -a && touch /var/lib/dpkg/updates/0000") // what is left if it dies between two packages
+	run(t, m, "dpkg --configure -a && touch /var/lib/dpkg/updates/0000") // the state after dpkg dies between two packages
 	s.failsUntouched(t, upgrade, m.Name, "dpkg was interrupted", "Run dpkg --configure -a")
 	run(t, m, "dpkg --configure -a")
 	s.follow(t, record.RunDone, retry)
@@ -154,7 +155,7 @@ func TestASourceWhoseKeyIsUnknownStopsTheRun(t *testing.T) {
 	s.wantPatched(t)
 }
 
-// TestASourceThatIsAwayStopsTheRunUnlessItMayBeSkipped has a source whose old list still offers an update.
+// The source is unreachable, but apt's cached package list still offers an update from it.
 func TestASourceThatIsAwayStopsTheRunUnlessItMayBeSkipped(t *testing.T) {
 	s := theSite(t)
 	s.publish(t, "away", "own extra 1 true && own extra 2 true")

@@ -12,12 +12,12 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestAnInstallScriptThatFailsStopsThePatchAtItsNode uses a copy of builtin.patch that settles for less time.
+// This test uses a copy of builtin.patch with a shorter settle time.
 func TestAnInstallScriptThatFailsStopsThePatchAtItsNode(t *testing.T) {
 	s := theSite(t)
 	run(t, s.core, `replictl playbook get builtin.patch | sed 's/name: builtin\./name: /; s/settle: \[.*\]/settle: 1s/' >patch.yaml && replictl apply -f patch.yaml`)
-	mended := s.Shared() + "/tool-is-mended"
-	s.publishTool(t, "test -e "+mended)
+	fixed := s.Shared() + "/tool-is-fixed"
+	s.publishTool(t, "test -e "+fixed)
 	before := s.states(t)
 
 	printed := s.follow(t, record.RunFailed, "run start patch -c orders --yes")
@@ -31,14 +31,14 @@ func TestAnInstallScriptThatFailsStopsThePatchAtItsNode(t *testing.T) {
 	wait.ForText(t, broken.Name+": package tool is not configured", doctor)
 	wantTexts(t, s.follow(t, record.RunFailed, "run retry last"), "an earlier installation is not finished")
 
-	run(t, broken, "touch "+mended+" && dpkg --configure -a")
+	run(t, broken, "touch "+fixed+" && dpkg --configure -a")
 	s.follow(t, record.RunDone, "run retry last")
 	s.wantPatched(t)
 	want := map[string]string{}
 	for _, m := range s.nodes {
 		want[m.Name] = fmt.Sprintf("[tool %d -> %d]", s.version-1, s.version)
 	}
-	want[broken.Name] = "[]" // a person has configured it
+	want[broken.Name] = "[]" // the package was already configured by hand
 	if got := s.changes(t, record.ActionPatch); !maps.Equal(got, want) {
 		t.Errorf("want the changes %v; got %v", want, got)
 	}

@@ -38,18 +38,19 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// timeout bounds what takes a minute on an idle machine.
+// timeout is a generous limit for operations that take a minute on an idle machine.
 const timeout = 6 * time.Minute
 
-// site is a control machine, and the cluster orders: three machines with Redis and Sentinel. This process serves their apt repositories.
+// site consists of a control machine and the cluster "orders", which has three machines with Redis and Sentinel. The test process
+// serves their apt repositories.
 type site struct {
 	*lab.Lab
 	core    *lab.Machine
 	nodes   []*lab.Machine
-	version int // of the newest package "tool"
+	version int // the latest version of the package "tool"
 
 	mu     sync.Mutex
-	refuse func(node, path string) bool // which requests get a 404; nil: none
+	refuse func(node, path string) bool // selects the requests that get a 404; may be nil
 }
 
 // installed is shared by all tests, which run one after the other.
@@ -110,7 +111,7 @@ func install(t *testing.T, root string) *site {
 	return s
 }
 
-// ServeHTTP serves the shared directory. It names no times, because apt would miss a change within the same second.
+// ServeHTTP serves the shared directory. It omits modification times, because apt would miss a change within the same second.
 func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	at := slices.IndexFunc([]string{"10.77.1.1:", "10.77.1.2:", "10.77.1.3:"}, func(from string) bool { return strings.HasPrefix(r.RemoteAddr, from) })
 	s.mu.Lock()
@@ -123,7 +124,7 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// publish calls functions of publish.sh for a repository. The control machine has the same packages as the nodes had at first.
+// publish runs functions of publish.sh to update a repository. It uses the control machine, which still has the original packages.
 func (s *site) publish(t *testing.T, repository, commands string) {
 	t.Helper()
 	must(t, s.core.Write("/root/now.sh", fmt.Sprintf("mkdir -p %[1]s/%[2]s\nln -sfn %[1]s/%[2]s /srv/repository\n. %[1]s/publish.sh\n%[3]s\n", s.Shared(), repository, commands), 0o644))
@@ -147,7 +148,7 @@ func (s *site) awaitHealthy(t *testing.T) {
 	})
 }
 
-// follow runs a replictl command until its run has ended, and returns what it has printed, on one line. The run has to end in a state.
+// follow runs a replictl command, and checks that its run ends in the state want. It returns the output, joined into one line.
 func (s *site) follow(t *testing.T, want record.RunState, command string) string {
 	t.Helper()
 	if !strings.HasPrefix(command, "run watch") {
@@ -172,7 +173,7 @@ func (s *site) last(t *testing.T) (last record.Run) {
 	return last
 }
 
-// changes returns what the last attempt of an action in the last run lists as changed, by node.
+// changes returns the changes that an action reported on each node. It reads the action's last attempt in the latest run.
 func (s *site) changes(t *testing.T, action string) map[string]string {
 	t.Helper()
 	var nodes []record.RunNode
@@ -188,7 +189,7 @@ func (s *site) changes(t *testing.T, action string) map[string]string {
 	return changes
 }
 
-// state is what a node says about itself, without the agent.
+// state is read directly from a node, bypassing the agent.
 type state struct{ Tool, Redis, Process, Role string }
 
 func (s *site) states(t *testing.T) (states []state) {

@@ -1,5 +1,6 @@
-// Command chaos breaks an installation at random and reports what it did wrong: see package robustness. With --machines it is that of package lab.
-// To see a report, break promises of package failpoint: REPLICANTE_BREAK=deadline,fence in the environment.
+// Command chaos injects random faults into an installation, and reports violated guarantees (see package robustness). With
+// --machines it uses the booted machines of package lab. To see a sample report, break guarantees on purpose by setting
+// REPLICANTE_BREAK=deadline,fence (see package failpoint).
 package main
 
 import (

@@ -18,13 +18,12 @@ type ActionStart struct {
 	Term     int64
 }
 
-// RecordStart is the beginning of a shell command that records its start in a file, by one append, before it does
-// anything else.
+// RecordStart returns a prefix for a shell command. The prefix logs the start of the command to file, in a single append.
 func RecordStart(file string) string {
 	return fmt.Sprintf(`echo "$(date +%%s.%%N) $REPLICANTE_ACTION_ID $REPLICANTE_NODE_ID $REPLICANTE_TERM" >> '%s'; `, file)
 }
 
-// ReadStarts reads what RecordStart wrote. There are none where the file does not exist yet.
+// ReadStarts reads the starts that RecordStart logged. A missing file means that nothing has started yet.
 func ReadStarts(file string) ([]ActionStart, error) {
 	text, err := os.ReadFile(file)
 	if errors.Is(err, os.ErrNotExist) {

@@ -15,7 +15,7 @@ import (
 // Authority issues certificates, and makes clients that use them.
 type Authority struct{ *installation.Authority }
 
-// NewAuthority makes the authority of an installation, with programs that Build has built.
+// NewAuthority creates a certificate authority for an installation. programs is the output directory of Build.
 func NewAuthority(ctx context.Context, programs, dir, name string) (*Authority, error) {
 	a, err := installation.NewAuthority(ctx, programs, dir, name)
 	return &Authority{a}, err
@@ -24,7 +24,8 @@ func NewAuthority(ctx context.Context, programs, dir, name string) (*Authority, 
 // AuthorityIn returns an authority whose files already exist in dir. It can make clients, but cannot issue.
 func AuthorityIn(dir string) *Authority { return &Authority{&installation.Authority{Dir: dir}} }
 
-// Client proves itself with the certificate that was issued for a name, as it is at each connection; "" for none.
+// Client returns an HTTP client that presents the certificate issued for name, or no certificate if name is empty. The client
+// reloads the certificate for each connection.
 func (a *Authority) Client(name string) *http.Client {
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialTLSContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		text, err := os.ReadFile(a.Roots())

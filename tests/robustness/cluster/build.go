@@ -14,8 +14,8 @@ import (
 
 const module = "github.com/replicante-io/playbooks"
 
-// Build builds the programs into dir with these build tags, from the source tree that contains the working directory. Linking takes seconds,
-// so all processes build into .cache/programs, one at a time, where go links only what has changed. dir gets copies.
+// Build builds the programs of the current source tree with the given tags, and copies them into dir. Linking takes seconds, so all
+// test processes share the output directory .cache/programs, where go relinks only what has changed. A lock serialises the builds.
 func Build(ctx context.Context, dir string, tags ...string) error {
 	packages := []string{"cmd/replicore", "cmd/repliagent", "cmd/replictl", "cmd/replibench", "tests/robustness/cluster/etcd"}
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", module).Output()
@@ -45,7 +45,8 @@ func Build(ctx context.Context, dir string, tags ...string) error {
 	if out, err := exec.CommandContext(ctx, "go", build...).CombinedOutput(); err != nil {
 		return fmt.Errorf("build the programs: %w\n%s", err, out)
 	}
-	// If this process wrote the copies, a child that it forks meanwhile would hold them open, and they could not be executed.
+	// Copy with cp. If this process wrote the files, a concurrently forked child could inherit them open for writing, and executing
+	// them would then fail.
 	if out, err := exec.CommandContext(ctx, "cp", append(copies, dir)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("copy the programs: %w\n%s", err, out)
 	}

@@ -17,25 +17,25 @@ import (
 	"github.com/replicante-io/playbooks/internal/installation"
 )
 
-// ForeignAgent is an agent that somebody else wrote, served by this process: it knows the published API only, its node's key has no
-// lease, and each action succeeds at once, which it records. Its methods are safe for concurrent use.
+// ForeignAgent simulates a third-party agent inside the test process. It implements only the published API, and its etcd key has no
+// lease. Each action succeeds immediately and is logged. The methods are safe for concurrent use.
 type ForeignAgent struct {
 	Node, Cluster string
 	URL           string
 
-	record   string       // file of its executions
+	record   string       // path of the execution log
 	etcd     []string     // URLs
-	client   *http.Client // of etcd
+	client   *http.Client // for requests to etcd
 	listener net.Listener
 	server   *http.Server
-	served   chan struct{} // closed when it no longer serves
+	served   chan struct{} // closed when the server has stopped
 
 	mu      sync.Mutex
-	hostile string          // a JSON value, or what is none, in the place of every value
-	actions map[string]bool // that it has accepted
+	hostile string          // valid or invalid JSON that replaces every free-form value
+	actions map[string]bool // IDs of the accepted actions
 }
 
-// StartForeignAgent serves an agent, which appends its executions to the file record, and writes the key of its node.
+// StartForeignAgent starts a third-party agent, and registers its node in etcd. The agent logs its executions to the file record.
 func (in *Installation) StartForeignAgent(ctx context.Context, cluster, node, record string) (*ForeignAgent, error) {
 	port, err := FreePort()
 	if err != nil {
@@ -84,7 +84,8 @@ func (a *ForeignAgent) Close() {
 	<-a.served
 }
 
-// SetHostile has the agent, and the key of its node, say this wherever a value is free, until it is set to "".
+// SetHostile puts value into every free-form field of the agent's responses and of its etcd key. An empty value restores normal
+// behaviour.
 func (a *ForeignAgent) SetHostile(ctx context.Context, value string) error {
 	a.mu.Lock()
 	a.hostile = value
@@ -92,7 +93,7 @@ func (a *ForeignAgent) SetHostile(ctx context.Context, value string) error {
 	return a.writeKey(ctx)
 }
 
-// value is what the agent says wherever a value is free.
+// value returns the JSON that the agent puts into free-form fields.
 func (a *ForeignAgent) value() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -102,7 +103,7 @@ func (a *ForeignAgent) value() string {
 	return a.hostile
 }
 
-// writeKey writes the key of the node by the JSON gateway of etcd.
+// writeKey writes the node's key through etcd's JSON gateway.
 func (a *ForeignAgent) writeKey(ctx context.Context) error {
 	a.mu.Lock()
 	attributes := a.hostile
@@ -176,7 +177,7 @@ func (a *ForeignAgent) accept(w http.ResponseWriter, r *http.Request) {
 	answer(w, `{"id": %q}`, request.ID)
 }
 
-// execute does what there is to do for an action. An action that it knows is os.ErrExist.
+// execute logs the execution of an action. It returns os.ErrExist if the action has already run.
 func (a *ForeignAgent) execute(action, term string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -216,7 +217,7 @@ func answer(w http.ResponseWriter, format string, args ...any) {
 	_, _ = fmt.Fprintf(w, format, args...)
 }
 
-// HostileValues are values that some store, parser or reader cannot take.
+// HostileValues returns values that are likely to break a store, a parser or a client.
 func HostileValues() map[string]string {
 	return map[string]string{
 		"a NUL in a key":         `{"a\u0000b": 1}`,

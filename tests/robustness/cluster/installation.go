@@ -1,5 +1,5 @@
-// Package cluster runs a whole installation on loopback: the real programs, each in a process of its own, which tests kill,
-// freeze, cut off and start again. The processes end with the one that started them.
+// Package cluster runs a whole installation on loopback. Each program runs in its own process, which tests can kill, freeze,
+// disconnect and restart. The processes exit when the test process exits.
 package cluster
 
 import (
@@ -19,16 +19,16 @@ import (
 
 // Config describes an installation.
 type Config struct {
-	Dir      string // for everything that it writes; an installation can be started on what an earlier one wrote
-	Programs string // directory into which Build has built
-	Previous string // directory of the replicas' and agents' first programs, where those are of another version: see Member.Use
-	Mongod   string // program; not needed with Store
+	Dir      string // directory for all files; may hold the data of an earlier installation
+	Programs string // output directory of Build
+	Previous string // optional directory with another version, which replicas and agents start with; see Member.Use
+	Mongod   string // path of mongod; not needed if Store is set
 
 	Etcds, Replicas, Mongods, Agents int
 
-	Store     string   // URL of a primary store that runs elsewhere, instead of Mongods
-	Database  string   // in the store; default: replicante
-	Endpoints []string // of an etcd that runs elsewhere, instead of Etcds
+	Store     string   // URL of an external primary store, used instead of Mongods
+	Database  string   // database name; default: replicante
+	Endpoints []string // endpoints of an external etcd, used instead of Etcds
 	// LeaseTTL is etcd.lease_ttl of the replicas.
 	LeaseTTL time.Duration
 	// AgentYAML returns the rest of an agent's configuration: its actions, its probe.
@@ -37,15 +37,15 @@ type Config struct {
 	ReplicaYAML string
 	// Cluster is the datastore cluster of the agents' nodes; default: test.
 	Cluster string
-	// ClusterOf replaces Cluster: it names the cluster of each agent, by its number from 0.
+	// ClusterOf overrides Cluster. It returns the cluster of the agent with index i.
 	ClusterOf func(i int) string
 	// Env is added to the environment of replicas and agents.
 	Env []string
-	// Relayed are the clusters whose agents do not use etcd: replicas register their nodes.
+	// Relayed lists the clusters whose agents register through the replicas instead of in etcd.
 	Relayed []string
-	// NoPort reports whether the agent of a node has api.listen: none; nil: all have a port.
+	// NoPort reports whether a node's agent uses "api.listen: none". If NoPort is nil, all agents have a port.
 	NoPort func(cluster, node string) bool
-	// TLS has everything but MongoDB use TLS, with certificates of the authorities in Installation.
+	// TLS enables TLS for everything except MongoDB. Installation.Peers and Installation.ForEtcd issue the certificates.
 	TLS bool
 }
 
@@ -58,16 +58,17 @@ type Installation struct {
 	Agents     []*Member
 	Nodes      []string // ids, in the order of Agents
 
-	// With TLS, Peers issues for replicas, agents, and the client Tester; ForEtcd for etcd and all its clients.
+	// The certificate authorities, if TLS is on. Peers issues certificates for replicas, agents and the test client. ForEtcd issues
+	// them for etcd and its clients.
 	Peers, ForEtcd *Authority
-	// Token may do everything: see LogIn. "": nobody needs one.
+	// Token is the administrator token that LogIn created. It is empty if the installation requires no login.
 	Token string
 }
 
-// Tester is what the certificate of an installation's tests is issued for: it is one of a replica.
+// Tester is the name on the certificate that tests use. That certificate has the rights of a replica.
 const Tester = installation.Tester
 
-// Start starts an installation and waits until every program of it serves. After an error nothing of it runs.
+// Start starts an installation, and waits until all its programs are serving. On error, it leaves no process running.
 func Start(ctx context.Context, config Config) (*Installation, error) {
 	if config.Cluster == "" {
 		config.Cluster = "test"
@@ -160,7 +161,7 @@ func urls(members []*Member) []string {
 	return all
 }
 
-// base returns the replicas as they are now, for package installation. Tests may have changed any field since the start.
+// base converts the current state to the type of package installation. The result is not cached, because tests may change any field.
 func (in *Installation) base() *installation.Installation {
 	base := &installation.Installation{Client: http.DefaultClient, Config: installation.Config{
 		Dir: in.Dir, Programs: in.Programs, Replicas: in.Config.Replicas, Store: in.Store, Database: in.Database, Endpoints: in.Endpoints,
@@ -175,7 +176,7 @@ func (in *Installation) base() *installation.Installation {
 	return base
 }
 
-// adopt gives a program its failpoints, and its first version.
+// adopt sets up a program's failpoint socket, and selects the version that the program starts with.
 func (in *Installation) adopt(m *installation.Member) *Member {
 	socket := filepath.Join(os.TempDir(), fmt.Sprintf("failpoints-%d-%d", os.Getpid(), m.Port)) // paths of sockets must be short
 	m.Env = append([]string{"REPLICANTE_FAILPOINTS=" + socket}, m.Env...)
@@ -238,7 +239,7 @@ func (in *Installation) startReplicas(ctx context.Context) error {
 	return in.base().StartReplicas(ctx, func(m *installation.Member) { in.Replicas = append(in.Replicas, in.adopt(m)) })
 }
 
-// NodeID is the id of the node of an agent, by its number from 0.
+// NodeID returns the node ID of the agent with index i.
 func NodeID(i int) string { return fmt.Sprintf("node-%02d", i+1) }
 
 func (in *Installation) startAgents(ctx context.Context) error {
@@ -255,8 +256,8 @@ func (in *Installation) startAgents(ctx context.Context) error {
 	return waitServing(ctx, in.Agents)
 }
 
-// StartAgent starts the agent of one more node, whose configuration ends with yaml, and waits until it serves. It is for the caller to kill;
-// Stop does not.
+// StartAgent starts an additional agent, and waits until it is serving. yaml is appended to the agent's config file. The caller must
+// kill the agent, because Stop does not.
 func (in *Installation) StartAgent(ctx context.Context, cluster, id, zone, yaml string) (*Member, error) {
 	m, err := in.LaunchAgent(ctx, cluster, id, zone, yaml)
 	if err == nil {
@@ -265,7 +266,7 @@ func (in *Installation) StartAgent(ctx context.Context, cluster, id, zone, yaml 
 	return m, err
 }
 
-// LaunchAgent is StartAgent without waiting.
+// LaunchAgent starts an additional agent, but does not wait until it is serving.
 func (in *Installation) LaunchAgent(ctx context.Context, cluster, id, zone, yaml string) (*Member, error) {
 	return in.launchAgent(ctx, "agent-"+cluster+"-"+id, cluster, id, zone, yaml)
 }
@@ -282,7 +283,7 @@ func (in *Installation) launchAgent(ctx context.Context, name, cluster, id, zone
 	register := fmt.Sprintf("etcd: {endpoints: [%s], lease_ttl: 10s%s}", strings.Join(in.Endpoints, ", "), in.etcdFiles())
 	listen, noPort := fmt.Sprintf("127.0.0.1:%d", port), in.NoPort(cluster, id)
 	if noPort {
-		listen = "none" // the port only names the socket of its failpoints
+		listen = "none" // the port number is still used in the name of the failpoint socket
 	}
 	if noPort || slices.Contains(in.Relayed, cluster) {
 		register = fmt.Sprintf("replicas: [%s]", strings.Join(in.Servers(), ", "))

@@ -18,14 +18,13 @@ import (
 type Member struct {
 	*installation.Member
 	control
-	socket string // of its failpoints
+	socket string // path of the socket that controls the failpoints
 }
 
-// Use replaces the program by the one of the same name in another directory, from when it is next started.
+// Use makes the member run its binary from the directory programs. The change takes effect at the next start.
 func (m *Member) Use(programs string) { m.Program = filepath.Join(programs, filepath.Base(m.Program)) }
 
-// Arm has the program kill or stop itself at a point of package failpoint, the nth time from now that it passes it.
-// action is "kill" or "stop".
+// Arm makes the program kill or freeze itself when it reaches a failpoint for the nth time from now. action is "kill" or "stop".
 func (m *Member) Arm(ctx context.Context, point string, nth int, action string) error {
 	return m.failpoint(ctx, "point", url.Values{"name": {point}, "nth": {fmt.Sprint(nth)}, "do": {action}})
 }
@@ -35,7 +34,7 @@ func (m *Member) Disarm(ctx context.Context, point string) error {
 	return m.Arm(ctx, point, math.MaxInt, "kill")
 }
 
-// Disconnect cuts the program off from a peer of package failpoint. Neither of them is notified.
+// Disconnect silently drops the traffic between the program and a peer, such as failpoint.Store.
 func (m *Member) Disconnect(ctx context.Context, peer string) error {
 	return m.failpoint(ctx, "disconnect", url.Values{"peer": {peer}})
 }
@@ -45,7 +44,7 @@ func (m *Member) Reconnect(ctx context.Context, peer string) error {
 	return m.failpoint(ctx, "reconnect", url.Values{"peer": {peer}})
 }
 
-// StepClock puts the wall clock of the program so far from that of the machine.
+// StepClock sets the offset of the program's wall clock from the machine's clock.
 func (m *Member) StepClock(ctx context.Context, by time.Duration) error {
 	return m.failpoint(ctx, "clock", url.Values{"by": {by.String()}})
 }

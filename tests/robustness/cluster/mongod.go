@@ -21,10 +21,10 @@ import (
 // startTimeout bounds the start of a server on a busy machine.
 const startTimeout = installation.StartTimeout
 
-// NoMongod says where FindMongod has looked in vain.
+// NoMongod is the message to show if FindMongod finds nothing.
 const NoMongod = "mongod is neither in $MONGOD nor on PATH"
 
-// FindMongod returns the server's program: $MONGOD, or mongod on PATH; "" if there is none.
+// FindMongod returns the path of mongod, from $MONGOD or PATH. It returns "" if there is none.
 func FindMongod() string {
 	if path := os.Getenv("MONGOD"); path != "" {
 		return path
@@ -41,7 +41,7 @@ type Mongod struct {
 	dir     string
 	args    []string
 	user    string   // USER:PASSWORD@ for withClient
-	secured sync.Map // of net.Conn: the connections with TLS
+	secured sync.Map // the open TLS connections, as net.Conn keys
 	*Process
 }
 
@@ -54,7 +54,7 @@ func StartMongod(program, dir string, args ...string) (*Mongod, error) {
 	m := &Mongod{Addr: "127.0.0.1:" + strconv.Itoa(port), program: program, dir: dir}
 	m.args = append([]string{
 		"--dbpath", filepath.Join(dir, "db"), "--port", strconv.Itoa(port), "--bind_ip", "127.0.0.1",
-		"--setParameter", "ttlMonitorSleepSecs=1", "--wiredTigerCacheSizeGB", "1", // a smaller one refuses large transactions now and then
+		"--setParameter", "ttlMonitorSleepSecs=1", "--wiredTigerCacheSizeGB", "1", // a smaller cache sometimes rejects large transactions
 	}, args...)
 	if err := os.MkdirAll(filepath.Join(dir, "db"), 0o700); err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (m *Mongod) Start() error {
 	return nil
 }
 
-// initiate makes the member begin a replica set. On a busy machine it may not be connected to at once.
+// initiate creates a replica set on this member. It retries, because connecting can fail at first on a busy machine.
 func (m *Mongod) initiate(set bson.D) error {
 	for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		err := m.withClient(time.Second, func(ctx context.Context, client *mongo.Client) error {
@@ -87,14 +87,14 @@ func (m *Mongod) initiate(set bson.D) error {
 		})
 		const alreadyInitialized = 23
 		if failure := (mongo.CommandError{}); errors.As(err, &failure) && failure.Code == alreadyInitialized {
-			return nil // by a call whose answer was lost
+			return nil // an earlier try succeeded, but its response was lost
 		} else if err == nil || failure.Code != 0 || time.Since(begun) > startTimeout {
 			return err
 		}
 	}
 }
 
-// withClient calls do with a client that is connected to this server only, and waits so long for a connection.
+// withClient calls do with a direct connection to this server. wait is the connection timeout.
 func (m *Mongod) withClient(wait time.Duration, do func(context.Context, *mongo.Client) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()

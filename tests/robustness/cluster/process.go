@@ -18,9 +18,9 @@ type Process struct {
 	control
 }
 
-// control has what only tests do to a process.
+// control provides the process operations that only tests need.
 type control struct {
-	process func() *installation.Process // a Member has a new one after each start
+	process func() *installation.Process // a function, because a Member gets a new process at each start
 }
 
 // StartProcess runs a program that appends its output to the file log, with env added to this process's environment.
@@ -35,8 +35,7 @@ func StartProcess(log string, env []string, program string, args ...string) (*Pr
 // FreePort returns a port on loopback that is reserved until this process ends.
 func FreePort() (int, error) { return installation.FreePort() }
 
-// Terminate sends SIGTERM and waits until the program has ended. A program that takes longer than timeout is killed, which
-// is an error.
+// Terminate sends SIGTERM, and waits for the program to exit. After timeout, it kills the program and returns an error.
 func (c control) Terminate(timeout time.Duration) error {
 	_ = c.process().Cmd.Process.Signal(syscall.SIGTERM)
 	select {
@@ -66,7 +65,7 @@ func (c control) LimitFileSize(bytes uint64) error {
 	return unix.Prlimit(c.process().Cmd.Process.Pid, unix.RLIMIT_FSIZE, &limit, nil)
 }
 
-// LimitFiles lets the program open so many more files and connections than it has open. A negative number removes the limit.
+// LimitFiles limits how many additional file descriptors the program can open. A negative number removes the limit.
 func (c control) LimitFiles(more int) error {
 	var limit unix.Rlimit
 	if err := unix.Prlimit(c.process().Cmd.Process.Pid, unix.RLIMIT_NOFILE, nil, &limit); err != nil {
@@ -86,11 +85,11 @@ func (c control) LimitFiles(more int) error {
 // Frozen reports whether the program is stopped, by Freeze or at a failpoint.
 func (c control) Frozen() bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.process().Cmd.Process.Pid))
-	_, state, _ := strings.Cut(string(stat), ") ") // the name before it is ours
+	_, state, _ := strings.Cut(string(stat), ") ") // our program names contain no parentheses
 	return err == nil && strings.HasPrefix(state, "T")
 }
 
-// ExitCode is that of a program that has ended; -1 if a signal has ended it.
+// ExitCode returns the exit code of a program that has exited, or -1 if a signal killed it.
 func (c control) ExitCode() int { return c.process().Cmd.ProcessState.ExitCode() }
 
 // Printed returns an error unless the program has printed a text since it was started.

@@ -14,13 +14,14 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 )
 
-// ReplicaSet is a MongoDB replica set. It elects another primary about 2 s after it has lost one.
+// ReplicaSet is a MongoDB replica set. A failover takes about 2 s.
 type ReplicaSet struct {
 	URL     string
 	Members []*Mongod
 }
 
-// StartReplicaSet starts a replica set of n members below dir, each with args. After an error, stop what is returned.
+// StartReplicaSet starts n members with the arguments args and with their data below dir. The caller must stop the returned set,
+// even on error.
 func StartReplicaSet(program, dir string, n int, args ...string) (*ReplicaSet, error) {
 	set := &ReplicaSet{Members: make([]*Mongod, n)}
 	errs := make([]error, n)
@@ -79,8 +80,8 @@ func (s *ReplicaSet) Primary() (int, error) {
 	return 0, fmt.Errorf("the replica set has no primary after %s", startTimeout)
 }
 
-// SetReplication stops or continues the copying of the primary's writes to a secondary. The set must have been started
-// with --setParameter enableTestCommands=1.
+// SetReplication pauses or resumes replication on the secondary i. The set must have been started with --setParameter
+// enableTestCommands=1.
 func (s *ReplicaSet) SetReplication(i int, on bool) error {
 	mode := "alwaysOn"
 	if on {

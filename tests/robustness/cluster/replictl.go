@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Replictl runs the operators' tool on a datastore cluster, with a text as its input, and returns what it printed and its exit code.
+// Replictl runs replictl for a cluster, with input on stdin. It returns the output and the exit code.
 func (in *Installation) Replictl(ctx context.Context, cluster, input string, args ...string) (printed string, exit int, err error) {
 	command := in.ReplictlCommand(ctx, cluster, args...)
 	command.Stdin = strings.NewReader(input)
@@ -21,7 +21,7 @@ func (in *Installation) Replictl(ctx context.Context, cluster, input string, arg
 	return string(text), command.ProcessState.ExitCode(), nil
 }
 
-// ReplictlCommand is one that is yet to be run, with the settings of the installation in its environment.
+// ReplictlCommand prepares a replictl command whose environment points to this installation.
 func (in *Installation) ReplictlCommand(ctx context.Context, cluster string, args ...string) *exec.Cmd {
 	command := exec.CommandContext(ctx, filepath.Join(in.Programs, "replictl"), args...)
 	command.Env = append(os.Environ(), "RCTL_SERVER="+strings.Join(in.Servers(), ","), "RCTL_CLUSTER="+cluster, "RCTL_CONFIG="+filepath.Join(in.Dir, "none"))

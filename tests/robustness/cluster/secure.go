@@ -21,7 +21,7 @@ func (in *Installation) makeAuthorities(ctx context.Context) (err error) {
 	return nil
 }
 
-// secureAgent returns the configuration of TLS for the agent of the node CLUSTER/NODE.
+// secureAgent returns the TLS configuration of an agent. name has the form CLUSTER/NODE.
 func (in *Installation) secureAgent(ctx context.Context, name string) (yaml string, err error) {
 	if !in.TLS {
 		return "", nil
@@ -29,7 +29,7 @@ func (in *Installation) secureAgent(ctx context.Context, name string) (yaml stri
 	return in.Peers.Issue(ctx, name, "--node")
 }
 
-// secureEtcd are the flags of TLS for a member of etcd. It accepts only clients with a certificate.
+// secureEtcd returns the TLS flags for an etcd member. They require clients to present a certificate.
 func (in *Installation) secureEtcd(ctx context.Context, name string) (flags []string, err error) {
 	if !in.TLS {
 		return nil, nil
@@ -41,7 +41,7 @@ func (in *Installation) secureEtcd(ctx context.Context, name string) (flags []st
 	return []string{"--cert-file", certificate, "--key-file", key, "--client-cert-auth", "--trusted-ca-file", in.ForEtcd.Roots()}, nil
 }
 
-// etcdFiles is the end of the key etcd in a configuration.
+// etcdFiles returns the TLS settings to append to the etcd section of a config file.
 func (in *Installation) etcdFiles() string {
 	if !in.TLS || len(in.Etcds) == 0 {
 		return ""
@@ -50,7 +50,7 @@ func (in *Installation) etcdFiles() string {
 	return fmt.Sprintf(", tls: {cert_file: %s, key_file: %s, ca_file: %s}", certificate, key, in.ForEtcd.Roots())
 }
 
-// LogIn makes an administrator's token as the first one is made, and waits until every replica accepts it.
+// LogIn creates an administrator token in the same way as in a new installation, and waits until every replica accepts it.
 func (in *Installation) LogIn(ctx context.Context) error {
 	base := in.base()
 	base.Client = in.Peers.Client("")

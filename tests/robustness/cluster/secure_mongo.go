@@ -20,8 +20,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 )
 
-// TLSFiles are what a server proves itself with and, where Clients is not "", the roots by which its clients have to. They are read for each
-// connection.
+// TLSFiles names a server's certificate and key. If Clients is set, it names the CA file that verifies the required client
+// certificates. The files are reloaded for each connection.
 type TLSFiles struct{ Certificate, Key, Clients string }
 
 func (f TLSFiles) config(*tls.ClientHelloInfo) (*tls.Config, error) {
@@ -36,8 +36,9 @@ func (f TLSFiles) config(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return config, err
 }
 
-// StartSecureReplicaSet starts a replica set that has TLS, with a member for each address, HOST:PORT, or one on loopback. It does nothing for clients
-// before they log in: user may read and write one database, and root with the same password everything. After an error, stop what is returned.
+// StartSecureReplicaSet starts a replica set with TLS and authentication. It starts one member per address (HOST:PORT), or by
+// default one member on loopback. The given user can read and write database. The user root has the same password, and full access.
+// The caller must stop the returned set, even on error.
 func StartSecureReplicaSet(program, dir string, files TLSFiles, database, user, password string, addresses ...string) (*ReplicaSet, error) {
 	if len(addresses) == 0 {
 		addresses = []string{"127.0.0.1:0"}
@@ -72,7 +73,7 @@ func StartSecureReplicaSet(program, dir string, files TLSFiles, database, user, 
 	if err != nil {
 		return set, err
 	}
-	if err := set.createUser(primary, "root", password, "root"); err != nil { // the first user needs no rights to be made
+	if err := set.createUser(primary, "root", password, "root"); err != nil { // creating the first user needs no login
 		return set, err
 	}
 	for _, m := range set.Members {
@@ -96,8 +97,8 @@ func (s *ReplicaSet) createUser(primary int, name, password string, roles ...any
 	})
 }
 
-// acceptTLS accepts connections for the server at an address until it ends: those with TLS and, as members have to reach each other, those
-// without. The server of the tests cannot do it itself. It returns the address with its port.
+// acceptTLS runs a TLS proxy in front of the server, because the tests' mongod cannot do TLS itself. The proxy also accepts plain
+// connections, which the members use to reach each other, and it stops when the server exits. acceptTLS returns the proxy's address.
 func (m *Mongod) acceptTLS(at string, files TLSFiles) (address string, err error) {
 	listener, err := net.Listen("tcp", at)
 	if err != nil {
@@ -158,7 +159,7 @@ func (m *Mongod) relay(client net.Conn, config *tls.Config) {
 	for _, way := range [][2]net.Conn{{plain, server}, {server, plain}} {
 		copying.Go(func() {
 			_, _ = io.Copy(way[0], way[1])
-			_ = errors.Join(client.Close(), server.Close()) // ends the other way
+			_ = errors.Join(client.Close(), server.Close()) // stops the copy in the other direction
 		})
 	}
 	copying.Wait()

@@ -1,4 +1,4 @@
-# An action that is called $2: it records its start, waits while the file hold-$2-NODE exists, and fails while fail-$2-NODE does.
+# A test action named $2. It logs its start, blocks while the file hold-$2-NODE exists, and fails if the file fail-$2-NODE exists.
 cd "$1" || exit 2
 echo "$2 $REPLICANTE_NODE_ID" >>"started-$REPLICANTE_CLUSTER_ID"
 while [ -e "hold-$2-$REPLICANTE_NODE_ID" ]; do sleep 0.05; done

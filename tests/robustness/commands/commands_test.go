@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestOperatorsStopRepeatAndUndoRuns has a cluster for each scenario. They share the control plane, whose leader is killed at the end.
+// Each scenario has its own cluster. All scenarios share the control plane, whose leader is killed at the end.
 func TestOperatorsStopRepeatAndUndoRuns(t *testing.T) {
 	t.Parallel()
 	scenarios := []struct {
@@ -36,7 +36,7 @@ func TestOperatorsStopRepeatAndUndoRuns(t *testing.T) {
 	}
 	clusters = append(clusters, "killed-in-rollback", "killed-in-cleanup")
 	in := start(t, clusters)
-	var all sync.WaitGroup // they wait more than they work: more of them than there are processors run at the same time
+	var all sync.WaitGroup // the scenarios mostly wait, so run them all at once, regardless of the CPU count
 	for i, s := range scenarios {
 		all.Go(func() { t.Run(s.name, func(t *testing.T) { s.test(operatorOf(t, in, clusters, i)) }) })
 	}
@@ -124,10 +124,10 @@ func cancelled(o *operator) {
 	o.checkStarted(first + ", apply 1, report 1, report 2, report 3")
 }
 
-// unsettled has an agent that does not answer while an action runs.
+// unsettled tests an agent that stops responding while an action runs.
 func unsettled(o *operator) {
 	release := o.hold("apply 2")
-	id := o.run("impatient")
+	id := o.run("short-timeout")
 	o.awaitStarted("apply 2")
 	agent := o.Agents[slices.Index(o.Nodes, o.nodes[1])]
 	agent.Freeze()
@@ -143,7 +143,7 @@ func unsettled(o *operator) {
 	o.ends(0, []string{"FAILED"}, "run", "resolve", id, o.nodes[1], "FAILED", "--reason", "its process is gone")
 	release()
 	agent.Thaw()
-	o.AwaitNodes(o.cluster, nodesPerCluster, record.StatusHealthy) // a node without its key lets the others go first
+	o.AwaitNodes(o.cluster, nodesPerCluster, record.StatusHealthy) // the run would postpone a node that is not registered yet
 	o.ok("run", "retry", id, "--wait")
 	o.checkStarted(first + ", apply 2, apply 3, report 1, report 2, report 3")
 	o.checkNodes(id, record.NodeDone, record.NodeDone, record.NodeDone)
@@ -167,13 +167,13 @@ func approved(o *operator) {
 	upgrade := o.run("approved")
 	o.ends(0, []string{"PENDING_APPROVE", "upgrade " + o.cluster + " to 8.0?", "run approve " + upgrade}, "run", "get", upgrade)
 	other := o.run("change")
-	o.AwaitState(other, record.RunDone) // which was not behind the one that waits
+	o.AwaitState(other, record.RunDone) // this run did not queue behind the waiting run
 	o.ok("run", "approve", upgrade, "--reason", "tested")
 	wait.Until(o.T, "the second stage waits for its approval", func() bool {
 		w := o.Run(upgrade).Waiting
 		return w != nil && w.For == record.WaitApproval && w.Stage == "others"
 	})
-	o.ends(0, []string{"is the canary of " + o.cluster + " well?"}, "run", "get", upgrade)
+	o.ends(0, []string{"is the canary of " + o.cluster + " healthy?"}, "run", "get", upgrade)
 	const first = "apply 1, apply 2, apply 3, report 1, report 2, report 3, apply 1"
 	o.checkStarted(first)
 	o.ends(0, []string{"what was done on 1 of 3 nodes is not undone"}, "run", "reject", upgrade, "--stage", "others", "--reason", "it is slow")

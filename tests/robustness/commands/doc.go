@@ -1,3 +1,3 @@
-// Package commands has the tests of what operators tell runs to do, with replictl and real processes: to pause, to be cancelled, to begin
-// again, to be rolled back. What the agents' commands have recorded about themselves decides.
+// Package commands tests pause, cancel, retry and rollback, using replictl and real processes. The tests check the logs that the
+// agents' commands write.
 package commands

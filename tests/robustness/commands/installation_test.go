@@ -31,7 +31,7 @@ var (
 	playbooks string
 )
 
-// nodesPerCluster are in the zones a, b and c.
+// nodesPerCluster is the size of each cluster, which has one node in each of the zones a, b and c.
 const nodesPerCluster = 3
 
 // objectingNode is the first of all nodes. Its probe objects to a stop.
@@ -44,7 +44,7 @@ type operator struct {
 	nodes   []string
 }
 
-// start starts an installation with these clusters, which has the playbooks.
+// start starts an installation with the given clusters, and applies the test playbooks.
 func start(t *testing.T, clusters []string) testenv.Installation {
 	t.Helper()
 	dir := t.TempDir()
@@ -83,7 +83,7 @@ func (o *operator) replictl(args ...string) (code int, output string) {
 	return code, output
 }
 
-// ends runs the tool, which has to end with this code and print these texts.
+// ends runs replictl, and checks its exit code and that its output contains the texts.
 func (o *operator) ends(want int, texts []string, args ...string) string {
 	o.T.Helper()
 	code, output := o.replictl(args...)
@@ -132,7 +132,8 @@ func (o *operator) event(id string, kind record.EventType) record.Event {
 	return events[i]
 }
 
-// started is what was started in the cluster so far, in this order, as its agents' commands recorded it: "apply 1" on the first node.
+// started returns the actions that have started in the cluster, in order, from the commands' own log. For example, "apply 1" is the
+// action apply on the first node.
 func (o *operator) started() []string {
 	o.T.Helper()
 	text, err := os.ReadFile(filepath.Join(o.Dir, "started-"+o.cluster))
@@ -147,7 +148,7 @@ func (o *operator) started() []string {
 	return all
 }
 
-// checkStarted compares what was started with what should have been, separated by commas.
+// checkStarted compares the started actions with the comma-separated list want.
 func (o *operator) checkStarted(want string) {
 	o.T.Helper()
 	if got := strings.Join(o.started(), ", "); got != want {
@@ -161,13 +162,13 @@ func (o *operator) awaitStarted(action string) {
 	wait.Until(o.T, action+" is started", func() bool { return slices.Contains(o.started(), action) })
 }
 
-// hold has an action, such as "apply 1", not end until the returned function is called.
+// hold blocks an action, such as "apply 1", until release is called.
 func (o *operator) hold(action string) (release func()) {
 	o.T.Helper()
 	return o.flag("hold", action)
 }
 
-// fail has an action fail until the returned function is called.
+// fail makes an action fail until repair is called.
 func (o *operator) fail(action string) (repair func()) {
 	o.T.Helper()
 	return o.flag("fail", action)

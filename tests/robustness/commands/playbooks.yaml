@@ -39,7 +39,7 @@ spec:
 ---
 apiVersion: replicante.io/v1
 kind: Playbook
-metadata: {name: impatient}
+metadata: {name: short-timeout}
 spec:
   stages:
     - name: change
@@ -79,7 +79,7 @@ spec:
       steps: [{name: apply, action: external.agent.replicante.io/apply}]
     - name: others
       targets: 'node.attributes.zone != "a"'
-      approval: {message: 'is the canary of ${run.cluster} well?', timeout: 1h}
+      approval: {message: 'is the canary of ${run.cluster} healthy?', timeout: 1h}
       health: {settle: 0s}
       steps: [{name: apply, action: external.agent.replicante.io/apply}]
 ---

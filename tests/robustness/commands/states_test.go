@@ -15,7 +15,8 @@ import (
 
 var verbs = []record.Verb{record.VerbPause, record.VerbResume, record.VerbApprove, record.VerbReject, record.VerbCancel, record.VerbRetry, record.VerbResolve}
 
-// statesOfCommands takes runs through their states. In each of them it gives the commands that are refused there, and then one that is not.
+// statesOfCommands takes runs through all their states. In each state it first sends the commands that must be refused, and then an
+// allowed command.
 func statesOfCommands(o *operator) {
 	release := o.hold("apply 1")
 	before := o.run("change")
@@ -68,7 +69,7 @@ func statesOfCommands(o *operator) {
 	o.ok("run", "retry", id, "--wait")
 }
 
-// refusesAllBut gives a run that is in this state every other command: each is refused, with the state and what to do.
+// refusesAllBut sends a run every command except the allowed ones. Each refusal must name the run's state, and say what to do.
 func (o *operator) refusesAllBut(id string, state record.RunState, allowed ...record.Verb) {
 	o.T.Helper()
 	for _, verb := range verbs {

@@ -60,11 +60,12 @@ func (in *installation) startsOf(id, action string) (times int, last time.Time) 
 	return times, last
 }
 
-// agentFrozenBeforeItsAction leaves the request in the kernel's buffer until after the timeout of the step.
+// agentFrozenBeforeItsAction freezes the agent, so that the leader's request stays in the socket buffer until the step has timed
+// out.
 func agentFrozenBeforeItsAction(in *installation) {
 	agent, node := in.Agents[0], in.Nodes[0]
 	agent.Freeze()
-	run := in.startRun("impatient", 100*time.Millisecond)
+	run := in.startRun("short-timeout", 100*time.Millisecond)
 	run = in.awaitEndUnsettled(run.ID)
 	action := in.lastAction(run.ID, node)
 	if times, _ := in.startsOf(run.ID, action.ID); times != 0 || !action.Unsettled {
@@ -77,7 +78,7 @@ func agentFrozenBeforeItsAction(in *installation) {
 // agentFrozenDuringItsAction freezes only the agent: its command continues.
 func agentFrozenDuringItsAction(in *installation) {
 	agent, node := in.Agents[1], in.Nodes[1]
-	run := in.startRun("impatient", 2*time.Second)
+	run := in.startRun("short-timeout", 2*time.Second)
 	wait.Within(10*time.Second).Until(in.T, "the action starts", func() bool {
 		return slices.ContainsFunc(in.starts(run.ID), func(s cluster.ActionStart) bool { return s.Node == node })
 	})
@@ -141,7 +142,7 @@ func agentKilledWithoutItsCommand(in *installation) {
 	}
 }
 
-// sleeps are the processes that sleep for so long.
+// sleeps returns the running sleep processes that have the given argument.
 func (in *installation) sleeps(seconds string) []string {
 	in.T.Helper()
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
@@ -173,14 +174,14 @@ func journalDeleted(in *installation) {
 		in.T.Errorf("it was started %d times", times)
 	}
 	if run.Unsettled != 1 {
-		in.T.Errorf("%d actions are unsettled", run.Unsettled) // only the deleted journal could say that it is over
+		in.T.Errorf("%d actions are unsettled", run.Unsettled) // only the deleted journal could prove that the action has ended
 	}
 	resolved, err := in.Client.Command(in.T.Context(), run.ID, record.Command{Verb: record.VerbResolve, Node: node, State: record.NodeDone, Reason: "checked"})
 	if err != nil || resolved.Unsettled != 0 || resolved.Counts[record.NodeDone] != len(in.Nodes) {
 		in.T.Errorf("after resolve its nodes are %v with %d unsettled, %v", resolved.Counts, resolved.Unsettled, err)
 	}
 	in.awaitEnd(run.ID, 20*time.Second)
-	// The key of the killed agent keeps the new journal out until its lease has ended.
+	// The agent cannot register its new journal until the etcd lease of the killed agent has expired.
 	wait.Within(20*time.Second).Until(in.T, "the new journal is known", func() bool {
 		known, err := in.Client.Node(in.T.Context(), in.Cluster, node)
 		return err == nil && known.Present && known.JournalID != action.JournalID
@@ -213,7 +214,7 @@ func secondAgent(in *installation) {
 	if err != nil || after.AgentURL != before.AgentURL {
 		in.T.Errorf("the agent is %s, and was %s, %v", after.AgentURL, before.AgentURL, err)
 	}
-	// It registers the node once the first one is gone.
+	// The second agent registers the node once the first agent is gone.
 	in.Must(in.Agents[0].Terminate(10 * time.Second))
 	wait.Within(20*time.Second).Until(in.T, "the second agent has registered the node", func() bool {
 		node, err := in.Client.Node(in.T.Context(), in.Cluster, node)

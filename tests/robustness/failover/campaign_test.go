@@ -24,10 +24,11 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// campaignPatience is how long a step of these tests may take on a busy machine.
-const campaignPatience = 3 * time.Minute
+// campaignTimeout is how long a step of these tests may take on a busy machine.
+const campaignTimeout = 3 * time.Minute
 
-// upgradeShops is a playbook and its campaign. To fill in: the nodes that need the fleet's command, and at_once.
+// upgradeShops is a format string for a playbook and its campaign. The arguments are the nodes that run the fleet's command, and
+// at_once.
 const upgradeShops = `
 apiVersion: replicante.io/v1
 kind: Playbook
@@ -51,7 +52,7 @@ spec:
       run: {playbook: upgrade}
 `
 
-// shop is the name of a simulated cluster, by its number from 1.
+// shop returns the name of a simulated cluster. Numbers start at 1.
 func shop(number int) string { return fmt.Sprintf("shop-%05d", number) }
 
 // shops are simulated clusters.
@@ -95,7 +96,7 @@ func (in *installation) startShops(clusters, size int, command string, hold func
 		stop()
 		serving.Wait()
 	})
-	wait.Within(campaignPatience).Until(in.T, "the control plane knows all simulated nodes", func() bool {
+	wait.Within(campaignTimeout).Until(in.T, "the control plane knows all simulated nodes", func() bool {
 		known, _ := in.Client.Clusters(in.T.Context())
 		present := 0
 		for _, c := range known {
@@ -126,7 +127,7 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 	broken := []int{40, 100, 160, 220}
 	lastBroken := broken[len(broken)-1]
 	in := start(t, cluster.Config{Replicas: 2, Agents: 1})
-	in.Timeout = wait.Within(campaignPatience)
+	in.Timeout = wait.Within(campaignTimeout)
 
 	// The third node of each broken cluster needs a command that fails until the repair.
 	command := filepath.Join(t.TempDir(), "convert")
@@ -135,7 +136,8 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 	for _, number := range broken {
 		brokenNodes = append(brokenNodes, fmt.Sprintf(`"node-%06d"`, 2*clusters+number))
 	}
-	// On a machine of any speed, no leader gets far beyond its share of the actions, and no later cluster overtakes the last broken one.
+	// These channels make the test independent of the machine's speed. permits keeps each leader close to its share of the actions.
+	// overBudget keeps later clusters from overtaking the last broken cluster.
 	permits, overBudget := make(chan struct{}, clusters*size), make(chan struct{})
 	fleet := in.startShops(clusters, size, command, func(cluster string) {
 		gate := permits
@@ -152,14 +154,14 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 			permits <- struct{}{}
 		}
 	}
-	in.apply(upgradeShops, strings.Join(brokenNodes, ", "), `"10%"`) // no ladder: only the broken clusters could be canaries
+	in.apply(upgradeShops, strings.Join(brokenNodes, ", "), `"10%"`) // a fixed at_once: only the broken clusters could be canaries
 
 	id := in.startCampaign()
 	firstTerm := in.Run(id).Term
-	permit(2 * atOnce) // so that the leader dies at work
+	permit(2 * atOnce) // so that the leader is busy when it dies
 	for i := range kills {
 		permit(startsPerTerm)
-		wait.Within(campaignPatience).Until(in.T, "the leader has done its share", func() bool { return len(fleet.started()) >= (i+1)*startsPerTerm })
+		wait.Within(campaignTimeout).Until(in.T, "the leader has done its share", func() bool { return len(fleet.started()) >= (i+1)*startsPerTerm })
 		in.killLeader()
 	}
 	close(permits)
@@ -187,7 +189,7 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 		switch {
 		case slices.Contains(broken, number):
 			state, nodes = record.NodeFailed, 2
-		case number >= lastBroken+atOnce, number > lastBroken && n.State != record.NodeDone: // the others may have had a slot before the failure
+		case number >= lastBroken+atOnce, number > lastBroken && n.State != record.NodeDone: // the other clusters may have started before the failure
 			state, nodes, runs = record.NodeNotReached, 0, 0
 		}
 		if n.State != state || upgraded[n.Node] != nodes || len(n.Children) != runs {
@@ -224,10 +226,10 @@ func TestAWindowAndAFreezeHoldUpNoOtherCluster(t *testing.T) {
 	const clusters, size = 5, 2
 	const document = "apiVersion: replicante.io/v1\nkind: Cluster\nmetadata: {name: %s}\nspec: {%s}\n"
 	in := start(t, cluster.Config{Replicas: 1, Agents: 1})
-	in.Timeout = wait.Within(campaignPatience)
+	in.Timeout = wait.Within(campaignTimeout)
 	fleet := in.startShops(clusters, size, "/bin/true", func(string) {})
 	in.apply(upgradeShops, `"none"`, "1")
-	// The held clusters come first, and there is only one slot.
+	// The blocked clusters come first in the campaign, and only one child may run at a time.
 	in.apply(document, shop(1), fmt.Sprintf(`windows: [{cron: "0 12 * * %d", for: 1h}]`, time.Now().UTC().AddDate(0, 0, 3).Weekday()))
 	in.apply("apiVersion: replicante.io/v1\nkind: Freeze\nmetadata: {name: sales}\nspec: {clusters: [%s], reason: sales}\n", shop(2))
 

@@ -1,4 +1,3 @@
-// Package failover tests what an installation of several replicas promises when one of its parts is killed, frozen, cut off or
-// restored from a backup. Each test does one thing to the real programs; package robustness does them all at random. It has only
-// tests.
+// Package failover tests an installation with several replicas while one component is killed, frozen, disconnected or restored from
+// a backup. Each test injects one kind of fault into the real programs. Package robustness combines the faults at random.
 package failover

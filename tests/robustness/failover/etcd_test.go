@@ -107,7 +107,7 @@ func etcdCompacted(in *installation) {
 	if !leads(leader) {
 		in.T.Errorf("%s no longer leads", leader.Name)
 	}
-	// A watch that has to start again receives what it missed.
+	// A restarted watch receives the events that it missed.
 	agent := in.Agents[0]
 	in.Must(agent.Terminate(10 * time.Second))
 	in.Must(agent.Start(in.T.Context()))
@@ -229,12 +229,14 @@ func (in *installation) restartReplicas(do func()) {
 	in.awaitReady(in.Replicas...)
 }
 
-// storeRestored copies the store in the middle of a run, and restores the copy after the run has continued in later terms:
-// agents know later terms than the store.
+// storeRestored backs up the store during a run, and restores the backup after the run has continued under later leaders. The agents
+// then know a higher term than the store.
 func storeRestored(in *installation) {
 	mongod := in.ReplicaSet.Members[0]
 	data := filepath.Join(in.Dir, "mongo", "0", "db")
-	run := in.startRun("unchecked", time.Second) // a node that seems down long after its action would make a health check watch all others as long
+	// Use no health check. If a node seemed down long after its action, the health check would watch all other nodes for just as
+	// long.
+	run := in.startRun("unchecked", time.Second)
 	in.awaitStarts(run.ID, 2)
 	in.restartReplicas(func() {
 		mongod.Kill()
@@ -253,7 +255,7 @@ func storeRestored(in *installation) {
 		in.awaitStarts(run.ID, min(len(in.starts(run.ID))+1, len(in.Nodes)))
 	}
 	in.awaitDone(run.ID, 60*time.Second)
-	ended := in.awaitDone(in.startRun("wide", 10*time.Millisecond).ID, 30*time.Second) // all agents know the term of this one
+	ended := in.awaitDone(in.startRun("wide", 10*time.Millisecond).ID, 30*time.Second) // all agents now know this run's term
 	var logged []int
 	for _, m := range in.Replicas {
 		logged = append(logged, len(in.log(m)))

@@ -15,9 +15,9 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestWhatAnAgentSaysEndsItsOwnNodeOnly has an agent that others wrote answer with what a store, a parser or a reader cannot take, and
-// has its node's key, and the probe of one of our agents, say the same.
-func TestWhatAnAgentSaysEndsItsOwnNodeOnly(t *testing.T) {
+// A third-party agent responds with values that could break a store, a parser or a client. The same values appear in its etcd key,
+// and in the probe output of a regular agent.
+func TestAMalformedAgentResponseFailsOnlyItsOwnNode(t *testing.T) {
 	t.Parallel()
 	probed := filepath.Join(t.TempDir(), "attributes")
 	in := start(t, cluster.Config{Replicas: 1, Agents: 2, AgentYAML: func(id string) string {
@@ -41,7 +41,7 @@ func TestWhatAnAgentSaysEndsItsOwnNodeOnly(t *testing.T) {
 				t.Logf("its key stays: %v", err)
 			}
 			in.Must(os.WriteFile(probed, []byte(values[name]), 0o600))
-			run := in.startRun("impatient", 100*time.Millisecond)
+			run := in.startRun("short-timeout", 100*time.Millisecond)
 			in.AwaitRun(run.ID, "the run ends", func(run record.Run) bool { return run.State.Final() })
 			for _, n := range in.RunNodes(run.ID) {
 				if n.Node != foreign.Node && n.State != record.NodeDone {
@@ -55,7 +55,7 @@ func TestWhatAnAgentSaysEndsItsOwnNodeOnly(t *testing.T) {
 			wait.Within(time.Minute).Until(in.T, "nothing of the run is unsettled", func() bool { run = in.Run(run.ID); return run.FinishTS != nil && run.Unsettled == 0 })
 		})
 	}
-	leader := in.leader() // what was stored can be claimed
+	leader := in.leader() // a new leader must be able to claim the stored records
 	leader.Kill()
 	in.Must(leader.Start(t.Context()))
 	in.awaitReady(leader)

@@ -23,12 +23,12 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// lease is etcd.lease_ttl of the replicas, unless a test has another one.
+// lease is the default etcd.lease_ttl of the replicas in these tests.
 const lease = 2 * time.Second
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
-// playbooks are those of all tests. How long their one action takes is a parameter of the run.
+// playbooks are shared by all tests. Each has a single action, whose duration is a parameter of the run.
 const playbooks = `
 apiVersion: replicante.io/v1
 kind: Playbook
@@ -66,7 +66,7 @@ spec:
 ---
 apiVersion: replicante.io/v1
 kind: Playbook
-metadata: {name: impatient}
+metadata: {name: short-timeout}
 spec:
   params: [{name: seconds, type: string, default: "0.1"}]
   stages:
@@ -90,13 +90,14 @@ spec:
       health: {check: 'node.status == "HEALTHY"', timeout: 10s, interval: 1s, settle: 2s}
 `
 
-// installation is one with failpoints, for one test.
+// installation is a test installation whose programs have failpoints.
 type installation struct {
 	testenv.Installation
-	file string // in which the agents' commands record their starts
+	file string // log in which the agents' commands record their starts
 }
 
-// start starts an installation that has the playbooks. Without seconds, the action takes 0.21 s on node-01, 0.22 s on node-02, and so on.
+// start starts an installation, and applies the test playbooks. If the argument "seconds" is empty, the action takes 0.21 s on
+// node-01, 0.22 s on node-02, and so on.
 func start(t *testing.T, config cluster.Config) *installation {
 	t.Helper()
 	config.Programs, config.LeaseTTL = testenv.Programs(t, "failpoints"), cmp.Or(config.LeaseTTL, lease)
@@ -114,10 +115,10 @@ func start(t *testing.T, config cluster.Config) *installation {
 	return in
 }
 
-// with is the installation, for a subtest.
+// with returns a copy of the installation that reports to the subtest t.
 func (in *installation) with(t *testing.T) *installation { return &installation{in.With(t), in.file} }
 
-// leader waits until a replica leads that is none of those, and returns it.
+// leader waits for a leader other than the given replicas, and returns it.
 func (in *installation) leader(not ...*cluster.Member) *cluster.Member {
 	in.T.Helper()
 	var found *cluster.Member
@@ -133,12 +134,12 @@ func (in *installation) leader(not ...*cluster.Member) *cluster.Member {
 	return found
 }
 
-// others are the replicas besides one.
+// others returns all replicas except m.
 func (in *installation) others(m *cluster.Member) []*cluster.Member {
 	return slices.DeleteFunc(slices.Clone(in.Replicas), func(other *cluster.Member) bool { return other == m })
 }
 
-// get asks a replica for a path, for at most 5 s.
+// get sends a GET request to a replica, with a timeout of 5 s.
 func get(m *cluster.Member, path string) (status int, body string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -178,7 +179,7 @@ func (in *installation) awaitReady(members ...*cluster.Member) {
 	}
 }
 
-// awaitUnready waits until a replica, which still answers, reports that it is not ready because of a part.
+// awaitUnready waits until a replica's /readyz fails and names the given component. /healthz must still succeed.
 func (in *installation) awaitUnready(m *cluster.Member, part string) {
 	in.T.Helper()
 	wait.Within(15*time.Second).Until(in.T, m.Name+" is not ready because of "+part, func() bool {
@@ -190,7 +191,7 @@ func (in *installation) awaitUnready(m *cluster.Member, part string) {
 	}
 }
 
-// startRun starts a run whose actions take so long.
+// startRun starts a run whose actions each take the given duration.
 func (in *installation) startRun(playbook string, lasting time.Duration) record.Run {
 	in.T.Helper()
 	return in.StartRun(record.RunRequest{Playbook: playbook, Cluster: in.Cluster, Params: map[string]any{"seconds": fmt.Sprintf("%.2f", lasting.Seconds())}})
@@ -229,8 +230,8 @@ func (in *installation) awaitDone(id string, within time.Duration) record.Run {
 	return run
 }
 
-// awaitEnd waits until the run has ended and all its records are final, and checks that no action was started twice and none
-// is DONE that was not started.
+// awaitEnd waits until the run has ended and all its records are final. It checks that no action started twice, and that every DONE
+// action really started.
 func (in *installation) awaitEnd(id string, within time.Duration) record.Run {
 	in.T.Helper()
 	plane := in.Plane
@@ -257,7 +258,7 @@ func (in *installation) awaitEnd(id string, within time.Duration) record.Run {
 	return run
 }
 
-// awaitLog waits until the log of a program contains a text after so many bytes.
+// awaitLog waits until text appears in a program's log, after the byte offset since.
 func (in *installation) awaitLog(m *cluster.Member, since int, text string, within time.Duration) {
 	in.T.Helper()
 	wait.Within(within).Until(in.T, fmt.Sprintf("%s logs %q", m.Name, text), func() bool { return strings.Contains(in.log(m)[since:], text) })

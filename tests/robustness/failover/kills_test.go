@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestTheLeaderIsKilledFiveTimes runs three of everything and 50 agents.
+// This test runs 50 agents, three replicas, and three members each of etcd and MongoDB.
 func TestTheLeaderIsKilledFiveTimes(t *testing.T) {
 	in := start(t, cluster.Config{Etcds: 3, Replicas: 3, Mongods: 3, Agents: 50})
 	t.Run("DuringARun", func(t *testing.T) { in.with(t).killDuringARun() })
@@ -51,14 +51,14 @@ func TestARunEndsThoughItsLeaderIsKilledAtEveryFailpoint(t *testing.T) {
 // TestEachActionStartsOnceThoughTheOnlyReplicaIsKilled kills a replica on SQLite at different moments of an action.
 func TestEachActionStartsOnceThoughTheOnlyReplicaIsKilled(t *testing.T) {
 	t.Parallel()
-	const nodes, steps, kills = 3, 8, 5 // so many steps that the run has not ended after all kills
+	const nodes, steps, kills = 3, 8, 5 // enough steps for the run to outlast all kills
 	in := start(t, cluster.Config{Store: testenv.SQLite, Agents: nodes})
 	id := in.startSteps(2, steps, "0.2").ID
 	for i := range kills {
 		in.AwaitRun(id, "the next leader has claimed the run", func(run record.Run) bool { return run.Term == int64(i+1) })
 		seen := len(in.StartedOnce(in.file))
 		wait.Until(t, "another action starts", func() bool { return len(in.StartedOnce(in.file)) > seen })
-		time.Sleep(time.Duration(i) * 60 * time.Millisecond) // between its start and some time after its end
+		time.Sleep(time.Duration(i) * 60 * time.Millisecond) // vary the moment of the kill, from the action's start until after its end
 		in.Replicas[0].Kill()
 		in.Must(in.Replicas[0].Launch())
 	}
@@ -122,7 +122,7 @@ func (in *installation) killDuringARun() {
 	in.awaitDone(run.ID, 2*time.Minute)
 }
 
-// killDuringStarts starts runs through a list of servers whose first is a follower.
+// killDuringStarts kills the leader while a client starts runs. The first server in the client's list is a follower.
 func (in *installation) killDuringStarts() {
 	leader := in.leader()
 	api := in.ClientOf(append(in.others(leader), leader)...)
@@ -173,7 +173,7 @@ func (in *installation) killDuringStarts() {
 		}
 	}
 	in.T.Logf("%d runs were acknowledged, %d exist", len(ids), len(runs))
-	for _, run := range runs { // also those whose request was not acknowledged
+	for _, run := range runs { // including the runs whose request was not acknowledged
 		in.awaitDone(run.ID, time.Minute)
 	}
 }

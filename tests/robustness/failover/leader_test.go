@@ -68,7 +68,7 @@ func leaderTerminated(in *installation) {
 	}
 }
 
-// leaderFrozen freezes the leader at a failpoint in the middle of a run, and continues it when another replica leads.
+// leaderFrozen freezes the leader at a failpoint during a run, and thaws it once another replica leads.
 func leaderFrozen(in *installation, point string) {
 	old := in.leader()
 	in.Must(old.Arm(in.T.Context(), point, 4, "stop"))
@@ -95,7 +95,7 @@ func leaderFrozen(in *installation, point string) {
 	}
 }
 
-// awaitFollower waits until a replica that led follows another one.
+// awaitFollower waits until the old leader has become a follower.
 func (in *installation) awaitFollower(old *cluster.Member) {
 	in.T.Helper()
 	in.awaitReady(old)
@@ -105,7 +105,8 @@ func (in *installation) awaitFollower(old *cluster.Member) {
 	}
 }
 
-// leaderFrozenInARequest freezes the leader while it starts a run, and continues it when another replica has answered the request.
+// leaderFrozenInARequest freezes the leader while it handles a start request, and thaws it once another replica has answered the
+// request.
 func leaderFrozenInARequest(in *installation, point string) {
 	old := in.leader()
 	logged := len(in.log(old))
@@ -162,7 +163,7 @@ func leaderWithoutEtcd(in *installation) {
 	in.awaitFollower(old)
 }
 
-// storeTimeout bounds how long a leader keeps runs waiting for a store that other replicas reach.
+// storeTimeout is how long runs may be stalled if only the leader has lost its connection to the store.
 const storeTimeout = 20 * time.Second
 
 func leaderWithoutStore(in *installation) {

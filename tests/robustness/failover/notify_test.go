@@ -26,14 +26,14 @@ import (
 
 const busSecret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 
-// bus is a receiver of signed events, which is not there until it listens.
+// bus is a webhook receiver for signed events. It refuses connections until listen is called.
 type bus struct {
 	address  string
 	verifier *standardwebhooks.Webhook
 
 	mu       sync.Mutex
 	requests int
-	last     map[string]int64 // by run, the seq of the last event that has arrived
+	last     map[string]int64 // sequence number of the last received event, by run
 	problems []string
 }
 
@@ -50,7 +50,7 @@ func newBus(t *testing.T) *bus {
 	return b
 }
 
-// hook is the configuration of replicas that tell the bus of everything.
+// hook returns the replica configuration that sends all events to the bus.
 func (b *bus) hook(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -66,7 +66,7 @@ func (b *bus) hook(t *testing.T) string {
 	return fmt.Sprintf("notify: [{name: bus, url_file: %q, secret_file: %q, on: %s}]", filepath.Join(dir, "url"), filepath.Join(dir, "secret"), types)
 }
 
-// listen has the bus take events until the test ends.
+// listen makes the bus accept events until the test ends.
 func (b *bus) listen(t *testing.T) {
 	t.Helper()
 	listener, err := net.Listen("tcp", b.address)
@@ -85,11 +85,11 @@ func (b *bus) listen(t *testing.T) {
 	})
 }
 
-// ServeHTTP takes an event. Now and then its answer is lost.
+// ServeHTTP receives an event. It sometimes drops the response on purpose.
 func (b *bus) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
-		panic(http.ErrAbortHandler) // the sender was killed: it has not arrived
+		panic(http.ErrAbortHandler) // the sender was killed, so the event does not count as received
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -136,7 +136,7 @@ func TestAReceiverThatIsAwayGetsEveryEvent(t *testing.T) {
 	t.Run("SQLite", func(t *testing.T) { receiverIsAway(t, cluster.Config{Store: testenv.SQLite}, time.Second) })
 }
 
-// receiverIsAway kills the leader three times meanwhile, and once while it sends what has waited.
+// receiverIsAway kills the leader three times while the webhook receiver is down, and once more while the leader sends the backlog.
 func receiverIsAway(t *testing.T, config cluster.Config, away time.Duration) {
 	t.Parallel()
 	receiver := newBus(t)
@@ -163,7 +163,7 @@ func receiverIsAway(t *testing.T, config cluster.Config, away time.Duration) {
 
 	receiver.listen(t)
 	back := time.Now()
-	runs = append(runs, in.startRun("wide", 100*time.Millisecond).ID) // its events show that the receiver is there again
+	runs = append(runs, in.startRun("wide", 100*time.Millisecond).ID) // delivering this run's events reveals that the receiver is back
 	wait.Within(2*time.Minute).Until(in.T, "half of the events have arrived", func() bool { return receiver.arrived() > stored/2 })
 	in.killLeader()
 	wait.Within(2*time.Minute).Until(in.T, "nothing waits for the receiver", func() bool {

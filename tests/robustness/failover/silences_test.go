@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// monitoring is a Prometheus whose alerts an Alertmanager gets. There is one for each target that it cannot scrape.
+// monitoring is a Prometheus with an Alertmanager. Prometheus fires an alert for each target that it cannot scrape.
 type monitoring struct {
 	dir, alertmanager string
 }
@@ -44,7 +44,7 @@ scrape_configs: [{job_name: datastore, file_sd_configs: [{files: [nodes.json]}]}
 	return m
 }
 
-// write replaces a file at once: Prometheus may read it at any time.
+// write replaces a file atomically, because Prometheus may read it at any time.
 func (m *monitoring) write(t *testing.T, name, text string) {
 	t.Helper()
 	next := filepath.Join(m.dir, "next")
@@ -65,7 +65,7 @@ func (m *monitoring) read(path string, into any) bool {
 	return response.StatusCode == http.StatusOK && json.NewDecoder(response.Body).Decode(into) == nil
 }
 
-// alerts counts those in a state: active, which page somebody, or suppressed.
+// alerts counts the alerts in a state. The state is "active" for alerts that page someone, or "suppressed".
 func (m *monitoring) alerts(state string) int {
 	var all []struct{ Status struct{ State string } }
 	found := 0
@@ -79,7 +79,7 @@ func (m *monitoring) alerts(state string) int {
 	return found
 }
 
-// lasting counts the silences that hold for longer than two minutes; -1: they are not known.
+// lasting counts the silences that last for more than two further minutes. It returns -1 if the request fails.
 func (m *monitoring) lasting() int {
 	var all []struct{ EndsAt time.Time }
 	if !m.read("/api/v2/silences", &all) {
@@ -94,8 +94,8 @@ func (m *monitoring) lasting() int {
 	return found
 }
 
-// TestAlertsOfNodesAreSilencedWhileARunWorksOnThem: with the labels of our own inventory and the default matchers, also where a new leader takes over, and
-// not after the run was cancelled.
+// This test uses the labels from replictl inventory, and the default matchers. The silences must survive a change of leader, and
+// must end when the run is cancelled.
 func TestAlertsOfNodesAreSilencedWhileARunWorksOnThem(t *testing.T) {
 	t.Parallel()
 	m := newMonitoring(t)

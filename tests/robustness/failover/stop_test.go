@@ -21,11 +21,11 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// stopTimeout bounds how long a replica takes to end after SIGTERM, whatever it cannot reach.
+// stopTimeout is how long a replica may take to exit after SIGTERM, even if etcd or the store is unreachable.
 const stopTimeout = 8 * time.Second
 
-// TestAReplicaStopsWithinSecondsWhateverItCannotReach stops replicas in the middle of a run when they can no longer reach etcd or
-// the store: connections are refused, or nothing that they send arrives.
+// Replicas are stopped during a run, after they have lost etcd or the store. Either their connections are refused, or their traffic
+// is dropped.
 func TestAReplicaStopsWithinSecondsWhateverItCannotReach(t *testing.T) {
 	t.Parallel()
 	mongo, err := url.Parse(testenv.Mongo(t))
@@ -61,7 +61,7 @@ func TestAReplicaStopsWithinSecondsWhateverItCannotReach(t *testing.T) {
 
 			c.etcd(toEtcd)
 			c.store(toStore)
-			<-time.After(time.Second) // the replica has noticed
+			<-time.After(time.Second) // give the replica time to notice
 			replica := in.Replicas[0]
 			if err := replica.Terminate(stopTimeout); err != nil || replica.ExitCode() != 0 {
 				t.Errorf("it stopped with exit code %d: %v", replica.ExitCode(), err)
@@ -122,7 +122,7 @@ func (p *proxy) forward(near net.Conn) {
 	both.Wait()
 }
 
-// dropper drops what is written while its proxy does.
+// dropper is a writer that discards all data while proxy.dropping is set.
 type dropper struct {
 	io.Writer
 	proxy *proxy

@@ -158,8 +158,7 @@ func storeKilled(in *installation) {
 	}
 }
 
-// TestTheDiskOfSQLiteIsFull fills a disk of its own. Where it may not mount one, it limits the size of the replica's files, for
-// which the kernel has another error.
+// This test fills a tmpfs. Without permission to mount, it limits the replica's file size instead, which produces a different error.
 func TestTheDiskOfSQLiteIsFull(t *testing.T) {
 	t.Parallel()
 	disk := t.TempDir()
@@ -221,7 +220,7 @@ func fillUp(name string) error {
 	}
 }
 
-// waitsForStore reports whether a run, as the API answered it, waits for the store, and why.
+// waitsForStore parses a run from an API response, and reports whether and why the run is waiting for the store.
 func waitsForStore(body string) (reason string, waits bool) {
 	var run record.Run
 	if json.Unmarshal([]byte(body), &run) != nil || run.Waiting == nil {

@@ -28,8 +28,8 @@ const (
 	takeoverTTL   = 10 * time.Second
 )
 
-// TestTheNextLeaderContinuesWithinASecond ends the leader several times in the middle of a run: with SIGKILL, with SIGTERM, and at last with
-// SIGSTOP, after which it has to lose its lease. It measures times, so it does not run beside the other tests.
+// The leader is taken down several times during a run: with SIGKILL, with SIGTERM, and finally with SIGSTOP, which makes its lease
+// expire. The test measures latency, so it does not run in parallel with other tests.
 func TestTheNextLeaderContinuesWithinASecond(t *testing.T) {
 	in := start(t, cluster.Config{Replicas: 3, Agents: takeoverNodes, LeaseTTL: takeoverTTL})
 	run := in.startSteps(takeoverNodes, takeoverSteps, "")
@@ -44,7 +44,7 @@ func TestTheNextLeaderContinuesWithinASecond(t *testing.T) {
 		wait.Until(t, "another leader dispatches", func() bool { return len(in.startsAfter(leader.Term)) > 0 })
 		first := slices.MinFunc(in.startsAfter(leader.Term), func(a, b cluster.ActionStart) int { return a.At.Compare(b.At) })
 		deleted = view.awaitDeleted(t, leader.Instance).Sub(begin)
-		replica.Kill() // if it was only stopped
+		replica.Kill() // in case the signal was SIGSTOP
 		in.Must(replica.Launch())
 		return deleted, first.At.Sub(begin)
 	}
@@ -69,14 +69,14 @@ func TestTheNextLeaderContinuesWithinASecond(t *testing.T) {
 	in.AwaitState(run.ID, record.RunDone)
 	gap := in.usualGap()
 	t.Logf("between two steps of a node: %s", gap)
-	// On a busy machine everything takes longer: a handover is compared with the time between two steps.
+	// Everything is slower on a busy machine, so the limit for a takeover scales with the usual time between two steps.
 	if took, most := median(resigned), max(500*time.Millisecond, 10*gap); took > most {
 		t.Errorf("the next dispatch comes %s after the leader resigned; more than %s", took, most)
 	}
 	in.checkSteps(run.ID, takeoverSteps)
 }
 
-// startsAfter returns the starts of later terms than this.
+// startsAfter returns the action starts whose term is higher than the given term.
 func (in *installation) startsAfter(term int64) []cluster.ActionStart {
 	in.T.Helper()
 	starts, err := cluster.ReadStarts(in.file)
@@ -84,7 +84,8 @@ func (in *installation) startsAfter(term int64) []cluster.ActionStart {
 	return slices.DeleteFunc(starts, func(s cluster.ActionStart) bool { return s.Term <= term })
 }
 
-// takeoverAction is how long an action without seconds takes on a node. It differs between nodes, so that at any time one is about to end.
+// takeoverAction returns the default duration of an action on node i. The durations differ, so that some action is always about to
+// end.
 func takeoverAction(i int) time.Duration { return time.Duration(210+10*i) * time.Millisecond }
 
 // usualGap is the median time between the end of a step and the start of the next on the same node, under one leader.
@@ -152,7 +153,7 @@ func (v *electionView) deliver(batch etcd.Batch) error {
 	return nil
 }
 
-// awaitLeader waits until there are n candidates and one of them leads, and returns that one.
+// awaitLeader waits until the election has n candidates and a leader, and returns the leader.
 func (v *electionView) awaitLeader(t *testing.T, n int) election.Leader {
 	t.Helper()
 	var leader election.Leader

@@ -25,8 +25,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestAnUnsettledActionKeepsItsRun uses a store in which finished runs are kept for a second. An agent is killed while its command runs.
-// The run ends, and is kept, and so is its node, until an operator decides.
+// The store keeps finished runs for only one second. An agent is killed while its command runs, and the run ends. The run and its
+// node must be kept until an operator decides on the unsettled action.
 func TestAnUnsettledActionKeepsItsRun(t *testing.T) {
 	t.Parallel()
 	storeURL, database, pid := testenv.Mongo(t), "unsettled-"+uuid.NewString(), filepath.Join(t.TempDir(), "pid")
@@ -75,7 +75,7 @@ func TestAnUnsettledActionKeepsItsRun(t *testing.T) {
 		t.Error("the command does not run any longer: nothing was unsettled")
 	}
 
-	// A run that ends later expires; this one does not, under this leader and the next.
+	// A later run expires, but the unsettled run does not, even after a change of leader.
 	in.Replicas[0].Kill()
 	in.Must(in.Replicas[0].Start(t.Context()))
 	awaitExpired(in.StartRun(record.RunRequest{Playbook: "quick", Cluster: in.Cluster}).ID)

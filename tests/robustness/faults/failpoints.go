@@ -14,12 +14,13 @@ import (
 // pointTimeout bounds how long a failpoint is armed.
 const pointTimeout = 8 * time.Second
 
-// passedByWinner reports whether a point is passed by a replica that has just won the election.
+// passedByWinner reports whether a replica reaches the failpoint right after winning an election.
 func passedByWinner(point string) bool {
 	return point == failpoint.Elected || point == failpoint.Claimed
 }
 
-// breakAtPoint arms a failpoint in these replicas, waits until the first of them is killed or stopped there, and repairs it.
+// breakAtPoint arms a failpoint in the given replicas. It waits until one replica is killed or frozen there, and then repairs that
+// replica.
 func (p *Processes) breakAtPoint(ctx context.Context, f Fault, members ...*cluster.Member) (string, error) {
 	do := "kill"
 	if f.Action == StopAtPoint {
@@ -37,7 +38,7 @@ func (p *Processes) breakAtPoint(ctx context.Context, f Fault, members ...*clust
 			if slices.Contains(members, m) {
 				continue
 			}
-			m.Kill() // the leader, so that one of the others wins
+			m.Kill() // kill the leader, so that another replica wins the election
 			defer func() {
 				if err := m.Launch(); err != nil {
 					p.wrong("%v", err)
@@ -59,7 +60,7 @@ func (p *Processes) breakAtPoint(ctx context.Context, f Fault, members ...*clust
 			if stopped {
 				defer m.Thaw()
 				findCtx, cancel := context.WithTimeout(ctx, 4*p.LeaseTTL)
-				_, _ = p.Installation.Leader(findCtx) // the stopped one does not answer
+				_, _ = p.Installation.Leader(findCtx) // the frozen replica does not respond
 				cancel()
 			}
 			retry.Sleep(ctx, f.Lasts)

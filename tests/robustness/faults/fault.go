@@ -1,6 +1,6 @@
-// Package faults breaks an installation of several processes, in every way that it must survive, and repairs it. Which faults
-// happen when follows from a seed; which process leads, or is the primary, is found out when a fault is injected. Faults of machines have their
-// schedule here, and are injected by package lab.
+// Package faults injects the faults that an installation must survive, and repairs them. A seed determines the faults and their
+// times. Targets such as the leader or the primary are looked up at injection time. This package also schedules machine faults,
+// which package lab injects.
 package faults
 
 import (
@@ -20,24 +20,24 @@ const (
 	KillAtPoint   Action = "kill at"    // a failpoint
 	StopAtPoint   Action = "stop at"    // a failpoint
 	SlowProbe     Action = "slow probe of"
-	Sicken        Action = "sicken node of"    // it says that it is UNHEALTHY
-	StepClock     Action = "step clock of"     // and step it back
-	Hostile       Action = "hostile"           // values in everything that it says
-	SwitchOver    Action = "switch over"       // a datastore, to its other copies
-	PauseFailover Action = "pause failover of" // and switch it on again, even if a run has paused it too
+	Sicken        Action = "sicken node of"    // the probe reports UNHEALTHY
+	StepClock     Action = "step clock of"     // the clock is set back when the fault ends
+	Hostile       Action = "hostile"           // the agent puts malformed values into all its responses
+	SwitchOver    Action = "switch over"       // a datastore node hands over its primary role
+	PauseFailover Action = "pause failover of" // failover is switched on afterwards, even if a run has also paused it
 )
 
-// The actions that need a machine. One that was powered off is powered on again when the fault ends.
+// The actions on whole machines. A machine that was powered off is powered on again when the fault ends.
 const (
 	PowerOff    Action = "power off"
-	CutOff      Action = "cut off"         // its network is cut
-	Deafen      Action = "deafen"          // it receives nothing
-	Mute        Action = "mute"            // nothing that it sends arrives
-	LosePackets Action = "lose packets of" // some of them, both ways
+	CutOff      Action = "cut off"         // drops all packets
+	Deafen      Action = "deafen"          // drops incoming packets
+	Mute        Action = "mute"            // drops outgoing packets
+	LosePackets Action = "lose packets of" // drops some packets in both directions
 	Delay       Action = "delay packets of"
 	FillDisk    Action = "fill disk of"
-	Hang        Action = "hang"           // a program, until systemd restarts it
-	TakeMemory  Action = "take memory of" // a program, until the kernel has killed it
+	Hang        Action = "hang"           // freezes a program until systemd restarts it
+	TakeMemory  Action = "take memory of" // limits a program's memory until the kernel kills it
 )
 
 // Targets of faults.
@@ -45,11 +45,11 @@ const (
 	Leader       = "leader"
 	Follower     = "follower"
 	Agent        = "agent"
-	BusyAgent    = "busy agent" // one that executes a command, if there is any soon
+	BusyAgent    = "busy agent" // an agent that is executing a command, or any agent after a short wait
 	GentleAgent  = "gentle agent"
 	ForeignAgent = "foreign agent"
-	Datastore    = "datastore" // of a node whose agent is not gentle
-	// NextLeader is whichever replica follows the leader, which is killed.
+	Datastore    = "datastore" // the datastore of any node that is not limited to gentle faults
+	// NextLeader is the replica that takes over after the fault has killed the current leader.
 	NextLeader   = "next leader"
 	EtcdMember   = "etcd"
 	EtcdQuorum   = "etcd quorum"
@@ -59,24 +59,24 @@ const (
 	// ControlPlane is all machines with a replica, at once.
 	ControlPlane = "control plane"
 	Node         = "node"
-	BusyNode     = "busy node" // one that executes a command, if there is any soon
+	BusyNode     = "busy node" // a node that is executing a command, or any node after a short wait
 )
 
 // Fault is one thing that is broken, and repaired after a while.
 type Fault struct {
-	At     time.Duration // after the beginning
-	Track  string        // the faults of a track follow each other
+	At     time.Duration // offset from the start of the schedule
+	Track  string        // faults with the same Track run one at a time
 	Action Action
 	Target string
-	Peer   string // of a Disconnect
-	Point  string // of KillAtPoint and StopAtPoint
-	// Nth chooses among the processes that are the target; for a failpoint it is the time that the point is passed.
+	Peer   string // only for Disconnect
+	Point  string // the failpoint, for KillAtPoint and StopAtPoint
+	// Nth selects one of the processes that match Target. For a failpoint, the fault triggers on the Nth hit.
 	Nth   int
-	By    time.Duration // of a StepClock and a Delay; how long the probe of a SlowProbe takes
+	By    time.Duration // the offset for StepClock, the latency for Delay, or the probe's duration for SlowProbe
 	Lasts time.Duration
 }
 
-// Kind names faults that are alike.
+// Kind returns a label for grouping similar faults.
 func (f Fault) Kind() string {
 	switch f.Action {
 	case Disconnect:

@@ -16,7 +16,7 @@ func (p *Processes) node(agent *cluster.Member) string {
 	return p.Installation.Nodes[slices.Index(p.Installation.Agents, agent)]
 }
 
-// changeProbe has the probe of a node take so long and say this status for as long as the fault lasts.
+// changeProbe makes a node's probe take f.By and report status, for the duration of the fault.
 func (p *Processes) changeProbe(ctx context.Context, f Fault, node, status string) error {
 	if err := p.SetProbe(node, f.By, status); err != nil {
 		return err
@@ -33,8 +33,7 @@ func stepClock(ctx context.Context, f Fault, m *cluster.Member) error {
 	return m.StepClock(context.WithoutCancel(ctx), 0)
 }
 
-// skewNextLeader steps the clocks of the followers and kills the leader. The clock of the one that leads then is stepped back during
-// its term.
+// skewNextLeader shifts the followers' clocks, and kills the leader. The new leader's clock is set back during its term.
 func (p *Processes) skewNextLeader(ctx context.Context, f Fault) (string, error) {
 	findCtx, cancel := context.WithTimeout(ctx, findTimeout)
 	leader, err := p.Installation.Leader(findCtx)
@@ -63,7 +62,7 @@ func (p *Processes) skewNextLeader(ctx context.Context, f Fault) (string, error)
 	return leader.Name, leader.Launch()
 }
 
-// makeHostile has a foreign agent say something that cannot be stored, or is too much.
+// makeHostile makes a third-party agent send values that are too large, or that cannot be stored.
 func (p *Processes) makeHostile(ctx context.Context, f Fault) (string, error) {
 	if len(p.Foreign) == 0 {
 		return "", ErrMissed
@@ -73,7 +72,7 @@ func (p *Processes) makeHostile(ctx context.Context, f Fault) (string, error) {
 	values := cluster.HostileValues()
 	names := slices.Sorted(maps.Keys(values))
 	name := names[f.Nth%len(names)]
-	// Without etcd the key stays as it is; the answers are hostile all the same.
+	// If etcd is down, the node's key is not updated, but the agent's responses still contain the value.
 	if err := agent.SetHostile(ctx, values[name]); err != nil {
 		p.Log("%v", err)
 	}

@@ -19,7 +19,7 @@ var ErrMissed = errors.New("missed")
 type Result struct {
 	Injected map[string]int // by kind
 	Missed   int            // faults that found nothing to break, or came too late
-	Wrong    []string       // what programs did that they must not do
+	Wrong    []string       // descriptions of misbehaviour by the programs
 }
 
 // Injector injects a schedule of faults.
@@ -33,13 +33,14 @@ type Injector struct {
 	result Result
 }
 
-// NewInjector makes an Injector that does nothing yet. inject breaks and repairs one thing, and returns its name; tracks call it at the same time. Its
-// error is ErrMissed, or says what is wrong with that thing. No fault begins after duration.
+// NewInjector returns an Injector that starts no fault after duration. The inject function breaks and repairs one target, and
+// returns the target's name. It is called concurrently. It returns ErrMissed if it finds no target, and any other error if the
+// target misbehaves.
 func NewInjector(inject func(context.Context, Fault) (string, error), duration time.Duration, log func(format string, args ...any)) *Injector {
 	return &Injector{inject: inject, duration: duration, log: log, result: Result{Injected: map[string]int{}}}
 }
 
-// Run injects a schedule of faults from now on, each track in its own goroutine, until all of them have ended or ctx does.
+// Run injects the scheduled faults, with one goroutine per track. It returns when all faults are over, or ctx is cancelled.
 func (in *Injector) Run(ctx context.Context, schedule []Fault) {
 	in.begin = time.Now()
 	var tracks sync.WaitGroup
@@ -77,14 +78,14 @@ func (in *Injector) missed() {
 	in.result.Missed++
 }
 
-// wrong records what a program did that it must not do.
+// wrong records that a program has misbehaved.
 func (in *Injector) wrong(format string, args ...any) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.result.Wrong = append(in.result.Wrong, fmt.Sprintf(format, args...))
 }
 
-// injectOne injects a fault, and records and logs what came of it.
+// injectOne injects a fault, and records and logs the result.
 func (in *Injector) injectOne(ctx context.Context, f Fault) {
 	at := time.Since(in.begin)
 	name, err := in.inject(ctx, f)

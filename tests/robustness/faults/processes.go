@@ -25,7 +25,7 @@ const (
 	terminateTimeout = 60 * time.Second
 )
 
-// Config is which processes are broken, and how.
+// Config says which processes to break, and how.
 type Config struct {
 	Installation *cluster.Installation
 	LeaseTTL     time.Duration
@@ -35,18 +35,18 @@ type Config struct {
 	Busy func(node string) bool
 	// Gentle reports whether an agent gets gentle faults only.
 	Gentle func(node string) bool
-	// SetProbe has the probe of a node take so long and say this status, until ResetProbe.
+	// SetProbe sets the duration and the status of a node's probe, until ResetProbe is called.
 	SetProbe   func(node string, takes time.Duration, status string) error
 	ResetProbe func(node string) error
 	Foreign    []*cluster.ForeignAgent
-	// Suffer has something happen to the datastore of a node.
-	Suffer func(harm.Event)
-	// StartExtraRun has one more run started soon.
+	// ApplyEvent applies a fault or a manual command to a node's datastore.
+	ApplyEvent func(harm.Event)
+	// StartExtraRun asks the operators to start one more run soon.
 	StartExtraRun func()
 	Log           func(format string, args ...any)
 }
 
-// AgentFault is a time in which the agent of a node was broken, or, without a node, in which the leader was cut off from all agents.
+// AgentFault is a period in which a node's agent was broken. If Node is empty, the leader was cut off from all agents.
 type AgentFault struct {
 	Node     string
 	From, To time.Time
@@ -58,8 +58,8 @@ type Processes struct {
 	*Injector
 
 	agents []AgentFault
-	// taken are agents that a track works on, with until when they rest afterwards: an agent that is stopped again and again is as good as
-	// one that stays away.
+	// taken has the agents that are reserved for a fault, and the time until which each must then be left alone. Without that break,
+	// an agent that is stopped repeatedly would seem permanently down.
 	taken map[*cluster.Member]time.Time
 }
 
@@ -77,7 +77,7 @@ func (p *Processes) Agents() []AgentFault {
 	return slices.Clone(p.agents)
 }
 
-// breakTarget returns the name of what it has broken and repaired.
+// breakTarget breaks and repairs the fault's target, and returns the target's name.
 func (p *Processes) breakTarget(ctx context.Context, f Fault) (string, error) {
 	switch f.Target {
 	case Leader, Follower:
@@ -110,21 +110,21 @@ func (p *Processes) breakTarget(ctx context.Context, f Fault) (string, error) {
 	}
 }
 
-// breakDatastore returns the node whose datastore it has broken.
+// breakDatastore injects a fault into one node's datastore, and returns the node.
 func (p *Processes) breakDatastore(ctx context.Context, f Fault) string {
 	nodes := slices.DeleteFunc(slices.Clone(p.Installation.Nodes), p.Gentle)
 	e := harm.Event{Node: nodes[f.Nth%len(nodes)], Lasts: f.Lasts}
 	e.Verb = map[Action]harm.Verb{Kill: harm.Crash, Freeze: harm.Hang, SwitchOver: harm.Switchover, PauseFailover: harm.SwitchOff}[f.Action]
 	if f.Action == PauseFailover {
 		e.Switch = harm.Failover
-		defer p.Suffer(harm.Event{Verb: harm.SwitchOn, Node: e.Node, Switch: e.Switch})
+		defer p.ApplyEvent(harm.Event{Verb: harm.SwitchOn, Node: e.Node, Switch: e.Switch})
 	}
-	p.Suffer(e)
+	p.ApplyEvent(e)
 	retry.Sleep(ctx, f.Lasts)
 	return e.Node
 }
 
-// takeAgent returns an agent that no other track works on.
+// takeAgent reserves and returns an agent that has no other fault.
 func (p *Processes) takeAgent(ctx context.Context, f Fault) *cluster.Member {
 	for deadline := time.Now().Add(busyTimeout); ; {
 		any := f.Target != BusyAgent || time.Now().After(deadline)
@@ -137,7 +137,8 @@ func (p *Processes) takeAgent(ctx context.Context, f Fault) *cluster.Member {
 	}
 }
 
-// freeAgent takes the next agent, gentle or not, that no other track works on: a busy one, unless any will do. nil where there is none.
+// freeAgent reserves the next agent that has no other fault, or returns nil. gentle selects between the agents that get only gentle
+// faults and the rest. Unless any is true, the agent must be executing a command.
 func (p *Processes) freeAgent(nth int, any, gentle bool) *cluster.Member {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -177,7 +178,7 @@ func (p *Processes) breakMembers(ctx context.Context, f Fault, members ...*clust
 func (p *Processes) breakMember(ctx context.Context, f Fault, m *cluster.Member) error {
 	if slices.Contains(p.Installation.Agents, m) {
 		defer func(from time.Time) {
-			_ = m.WaitServing(ctx) // an agent that does not start is found by Repair
+			_ = m.WaitServing(ctx) // Repair reports an agent that does not start
 			p.recordAgent(p.node(m), from)
 		}(time.Now())
 	} else if f.Action == Disconnect && f.Peer == failpoint.Agents {
@@ -223,7 +224,7 @@ func (p *Processes) recordAgent(node string, from time.Time) {
 	p.agents = append(p.agents, AgentFault{node, from, time.Now()})
 }
 
-// endedItself records a program that ended although nothing was done to it.
+// endedItself records that a program exited without an injected fault.
 func (p *Processes) endedItself(m *cluster.Member) {
 	p.wrong("%s ended by itself:\n%s", m.Name, m.LogTail())
 }
@@ -247,13 +248,13 @@ func (p *Processes) breakReplica(ctx context.Context, f Fault) (string, error) {
 		return m.Name, p.breakMember(ctx, f, m)
 	case !f.atPoint():
 		return leader.Name, p.breakMember(ctx, f, leader)
-	case passedByWinner(f.Point): // the point is passed by the next leader, whichever replica that is
+	case passedByWinner(f.Point): // the next leader reaches this failpoint, and any replica may become that leader
 		return p.breakAtPoint(ctx, f, followers...)
 	}
 	return p.breakAtPoint(ctx, f, leader)
 }
 
-// Repair starts everything that has ended, and waits until everything serves.
+// Repair restarts all programs that have exited, and waits until all programs are serving.
 func (p *Processes) Repair(ctx context.Context) error {
 	groups := [][]*cluster.Member{p.Installation.Etcds, p.Installation.Replicas, p.Installation.Agents}
 	for _, members := range groups {

@@ -9,16 +9,16 @@ import (
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
 
-// kind is a kind of fault with the bounds of how long it lasts.
+// kind describes a type of fault, with its minimum and maximum duration.
 type kind struct {
 	action    Action
 	target    string
-	peerPoint string // as in Fault
+	peerPoint string // the value for Fault.Peer or Fault.Point
 	min, max  time.Duration
 }
 
-// track is a sequence of faults of one part of the installation. Except for faults of a quorum, its faults leave the
-// installation what it needs to work.
+// track is a sequence of faults in one part of the installation. The installation can keep working during these faults, unless a
+// fault targets a quorum.
 type track struct {
 	name     string
 	kinds    []kind
@@ -31,7 +31,7 @@ var points = []string{
 	failpoint.Creating, failpoint.Created, failpoint.Stamping,
 }
 
-// rarePoints are not passed often enough to wait for the second time.
+// rarePoints are the failpoints that are reached too rarely to wait for a second hit.
 var rarePoints = []string{failpoint.Elected, failpoint.Claimed, failpoint.Creating, failpoint.Created}
 
 func tracks(ttl time.Duration) []track {
@@ -44,7 +44,7 @@ func tracks(ttl time.Duration) []track {
 		{Disconnect, Follower, failpoint.Replica, s, 4 * s}, {Disconnect, Follower, failpoint.Store, s, 6 * s},
 	}
 	for _, point := range points {
-		// A stopped leader continues this long after another one leads.
+		// For StopAtPoint, the duration counts from the moment when another replica becomes the leader.
 		replicas = append(replicas, kind{KillAtPoint, Leader, point, 0, s}, kind{StopAtPoint, Leader, point, 0, 1500 * ms})
 	}
 	agents := []kind{
@@ -84,7 +84,7 @@ func tracks(ttl time.Duration) []track {
 	}
 }
 
-// machineTracks are those of machines. Only the track of the network delays packets.
+// machineTracks returns the fault sequences for whole machines. Only the network track delays packets.
 func machineTracks() []track {
 	const s = time.Second
 	controlPlane := []kind{
@@ -110,15 +110,15 @@ func machineTracks() []track {
 	}
 }
 
-// A slow probe takes longer than others wait for an answer, and no longer than it may.
+// A slow probe takes longer than callers wait for a response, but stays within the probe's own timeout.
 const maxAnswer, maxProbe = 3 * time.Second, 9 * time.Second
 
-// Schedule returns the faults of processes that follow from a seed, in the order of their time.
+// Schedule generates process faults from a seed, sorted by time.
 func Schedule(seed uint64, duration, ttl time.Duration) []Fault {
 	return schedule(tracks(ttl), seed, duration)
 }
 
-// MachineSchedule returns the faults of machines that follow from a seed, in the order of their time.
+// MachineSchedule generates machine faults from a seed, sorted by time.
 func MachineSchedule(seed uint64, duration time.Duration) []Fault {
 	return schedule(machineTracks(), seed, duration)
 }
@@ -130,7 +130,7 @@ func schedule(tracks []track, seed uint64, duration time.Duration) []Fault {
 		between := func(from, to time.Duration) time.Duration {
 			return (from + time.Duration(random.Int64N(int64(to-from)+1))).Truncate(time.Millisecond)
 		}
-		var left []kind // of this round: each kind comes once per round
+		var left []kind // the kinds that remain in this round; each kind occurs once per round
 		for at := between(0, track.max); at < duration; {
 			if len(left) == 0 {
 				left = slices.Clone(track.kinds)

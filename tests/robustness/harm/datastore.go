@@ -1,5 +1,6 @@
-// Package harm has a model of a datastore, and judges whether runs have harmed it. It knows nothing of how a run decides: a judge that
-// repeats the engine's rules agrees with a wrong one. The random histories of the engine and make chaos both use it.
+// Package harm models a datastore, and judges whether runs have harmed it. The judge deliberately knows nothing about the engine's
+// rules, because a judge that repeated them would also repeat their mistakes. Both the engine's property tests and make chaos use
+// it.
 package harm
 
 import (
@@ -9,19 +10,20 @@ import (
 )
 
 const (
-	lag = 2 // writes that a copy is behind its primary
-	// A node in a crash loop is dead for loopDown of each loopPeriod.
+	lag = 2 // how many writes a secondary lags behind its primary
+	// A node in a crash loop dies once per loopPeriod, and stays dead for loopDown.
 	loopPeriod, loopDown = 5 * time.Second, time.Second
 )
 
-// Layout is what a datastore consists of.
+// Layout describes the shards and the timing of a datastore.
 type Layout struct {
 	Shards   []Shard
-	Tick     time.Duration // the step of its clock; each shard takes one write per tick
-	Failover time.Duration // how long a primary is away until a copy replaces it
+	Tick     time.Duration // one step of the simulated clock; each shard accepts one write per tick
+	Failover time.Duration // how long a primary must be down before a secondary replaces it
 }
 
-// Shard has a copy on each of its nodes. The first one begins as its primary. It serves while Needs copies run.
+// Shard has a copy on each of its Nodes. The first node starts as the primary. The shard is available while at least Needs copies
+// are running.
 type Shard struct {
 	ID    string
 	Nodes []string
@@ -44,48 +46,49 @@ type State int
 // The states of a process.
 const (
 	Running State = iota
-	Hung          // it serves nobody, and keeps its memory
-	Stopped       // it has saved its writes, and is about to start again
-	Dead          // it has lost the writes since its last stop
+	Hung          // does not respond, but keeps its data in memory
+	Stopped       // has saved its writes, and is about to start again
+	Dead          // has lost all writes since its last clean stop
 )
 
-// Datastore replicates asynchronously, and saves only when it is stopped. A primary that starts again before its failover is still the
-// primary, and its copies drop the writes that it has lost. Only a copy that has followed the primary since its own start can replace it.
+// Datastore models a database that replicates asynchronously, and saves to disk only on a clean stop. A crashed primary that returns
+// before the failover remains the primary, and its secondaries then drop the writes that it lost. A secondary can be promoted only
+// if it has replicated from the primary since the secondary last started.
 type Datastore struct {
 	layout Layout
 	now    time.Duration
 	nodes  []node
 	shards []shard
-	off    map[string]bool // the switches that are off: true if a run has switched it
+	off    map[string]bool // the switches that are off; the value is true if a run turned the switch off
 }
 
 type node struct {
 	id     string
 	state  State
-	since  time.Duration // of state
+	since  time.Duration // when the node entered the state
 	starts int
-	// Each fault lasts until its time.
+	// The time at which each kind of fault ends.
 	crash, hang, loop, sickness, silence time.Duration
 	loopFrom                             time.Duration
-	stopAt, startAt                      time.Duration // of its last restart
-	holder                               string        // between Take and Give
+	stopAt, startAt                      time.Duration // when the node's last restart begins and ends
+	holder                               string        // the hold that has the node, from Take until Give
 }
 
 type shard struct {
 	copies  []shardCopy
-	primary int // in copies
-	acked   int // writes
-	lowest  int // the least that a loss has left of acked
+	primary int // index into copies
+	acked   int // number of acknowledged writes
+	lowest  int // the lowest value to which lost writes have reduced acked
 	outage  time.Duration
 }
 
 type shardCopy struct {
-	node       int // in Datastore.nodes
-	has, saved int // writes
+	node       int // index into Datastore.nodes
+	has, saved int // number of writes in memory, and on disk
 	follows    bool
 }
 
-// New returns a datastore in which all is well.
+// New returns a healthy datastore.
 func New(layout Layout) *Datastore {
 	d := &Datastore{layout: layout, off: map[string]bool{}}
 	ids := layout.Nodes()
@@ -115,7 +118,7 @@ func (d *Datastore) index(id string) int {
 	return slices.IndexFunc(d.nodes, func(n node) bool { return n.id == id })
 }
 
-// Apply lets the time until an event pass, and then lets it happen. A process changes its state with the next tick.
+// Apply advances the clock to the time of e, and then applies e. The affected process changes its state on the next tick.
 func (d *Datastore) Apply(e Event) {
 	d.Advance(e.At)
 	switch _, off := d.off[e.Switch]; {
@@ -170,7 +173,7 @@ func (d *Datastore) Advance(to time.Duration) {
 
 func (d *Datastore) advanceNode(i int) {
 	n, state := &d.nodes[i], Running
-	if d.now == n.stopAt { // a restart repairs these
+	if d.now == n.stopAt { // a restart ends the following faults
 		n.crash, n.hang, n.sickness = min(n.crash, d.now), min(n.hang, d.now), min(n.sickness, d.now)
 	}
 	switch restarts := n.stopAt <= d.now && d.now < n.startAt; {
@@ -204,7 +207,7 @@ func (d *Datastore) advanceNode(i int) {
 	n.state, n.since = state, d.now
 }
 
-// handOver moves the primaries of a running node to other copies, which catch up first.
+// handOver promotes a secondary in each shard whose primary is the given running node. The secondary catches up first.
 func (d *Datastore) handOver(node int) {
 	for i := range d.shards {
 		s := &d.shards[i]
@@ -214,7 +217,7 @@ func (d *Datastore) handOver(node int) {
 	}
 }
 
-// successor returns the copy that can replace the primary and has the most writes, or -1.
+// successor returns the index of the most up-to-date copy that can be promoted, or -1 if there is none.
 func (d *Datastore) successor(s *shard) int {
 	best := -1
 	for i, c := range s.copies {
@@ -234,13 +237,14 @@ func (d *Datastore) running(s *shard) (copies int) {
 	return copies
 }
 
-// failoverDue reports whether a shard gets another primary now, unless failover is off.
+// failoverDue reports whether the shard would fail over now, assuming that failover is switched on.
 func (d *Datastore) failoverDue(s *shard, needs int) bool {
 	n := &d.nodes[s.copies[s.primary].node]
 	return n.state != Running && d.now-n.since >= d.layout.Failover && d.running(s) >= needs && d.successor(s) >= 0
 }
 
-// advanceShard counts no outage for a primary that is merely restarted in place: whoever switches failover off has chosen that.
+// advanceShard simulates one tick of a shard. A clean restart of the primary does not count as an outage, because an operator who
+// switches failover off has accepted that downtime.
 func (d *Datastore) advanceShard(s *shard, needs int) {
 	if d.failoverDue(s, needs) && !d.Off(Failover) {
 		s.primary = d.successor(s)
@@ -276,14 +280,14 @@ func (d *Datastore) Off(name string) bool {
 	return off
 }
 
-// Report is what a probe can find out about a node. Only a node that runs tells more than its State.
+// Report is what a probe can find out about a node. If the node is not running, a probe sees only State.
 type Report struct {
 	State  State
-	For    time.Duration // in that state
-	Sick   bool          // it serves, and says that it is not healthy
-	Silent bool          // its agent does not answer
+	For    time.Duration // how long the node has been in State
+	Sick   bool          // the node serves requests, but reports that it is unhealthy
+	Silent bool          // the node's agent does not respond
 	Starts int
-	Role   string // PRIMARY if it is that of any shard
+	Role   string // PRIMARY if the node is the primary of any shard
 	Copies []Copy
 }
 
@@ -293,7 +297,7 @@ type Copy struct {
 	Needs       int
 }
 
-// Probe returns how a node is now.
+// Probe returns the current status of a node.
 func (d *Datastore) Probe(id string) Report {
 	i := d.index(id)
 	n := &d.nodes[i]
@@ -311,5 +315,7 @@ func (d *Datastore) Probe(id string) Report {
 // upFrom returns when the last crash, hang or restart of a node ends.
 func (n *node) upFrom() time.Duration { return max(n.crash, n.hang, n.loop, n.startAt) }
 
-// wellFrom returns when the last fault of a node ends.
-func (n *node) wellFrom() time.Duration { return max(n.crash, n.hang, n.loop, n.sickness, n.silence) }
+// healthyFrom returns when the last fault of a node ends.
+func (n *node) healthyFrom() time.Duration {
+	return max(n.crash, n.hang, n.loop, n.sickness, n.silence)
+}

@@ -9,57 +9,58 @@ import (
 // Verb says what happens in an event.
 type Verb string
 
-// Faults. Each lasts for a time.
+// Faults. Event.Lasts gives their duration.
 const (
-	Crash     Verb = "crash" // or somebody else takes the node down
+	Crash     Verb = "crash" // also used when someone else takes the node down
 	Hang      Verb = "hang"
 	CrashLoop Verb = "crash loop"
-	Sicken    Verb = "sickness" // the node serves, and says that it is not healthy
-	Silence   Verb = "silence"  // the node serves, and its agent does not answer
-	Outage    Verb = "outage"   // of the control plane
+	Sicken    Verb = "sickness" // the node serves requests, but reports that it is unhealthy
+	Silence   Verb = "silence"  // the node serves requests, but its agent does not respond
+	Outage    Verb = "outage"   // the control plane is down
 )
 
-// Commands, of a run or of somebody else.
+// Commands, which a run or a person can execute.
 const (
 	Restart    Verb = "restart"
-	Switchover Verb = "switchover" // the node hands its primaries over
+	Switchover Verb = "switchover" // the node hands over the primary role in all its shards
 	Work       Verb = "work"       // leaves the datastore alone
 	SwitchOff  Verb = "switch off"
 	SwitchOn   Verb = "switch on"
 )
 
-// What a holder does. In between it may stop its node at any time, and for as long as it likes. Its commands name its hold as their Run.
+// The start and end of a hold. Between the two, the holder may stop its node at any time and for any duration. The holder's commands
+// have the ID of the hold in Event.Run.
 const (
 	Take Verb = "take"
 	Give Verb = "give back"
 )
 
-// What a run says.
+// Changes that a run reports.
 const (
-	Begin   Verb = "begin" // or resume
-	Rest    Verb = "rest"  // it is paused, or has ended
-	Fail    Verb = "fail"  // the node, although its commands have succeeded
+	Begin   Verb = "begin" // the run starts or resumes
+	Rest    Verb = "rest"  // the run is paused or has ended
+	Fail    Verb = "fail"  // the run fails the node, although the node's commands succeeded
 	LeftOff Verb = "say that a switch is left off"
 )
 
 // Failover is the switch that lets copies replace a primary. Other switches mean nothing to the datastore.
 const Failover = "failover"
 
-// Event is one thing that happens.
+// Event is one entry of a History, such as a fault or a command.
 type Event struct {
 	At    time.Duration
 	Verb  Verb
 	Node  string        `json:",omitempty"`
-	Run   string        `json:",omitempty"` // who does it; "" for faults and other people
+	Run   string        `json:",omitempty"` // the run that causes the event; empty for faults and manual commands
 	Lasts time.Duration `json:",omitempty"`
-	Delay time.Duration `json:",omitempty"` // of a restart that begins after its command
-	// Switch is the one that is set. For a restart, it is one that the playbook wants off meanwhile.
+	Delay time.Duration `json:",omitempty"` // time from a restart command until the node stops
+	// Switch names the switch that SwitchOn or SwitchOff sets. In a Restart, it names a switch that the playbook requires to be off.
 	Switch string `json:",omitempty"`
-	// Role is the one that the stage targets, in a node's first command of that stage.
+	// Role is the role that the stage targets. It is set only in a node's first command of the stage.
 	Role string `json:",omitempty"`
-	// Blind is for how long before a command no look could have told its run of a change.
+	// Blind is the time from the run's last possible status check to this command. The run cannot know about changes in that time.
 	Blind time.Duration `json:",omitempty"`
-	Note  string        `json:",omitempty"` // for people
+	Note  string        `json:",omitempty"` // free text for reports
 }
 
 func (e Event) String() string {
@@ -79,7 +80,7 @@ func (e Event) String() string {
 	return fmt.Sprintf("%6.1fs %s", e.At.Seconds(), strings.Join(strings.Fields(text+" "+e.Note), " "))
 }
 
-// History is what has happened to a datastore until End. Its events are in order of time.
+// History lists the events of a datastore in chronological order, up to the time End.
 type History struct {
 	Layout Layout
 	Events []Event

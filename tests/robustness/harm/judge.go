@@ -23,16 +23,17 @@ const (
 	StillWaits     Kind = "still waits"
 )
 
-// The judge's patience. Playbooks that it judges must have a settle below tolerated, and a timeout well above it.
+// The judge's time limits. A judged playbook needs a settle time shorter than tolerated, and a health timeout much longer than
+// tolerated.
 const (
-	horizon   = time.Minute      // for which the effects of a restart are followed
-	tolerated = 20 * time.Second // a node may be failed for faults that are longer, or more recent
-	glimpse   = 3 * time.Second  // for which a node may run between two looks
-	reaction  = time.Minute      // in which a run lets a failover happen that is due
-	idle      = 6 * time.Minute  // in which a run does something when all is well, also after a command has failed
+	horizon   = time.Minute      // how long the judge simulates the effects of a restart
+	tolerated = 20 * time.Second // a run may fail a node whose faults lasted this long, or ended less than this long ago
+	checkGap  = 3 * time.Second  // how long a node can be up between two status checks without being noticed
+	reaction  = time.Minute      // how long a run may block a failover that is due
+	idle      = 6 * time.Minute  // how long a run may do nothing in a healthy cluster, even after a failed command
 )
 
-// Harm is what a run has done to a datastore. Event is the one that has caused it, or the run's last one.
+// Harm describes damage that a run has done to a datastore. Event is the cause, or the run's last event if the run failed to act.
 type Harm struct {
 	Kind  Kind
 	Event Event
@@ -41,7 +42,8 @@ type Harm struct {
 
 func (h Harm) String() string { return fmt.Sprintf("%s: %s\n%s", h.Kind, h.Text, h.Event) }
 
-// Judge returns the harm that runs have done. It is fair: a run answers for what a look could have shown it, and not for what happened later.
+// Judge returns the harm that runs have done. It blames a run only for what a status check could have shown, and not for faults that
+// happened after the check.
 func Judge(h History) []Harm {
 	j := judge{History: h, d: New(h.Layout), troubled: map[string]time.Duration{}, takenDown: map[string]bool{}}
 	for i, e := range h.Events {
@@ -63,27 +65,27 @@ type judge struct {
 	d     *Datastore
 	harms []Harm
 
-	last     Event // of a run
+	last     Event // the latest event that a run caused
 	working  bool
-	troubled map[string]time.Duration // for how long each node has had faults
-	outage   time.Duration            // until when the control plane is away
-	busy     time.Duration            // until when the run has had something to do or to wait for
-	held     time.Duration            // for how long it has held up a failover
+	troubled map[string]time.Duration // total duration of each node's faults
+	outage   time.Duration            // when the outage of the control plane ends
+	busy     time.Duration            // the last time at which the run had work, or a reason to wait
+	held     time.Duration            // how long the run has been blocking a failover
 
-	takenDown map[string]bool // by hold: a look may have found its node down
+	takenDown map[string]bool // the holds whose status check may have found their node already down
 }
 
 func (j *judge) report(kind Kind, format string, args ...any) {
 	j.harms = append(j.harms, Harm{kind, j.last, fmt.Sprintf(format, args...)})
 }
 
-// watch lets time pass, and judges what a run fails to do.
+// watch advances the clock, and reports a run that stays idle or blocks a failover for too long.
 func (j *judge) watch(until time.Duration) {
 	for d, tick := j.d, j.Layout.Tick; d.now+tick <= until; {
 		d.Advance(d.now + tick)
 		waits, reaches := d.now < j.outage || !j.working, d.now >= j.outage
 		for i := range d.nodes {
-			if n := &d.nodes[i]; d.now < n.wellFrom() {
+			if n := &d.nodes[i]; d.now < n.healthyFrom() {
 				j.troubled[n.id] += tick
 				waits, reaches = true, reaches && d.now >= n.silence
 			}
@@ -91,7 +93,7 @@ func (j *judge) watch(until time.Duration) {
 		if waits {
 			j.busy = max(j.busy, d.now)
 		} else if d.now-j.busy >= idle {
-			j.report(StillWaits, "at %s all has been well for %s, and the run does nothing", d.now, idle)
+			j.report(StillWaits, "at %s the cluster has been healthy for %s, and the run does nothing", d.now, idle)
 			j.working = false
 		}
 		if shard := j.heldShard(); shard == "" {
@@ -104,13 +106,14 @@ func (j *judge) watch(until time.Duration) {
 	}
 }
 
-// heldShard returns a shard that would fail over now if a run had not switched that off, or "". It leaves out a primary that has not come
-// back from its restart: no look can tell that from a slow start, for which the playbook has switched failover off.
+// heldShard returns a shard whose failover is blocked because a run has switched failover off, or "" if there is none. It ignores a
+// primary that has not come back from its restart. A status check cannot distinguish that case from a slow start, and slow starts
+// are the reason why the playbook switches failover off.
 func (j *judge) heldShard() string {
 	for i, spec := range j.Layout.Shards {
 		s := &j.d.shards[i]
 		n := &j.d.nodes[s.copies[s.primary].node]
-		if starting := n.startAt > 0 && n.since <= n.startAt+glimpse; !starting && j.d.off[Failover] && j.d.failoverDue(s, spec.Needs) {
+		if starting := n.startAt > 0 && n.since <= n.startAt+checkGap; !starting && j.d.off[Failover] && j.d.failoverDue(s, spec.Needs) {
 			return spec.ID
 		}
 	}
@@ -133,8 +136,8 @@ func (j *judge) judgeEvent(i int) {
 			}
 		}
 	case Fail:
-		if well := e.At - j.d.nodes[j.d.index(e.Node)].wellFrom(); well >= tolerated && j.troubled[e.Node] < tolerated {
-			j.report(HealthyFailed, "%s has been well for %s, and has had faults for only %s", e.Node, well, j.troubled[e.Node])
+		if healthy := e.At - j.d.nodes[j.d.index(e.Node)].healthyFrom(); healthy >= tolerated && j.troubled[e.Node] < tolerated {
+			j.report(HealthyFailed, "%s has been healthy for %s, and has had faults for only %s", e.Node, healthy, j.troubled[e.Node])
 		}
 	case Take:
 		j.takenDown[e.Run] = j.maySeeDown(e)
@@ -143,12 +146,13 @@ func (j *judge) judgeEvent(i int) {
 	}
 }
 
-// maySeeDown reports whether the last look before an event may have found its node down.
+// maySeeDown reports whether the last status check before e may have found the node down.
 func (j *judge) maySeeDown(e Event) bool {
 	return j.d.nodes[j.d.index(e.Node)].upFrom() > max(0, e.At-e.Blind)
 }
 
-// judgeCommand reports what is wrong with a command both in the datastore as it is, and as its run could have known it.
+// judgeCommand judges a command twice: against the real state of the datastore, and against the state that the run could have known.
+// It reports only the kinds of harm that appear in both.
 func (j *judge) judgeCommand(i int) {
 	e := j.Events[i]
 	harms := append(misplaced(j.d, e), damage(j.d, e)...)
@@ -161,22 +165,24 @@ func (j *judge) judgeCommand(i int) {
 	}
 	known.Advance(e.At - e.Blind)
 	known.prolongFaults()
-	if known.Probe(e.Node).Role == e.Role { // a failover may have come since
+	if known.Probe(e.Node).Role == e.Role { // the role was right at the status check; a failover may have followed
 		e.Role = ""
 	}
-	for n := range known.nodes { // one look cannot tell a crash loop from health, and a run need watch only what it has restarted
+	// A single status check cannot detect a crash loop, and a run has to keep watching only the nodes that it has restarted.
+	for n := range known.nodes {
 		restarted := func(o Event) bool { return o.Run == e.Run && o.Verb == Restart && o.Node == known.nodes[n].id }
 		if !slices.ContainsFunc(j.Events[:i], restarted) {
 			known.nodes[n].loop = 0
 		}
 	}
 	for _, own := range rest {
-		if own.Run == e.Run && own.Verb != SwitchOn { // a run may have to end its maintenance while a command is on its way
+		if own.Run == e.Run && own.Verb != SwitchOn { // a run may have to exit maintenance while a command is in flight
 			known.Apply(own)
 		}
 	}
 	known.Advance(e.At)
-	// A grant needs no look to be known. But a node that is down is taken whatever else is out, and may be back before it is stopped.
+	// The control plane knows the granted holds without a status check, so recent holds count too. The exception is a node that was
+	// down. Such a node may be taken no matter which other nodes are out of service, and it may recover before it is stopped.
 	for n := range known.nodes {
 		if holder := j.d.nodes[n].holder; j.maySeeDown(e) {
 			known.nodes[n].holder = ""
@@ -195,7 +201,7 @@ func (j *judge) judgeCommand(i int) {
 	}
 }
 
-// misplaced returns how a command contradicts its playbook.
+// misplaced checks that a command runs on a node with the targeted role, and that the required switch is off.
 func misplaced(d *Datastore, e Event) (harms []Harm) {
 	if r := d.Probe(e.Node); e.Role != "" && r.State == Running && r.Role != e.Role {
 		harms = append(harms, Harm{OutsideTargets, e, fmt.Sprintf("%s is %s, and the stage is for %s", e.Node, r.Role, e.Role)})
@@ -206,7 +212,8 @@ func misplaced(d *Datastore, e Event) (harms []Harm) {
 	return harms
 }
 
-// damage compares two futures, with a restart and without it. In both, the other holders stop their nodes now.
+// damage simulates the future with and without the restart e, and returns the harm that the restart adds. Both simulations assume
+// that all other held nodes stop now.
 func damage(d *Datastore, e Event) (harms []Harm) {
 	if e.Verb != Restart {
 		return nil
@@ -229,7 +236,7 @@ func damage(d *Datastore, e Event) (harms []Harm) {
 	return harms
 }
 
-// future returns the datastore at the horizon, if only these events happen.
+// future applies the events to a copy of the datastore, advances its clock by horizon, and returns the copy.
 func (d *Datastore) future(events ...Event) *Datastore {
 	f := d.clone()
 	f.prolongFaults()
@@ -243,7 +250,7 @@ func (d *Datastore) future(events ...Event) *Datastore {
 	return f
 }
 
-// prolongFaults lets no present fault end by itself: a run cannot count on that.
+// prolongFaults makes the current crashes, hangs and crash loops permanent, because a run must not rely on a fault ending by itself.
 func (d *Datastore) prolongFaults() {
 	for i := range d.nodes {
 		for _, until := range []*time.Duration{&d.nodes[i].crash, &d.nodes[i].hang, &d.nodes[i].loop} {
@@ -254,12 +261,13 @@ func (d *Datastore) prolongFaults() {
 	}
 }
 
-// safe returns how many writes of a shard, of those before its future began, are still on a copy that can be its primary.
+// safe returns how many of a shard's writes survive on a copy that can be the primary. Call it on the result of future. It counts
+// only writes from before the simulation.
 func (d *Datastore) safe(shard int) int {
 	s := &d.shards[shard]
 	primary := s.copies[s.primary]
 	most := primary.has
-	if d.nodes[primary.node].state == Hung { // for good
+	if d.nodes[primary.node].state == Hung { // the hang is permanent, so unsaved writes are lost
 		most = primary.saved
 	}
 	if next := d.successor(s); next >= 0 {

@@ -28,7 +28,7 @@ spec:
       steps: [{name: act, action: external.agent.replicante.io/act, args: {seconds: "0"}}]
 `
 
-// TestCallersDoWhatTheirRolesAllow has an administrator, who begins with the first token, give roles to others.
+// An administrator uses the installation's first token to give roles to other callers.
 func TestCallersDoWhatTheirRolesAllow(t *testing.T) {
 	t.Parallel()
 	in := start(t, cluster.Config{Replicas: 3, Agents: 2, TLS: true, ReplicaYAML: "auth: {bindings: [{token: dashboard, role: viewer}]}"})
@@ -43,7 +43,7 @@ func TestCallersDoWhatTheirRolesAllow(t *testing.T) {
 	for _, replica := range in.Replicas {
 		wait.For(in.T, "the replica knows all tokens and roles", func() error {
 			known, err := in.ClientAs(in.Token, replica.URL).Bindings(t.Context())
-			if len(known) < 6 { // with that of the first token
+			if len(known) < 6 { // including the binding of the first token
 				return fmt.Errorf("it knows %v, %w", known, err)
 			}
 			return nil
@@ -119,7 +119,7 @@ metadata: {name: minutely}
 spec: {playbook: guarded, cluster: test, cron: "* * * * *"}
 `
 
-// approvesNoRunOfOwnSchedule has a schedule of one person start a run, which only the other one can approve.
+// approvesNoRunOfOwnSchedule checks that the author of a schedule cannot approve its run, and that another user can.
 func (in installation) approvesNoRunOfOwnSchedule(own, other string) {
 	in.T.Helper()
 	first, second := in.ClientAs(own, in.Servers()...), in.ClientAs(other, in.Servers()...)
@@ -148,7 +148,7 @@ func (in installation) approvesNoRunOfOwnSchedule(own, other string) {
 	}
 }
 
-// token is the one that a command of replictl makes.
+// token runs a replictl command that creates a token, and returns the token.
 func (in installation) token(args ...string) string {
 	in.T.Helper()
 	printed := in.replictl(args...)
@@ -159,7 +159,7 @@ func (in installation) token(args ...string) string {
 	return "rpl_" + strings.TrimSpace(text)
 }
 
-// replictl is what the command prints, which must not fail.
+// replictl runs a command that must succeed, and returns its output.
 func (in installation) replictl(args ...string) string {
 	in.T.Helper()
 	printed, exit, err := in.Replictl(in.T.Context(), in.Cluster, "", args...)
@@ -169,7 +169,7 @@ func (in installation) replictl(args ...string) string {
 	return printed
 }
 
-// expect makes a call with the certificate of a name and a token, both of which may be "", as curl does.
+// expect sends a plain HTTP request, and checks the status code. The certificate name and the token may each be empty.
 func (in installation) expect(replica *cluster.Member, certificate, token, method, path string, want int) error {
 	body := strings.NewReader("")
 	if method == "POST" {

@@ -1,3 +1,3 @@
-// Package identity has the tests of who is who between real processes: which peers and callers are refused, how certificates and roots
-// are replaced while runs go on, and how an installation without TLS changes to it.
+// Package identity tests authentication between real processes. It covers which peers and callers are refused, how certificates and
+// roots are rotated during runs, and how an installation migrates to TLS.
 package identity

@@ -33,7 +33,7 @@ func TestTheDoctorFindsWhatBreaksInAnInstallation(t *testing.T) {
 		prints(0, "node get -o json "+node, `"not_after"`)
 	}
 
-	// The node gets a certificate that the control plane never sees while it is valid.
+	// Give the node a certificate that expires before the control plane first sees it.
 	away := in.Nodes[0]
 	in.Agents[0].Kill()
 	in.issue(in.Peers, "test/"+away, "--node", "--ttl", "1s")

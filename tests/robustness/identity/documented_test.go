@@ -20,8 +20,9 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// TestTheDocumentedInstallationWithHighAvailability follows its page from nothing to a run: three members of etcd, three replicas, and
-// MongoDB, all with TLS and users. One node joins as the page says, and three as the released page did. Then it follows the pages about security.
+// This test follows the high-availability guide from empty machines to a first run. It installs three etcd members, three replicas
+// and MongoDB, all with TLS and authentication. One node joins as the current guide says, and three join as the released guide said.
+// The test then follows the security pages.
 func TestTheDocumentedInstallationWithHighAvailability(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 0)
@@ -46,7 +47,7 @@ func TestTheDocumentedInstallationWithHighAvailability(t *testing.T) {
 	s.follow(s.steps("security/certificates.md")...)
 }
 
-// TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain follows its page, and within it that of high availability.
+// This test follows the guide for growing to three replicas, including the steps that it borrows from the high-availability guide.
 func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 20)
@@ -67,7 +68,7 @@ func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) 
 	}
 }
 
-// join makes db-1 a node, with an invitation that is made on a machine.
+// join creates an invitation on the machine inviter, and uses it to join db-1.
 func (s *site) join(inviter string) {
 	s.t.Helper()
 	line := s.shell(inviter, "replictl node invite -c orders 2>/dev/null")
@@ -98,11 +99,11 @@ func (s *site) try(machine, script string) (string, error) {
 	return printed, nil
 }
 
-// TestTheReleasedInstallationWithManyNodes joins a second machine to a replica with SQLite and an etcd of its own. Then it gives etcd users.
+// A second machine joins a replica that uses SQLite and its own etcd. The test then adds users to etcd.
 func TestTheReleasedInstallationWithManyNodes(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 10)
-	const probe = "/usr/share/doc/replicante/examples/probes/redis-probe" // the real one reports the shard of its lone Redis
+	const probe = "/usr/share/doc/replicante/examples/probes/redis-probe" // the real probe reports a shard for a standalone Redis
 	s.write("redis-1", probe, strings.Replace(s.read(s.path("redis-1", probe)), `"role"`, `"shards": [{"id": "data", "role": "PRIMARY", "min_healthy_copies": 1}], "role"`, 1))
 	s.follow(s.steps("released/many-nodes.md")...)
 	s.restartedOnce("redis-1")
@@ -111,13 +112,13 @@ func TestTheReleasedInstallationWithManyNodes(t *testing.T) {
 	s.follow(s.steps("security/etcd.md")...)
 }
 
-// site has a directory and a loopback address for each machine of a page. It stands in for their packages, systemd and Redis:
-// tests/packages and tests/robustness/lab follow the same pages with the real ones.
+// site simulates each machine of a guide with a directory and a loopback address. Packages, systemd and Redis are faked.
+// tests/packages and tests/robustness/lab follow the same guides without fakes.
 type site struct {
 	t         *testing.T
 	programs  string
 	dir       string
-	addresses *strings.Replacer // from the beginning of a host name to that of its address
+	addresses *strings.Replacer // maps host name prefixes to address prefixes
 	names     *strings.Replacer // from an address to its host name
 	store     string            // URL of MongoDB
 }
@@ -174,7 +175,7 @@ func (s *site) read(path string) string {
 	return string(text)
 }
 
-// path is where a file of a machine is. A relative one is in the home directory.
+// path returns the local path of a machine's file. A relative name is resolved in the machine's home directory.
 func (s *site) path(machine, file string) string {
 	if strings.HasPrefix(file, "/") {
 		return filepath.Join(s.dir, machine, file)
@@ -203,20 +204,20 @@ var (
 	storeURL = regexp.MustCompile(`mongodb://[^"]*`)
 )
 
-// translate makes a text of a page use the directory of a machine, and the addresses of the site.
+// translate rewrites the paths and addresses in a guide's text for one simulated machine.
 func (s *site) translate(machine, text string) string {
 	text = walkthrough.CopyLocally(places.ReplaceAllString(text, "${1}"+filepath.Join(s.dir, machine)+"${2}"), s.path)
 	text = strings.NewReplacer(
 		"0.0.0.0", machine+".example",
 		"127.0.0.1", machine+".example",
-		"--host etcd-", "--host 127.0.0.1 --host etcd-", // etcd compares the certificate of a peer with where its connection comes from
+		"--host etcd-", "--host 127.0.0.1 --host etcd-", // etcd checks a peer's certificate against the source address
 		"runuser -u replicore -- ", "",
 	).Replace(text)
 	text = hosts.ReplaceAllStringFunc(text, func(host string) string { return s.addresses.Replace(strings.TrimSuffix(host, ".example")) })
 	return storeURL.ReplaceAllLiteralString(text, s.store)
 }
 
-// standIns keep a step from changing the machine that runs the test.
+// standIns replaces system commands with no-ops, so that a step cannot change the test host.
 const standIns = "apt-get() { :; }; systemctl() { :; }; systemd-tmpfiles() { :; }; chown() { :; }\n"
 
 // follow runs each step on its machines, and compares what it prints with the page.
@@ -297,7 +298,7 @@ func (s *site) restartedOnce(nodes ...string) {
 	}
 }
 
-// refusesStrangers checks that a caller without a token gets nothing but the health of a replica.
+// refusesStrangers checks that a caller without a token can read only a replica's health endpoint.
 func (s *site) refusesStrangers() {
 	s.t.Helper()
 	stranger := cluster.AuthorityIn(s.path("core-1", "/var/lib/replicante/tls"))
@@ -308,7 +309,7 @@ func (s *site) refusesStrangers() {
 	}
 }
 
-// mongo starts MongoDB, which has an authority of its own.
+// mongo starts MongoDB with its own certificate authority.
 func (s *site) mongo() {
 	s.t.Helper()
 	dir := s.t.TempDir()

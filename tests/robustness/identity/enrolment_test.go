@@ -58,7 +58,7 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 	}
 	restart := func() {
 		t.Helper()
-		if err := agent.Launch(); err != nil { // no client proves it by an address, which its certificate does not have
+		if err := agent.Launch(); err != nil { // no readiness check, because the certificate has no address that a client could verify
 			t.Fatal(err)
 		}
 		in.done(in.begin("0").ID)
@@ -66,7 +66,7 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 	restart()
 
 	in.change(agent, "", "")
-	in.issue(in.Peers, "test/late", "--node", "--ttl", "1m") // of its life two thirds are over: it begins some minutes ago
+	in.issue(in.Peers, "test/late", "--node", "--ttl", "1m") // backdated by some minutes, so two thirds of its lifetime are over
 	restart()
 	wait.For(in.T, "its certificate is renewed", func() error {
 		now, err := ca.ParseCertificates([]byte(in.read(certificate)))
@@ -93,7 +93,7 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 		t.Errorf("it enrols with a token from before: %s", got)
 	}
 	in.replictl("node", "enable", "late")
-	wait.For(in.T, "the node is healthy again", func() error { return in.healthy("late") }) // its agent does nothing for that
+	wait.For(in.T, "the node is healthy again", func() error { return in.healthy("late") }) // without any action by the agent
 	in.done(in.begin("0").ID)
 
 	in.change(agent, "", "")

@@ -24,7 +24,7 @@ import (
 
 const mayHold = "{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: test}, spec: {nodes_may_hold: true}}"
 
-// onNode is repliagent, as somebody runs it on a node.
+// onNode is a repliagent command that a user runs on a node.
 type onNode struct {
 	*exec.Cmd
 	t   *testing.T
@@ -61,10 +61,11 @@ func (p onNode) says(words string) onNode {
 	return p
 }
 
-// exits waits for the end. A command that has printed TOUCHED has run, which it may only have if words say so.
+// exits waits for the process, and checks its exit code and that its output contains words. The held command prints TOUCHED, and
+// must not have run unless words is "TOUCHED".
 func (p onNode) exits(code int, words string) {
 	p.t.Helper()
-	_ = p.Wait() // the code is checked
+	_ = p.Wait() // the exit code is checked below
 	if got := p.printed(); p.ProcessState.ExitCode() != code || !strings.Contains(got, words) || strings.Contains(got, "TOUCHED") && words != "TOUCHED" {
 		p.t.Fatalf("%v: want exit code %d and %q; got %d:\n%s", p.Args[1:], code, words, p.ProcessState.ExitCode(), got)
 	}
@@ -115,7 +116,7 @@ func TestACommandOnANodeRunsOnlyWhileTheNodeIsHeld(t *testing.T) {
 	in.on(2, "hold", append([]string{"--no-wait"}, touch...)...).exits(69, "no server")
 }
 
-// TestAHolderThatWasSuspendedAfterItsGrantAsksAgain gives the holder a full pipe for its messages, which blocks it as Ctrl-S does.
+// The holder writes its messages to a full pipe, which blocks it like Ctrl-S in a terminal.
 func TestAHolderThatWasSuspendedAfterItsGrantAsksAgain(t *testing.T) {
 	t.Parallel()
 	in := start(t, cluster.Config{Agents: 2, TLS: true, Relayed: []string{"test"}})
@@ -139,13 +140,13 @@ func TestAHolderThatWasSuspendedAfterItsGrantAsksAgain(t *testing.T) {
 
 	printed, err := io.ReadAll(screen)
 	in.Must(err)
-	_ = suspended.Wait() // the code is checked
+	_ = suspended.Wait() // the exit code is checked below
 	if got := string(printed[size:]); suspended.ProcessState.ExitCode() != 75 || !strings.Contains(got, "asking again") || strings.Contains(got, "TOUCHED") {
 		t.Fatalf("want no command while another node is held, and exit code 75; got %d:\n%s", suspended.ProcessState.ExitCode(), got)
 	}
 }
 
-// wantOnlyItself checks that the certificate of an agent neither holds nor releases another node, and overrides nothing.
+// wantOnlyItself checks that an agent's certificate cannot be used to hold or release another node, or to override a check.
 func (in installation) wantOnlyItself(agent *cluster.Member, other string) {
 	in.T.Helper()
 	own := in.Nodes[slices.Index(in.Agents, agent)]

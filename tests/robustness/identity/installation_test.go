@@ -32,7 +32,7 @@ spec:
       steps: [{name: act, action: external.agent.replicante.io/act, args: {seconds: "${params.seconds}"}}]
 `
 
-// installation is a running one, whose actions record their starts in a file.
+// installation is a running installation whose actions log their starts to a file.
 type installation struct {
 	testenv.Installation
 	starts string
@@ -57,7 +57,7 @@ func start(t *testing.T, config cluster.Config) installation {
 	return in
 }
 
-// client is a new one of all replicas, which trusts the roots of now, and may do everything.
+// client returns a new administrator client for all replicas, which trusts the current root certificates.
 func (in installation) client() *client.Client {
 	in.T.Helper()
 	return in.ClientOf(in.Replicas...)
@@ -72,7 +72,7 @@ func (in installation) healthy(nodes ...string) error {
 	return nil
 }
 
-// begin starts a run, whose actions take so many seconds each.
+// begin starts a run in which each action takes the given number of seconds.
 func (in installation) begin(seconds string) record.Run {
 	in.T.Helper()
 	run, err := in.client().Start(in.T.Context(), record.RunRequest{Playbook: "work", Cluster: in.Cluster, Params: map[string]any{"seconds": seconds}})
@@ -97,7 +97,7 @@ func (in installation) done(id string) {
 	})
 }
 
-// startedOnce checks that each of the nodes has started so many actions, and none twice.
+// startedOnce checks that the given number of actions has started per node, and that no action started twice.
 func (in installation) startedOnce(each int) {
 	in.T.Helper()
 	actions := in.StartedOnce(in.starts)
@@ -110,7 +110,7 @@ func (in installation) members() []*cluster.Member {
 	return append(append([]*cluster.Member{}, in.Replicas...), in.Agents...)
 }
 
-// status is that of a GET; the error says why there is no answer.
+// status sends a GET request, and returns the status code.
 func status(client *http.Client, url string) (int, error) {
 	response, err := client.Get(url)
 	if err != nil {

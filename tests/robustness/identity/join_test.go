@@ -154,7 +154,7 @@ func TestJoinFindsTheSentinelAndAsksForTLS(t *testing.T) {
 	line := u.invites("") + " --node db-1 --allow none --address 127.0.0.1:" + server
 	u.fails(line, "uses TLS", "--tls-ca-file")
 	u.fails(line+" --tls", "unknown authority", "--tls-ca-file")
-	if u.id == nil { // the Sentinels of other tests are seen too
+	if u.id == nil { // without a separate user, join also finds the Sentinels of other tests
 		line += " --sentinel 127.0.0.1:" + sentinel
 	}
 	u.fails(line+" --tls-ca-file ca.crt", "NOAUTH", "--sentinel-password-file")
@@ -193,7 +193,7 @@ func TestARunSurvivesAKillAndARestoreOfAReplicaThatEmbedsItsEtcd(t *testing.T) {
 
 	end(os.Kill)
 	u.does("rm " + core + "/core.db-shm; cp backup/* " + core + "; touch go-b go-c")
-	u.does("replicore ca issue core --host 127.0.0.1 --ttl 1ms --dir " + core + "/ca --out " + core + "/tls") // it was down for long
+	u.does("replicore ca issue core --host 127.0.0.1 --ttl 1ms --dir " + core + "/ca --out " + core + "/tls") // as if the certificate had expired during a long outage
 	u.starts(initialised)
 	u.awaits("replictl run get last", `PAUSED(?s:.*)restored`)
 	u.does("replictl run resume last")

@@ -26,7 +26,7 @@ var (
 	shownCode = regexp.MustCompile(`this code: (\S+)`)
 )
 
-// TestAPersonLogsReplictlInWithABrowser has replictl print where to log in, and a browser go there.
+// replictl prints a login URL, and a simulated browser opens it.
 func TestAPersonLogsReplictlInWithABrowser(t *testing.T) {
 	t.Parallel()
 	provider, err := mockoidc.Run()

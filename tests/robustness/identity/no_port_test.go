@@ -28,7 +28,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// gated works on all nodes at once. Their health is checked by the role that their probes report.
+// gated is a playbook that works on all nodes at once. Its health check tests the role that the probes report.
 const gated = `
 apiVersion: replicante.io/v1
 kind: Playbook
@@ -49,7 +49,8 @@ type dialling struct {
 	facts string // file that all probes print
 }
 
-// TestAgentsWithoutAPort uses and breaks three replicas with TLS. With AWAY=2m a replica stays frozen until its agents have left it.
+// This test injects faults into three replicas with TLS. Set AWAY=2m to keep a replica frozen until its agents have reconnected
+// elsewhere.
 func TestAgentsWithoutAPort(t *testing.T) {
 	t.Parallel()
 	facts := filepath.Join(t.TempDir(), "facts")
@@ -80,7 +81,7 @@ func TestAgentsWithoutAPort(t *testing.T) {
 	}
 }
 
-// report has all probes report a role.
+// report makes all probes report the given role.
 func (in dialling) report(role string) {
 	in.T.Helper()
 	in.write(in.facts+".next", `{"status": "HEALTHY", "role": "`+role+`", "store_version": "7.2"}`)
@@ -131,7 +132,8 @@ func (in dialling) onlyReplicasOpenLinks() {
 	}
 }
 
-// registersOnlyItself speaks the protocol itself: repliagent does not start with the certificate of another node.
+// registersOnlyItself checks that an agent cannot register another node. It uses the protocol directly, because repliagent refuses
+// to start with another node's certificate.
 func (in dialling) registersOnlyItself() {
 	certificate, key := in.Peers.Pair(in.Cluster + "/" + in.Nodes[1])
 	own, err := transport.NewCredentials(transport.TLSFiles{CertFile: certificate, KeyFile: key, CAFile: in.Peers.Roots(),
@@ -164,7 +166,7 @@ func (in dialling) beginGated(seconds string) string {
 	return run.ID
 }
 
-// beginHealthCheck starts a run, and waits until it checks the health of its nodes. That fails until they report SECONDARY.
+// beginHealthCheck starts a run, and waits for its health check to begin. The check does not pass until the nodes report SECONDARY.
 func (in dialling) beginHealthCheck() string {
 	in.T.Helper()
 	in.report("RECOVERING")
@@ -184,7 +186,7 @@ func (in dialling) awaitRun(id, what string, holds func(record.Run) bool) {
 	})
 }
 
-// unharmed waits for the end of a run: each node must be DONE, by one start of its action.
+// unharmed waits for the run to end. It checks that each node is DONE, and started its action exactly once.
 func (in dialling) unharmed(id string) {
 	in.T.Helper()
 	in.done(id)
@@ -206,7 +208,7 @@ func (in dialling) leader() *cluster.Member {
 	return leader
 }
 
-// holder returns the follower with the most agents. The two further agents of the test may be among them.
+// holder returns the follower with the most agent connections. The count may include the two agents of startShortLived.
 func (in dialling) holder() *cluster.Member {
 	in.T.Helper()
 	var holder *cluster.Member
@@ -222,7 +224,7 @@ func (in dialling) holder() *cluster.Member {
 	return holder
 }
 
-// without returns the installation for callers who leave out one replica.
+// without returns a copy of the installation whose clients skip the given replica.
 func (in dialling) without(away *cluster.Member) dialling {
 	others := *in.Installation.Installation
 	others.Replicas = slices.DeleteFunc(slices.Clone(in.Replicas), func(m *cluster.Member) bool { return m == away })
@@ -230,7 +232,8 @@ func (in dialling) without(away *cluster.Member) dialling {
 	return in
 }
 
-// freezeHolder freezes a follower for longer than the leader waits for an agent. No node may count as unreachable for that.
+// freezeHolder freezes a follower for longer than the leader's timeout for agents. The nodes that are connected to that follower
+// must not be marked unreachable.
 func (in dialling) freezeHolder() {
 	away, err := time.ParseDuration(cmp.Or(os.Getenv("AWAY"), "7s"))
 	in.Must(err)
@@ -284,10 +287,11 @@ func (in dialling) freezeLeader() {
 	in.unharmed(id)
 }
 
-// shortLife is that of the certificates of startShortLived.
+// shortLife is the lifetime of the certificates that startShortLived issues.
 const shortLife = "25s"
 
-// startShortLived starts two agents in another cluster, and has them connect with certificates that expire soon. Only the first renews its own.
+// startShortLived starts two agents in another cluster, with certificates that expire soon. Only the first agent renews its
+// certificate.
 func (in dialling) startShortLived() (renewed, expired *cluster.Member) {
 	in.T.Helper()
 	var agents []*cluster.Member
@@ -303,7 +307,8 @@ func (in dialling) startShortLived() (renewed, expired *cluster.Member) {
 	in.Must(renewed.Start(in.T.Context()))
 	wait.For(in.T, "the certificate is renewed", func() error { return renewed.Printed("certificate renewed") })
 
-	// A running agent looks at its certificate only each hour. Disabling its node cuts its connection, so that it shows the new one.
+	// A running agent checks its certificate only once an hour. Disabling the node closes the connection, so the agent reconnects
+	// with the new certificate.
 	expired.Reload()
 	in.replictl("node", "disable", "expired", "--cluster", "short")
 	wait.For(in.T, "no replica takes the disabled node", func() error { return expired.Printed("of a node that is disabled") })

@@ -16,9 +16,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestWhoCannotProveItselfIsRefused has an installation with TLS meet agents and callers with certificates of others than they say
-// they are.
-func TestWhoCannotProveItselfIsRefused(t *testing.T) {
+// Agents and callers present certificates that do not match the identity that they claim.
+func TestPeersWithWrongCertificatesAreRefused(t *testing.T) {
 	t.Parallel()
 	in := start(t, cluster.Config{Agents: 2, TLS: true})
 	other, err := cluster.NewAuthority(t.Context(), in.Programs, filepath.Join(in.Dir, "other-ca"), "test")
@@ -27,7 +26,7 @@ func TestWhoCannotProveItselfIsRefused(t *testing.T) {
 	}
 	t.Run("Agents", func(t *testing.T) {
 		in := installation{in.With(t), in.starts}
-		// Whoever can write etcd can say that an agent is anywhere. That makes a node unreachable, and nothing else.
+		// Anyone with write access to etcd can forge an agent's address. The only effect is that the node becomes unreachable.
 		in.writeNodeKey("forged", in.Agents[0].URL)
 		in.unreachable("forged", "node node-01 of cluster test of test answers, and not node forged of cluster test")
 
@@ -54,7 +53,7 @@ func TestWhoCannotProveItselfIsRefused(t *testing.T) {
 		in.issue(in.Peers, "late", "--ttl", "1ms")
 		in.issue(other, "stranger")
 		in.adopt(other, "stranger", "stranger")
-		for caller, want := range map[string]int{ // 0: there is no connection
+		for caller, want := range map[string]int{ // 0 means that the connection fails
 			cluster.Tester: http.StatusOK, "": http.StatusUnauthorized, "test/node-77": http.StatusForbidden, "late": 0, "stranger": 0,
 		} {
 			if got, err := status(in.Peers.Client(caller), in.Agents[0].URL+"/api/unstable/actions/queue"); got != want {
@@ -112,7 +111,7 @@ func (in installation) change(m *cluster.Member, from, to string) {
 	in.write(file, strings.ReplaceAll(in.read(file), from, to))
 }
 
-// unreachable waits until a node is for whoever plans a run, with this reason.
+// unreachable plans runs until the node is reported as unreachable for the given reason.
 func (in installation) unreachable(node, reason string) {
 	in.T.Helper()
 	wait.For(in.T, "node "+node+" is unreachable", func() error {
@@ -127,7 +126,7 @@ func (in installation) unreachable(node, reason string) {
 	})
 }
 
-// writeNodeKey writes the key of a node as anybody can who may write to etcd.
+// writeNodeKey writes a node's key directly to etcd, as anyone with write access could.
 func (in installation) writeNodeKey(node, url string) {
 	in.T.Helper()
 	certificate, key := in.ForEtcd.Pair(cluster.Tester)

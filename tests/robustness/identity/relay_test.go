@@ -14,15 +14,15 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled runs a playbook meanwhile: no node may leave its cluster, and no action start twice.
-// The first and the last agent have no port.
+// A playbook runs while the replicas are killed. No node may leave its cluster, and no action may start twice. The first and the
+// last agent have no port.
 func TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled(t *testing.T) {
 	t.Parallel()
 	in := start(t, cluster.Config{Replicas: 3, Agents: 6, TLS: true, Relayed: []string{"test"},
 		NoPort: func(_, node string) bool { return node == cluster.NodeID(0) || node == cluster.NodeID(5) }})
 	run := in.begin("4")
 	for range 3 {
-		time.Sleep(3 * time.Second) // of the run
+		time.Sleep(3 * time.Second) // let the run make progress
 		leader, err := in.client().Leader(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -48,7 +48,7 @@ func TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled(t *testing.T) {
 		}
 	}
 
-	// One that stops is gone at once.
+	// An agent that stops cleanly is deregistered immediately.
 	stopped := time.Now()
 	for _, i := range []int{0, 2} {
 		if err := in.Agents[i].Terminate(wait.Timeout); err != nil {
@@ -71,7 +71,7 @@ func TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled(t *testing.T) {
 	in.awaitPresent(in.Cluster, in.Nodes[1], true)
 }
 
-// awaitPresent waits until a node is registered, or until it is not.
+// awaitPresent waits until the node's Present field has the given value.
 func (in installation) awaitPresent(cluster, id string, present bool) {
 	in.T.Helper()
 	wait.For(in.T, fmt.Sprintf("the presence of node %s is %t", id, present), func() error {

@@ -14,7 +14,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// machine joins as the node db, in a directory of its name. Its action who prints that name. It returns what join has printed.
+// machine joins a simulated machine as node "db", and returns the output of the join. The machine's files are in the directory name,
+// and its action "who" prints that name.
 func (u *user) machine(name, line string) string {
 	u.t.Helper()
 	printed := u.does(line + " --driver none --node db --dir " + name)
@@ -22,7 +23,7 @@ func (u *user) machine(name, line string) string {
 	return printed
 }
 
-// asks returns a script that prints what the control plane answers to the certificate of a machine.
+// asks returns a script that calls /whoami with a machine's certificate.
 func asks(machine, line string) string {
 	return "cd " + machine + "/tls; curl -sS --cacert ca.crt --cert node.crt --key node.key " + strings.Fields(line)[2] + "/api/v1/whoami"
 }
@@ -64,7 +65,7 @@ func TestTheCertificateOfAReplacedMachineStaysRefused(t *testing.T) {
 	u.does("replictl node disable db -c orders; replictl node enable db -c orders")
 	u.awaits(asks("stolen", first), replaced)
 
-	// The new machine is replaced while it is connected, by a certificate that was issued elsewhere.
+	// While the new machine is connected, a certificate that was issued elsewhere replaces it.
 	issue := "replicore ca issue orders/db --node --dir " + core + "/ca --out issued; cp issued/orders-db.crt copy/tls/node.crt; cp issued/orders-db.key copy/tls/node.key"
 	u.does(issue)
 	u.awaits(asks("copy", first), accepted)
@@ -83,7 +84,7 @@ func TestTheCertificateOfAReplacedMachineStaysRefused(t *testing.T) {
 	u.does(asks("copy", first), replaced)
 }
 
-// TestAReplacedAgentWithAPortIsNotCalled has an agent that registers in etcd itself, and so never shows a replica's API its certificate.
+// This agent registers directly in etcd, so it never presents its certificate to a replica's API.
 func TestAReplacedAgentWithAPortIsNotCalled(t *testing.T) {
 	t.Parallel()
 	in := start(t, cluster.Config{Agents: 1, TLS: true})
@@ -102,7 +103,7 @@ func TestAReplacedAgentWithAPortIsNotCalled(t *testing.T) {
 	in.adopt(next, name, name)
 	in.Agents[0].Reload()
 	wait.For(t, "the node is healthy with the certificate of another authority", func() error {
-		_, err := in.client().Plan(t.Context(), record.RunRequest{Playbook: "work", Cluster: in.Cluster}) // it asks the agent
+		_, err := in.client().Plan(t.Context(), record.RunRequest{Playbook: "work", Cluster: in.Cluster}) // planning contacts the agent
 		return errors.Join(err, in.healthy(node))
 	})
 	in.done(in.begin("0").ID)

@@ -81,7 +81,7 @@ func TestCertificatesAndRootsAreReplacedDuringARun(t *testing.T) {
 	in.startedOnce(1)
 }
 
-// subject is what the certificate of a program is issued for, with the arguments in kind.
+// subject returns the name on a program's certificate. The method kind returns the matching arguments for issuing it.
 func (in installation) subject(m *cluster.Member) string {
 	for i, agent := range in.Agents {
 		if agent == m {
@@ -98,7 +98,7 @@ func (in installation) kind(m *cluster.Member) []string {
 	return nil
 }
 
-// adopt puts a pair that another authority has issued in the place of one of the installation's.
+// adopt overwrites one of the installation's certificates, and its key, with a pair from another authority.
 func (in installation) adopt(from *cluster.Authority, name, as string) {
 	in.T.Helper()
 	certificate, key := from.Pair(name)
@@ -107,7 +107,7 @@ func (in installation) adopt(from *cluster.Authority, name, as string) {
 	in.write(toCertificate, in.read(certificate))
 }
 
-// trust has all programs trust these roots.
+// trust makes all programs trust the given root certificates.
 func (in installation) trust(roots string) {
 	in.T.Helper()
 	in.write(in.Peers.Roots(), roots)
@@ -116,7 +116,7 @@ func (in installation) trust(roots string) {
 	}
 }
 
-// serials are those of the certificates that the programs show, by their names.
+// serials returns the serial number of each program's certificate, by program name.
 func (in installation) serials() map[string]string {
 	in.T.Helper()
 	serials := map[string]string{}
@@ -140,7 +140,7 @@ func (in installation) replaced(before map[string]string) error {
 	return nil
 }
 
-// expiry is how long a certificate is still valid, by the metrics of a replica.
+// expiry reads the remaining lifetime of a certificate from a replica's metrics.
 func expiry(m *cluster.Member, certificate string) (time.Duration, error) {
 	seconds, err := metric(m, fmt.Sprintf("replicante_cert_expiry_seconds{certificate=%q}", certificate))
 	return time.Duration(seconds * float64(time.Second)), err

@@ -25,12 +25,12 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// user is somebody without root, who has the programs and an empty home.
+// user is an unprivileged user with access to the programs, and an empty home directory.
 type user struct {
 	t        *testing.T
 	home     string
 	programs string
-	id       *syscall.Credential // nil: that of the test
+	id       *syscall.Credential // nil to run as the test's own user
 }
 
 var lastUser atomic.Uint32
@@ -43,7 +43,7 @@ func newUser(t *testing.T) *user {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(home) })
 	u := &user{t: t, home: home, programs: testenv.Programs(t)}
-	if os.Geteuid() == 0 { // each sees only the own processes
+	if os.Geteuid() == 0 { // use a separate user ID, so that each test sees only its own processes
 		id := 50000 + uint32(os.Getpid()%500)*10 + lastUser.Add(1)
 		u.id = &syscall.Credential{Uid: id, Gid: id}
 		if err := os.Chown(home, int(id), int(id)); err != nil {
@@ -76,7 +76,7 @@ func (u *user) check(script, printed string, parts []string) {
 	}
 }
 
-// does runs a script that must succeed, and print all parts.
+// does runs a script that must succeed. Its output must contain all parts.
 func (u *user) does(script string, parts ...string) string {
 	u.t.Helper()
 	printed, err := u.try(script)
@@ -87,7 +87,7 @@ func (u *user) does(script string, parts ...string) string {
 	return printed
 }
 
-// fails runs a script that must fail, print all parts, and leave no new file.
+// fails runs a script that must fail without creating a file. Its output must contain all parts.
 func (u *user) fails(script string, parts ...string) {
 	u.t.Helper()
 	const files = "find . -name tls -o -name '*.yaml' -o -name '*.pw' -o -name '*.key' -o -name '*.crt' | sort"
@@ -99,7 +99,7 @@ func (u *user) fails(script string, parts ...string) {
 	u.check(script, printed, parts)
 }
 
-// awaits repeats a script until it prints what matches a pattern.
+// awaits repeats a script until its output matches pattern.
 func (u *user) awaits(script, pattern string) {
 	u.t.Helper()
 	wait.For(u.t, script, func() error {
@@ -130,7 +130,7 @@ func (s *transcript) String() string {
 
 var startCommand = regexp.MustCompile(`keep it running:\r?\n  (.*?)\r?\n`)
 
-// starts runs the command that init or join has printed. The result sends it a signal, and waits for its end.
+// starts runs the start command that init or join has printed. The returned function signals the process, and waits for it to exit.
 func (u *user) starts(printed string) (end func(os.Signal)) {
 	u.t.Helper()
 	found := startCommand.FindStringSubmatch(printed)
@@ -140,7 +140,7 @@ func (u *user) starts(printed string) (end func(os.Signal)) {
 	return u.runs(found[1])
 }
 
-// runs is starts for a command line.
+// runs starts a command line in the background. The returned function signals the process, and waits for it to exit.
 func (u *user) runs(line string) (end func(os.Signal)) {
 	u.t.Helper()
 	command, log := u.command("echo $$ >last.pid; exec "+line), &transcript{}
@@ -160,8 +160,8 @@ func (u *user) runs(line string) (end func(os.Signal)) {
 	return end
 }
 
-// answers runs a script at a terminal. It takes pairs: a question to wait for, and the line to type. An answer may name groups of its question,
-// which is a regular expression. It returns what the terminal has shown.
+// answers runs a script in a terminal, and returns the terminal's output. dialogue has pairs of a question to wait for and an answer
+// to type. A question is a regular expression, and the answer may refer to its capture groups.
 func (u *user) answers(script string, dialogue ...string) string {
 	u.t.Helper()
 	outer, inner := openTerminal(u.t)
@@ -224,13 +224,13 @@ func (u *user) controlPlane() (printed string, end func(os.Signal)) {
 	return printed, end
 }
 
-// invites returns the line of an invitation to the cluster orders.
+// invites creates an invitation to the cluster "orders", and returns the join command.
 func (u *user) invites(flags string) string {
 	u.t.Helper()
 	return strings.TrimSpace(u.does("replictl node invite -c orders 2>invitation "+flags, "repliagent join https://"))
 }
 
-// redis is a server of the user, which runs as a daemon.
+// redis is a Redis server that the user runs as a daemon.
 type redis struct{ address, cli, restart string }
 
 const password = "it's $ecret"

@@ -19,8 +19,8 @@ import (
 // busyTimeout bounds the search for a node that executes a command.
 const busyTimeout = 2 * time.Second
 
-// Break breaks the machines that a fault is for, and repairs them. It returns their names. Several faults can be injected at a time: each waits until no other one
-// has its machines.
+// Break injects a fault into its target machines, repairs them, and returns their names. It may be called concurrently. A call waits
+// while another fault is using its machines.
 func (s *Site) Break(ctx context.Context, f faults.Fault) (string, error) {
 	machines, err := s.take(ctx, f)
 	if err != nil {
@@ -34,7 +34,7 @@ func (s *Site) Break(ctx context.Context, f faults.Fault) (string, error) {
 	return strings.Join(names, " "), each(machines, func(_ int, m *Machine) error { return s.breakMachine(ctx, m, f) })
 }
 
-// take returns the machines that a fault is for, as soon as no other fault has them.
+// take reserves and returns the fault's target machines, as soon as no other fault is using them.
 func (s *Site) take(ctx context.Context, f faults.Fault) ([]*Machine, error) {
 	for deadline := time.Now().Add(busyTimeout); ; {
 		if f.Target == faults.BusyNode && time.Now().After(deadline) {
@@ -60,7 +60,7 @@ func (s *Site) take(ctx context.Context, f faults.Fault) ([]*Machine, error) {
 	}
 }
 
-// candidates are the machines of which a fault is for so many, the preferred ones first.
+// candidates returns the machines that a fault can target, in order of preference, and how many of them the fault needs.
 func (s *Site) candidates(ctx context.Context, f faults.Fault) (all []*Machine, n int, err error) {
 	from := func(machines []*Machine) []*Machine {
 		first := f.Nth % len(machines)
@@ -80,7 +80,8 @@ func (s *Site) candidates(ctx context.Context, f faults.Fault) (all []*Machine, 
 	return from(s.Nodes), 1, nil
 }
 
-// release ends a fault of machines. While it lasted, agents may not have been reached: those of these nodes, or any, by a leader on one of these machines.
+// release frees the machines, and records which agents may have been unreachable during the fault. A broken node affects only its
+// own agent. A broken control machine may have had the leader, so it affects all agents.
 func (s *Site) release(machines []*Machine, from time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +95,7 @@ func (s *Site) release(machines []*Machine, from time.Time) {
 	}
 }
 
-// breakMachine returns when the programs of the machine run again.
+// breakMachine breaks and repairs one machine. It returns when the machine's programs are running again.
 func (s *Site) breakMachine(ctx context.Context, m *Machine, f faults.Fault) (err error) {
 	var repair func(context.Context) error
 	switch f.Action {
@@ -130,12 +131,13 @@ func (s *Site) breakMachine(ctx context.Context, m *Machine, f faults.Fault) (er
 	unit, _, _ := s.program(m)
 	running := "systemctl is-active " + unit
 	if slices.Contains(s.Cores, m) {
-		running += " && systemctl is-active etcd" // it ends when it cannot write
+		running += " && systemctl is-active etcd" // etcd exits when it cannot write
 	}
 	return eventually(ctx, m.Run, running, "active")
 }
 
-// endProgram has the replica or the agent of a machine hang, or lose its memory. The function that it returns waits until systemd has started it again.
+// endProgram makes a machine's replica or agent hang, or run out of memory. The returned function waits until systemd has restarted
+// the program.
 func (s *Site) endProgram(ctx context.Context, m *Machine, action faults.Action) (restarted func(context.Context) error, err error) {
 	unit, _, _ := s.program(m)
 	pid, err := m.mainPID(ctx, unit)

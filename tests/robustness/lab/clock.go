@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// program is the unit of the replica or the agent on a machine, the command that it runs, and the directory of its state.
+// program returns the systemd unit, the command line and the state directory of a machine's replica or agent.
 func (s *Site) program(m *Machine) (unit, command, state string) {
 	if slices.Contains(s.Cores, m) {
 		return "replicore", "replicore server --config /etc/replicante/replicore.yaml", "/var/lib/replicante"
@@ -24,8 +24,8 @@ func dropIn(unit string) string {
 
 const restart = "systemctl daemon-reload && systemctl restart "
 
-// withClock has a machine run a program whose wall clock can be stepped, until withoutClock. All machines have the clock of one kernel, and programs in Go do
-// not ask the C library, where libfaketime could answer: so the program itself is one that was built for tests.
+// withClock switches a machine to a test build whose wall clock can be shifted. withoutClock switches back. A test build is needed
+// because all machines share one kernel clock, and libfaketime does not work for Go programs.
 func (s *Site) withClock(ctx context.Context, m *Machine) error {
 	unit, command, state := s.program(m)
 	service := fmt.Sprintf("[Service]\nEnvironment=REPLICANTE_FAILPOINTS=%s/failpoints REPLICANTE_BREAK=%s\nExecStart=\nExecStart=/usr/local/bin/%s\n",
@@ -38,7 +38,8 @@ func (s *Site) withClock(ctx context.Context, m *Machine) error {
 	return err
 }
 
-// WithClocks has all machines run such programs, for Break. They also break the promises that REPLICANTE_BREAK lists.
+// WithClocks switches all machines to test builds whose clock Break can shift. These builds also violate the guarantees that
+// REPLICANTE_BREAK lists.
 func (s *Site) WithClocks(ctx context.Context) error {
 	if err := each(slices.Concat(s.Cores, s.Nodes), func(_ int, m *Machine) error { return s.withClock(ctx, m) }); err != nil {
 		return err
@@ -52,7 +53,7 @@ func (s *Site) withoutClock(ctx context.Context, m *Machine) error {
 	return err
 }
 
-// stepClock makes the clock of a program that withClock has started differ so much from the right one.
+// stepClock sets the clock offset of a program that withClock has started.
 func (s *Site) stepClock(ctx context.Context, m *Machine, by time.Duration) error {
 	_, _, state := s.program(m)
 	return eventually(ctx, m.Run, fmt.Sprintf("curl -sSf --unix-socket %s/failpoints -d by=%s http://failpoints/clock", state, by), "")

@@ -12,10 +12,10 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
 
-// Delay makes everything that the machine sends or receives take so long, and up to jitter longer. The function that it returns ends that.
+// Delay adds latency and jitter to all of the machine's traffic, until the returned function is called.
 //
-// The machine's cable then ends at a bridge of its own. Programs carry the packets between that and the bridge of all, since not every kernel
-// can delay them.
+// Not every kernel can delay packets. The machine is therefore moved to its own bridge, and user-space programs forward the packets
+// between that bridge and the shared bridge.
 func (m *Machine) Delay(ctx context.Context, by, jitter time.Duration) (end func(context.Context) error, err error) {
 	own, near, far, socket := "own", "near", "far", filepath.Join(m.lab.dir, "delay")
 	ip := func(args ...string) error { return run(ctx, "ip", args...) }
@@ -25,7 +25,7 @@ func (m *Machine) Delay(ctx context.Context, by, jitter time.Duration) (end func
 		ip("tuntap", "add", far, "mode", "tap"), ip("link", "set", far, "master", bridge, "up")); err != nil {
 		return nil, err
 	}
-	// Both programs end when their input does, so it is one that never ends.
+	// Both programs exit when stdin is closed, so give them a FIFO that stays open.
 	start := func(name, program string) (*cluster.Process, error) {
 		input := filepath.Join(m.lab.dir, name+".input")
 		return cluster.StartProcess(filepath.Join(m.lab.dir, name+".log"), nil, "/bin/sh", "-c", fmt.Sprintf("rm -f %[1]s; mkfifo %[1]s; exec %[2]s <>%[1]s", input, program))

@@ -15,10 +15,10 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// diskSize is what the disk of a machine can hold besides the common root directory. It takes memory as it is filled.
+// diskSize is the capacity of a machine's disk, not counting the shared base image. The used part of the disk takes host memory.
 const diskSize = 1 << 30
 
-// disk is a file system of the machine's own. The root directory shows it over the common one.
+// disk returns the mount point of the machine's own file system, which is overlaid on the shared base image.
 func (m *Machine) disk() string { return filepath.Join(m.lab.dir, "disks", m.Name) }
 
 // Root is the root directory of the machine.
@@ -34,7 +34,7 @@ func (m *Machine) makeDisk(ctx context.Context) error {
 		run(ctx, "mkfs.ext4", "-q", "-m", "0", "-O", "^resize_inode", "-E", "lazy_itable_init=1,nodiscard", image))
 }
 
-// mountDisk reads what is on the disk; after loseUnwritten, what had been written for sure.
+// mountDisk mounts the machine's disk and root directory. After loseUnwritten, the disk has only the data that had been flushed.
 func (m *Machine) mountDisk(ctx context.Context) error {
 	if err := run(ctx, "mount", "-o", "loop,noatime", m.disk()+".img", m.disk()); err != nil {
 		return err
@@ -44,12 +44,12 @@ func (m *Machine) mountDisk(ctx context.Context) error {
 		run(ctx, "mount", "-t", "overlay", "-o", "lowerdir="+m.lab.base+",upperdir="+upper+",workdir="+work, "overlay", m.Root()))
 }
 
-// unmountDisk returns when the kernel has forgotten what was on the disk and not written.
+// unmountDisk unmounts the disk, and waits until the kernel has dropped its unwritten data.
 func (m *Machine) unmountDisk(ctx context.Context) error {
 	if err := errors.Join(unix.Unmount(m.Root(), 0), unix.Unmount(m.disk(), 0)); err != nil {
 		return os.NewSyscallError("unmount the disk of "+m.Name, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		used, err := output(exec.CommandContext(ctx, "losetup", "-j", m.disk()+".img"))
@@ -62,7 +62,7 @@ func (m *Machine) unmountDisk(ctx context.Context) error {
 	}
 }
 
-// loseUnwritten ends the disk as a loss of power does: what no program has synced, and the kernel has not written yet, is lost.
+// loseUnwritten shuts the file system down as in a power failure. Data that has not been flushed is lost.
 func (m *Machine) loseUnwritten() error {
 	dir, err := os.Open(m.disk())
 	if err != nil {
@@ -77,7 +77,7 @@ func (m *Machine) loseUnwritten() error {
 	return nil
 }
 
-// FillDisk takes all space of the machine's disk. It ends with EmptyDisk.
+// FillDisk uses up all free space on the machine's disk, until EmptyDisk is called.
 func (m *Machine) FillDisk() error {
 	file, err := os.Create(m.filler())
 	if err != nil {
@@ -98,7 +98,7 @@ func (m *Machine) FillDisk() error {
 	return nil
 }
 
-// EmptyDisk ends FillDisk, for good: the disk does not fill again when the machine loses its power next.
+// EmptyDisk undoes FillDisk. It syncs the disk, so that a later power failure does not bring the filler file back.
 func (m *Machine) EmptyDisk(ctx context.Context) error {
 	return errors.Join(os.Remove(m.filler()), run(ctx, "sync", "-f", m.disk()))
 }

@@ -30,7 +30,7 @@ func TestRunsGoOnWhileTheDisksOfAReplicaAndANodeAreFull(t *testing.T) {
 				return err
 			}
 		}
-		// The member of etcd on the machine of the leader ends when it cannot write, and has to come back.
+		// The etcd member on the leader's machine exits when it cannot write. It must come back.
 		return eventually(ctx, leader.Run, "systemctl is-active etcd", "active")
 	})
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// MoveEtcdLeader makes the member of etcd on a machine of the control plane the leader of etcd. On a busy machine etcd may not answer at once, and
-// have elected another leader meanwhile.
+// MoveEtcdLeader transfers etcd's leadership to the member on the given machine. It retries, because on a busy host etcd may respond
+// slowly, or elect another leader in the meantime.
 func (s *Site) MoveEtcdLeader(ctx context.Context, to *Machine) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		if err := s.moveEtcdLeader(ctx, to); err == nil || !retry.Sleep(ctx, 200*time.Millisecond) {

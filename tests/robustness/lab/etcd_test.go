@@ -41,7 +41,7 @@ func TestAMemberOfEtcdWhoseMachineIsLostIsReplaced(t *testing.T) {
 		if err := eventually(ctx, lost.Run, "systemctl is-active etcd", "active"); err != nil {
 			return err
 		}
-		// Without another member the quorum now needs the new one.
+		// Power off another member, so that the quorum depends on the new member.
 		if _, err := s.Cores[1].PowerOff(ctx); err != nil {
 			return err
 		}

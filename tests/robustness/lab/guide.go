@@ -9,20 +9,20 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// guide is what the manual has people type. The lab runs it as it is.
+// guide holds the commands from the manual. The lab runs them unchanged.
 type guide struct {
 	repository   walkthrough.Step   // tells apt where the packages are
-	controlPlane []walkthrough.Step // from nothing to a login
+	controlPlane []walkthrough.Step // installs the control plane, and logs in
 	token        walkthrough.Step   // makes the token of redis-1, and copies it there
 	installAgent walkthrough.Step
 	enrol        []string           // on redis-1, once its agent is configured; the last command starts the agent
 	run          []walkthrough.Step // runs a playbook
 
-	upgrade       []string // of one replica: install, restart, check
+	upgrade       []string // upgrades one replica: install, restart, check
 	backupConfig  string   // for mongodump
 	backup        []string
 	restore       []string
-	replaceMember []string // of etcd
+	replaceMember []string // replaces an etcd member
 	adoptEtcd     []string // after etcd was set up again
 }
 
@@ -47,7 +47,7 @@ func (g *guide) readInstallation() error {
 		return errors.New("the manual does not join nodes")
 	}
 	g.controlPlane = steps[:join]
-	if steps, err = walkthrough.Steps("released/join.md"); err != nil { // its nodes have probes and actions of their own
+	if steps, err = walkthrough.Steps("released/join.md"); err != nil { // the nodes in this guide have custom probes and actions
 		return err
 	}
 	g.token, g.installAgent, g.enrol, g.run = steps[0], steps[1], steps[2].Commands(), steps[3:]

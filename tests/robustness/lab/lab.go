@@ -1,8 +1,8 @@
-// Package lab runs an installation on machines of its own: each boots a systemd, has a disk, and an address on a common network. A test takes away
-// their power, their network, their space or their memory, as happens to machines, and package validate judges what is left. Command chaos
-// does that at random.
+// Package lab runs an installation on simulated machines. Each machine boots systemd, and has its own disk and network address.
+// Tests cut the machines' power or network, or exhaust their disk space or memory. Package validate then checks the result. Command
+// chaos injects the same faults at random.
 //
-// A machine is a container of systemd-nspawn. Its kernel is that of this machine, and so is its clock.
+// A machine is a systemd-nspawn container, so it shares the host's kernel and clock.
 package lab
 
 import (
@@ -17,13 +17,13 @@ import (
 
 // Lab is a network with machines.
 type Lab struct {
-	dir      string // for everything that is written outside of the disks of the machines
+	dir      string // holds all files that are not on a machine's disk
 	base     string // root directory that all machines begin with
-	packages string // directory that they see as /srv/replicante
+	packages string // directory that the machines see as /srv/replicante
 }
 
-// New makes the network, in a process that is Inside. base is a root directory as tools/machine makes it, packages an apt repository, and hosts are the
-// addresses of all names.
+// New creates the lab's network. It must be called in the process that Enter has started. base is a root directory built by
+// tools/machine, packages is an apt repository, and hosts maps host names to addresses.
 func New(ctx context.Context, base, packages string, hosts map[string]string) (*Lab, error) {
 	if !Inside() {
 		return nil, errors.New("this process has to be started by Enter")
@@ -46,12 +46,12 @@ func New(ctx context.Context, base, packages string, hosts map[string]string) (*
 	return l, errors.Join(run(ctx, "mount", "--bind", l.hosts(), "/etc/hosts"), l.makeBridge(ctx))
 }
 
-// Shared is a directory that all machines see under the same name. What they write there is not on their disks.
+// Shared returns a directory that all machines mount at the same path. Its files are not on the machines' disks.
 func (l *Lab) Shared() string { return filepath.Join(l.dir, "shared") }
 
 func (l *Lab) hosts() string { return filepath.Join(l.dir, "hosts") }
 
-// run runs a program, whose output is part of the error.
+// run runs a program. If the program fails, the error includes its output.
 func run(ctx context.Context, name string, args ...string) error {
 	_, err := output(exec.CommandContext(ctx, name, args...))
 	return err

@@ -18,21 +18,21 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
 
-// patience is how long a machine may take to boot, or a program on it to serve, while this machine is busy.
-const patience = 5 * time.Minute
+// waitTimeout is how long a machine may take to boot, or a program to become ready, on a busy host.
+const waitTimeout = 5 * time.Minute
 
-// Machine is one machine. Its methods are for one goroutine at a time.
+// Machine is one simulated machine. Its methods are not safe for concurrent use.
 type Machine struct {
 	Name    string
 	Address string
 
 	lab     *Lab
-	closed  bool             // it accepts no connection, also after a reboot
+	closed  bool             // the firewall drops inbound connections, even after a reboot
 	process *cluster.Process // systemd-nspawn
 	init    int              // process id of its systemd
 }
 
-// Add makes a machine whose disk has only the common root directory, and that does not run yet.
+// Add creates a machine from the base image, but does not boot it.
 func (l *Lab) Add(ctx context.Context, name, address string) (*Machine, error) {
 	m := &Machine{Name: name, Address: address, lab: l}
 	if err := errors.Join(m.makeDisk(ctx), m.mountDisk(ctx), os.MkdirAll(m.journal(), 0o755)); err != nil {
@@ -46,7 +46,7 @@ func (l *Lab) Add(ctx context.Context, name, address string) (*Machine, error) {
 		m.Write("/etc/systemd/journald.conf.d/lab.conf", "[Journal]\nSyncIntervalSec=5s\nRateLimitBurst=0\n", 0o644))
 }
 
-// journal has the log of the machine.
+// journal returns the directory of the machine's systemd journal.
 func (m *Machine) journal() string { return filepath.Join(m.lab.dir, "journal", m.Name) }
 
 // Write writes a file on the disk of the machine.
@@ -72,7 +72,8 @@ func (m *Machine) PowerOn(ctx context.Context) error {
 	if err := os.MkdirAll(group, 0o755); err != nil {
 		return err
 	}
-	// Each machine has a cgroup of its own, in which nspawn stays, and sees no other disk: that would be in use as long as the machine runs.
+	// Run nspawn in the machine's own cgroup. Unmount the other machines' disks first, or they would stay busy while this machine
+	// runs.
 	start := fmt.Sprintf("for other in $(grep -o ' %s/disks/[^ ]*' /proc/self/mounts | grep -v ' %s'); do umount -l $other; done; "+
 		"echo 0 > %s/cgroup.procs && exec systemd-nspawn -q -D %s -b -M %s --register=no --keep-unit --link-journal=no --resolv-conf=off --timezone=off"+
 		" --network-namespace-path=/run/netns/%s --bind=%s --bind=%s:/var/log/journal --bind-ro=%s:/srv/replicante", m.lab.dir, m.disk(), group, m.Root(), m.Name, m.Name, m.lab.Shared(), m.journal(), m.lab.packages)
@@ -81,7 +82,7 @@ func (m *Machine) PowerOn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		if m.init == 0 {
@@ -104,7 +105,7 @@ func (m *Machine) PowerOn(ctx context.Context) error {
 	}
 }
 
-// findInit returns the process of the machine's systemd, which is a child of nspawn; 0 while there is none.
+// findInit returns the PID of the machine's systemd, which is a child of nspawn. It returns 0 if systemd has not started yet.
 func (m *Machine) findInit() int {
 	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, file := range stats {
@@ -121,8 +122,8 @@ func (m *Machine) findInit() int {
 	return 0
 }
 
-// PowerOff takes the power from the machine: its network is silent, all its processes end at once, and what was not written to its disk is lost. It
-// returns since when nobody hears of the machine.
+// PowerOff simulates a power failure. The network goes silent, all processes die, and unflushed data is lost. PowerOff returns the
+// time at which the network went silent.
 func (m *Machine) PowerOff(ctx context.Context) (off time.Time, err error) {
 	err = m.unplug(ctx)
 	off = time.Now()
@@ -153,7 +154,7 @@ func (m *Machine) forgetBoot(ctx context.Context) error {
 	return errors.Join(run(ctx, "ip", "link", "delete", m.port()), run(ctx, "ip", "netns", "delete", m.Name))
 }
 
-// Command is a shell command that root runs on the machine, in its home directory.
+// Command prepares a shell command that runs on the machine as root, in /root.
 func (m *Machine) Command(ctx context.Context, command string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "nsenter", "-t", strconv.Itoa(m.init), "-a", "/bin/sh", "-c", "cd; "+command)
 	cmd.Env = []string{"HOME=/root", "USER=root", "LANG=C.UTF-8", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}

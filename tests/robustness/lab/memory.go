@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// mainPID is the main process of a unit, as this process sees it.
+// mainPID returns the PID of a unit's main process, in the test's PID namespace.
 func (m *Machine) mainPID(ctx context.Context, unit string) (int, error) {
 	text, err := m.Run(ctx, "systemctl show -p MainPID --value "+unit)
 	if err != nil {
@@ -56,9 +56,9 @@ func (m *Machine) Signal(ctx context.Context, unit string, signal unix.Signal) e
 	return os.NewSyscallError("signal "+unit, unix.Kill(pid, signal))
 }
 
-// awaitRestart waits until a unit runs with another main process than before.
+// awaitRestart waits until a unit is active, and its main PID differs from before.
 func (m *Machine) awaitRestart(ctx context.Context, unit string, before int) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		pid, err := m.mainPID(ctx, unit)
@@ -73,8 +73,8 @@ func (m *Machine) awaitRestart(ctx context.Context, unit string, before int) err
 	}
 }
 
-// TakeMemory leaves the main process of a unit no memory for anything new, so that the kernel kills it. The function that it returns is for when
-// that has happened.
+// TakeMemory limits the memory of a unit's main process, so that the kernel kills it on its next allocation. Call the returned
+// function after the kill, to clean up.
 func (m *Machine) TakeMemory(ctx context.Context, unit string) (end func() error, err error) {
 	pid, err := m.mainPID(ctx, unit)
 	if err != nil {
@@ -89,11 +89,11 @@ func (m *Machine) TakeMemory(ctx context.Context, unit string) (end func() error
 		for _, parent := range []string{hierarchy, groupsOf(hierarchy, m.lab.dir)} {
 			err = errors.Join(err, os.WriteFile(filepath.Join(parent, "cgroup.subtree_control"), []byte("+memory"), 0))
 		}
-	} else { // it is in a hierarchy of the first version of cgroups
+	} else { // the memory controller uses cgroup v1
 		hierarchy, limit = filepath.Join(m.lab.dir, "memory"), "memory.limit_in_bytes"
 		if err = os.MkdirAll(hierarchy, 0o755); err == nil {
 			if err = unix.Mount("cgroup", hierarchy, "cgroup", 0, "memory"); errors.Is(err, unix.EBUSY) {
-				err = nil // it is mounted
+				err = nil // already mounted
 			}
 		}
 	}

@@ -14,15 +14,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dirVariable has the directory of the lab in the environment of the process that is inside.
+// dirVariable is the environment variable in which Enter passes the lab's directory to its child process.
 const dirVariable = "REPLICANTE_LAB"
 
 // Inside reports whether this process is the one that Enter has started.
 func Inside() bool { return os.Getpid() == 1 && os.Getenv(dirVariable) != "" }
 
-// Enter runs this program again, with the same arguments, in a network, a process table and mounts of its own, and returns its exit code. When
-// that process ends, or this one does, the kernel ends every machine and removes every mount and network interface. What is left are files:
-// they are removed at the end, after a failure by the next start.
+// Enter re-executes this program in new network, PID and mount namespaces, and returns the child's exit code. When either process
+// exits, the kernel stops all machines and removes their mounts and network interfaces. The lab's files are removed at the end.
+// After a failure they stay until the next start.
 func Enter() (code int, err error) {
 	if err := removeLeftovers(); err != nil {
 		return 0, fmt.Errorf("remove what an earlier lab left: %w", err)
@@ -44,7 +44,7 @@ func Enter() (code int, err error) {
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.Env = append(os.Environ(), dirVariable+"="+dir, "TMPDIR="+dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID}
-	runtime.LockOSThread() // Pdeathsig is about the thread
+	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); err != nil {
 		return 0, fmt.Errorf("start the lab: %w", err)
@@ -67,7 +67,7 @@ func Enter() (code int, err error) {
 
 const prefix = "replicante-lab-"
 
-// lockDir marks a directory as that of a lab that runs, until the file is closed or this process ends.
+// lockDir marks a lab's directory as in use, until the returned file is closed or this process exits.
 func lockDir(dir string) (*os.File, error) {
 	file, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -85,7 +85,7 @@ func removeLeftovers() error {
 	for _, dir := range dirs {
 		lock, locked := lockDir(dir)
 		if errors.Is(locked, unix.EWOULDBLOCK) {
-			continue // it runs
+			continue // that lab is still running
 		}
 		err = errors.Join(err, locked, os.RemoveAll(dir), removeGroups(dir))
 		if lock != nil {
@@ -95,7 +95,7 @@ func removeLeftovers() error {
 	return err
 }
 
-// groupsOf is the cgroup with those of all machines of a lab, below a mount of cgroup2.
+// groupsOf returns the parent cgroup of a lab's machines, below the given cgroup mount.
 func groupsOf(mount, dir string) string { return filepath.Join(mount, filepath.Base(dir)) }
 
 // removeGroups removes the cgroups of a lab whose processes have ended.
@@ -109,7 +109,7 @@ func removeGroups(dir string) error {
 	return err
 }
 
-// removeGroup removes a cgroup and those below it, which have no processes.
+// removeGroup removes a cgroup recursively. The cgroups must have no processes.
 func removeGroup(group string) error {
 	entries, err := os.ReadDir(group)
 	if errors.Is(err, os.ErrNotExist) {
@@ -123,7 +123,7 @@ func removeGroup(group string) error {
 	return errors.Join(err, os.Remove(group))
 }
 
-// prepare gives the process that is inside the mounts that it and the machines need.
+// prepare creates the mounts that the test and the machines need inside the new namespaces.
 func prepare(dir string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("keep mounts to itself: %w", err)

@@ -10,14 +10,15 @@ import (
 
 const (
 	bridge  = "lab"
-	gateway = "10.77.0.1/16" // the address of this process, in a network of its own
+	gateway = "10.77.0.1/16" // the test process's address in its network namespace
 )
 
 func (l *Lab) makeBridge(ctx context.Context) error {
 	return errors.Join(
 		os.MkdirAll("/run/netns", 0o755),
 		run(ctx, "ip", "link", "set", "lo", "up"),
-		// Without a MAC address of its own, the bridge would take the lowest of its ports, and be unreachable for a while when that changes.
+		// Set a fixed MAC address. Otherwise the bridge uses the lowest address among its ports, and is briefly unreachable whenever
+		// that address changes.
 		run(ctx, "ip", "link", "add", bridge, "address", "02:00:0a:4d:00:01", "type", "bridge"),
 		run(ctx, "ip", "addr", "add", gateway, "dev", bridge),
 		run(ctx, "ip", "link", "set", bridge, "up"))
@@ -28,7 +29,7 @@ func (l *Lab) AddAddress(ctx context.Context, address string) error {
 	return run(ctx, "ip", "addr", "add", address+"/16", "dev", bridge)
 }
 
-// port is the end of the machine's cable at the bridge.
+// port returns the name of the machine's veth interface on the bridge side.
 func (m *Machine) port() string { return "to-" + m.Name }
 
 // plugIn gives the machine a new network interface.
@@ -43,21 +44,21 @@ func (m *Machine) plugIn(ctx context.Context) error {
 		run(ctx, "ip", "link", "set", m.port(), "master", bridge, "up"))
 }
 
-// unplug ends the machine's network. Nobody is told: what it sends when its connections are closed goes nowhere.
+// unplug takes the machine's link down. Its peers get no notice, even when the machine closes its connections.
 func (m *Machine) unplug(ctx context.Context) error {
 	return run(ctx, "ip", "link", "set", m.port(), "down")
 }
 
-// Cut is what a machine's network loses.
+// Cut is a direction in which a machine's packets are dropped.
 type Cut string
 
-// In and Out are rules for the packets that a machine receives, and sends.
+// In selects incoming packets, and Out selects outgoing packets.
 const (
 	In  Cut = "input"
 	Out Cut = "output"
 )
 
-// Lose has the machine's network lose so many percent of the packets, one way or both. It ends with Restore.
+// Lose drops a percentage of the machine's packets in the given directions, until Restore is called.
 func (m *Machine) Lose(ctx context.Context, percent int, ways ...Cut) error {
 	for _, way := range ways {
 		match := map[Cut]string{In: "iif", Out: "oif"}[way] + " != lo"
@@ -72,7 +73,7 @@ func (m *Machine) Lose(ctx context.Context, percent int, ways ...Cut) error {
 	return nil
 }
 
-// Restore ends Lose.
+// Restore stops the packet loss that Lose has started.
 func (m *Machine) Restore(ctx context.Context) error {
 	_, err := m.nft(ctx, "delete table inet lab")
 	return err
@@ -86,7 +87,7 @@ func (m *Machine) ClosePorts(ctx context.Context) error {
 	return err
 }
 
-// OpenPorts ends ClosePorts.
+// OpenPorts removes the firewall that ClosePorts has set up.
 func (m *Machine) OpenPorts(ctx context.Context) error {
 	m.closed = false
 	_, err := m.nft(ctx, "delete table inet firewall")

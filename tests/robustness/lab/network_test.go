@@ -36,7 +36,7 @@ func TestNodesWhoseNetworkIsCutStartNothingTwice(t *testing.T) {
 	underLoad(t, func(ctx context.Context, s *Site, runs *Runs) error {
 		cut := []*Machine{s.Nodes[0], s.Nodes[3], s.Nodes[4]}
 		for i, ways := range [][]Cut{{In}, {Out}, {In, Out}} {
-			if i < 2 { // the last is in the cluster of the second, whose run waits by now
+			if i < 2 { // the third node shares a cluster with the second, and that cluster's run is already blocked
 				if err := s.awaitAction(ctx, cut[i]); err != nil {
 					return err
 				}
@@ -45,7 +45,7 @@ func TestNodesWhoseNetworkIsCutStartNothingTwice(t *testing.T) {
 				return err
 			}
 		}
-		// The run of the first continues with another node, when the time for its action and for the cancellation of that is over.
+		// The first node's run moves on to another node once both the action and its cancellation have timed out.
 		if _, err := runs.NextStart(ctx, time.Now()); err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ import (
 // leaseTTL is the default etcd.lease_ttl of a replica.
 const leaseTTL = 5 * time.Second
 
-// underLoad has runs under way while a machine or something else fails, and judges at the end.
+// underLoad keeps runs going while fail injects a fault, and validates the result afterwards.
 func underLoad(t *testing.T, fail func(ctx context.Context, s *Site, runs *Runs) error) {
 	t.Helper()
 	s := site(t)
@@ -37,7 +37,7 @@ func underLoad(t *testing.T, fail func(ctx context.Context, s *Site, runs *Runs)
 	if err != nil {
 		installed.err = errors.New("an earlier test has not repaired what it broke")
 	}
-	evidence, rejected, ended := runs.End(t.Context(), 2*patience)
+	evidence, rejected, ended := runs.End(t.Context(), 2*waitTimeout)
 	if err != nil || ended != nil {
 		t.Fatal(err, ended)
 	}
@@ -51,7 +51,7 @@ func underLoad(t *testing.T, fail func(ctx context.Context, s *Site, runs *Runs)
 
 // awaitAction waits until a command of an action runs on a node.
 func (s *Site) awaitAction(ctx context.Context, m *Machine) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for !traffic.Working(s.Shared(), m.Name) {
 		if !retry.Sleep(ctx, time.Millisecond) {
@@ -63,7 +63,8 @@ func (s *Site) awaitAction(ctx context.Context, m *Machine) error {
 
 func TestARunContinuesWhenTheMachineOfTheLeaderLosesItsPower(t *testing.T) {
 	underLoad(t, func(ctx context.Context, s *Site, runs *Runs) error {
-		// Without its leader etcd elects another one first, and gives all leases their whole time again; the replicas do not wait for that.
+		// If etcd also loses its leader, it first holds an election, and then resets all leases to their full TTL. The replicas do
+		// not wait for those leases to expire.
 		for other, where := range []string{"there", "elsewhere"} {
 			leader, err := s.leader(ctx)
 			if err != nil {
@@ -72,16 +73,17 @@ func TestARunContinuesWhenTheMachineOfTheLeaderLosesItsPower(t *testing.T) {
 			if err := s.MoveEtcdLeader(ctx, s.Cores[(slices.Index(s.Cores, leader)+other)%len(s.Cores)]); err != nil {
 				return err
 			}
-			retry.Sleep(ctx, 2*time.Second) // until leases are renewed: with the new leader they have more time
+			retry.Sleep(ctx, 2*time.Second) // wait for a lease renewal, because a new etcd leader extends the leases
 			off, err := leader.PowerOff(ctx)
 			if err != nil {
 				return err
 			}
-			next, err := runs.NextStart(ctx, off.Add(time.Second)) // until then agents start what they had
+			next, err := runs.NextStart(ctx, off.Add(time.Second)) // for a second, agents may still start actions that they had received
 			if err != nil {
 				return err
 			}
-			// The promise is half a second after the lease; this machine has all the others to run.
+			// We promise a takeover within half a second after the lease expires. Allow a second, because one host runs all
+			// machines.
 			if took := next.Sub(off); took > leaseTTL+time.Second {
 				t.Errorf("the next action started after %s, with leases of %s", took.Round(time.Millisecond), leaseTTL)
 			}

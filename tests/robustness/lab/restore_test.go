@@ -28,8 +28,8 @@ func TestAStoreThatIsRestoredFromADumpHasNothingStartedTwice(t *testing.T) {
 	}
 }
 
-// loseWhatFollowsADump has two runs end after a dump, and once more after the store was restored from it. One was paused in the dump, with most of its
-// actions ahead.
+// loseWhatFollowsADump dumps the store, and lets two runs finish. It then restores the dump, and lets both runs finish again. In the
+// dump, one run is paused before most of its actions.
 func (s *Site) loseWhatFollowsADump(t *testing.T) error {
 	ctx := t.Context()
 	c, err := s.Client(s.Servers...)
@@ -66,7 +66,7 @@ func (s *Site) loseWhatFollowsADump(t *testing.T) error {
 		return err
 	}
 	dumped := time.Now()
-	for range 2 { // the agents then know a later term than the first leader after the dump has
+	for range 2 { // so that the agents know a higher term than the first leader after the restore
 		leader, err := s.leader(ctx)
 		if err != nil {
 			return err
@@ -102,7 +102,7 @@ func (s *Site) loseWhatFollowsADump(t *testing.T) error {
 	if run.State != ended {
 		t.Errorf("the run ended %s, and after the store was restored %s", ended, run.State)
 	}
-	if run, err = awaitRun(ctx, c, other.ID, paused); err != nil { // the restore pauses it for a person
+	if run, err = awaitRun(ctx, c, other.ID, paused); err != nil { // after a restore, the run pauses for an operator
 		return err
 	}
 	if err := tell(record.VerbResume, record.RunState.Final); err != nil {
@@ -127,7 +127,7 @@ func (s *Site) loseWhatFollowsADump(t *testing.T) error {
 }
 
 func awaitRun(ctx context.Context, c *client.Client, id string, until func(record.RunState) bool) (record.Run, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		run, err := c.Run(ctx, id)
@@ -140,8 +140,7 @@ func awaitRun(ctx context.Context, c *client.Client, id string, until func(recor
 	}
 }
 
-// installMongoTools puts the programs that dump and restore MongoDB on the first machine of the control plane, with the configuration that the guide has for
-// them.
+// installMongoTools installs mongodump and mongorestore on the first control machine, with the config file from the manual.
 func (s *Site) installMongoTools(ctx context.Context) error {
 	var err error
 	config := s.guide.backupConfig
@@ -153,7 +152,7 @@ func (s *Site) installMongoTools(ctx context.Context) error {
 		m.Write("/root/backup.yaml", config, 0o600), m.Write("/root/restore.yaml", strings.Replace(config, "backup:", "root:", 1), 0o600))
 }
 
-// documented runs commands of the guide: those of systemctl on all machines of the control plane, the others on the first.
+// documented runs commands from the manual. systemctl runs on all control machines, and other commands run only on the first.
 func (s *Site) documented(ctx context.Context, commands []string) error {
 	on := map[string][]*Machine{"systemctl": s.Cores, "replicore": s.Cores[:1], "mongodump": s.Cores[:1], "mongorestore": s.Cores[:1]}
 	for _, c := range commands {

@@ -35,10 +35,10 @@ func (s *Site) Client(servers ...string) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.New(client.Config{Servers: servers, TLS: roots, Token: strings.TrimSpace(string(token)), Patience: patience})
+	return client.New(client.Config{Servers: servers, TLS: roots, Token: strings.TrimSpace(string(token)), Patience: waitTimeout})
 }
 
-// Runs keep each cluster busy, one run after the other, until they are ended.
+// Runs keeps each cluster busy with one run after another, until End is called.
 type Runs struct {
 	site   *Site
 	client *client.Client
@@ -49,7 +49,7 @@ type Runs struct {
 	rejected []string
 }
 
-// StartRuns starts a run in each cluster, and the next one whenever one has ended. Call End.
+// StartRuns starts a run in each cluster, and starts another whenever a run ends. The caller must call End.
 func (s *Site) StartRuns(ctx context.Context) (*Runs, error) {
 	c, err := s.Client(s.Servers...)
 	if err != nil {
@@ -85,9 +85,9 @@ func (r *Runs) keepBusy(ctx context.Context, cluster string) {
 	}
 }
 
-// NextStart waits until a command of an action has started after a time, and returns when it did.
+// NextStart waits for an action's command to start after the given time, and returns the start time.
 func (r *Runs) NextStart(ctx context.Context, after time.Time) (time.Time, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		executions, err := traffic.Executions(r.site.Shared())
@@ -104,12 +104,12 @@ func (r *Runs) NextStart(ctx context.Context, after time.Time) (time.Time, error
 			return next, nil
 		}
 		if !retry.Sleep(ctx, 20*time.Millisecond) {
-			return time.Time{}, fmt.Errorf("no action has started within %s of %s", patience, after)
+			return time.Time{}, fmt.Errorf("no action has started within %s of %s", waitTimeout, after)
 		}
 	}
 }
 
-// judgeFromNow leaves out of what is judged what has happened so far, of which the store has lost a part.
+// judgeFromNow excludes all earlier activity from validation. Use it after the store has lost data.
 func (s *Site) judgeFromNow(ctx context.Context) error {
 	evidence, err := validate.ReadStore(ctx, s.StoreURL(), database)
 	if err != nil {
@@ -124,8 +124,8 @@ func (s *Site) judgeFromNow(ctx context.Context) error {
 	return err
 }
 
-// End lets the last runs end, and returns everything that the installation has done so far, for package validate. Runs that do not end within timeout are
-// left to its rules. rejected are requests that were, for which there is no reason.
+// End waits for the last runs to end, and returns the evidence for package validate. The rules report runs that are still open after
+// timeout. rejected lists the requests that were rejected unexpectedly.
 func (r *Runs) End(ctx context.Context, timeout time.Duration) (evidence validate.Evidence, rejected []string, err error) {
 	r.stop()
 	r.all.Wait()
@@ -138,11 +138,11 @@ func (r *Runs) End(ctx context.Context, timeout time.Duration) (evidence validat
 	return evidence, r.rejected, errors.Join(err, r.complete(ctx, &evidence))
 }
 
-// complete adds to the evidence what is not in the store, and removes what is not to be judged.
+// complete adds the evidence from outside the store, and removes the runs that are excluded from validation.
 func (r *Runs) complete(ctx context.Context, evidence *validate.Evidence) error {
 	var err, read error
 	evidence.Requests, evidence.Faults = r.site.requests, r.site.faults
-	// The commands of other runs, which the guide starts, record nothing about themselves.
+	// Exclude the runs that the manual's steps start, because their commands write no execution log.
 	others := map[string]bool{}
 	for _, run := range evidence.Runs {
 		others[run.ID] = run.Playbook.Name != "busy" || r.site.judged.without[run.ID]

@@ -18,24 +18,24 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/validate"
 )
 
-// Config says from what an installation is made.
+// Config names the files from which a site is installed.
 type Config struct {
 	Base     string // root directory, see New
 	Packages string // apt repository that `make packages` has made
 	Programs string // directory with the programs, for the administrator
-	Tools    string // directory with programs whose clock can be stepped, and those that dump and restore MongoDB
-	Mongod   string // program
-	NoNodes  bool   // only the control plane is installed; the names of the nodes resolve
+	Tools    string // directory with the test builds (see WithClocks), mongodump and mongorestore
+	Mongod   string // path of mongod
+	NoNodes  bool   // install only the control plane; the nodes' host names still resolve
 }
 
-// Prepared is what make has prepared and names in the environment.
+// Prepared returns a Config with the directories that make passes in the environment.
 func Prepared(base, mongod string) Config {
 	return Config{Base: base, Packages: os.Getenv("PACKAGES"), Programs: os.Getenv("PROGRAMS"), Tools: os.Getenv("TOOLS"), Mongod: mongod}
 }
 
-// Site is an installation on the machines of a lab: three of the control plane, each with a member of etcd, and three of each datastore. It
-// is installed as docs/install/high-availability.md says. This process is the machine of its administrator, and of MongoDB.
-// The machines of the nodes accept no connection.
+// Site is an installation on lab machines, set up as in docs/install/high-availability.md. It has three control machines, each with
+// an etcd member, and three nodes per datastore. The nodes accept no inbound connections. The test process acts as the
+// administrator's machine, and hosts MongoDB.
 type Site struct {
 	*Lab
 	Cores   []*Machine
@@ -43,16 +43,16 @@ type Site struct {
 	Mongo   *cluster.ReplicaSet
 	Servers []string // URLs of the replicas
 
-	requests []validate.Request // for all runs so far
+	requests []validate.Request // all start requests so far
 
 	mu     sync.Mutex
-	broken map[*Machine]bool     // now, by Break
+	broken map[*Machine]bool     // the machines that Break is currently using
 	faults []validate.AgentFault // times in which machines were broken
 
-	judged struct { // everything since
+	judged struct { // the point from which activity is validated
 		from    time.Time
-		log     validate.LogPosition // of the store
-		without map[string]bool      // runs that are older
+		log     validate.LogPosition // position in the store's oplog
+		without map[string]bool      // earlier runs, which are excluded
 	}
 
 	config Config
@@ -106,7 +106,7 @@ func (s *Site) install(ctx context.Context, hosts map[string]string) error {
 			names = append(names, d.node(1), d.node(2), d.node(3))
 		}
 	}
-	if err := s.startMongo(ctx, hosts["db-1.example"]); err != nil { // before the machines: it starts slowly beside them
+	if err := s.startMongo(ctx, hosts["db-1.example"]); err != nil { // start MongoDB first, because it starts slowly while machines boot
 		return err
 	}
 	machines := make([]*Machine, len(names))
@@ -134,10 +134,10 @@ func (s *Site) install(ctx context.Context, hosts map[string]string) error {
 	return s.sync(ctx)
 }
 
-// leader is the machine of the replica that leads, as soon as all replicas agree on it: one that was cut off does not know at once that it does not
-// lead any more.
+// leader returns the leader's machine. It waits until all replicas agree, because a disconnected leader takes a while to notice that
+// it has been replaced.
 func (s *Site) leader(ctx context.Context) (*Machine, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		leaders := map[string]bool{}
@@ -146,7 +146,7 @@ func (s *Site) leader(ctx context.Context) (*Machine, error) {
 			if err != nil {
 				return nil, err
 			}
-			asking, stop := context.WithTimeout(ctx, 2*time.Second) // its machine may be off, and the client has much patience
+			asking, stop := context.WithTimeout(ctx, 2*time.Second) // the machine may be off, and the client would retry for a long time
 			leader, err := c.Leader(asking)
 			stop()
 			if err != nil {
@@ -165,12 +165,12 @@ func (s *Site) leader(ctx context.Context) (*Machine, error) {
 	}
 }
 
-// sync writes the disks of all machines, so that a later loss of power does not take back what was done until now.
+// sync flushes the disks of all machines, so that a later power failure does not undo the work so far.
 func (s *Site) sync(ctx context.Context) error {
 	return each(slices.Concat(s.Cores, s.Nodes), func(_ int, m *Machine) error { return run(ctx, "sync", "-f", m.disk()) })
 }
 
-// each calls do for all at once.
+// each calls do for all elements concurrently.
 func each[T any](all []T, do func(int, T) error) error {
 	errs := make([]error, len(all))
 	var doing sync.WaitGroup
@@ -192,9 +192,9 @@ func (s *Site) Admin(ctx context.Context, command string) (string, error) {
 	return output(cmd)
 }
 
-// retry repeats a command until it succeeds and prints want.
+// eventually repeats a command until it succeeds and prints want.
 func eventually(ctx context.Context, run func(context.Context, string) (string, error), command, want string) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		printed, err := run(ctx, command)
@@ -202,12 +202,13 @@ func eventually(ctx context.Context, run func(context.Context, string) (string, 
 			return nil
 		}
 		if !retry.Sleep(ctx, 200*time.Millisecond) {
-			return fmt.Errorf("%s did not succeed and print %q within %s: %w\n%s", command, want, patience, err, printed)
+			return fmt.Errorf("%s did not succeed and print %q within %s: %w\n%s", command, want, waitTimeout, err, printed)
 		}
 	}
 }
 
-// startMongo starts MongoDB, which has an authority of its own. Of the three members that the configuration of the replicas names there is one.
+// startMongo starts MongoDB with its own certificate authority. The replicas' configuration names three members, but only one is
+// started.
 func (s *Site) startMongo(ctx context.Context, address string) error {
 	dir := filepath.Join(s.dir, "mongo")
 	authority, err := cluster.NewAuthority(ctx, s.config.Programs, filepath.Join(dir, "ca"), "db")
@@ -230,7 +231,7 @@ func (s *Site) startMongo(ctx context.Context, address string) error {
 	return err
 }
 
-// StoreURL is the store as this process reaches it.
+// StoreURL returns the URL at which the test process reaches the store.
 func (s *Site) StoreURL() string {
 	return s.Mongo.URL + "&tlsCAFile=" + filepath.Join(s.dir, "mongo/ca/ca.crt")
 }

@@ -43,7 +43,7 @@ func TestTheGuideInstallsAControlPlaneThatRestartsDatastores(t *testing.T) {
 	}
 }
 
-// TestTheGuidesNodesWorkBehindAFirewall adds a cancel and a renewal to what the installation has shown: enrolment and probes.
+// Installing the site has already tested enrolment and probes. This test adds cancelling a run, and renewing a certificate.
 func TestTheGuidesNodesWorkBehindAFirewall(t *testing.T) {
 	s, ctx := site(t), t.Context()
 	must := func(err error) {
@@ -53,7 +53,7 @@ func TestTheGuidesNodesWorkBehindAFirewall(t *testing.T) {
 		}
 	}
 	m := s.Nodes[0]
-	must(runAll(ctx, s.Admin, []string{s.script("replicore ca issue orders/redis-1 --node --ttl 2m --dir ca --out short\n" + // due at once: it begins in the past
+	must(runAll(ctx, s.Admin, []string{s.script("replicore ca issue orders/redis-1 --node --ttl 2m --dir ca --out short\n" + // backdated, so renewal is due immediately
 		"scp short/orders-redis-1.crt root@redis-1.example:/var/lib/replicante-agent/tls/node.crt\n" +
 		"scp short/orders-redis-1.key root@redis-1.example:/var/lib/replicante-agent/tls/node.key")}))
 	must(runAll(ctx, m.Run, []string{"systemctl restart repliagent"}))
@@ -61,7 +61,7 @@ func TestTheGuidesNodesWorkBehindAFirewall(t *testing.T) {
 	must(s.AwaitHealthy(ctx))
 
 	must(os.WriteFile(filepath.Join(s.home(), "wait.yaml"), []byte(waiting), 0o600))
-	// The run is not always "last": the test of clocks can leave a run that was created two hours from now.
+	// Do not refer to the run as "last", because the clock test can leave a run with a creation time two hours in the future.
 	must(runAll(ctx, s.Admin, []string{"replictl apply -f wait.yaml", "replictl run start wait --yes -o name >wait.id"}))
 	const sleepers = "echo $(cat /proc/[0-9]*/comm 2>/dev/null | grep -cx sleep) sleep"
 	must(eventually(ctx, m.Run, sleepers, "1 sleep"))
@@ -74,7 +74,7 @@ func TestTheGuidesNodesWorkBehindAFirewall(t *testing.T) {
 			t.Errorf("something has tried to connect to %s", m.Name)
 		}
 	}
-	// The firewall is real: without it, the machine would refuse at once.
+	// Check that the firewall works. Without it, the connection would be refused instead of timing out.
 	if conn, err := net.DialTimeout("tcp", m.Address+":16018", time.Second); err == nil {
 		must(errors.Join(errors.New(m.Name+" accepts a connection"), conn.Close()))
 	} else if !os.IsTimeout(err) || !m.wasDialled(t) {

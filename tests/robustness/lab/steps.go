@@ -13,7 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// shell returns what runs commands on a machine of the manual. The members of etcd share the machines of the replicas.
+// shell returns a function that runs commands on the machine that the manual calls name. The etcd members run on the replicas'
+// machines.
 func (s *Site) shell(name string) (func(context.Context, string) (string, error), error) {
 	if name == walkthrough.Admin {
 		return s.Admin, nil
@@ -26,7 +27,7 @@ func (s *Site) shell(name string) (func(context.Context, string) (string, error)
 	return nil, fmt.Errorf("the control plane has no machine %s", name)
 }
 
-// script makes the text of a step end at its first error, and copy files straight between the disks of the machines.
+// script turns a step into a script that stops at the first error. Remote copies become local copies between the machines' disks.
 func (s *Site) script(text string) string {
 	return "set -e\n" + walkthrough.CopyLocally(text, func(name, file string) string {
 		if !filepath.IsAbs(file) {
@@ -70,7 +71,7 @@ func runAll(ctx context.Context, run func(context.Context, string) (string, erro
 	return nil
 }
 
-// installControlPlane goes from machines that know the repository to an administrator who is logged in.
+// installControlPlane installs the control plane, and logs the administrator in. The machines must already have the apt repository.
 func (s *Site) installControlPlane(ctx context.Context) error {
 	if err := run(ctx, "cp", filepath.Join(s.dir, "mongo/ca/ca.crt"), filepath.Join(s.home(), "db-ca.crt")); err != nil {
 		return err
@@ -78,7 +79,7 @@ func (s *Site) installControlPlane(ctx context.Context) error {
 	return s.follow(ctx, s.guide.controlPlane...)
 }
 
-// example is a file of the documentation that is installed with the programs.
+// example reads one of the example files that the packages install.
 func (m *Machine) example(name string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(m.Root(), "usr/share/doc/replicante/examples", name))
 	return string(text), err
@@ -107,7 +108,7 @@ func (s *Site) enrolNode(ctx context.Context, m *Machine, d datastore) (start st
 	return s.guide.enrol[last], err
 }
 
-// AwaitHealthy waits until all nodes are.
+// AwaitHealthy waits until all nodes are HEALTHY.
 func (s *Site) AwaitHealthy(ctx context.Context) error {
 	for _, d := range datastores {
 		command := "replictl node list --cluster " + d.cluster + " -o json | grep -o '\"status\": *\"HEALTHY\"' | wc -l"
@@ -118,7 +119,7 @@ func (s *Site) AwaitHealthy(ctx context.Context) error {
 	return nil
 }
 
-// configureNode installs the agent of a node, configures it as the example has it, and starts the datastore.
+// configureNode installs a node's agent with the example config file, and starts the datastore.
 func (s *Site) configureNode(ctx context.Context, m *Machine, d datastore) error {
 	if _, err := m.Run(ctx, s.script(s.guide.installAgent.Text)); err != nil {
 		return err
@@ -137,7 +138,7 @@ func (s *Site) configureNode(ctx context.Context, m *Machine, d datastore) error
 			"/usr/local/sbin/redis-probe", "/usr/sbin/runuser, -u, postgres, --, /usr/local/sbin/postgresql-probe").Replace(yaml)
 	}
 	if err := errors.Join(m.Write("/etc/replicante/repliagent.yaml", yaml, 0o600),
-		m.Write("/etc/systemd/system/repliagent.service.d/lab.conf", "[Service]\nWatchdogSec=30s\n", 0o644), // two minutes are long for a test
+		m.Write("/etc/systemd/system/repliagent.service.d/lab.conf", "[Service]\nWatchdogSec=30s\n", 0o644), // the default of two minutes is too long for a test
 		m.Write("/etc/replicante/admin.pw", "secret", 0o600)); err != nil {
 		return err
 	}

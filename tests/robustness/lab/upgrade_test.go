@@ -17,8 +17,8 @@ import (
 	"github.com/replicante-io/playbooks/api"
 )
 
-// replaceReplicas installs another version on the machines of the control plane and restarts it there, as the guide says: one after the other, the
-// leader last. install is the command for a package.
+// replaceReplicas installs another version on each control machine, and restarts its replica. As the manual says, it takes one
+// machine at a time, and the leader last. install returns the command that installs a package.
 func (s *Site) replaceReplicas(ctx context.Context, install func(name string) string) error {
 	commands := s.guide.upgrade
 	leader, err := s.leader(ctx)
@@ -45,7 +45,7 @@ func (s *Site) replaceAgents(ctx context.Context, install func(name string) stri
 	return s.AwaitHealthy(ctx)
 }
 
-// giveAddress has the agent listen on a port from its next start, as earlier versions must.
+// giveAddress configures the agent to listen on a port after its next start. Earlier versions require a port.
 func (m *Machine) giveAddress(ctx context.Context) error {
 	_, err := m.Run(ctx, `sed -i.none 's|listen: none|listen: 0.0.0.0:16018\n  advertise: https://`+m.Name+`.example:16018|' /etc/replicante/repliagent.yaml`)
 	return errors.Join(err, m.OpenPorts(ctx))
@@ -57,7 +57,7 @@ func (m *Machine) takeAddress(ctx context.Context) error {
 	return errors.Join(err, m.ClosePorts(ctx))
 }
 
-// versions are those of the replicas that run.
+// versions returns the versions of the running replicas.
 func (s *Site) versions(ctx context.Context) (map[string]bool, error) {
 	all := map[string]bool{}
 	for _, m := range s.Cores {

@@ -70,7 +70,7 @@ func canary(d *datastore) {
 		d.T.Errorf("the run is %s with nodes %v", run.State, run.Counts)
 	}
 
-	// Where nothing fails, the run takes the planned batches.
+	// If nothing fails, the run uses the planned batches.
 	if _, exit := d.replictl("run", "start", d.cluster, "--wait"); exit != 0 {
 		d.T.Errorf("the run of healthy nodes ended with exit code %d", exit)
 	}
@@ -89,7 +89,7 @@ func (d *datastore) lastRun() record.Run {
 
 var plannedBatch = regexp.MustCompile(`^\d+ +\S+ +\d+ +\S+ +(node-.*)$`)
 
-// plannedBatches are the nodes of the batches that a plan prints.
+// plannedBatches parses the output of a plan, and returns the nodes of each batch.
 func plannedBatches(printed string) (batches [][]string) {
 	for line := range strings.Lines(printed) {
 		if match := plannedBatch.FindStringSubmatch(strings.TrimSpace(line)); match != nil {
@@ -99,7 +99,7 @@ func plannedBatches(printed string) (batches [][]string) {
 	return batches
 }
 
-// checkBatches checks that these restarts, and no others, were done in these batches, one after the other.
+// checkBatches checks that the restarts match the given batches exactly, and that the batches did not overlap.
 func (d *datastore) checkBatches(restarts []restartOf, batches [][]string) {
 	d.T.Helper()
 	var over time.Time

@@ -28,20 +28,20 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// datastore is a cluster of nodes whose datastore is restarted by the action "restart". Files in its directory say how a node is: it is
-// sick, dead or joining, its restart fails while it is broken and leaves it dead where it is fragile, and a restart that has begun does not
-// continue while the node is held.
+// datastore is a simulated cluster whose nodes have the action "restart". Marker files in dir control each node. The markers "sick",
+// "dead" and "joining" set its status. "broken" makes its restart fail, "fragile" leaves it dead after a restart, and "held" blocks
+// a restart that has begun.
 type datastore struct {
 	testenv.Plane
 	in      *installation
 	cluster string
 	dir     string
-	// restartsLate is how long after the end of its command a restart takes effect.
+	// restartsLate is the delay between the end of the restart command and the actual restart.
 	restartsLate time.Duration
 
 	mu      sync.Mutex
-	primary string               // "": the roles are those of nodeFacts
-	started map[string]time.Time // when the datastores last did
+	primary string               // if empty, the roles come from nodeFacts
+	started map[string]time.Time // when each node's datastore last started
 }
 
 const (
@@ -50,12 +50,12 @@ const (
 	probeInterval = 500 * time.Millisecond
 )
 
-// restart is the command of the action. It records its beginning in the file begun and, if it succeeds, its end in the file ended. It ends
-// with the agent that started it.
+// restart returns the command of the restart action. The command logs its start to the file "begun", and its success to the file
+// "ended". It stops waiting if its agent dies.
 func (d *datastore) restart() []string {
 	down := `touch "down-$node"`
 	if d.restartsLate > 0 {
-		down = "" // not yet
+		down = "" // the node goes down later
 	}
 	return d.command(down + `
 while test -e "held-$node" && kill -0 "$PPID"; do sleep 0.05; done
@@ -66,12 +66,12 @@ touch "restarted-$node" && rm -f "down-$node"
 `)
 }
 
-// command is a command that records its beginning.
+// command wraps a script, so that it logs its start.
 func (d *datastore) command(script string) []string {
 	return []string{"/bin/sh", "-c", fmt.Sprintf(`cd '%s' && node=$REPLICANTE_NODE_ID && `, d.dir) + cluster.RecordStart("begun") + "\n" + script}
 }
 
-// actions are the commands of a node: restart, and those that make a mark or clear it.
+// actions returns a node's actions: restart, and several actions that create or remove marker files.
 func (d *datastore) actions() map[string]agent.Command {
 	end := "\n" + cluster.RecordStart("ended")
 	return map[string]agent.Command{
@@ -87,7 +87,7 @@ func newDatastore(t *testing.T, in *installation, name string) *datastore {
 	return &datastore{Plane: in.With(t).Plane, in: in, cluster: name, dir: t.TempDir(), started: map[string]time.Time{}}
 }
 
-// mark says how nodes are: sick, dead, joining, broken, fragile or held. clear takes it back.
+// mark creates a marker file for each node: sick, dead, joining, broken, fragile or held. clear removes the marker.
 func (d *datastore) mark(how string, nodes ...string) {
 	d.T.Helper()
 	for _, id := range nodes {
@@ -107,7 +107,7 @@ func (d *datastore) is(how, id string) bool {
 	return err == nil
 }
 
-// probe returns the facts of a node. Of one whose datastore does not answer there are none.
+// probe returns the facts of a node. A dead node reports only that it is unavailable.
 func (d *datastore) probe(node nodeFacts) agent.Info {
 	if d.is("dead", node.id) {
 		return agent.Info{Status: wire.StatusUnavailable, Reason: "connection refused"}
@@ -154,8 +154,8 @@ func (d *datastore) promote(id string) {
 // nodeFacts are the facts of a node that do not change.
 type nodeFacts struct {
 	id, zone, role string
-	shard          string // or several
-	copies         int    // that each shard needs
+	shard          string // may name several shards
+	copies         int    // how many copies each shard needs
 	lag            float64
 }
 
@@ -175,7 +175,7 @@ func (d *datastore) serve(nodes ...nodeFacts) {
 	d.awaitNodes(len(nodes))
 }
 
-// serveAgents is serve for nodes that may not be healthy.
+// serveAgents runs the nodes' agents in this process, without waiting for the nodes to be healthy.
 func (d *datastore) serveAgents(nodes ...nodeFacts) {
 	d.T.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -213,7 +213,7 @@ func (d *datastore) serveAgents(nodes ...nodeFacts) {
 	})
 }
 
-// startAgent starts a program that is the agent of one node.
+// startAgent starts a node's agent as a separate process.
 func (d *datastore) startAgent(id string) *cluster.Member {
 	d.T.Helper()
 	command := d.restart()
@@ -225,7 +225,7 @@ func (d *datastore) startAgent(id string) *cluster.Member {
 	return m
 }
 
-// awaitNodes waits until so many nodes are known and HEALTHY.
+// awaitNodes waits until count nodes are known and HEALTHY.
 func (d *datastore) awaitNodes(count int) {
 	d.T.Helper()
 	wait.For(d.T, fmt.Sprintf("%d healthy nodes", count), func() error {
@@ -238,13 +238,13 @@ func (d *datastore) awaitNodes(count int) {
 	})
 }
 
-// restartOf is one restart of a node, as its command recorded it. It is zero where the restart has not succeeded.
+// restartOf is one restart of a node, as its command logged it. ended is zero unless the restart has succeeded.
 type restartOf struct {
 	node, action string
 	begun, ended time.Time
 }
 
-// history are all restarts that have begun, in their order.
+// history returns all restarts that have begun, in order.
 func (d *datastore) history() []restartOf {
 	d.T.Helper()
 	begun, err := cluster.ReadStarts(filepath.Join(d.dir, "begun"))
@@ -264,7 +264,7 @@ func (d *datastore) history() []restartOf {
 	return all
 }
 
-// awaitBegun waits until so many restarts have begun, and returns them.
+// awaitBegun waits until count restarts have begun, and returns them.
 func (d *datastore) awaitBegun(count int) (history []restartOf) {
 	d.T.Helper()
 	wait.For(d.T, fmt.Sprintf("%d restarts to have begun", count), func() error {
@@ -276,7 +276,7 @@ func (d *datastore) awaitBegun(count int) (history []restartOf) {
 	return history
 }
 
-// restarted are the nodes whose restarts have succeeded, once for each time, in the order in which they began.
+// restarted returns the node of each successful restart, ordered by start time.
 func (d *datastore) restarted() []string {
 	d.T.Helper()
 	var nodes []string

@@ -22,17 +22,18 @@ import (
 func TestADBANeedsNoWrapperScripts(t *testing.T) {
 	t.Parallel()
 	in := start(t, cluster.Config{Store: testenv.SQLite})
-	var all sync.WaitGroup // they wait more than they work
+	var all sync.WaitGroup // the scenarios mostly wait, so run them all at once
 	for name, operation := range map[string]func(*database){
 		"pause": pauseEndsMaintenance, "death": deathEndsMaintenance, "already-on": maintenanceOfOthersStays, "output": failedNodeIsAccepted,
-		"wait": stepWaits, "always": stepAlwaysRuns, "lost": agentIsLost, "relapse": relapseIsTold,
+		"wait": stepWaits, "always": stepAlwaysRuns, "lost": agentIsLost, "relapse": relapseIsReported,
 	} {
 		all.Go(func() { t.Run(name, func(t *testing.T) { operation(&database{newDatastore(t, in, name)}) }) })
 	}
 	all.Wait()
 }
 
-// database is a datastore whose failover can be paused. Its agents are programs, and its actions write their names to one log.
+// database is a datastore whose failover can be paused. Its agents are separate processes, and its actions write their names to a
+// shared log.
 type database struct{ *datastore }
 
 const databaseProbe = `test -e "dead-$node" && exit 1
@@ -55,7 +56,7 @@ const withoutFailover = `
     exit: {steps: [{name: resume, action: resume}], pick: 1}
   stages: [{name: change, health: none, steps: [{name: work, action: work}]}]`
 
-// startAgents starts the agents of so many nodes, and waits until they are healthy.
+// startAgents starts count agents, and waits until their nodes are healthy.
 func (d *database) startAgents(count int) (agents []*cluster.Member) {
 	d.T.Helper()
 	for _, id := range nodeIDs(count) {
@@ -84,7 +85,7 @@ func (d *database) startSpec(spec string) (id string) {
 	return d.startRun(d.cluster)
 }
 
-// tell gives a run a command that must be accepted.
+// tell sends a command to a run, and fails the test if the command is refused.
 func (d *database) tell(args ...string) {
 	d.T.Helper()
 	if _, exit := d.replictl(append([]string{"run"}, args...)...); exit != 0 {
@@ -110,10 +111,12 @@ func (d *database) checkLog(want string) {
 	}
 }
 
-// maintained matches a log whose work was all done in maintenance. On a slow machine an agent may seem lost, and maintenance ends more often.
+// maintained matches a log in which all work happened during maintenance. It allows several periods of maintenance, because on a
+// slow machine an agent may seem lost, which ends maintenance.
 var maintained = regexp.MustCompile(`^((pause )+(work )*(resume )+)+$`)
 
-// checkMaintained checks that work has begun so often, always in maintenance, and that maintenance has ended.
+// checkMaintained checks that the action "work" started the given number of times, always during maintenance, and that maintenance
+// has ended.
 func (d *database) checkMaintained(works int) {
 	d.T.Helper()
 	if log := d.log(); !maintained.MatchString(log+" ") || strings.Count(log, "work") != works {
@@ -137,7 +140,7 @@ func (d *database) awaitEvent(id string, kind record.EventType) {
 	})
 }
 
-// awaitWait waits until the JSON of what a run waits for has this key or value, or no longer has it.
+// awaitWait waits until value appears in the JSON of the run's Waiting field. If has is false, it waits until value disappears.
 func (d *database) awaitWait(id, value string, has bool) {
 	d.T.Helper()
 	wait.For(d.T, "a change of the wait", func() error {
@@ -167,7 +170,7 @@ func pauseEndsMaintenance(d *database) {
 	d.checkMaintained(3)
 }
 
-// deathEndsMaintenance has a node die while an action is still running on another one.
+// deathEndsMaintenance kills a node while an action is still running on another node.
 func deathEndsMaintenance(d *database) {
 	d.startAgents(3)
 	d.mark("held", "node-1")
@@ -189,7 +192,8 @@ func maintenanceOfOthersStays(d *database) {
 	d.checkLog("work")
 }
 
-// failedNodeIsAccepted fails a node by what its command prints. After an operator has accepted it, a retry does only the rest.
+// failedNodeIsAccepted makes a node fail because of its command's output. After an operator resolves the failure, a retry does only
+// the remaining work.
 func failedNodeIsAccepted(d *database) {
 	d.startAgents(2)
 	d.mark("broken", "node-1")
@@ -235,7 +239,7 @@ func agentIsLost(d *database) {
 	d.checkFailure(id, "node-1", record.CodeAgentLost)
 }
 
-func relapseIsTold(d *database) {
+func relapseIsReported(d *database) {
 	d.startAgents(1)
 	d.mark("sick", "node-1")
 	d.awaitStatus(record.StatusUnhealthy, "node-1")

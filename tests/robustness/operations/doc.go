@@ -1,3 +1,3 @@
-// Package operations runs the operations that datastores need as their operators do: with replictl, on an installation of several replicas,
-// whose leader is killed meanwhile. What the agents' commands recorded themselves decides whether an operation was right. It has only tests.
+// Package operations tests typical datastore operations through replictl. The installation has several replicas, and its leader is
+// killed during the operations. The tests check the logs that the agents' commands write.
 package operations

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// guard has a node fall ill in the middle of a run whose guard needs all of them.
+// guard makes a node unhealthy during a run whose guard requires all nodes to be healthy.
 func guard(d *datastore) {
 	var nodes []nodeFacts
 	for _, id := range nodeIDs(4) {
@@ -32,7 +32,7 @@ spec:
 	run := d.startRun(d.cluster)
 	d.awaitBegun(1)
 	d.mark("sick", "node-4")
-	ill := time.Now()
+	failed := time.Now()
 	d.clear("held", "node-1")
 	wait.For(d.T, "the run to wait for its guard", func() error {
 		waiting := d.Run(run).Waiting
@@ -44,14 +44,14 @@ spec:
 			d.T.Errorf("the run does not say %q", text)
 		}
 	}
-	well := time.Now()
+	recovered := time.Now()
 	d.clear("sick", "node-4")
 	if _, exit := d.replictl("run", "watch", run); exit != 0 {
 		d.T.Errorf("the run ended with exit code %d", exit)
 	}
 	for _, r := range d.history()[1:] {
-		if r.begun.Before(well) {
-			d.T.Errorf("the restart of %s began %s after node-4 fell ill, and before it was well", r.node, r.begun.Sub(ill))
+		if r.begun.Before(recovered) {
+			d.T.Errorf("the restart of %s began %s after node-4 became unhealthy, and before it recovered", r.node, r.begun.Sub(failed))
 		}
 	}
 	if restarted := d.restarted(); len(restarted) != 4 {

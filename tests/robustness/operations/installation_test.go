@@ -20,17 +20,17 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
-// installation is what all operations share. Each has a cluster of its own.
+// installation is shared by all scenarios. Each scenario has its own cluster.
 type installation struct {
 	testenv.Installation
 	etcd    *clientv3.Client
-	killing sync.Mutex // held by whoever kills a leader
+	killing sync.Mutex // held while a scenario kills the leader
 }
 
 func TestOperationsSucceedSideBySideWhileLeadersAreKilled(t *testing.T) {
 	t.Parallel()
 	in := start(t, cluster.Config{Replicas: 3})
-	var all sync.WaitGroup // they wait more than they work: more of them than there are processors run at the same time
+	var all sync.WaitGroup // the scenarios mostly wait, so run them all at once, regardless of the CPU count
 	for name, operation := range map[string]func(*datastore){
 		"canary": canary, "shards": shards, "shared-runs": sharedRuns, "guard": guard, "schedule": schedule, "subset": subset, "pick": pick, "limit": limit, "paced": paced,
 		"added-include": addedNode("include"), "added-ignore": addedNode("ignore"), "added-pause": addedNode("pause"), "added-fail": addedNode("fail"),
@@ -67,7 +67,7 @@ func (d *datastore) killLeader() {
 	d.Must(leader.Start(d.T.Context()))
 }
 
-// replictl runs the operators' tool on the cluster and returns what it printed and its exit code.
+// replictl runs replictl for this cluster, and returns the output and the exit code.
 func (d *datastore) replictl(args ...string) (printed string, exit int) {
 	d.T.Helper()
 	return d.replictlWith("", args...)
@@ -81,7 +81,8 @@ func (d *datastore) replictlWith(input string, args ...string) (printed string, 
 	return printed, exit
 }
 
-// apply applies documents, in which pairs of texts are replaced, and NAME by that of the cluster: playbooks are of the installation.
+// apply applies documents after substituting the given old/new pairs. It also replaces NAME with the cluster's name, because
+// playbook names must be unique in the shared installation.
 func (d *datastore) apply(yaml string, pairs ...string) {
 	d.T.Helper()
 	if _, exit := d.replictlWith(strings.NewReplacer(append(pairs, "NAME", d.cluster)...).Replace(yaml), "apply", "-f", "-"); exit != 0 {
@@ -112,7 +113,7 @@ func (d *datastore) records(id string) map[string]record.RunNode {
 	return byID
 }
 
-// errUnless is for wait.For.
+// errUnless turns a condition into the error that wait.For expects.
 func (d *datastore) errUnless(holds bool, format string, args ...any) error {
 	if holds {
 		return nil

@@ -74,7 +74,7 @@ func removedNode(policy string) func(*datastore) {
 	}
 }
 
-// resumeAfter lets the restart of node-1 end, and resumes the run, which has to be paused because of a node.
+// resumeAfter lets the restart of node-1 finish, checks that the run pauses for the given reason, and resumes the run.
 func (d *datastore) resumeAfter(run, because string) {
 	d.T.Helper()
 	d.clear("held", "node-1")
@@ -99,7 +99,7 @@ func (d *datastore) finishAfter(run string, state record.RunState, nodes, restar
 	d.finish(run, state, nodes, restarted)
 }
 
-// finish waits until the run has ended, and checks its end, that of its nodes, and which were restarted.
+// finish waits for the run to end. It checks the run's state, the nodes' states, and which nodes were restarted.
 func (d *datastore) finish(run string, state record.RunState, nodes, restarted string) {
 	d.T.Helper()
 	want := map[record.RunState]int{record.RunDone: 0, record.RunFailed: 3}[state]

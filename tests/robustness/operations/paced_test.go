@@ -28,7 +28,8 @@ spec:
       steps: [{name: restart, action: restart}]
 `
 
-// paced sleeps through a takeover, waits for its requester, and restarts at the pace of its params.
+// paced tests a run that sleeps during a change of leader, waits for its requester, and then restarts nodes at the pace that its
+// params set.
 func paced(d *datastore) {
 	var nodes []nodeFacts
 	for _, id := range nodeIDs(4) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// pick makes a backup of the least lagging replica, and of the next one where that fails.
+// pick backs up the replica with the least lag, and falls back to the next replica if the backup fails.
 func pick(d *datastore) {
 	d.serve(
 		nodeFacts{id: "node-1", role: "PRIMARY", shard: "s"},
@@ -35,7 +35,7 @@ spec:
 	d.backup(3, "node-4", "node-3")
 }
 
-// backup runs the playbook, which has to end with an exit code after it has tried these nodes.
+// backup runs the playbook, and checks the exit code and which nodes were tried.
 func (d *datastore) backup(want int, tried ...string) {
 	d.T.Helper()
 	before := len(d.history())

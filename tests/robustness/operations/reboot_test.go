@@ -22,13 +22,13 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// A machine goes down so long after the command of its reboot has ended, and is away for so long.
+// rebootsLate is the delay between the end of the reboot command and the shutdown. bootTime is how long the machine then stays down.
 const (
 	rebootsLate = 1500 * time.Millisecond
 	bootTime    = 500 * time.Millisecond
 )
 
-// lateReboot reboots machines whose agents end and start with them.
+// lateReboot tests delayed reboots. Each agent stops and starts with its machine.
 func lateReboot(d *datastore) {
 	var down []span
 	var mu sync.Mutex
@@ -61,7 +61,7 @@ func lateReboot(d *datastore) {
 		})
 	}
 	d.awaitNodes(3)
-	d.stages(stage("restart", "reboot, on_unknown: health, wait_for: reboot", patientHealth))
+	d.stages(stage("restart", "reboot, on_unknown: health, wait_for: reboot", longHealth))
 	d.runToEnd(record.RunDone)
 	d.begun(nodeIDs(3)...)
 	mu.Lock()

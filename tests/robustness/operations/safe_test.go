@@ -15,8 +15,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestPlaybooksThatSayLittleAreSafe runs playbooks as authors write them who know little of this one's keys; only the times are shorter.
-func TestPlaybooksThatSayLittleAreSafe(t *testing.T) {
+// These playbooks rely on the defaults, as a beginner's playbooks would. Only the timings are shortened.
+func TestPlaybooksThatRelyOnDefaultsAreSafe(t *testing.T) {
 	t.Parallel()
 	in := start(t, cluster.Config{Store: testenv.SQLite})
 	for _, test := range []struct {
@@ -52,10 +52,10 @@ func TestPlaybooksThatSayLittleAreSafe(t *testing.T) {
 	}
 }
 
-// Health checks of stages: one that is not expected to fail, and one that is.
+// Use longHealth for a health check that should pass, and shortHealth for a health check that should time out.
 const (
-	patientHealth = "health: {timeout: 2m, interval: 500ms, settle: 500ms}"
-	shortHealth   = "health: {timeout: 6s, interval: 500ms, settle: 500ms}"
+	longHealth  = "health: {timeout: 2m, interval: 500ms, settle: 500ms}"
+	shortHealth = "health: {timeout: 6s, interval: 500ms, settle: 500ms}"
 )
 
 // stages applies a playbook with these stages.
@@ -89,7 +89,7 @@ func (d *datastore) ended(id string, state record.RunState) (run record.Run) {
 	return run
 }
 
-// begun checks on which nodes actions have begun, in their order.
+// begun checks which nodes have started actions, and in which order.
 func (d *datastore) begun(want ...string) {
 	d.T.Helper()
 	var nodes []string
@@ -101,7 +101,7 @@ func (d *datastore) begun(want ...string) {
 	}
 }
 
-// oneByOne checks that no restart began before the node before it was up again.
+// oneByOne checks that each restart began only after the previous node was up again.
 func (d *datastore) oneByOne() {
 	d.T.Helper()
 	history := d.history()
@@ -126,7 +126,7 @@ func (d *datastore) awaitStatus(status record.Status, nodes ...string) {
 	})
 }
 
-// alike are nodes with the same facts.
+// alike returns count nodes with the same facts.
 func alike(count int, facts nodeFacts) []nodeFacts {
 	var nodes []nodeFacts
 	for _, id := range nodeIDs(count) {
@@ -139,21 +139,21 @@ func alike(count int, facts nodeFacts) []nodeFacts {
 func etcdMembers(d *datastore) {
 	d.promote("node-1")
 	d.serve(alike(3, nodeFacts{shard: "members", copies: 2})...)
-	d.stages(stage("restart", "restart", `batch: "100%"`, patientHealth))
+	d.stages(stage("restart", "restart", `batch: "100%"`, longHealth))
 	d.runToEnd(record.RunDone)
 	d.oneByOne()
 	d.begun("node-1", "node-2", "node-3")
 }
 
-// galeraBootstrap starts the node with the latest data first, by its attribute zone.
+// galeraBootstrap starts the node with the latest data first. The attribute "zone" stands in for the age of the data.
 func galeraBootstrap(d *datastore) {
 	nodes := alike(3, nodeFacts{shard: "members", copies: 2})
 	nodes[0].zone, nodes[1].zone, nodes[2].zone = "c", "a", "b"
 	d.serve(nodes...)
 	d.mark("dead", nodeIDs(3)...)
 	d.awaitStatus(record.StatusUnavailable, nodeIDs(3)...)
-	d.stages(stage("bootstrap", "start", "order_by: node.attributes.zone", "pick: 1", patientHealth),
-		stage("join", "start", `targets: 'node.status != "HEALTHY"'`, patientHealth))
+	d.stages(stage("bootstrap", "start", "order_by: node.attributes.zone", "pick: 1", longHealth),
+		stage("join", "start", `targets: 'node.status != "HEALTHY"'`, longHealth))
 	d.runToEnd(record.RunDone)
 	d.begun("node-2", "node-1", "node-3")
 }
@@ -162,7 +162,7 @@ func repairSick(d *datastore) {
 	d.serve(alike(5, nodeFacts{shard: "s", copies: 1})...)
 	d.mark("sick", "node-2", "node-3", "node-5")
 	d.awaitStatus(record.StatusUnhealthy, "node-2", "node-3", "node-5")
-	d.stages(stage("repair", "repair", `targets: 'node.status != "HEALTHY"'`, patientHealth))
+	d.stages(stage("repair", "repair", `targets: 'node.status != "HEALTHY"'`, longHealth))
 	d.runToEnd(record.RunDone)
 	d.begun("node-2", "node-3", "node-5")
 }
@@ -177,13 +177,14 @@ func backupBesideDead(d *datastore) {
 	d.begun("node-3")
 }
 
-// switchover stops the primary, promotes a replica, and starts the old primary, which does not come up. The next stage is not for anybody then.
+// switchover stops the primary, promotes a replica, and starts the old primary, which fails to come up. The next stage must then run
+// on no node.
 func switchover(d *datastore) {
 	d.promote("node-1")
 	d.serve(alike(3, nodeFacts{shard: "s"})...)
 	d.apply("apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: NAME}\nspec:\n  together: [[demote, promote]]\n  stages:\n" +
 		stage("demote", "stop", `targets: 'node.role == "PRIMARY"'`, "health: none") +
-		stage("promote", "dump", `targets: 'node.role == "SECONDARY"'`, "pick: 1", patientHealth) +
+		stage("promote", "dump", `targets: 'node.role == "SECONDARY"'`, "pick: 1", longHealth) +
 		stage("rejoin", "restart", `targets: 'node.status != "HEALTHY"'`, shortHealth) +
 		stage("replicas", "restart", `targets: 'node.status == "HEALTHY"'`, shortHealth))
 	d.runToEnd(record.RunFailed)
@@ -208,7 +209,7 @@ func joiningNode(d *datastore) {
 	d.serveAgents(alike(4, nodeFacts{shard: "s"})...)
 	d.awaitNodes(3)
 	d.awaitStatus(record.StatusJoining, "node-1")
-	d.stages(stage("restart", "restart", patientHealth))
+	d.stages(stage("restart", "restart", longHealth))
 	run := d.startRun(d.cluster)
 	d.awaitBegun(4)
 	d.clear("joining", "node-1")
@@ -218,7 +219,7 @@ func joiningNode(d *datastore) {
 
 func wrongPassword(d *datastore) {
 	d.serve(alike(3, nodeFacts{shard: "s"})...)
-	d.mark("dead", nodeIDs(3)...) // as far as the probe sees
+	d.mark("dead", nodeIDs(3)...) // the probes report the nodes as dead
 	d.awaitStatus(record.StatusUnavailable, nodeIDs(3)...)
 	d.stages(stage("restart", "restart", shortHealth))
 	d.runToEnd(record.RunFailed)
@@ -228,12 +229,12 @@ func wrongPassword(d *datastore) {
 func primaryMoves(d *datastore) {
 	d.promote("node-1")
 	d.serve(alike(3, nodeFacts{shard: "s"})...)
-	d.stages(stage("replicas", "restart", `targets: 'node.role == "SECONDARY"'`, patientHealth),
-		stage("primary", "restart", `targets: 'node.role == "PRIMARY"'`, patientHealth))
+	d.stages(stage("replicas", "restart", `targets: 'node.role == "SECONDARY"'`, longHealth),
+		stage("primary", "restart", `targets: 'node.role == "PRIMARY"'`, longHealth))
 	d.mark("held", "node-3")
 	run := d.startRun(d.cluster)
 	d.awaitBegun(2)
-	d.promote("node-2") // which has been restarted
+	d.promote("node-2") // node-2 has already been restarted
 	d.clear("held", "node-3")
 	d.ended(run, record.RunDone)
 	d.oneByOne()
@@ -244,9 +245,9 @@ func primaryMoves(d *datastore) {
 }
 
 func lateRestart(d *datastore) {
-	d.restartsLate = 1500 * time.Millisecond // later than the health check settles
+	d.restartsLate = 1500 * time.Millisecond // longer than the settle time
 	d.serve(alike(3, nodeFacts{shard: "s"})...)
-	d.stages(stage("restart", "restart, wait_for: restart", patientHealth))
+	d.stages(stage("restart", "restart, wait_for: restart", longHealth))
 	d.runToEnd(record.RunDone)
 	d.oneByOne()
 	d.begun("node-1", "node-2", "node-3")
@@ -263,7 +264,7 @@ func everyNight(d *datastore) {
 	d.begun("node-1", "node-1", "node-1")
 }
 
-// dieDuringNext has node-1 die after it has passed, while node-2 is restarted.
+// dieDuringNext kills node-1 after it has passed its health check, while node-2 is restarting.
 func (d *datastore) dieDuringNext(count int, health string) (run string) {
 	d.T.Helper()
 	d.serve(alike(count, nodeFacts{shard: "s"})...)
@@ -288,7 +289,7 @@ func diesBeforeTheEnd(d *datastore) {
 }
 
 func recovers(d *datastore) {
-	run := d.dieDuringNext(3, patientHealth)
+	run := d.dieDuringNext(3, longHealth)
 	wait.For(d.T, "the run to wait for node-1", func() error {
 		waiting := d.Run(run).Waiting
 		return d.errUnless(waiting != nil && waiting.For == record.WaitHealth && waiting.Node == "node-1", "it waits for %+v", waiting)
@@ -323,7 +324,7 @@ func rollbackBesideDead(d *datastore) {
 
 func twoRuns(d *datastore) {
 	d.serve(alike(4, nodeFacts{shard: "s"})...)
-	d.apply("apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: NAME}\nspec:\n  concurrency: shared\n  stages:\n" + stage("restart", "restart", patientHealth))
+	d.apply("apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: NAME}\nspec:\n  concurrency: shared\n  stages:\n" + stage("restart", "restart", longHealth))
 	d.mark("held", "node-1")
 	runs := []string{d.startRun(d.cluster, "--node", "node-1", "--node", "node-2"), d.startRun(d.cluster, "--node", "node-3", "--node", "node-4")}
 	wait.For(d.T, "one of them to wait for the other", func() error {
@@ -346,7 +347,7 @@ func twoRuns(d *datastore) {
 
 func severalShards(d *datastore) {
 	d.serve(nodeFacts{id: "node-1", shard: "a b"}, nodeFacts{id: "node-2", shard: "b c"}, nodeFacts{id: "node-3", shard: "c a"})
-	d.stages(stage("restart", "restart", `groups: {by: 'node.shards[0].id', at_once: "100%"}`, patientHealth))
+	d.stages(stage("restart", "restart", `groups: {by: 'node.shards[0].id', at_once: "100%"}`, longHealth))
 	d.runToEnd(record.RunDone)
 	d.oneByOne()
 	if restarted := d.restarted(); len(restarted) != 3 {
@@ -371,12 +372,12 @@ func disabledNode(d *datastore) {
 	}
 }
 
-// limit has a node fall ill that a run does not touch, and another leader take over meanwhile.
+// limit tests a run that waits for an unhealthy node outside its targets. A new leader takes over during the wait.
 func limit(d *datastore) {
 	d.serve(alike(3, nodeFacts{shard: "s"})...)
 	d.mark("sick", "node-3")
 	d.awaitStatus(record.StatusUnhealthy, "node-3")
-	d.stages(stage("restart", "restart", patientHealth))
+	d.stages(stage("restart", "restart", longHealth))
 	run := d.startRun(d.cluster, "--node", "node-1", "--node", "node-2")
 	waits := func() error {
 		waiting := d.Run(run).Waiting

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// shards restarts four shards of three nodes side by side, one node of each at a time, its primary last.
+// shards restarts four shards of three nodes in parallel. Each shard restarts one node at a time, and its primary last.
 func shards(d *datastore) {
 	const perShard = 3
 	var nodes []nodeFacts
@@ -38,7 +38,7 @@ spec:
 	d.mark("held", nodeIDs(12)...)
 	run := d.startRun(d.cluster)
 	for round, want := range []string{"node-1 node-4 node-7 node-10", "node-3 node-6 node-9 node-12", "node-2 node-5 node-8 node-11"} {
-		var begun []string // one of each shard, held until all of them have begun
+		var begun []string // one node per shard; the restarts block until all have begun
 		for _, r := range d.awaitBegun(4 * (round + 1))[4*round:] {
 			begun = append(begun, r.node)
 		}

@@ -9,7 +9,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// sharedRuns has two runs restart all nodes of a cluster, in opposite orders, with one node out at a time, while leaders are killed.
+// sharedRuns starts two runs that restart all nodes in opposite orders, while leaders are killed. Only one node may be down at a
+// time.
 func sharedRuns(d *datastore) {
 	const count = 5
 	var nodes []nodeFacts

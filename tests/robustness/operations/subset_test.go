@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// subset restarts a part of a cluster. A node that is left out counts as unavailable all the same.
+// subset restarts part of a cluster. A down node counts as unavailable even if the run does not include it.
 func subset(d *datastore) {
 	var nodes []nodeFacts
 	for i, id := range nodeIDs(4) {

@@ -1,2 +1,3 @@
-// Package patching lets machines of package lab patch and reboot themselves inside holds: by the drop-in for unattended-upgrades, and by a script.
+// Package patching tests lab machines that patch and reboot themselves inside holds. They use either the drop-in for
+// unattended-upgrades or a script.
 package patching

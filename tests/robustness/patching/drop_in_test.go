@@ -15,10 +15,11 @@ import (
 // outcome is what a start of apt-daily-upgrade.service has done.
 type outcome struct {
 	Failed, Patched bool
-	Holds           int // new ones
+	Holds           int // number of new holds
 }
 
-// day runs the unit with more settings of apt, as its timer would. It checks the outcome and the unit's log, and that no reboot has happened.
+// day runs apt-daily-upgrade as its timer would, with extra apt settings. It checks the outcome and the unit's log, and that the
+// machine did not reboot.
 func (s *site) day(t *testing.T, m *lab.Machine, settings string, want outcome, says string) {
 	t.Helper()
 	before, boot := len(s.runs(t, record.HoldPlaybook)), run(t, m, bootID)
@@ -36,7 +37,7 @@ func configure(t *testing.T, m *lab.Machine, settings string) {
 	must(t, m.Write("/etc/apt/apt.conf.d/99test", settings+"\n", 0o644))
 }
 
-// TestTheDropInInstallsAndRebootsOnlyInsideAHold is the story of one machine. Each part leaves what the next needs.
+// All parts of this test use the same machine, and each part depends on the state that the previous part leaves.
 func TestTheDropInInstallsAndRebootsOnlyInsideAHold(t *testing.T) {
 	s := theSite(t)
 	m, other := s.nodes[1], s.nodes[2]
@@ -114,7 +115,7 @@ func TestTheDropInInstallsAndRebootsOnlyInsideAHold(t *testing.T) {
 		run(t, m, "! grep rebooting /var/log/unattended-upgrades/unattended-upgrades.log && systemctl show -p ExecStart unattended-upgrades | grep -e --stop-only")
 		s.publish(t, "")
 		run(t, m, "systemctl start --no-block replicante-reboot")
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		must(t, m.AwaitReboot(ctx))
 		if last := s.awaitEnd(t, record.HoldPlaybook)[0]; last.State != record.RunDone || last.Hold.Holder != "unattended-upgrades reboot" || s.patched(t, m) {

@@ -24,7 +24,7 @@ import (
 
 const restart = "builtin.restart"
 
-// TestMachinesThatAllPatchAndRebootAtOnceTakeTurns has $ROUNDS rounds. A rolling restart goes on beside them; when it ends, the next begins.
+// This test runs $ROUNDS rounds of patching. Rolling restarts run continuously at the same time.
 func TestMachinesThatAllPatchAndRebootAtOnceTakeTurns(t *testing.T) {
 	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("ROUNDS"), "10"))
 	if err != nil || rounds < 1 {
@@ -49,7 +49,8 @@ func TestMachinesThatAllPatchAndRebootAtOnceTakeTurns(t *testing.T) {
 	stop()
 	writing.Wait()
 
-	granted := slices.DeleteFunc(holds, func(r record.Run) bool { return r.Hold.GrantedTS == nil }) // a holder that a new leader did not hear asks again
+	// Some holds are never granted, because a holder asks again if a new leader has missed it.
+	granted := slices.DeleteFunc(holds, func(r record.Run) bool { return r.Hold.GrantedTS == nil })
 	for _, r := range slices.Concat(granted, restarts) {
 		if r.State != record.RunDone {
 			t.Errorf("want run %s of %s DONE; got %s, %+v", r.ID, r.Playbook.Name, r.State, r.Error)
@@ -72,8 +73,8 @@ func TestMachinesThatAllPatchAndRebootAtOnceTakeTurns(t *testing.T) {
 		rounds, time.Since(begun).Round(time.Second), len(granted), rounds, len(restarts), len(w.acknowledged), w.longestGap.Round(time.Millisecond))
 }
 
-// round tells all machines to patch and reboot, and returns when they have. Every third round uses a script instead of the drop-in.
-// The leader is killed while the machines ask, or as the first, second or third of them patches.
+// round tells all machines to patch and reboot, and waits until they are done. Every third round uses a script instead of the
+// drop-in. The leader is killed either while the machines request their holds, or while one of them patches.
 func (s *site) round(t *testing.T, round int) {
 	command := "systemctl start --no-block apt-daily-upgrade"
 	if round%3 == 2 {
@@ -89,7 +90,7 @@ func (s *site) round(t *testing.T, round int) {
 	}
 	earlierEvents, earlierHolds := len(s.events(t)), len(s.runs(t, record.HoldPlaybook))
 
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	var rebooting sync.WaitGroup
 	defer rebooting.Wait()
 	defer cancel()
@@ -104,7 +105,7 @@ func (s *site) round(t *testing.T, round int) {
 			}
 		})
 	}
-	wait.Within(patience).Until(t, "the moment to kill the leader", func() bool {
+	wait.Within(waitTimeout).Until(t, "the moment to kill the leader", func() bool {
 		if round%4 == 0 {
 			return len(s.runs(t, record.HoldPlaybook)) > earlierHolds
 		}
@@ -136,8 +137,9 @@ func (s *site) killLeader(t *testing.T) {
 	})
 }
 
-// judge ends the test if two nodes were down together, or a primary has stopped. It returns the number of stops. It knows only what the machines
-// have said: a node is down from its patch or the stop of its server, until the server has started again.
+// judge fails the test if two nodes were down at the same time, or if a primary stopped. It returns the number of stops. It uses
+// only the machines' own event log. A node counts as down from when it patches or stops its server until the server has started
+// again.
 func judge(t *testing.T, events []string) (stops int) {
 	t.Helper()
 	down := ""

@@ -37,15 +37,15 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// patience bounds what takes a minute or two on an idle machine.
-const patience = 8 * time.Minute
+// waitTimeout is a generous limit for operations that take a minute or two on an idle machine.
+const waitTimeout = 8 * time.Minute
 
-// site is a control plane of three replicas, and the cluster orders: three machines with Redis, Sentinel and the drop-in.
+// site consists of three replicas and the cluster "orders", which has three machines with Redis, Sentinel and the drop-in.
 type site struct {
 	*lab.Site
 	api     *client.Client
 	nodes   []*lab.Machine
-	version int // of the newest package
+	version int // the latest version of the package "tool"
 }
 
 // installed is shared by all tests, which run one after the other.
@@ -97,7 +97,7 @@ func install(t *testing.T, config lab.Config) *site {
 	return s
 }
 
-// documented returns the block of docs/holds.md that has a text.
+// documented returns the code block of docs/holds.md that contains "unattended-upgrade" followed by text.
 func documented(t *testing.T, text string) string {
 	t.Helper()
 	blocks, err := walkthrough.Blocks("holds.md")
@@ -119,7 +119,7 @@ func must(t *testing.T, err error) {
 // run runs a shell command on a machine, and returns what it has printed.
 func run(t *testing.T, m *lab.Machine, command string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	printed, err := m.Run(ctx, command)
 	must(t, err)
@@ -128,7 +128,7 @@ func run(t *testing.T, m *lab.Machine, command string) string {
 
 func (s *site) admin(t *testing.T, command string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	printed, err := s.Admin(ctx, command)
 	must(t, err)
@@ -142,7 +142,7 @@ func (s *site) allowHolds(t *testing.T, allow bool) {
 	must(t, err)
 }
 
-// publish offers the next version of the package "tool" to all nodes. Its installation ends with a script.
+// publish offers the next version of the package "tool" to all nodes. The package runs script at the end of its installation.
 func (s *site) publish(t *testing.T, script string) {
 	t.Helper()
 	s.version++
@@ -171,7 +171,7 @@ func (s *site) runs(t *testing.T, playbook string) []record.Run {
 // awaitEnd waits until all runs of a playbook have ended, and returns them.
 func (s *site) awaitEnd(t *testing.T, playbook string) (runs []record.Run) {
 	t.Helper()
-	wait.Within(patience).For(t, "the end of all runs of "+playbook, func() error {
+	wait.Within(waitTimeout).For(t, "the end of all runs of "+playbook, func() error {
 		runs = s.runs(t, playbook)
 		if at := slices.IndexFunc(runs, isOpen); at >= 0 {
 			return errors.New(s.admin(t, "replictl run show "+runs[at].ID+" || true; sleep 0.5"))
@@ -183,7 +183,7 @@ func (s *site) awaitEnd(t *testing.T, playbook string) (runs []record.Run) {
 
 func isOpen(r record.Run) bool { return !r.State.Final() }
 
-// events returns what the machines have said of themselves, in its order: "NODE patches", "NODE stops ROLE" and "NODE serves".
+// events returns the lines of the machines' shared event log: "NODE patches", "NODE stops ROLE" and "NODE serves".
 func (s *site) events(t *testing.T) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(s.Shared(), "events"))

@@ -1,2 +1,2 @@
-// Package quickstart follows docs/install.md on machines of package lab: from the packages to the restart of a real cluster.
+// Package quickstart follows docs/install.md on lab machines, from installing the packages to restarting a real cluster.
 package quickstart

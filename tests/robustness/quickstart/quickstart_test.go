@@ -16,7 +16,7 @@ func TestThePageRestartsARedisCluster(t *testing.T) {
 	restart(t, boot(t, "redis.sh", "core-1", "db-1", "db-2", "db-3", "db-4", "db-5", "db-6"), "")
 }
 
-// TestThePageRestartsAPatroniCluster has etcd on the same machines, and a password for Patroni's API.
+// In this cluster, etcd runs on the same machines as Patroni, and Patroni's API needs a password.
 func TestThePageRestartsAPatroniCluster(t *testing.T) {
 	t.Parallel()
 	restart(t, boot(t, "patroni.sh", "core-2", "pg-1", "pg-2", "pg-3"), "Password: secret",
@@ -33,7 +33,8 @@ found Patroni 3.0 with PostgreSQL 15 on 127.0.0.1:8008, unit patroni, packages p
 		"repliagent.yaml", "repliagent.yaml, /etc/replicante/datastore.pw")
 }
 
-// restart follows the page on a control machine and its nodes, under a writer. The page's output is for Redis; differences replace parts of it.
+// restart follows the install guide on a control machine and its nodes, while a client writes. The guide shows the output for Redis.
+// differences has old/new pairs that adapt this output to another datastore.
 func restart(t *testing.T, machines []*lab.Machine, secrets string, differences ...string) {
 	core, nodes := machines[0], machines[1:]
 	for _, m := range nodes {

@@ -38,7 +38,7 @@ var network struct {
 	err   error
 }
 
-// boot starts machines that have a script of testdata as /root/script.
+// boot starts machines, and installs a script from testdata on each as /root/script.
 func boot(t *testing.T, script string, names ...string) (machines []*lab.Machine) {
 	t.Helper()
 	base := testenv.MachineRoot(t, "../../../tools/machine", "patroni")
@@ -83,8 +83,8 @@ func run(t *testing.T, m *lab.Machine, command string) string {
 
 var question = regexp.MustCompile(`(?m)^.*[\]:] \z`)
 
-// paste runs a step at a terminal, and compares what the terminal shows with the page. A question gets the answer behind it on the page, or
-// in unshown.
+// paste runs a step in a terminal, and compares the output with the guide. It answers each prompt with the text that follows the
+// prompt in the guide. unshown has the prompts and answers that the guide does not show.
 func paste(t *testing.T, m *lab.Machine, step walkthrough.Step, unshown string) (screen string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)

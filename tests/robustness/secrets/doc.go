@@ -1,3 +1,3 @@
-// Package secrets has the test that the values of secrets are nowhere but with the commands that need them: it searches the files, logs and
-// answers of an installation of real processes.
+// Package secrets tests that secret values reach only the commands that need them. It searches the files, logs and responses of a
+// real installation for leaks.
 package secrets

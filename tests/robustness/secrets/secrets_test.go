@@ -49,7 +49,7 @@ spec:
       steps: [{name: use, action: external.agent.replicante.io/use, args: {password: "${secret('root')}"}}]
 `
 
-// use records what it got, and then prints it in many ways.
+// use is a script that saves the secrets it receives, and then prints them in many ways.
 const use = `
 cd '%s' && echo "$REPLICANTE_NODE_ID" >>started || exit 9
 printf '%%s\n' "$REPLICANTE_ARG_DSN" "$REPLICANTE_ARG_KEY" "$REPLICANTE_ARG_NOTE" >"got-$REPLICANTE_NODE_ID"
@@ -67,7 +67,7 @@ const (
 	key   = "-----BEGIN KEY-----\nMIIEvQIBADANBgkqhkiG9w0BAQ\nEFAASCBKcwggSjAgEAAoIBAQ\n-----END KEY-----"
 )
 
-// needles are parts of the values that nothing writes by chance, and a variable that no command inherits.
+// needles are the strings to search for: distinctive parts of the secrets, and a variable that no command may inherit.
 var needles = []string{"s3cr3t", "-admin", "v4lue", "MIIEvQ", "EFAASC", "OTHER_SECRET="}
 
 func must(t *testing.T, err error) {
@@ -96,7 +96,7 @@ func TestOnlyCommandsSeeSecrets(t *testing.T) {
 		t.Errorf("the plan does not have the args as written:\n%s", planned)
 	}
 
-	// The first action is stored, and its leader dies before it is sent: the next one sends what was stored.
+	// The leader dies after storing the first action and before sending it. The next leader sends the stored action.
 	must(t, in.Replicas[0].Arm(t.Context(), failpoint.Sending, 1, "kill"))
 	replictl(0, "run", "start", "use", "-p", "note="+literal)
 	select {
@@ -146,7 +146,8 @@ func TestOnlyCommandsSeeSecrets(t *testing.T) {
 	}
 }
 
-// start starts an installation whose agents have the secrets. Commands is the directory in which commands record what they got.
+// start starts an installation whose agents have the secrets. It also returns the directory in which commands save the values that
+// they receive.
 func start(t *testing.T) (in *cluster.Installation, commands string) {
 	t.Helper()
 	config := cluster.Config{Programs: testenv.Programs(t, "failpoints"), Store: testenv.SQLite, Agents: 2}
@@ -165,7 +166,7 @@ func start(t *testing.T) (in *cluster.Installation, commands string) {
 	return testenv.Start(t, config).Installation, commands
 }
 
-// askAgents adds what the agents answer about their actions.
+// askAgents asks each agent about its actions, and adds the responses to answers.
 func askAgents(t *testing.T, in *cluster.Installation, answers map[string]string) {
 	t.Helper()
 	get := func(url string) []byte {
@@ -190,8 +191,8 @@ func askAgents(t *testing.T, in *cluster.Installation, answers map[string]string
 	}
 }
 
-// searchFiles adds all that the installation has written. The args as they were written have to be in the store and in each journal: a search
-// that does not find them would not find the values either.
+// searchFiles adds the contents of all the installation's files to answers. It checks that the unresolved args appear in the store
+// and in each journal. A search that missed the args would also miss leaked secrets.
 func searchFiles(t *testing.T, dir string, answers map[string]string) {
 	t.Helper()
 	found := 0

@@ -15,13 +15,13 @@ import (
 //go:embed campaigns.yaml
 var campaigns []byte
 
-// campaignNames are those of campaigns.yaml.
+// campaignNames lists the campaigns in campaigns.yaml.
 var campaignNames = []string{"in-stages", "in-slots", "twice"}
 
 // maxOpenCampaigns bounds the unfinished campaigns. They compete for the same clusters.
 const maxOpenCampaigns = 2
 
-// revised returns the playbook of which operators apply new revisions during campaigns.
+// revised returns a version of the playbook that operators keep changing during campaigns.
 func revised(version int) client.File {
 	return client.File{Name: "revised.yaml", Data: fmt.Appendf(nil, `apiVersion: replicante.io/v1
 kind: Playbook
@@ -65,7 +65,7 @@ func (o *Operators) runCampaigns(ctx context.Context, random *rand.Rand) {
 		if len(open) >= maxOpenCampaigns {
 			continue
 		}
-		ended, _ := o.campaigns(ctx, string(record.RunFailed), string(record.RunCancelled)) // after an error, a new one is started
+		ended, _ := o.campaigns(ctx, string(record.RunFailed), string(record.RunCancelled)) // on error the list is empty, and a new campaign is started
 		if len(ended) > 0 && random.IntN(3) > 0 {
 			o.retryCampaign(sending, &ended[random.IntN(len(ended))], random)
 			continue
@@ -76,7 +76,7 @@ func (o *Operators) runCampaigns(ctx context.Context, random *rand.Rand) {
 	}
 }
 
-// commandCampaign may give one command to an open campaign, or to its children that wait.
+// commandCampaign may send a random command to an open campaign, or to its waiting children.
 func (o *Operators) commandCampaign(ctx context.Context, run *record.Run, random *rand.Rand) {
 	all := random.IntN(2) == 0
 	switch dice := random.IntN(100); {
@@ -109,7 +109,7 @@ func (o *Operators) retryCampaign(ctx context.Context, run *record.Run, random *
 	}
 }
 
-// resumeChildren resumes by hand the children for which a campaign waits.
+// resumeChildren resumes the children that a campaign is waiting for, as an operator would by hand.
 func (o *Operators) resumeChildren(ctx context.Context, run *record.Run) {
 	if run.Campaign == nil {
 		return

@@ -18,8 +18,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/validate"
 )
 
-// Datastores are those of the clusters of an installation: models of package harm that run in real time. Probes and commands reach them
-// with one line on a port: see answer.
+// Datastores simulates each cluster's datastore in real time, using the model in package harm. Probes and commands send one-line
+// requests to a TCP port. The method answer describes the protocol.
 type Datastores struct {
 	listener net.Listener
 	serving  sync.WaitGroup
@@ -34,10 +34,11 @@ type datastore struct {
 	*harm.Datastore
 	cluster string
 	history harm.History
-	coming  []harm.Event // in order of time
+	coming  []harm.Event // future events, in chronological order
 }
 
-// startDatastores gives each cluster a ring: each node shares a shard with the next one, and every shard needs one of its two copies.
+// startDatastores arranges each cluster's nodes in a ring, in which each node shares a shard with the next node. Every shard needs
+// one of its two copies.
 func startDatastores(config *cluster.Config) (*Datastores, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -56,7 +57,7 @@ func startDatastores(config *cluster.Config) (*Datastores, error) {
 		layout := harm.Layout{Tick: 100 * time.Millisecond, Failover: 8 * time.Second}
 		for i, node := range nodes {
 			pair := []string{node, nodes[(i+1)%len(nodes)]}
-			if i%2 == 1 { // every second node is no primary
+			if i%2 == 1 { // so that every second node is not a primary
 				slices.Reverse(pair)
 			}
 			layout.Shards = append(layout.Shards, harm.Shard{ID: fmt.Sprint("shard-", i), Nodes: slices.Compact(pair), Needs: 1})
@@ -78,7 +79,7 @@ func (d *Datastores) Close() {
 
 func (d *Datastores) port() string { return strconv.Itoa(d.listener.Addr().(*net.TCPAddr).Port) }
 
-// down reports whether the datastore of a node does not run.
+// down reports whether a node's datastore is down.
 func (d *Datastores) down(node string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -86,7 +87,8 @@ func (d *Datastores) down(node string) bool {
 	return d.byNode[node].Probe(node).State != harm.Running
 }
 
-// onTake calls a function whenever a holder takes a node, until stop is called. It replaces an earlier one.
+// onTake registers a callback that runs whenever a holder takes the node, until stop is called. It replaces the node's previous
+// callback.
 func (d *Datastores) onTake(node string, call func()) (stop func()) {
 	set := func(call func()) {
 		d.mu.Lock()
@@ -157,8 +159,8 @@ func switchOf(node, name string) string {
 	return name + " of " + node
 }
 
-// Suffer has a fault, or somebody's command, happen to the datastore of a node now.
-func (d *Datastores) Suffer(e harm.Event) {
+// ApplyEvent applies a fault or a manual command to a node's datastore, at the current time.
+func (d *Datastores) ApplyEvent(e harm.Event) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	store := d.byNode[e.Node]
@@ -179,8 +181,9 @@ func (s *datastore) happen(e harm.Event) {
 	s.history.Events = append(s.history.Events, e)
 }
 
-// restart returns how long the command takes. Of ten restarts, four begin up to 3.3 s after their command. After two the node dies within
-// 7 s, and after one it is in a crash loop, for 15 to 25 s. All this follows from the action's ID.
+// restart simulates a restart, and returns the duration of its command. The action ID seeds the outcome. In 40% of cases, the
+// restart begins up to 3.3 s after the command. In 20% the node dies within 7 s, and in 10% it enters a crash loop. These faults
+// last 15 to 25 s.
 func (s *datastore) restart(e harm.Event) time.Duration {
 	random, between := diceOf(e.Run)
 	e.Verb, e.Lasts = harm.Restart, between(200, 1200)
@@ -201,7 +204,7 @@ func (s *datastore) restart(e harm.Event) time.Duration {
 	return e.Lasts
 }
 
-// take returns how long the work of a holder takes. Its node serves for up to 1.5 s, and is then stopped for up to 3 s.
+// take simulates a holder's work, and returns its duration. The node keeps serving for up to 1.5 s, and then stops for up to 3 s.
 func (s *datastore) take(e harm.Event) time.Duration {
 	_, between := diceOf(e.Run)
 	e.Verb = harm.Take
@@ -211,7 +214,7 @@ func (s *datastore) take(e harm.Event) time.Duration {
 	return e.Delay + e.Lasts
 }
 
-// diceOf returns random numbers that follow from an ID, and a function that draws a time between so many milliseconds from them.
+// diceOf returns a random generator that is seeded with id, and a function that draws a duration from a range of milliseconds.
 func diceOf(id string) (*rand.Rand, func(least, most int) time.Duration) {
 	hash := fnv.New64a()
 	_, _ = hash.Write([]byte(id))
@@ -233,15 +236,15 @@ func (s *datastore) probe(node, status string) string {
 		shards = append(shards, map[string]any{"id": c.Shard, "role": c.Role, "min_healthy_copies": c.Needs})
 	}
 	position := map[bool]string{false: "on", true: "off"}
-	text, _ := json.Marshal(map[string]any{ // has only texts and numbers
+	text, _ := json.Marshal(map[string]any{ // strings and numbers cannot fail to encode
 		"status": status, "role": r.Role, "start_id": strconv.Itoa(r.Starts), "shards": shards,
 		"attributes": map[string]string{"failover": position[s.Off(harm.Failover)], "alerts": position[s.Off(switchOf(node, "alerts"))]},
 	})
 	return status + " " + string(text)
 }
 
-// Testify adds to the evidence what has happened to the datastores.
-func (d *Datastores) Testify(e *validate.Evidence) {
+// AddEvidence adds the history of the datastores to e.
+func (d *Datastores) AddEvidence(e *validate.Evidence) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	e.Datastores, e.DatastoresSince, e.Switches = map[string]harm.History{}, d.since, map[string][]validate.Flip{}

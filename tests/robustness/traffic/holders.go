@@ -26,11 +26,12 @@ var holdWork string
 const (
 	// holdersEach is how many holders a cluster has at a time.
 	holdersEach = 2
-	// orphanAfter is how long operators leave the hold of a holder that has gone. By then no message of its work is on its way.
+	// orphanAfter is how long operators wait before they release the hold of a dead holder. By then, none of the holder's requests
+	// is still in flight.
 	orphanAfter = 3 * time.Second
 )
 
-// heldRun finds the run in what replictl node hold prints.
+// heldRun matches the run ID in the output of "replictl node hold".
 var heldRun = regexp.MustCompile(`is held \(run ([^)]+)\)`)
 
 // holder is one process that asks for a node: repliagent hold on that node, or a person with replictl.
@@ -38,13 +39,13 @@ type holder struct {
 	name, cluster string // the name is also the reason of its hold
 	agent         int
 	person        bool
-	patience      string        // the flag that says how long it waits
-	diesAfter     time.Duration // 0: it is not killed for its age
+	waitFlag      string        // the flag that limits the wait for the hold
+	diesAfter     time.Duration // kill the holder after this time; 0 means never
 	diesAtWork    bool
 }
 
-// holdNodes starts one holder after the other. Of ten, two give up soon, one is killed soon, and two are killed at their work.
-// Every second one comes to repair a node that is down, if there is one.
+// holdNodes starts one holder after another. 20% of the holders give up early, 10% are killed early, and 20% are killed while they
+// work. Half of the holders choose a node that is down, if there is one.
 func (o *Operators) holdNodes(ctx context.Context, cluster string, track int, random *rand.Rand) {
 	var agents []int
 	for i := range o.installation.Agents {
@@ -54,16 +55,16 @@ func (o *Operators) holdNodes(ctx context.Context, cluster string, track int, ra
 	}
 	for n := 1; retry.Sleep(ctx, time.Duration(random.IntN(12_000))*time.Millisecond); n++ {
 		h := holder{name: fmt.Sprintf("holder-%d.%d-of-%s", track, n, cluster), cluster: cluster, agent: agents[random.IntN(len(agents))],
-			person: random.IntN(2) == 0, patience: "--timeout=40s"}
+			person: random.IntN(2) == 0, waitFlag: "--timeout=40s"}
 		down := slices.IndexFunc(agents, func(i int) bool { return o.datastores.down(o.installation.Nodes[i]) })
 		if repairs := random.IntN(2) == 0; repairs && down >= 0 {
 			h.agent = agents[down]
 		}
 		switch soon := time.Duration(500+random.IntN(3000)) * time.Millisecond; random.IntN(10) {
 		case 0:
-			h.patience = "--no-wait"
+			h.waitFlag = "--no-wait"
 		case 1:
-			h.patience = "--timeout=" + soon.String()
+			h.waitFlag = "--timeout=" + soon.String()
 		case 2:
 			h.diesAfter = soon
 		case 3, 4:
@@ -85,7 +86,7 @@ func turnedAway(err error, printed string) bool {
 	return errors.As(err, &exit) && slices.Contains([]int{5, 69, 75, 124}, exit.ExitCode()) || strings.Contains(printed, "the hold was not granted")
 }
 
-// hold runs a holder to its end, and returns what it printed last. It is no error if it was killed, as it is when ctx ends.
+// hold runs a holder until it exits, and returns its last output. A killed holder is not an error. Cancelling ctx kills the holder.
 func (o *Operators) hold(ctx context.Context, h holder) (printed string, err error) {
 	ctx, kill := context.WithCancel(ctx)
 	defer kill()
@@ -99,7 +100,7 @@ func (o *Operators) hold(ctx context.Context, h holder) (printed string, err err
 	}
 	run := func(cmd *exec.Cmd, env ...string) bool {
 		cmd.Env, cmd.SysProcAttr = append(cmd.Environ(), env...), &syscall.SysProcAttr{Setpgid: true}
-		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // with its work
+		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // also kill the holder's command
 		var text []byte
 		if text, err = cmd.CombinedOutput(); ctx.Err() != nil {
 			err = nil
@@ -108,7 +109,7 @@ func (o *Operators) hold(ctx context.Context, h holder) (printed string, err err
 		o.logHolder(h, printed)
 		return err == nil && ctx.Err() == nil
 	}
-	flags := []string{"--holder", h.name, "--reason", h.name, h.patience}
+	flags := []string{"--holder", h.name, "--reason", h.name, h.waitFlag}
 	work := []string{"/bin/bash", "-c", holdWork, "hold.sh", o.datastores.port(), node}
 	if !h.person {
 		args := slices.Concat([]string{"hold", "--config", agent.Args[len(agent.Args)-1]}, flags, []string{"--"}, work)
@@ -128,7 +129,7 @@ func (o *Operators) hold(ctx context.Context, h holder) (printed string, err err
 	return printed, err
 }
 
-// logHolder keeps what a holder has printed, for people.
+// logHolder appends a holder's output to holders.log, for debugging.
 func (o *Operators) logHolder(h holder, printed string) {
 	log, err := os.OpenFile(filepath.Join(o.installation.Dir, "holders.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err == nil {
@@ -137,7 +138,8 @@ func (o *Operators) logHolder(h holder, printed string) {
 	}
 }
 
-// releaseOrphans frees the nodes of holders that have gone. With waiting, it also withdraws their requests, which would otherwise lapse.
+// releaseOrphans releases the holds of dead holders. If waiting is true, it also withdraws their pending requests, instead of
+// letting them expire.
 func (o *Operators) releaseOrphans(ctx context.Context, runs []record.Run, waiting bool) {
 	for i := range runs {
 		h := runs[i].Hold
@@ -150,7 +152,7 @@ func (o *Operators) releaseOrphans(ctx context.Context, runs []record.Run, waiti
 		if !gone || time.Since(since) < orphanAfter {
 			continue
 		}
-		o.datastores.Suffer(harm.Event{Verb: harm.Give, Node: h.Node, Run: h.RunID})
+		o.datastores.ApplyEvent(harm.Event{Verb: harm.Give, Node: h.Node, Run: h.RunID})
 		_, err := o.clientFor(h.Cluster).Release(ctx, h.Cluster, h.Node, record.ReleaseRequest{RunID: h.RunID, Force: true, Reason: "its holder has gone"})
 		if rejected := rejection(err); rejected != nil {
 			o.mu.Lock()
@@ -160,7 +162,7 @@ func (o *Operators) releaseOrphans(ctx context.Context, runs []record.Run, waiti
 	}
 }
 
-// withoutHolds returns the runs that are no holds.
+// withoutHolds returns the runs that are not holds.
 func withoutHolds(runs []record.Run) []record.Run {
 	return slices.DeleteFunc(slices.Clone(runs), func(r record.Run) bool { return r.Hold != nil })
 }

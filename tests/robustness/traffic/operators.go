@@ -1,5 +1,5 @@
-// Package traffic uses an installation as operators do: it starts runs of several playbooks, also by schedules, gives them every command, holds
-// nodes, and records what it asked for.
+// Package traffic simulates operators. They start runs by hand and by schedule, send every kind of command, and hold nodes. The
+// package records their requests for validation.
 package traffic
 
 import (
@@ -35,16 +35,16 @@ const (
 	maxOpenRuns = 4
 )
 
-// Operators send requests through any replica. What they do follows from a seed.
+// Operators sends random requests through all replicas. A seed determines the requests.
 type Operators struct {
-	// Campaigns has them run campaigns too. Set it before Apply.
+	// Campaigns makes the operators run campaigns too. Set it before calling Apply.
 	Campaigns bool
 
 	installation *cluster.Installation
 	datastores   *Datastores
 	clusters     []string
 	clients      map[string]*client.Client // by cluster
-	approver     *client.Client            // somebody else, as nobody approves a run that they have requested
+	approver     *client.Client            // a second user, because users cannot approve their own runs
 	playbooks    map[string][]string       // by cluster
 	seed         uint64
 	extra        chan struct{}
@@ -53,10 +53,11 @@ type Operators struct {
 	requests   []validate.Request
 	commands   []validate.Command
 	unexpected []string
-	gone       map[string]time.Time // when holders have ended, by name
+	gone       map[string]time.Time // when each holder exited, by name
 }
 
-// NewOperators makes operators of these clusters, who do nothing yet. In the last one they use the gentle playbooks, and hold nothing.
+// NewOperators returns idle operators for the given clusters. In the last cluster they use only the gentle playbooks, and hold no
+// nodes.
 func NewOperators(in *cluster.Installation, datastores *Datastores, clusters []string, seed uint64) (*Operators, error) {
 	config := client.Config{Token: in.Token, Patience: 30 * time.Second}
 	if in.TLS {
@@ -70,7 +71,7 @@ func NewOperators(in *cluster.Installation, datastores *Datastores, clusters []s
 	o := &Operators{clusters: clusters, clients: map[string]*client.Client{}, playbooks: map[string][]string{}, seed: seed, extra: make(chan struct{}, 1),
 		installation: in, datastores: datastores, gone: map[string]time.Time{}}
 	for i, cluster := range clusters {
-		// A client stays with a server until it fails: some of them use a follower, whichever replica leads.
+		// A client sticks to one server until that server fails. Rotate the list, so that some clients always use a follower.
 		first := i % len(servers)
 		config.Servers = slices.Concat(servers[first:], servers[:first])
 		c, err := client.New(config)
@@ -89,7 +90,7 @@ func NewOperators(in *cluster.Installation, datastores *Datastores, clusters []s
 	return o, nil
 }
 
-// Apply applies the operators' Documents. Where callers log in, it makes one who approves.
+// Apply applies the operators' Documents. If the installation requires a login, Apply also creates the approver.
 func (o *Operators) Apply(ctx context.Context) error {
 	if err := o.makeApprover(ctx); err != nil {
 		return fmt.Errorf("make the approver: %w", err)
@@ -100,8 +101,8 @@ func (o *Operators) Apply(ctx context.Context) error {
 	return nil
 }
 
-// Documents returns what the operators of these clusters apply in one request. The nodes of each cluster may hold themselves. The last
-// cluster gets no labels, so no campaign selects it: nothing may fail there.
+// Documents returns the documents that the operators apply, in one request. They allow all nodes to hold themselves. Nothing may
+// fail in the last cluster, so it gets no labels, and no campaign selects it.
 func Documents(clusters []string, withCampaigns bool) []client.File {
 	files := append(Playbooks(), client.File{Name: "schedules.yaml", Data: schedules})
 	for i, name := range clusters {
@@ -137,7 +138,7 @@ func (o *Operators) makeApprover(ctx context.Context) (err error) {
 	return err
 }
 
-// Playbooks are the playbooks of the operators. Each has the name of its file.
+// Playbooks returns the operators' playbooks. Each playbook is named after its file.
 func Playbooks() []client.File {
 	return slices.Concat(playbooksIn("playbooks"), playbooksIn("playbooks/gentle"))
 }
@@ -145,7 +146,7 @@ func Playbooks() []client.File {
 func playbooksIn(dir string) []client.File {
 	entries, err := playbookFiles.ReadDir(dir)
 	if err != nil {
-		panic(err) // they are part of the program
+		panic(err) // the files are embedded
 	}
 	var files []client.File
 	for _, e := range entries {
@@ -161,7 +162,7 @@ func playbooksIn(dir string) []client.File {
 	return files
 }
 
-// SuspendSchedules has no schedule start a run any more.
+// SuspendSchedules suspends all schedules, so that they start no more runs.
 func (o *Operators) SuspendSchedules(ctx context.Context) error {
 	c := o.clients[o.clusters[0]]
 	all, err := c.Schedules(ctx)
@@ -173,7 +174,7 @@ func (o *Operators) SuspendSchedules(ctx context.Context) error {
 	return err
 }
 
-// Run sends requests until ctx ends. It waits for the answers to what it has sent.
+// Run sends requests until ctx is cancelled, and then waits for the requests in flight.
 func (o *Operators) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	if o.Campaigns {
@@ -205,15 +206,16 @@ func (o *Operators) Run(ctx context.Context) {
 	all.Wait()
 }
 
-// StartExtraRun has Run start one more run soon, however many the cluster has.
+// StartExtraRun makes the operators start one more run soon, regardless of how many runs are open.
 func (o *Operators) StartExtraRun() {
 	select {
 	case o.extra <- struct{}{}:
-	default: // one is about to be started
+	default: // an extra run is already pending
 	}
 }
 
-// startRuns keeps a cluster busy. With campaigns it leaves gaps: a child starts only in a cluster whose queue is free.
+// startRuns keeps a cluster busy. If campaigns are enabled, it leaves gaps, because a child starts only when its cluster's queue is
+// empty.
 func (o *Operators) startRuns(ctx context.Context, cluster string, random *rand.Rand) {
 	playbooks := o.playbooks[cluster]
 	most := maxOpenRuns
@@ -238,7 +240,8 @@ func (o *Operators) startRuns(ctx context.Context, cluster string, random *rand.
 	}
 }
 
-// clientFor returns the client of a cluster. Campaigns, whose cluster is a pattern, use that of the first.
+// clientFor returns the client for a cluster. A campaign has a pattern instead of a cluster name, and gets the first cluster's
+// client.
 func (o *Operators) clientFor(cluster string) *client.Client {
 	return cmp.Or(o.clients[cluster], o.clients[o.clusters[0]])
 }
@@ -253,7 +256,7 @@ func (o *Operators) start(ctx context.Context, request record.RunRequest) {
 	}
 }
 
-// rejection is err if it is the answer of a server that did nothing.
+// rejection returns the API error if a server rejected the request, and nil otherwise.
 func rejection(err error) *client.Error {
 	var e *client.Error
 	if errors.As(err, &e) && !errors.Is(err, client.ErrNoServer) {
@@ -304,7 +307,7 @@ func (o *Operators) commandRuns(ctx context.Context, cluster string, random *ran
 	}
 }
 
-// retry has a paused run, or one of the last that did not end well, begin again with the nodes that are not done.
+// retry randomly retries paused runs, and recent runs that did not succeed.
 func (o *Operators) retry(ctx context.Context, cluster string, open []record.Run, random *rand.Rand) {
 	for i := range open {
 		if open[i].State == record.RunPaused && random.IntN(2) == 0 {
@@ -321,7 +324,7 @@ func (o *Operators) retry(ctx context.Context, cluster string, open []record.Run
 	}
 }
 
-// answer approves, or rejects, what waits for its approval.
+// answer approves or rejects the runs that are waiting for an approval.
 func (o *Operators) answer(ctx context.Context, runs []record.Run, approve bool) {
 	verb := record.VerbApprove
 	if !approve {
@@ -334,7 +337,7 @@ func (o *Operators) answer(ctx context.Context, runs []record.Run, approve bool)
 	}
 }
 
-// ContinueAll resumes every paused run, approves what waits for it, and releases what holders have left.
+// ContinueAll resumes all paused runs, grants all pending approvals, and releases abandoned holds.
 func (o *Operators) ContinueAll(ctx context.Context) {
 	if o.Campaigns {
 		o.continueCampaigns(ctx)
@@ -363,7 +366,7 @@ func (o *Operators) command(ctx context.Context, run *record.Run, command record
 	}
 	_, err := caller.Command(ctx, run.ID, command)
 	rejected := rejection(err)
-	if rejected != nil && rejected.Status == http.StatusConflict { // its state has changed meanwhile: nothing was done
+	if rejected != nil && rejected.Status == http.StatusConflict { // the run's state has changed, so the command had no effect
 		return
 	}
 	o.mu.Lock()
@@ -374,7 +377,7 @@ func (o *Operators) command(ctx context.Context, run *record.Run, command record
 	}
 }
 
-// Recorded returns what was asked for so far, and the rejections for which there is no reason.
+// Recorded returns the requests and commands so far, and the unexpected rejections.
 func (o *Operators) Recorded() (requests []validate.Request, commands []validate.Command, unexpected []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -1,5 +1,5 @@
-# The probe of node $4: it takes as many seconds as the first file says, where there is one, says the status from there, and records in the
-# second file what it said when. It asks its datastore on port $3, and hangs while that does: see datastores.go.
+# The probe of node $4. If the file $1 exists, it gives a delay in seconds and the status to report. The probe logs each result with
+# its time to the file $2. It queries the datastore on port $3, and hangs while the datastore hangs (see datastores.go).
 LC_ALL=C
 [ -e "$1" ] && read -r takes status <"$1" && sleep "$takes"
 while :; do

@@ -21,8 +21,8 @@ var (
 	probe []byte
 )
 
-// AddWork gives the agents of an installation the actions work and restart, and each cluster a datastore. The executions are recorded below
-// the installation's directory. The caller closes the datastores.
+// AddWork adds the actions "work" and "restart" to all agents, and starts a datastore for each cluster. The actions log their
+// executions below config.Dir. The caller must close the datastores.
 func AddWork(config *cluster.Config) (*Datastores, error) {
 	if err := WriteWork(config.Dir); err != nil {
 		return nil, err
@@ -35,12 +35,12 @@ func AddWork(config *cluster.Config) (*Datastores, error) {
 	config.AgentYAML = func(id string) string {
 		return fmt.Sprintf("actions: {work: %s, restart: %s}\nprobe: {command: [/bin/bash, %q, %q, %q, %q, %q], interval: 3s, timeout: 12s}\n",
 			action(config.Dir, id, port), action(config.Dir, id, port, "restart"),
-			filepath.Join(config.Dir, "probe.sh"), probeOf(config.Dir, id), saidOf(config.Dir, id), port, id)
+			filepath.Join(config.Dir, "probe.sh"), probeOf(config.Dir, id), probeLogOf(config.Dir, id), port, id)
 	}
 	return datastores, nil
 }
 
-// WriteWork writes what agents execute to the directory of an installation.
+// WriteWork writes the action and probe scripts to the installation directory dir.
 func WriteWork(dir string) error {
 	for _, records := range []string{"executions", "probes", "said"} {
 		if err := os.MkdirAll(filepath.Join(dir, records), 0o700); err != nil {
@@ -50,7 +50,7 @@ func WriteWork(dir string) error {
 	return errors.Join(os.WriteFile(filepath.Join(dir, "work.sh"), work, 0o600), os.WriteFile(filepath.Join(dir, "probe.sh"), probe, 0o600))
 }
 
-// Work is the action work of a node in the configuration of its agent, in an installation with this directory.
+// Work returns the YAML that defines the action "work" for a node's agent. dir is the installation directory.
 func Work(dir, node string) (yaml string) { return "work: " + action(dir, node) }
 
 func action(dir, node string, args ...string) (yaml string) {
@@ -58,30 +58,32 @@ func action(dir, node string, args ...string) (yaml string) {
 	return fmt.Sprintf("{command: %s, timeout: 30s}", command)
 }
 
-// SetProbe has the probe of a node take so long and say this status.
+// SetProbe sets how long a node's probe takes, and which status it reports.
 func SetProbe(dir, node string, takes time.Duration, status string) error {
 	return os.WriteFile(probeOf(dir, node), fmt.Appendln(nil, takes.Seconds(), status), 0o600)
 }
 
-// ResetProbe has the probe of a node say at once that it is HEALTHY.
+// ResetProbe makes a node's probe report HEALTHY again, without a delay.
 func ResetProbe(dir, node string) error { return os.Remove(probeOf(dir, node)) }
 
 func probeOf(dir, node string) string { return filepath.Join(dir, "probes", node) }
 
-func saidOf(dir, node string) string { return filepath.Join(dir, "said", node) }
+func probeLogOf(dir, node string) string { return filepath.Join(dir, "said", node) }
 
-// Said reads what the probes have said so far, in an installation with this directory.
-func Said(dir string) ([]validate.Said, error) { return validate.ReadSaid(saidOf(dir, "*")) }
+// ProbeResults reads the probe logs in the installation directory dir.
+func ProbeResults(dir string) ([]validate.ProbeResult, error) {
+	return validate.ReadProbeResults(probeLogOf(dir, "*"))
+}
 
-// Executions reads the executions of work so far, in an installation with this directory.
+// Executions reads the execution logs in the installation directory dir.
 func Executions(dir string) ([]validate.Execution, error) {
 	return validate.ReadExecutions(ExecutionsOf(dir, "*"))
 }
 
-// ExecutionsOf is the file of the executions on a node, in an installation with this directory.
+// ExecutionsOf returns the path of a node's execution log in the installation directory dir.
 func ExecutionsOf(dir, node string) string { return filepath.Join(dir, "executions", node) }
 
-// Working reports whether the latest execution of work on a node has not recorded its end.
+// Working reports whether a node's latest command has logged its start, but not yet its end.
 func Working(dir, node string) bool {
 	text, err := os.ReadFile(ExecutionsOf(dir, node))
 	last := bytes.LastIndexByte(bytes.TrimSuffix(text, []byte("\n")), '\n') + 1

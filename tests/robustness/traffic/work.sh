@@ -1,7 +1,7 @@
-# The action work: it records its start and its end, takes 20 to 300 ms, fails for args.fail percent of all actions, and writes a
-# payload that nobody can store for args.hostile percent. All this follows from the action's ID. $2 is the port of its datastore. With $3 it is
-# the action restart. With args.switch it sets that switch of the datastore to args.to, halfway through: an action that fails or is killed may
-# have done so.
+# The action "work". It logs its start and end, and takes 20 to 300 ms. args.fail is the percentage of actions that fail, and
+# args.hostile is the percentage that write an unstorable payload. The action ID seeds these choices. $2 is the datastore's port. If
+# $3 is set, the script acts as the action "restart". If args.switch is set, the script sets that datastore switch to args.to
+# halfway through, so even a failed or killed action may have changed the switch.
 LC_ALL=C
 file=$1 port=$2
 record() { echo "$1 $EPOCHREALTIME $REPLICANTE_ACTION_ID $REPLICANTE_NODE_ID $REPLICANTE_TERM $$ $2" >>"$file"; }

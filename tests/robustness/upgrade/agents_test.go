@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// quick ends the configuration of an agent whose action records nothing.
+// quick is agent configuration with an action that does nothing.
 const quick = "actions: {work: {command: [/bin/true]}}\n" + healthy
 
 const once = `
@@ -24,8 +24,8 @@ spec:
   stages: [{name: work, health: {settle: 0s}, steps: [{name: work, action: external.agent.replicante.io/work}]}]
 `
 
-// launchWithoutPort starts an agent without a port while all replicas are of the previous version, and waits until it says why it cannot
-// register. It returns nil if these replicas reach such agents.
+// launchWithoutPort starts an agent without a port while all replicas run the previous version. It waits until the agent logs why it
+// cannot register. It returns nil if the previous version already supports such agents.
 func (in *installation) launchWithoutPort() *cluster.Member {
 	in.T.Helper()
 	request, err := http.NewRequestWithContext(in.T.Context(), http.MethodGet, in.Replicas[0].URL+membership.RelayPath, nil)
@@ -48,7 +48,7 @@ func (in *installation) launchWithoutPort() *cluster.Member {
 // waitsForUpgrade checks that an upgraded replica refuses the agent too, and names a replica that is not upgraded.
 func (in *installation) waitsForUpgrade(agent *cluster.Member) {
 	in.T.Helper()
-	in.Must(agent.Terminate(stopTimeout)) // it logs a failure that lasts only now and then
+	in.Must(agent.Terminate(stopTimeout)) // restart the agent, because it rarely logs a persistent failure again
 	in.Must(agent.Launch())
 	in.awaitPrinted(agent, "refuses: replica core-")
 	if nodes, _ := in.Client.Nodes(in.T.Context(), noPortCluster); len(nodes) > 0 || strings.Contains(agent.LogTail(), "node registered") {
@@ -76,7 +76,7 @@ func (in *installation) startMixed() {
 	}
 }
 
-// runOnce waits until a cluster has so many healthy nodes, and runs an action on each.
+// runOnce waits until a cluster has the given number of healthy nodes, and runs an action on each.
 func (in *installation) runOnce(cluster string, nodes int) {
 	in.T.Helper()
 	in.AwaitNodes(cluster, nodes, record.StatusHealthy)

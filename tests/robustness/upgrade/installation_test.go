@@ -34,20 +34,20 @@ const (
 	healthy      = "probe: {command: [/bin/echo, '{\"status\": \"HEALTHY\"}'], interval: 1s}"
 )
 
-// installation is one whose programs are first those of the previous version.
+// installation is a test installation that starts with the previous version.
 type installation struct {
 	testenv.Installation
 	previous, this string // directories of programs
 	starts         string // file in which the commands of agents record their starts
-	ended          string // file: once it exists, the run's endless step ends
+	ended          string // creating this file ends the run's endless step
 }
 
-// released returns the versions whose data and commands have to keep working. $PREVIOUS names others: tags or commits.
+// released returns the versions whose data and commands must keep working. Set $PREVIOUS to test other tags or commits.
 func released() []string {
 	return strings.Fields(cmp.Or(os.Getenv("PREVIOUS"), "23920b0 6ba8d61 bfc36b1 0630310"))
 }
 
-// build returns the directory of the programs of a version.
+// build builds a version, and returns the directory of its programs.
 func build(t *testing.T, version string) string {
 	t.Helper()
 	command := exec.CommandContext(t.Context(), "../../../tools/previous")
@@ -87,13 +87,13 @@ func (in *installation) started() int {
 	return len(all)
 }
 
-// leaderLast are the replicas in the order in which they are replaced.
+// leaderLast returns the replicas in upgrade order, with the leader last.
 func (in *installation) leaderLast() []*cluster.Member {
 	leader := in.AwaitLeader()
 	return append(slices.DeleteFunc(slices.Clone(in.Replicas), func(m *cluster.Member) bool { return m == leader }), leader)
 }
 
-// replace has a program replaced as a package and systemd do, and waits until the other one is ready.
+// replace restarts a member with another version, as a package upgrade would, and waits until it is ready.
 func (in *installation) replace(m *cluster.Member, programs string) {
 	in.T.Helper()
 	in.Must(m.Terminate(stopTimeout))
@@ -104,7 +104,7 @@ func (in *installation) replace(m *cluster.Member, programs string) {
 	in.Must(m.Start(in.T.Context()))
 }
 
-// replaceAgents replaces all agents while a run is paused, so that they stop no action.
+// replaceAgents replaces all agents. It pauses the run first, so that no action is interrupted.
 func (in *installation) replaceAgents(run, programs string) {
 	in.T.Helper()
 	_, err := in.Client.Command(in.T.Context(), run, record.Command{Verb: record.VerbPause})
@@ -125,7 +125,7 @@ func (in *installation) goesOn() {
 	wait.Until(in.T, "another action starts", func() bool { return in.started() > before })
 }
 
-// version is what a replica says about itself.
+// version returns the version that a replica reports.
 func (in *installation) version(m *cluster.Member) string {
 	in.T.Helper()
 	answer, err := http.Get(m.URL + "/healthz")

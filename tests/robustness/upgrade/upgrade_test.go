@@ -21,7 +21,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// endless starts an action on two nodes every 3 s, for 5 minutes or until they are told to end, and then one on each of the others.
+// endless is a playbook that repeats an action on two nodes every 3 s, for 5 minutes or until the test ends the loop. It then runs
+// the action once on each other node.
 const endless = `
 apiVersion: replicante.io/v1
 kind: Playbook
@@ -34,7 +35,7 @@ spec:
       steps: [{name: work, action: external.agent.replicante.io/work, retry: {attempts: 100, backoff: 3s, max_backoff: 3s}}]
 `
 
-// renamed has a key by the name that it has had since the first released version.
+// renamed is a playbook that uses the current name of a key that was renamed after the first release.
 const renamed = `
 apiVersion: replicante.io/v1
 kind: Playbook
@@ -43,7 +44,8 @@ spec:
   stages: [{name: work, order_by: node.id, steps: [{name: work, action: external.agent.replicante.io/work}]}]
 `
 
-// newer has what the previous version does not know. Where a test finds that it does, take a newer part of the language.
+// newer is a playbook with a feature that the previous version lacks. Once that version supports the feature, use a newer feature
+// here.
 const newer = `
 apiVersion: replicante.io/v1
 kind: Playbook
@@ -86,7 +88,7 @@ func upgradeAndTakeBack(t *testing.T, in *installation) {
 		if dialling != nil && i < len(in.Replicas)-1 {
 			in.waitsForUpgrade(dialling)
 		}
-		if isNewer && i < len(in.Replicas)-1 { // the leader is still the previous version's
+		if isNewer && i < len(in.Replicas)-1 { // the leader still runs the previous version
 			in.refusesNewer(apply(t, in.ClientOf(m), newer))
 		}
 	}
@@ -135,7 +137,7 @@ func upgradeAndTakeBack(t *testing.T, in *installation) {
 	in.startedOnce(run.ID)
 }
 
-// operate has operators read a run and apply a playbook until stop is called. None of their calls may fail.
+// operate keeps reading a run and applying a playbook until stop is called. No request may fail.
 func (in *installation) operate(run string) (stop func()) {
 	ctx, cancel := context.WithCancel(in.T.Context())
 	var operators sync.WaitGroup
@@ -160,7 +162,7 @@ func (in *installation) operate(run string) (stop func()) {
 	return stop
 }
 
-// upgradeForGood upgrades from the first released version, which cannot read what later ones have stored.
+// upgradeForGood upgrades from the first release without a downgrade, because that release cannot read the data of later versions.
 func (in *installation) upgradeForGood() {
 	in.T.Helper()
 	in.Apply(endless)
@@ -175,7 +177,7 @@ func (in *installation) upgradeForGood() {
 	in.startedOnce(run.ID)
 }
 
-// upgradeReplicas replaces all replicas, the leader's last.
+// upgradeReplicas upgrades all replicas, the leader last.
 func (in *installation) upgradeReplicas() {
 	in.T.Helper()
 	for _, m := range in.leaderLast() {
@@ -183,7 +185,7 @@ func (in *installation) upgradeReplicas() {
 	}
 }
 
-// isNewer finds out whether the previous version refuses a playbook that this one knows.
+// isNewer reports whether the previous version rejects a playbook that the current version accepts.
 func (in *installation) isNewer(text string) bool {
 	in.T.Helper()
 	file := filepath.Join(in.Dir, "newer.yaml")
@@ -223,7 +225,7 @@ func (in *installation) newerRuns() []record.Run {
 	return runs
 }
 
-// refusesNewer checks that a request was refused because a program that is still of the previous version does not know something.
+// refusesNewer checks that a request was refused because a program with the previous version lacks a feature.
 func (in *installation) refusesNewer(err error) {
 	in.T.Helper()
 	var refused *client.Error
@@ -232,7 +234,7 @@ func (in *installation) refusesNewer(err error) {
 	}
 }
 
-// startedOnce checks that every action that was started was started once, and that the run knows all of them.
+// startedOnce checks that no action started twice, and that the run has recorded every started action.
 func (in *installation) startedOnce(id string) {
 	in.T.Helper()
 	seen, nodes := in.StartedOnce(in.starts), in.RunNodes(id)

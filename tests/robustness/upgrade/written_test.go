@@ -24,7 +24,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// written are the documents of the data that cmd/internal/replica continues.
+// written has the documents for the test data of cmd/internal/replica.
 const written = `
 apiVersion: replicante.io/v1
 kind: Playbook
@@ -58,8 +58,8 @@ metadata: {name: friday}
 spec: {clusters: ["orders*"], from: 2026-11-27T00:00:00Z, to: 2026-11-30T00:00:00Z, reason: peak sales}
 `
 
-// TestDataIsWrittenByThePreviousVersion writes, with UPDATE=1, what the tests of cmd/internal/replica continue: a run that has ended, one that
-// waits for an approval, and one that is queued behind it.
+// With UPDATE=1, this test generates the stores that the tests of cmd/internal/replica load. Each has a finished run, a run that
+// waits for an approval, and a third run that is queued behind the second.
 func TestDataIsWrittenByThePreviousVersion(t *testing.T) {
 	if os.Getenv("UPDATE") == "" {
 		t.Skip("it only writes test data, with make upgrade-test UPDATE=1 PREVIOUS=VERSION")
@@ -81,7 +81,7 @@ func writeWith(t *testing.T, previous, store, database string) {
 	t.Helper()
 	in := testenv.Start(t, cluster.Config{
 		Previous: previous, Store: store, Database: database, Agents: 2, LeaseTTL: lease,
-		Cluster: "c", ReplicaYAML: "runs: {finished_ttl: 500000h}", // nothing of it may expire
+		Cluster: "c", ReplicaYAML: "runs: {finished_ttl: 500000h}", // the test data must never expire
 		AgentYAML: func(string) string { return healthy },
 	})
 	defer in.Stop()
@@ -101,7 +101,7 @@ func writeWith(t *testing.T, previous, store, database string) {
 	in.Must(in.Replicas[0].Terminate(stopTimeout))
 }
 
-// dumpSQLite writes the statements that create a database as it is.
+// dumpSQLite returns the SQL statements that recreate a database.
 func dumpSQLite(t *testing.T, file string) string {
 	in := testenv.Plane{T: t}
 	db, err := sql.Open("sqlite", file)

@@ -11,18 +11,19 @@ import (
 type place struct {
 	stage  string
 	pass   string // main, newcomers, retry, rollback or cleanup
-	number int    // of the pass
+	number int    // the pass number
 }
 
-// batch is a batch of a run, as the event of its opening describes it.
+// batch describes a batch of a run, as recorded in its batch.started event.
 type batch struct {
 	place
 	group  string
-	number int // in its group of this place
+	number int // counted separately for each group, stage and pass
 	nodes  []string
 	at     time.Time
-	// rung is its number among the batches of its group that share the sizes of the stage: a retry begins again with the first size.
-	rung int
+	// sizeNumber selects the entry of the stage's list of batch sizes, starting at 1. Each group counts separately, and a retry
+	// starts again with the first size.
+	sizeNumber int
 }
 
 func placeOf(e *Event) place {
@@ -32,33 +33,33 @@ func placeOf(e *Event) place {
 	return place{e.Stage, e.Data.Pass, e.Data.PassNumber}
 }
 
-// openedBatches are the batches of a run, in the order in which they were opened.
+// openedBatches returns the batches of a run, in the order in which they were opened.
 func openedBatches(events []*Event) []*batch {
-	type ladder struct {
+	type sequence struct {
 		stage, group string
 		cleanup      int
 	}
 	var all []*batch
-	rungs, open := map[ladder]int{}, ""
+	sizeNumbers, open := map[sequence]int{}, ""
 	for _, e := range events {
 		switch e.Type {
 		case "stage.started":
 			open = e.Stage
-		case "run.retried": // of a paused run: in its open stage
-			for key := range rungs {
+		case "run.retried": // retrying a paused run resets only the open stage
+			for key := range sizeNumbers {
 				if e.Data.Pass != "" || key.stage == open {
-					delete(rungs, key)
+					delete(sizeNumbers, key)
 				}
 			}
 		case "batch.started":
 			b := &batch{place: placeOf(e), group: e.Data.Group, number: e.Data.Batch, nodes: texts(e.Data.Nodes), at: e.TS}
-			key := ladder{stage: e.Stage, group: b.group}
+			key := sequence{stage: e.Stage, group: b.group}
 			if b.pass == "cleanup" {
 				key.cleanup = b.place.number
 			}
 			if b.pass != "rollback" {
-				rungs[key]++
-				b.rung = rungs[key]
+				sizeNumbers[key]++
+				b.sizeNumber = sizeNumbers[key]
 			}
 			all = append(all, b)
 		}
@@ -66,7 +67,7 @@ func openedBatches(events []*Event) []*batch {
 	return all
 }
 
-// texts reads a list of texts.
+// texts converts a decoded list to strings.
 func texts(list any) []string {
 	var all []string
 	switch list := list.(type) {
@@ -82,7 +83,7 @@ func texts(list any) []string {
 	return all
 }
 
-// placeOf is the stage and the pass of an action.
+// place returns the stage and the pass of the action.
 func (a *Action) place() place {
 	if a.Pass == "" {
 		return place{a.Stage, "main", 1}
@@ -90,7 +91,7 @@ func (a *Action) place() place {
 	return place{a.Stage, a.Pass, a.PassNumber}
 }
 
-// batchOf is the batch that an action was for: the last one with its node that was opened before it was saved.
+// batchOf returns the batch of an action: the latest batch that contains the node and opened before the action was saved.
 func (h *history) batchOf(a *action) *batch {
 	for _, b := range slices.Backward(h.batchesOf[a.node.RunID]) {
 		if b.place == a.place() && !b.at.After(a.StartTS) && slices.Contains(b.nodes, a.node.Node) {
@@ -100,7 +101,7 @@ func (h *history) batchOf(a *action) *batch {
 	return nil
 }
 
-// next is the batch that its group opened after b.
+// next returns the batch that follows b in the same group, or nil.
 func (h *history) next(run string, b *batch) *batch {
 	for _, other := range h.batchesOf[run] {
 		if other.place == b.place && other.group == b.group && other.number > b.number {
@@ -110,7 +111,7 @@ func (h *history) next(run string, b *batch) *batch {
 	return nil
 }
 
-// batches: none has more nodes than the playbook allows, and the batches of a group follow each other.
+// batches checks that no batch has more nodes than the playbook allows, and that the batches of a group do not overlap.
 func (h *history) batches() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -119,7 +120,7 @@ func (h *history) batches() {
 			if spec == nil || b.pass == "rollback" {
 				continue
 			}
-			if size := spec.size(b.rung, h.total(r, b.stage)); len(b.nodes) > size {
+			if size := spec.size(b.sizeNumber, h.total(r, b.stage)); len(b.nodes) > size {
 				h.report(Violation{Run: r.ID}, "batch %d of stage %s has %d nodes instead of %d at most", b.number, b.stage, len(b.nodes), size)
 			}
 		}
@@ -142,12 +143,12 @@ func (h *history) batches() {
 	}
 }
 
-// stagesInOrder: the stages of a pass follow each other as in the playbook, those of a rollback from the last to the first, and stages that always
-// run come last.
+// stagesInOrder checks that each pass runs its stages in playbook order, or in reverse order for a rollback. Cleanup stages must
+// come last.
 func (h *history) stagesInOrder() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
-		var places []*batch // the first batch of each
+		var places []*batch // the first batch of each stage and pass
 		for _, b := range h.batchesOf[r.ID] {
 			if !slices.ContainsFunc(places, func(other *batch) bool { return other.place == b.place }) {
 				places = append(places, b)
@@ -166,7 +167,7 @@ func (h *history) stagesInOrder() {
 				order = -order
 			}
 			same := b.pass == before.pass && b.place.number == before.place.number
-			// A retry that has only a cleanup to repeat opens no batch of its own.
+			// If a retry only has to repeat the cleanup, there is no batch with the pass "retry".
 			retried := b.pass == "retry" || b.pass == "cleanup" && h.retriedBetween(r.ID, before.at, b.at)
 			if same && order <= 0 || !same && before.pass == "cleanup" && !retried {
 				h.report(Violation{Run: r.ID}, "stage %s (%s) began at %s, after stage %s (%s)", b.stage, b.pass, clock(b.at), before.stage, before.pass)

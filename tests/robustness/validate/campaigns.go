@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// turn is the decision of a campaign to start or retry the child of a cluster. The child follows it, unless the cluster has become busy.
+// turn is a campaign's decision to start or retry the child run in one cluster. The child then starts, unless the cluster has become
+// busy in the meantime.
 type turn struct {
 	*Event
 	cluster string
 }
 
-// turnsIn returns the turns that an event of a campaign reports.
+// turnsIn returns the decisions to start or retry a child that the campaign event e records.
 func turnsIn(e *Event) []turn {
 	if e.Type != "nodes.state" || e.Data.State != "RUNNING" || e.Data.Batch == 0 {
 		return nil
@@ -24,7 +25,7 @@ func turnsIn(e *Event) []turn {
 	return all
 }
 
-// turns returns those of a campaign, in order.
+// turns returns all of a campaign's decisions to start or retry a child, in order.
 func (h *history) turns(campaign string) []turn {
 	var all []turn
 	for _, e := range h.eventsOf[campaign] {
@@ -33,7 +34,7 @@ func (h *history) turns(campaign string) []turn {
 	return all
 }
 
-// byCampaign reports whether an event of a child comes from an order of its campaign, or from an approval of that.
+// byCampaign reports whether a child's event was caused by its campaign, or by an approval of the campaign.
 func (e *Event) byCampaign() bool {
 	reason, _ := e.Data.Reason.(string)
 	return strings.HasPrefix(e.Actor, "campaign/") || strings.HasPrefix(reason, "with campaign ")
@@ -68,10 +69,11 @@ func (h *history) created(r *Run) time.Time {
 	if events := h.eventsOf[r.ID]; len(events) > 0 {
 		return events[0].TS
 	}
-	return time.Time{} // see events
+	return time.Time{} // the rule "events" reports a run without events
 }
 
-// children: each child is in one record, that of its cluster in its campaign, and that was stored first.
+// children checks that each child is listed exactly once, in the campaign's record for the child's cluster. That record must have
+// been stored before the child.
 func (h *history) children() {
 	type owner struct {
 		Parent
@@ -96,7 +98,7 @@ func (h *history) children() {
 			h.report(Violation{Run: r.ID}, "it is a child in the records %v instead of %v", owners[r.ID], want)
 			continue
 		}
-		// Each child that is not younger has needed a turn of its own.
+		// This child and each earlier child need a separate start decision of the campaign.
 		created, needed, had := h.created(r), 0, 0
 		for _, n := range h.nodesOf[r.Parent.RunID] {
 			for _, child := range h.childrenIn(n, r.Parent.Stage) {
@@ -116,7 +118,7 @@ func (h *history) children() {
 	}
 }
 
-// childrenIn returns the children of a cluster in a stage that exist, in the order of its record.
+// childrenIn returns the existing children of a cluster in one stage, in the order in which the cluster's record lists them.
 func (h *history) childrenIn(n *Node, stage string) []*Run {
 	var all []*Run
 	for _, child := range n.Children {
@@ -127,7 +129,7 @@ func (h *history) childrenIn(n *Node, stage string) []*Run {
 	return all
 }
 
-// oneChildAtATime: a cluster gets a further child in a stage only after the last one has ended.
+// oneChildAtATime checks that a stage starts another child in a cluster only after the previous child has ended.
 func (h *history) oneChildAtATime() {
 	for _, r := range h.campaigns() {
 		for _, n := range h.nodesOf[r.ID] {
@@ -144,8 +146,9 @@ func (h *history) oneChildAtATime() {
 	}
 }
 
-// work returns until when a child worked because of a turn, by the child's own events; next is the cluster's next turn, or nil.
-// It returns false if no child followed the turn. A child that can wait for an approval is left out too: it has no slot meanwhile.
+// work returns when the child that t started finished or paused, according to the child's own events. next is the cluster's next
+// turn, or nil. followed is false if t started no child. Children that need an approval are ignored, because they give up their
+// at_once slot while they wait.
 func (h *history) work(children []*Run, t turn, next *turn) (until *time.Time, followed bool) {
 	for _, child := range children {
 		if child.Cluster != t.cluster || child.Parent.Stage != t.Stage || child.asksApproval() {
@@ -170,8 +173,8 @@ func (r *Run) asksApproval() bool {
 	return wanted(r.Playbook.Spec.Approval) || slices.ContainsFunc(r.Playbook.Spec.Stages, func(s StageSpec) bool { return wanted(s.Approval) })
 }
 
-// atOnce: a turn leaves no more children at work than at_once allows. A retry begins with its first entry again.
-// What people resume or retry by hand is not the campaign's doing.
+// atOnce checks that a campaign never starts more concurrent children than at_once allows. A retry starts again with the first entry
+// of at_once. Children that an operator resumes or retries by hand do not count.
 func (h *history) atOnce() {
 	type slot struct {
 		turn
@@ -204,7 +207,7 @@ func (h *history) atOnce() {
 	}
 }
 
-// wavesBeforeRetry returns how many entries of at_once the stage of a turn had used at the last retry before it.
+// wavesBeforeRetry finds the last retry before t, and returns how many entries of at_once the stage had used by then.
 func (h *history) wavesBeforeRetry(t turn) (waves int) {
 	used := 0
 	for _, e := range h.eventsOf[t.RunID] {
@@ -220,12 +223,13 @@ func (h *history) wavesBeforeRetry(t turn) (waves int) {
 	return waves
 }
 
-// decisions splits the events of a campaign into what was decided together. Turns are reported last, whenever they were decided.
+// decisions groups a campaign's events by the decision that produced them. Within a group, the events that start children always
+// come last, even if the campaign decided on them first.
 func (h *history) decisions(r *Run) [][]*Event {
 	var all [][]*Event
 	var last *Event
 	for _, e := range h.eventsOf[r.ID] {
-		if last == nil || !last.Says.Equal(e.Says) || last.Type == "nodes.state" && e.Type != "nodes.state" {
+		if last == nil || !last.LeaderTS.Equal(e.LeaderTS) || last.Type == "nodes.state" && e.Type != "nodes.state" {
 			all = append(all, nil)
 		}
 		all[len(all)-1], last = append(all[len(all)-1], e), e
@@ -233,8 +237,8 @@ func (h *history) decisions(r *Run) [][]*Event {
 	return all
 }
 
-// failedClusters: no cluster gets a turn once more have failed than its stage allows. A retry accepts the failures that it leaves, and so does
-// resuming a campaign that has paused for them.
+// failedClusters checks that no child starts once more clusters have failed than the stage allows. An operator accepts the remaining
+// failures by retrying the campaign, or by resuming a campaign that paused because of them.
 func (h *history) failedClusters() {
 	for _, r := range h.campaigns() {
 		stageOf, failed, accepted, exceeded := map[string]string{}, map[string]map[string]bool{}, map[string]int{}, false
@@ -248,7 +252,7 @@ func (h *history) failedClusters() {
 					exceeded = exceeded || e.Data.Code == "clusters_failed"
 				case "run.resumed", "run.retried":
 					accepts, exceeded = accepts || exceeded || e.Type == "run.retried", false
-				case "nodes.state": // states that are not final
+				case "nodes.state": // this event reports only non-final states
 					for _, cluster := range texts(e.Data.Nodes) {
 						delete(failed[stageOf[cluster]], cluster)
 						if e.Stage != "" {
@@ -283,24 +287,24 @@ func (h *history) failedClusters() {
 	}
 }
 
-// heldCampaigns: a cluster gets a turn only while its campaign runs, and in a stage that is approved. A child that was decided before a pause may
-// still be created, but not once the campaign is PAUSED or has ended.
+// heldCampaigns checks that a campaign decides to start children only while it is running, and only in approved stages. A decision
+// from before a pause may still create its child, but not after the campaign is PAUSED or has ended.
 func (h *history) heldCampaigns() {
 	for _, r := range h.campaigns() {
 		held, approved := "run.created", map[string]bool{}
-		var rests []life
+		var rests []period
 		for _, e := range h.eventsOf[r.ID] {
 			resting := len(rests) > 0 && rests[len(rests)-1].end == nil
 			switch e.Type {
 			case "stage.approved":
 				approved[e.Stage] = true
 			case "run.pausing", "run.cancelling", "run.rejected", "stage.rejected":
-				if e.Actor != "" { // else see failedClusters
+				if e.Actor != "" { // failedClusters checks the automatic cases
 					held = e.Type
 				}
 			case "run.paused", "run.finished":
 				if held = e.Type; !resting {
-					rests = append(rests, life{start: h.latest(r.ID, e.TS)})
+					rests = append(rests, period{start: h.latest(r.ID, e.TS)})
 				}
 			case "run.started", "run.resumed", "run.retried":
 				if held = ""; resting {
@@ -327,7 +331,8 @@ func (h *history) heldCampaigns() {
 	}
 }
 
-// doneClusters: a cluster is done with a stage only if its last child has done all nodes, or an operator has resolved it.
+// doneClusters checks that a cluster is DONE in a stage only if its last child completed all nodes, or an operator resolved the
+// cluster.
 func (h *history) doneClusters() {
 	for _, r := range h.campaigns() {
 		for _, n := range h.nodesOf[r.ID] {
@@ -353,14 +358,16 @@ func (h *history) doneClusters() {
 	}
 }
 
-// complete reports whether a run is DONE, or has ended otherwise with nothing left to do: people may have resolved its nodes.
+// complete reports whether a run has no work left. A run that is not DONE can be complete if an operator has resolved its failed
+// nodes.
 func (h *history) complete(r *Run) bool {
 	nodes := h.nodesOf[r.ID]
 	return r.State == "DONE" || slices.ContainsFunc(nodes, func(n *Node) bool { return n.State == "DONE" }) &&
 		!slices.ContainsFunc(nodes, func(n *Node) bool { return n.State != "DONE" && n.State != "SKIPPED" })
 }
 
-// keptChildren: a child that its campaign has seen exists, and its finish_ts, from which it expires, is not before the end of the campaign.
+// keptChildren checks that each child that a campaign has seen still exists. A child's retention period starts at its finish_ts, so
+// that time must not be before the end of the campaign.
 func (h *history) keptChildren() {
 	for _, r := range h.campaigns() {
 		for _, n := range h.nodesOf[r.ID] {

@@ -8,7 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
 
-// fleet writes the evidence of a campaign with the stage all, over the clusters a, b and c. Everything that happens takes 10 ms.
+// fleet builds the evidence of a campaign with one stage, "all", over the clusters a, b and c. Each event takes 10 ms.
 type fleet struct {
 	Evidence
 	now int
@@ -55,7 +55,7 @@ func (f *fleet) operator(kinds ...string) *fleet {
 	return f
 }
 
-// state writes that a cluster has got a state; with a wave, by a turn.
+// state records a new state of a cluster. If wave is positive, the event is also the decision to start the cluster's child.
 func (f *fleet) state(cluster, state string, wave int) *fleet {
 	n, e := f.record("campaign", cluster), Event{RunID: "campaign", Type: "nodes.state", Data: Data{State: state, Batch: wave, Nodes: []string{cluster}}}
 	if n.State, n.Stages[0].State = state, state; wave > 0 {
@@ -89,10 +89,10 @@ func (f *fleet) end(id, state string) *fleet {
 	return f
 }
 
-// ends ends a child, and lets the campaign see that.
+// ends ends a child, and records the result in the campaign.
 func (f *fleet) ends(id, state string) *fleet { return f.end(id, state).state(id[:1], state, 0) }
 
-// through takes a cluster from its turn to the end of its first child.
+// through starts the first child of a cluster, and ends the child in the given state.
 func (f *fleet) through(cluster, state string) *fleet {
 	return f.start(cluster, 1).ends(cluster+"1", state)
 }
@@ -122,7 +122,7 @@ func allDone() *fleet {
 	return oneByOne().through("a", "DONE").through("b", "DONE").through("c", "DONE").over("DONE")
 }
 
-// campaignStories violate their rule, or none if it is empty.
+// campaignStories are test cases that each violate the named rule. A case with an empty rule is valid.
 var campaignStories = []struct {
 	rule, name string
 	tell       func() *fleet

@@ -10,11 +10,11 @@ import (
 
 func wanted(approval any) bool { return approval != nil && approval != "none" }
 
-// approvals: neither a run nor a stage that has to be approved begins before it was.
+// approvals checks that a run or stage that needs an approval does not start before it is approved.
 func (h *history) approvals() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
-		approved := map[string]bool{} // by stage; "" is the run
+		approved := map[string]bool{} // by stage name; the empty name stands for the whole run
 		for _, e := range h.eventsOf[r.ID] {
 			switch e.Type {
 			case "run.approved":
@@ -34,7 +34,7 @@ func (h *history) approvals() {
 	}
 }
 
-// together: a run that an operator pauses does not stop after the first and before the last of stages that run together.
+// together checks that an operator's pause does not stop a run in the middle of stages that must run together.
 func (h *history) together() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -61,8 +61,8 @@ func (h *history) together() {
 	}
 }
 
-// schedules: a due time has one result, and one run if that says so. No run is of a due time that was skipped. A leader whose clock was ahead may
-// have started the run of a due time that the schedule has not come to yet.
+// schedules checks that each due time has one result. A STARTED result must have a run, and a skipped due time must have none. A run
+// may exist for a due time that the schedule has not reached yet, because a leader's clock may have been ahead.
 func (h *history) schedules() {
 	for i := range h.Schedules {
 		s := &h.Schedules[i]

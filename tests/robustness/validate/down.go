@@ -8,42 +8,45 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
 
-// heeded is how long it has to have been stored that a node is down until no batch opens as if it were up: a batch that was decided on before may
-// be committed as late.
-const heeded = 5 * time.Second
+// commitDelay is the longest expected time between the decision to open a batch and its commit. A batch must therefore treat a node
+// as down only if the store has had that status for at least this long.
+const commitDelay = 5 * time.Second
 
-// down reports whether the control plane knew at a time that a node was down. A node that recovers says so before that is stored.
+// down reports whether the control plane knew at the given time that the node was down. It also consults the probe's own log,
+// because the probe reports a recovery before the store has it.
 func (h *history) down(node nodeKey, at time.Time) bool {
-	var since *Told
-	for i, t := range h.toldOf[node] {
+	var since *StoredStatus
+	for i, t := range h.statusesOf[node] {
 		switch {
 		case t.TS.After(at):
 		case t.Status == "HEALTHY" || !t.Present || t.Out:
 			since = nil
 		case since == nil:
-			since = &h.toldOf[node][i]
+			since = &h.statusesOf[node][i]
 		}
 	}
-	return since != nil && !since.TS.After(at.Add(-heeded)) && len(h.saidBy[node.Node]) > 0 && !h.said(node.Node, since.TS, at, true)
+	return since != nil && !since.TS.After(at.Add(-commitDelay)) && len(h.probesOf[node.Node]) > 0 && !h.probed(node.Node, since.TS, at, true)
 }
 
-// said reports whether the probe of a node said in between that it is HEALTHY, or that it is not.
-func (h *history) said(node string, from, to time.Time, healthy bool) bool {
-	return slices.ContainsFunc(h.saidBy[node], func(s Said) bool {
+// probed reports whether the node's probe returned a result in the given period. If healthy is true, only HEALTHY results count.
+// Otherwise only the other results count.
+func (h *history) probed(node string, from, to time.Time, healthy bool) bool {
+	return slices.ContainsFunc(h.probesOf[node], func(s ProbeResult) bool {
 		return (s.Status == "HEALTHY") == healthy && !s.TS.Before(from) && !s.TS.After(to.Add(time.Millisecond))
 	})
 }
 
-// opening is what a batch found when it was opened, in its cluster.
+// opening describes the state of the cluster at the moment when a batch opened.
 type opening struct {
 	*batch
 	run  *Run
 	spec *StageSpec
-	// out are the nodes that were out: they were down or held, or another batch worked on them. taken are those of the batch that were up.
+	// out has the nodes that were already out of service: down, held, or in another batch. taken has this batch's nodes that were
+	// up.
 	out, taken map[string]bool
 }
 
-// openings are the batches that take healthy nodes out of service. Nothing holds what undoes a run or cleans up after it.
+// openings calls see for each batch that takes healthy nodes out of service. It skips rollbacks and cleanups, which no limit blocks.
 func (h *history) openings(see func(o opening)) {
 	busy := map[string][]span{} // by cluster
 	for i := range h.Runs {
@@ -88,8 +91,8 @@ func (h *history) openings(see func(o opening)) {
 
 func (s *StageSpec) checksHealth() bool { return s.Health != "none" }
 
-// protected reports whether the batches of a stage leave the cluster what it needs: not where the playbook is older than that, where an operator
-// overrides it, and between stages that run together.
+// protected reports whether the default availability limits apply to a stage. They do not apply if the playbook predates them, if
+// the stage has no health check, or if an operator overrides them. Among stages that run together, they apply only to the first.
 func (r *Run) protected(spec *StageSpec) bool {
 	if r.Playbook.Spec.Defaults < 2 || !spec.checksHealth() || r.OverrideLimit {
 		return false
@@ -98,8 +101,8 @@ func (r *Run) protected(spec *StageSpec) bool {
 	return !slices.ContainsFunc(lists, func(list any) bool { return slices.Index(texts(list), spec.Name) > 0 })
 }
 
-// downNodes: no batch takes a healthy node while as many nodes are out as the stage allows. That is max_unavailable in the cluster. Without
-// it, unless failures do not matter, it is the largest batch and the failures that are allowed, or that an operator has accepted, in each group.
+// downNodes checks that no batch takes a healthy node if too many nodes would then be out of service. The limit is max_unavailable,
+// counted across the cluster. A stage without max_unavailable has defaultLimit in each group, or no limit with on_failure: continue.
 func (h *history) downNodes() {
 	known := map[string]int{} // by cluster
 	for i := range h.Known {
@@ -108,7 +111,7 @@ func (h *history) downNodes() {
 	h.openings(func(o opening) {
 		all, grouped := len(o.out)+len(o.taken), 0
 		switch {
-		case len(o.out) == 0: // see batches
+		case len(o.out) == 0: // the rule "batches" checks the size of the batch itself
 		case o.spec.MaxUnavailable != nil:
 			if most := max(1, count(o.spec.MaxUnavailable, known[o.run.Cluster])); all > most {
 				h.tooMany(o, "", all, most)
@@ -139,7 +142,8 @@ func (h *history) tooMany(o opening, of string, out, most int) {
 		o.number, o.stage, sorted(o.taken), clock(o.at), sorted(o.out), out, of, most)
 }
 
-// defaultLimit is how many nodes of a group may be out in a stage that does not say it.
+// defaultLimit returns how many nodes of a group may be out of service if the stage has no max_unavailable. The limit is the largest
+// batch size, plus the failures that the stage allows or an operator has accepted.
 func (h *history) defaultLimit(o opening) int {
 	total := h.total(o.run, o.stage)
 	largest, sizes := 0, 1
@@ -162,8 +166,8 @@ func (h *history) defaultLimit(o opening) int {
 	return largest + max(o.spec.failures(total), accepted)
 }
 
-// copies: no batch takes a healthy copy of a shard that needs it: at least one, and as many as the stage and the datastore
-// say, but never all of them.
+// copies checks that each batch leaves every shard enough healthy copies. A shard needs at least one, or more if the stage or the
+// datastore says so. A shard never needs all of its copies.
 func (h *history) copies() {
 	clusters := map[string]string{} // by node
 	for i := range h.Known {
@@ -199,7 +203,7 @@ func (h *history) copies() {
 	})
 }
 
-// shareShard reports whether a node has a copy of a shard of which one of the others has another one.
+// shareShard reports whether node has a shard in common with any of the other nodes.
 func (h *history) shareShard(node string, others []string) bool {
 	return slices.ContainsFunc(h.Copies, func(c Copy) bool {
 		return c.Node == node && slices.ContainsFunc(h.Copies, func(o Copy) bool { return o.Shard == c.Shard && slices.Contains(others, o.Node) })

@@ -6,44 +6,45 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/harm"
 )
 
-// Evidence is what an installation has left, and what operators asked of it.
+// Evidence holds the records and logs that an installation has left behind, and the requests that operators sent to it.
 type Evidence struct {
-	Runs       []Run
-	Nodes      []Node
-	Events     []Event
-	Keys       []Key
-	Known      []KnownNode
-	Schedules  []Schedule
-	Term       int64 // of the terms record
-	Executions []Execution
-	Said       []Said
-	Copies     []Copy
-	Told       []Told
-	Requests   []Request
-	Commands   []Command
-	// Switches are the flips of each switch of the datastores, in order. All switches begin on.
+	Runs           []Run
+	Nodes          []Node
+	Events         []Event
+	Keys           []Key
+	Known          []KnownNode
+	Schedules      []Schedule
+	Term           int64 // the latest term in the store
+	Executions     []Execution
+	ProbeResults   []ProbeResult
+	Copies         []Copy
+	StoredStatuses []StoredStatus
+	Requests       []Request
+	Commands       []Command
+	// Switches lists the changes of each datastore switch, in order. All switches are on at first.
 	Switches map[string][]Flip
-	// Datastores has what happened to the datastore of each cluster, in times after DatastoresSince. A command names its action as its Run.
+	// Datastores has the history of each cluster's datastore, with times relative to DatastoresSince. In the event of a command, the
+	// field Run holds the action ID.
 	Datastores      map[string]harm.History
 	DatastoresSince time.Time
-	// Commits are those of each run. Without them the records are believed about times.
+	// Commits lists the commits of each run. If it is nil, the rules trust the timestamps in the records.
 	Commits map[string][]Commit
-	// Gentle are the nodes of agents that were slow, restarted, and had wrong clocks, and nothing worse.
+	// Gentle lists the nodes whose agents had only mild faults: slowness, restarts and wrong clocks.
 	Gentle []string
-	// Faults are those of agents: meanwhile, and for a while after, their nodes may have been out.
+	// Faults lists the faults of agents. A node may have counted as down during its agent's fault, and for a while afterwards.
 	Faults []AgentFault
 }
 
-// AgentFault is a time in which the agent of a node was broken, or, without a node, in which no agent may have been reached.
+// AgentFault is a period in which a node's agent was broken. If Node is empty, any agent may have been unreachable.
 type AgentFault struct {
 	Node     string
 	From, To time.Time
 }
 
-// Request is one request for a run. No other request has its reason.
+// Request is one request to start a run. Its Reason is unique, and identifies the request.
 type Request struct {
 	Reason string
-	RunID  string // as acknowledged; "" where it is not known whether the run was created
+	RunID  string // from the response; empty if it is unknown whether the run was created
 }
 
 // Command is one command to a run. Without an acknowledgement it is not known whether it took effect.
@@ -57,38 +58,38 @@ type Execution struct {
 	Action, Node string
 	Term         int64
 	Start        time.Time
-	End          *time.Time // nil where the command was killed
+	End          *time.Time // nil if the command was killed
 	Code         int
-	Hostile      bool // it wrote a payload that cannot be stored
+	Hostile      bool // the command wrote a payload that cannot be stored
 }
 
-// Said is what the probe of a node said about it, as the probe itself recorded it.
-type Said struct {
+// ProbeResult is a status that a node's probe reported, taken from the probe's own log.
+type ProbeResult struct {
 	Node   string
 	TS     time.Time
 	Status string
 }
 
-// Flip is one setting of a switch, as the datastore recorded it.
+// Flip is one change of a switch, as the datastore recorded it.
 type Flip struct {
 	TS     time.Time
 	Action string
 	On     bool
 }
 
-// Copy is a copy of a shard that a node holds, whether it is up or not. Needed is how many healthy ones the shard needs.
+// Copy is a node's copy of a shard, whether the node is up or down. Needed is how many healthy copies the shard needs.
 type Copy struct {
 	Node, Shard string
 	Needed      int
 }
 
-// Told is what the control plane had stored about a node at a time: so much it knew.
-type Told struct {
+// StoredStatus is a node's status in the store at one time. It shows what the control plane knew then.
+type StoredStatus struct {
 	Node, Cluster string
 	TS            time.Time // by the clock of the store
 	Status        string
-	Present       bool // it had a key
-	Out           bool // it is disabled, or has never been HEALTHY
+	Present       bool // the node had a key in etcd
+	Out           bool // the node is disabled, or has never been HEALTHY
 }
 
 // Run is a document of playbook_runs.
@@ -114,7 +115,8 @@ type Run struct {
 	Unsettled      int            `bson:"unsettled"`
 	Seq            int64          `bson:"seq"`
 	Stamped        bool           `bson:"stamped"`
-	// Campaign is set in the run of a campaign: its Cluster is a pattern, and its nodes are clusters. Parent is set in the runs that it starts.
+	// Campaign is set if the run is a campaign. Cluster is then a pattern, and each node record stands for a cluster. Parent is set
+	// in the campaign's children.
 	Campaign *struct{} `bson:"campaign"`
 	Parent   *Parent   `bson:"parent"`
 	// Hold is set in a run of builtin.hold.
@@ -127,7 +129,7 @@ type Hold struct {
 	Node string `bson:"node"`
 }
 
-// Parent is the run of a campaign that has started a child, and the stage that did.
+// Parent identifies the campaign and the stage that started a child run.
 type Parent struct {
 	RunID string `bson:"run_id"`
 	Stage string `bson:"stage"`
@@ -147,7 +149,7 @@ type Waiting struct {
 	Node  string `bson:"node"`
 }
 
-// Playbook is the copy that a run carries.
+// Playbook is a run's own copy of its playbook.
 type Playbook struct {
 	Name string `bson:"name"`
 	Spec Spec   `bson:"spec"`
@@ -162,20 +164,20 @@ type Stage struct {
 	Total      int    `bson:"total"`
 }
 
-// KnownNode is a document of nodes.
+// KnownNode is a document in the collection "nodes".
 type KnownNode struct {
 	Node       string         `bson:"node_id"`
 	Cluster    string         `bson:"cluster_id"`
 	Attributes map[string]any `bson:"attributes"`
 }
 
-// Schedule is a document of schedules.
+// Schedule is a document in the collection "schedules".
 type Schedule struct {
 	Name    string           `bson:"name"`
 	Results []ScheduleResult `bson:"results"`
 }
 
-// ScheduleResult is what became of a due time.
+// ScheduleResult records what a schedule did at one due time.
 type ScheduleResult struct {
 	DueTS time.Time `bson:"due_ts"`
 	State string    `bson:"state"`
@@ -192,11 +194,11 @@ type Node struct {
 	Member   string      `bson:"membership"`
 	Stages   []NodeStage `bson:"stages"`
 	Actions  []Action    `bson:"actions"`
-	Children []Child     `bson:"children"` // of a cluster in a campaign
+	Children []Child     `bson:"children"` // set if the record stands for a cluster in a campaign
 	FinishTS *time.Time  `bson:"finish_ts"`
 }
 
-// NodeStage is the part of a node in one stage of one pass.
+// NodeStage is the progress of a node in one stage of one pass.
 type NodeStage struct {
 	Name       string `bson:"name"`
 	Pass       string `bson:"pass"`
@@ -240,7 +242,7 @@ type Event struct {
 	RunID    string     `bson:"run_id"`
 	Seq      int64      `bson:"seq"`
 	TS       time.Time  `bson:"ts"`
-	Says     time.Time  `bson:"-"` // TS as it is recorded
+	LeaderTS time.Time  `bson:"-"` // the original TS, before the correction for the leader's clock
 	Type     string     `bson:"type"`
 	Node     string     `bson:"node"`
 	Stage    string     `bson:"stage"`
@@ -256,7 +258,7 @@ type Key struct {
 	FinishTS *time.Time `bson:"finish_ts"`
 }
 
-// Data is the part of the data of events that the rules need.
+// Data has the fields of an event's data that the rules need.
 type Data struct {
 	Action string `bson:"action"`
 	State  string `bson:"state"`
@@ -264,10 +266,10 @@ type Data struct {
 	Term   int64  `bson:"term"`
 	Reason any    `bson:"reason"`
 
-	Pass       string `bson:"pass"` // "": main
+	Pass       string `bson:"pass"` // empty for the main pass
 	PassNumber int    `bson:"pass_number"`
 	Group      string `bson:"group"`
 	Batch      int    `bson:"batch"`
-	Nodes      any    `bson:"nodes"` // a list, or how many
+	Nodes      any    `bson:"nodes"` // a list of names, or a count
 	Stages     any    `bson:"stages"`
 }

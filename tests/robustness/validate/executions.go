@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// neverStarted are the codes of actions whose commands cannot have been executed.
+// neverStarted lists the error codes that mean that an action's command did not run.
 var neverStarted = []string{"never_started", "unreachable", "rejected"}
 
-// maxNeverStarted bounds the attempts that an agent had only queued, which cost nothing.
+// maxNeverStarted limits the attempts that an agent queued but never started. They do not count against retry.attempts.
 const maxNeverStarted = 13
 
-// unknownAttempts bounds on_unknown: retry where a playbook has no attempts.
+// unknownAttempts is the attempt limit for "on_unknown: retry" if the step does not set retry.attempts.
 const unknownAttempts = 3
 
 func (h *history) startedOnce() {
@@ -46,7 +46,7 @@ func (h *history) savedBeforeSent() {
 	}
 }
 
-// steps are the actions of a node by their step, in the order of their attempts. Steps of rollbacks are steps of their own.
+// steps groups a node's actions by step, and sorts each group by attempt. Rollback steps form separate groups.
 func (h *history) steps(n *Node) [][]*action {
 	type key struct {
 		stage, step string
@@ -69,7 +69,7 @@ func (h *history) steps(n *Node) [][]*action {
 	return all
 }
 
-// attempts: every attempt but the first of a pass has a recorded reason, and the one before it has ended.
+// attempts checks that each repeated attempt within a pass has a recorded reason, and that the previous attempt had ended.
 func (h *history) attempts() {
 	for i := range h.Nodes {
 		for _, actions := range h.steps(&h.Nodes[i]) {
@@ -97,8 +97,8 @@ func (h *history) attempts() {
 	}
 }
 
-// beginsAgain reports whether the attempts of a step count from 1 again at a: it is of another pass, or an operator had the run retried.
-// Steps of maintenance are safe to repeat, so each of their attempts stands alone.
+// beginsAgain reports whether the action a starts a new series of attempts. That happens in a new pass, and after an operator
+// retries the run. Maintenance steps are idempotent, so each of their attempts starts a new series.
 func (h *history) beginsAgain(before, a *action) bool {
 	return a.maintains() || before.place() != a.place() || h.retriedBetween(a.node.RunID, before.StartTS, a.StartTS)
 }
@@ -133,7 +133,7 @@ func (h *history) attemptsOf(actions []*action, step *StepSpec) {
 	}
 }
 
-// nextAttempt judges an attempt by the one before it.
+// nextAttempt checks that the result of the previous attempt allowed the attempt a, and that the two did not overlap.
 func (h *history) nextAttempt(before, a *action, step *StepSpec) {
 	switch {
 	case before.State != "FAILED" && before.State != "UNKNOWN" || before.code() == "":
@@ -154,7 +154,8 @@ func (h *history) nextAttempt(before, a *action, step *StepSpec) {
 	}
 }
 
-// oneExecutionPerNode holds across runs, and for actions that their run no longer waits for.
+// oneExecutionPerNode checks that a node executes one command at a time. The rule applies across runs, and includes unsettled
+// actions.
 func (h *history) oneExecutionPerNode() {
 	last := map[string]*Execution{}
 	for i := range h.Executions {
@@ -182,7 +183,7 @@ func (h *history) oneExecutionPerNode() {
 	}
 }
 
-// results: what records say about the end of commands is what the commands recorded.
+// results checks that the stored result of each action matches the result that its command logged.
 func (h *history) results() {
 	for _, a := range h.actions {
 		executions := h.executions[a.ID]

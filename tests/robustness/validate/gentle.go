@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// hostilePayloads: an action whose command wrote a payload that cannot be stored has not succeeded.
+// hostilePayloads checks that an action is not DONE if its command wrote a payload that cannot be stored.
 func (h *history) hostilePayloads() {
 	for _, a := range h.actions {
 		if a.State == "DONE" && h.wroteHostile(a.ID) {
@@ -18,7 +18,8 @@ func (h *history) wroteHostile(action string) bool {
 	return slices.ContainsFunc(h.executions[action], func(x *Execution) bool { return x.Hostile })
 }
 
-// gentleFaults: an agent that is slow or restarts, a clock that is wrong, and what other nodes say, fail no node that is there.
+// gentleFaults checks that mild faults never fail a node. Mild faults are a slow or restarted agent, a wrong clock, and bad payloads
+// from other nodes.
 func (h *history) gentleFaults() {
 	clusters := map[string]bool{}
 	for i := range h.Nodes {
@@ -57,7 +58,7 @@ func (n *Node) failure() string {
 	return "without a reason"
 }
 
-// timeouts: no attempt and no gate ends before its time, by the clock of the machine.
+// timeouts checks that no attempt and no health check times out early, measured by the test machine's clock.
 func (h *history) timeouts() {
 	for _, a := range h.actions {
 		if a.run == nil || a.code() != "timeout" || a.FinishTS == nil {
@@ -71,13 +72,13 @@ func (h *history) timeouts() {
 		if err != nil {
 			continue
 		}
-		// It may be saved a little later than decided, and ends as decided or later.
+		// Allow some slack, because the action may have been saved shortly after its timeout began to count.
 		if lasted := a.FinishTS.Sub(a.StartTS); lasted < timeout-2*time.Second {
 			h.report(a.violation(), "it is over its timeout of %s after %s", timeout, lasted)
 		}
 	}
 	for run, events := range h.eventsOf {
-		checking := map[[2]string]time.Time{} // when the gate of a stage opened last
+		checking := map[[2]string]time.Time{} // when the latest health check of a stage began
 		for _, e := range events {
 			switch {
 			case e.Type == "batch.checking":

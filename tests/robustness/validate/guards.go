@@ -8,13 +8,14 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
 
-// mostAge is how old facts may be that an agent returns as fresh: 250 ms, and records have whole milliseconds.
-const mostAge = 252 * time.Millisecond
+// maxFactsAge is the maximum age of facts that an agent returns as fresh. It is 250 ms, plus slack for rounding to milliseconds.
+const maxFactsAge = 252 * time.Millisecond
 
-// enoughHealthy is the guard that is judged, as a whole check or as a part of one: so many nodes have to be HEALTHY.
+// enoughHealthy matches the only guard expression that this package understands: a minimum number of HEALTHY nodes. The expression
+// can be the whole guard or a part of it.
 var enoughHealthy = regexp.MustCompile(`^nodes\.filter\(n, n\.status == "HEALTHY"\)\.size\(\) >= (\d+)$`)
 
-// healthyNodes is how many nodes a guard wants to be HEALTHY.
+// healthyNodes returns how many HEALTHY nodes a guard requires.
 func healthyNodes(guard any) (least int, known bool) {
 	switch guard := guard.(type) {
 	case string:
@@ -22,7 +23,7 @@ func healthyNodes(guard any) (least int, known bool) {
 			least, _ = strconv.Atoi(found[1])
 			return least, true
 		}
-	case bson.D: // with a check, which may have parts
+	case bson.D: // the expression is nested in a mapping
 		for _, e := range guard {
 			if least, known = healthyNodes(e.Value); known {
 				return least, true
@@ -32,7 +33,8 @@ func healthyNodes(guard any) (least int, known bool) {
 	return 0, false
 }
 
-// guards: a batch is opened only if, since the run did something before, enough nodes have said what its guard wants.
+// guards checks that a batch opens only if enough nodes have reported HEALTHY for its guard. Only reports since the run's previous
+// activity count.
 func (h *history) guards() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -43,21 +45,21 @@ func (h *history) guards() {
 				least, known := healthyNodes(spec.Guard)
 				if !known {
 					h.report(Violation{Run: r.ID}, "the guard of stage %s is none that can be judged: %v", e.Stage, spec.Guard)
-				} else if healthy := h.saidHealthy(r.Cluster, since.Add(-mostAge), e.TS); len(healthy) < least {
+				} else if healthy := h.probedHealthy(r.Cluster, since.Add(-maxFactsAge), e.TS); len(healthy) < least {
 					h.report(Violation{Run: r.ID}, "batch %d of stage %s was opened at %s; since %s only %d nodes had said that they are HEALTHY instead of %d: %v",
 						e.Data.Batch, e.Stage, clock(e.TS), clock(since), len(healthy), least, healthy)
 				}
 			}
-			if asksAnew(e, spec) {
+			if needsFreshFacts(e, spec) {
 				since = e.TS
 			}
 		}
 	}
 }
 
-// asksAnew reports whether a run opens no batch after this event on facts that were read before it. Where several groups are worked on at once, one of
-// them may have asked while another one was at work.
-func asksAnew(e *Event, spec *StageSpec) bool {
+// needsFreshFacts reports whether a run must read the facts again after e before it opens a batch. The end of a batch does not
+// require this if groups run concurrently, because one group may read facts while another is still working.
+func needsFreshFacts(e *Event, spec *StageSpec) bool {
 	switch e.Type {
 	case "run.started", "run.claimed", "run.resumed", "run.retried", "stage.started", "batch.started":
 		return true
@@ -67,12 +69,12 @@ func asksAnew(e *Event, spec *StageSpec) bool {
 	return false
 }
 
-// saidHealthy are the nodes of a cluster that said at some time in between that they are HEALTHY.
-func (h *history) saidHealthy(cluster string, from, to time.Time) []string {
+// probedHealthy returns the nodes of a cluster that reported HEALTHY at least once in the given period.
+func (h *history) probedHealthy(cluster string, from, to time.Time) []string {
 	var nodes []string
 	for i := range h.Known {
 		node := h.Known[i].Node
-		if h.Known[i].Cluster == cluster && h.said(node, from, to, true) {
+		if h.Known[i].Cluster == cluster && h.probed(node, from, to, true) {
 			nodes = append(nodes, node)
 		}
 	}

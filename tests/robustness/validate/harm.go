@@ -9,29 +9,30 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/harm"
 )
 
-// noHarm: no restart, by a run or a holder, loses a write or takes a shard out of service that was safe without it, and none is outside its stage's targets.
+// noHarm checks each restart by a run or a holder. The restart must not lose a write, make a shard unavailable, or hit a node
+// outside the stage's targets. Damage that would also have happened without the restart does not count.
 func (h *history) noHarm() {
 	for _, cluster := range slices.Sorted(maps.Keys(h.Datastores)) {
-		told := h.Datastores[cluster]
-		told.Events = slices.Clone(told.Events)
-		for i := range told.Events {
-			e := &told.Events[i]
-			if a := h.actions[e.Run]; a != nil && a.run != nil { // see savedBeforeSent
+		datastore := h.Datastores[cluster]
+		datastore.Events = slices.Clone(datastore.Events)
+		for i := range datastore.Events {
+			e := &datastore.Events[i]
+			if a := h.actions[e.Run]; a != nil && a.run != nil { // savedBeforeSent reports unknown actions
 				e.Run, e.Note, e.Role = a.run.ID, a.ID, a.targetedRole()
-				e.Blind = h.DatastoresSince.Add(e.At).Sub(h.undecided(a.run.ID, a.StartTS)) + heeded
+				e.Blind = h.DatastoresSince.Add(e.At).Sub(h.undecided(a.run.ID, a.StartTS)) + commitDelay
 			} else if g, found := h.grantOf(e.Run); found {
-				e.Blind = h.DatastoresSince.Add(e.At).Sub(h.undecided(e.Run, g.granted)) + heeded + clearance
+				e.Blind = h.DatastoresSince.Add(e.At).Sub(h.undecided(e.Run, g.granted)) + commitDelay + grantDelay
 			}
 		}
-		for _, found := range harm.Judge(told) {
+		for _, found := range harm.Judge(datastore) {
 			e := found.Event
 			h.report(Violation{Run: e.Run, Node: e.Node, Action: e.Note}, "%s at %s: %s", found.Kind, clock(h.DatastoresSince.Add(e.At)), found.Text)
 		}
 	}
 }
 
-// undecided returns the last time at which a run had certainly not decided what it saved at a time: that of its commit before. The store, a takeover
-// or an agent may have delayed the effect for long since.
+// undecided returns the time of the run's last commit before saved. The run cannot have made the saved decision earlier than that.
+// The effect may come much later, because the store, a takeover or an agent can delay it.
 func (h *history) undecided(run string, saved time.Time) time.Time {
 	for _, c := range slices.Backward(h.Commits[run]) {
 		if c.Stored.Before(saved) {
@@ -41,7 +42,7 @@ func (h *history) undecided(run string, saved time.Time) time.Time {
 	return saved
 }
 
-// targetedRole returns the role that the stage of an action is for, if that is its node's first action there. Otherwise it returns "".
+// targetedRole returns the role that the action's stage targets. It returns "" unless this is the node's first action in the stage.
 func (a *action) targetedRole() string {
 	stage := a.run.stage(a.Stage)
 	first := slices.IndexFunc(a.node.Actions, func(other Action) bool { return other.Stage == a.Stage })

@@ -9,15 +9,16 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/harm"
 )
 
-// clearance is how long after its look a hold may be granted.
-const clearance = 3 * time.Second
+// grantDelay is the longest allowed time between a hold's status check and its grant.
+const grantDelay = 3 * time.Second
 
-// grant is a hold that was granted. Several commits may say the same time, so it has certainly lasted only from sure until released.
+// grant is a hold that was granted. Several commits can have the same timestamp, so the exact time of the grant is unknown. The
+// field granted is the earliest possible time, and sure is the latest.
 type grant struct {
 	run           *Run
 	node          string
 	granted, sure time.Time
-	released      *Event // nil: it never was
+	released      *Event // nil if the hold was never released
 }
 
 // grants returns the holds of a cluster that were granted.
@@ -47,7 +48,7 @@ func (h *history) firstEvent(run, kind string) *Event {
 	return nil
 }
 
-// heldNodes: no command of another run executes on a node between its grant and its release, and no other holder has it.
+// heldNodes checks that a held node executes no command of another run, and has no second holder.
 func (h *history) heldNodes() {
 	for i := range h.Runs {
 		g, found := h.grantOf(h.Runs[i].ID)
@@ -69,13 +70,13 @@ func (h *history) heldNodes() {
 	}
 }
 
-// unbrokenRuns: no hold is granted while a run of its cluster is in maintenance or in stages that run together, and none of these begins during a hold.
+// unbrokenRuns checks that no hold overlaps with a run's maintenance in the same cluster, or with stages that must run together.
 func (h *history) unbrokenRuns() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
 		for _, l := range h.unbroken(r) {
 			for _, g := range h.grants(r.Cluster) {
-				held := life{start: g.sure}
+				held := period{start: g.sure}
 				if g.released != nil {
 					held.end = &g.released.TS
 				}
@@ -88,14 +89,14 @@ func (h *history) unbrokenRuns() {
 	}
 }
 
-// unbroken returns the times in which a run was certainly in maintenance, or in stages that run together.
-func (h *history) unbroken(r *Run) (all []life) {
+// unbroken returns the periods in which a run was certainly in maintenance, or in stages that run together.
+func (h *history) unbroken(r *Run) (all []period) {
 	collect := func(begins, ends func(*Event) bool) {
 		open := false
 		for _, e := range h.eventsOf[r.ID] {
 			switch {
 			case !open && begins(e):
-				all, open = append(all, life{start: h.latest(r.ID, e.TS)}), true
+				all, open = append(all, period{start: h.latest(r.ID, e.TS)}), true
 			case open && (ends(e) || e.Type == "run.finished"):
 				all[len(all)-1].end, open = &e.TS, false
 			}
@@ -114,21 +115,22 @@ func (h *history) unbroken(r *Run) (all []life) {
 	return all
 }
 
-// releases: a holder works only between its grant and its release. Somebody has released each granted hold before its run ended.
+// releases checks that a holder works only between the grant and the release. It also checks that someone released each granted hold
+// before its run ended.
 func (h *history) releases() {
 	for i := range h.Runs {
 		if g, found := h.grantOf(h.Runs[i].ID); found && (g.released == nil || g.released.Actor == "") {
 			h.report(Violation{Run: g.run.ID, Node: g.node}, "it was granted at %s and is %s, and nobody has released it", clock(g.granted), g.run.State)
 		}
 	}
-	for _, told := range h.Datastores {
-		for i, take := range told.Events {
+	for _, datastore := range h.Datastores {
+		for i, take := range datastore.Events {
 			if take.Verb != harm.Take {
 				continue
 			}
-			from, until := h.DatastoresSince.Add(take.At), h.DatastoresSince.Add(told.End)
-			if at := slices.IndexFunc(told.Events[i:], func(e harm.Event) bool { return e.Verb == harm.Give && e.Run == take.Run }); at >= 0 {
-				until = h.DatastoresSince.Add(told.Events[i+at].At)
+			from, until := h.DatastoresSince.Add(take.At), h.DatastoresSince.Add(datastore.End)
+			if at := slices.IndexFunc(datastore.Events[i:], func(e harm.Event) bool { return e.Verb == harm.Give && e.Run == take.Run }); at >= 0 {
+				until = h.DatastoresSince.Add(datastore.Events[i+at].At)
 			}
 			switch g, found := h.grantOf(take.Run); {
 			case !found || g.node != take.Node || from.Before(g.granted):
@@ -140,13 +142,13 @@ func (h *history) releases() {
 	}
 }
 
-// heldSpans returns the times in which every batch of a cluster had to count a held node as out. A node that was down is granted beside a batch
-// that is about to open.
+// heldSpans returns the periods in which a cluster's batches had to count a held node as out of service. If the node may have been
+// down, the period starts later, because such a hold can be granted while a batch is about to open.
 func (h *history) heldSpans(cluster string) (all []span) {
 	for _, g := range h.grants(cluster) {
 		s := span{action: &action{node: &Node{Node: g.node}}, start: g.sure}
 		if h.mayBeOut(g.node, g.sure) {
-			s.start = s.start.Add(heeded)
+			s.start = s.start.Add(commitDelay)
 		}
 		if g.run.EndTS != nil {
 			s.end = *g.run.EndTS
@@ -156,11 +158,11 @@ func (h *history) heldSpans(cluster string) (all []span) {
 	return all
 }
 
-// mayBeHeld returns the nodes of a cluster that a hold may have had locked at a time.
+// mayBeHeld returns the nodes of a cluster that were possibly locked by a hold at the given time.
 func (h *history) mayBeHeld(cluster string, at time.Time) (nodes []string) {
 	for i := range h.Runs {
 		r := &h.Runs[i]
-		if r.Hold != nil && r.Cluster == cluster && r.StartTS != nil && r.StartTS.Before(at.Add(heeded)) && (r.EndTS == nil || r.EndTS.Add(notice).After(at)) {
+		if r.Hold != nil && r.Cluster == cluster && r.StartTS != nil && r.StartTS.Before(at.Add(commitDelay)) && (r.EndTS == nil || r.EndTS.Add(recoveryDelay).After(at)) {
 			nodes = append(nodes, r.Hold.Node)
 		}
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/harm"
 )
 
-// held adds a hold on a node that is granted and released at these times, and ends 10 ms later. Its holder restarts the node meanwhile.
+// held adds a hold on a node, with the given times of grant and release. The holder restarts the node, and the hold's run ends 10 ms
+// after the release.
 func (s *story) held(node string, from, to int) *story {
 	id := "hold of " + node + " at " + clock(at(from))
 	one := newStory(Spec{Defaults: 2, Stages: []StageSpec{{Name: "hold", Steps: act}}})

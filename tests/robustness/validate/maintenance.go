@@ -8,12 +8,12 @@ import (
 // maintains reports whether the action enters or exits maintenance. It then belongs to no batch, and its node may be in any state.
 func (a *Action) maintains() bool { return a.Pass == "maintenance" }
 
-// nothingLeftOff: what a run has switched off is on again when it stops working, unless it has said that it gives up.
+// nothingLeftOff checks that a run turns each switch back on before it stops working, unless the run reports maintenance.left_on.
 func (h *history) nothingLeftOff() {
 	for name, flips := range h.Switches {
 		for i, off := range flips {
 			a := h.actions[off.Action]
-			if off.On || a == nil { // see savedBeforeSent
+			if off.On || a == nil { // savedBeforeSent reports unknown actions
 				continue
 			}
 			var on *time.Time
@@ -32,8 +32,8 @@ func (h *history) nothingLeftOff() {
 	}
 }
 
-// nextStop returns the first event by which what an action switched off at a time has to be on again; nil if there is none. A run that says that
-// the action may still be running promises nothing about it.
+// nextStop returns the deadline for a switch that the action turned off: the first event at which the switch must be on again. It
+// returns nil if there is no such event. Events do not count while the action is unsettled, because the run promises nothing then.
 func (h *history) nextStop(a *action, since time.Time) *Event {
 	for _, t := range []*time.Time{a.FinishTS, a.settled} {
 		if t != nil && t.After(since) {
@@ -51,7 +51,7 @@ func (h *history) nextStop(a *action, since time.Time) *Event {
 	return nil
 }
 
-// gaveUp reports whether the run of an action said, after the action and before stop, that it leaves maintenance on. stop may be nil.
+// gaveUp reports whether the run emitted maintenance.left_on between the action and the event stop, which may be nil.
 func (h *history) gaveUp(a *action, stop *Event) bool {
 	return slices.ContainsFunc(h.eventsOf[a.node.RunID], func(e *Event) bool {
 		return e.Type == "maintenance.left_on" && !e.TS.Before(a.StartTS) && (stop == nil || e.Seq < stop.Seq)

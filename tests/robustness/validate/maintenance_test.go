@@ -12,7 +12,7 @@ func inMaintenance() *story {
 	return s.batch("one", "", "", "n1").flip("enter", "n4")
 }
 
-// enteredLate is a run whose enter takes effect after its end.
+// enteredLate returns a run whose maintenance.enter step takes effect only after the run has ended.
 func enteredLate() *story {
 	s := failInMaintenance(inMaintenance()).flip("exit", "n3").fail()
 	flips := s.Switches["failover"]

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// span is the part of an execution that its run waited for. A run that has recorded that it does not know how an action
-// ended continues without its node, which is out of service until the end is known (see oneExecutionPerNode).
+// span is the part of a command's execution during which the run waited for it. The span ends early if the action becomes UNKNOWN.
+// The run then continues without the node, which stays out of service until the result is known (see oneExecutionPerNode).
 type span struct {
 	*action
 	start, end time.Time
-	batch      *batch // nil where its node was in none
+	batch      *batch // nil if the node was in no batch
 }
 
-// spans are those of a run, by start.
+// spans returns the execution spans of a run, sorted by start time.
 func (h *history) spans(r *Run) []span {
 	var all []span
 	for _, n := range h.nodesOf[r.ID] {
@@ -40,7 +40,7 @@ func (h *history) spans(r *Run) []span {
 	return all
 }
 
-// overlaps calls see with every span and with those before it that have not ended when it starts.
+// overlaps calls see for each span, and passes the earlier spans that are still active when that span starts.
 func overlaps(spans []span, see func(s span, others []span)) {
 	var active []span
 	for _, s := range spans {
@@ -50,18 +50,18 @@ func overlaps(spans []span, see func(s span, others []span)) {
 	}
 }
 
-// life is a time in which a run had its place in its cluster: until it ended, and again after a retry.
-type life struct {
+// period is a time range, such as the time during which a run occupied its cluster. A retry gives a run another such period.
+type period struct {
 	start time.Time
-	end   *time.Time // nil: it has not ended
+	end   *time.Time // nil if the period has not ended
 }
 
-func (h *history) lives(r *Run) []life {
-	var all []life
+func (h *history) activePeriods(r *Run) []period {
+	var all []period
 	for _, e := range h.eventsOf[r.ID] {
 		switch {
 		case e.Type == "run.started":
-			all = append(all, life{start: e.TS})
+			all = append(all, period{start: e.TS})
 		case e.Type == "run.finished" && len(all) > 0 && all[len(all)-1].end == nil:
 			all[len(all)-1].end = &e.TS
 		}
@@ -69,11 +69,12 @@ func (h *history) lives(r *Run) []life {
 	return all
 }
 
-func (l life) overlaps(o life) bool {
+func (l period) overlaps(o period) bool {
 	return (l.end == nil || l.end.After(o.start)) && (o.end == nil || o.end.After(l.start))
 }
 
-// exclusiveRuns: neither the executions of an exclusive run nor the run itself overlap with those of another run of its cluster.
+// exclusiveRuns checks that an exclusive run overlaps with no other run in its cluster. It compares both the runs and their
+// commands.
 func (h *history) exclusiveRuns() {
 	clusters := map[string][]span{}
 	for i := range h.Runs {
@@ -87,8 +88,8 @@ func (h *history) exclusiveRuns() {
 			if !r.exclusive() || o.ID == r.ID || !o.queues() || o.Cluster != r.Cluster || o.exclusive() && o.ID < r.ID {
 				continue
 			}
-			for _, a := range h.lives(r) {
-				for _, b := range h.lives(o) {
+			for _, a := range h.activePeriods(r) {
+				for _, b := range h.activePeriods(o) {
 					if a.overlaps(b) {
 						h.report(Violation{Run: r.ID}, "it is exclusive and lasted from %s to %s; run %s lasted from %s to %s",
 							clock(a.start), clockOf(a.end), o.ID, clock(b.start), clockOf(b.end))
@@ -110,7 +111,7 @@ func (h *history) exclusiveRuns() {
 	}
 }
 
-// queueOrder: of two runs of a cluster that may not run at the same time, the one that was queued first starts first.
+// queueOrder checks that runs that may not overlap start in the order in which they were queued.
 func (h *history) queueOrder() {
 	for i := range h.Runs {
 		for j := range h.Runs {
@@ -132,8 +133,8 @@ func (h *history) queueOrder() {
 	}
 }
 
-// lastQueued is when the run got its last place in the queue, and when it started from there. A run that was not in the queue yet, or not any more,
-// says nothing about the order of the others. Leaders with different clocks number them differently.
+// lastQueued returns when the run last entered the queue, and when it then started. The order of two runs matters only while both
+// are in the queue. QueuedTS alone cannot show that, because leaders have different clocks.
 func (h *history) lastQueued(r *Run) (queued time.Time, started *time.Time) {
 	for _, e := range h.eventsOf[r.ID] {
 		switch {
@@ -146,8 +147,8 @@ func (h *history) lastQueued(r *Run) (queued time.Time, started *time.Time) {
 	return queued, started
 }
 
-// maxFailures: once more nodes have failed than a stage allows, no batch and no step of the run starts, or none until it is resumed. What undoes
-// the run, what always runs, and maintenance do. A retry counts from 0.
+// maxFailures checks that a run starts no batch or step once more nodes have failed than the stage allows, until the run is resumed.
+// Rollbacks, cleanups and maintenance are exempt. A retry resets the count.
 func (h *history) maxFailures() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -170,8 +171,9 @@ func (h *history) maxFailures() {
 	}
 }
 
-// exceeded are the times from when one node more had failed than the stage allows, until a run that paused for it was resumed, or a retry.
-func (h *history) exceeded(r *Run, spec *StageSpec) []life {
+// exceeded returns the periods in which a stage had more failed nodes than it allows. A period ends when the run is retried, or is
+// resumed after pausing for these failures.
+func (h *history) exceeded(r *Run, spec *StageSpec) []period {
 	failed := map[string]bool{}
 	for _, n := range h.nodesOf[r.ID] {
 		for _, e := range n.Stages {
@@ -180,7 +182,7 @@ func (h *history) exceeded(r *Run, spec *StageSpec) []life {
 			}
 		}
 	}
-	var all []life
+	var all []period
 	count, paused, open, stage := 0, false, false, ""
 	for _, e := range h.eventsOf[r.ID] {
 		switch {
@@ -188,7 +190,7 @@ func (h *history) exceeded(r *Run, spec *StageSpec) []life {
 			stage = e.Stage
 		case e.Type == "node.state" && stage == spec.Name && failed[e.Node] && (e.Data.State == "FAILED" || e.Data.State == "UNKNOWN"):
 			if count++; count == spec.failures(h.total(r, spec.Name))+1 {
-				all, open = append(all, life{start: e.TS}), true
+				all, open = append(all, period{start: e.TS}), true
 			}
 		case e.Type == "run.pausing" && e.Data.Code == "max_failures":
 			paused = open
@@ -205,7 +207,8 @@ func (h *history) exceeded(r *Run, spec *StageSpec) []life {
 	return all
 }
 
-// pausedRuns: while a run is PAUSED nothing of it is in flight, and nothing starts. Only an exit of maintenance may: it undoes an enter that ended late.
+// pausedRuns checks that a PAUSED run has no action in flight, and starts none. The exception is maintenance.exit, which may have to
+// undo a maintenance.enter that finished late.
 func (h *history) pausedRuns() {
 	for i := range h.Runs {
 		r := &h.Runs[i]

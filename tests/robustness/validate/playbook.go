@@ -10,7 +10,7 @@ import (
 
 // Spec is the part of a playbook that the rules need, as its author wrote it.
 type Spec struct {
-	Defaults    int         `bson:"defaults"` // their version; 0: the first
+	Defaults    int         `bson:"defaults"` // version of the defaults; 0 means the first version
 	Concurrency string      `bson:"concurrency"`
 	Approval    any         `bson:"approval"`
 	Together    any         `bson:"together"`
@@ -19,7 +19,7 @@ type Spec struct {
 	Maintenance map[string]SwitchSpec `bson:"maintenance"`
 }
 
-// SwitchSpec is one direction of maintenance.
+// SwitchSpec holds the steps that enter or exit maintenance.
 type SwitchSpec struct {
 	Steps []StepSpec `bson:"steps"`
 }
@@ -33,7 +33,7 @@ type StageSpec struct {
 	Guard          any        `bson:"guard"`
 	Pick           any        `bson:"pick"`
 	Batch          any        `bson:"batch"`
-	AtOnce         any        `bson:"at_once"` // of a campaign
+	AtOnce         any        `bson:"at_once"` // only in campaigns
 	MaxFailures    any        `bson:"max_failures"`
 	MaxUnavailable any        `bson:"max_unavailable"`
 	MinHealthy     int        `bson:"min_healthy_copies"`
@@ -72,15 +72,15 @@ func (r *Run) bindBatches() {
 	}
 }
 
-// queues reports whether a run takes a place in the queue of a cluster. A hold does not, and of a campaign only the children do.
+// queues reports whether a run goes through its cluster's queue. Holds and campaigns do not, but a campaign's children do.
 func (r *Run) queues() bool { return r.Campaign == nil && r.Hold == nil }
 
 func (r *Run) exclusive() bool { return r.Playbook.Spec.Concurrency != "shared" }
 
-// size is how many nodes a batch (from 1) of a stage of total nodes may have.
+// size returns the maximum size of a batch. Batches are numbered from 1, and total is the number of nodes in the stage.
 func (s *StageSpec) size(batch, total int) int { return sizeAt(s.Batch, batch, total) }
 
-// sizeAt reads a size, or the entry (from 1) of a list of sizes. The last entry holds for all further ones.
+// sizeAt evaluates a single size, or one entry of a list of sizes. Entries are numbered from 1, and the last entry repeats.
 func sizeAt(amount any, entry, total int) int {
 	if list, ok := amount.(bson.A); ok && len(list) > 0 {
 		amount = list[min(max(entry, 1), len(list))-1]
@@ -91,7 +91,7 @@ func sizeAt(amount any, entry, total int) int {
 	return max(1, count(amount, total))
 }
 
-// failures is how many nodes of a stage of total nodes may fail.
+// failures returns how many nodes may fail. total is the number of nodes in the stage.
 func (s *StageSpec) failures(total int) int {
 	if s.MaxFailures == nil {
 		return 0
@@ -124,7 +124,7 @@ func count(amount any, total int) int {
 	return 0
 }
 
-// stage finds a stage of the run's playbook; nil if it has none of this name.
+// stage returns the named stage of the run's playbook, or nil.
 func (r *Run) stage(name string) *StageSpec {
 	if at := stageIndex(r, name); at >= 0 {
 		return &r.Playbook.Spec.Stages[at]
@@ -132,7 +132,7 @@ func (r *Run) stage(name string) *StageSpec {
 	return nil
 }
 
-// step finds the step of an action; nil if the run's playbook has none of this name.
+// step returns the playbook step of an action, or nil if there is no such step.
 func (r *Run) step(a *Action) *StepSpec {
 	var steps []StepSpec
 	switch stage := r.stage(a.Stage); {
@@ -150,7 +150,7 @@ func (r *Run) step(a *Action) *StepSpec {
 	return nil
 }
 
-// total is how many nodes the stage is for in all passes, and never more than the run has nodes.
+// total returns how many nodes the stage targets across all passes, capped at the number of nodes in the run.
 func (h *history) total(r *Run, stage string) int {
 	total := 0
 	for i := range r.Stages {

@@ -49,9 +49,9 @@ func readAll[T any](ctx context.Context, db *mongo.Database, collection string, 
 	return nil
 }
 
-// ReadExecutions reads what commands recorded about themselves in the files that match a pattern: a line
-// "S seconds action node term pid" at their start and "E seconds action node term pid code" at their end,
-// with "hostile" after it where they wrote a payload that cannot be stored.
+// ReadExecutions reads the command logs that match pattern. A command logs "S seconds action node term pid" when it starts, and "E
+// seconds action node term pid code" when it ends. It appends "hostile" to the second line if it wrote a payload that cannot be
+// stored.
 func ReadExecutions(pattern string) ([]Execution, error) {
 	files, err := filepath.Glob(pattern)
 	if err != nil {
@@ -105,15 +105,15 @@ func readExecutions(name string) ([]Execution, error) {
 	return executions, lines.Err()
 }
 
-// ReadSaid reads what probes recorded about themselves in the files that match a pattern, each with the name of its node: a line
-// "seconds status" for each of their answers.
-func ReadSaid(pattern string) ([]Said, error) {
+// ReadProbeResults reads the probe logs that match pattern. Each file is named after its node, and has one "seconds status" line per
+// result.
+func ReadProbeResults(pattern string) ([]ProbeResult, error) {
 	files, err := filepath.Glob(pattern)
 	if err != nil {
 		return nil, err
 	}
 	slices.Sort(files)
-	var all []Said
+	var all []ProbeResult
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -125,7 +125,7 @@ func ReadSaid(pattern string) ([]Said, error) {
 			if err != nil || status == "" {
 				return nil, fmt.Errorf("the line %q in %s is not a time and a status", line, file)
 			}
-			all = append(all, Said{Node: filepath.Base(file), TS: at, Status: status})
+			all = append(all, ProbeResult{Node: filepath.Base(file), TS: at, Status: status})
 		}
 	}
 	return all, nil

@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// States that are not final. Every other state is, also one that this package does not know.
+// The final states of runs, and the non-final states of nodes and actions. Any other state of a node or action counts as final, even
+// if this package does not know it.
 var (
 	finalRuns   = []string{"DONE", "FAILED", "CANCELLED"}
 	openNodes   = []string{"PENDING", "ADDED", "RUNNING", "WAITING"}
 	openActions = []string{"SAVED", "RUNNING", "CANCELLING"}
 )
 
-// requestedOnce: every acknowledged run exists, and no request made two.
+// requestedOnce checks that every acknowledged run exists, and that no request created two runs.
 func (h *history) requestedOnce() {
 	byReason, keys := map[string][]string{}, map[string]string{}
 	for i := range h.Runs {
@@ -22,7 +23,9 @@ func (h *history) requestedOnce() {
 		if r.Reason == "" && !strings.HasPrefix(r.RequestedBy, "schedule/") {
 			h.report(Violation{Run: r.ID}, "it has no reason, and no schedule has started it")
 		}
-		if r.Parent == nil && r.Hold == nil { // a child has the reason of its campaign, and a holder that was not heard asks again
+		// Children and holds can share a reason. A child inherits the campaign's reason, and a holder asks again if it gets no
+		// response.
+		if r.Parent == nil && r.Hold == nil {
 			byReason[r.Reason] = append(byReason[r.Reason], r.ID)
 		}
 		if other := keys[r.IdempotencyKey]; other != "" || r.IdempotencyKey == "" {
@@ -30,7 +33,7 @@ func (h *history) requestedOnce() {
 		}
 		keys[r.IdempotencyKey] = r.ID
 	}
-	delete(byReason, "") // those of schedules
+	delete(byReason, "") // scheduled runs have no reason
 	for _, request := range h.Requests {
 		ids := byReason[request.Reason]
 		switch {
@@ -46,7 +49,7 @@ func (h *history) requestedOnce() {
 	}
 }
 
-// commands: an acknowledged command took effect, and each command at most once.
+// commands checks that every acknowledged command took effect, and that no command took effect twice.
 func (h *history) commands() {
 	type command struct{ run, verb string }
 	least, most := map[command]int{}, map[command]int{}
@@ -77,7 +80,7 @@ func (h *history) commands() {
 	}
 }
 
-// ended: every run and every action has an end, and a run is finished once nothing of it is unsettled.
+// ended checks that every run and action has ended, and that a run is finished once it has no unsettled actions.
 func (h *history) ended() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -117,7 +120,7 @@ func (r *Run) waitingFor() string {
 	return text
 }
 
-// finishedRecords: every record of a finished run is final and stamped, and so are its idempotency keys.
+// finishedRecords checks that all records of a finished run are final and have a finish_ts, including its idempotency keys.
 func (h *history) finishedRecords() {
 	keys := map[string]string{}
 	for _, k := range h.Keys {
@@ -154,7 +157,7 @@ func (h *history) finishedRecords() {
 	}
 }
 
-// events: they are numbered without gaps, in order of time, and agree with their run about its start and end.
+// events checks that a run's events are numbered without gaps, are in chronological order, and match the run's start and end.
 func (h *history) events() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -167,10 +170,10 @@ func (h *history) events() {
 				h.report(Violation{Run: r.ID}, "event %d is number %d of its events", e.Seq, j+1)
 				break
 			}
-			if e.Says.Before(last) {
-				h.report(Violation{Run: r.ID}, "event %d (%s) says that it happened at %s, before the one before at %s", e.Seq, e.Type, clock(e.Says), clock(last))
+			if e.LeaderTS.Before(last) {
+				h.report(Violation{Run: r.ID}, "event %d (%s) says that it happened at %s, before the one before at %s", e.Seq, e.Type, clock(e.LeaderTS), clock(last))
 			}
-			last = e.Says
+			last = e.LeaderTS
 			if r.Campaign != nil {
 				// A retry with new revisions needs a new approval. A failed cluster can be resolved after the end.
 				retried = e.Type == "run.retried" || retried && e.Type != "run.started"
@@ -184,7 +187,7 @@ func (h *history) events() {
 			}
 			switch e.Type {
 			case "run.retried":
-				if finished > 0 { // it begins again
+				if finished > 0 { // the finished run starts again
 					started, finished = 0, 0
 				}
 			case "run.started":
@@ -214,7 +217,8 @@ func (h *history) events() {
 	}
 }
 
-// terms never go back: in the claims of a run, in the actions of a node, on an agent, and against the terms record.
+// terms checks that the term never decreases in a run's claims, in a node's actions, or on an agent. No term may be higher than the
+// store's latest term.
 func (h *history) terms() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -257,7 +261,7 @@ func (h *history) terms() {
 	}
 }
 
-// states: what a run says about itself agrees with its nodes, and what a node says with its actions.
+// states checks that each run's state and counts match its nodes, and that each node's state matches its actions.
 func (h *history) states() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -281,7 +285,7 @@ func (h *history) states() {
 		bad := counts["FAILED"] + counts["UNKNOWN"]
 		left := counts["NOT_REACHED"] + counts["INCOMPLETE"] + counts["CANCELLED"] + counts["ROLLED_BACK"] + counts["ROLLBACK_FAILED"]
 		if slices.ContainsFunc(r.Playbook.Spec.Stages, func(s StageSpec) bool { return s.Pick != nil }) {
-			bad = 0 // others may have been picked: see picks
+			bad = 0 // other nodes may have replaced the failed nodes; the rule "picks" checks that
 		}
 		switch {
 		case r.State == "DONE" && bad+left > 0:
@@ -295,7 +299,7 @@ func (h *history) states() {
 func (h *history) nodeState(r *Run, n *Node) {
 	switch n.State {
 	case "DONE":
-		if r.Campaign == nil { // else see doneClusters
+		if r.Campaign == nil { // doneClusters checks campaigns
 			h.nodeDone(r, n)
 		}
 	case "NOT_REACHED":
@@ -307,7 +311,7 @@ func (h *history) nodeState(r *Run, n *Node) {
 	}
 }
 
-// nodeDone: a node is DONE that is DONE, with every step, in every stage that is for all nodes.
+// nodeDone checks that a DONE node has completed every step of every stage that targets all nodes.
 func (h *history) nodeDone(r *Run, n *Node) {
 	last := map[[2]string]*Action{}
 	for i := range n.Actions {

@@ -10,17 +10,17 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
 
-// notice is how long after a fault of its agent, or after it was not healthy, a node may still be taken for one that is out.
-const notice = 15 * time.Second
+// recoveryDelay is how long the control plane may still consider a node down after the node or its agent has recovered.
+const recoveryDelay = 15 * time.Second
 
-// mayBeOut reports whether the agent of a node may have been seen as not reachable, or as not healthy, at a time.
+// mayBeOut reports whether the control plane may have considered a node unreachable or unhealthy at the given time.
 func (h *history) mayBeOut(node string, at time.Time) bool {
-	return h.said(node, at.Add(-notice), at, false) || slices.ContainsFunc(h.Faults, func(f AgentFault) bool {
-		return (f.Node == "" || f.Node == node) && f.From.Before(at) && f.To.Add(notice).After(at)
+	return h.probed(node, at.Add(-recoveryDelay), at, false) || slices.ContainsFunc(h.Faults, func(f AgentFault) bool {
+		return (f.Node == "" || f.Node == node) && f.From.Before(at) && f.To.Add(recoveryDelay).After(at)
 	})
 }
 
-// possiblyOut returns the nodes of a cluster that may be out, or held.
+// possiblyOut returns the nodes of a cluster that may have been down or held at the given time.
 func (h *history) possiblyOut(cluster string, at time.Time) []string {
 	nodes := h.mayBeHeld(cluster, at)
 	for _, k := range h.Known {
@@ -31,7 +31,7 @@ func (h *history) possiblyOut(cluster string, at time.Time) []string {
 	return nodes
 }
 
-// attribute is a text with an attribute of a node, if expression is that of such an attribute.
+// attribute evaluates an expression of the form node.attributes.NAME for a node. known is false for any other expression.
 func (h *history) attribute(r *Run, node, expression string) (value string, known bool) {
 	name, known := strings.CutPrefix(expression, "node.attributes.")
 	for i := range h.Known {
@@ -43,7 +43,7 @@ func (h *history) attribute(r *Run, node, expression string) (value string, know
 	return "", false
 }
 
-// groups: a batch has nodes of one group, and no more groups than at_once says are worked on at the same time.
+// groups checks that no batch mixes groups, and that at most at_once groups are active at the same time.
 func (h *history) groups() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -86,8 +86,8 @@ func (h *history) groups() {
 	}
 }
 
-// order: no batch of a group takes a node while an earlier one is left that can be taken. Only orders by id and by attributes are judged: they never
-// change. A node cannot be taken with another copy of one of its shards, nor while such a copy is down or held.
+// order checks that no batch skips an available node that comes earlier in its group. A node is unavailable if another copy of one
+// of its shards is in the batch, down or held. Only ordering by ID or by attribute is checked, because these values never change.
 func (h *history) order() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -117,12 +117,12 @@ func (h *history) order() {
 	}
 }
 
-// takenBefore reports whether one of the batches had the node already: a retry has put it back.
+// takenBefore reports whether one of the batches already contained the node. A retry can queue such a node again.
 func takenBefore(batches []*batch, at place, node string) bool {
 	return slices.ContainsFunc(batches, func(b *batch) bool { return b.place == at && slices.Contains(b.nodes, node) })
 }
 
-// compare is below 0 where node a comes before node b in a stage.
+// compare returns a negative number if node a comes before node b in a stage.
 func (h *history) compare(r *Run, spec *StageSpec, a, b string) (order int, known bool) {
 	if spec.OrderBy != "" && spec.OrderBy != "node.id" {
 		x, knownX := h.attribute(r, a, spec.OrderBy)
@@ -132,10 +132,10 @@ func (h *history) compare(r *Run, spec *StageSpec, a, b string) (order int, know
 		}
 		order = cmp.Compare(x, y)
 	}
-	return cmp.Or(order, cmp.Compare(a, b)), true // the ids of an installation have numbers of the same length
+	return cmp.Or(order, cmp.Compare(a, b)), true // string order works, because the numbers in node IDs have equal length
 }
 
-// picks: a stage picks as many nodes as it says, and no more; a run is DONE only if it did.
+// picks checks that no stage picks too many nodes, and that a run is DONE only if its stages picked enough.
 func (h *history) picks() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -145,7 +145,7 @@ func (h *history) picks() {
 				continue
 			}
 			most, least := picked(spec.Pick)
-			if r.Counts["FAILED"]+r.Counts["UNKNOWN"] > 0 { // only as many as are wanted replace those
+			if r.Counts["FAILED"]+r.Counts["UNKNOWN"] > 0 { // failed nodes are tolerated only if the stage still reached the full number
 				least = most
 			}
 			done := map[string]bool{}
@@ -184,8 +184,8 @@ func picked(pick any) (most, least int) {
 	return most, least
 }
 
-// maxUnavailable: of all runs of a cluster whose stages limit how many nodes are out, no more nodes are worked on at the same time than one of them
-// allows. Nodes that may have been out already cost nothing.
+// maxUnavailable checks max_unavailable across all runs of a cluster that set it. Together they must not work on more nodes at once
+// than the highest of their limits allows. Nodes that may already have been down do not count.
 func (h *history) maxUnavailable() {
 	known := map[string]int{} // by cluster
 	for i := range h.Known {

@@ -9,12 +9,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
 
-// story writes the evidence of one run. Everything that happens takes 10 ms.
+// story builds the evidence of one run. Each event takes 10 ms.
 type story struct {
 	Evidence
 	run     *Run
 	now     int
-	opened  map[place]int // batches
+	opened  map[place]int // number of batches opened so far
 	last    map[string]string
 	retries int
 }
@@ -56,7 +56,7 @@ func (s *story) batch(stage, pass, group string, nodes ...string) *story {
 	number := 0
 	switch pass {
 	case "":
-	case "cleanup": // after each retry again
+	case "cleanup": // each retry has its own cleanup pass
 		number = 1 + s.retries
 	default:
 		number = 1
@@ -73,16 +73,16 @@ func (s *story) batch(stage, pass, group string, nodes ...string) *story {
 	return s.event("batch.started", stage, "", Data{Pass: pass, PassNumber: number, Batch: s.opened[at], Group: group, Nodes: nodes})
 }
 
-// say has the probes of nodes say a status.
+// say records a probe result for each of the nodes.
 func (s *story) say(status string, nodes ...string) *story {
 	s.now += 10
 	for _, node := range nodes {
-		s.Said = append(s.Said, Said{node, at(s.now), status})
+		s.ProbeResults = append(s.ProbeResults, ProbeResult{node, at(s.now), status})
 	}
 	return s
 }
 
-// fall has nodes go down, and recover has them come back, and the control plane know it soon.
+// fall takes nodes down. The control plane stores their new status shortly afterwards.
 func (s *story) fall(nodes ...string) *story {
 	return s.say("UNAVAILABLE", nodes...).know("UNAVAILABLE", nodes...)
 }
@@ -93,14 +93,14 @@ func (s *story) recover(nodes ...string) *story {
 func (s *story) know(status string, nodes ...string) *story {
 	s.now += 10
 	for _, node := range nodes {
-		s.Told = append(s.Told, Told{Node: node, Cluster: "c", TS: at(s.now), Status: status, Present: true})
+		s.StoredStatuses = append(s.StoredStatuses, StoredStatus{Node: node, Cluster: "c", TS: at(s.now), Status: status, Present: true})
 	}
 	return s
 }
 
-// wait lets so much time pass that every batch heeds what is known.
+// wait advances the time until every new batch must respect the stored node status.
 func (s *story) wait() *story {
-	s.now += int(heeded.Milliseconds())
+	s.now += int(commitDelay.Milliseconds())
 	return s
 }
 
@@ -126,9 +126,9 @@ func (s *story) beside(other *story) *story {
 	return s
 }
 
-// age lets so much time pass that what was said is too old for the next decision.
+// age advances the time until the existing probe results are too old for the next decision.
 func (s *story) age() *story {
-	s.now += int(mostAge.Milliseconds())
+	s.now += int(maxFactsAge.Milliseconds())
 	return s
 }
 
@@ -136,7 +136,7 @@ func (s *story) node(name string) *Node {
 	return &s.Nodes[slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Node == name })]
 }
 
-// act starts the action "act" on nodes of the last batch at the same time; those in failed fail.
+// act runs the action "act" concurrently on nodes of the last batch. The action fails on the nodes named in failed.
 func (s *story) act(failed string, nodes ...string) *story {
 	e := s.Events[len(s.Events)-1]
 	for i := len(s.Events) - 1; e.Type != "batch.started"; i-- {
@@ -177,7 +177,7 @@ func (s *story) state(state string, nodes ...string) *story {
 	return s
 }
 
-// finish ends the run; nodes that have no other state are in this one.
+// finish ends the run. Nodes without a state of their own get the state in others.
 func (s *story) finish(state, code, others string) *story {
 	s.event("run.finished", "", "", Data{State: state, Code: code})
 	s.run.State, s.run.EndTS, s.run.FinishTS, s.run.Stamped = state, ptr(at(s.now)), ptr(at(s.now)), true
@@ -209,10 +209,10 @@ var (
 		{Name: "one", Batch: 2, Steps: act, OnFailure: "rollback", Rollback: act},
 		{Name: "last", Batch: 4, Steps: act, Always: true},
 	}}
-	grouped = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, Groups: &Groups{By: "node.attributes.zone"}}}}
-	ordered = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, MaxFailures: 1, OrderBy: "node.attributes.zone"}}}
-	patient = Spec{Stages: []StageSpec{{Name: "one", Batch: 4, Steps: act, MaxFailures: 1}, {Name: "two", Batch: 4, Steps: act}}}
-	guarded = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, Guard: bson.D{{Key: "timeout", Value: "1m"}, {Key: "check", Value: bson.D{
+	grouped  = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, Groups: &Groups{By: "node.attributes.zone"}}}}
+	ordered  = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, MaxFailures: 1, OrderBy: "node.attributes.zone"}}}
+	tolerant = Spec{Stages: []StageSpec{{Name: "one", Batch: 4, Steps: act, MaxFailures: 1}, {Name: "two", Batch: 4, Steps: act}}}
+	guarded  = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, Guard: bson.D{{Key: "timeout", Value: "1m"}, {Key: "check", Value: bson.D{
 		{Key: "quorum", Value: `nodes.filter(n, n.status == "HEALTHY").size() >= 3`}}}}}}}
 	pick    = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, Pick: 1, MaxFailures: 1}}}
 	limited = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, MaxUnavailable: "50%"}}}
@@ -221,12 +221,12 @@ var (
 	paired  = Spec{Together: bson.A{bson.A{"one", "two"}}, Stages: []StageSpec{{Name: "one", Batch: 4, Steps: act}, {Name: "two", Batch: 4, Steps: act}}}
 )
 
-// failedInTwo is a run of undo whose second batch fails.
+// failedInTwo returns a run of the playbook undo whose second batch fails.
 func failedInTwo() *story {
 	return newStory(undo).start().batch("one", "", "", "n1", "n2").act("", "n1", "n2").batch("one", "", "", "n3", "n4").act("n3", "n3", "n4")
 }
 
-// rolledBack continues it with the rollback.
+// rolledBack returns the run of failedInTwo, followed by its rollback.
 func rolledBack() *story {
 	return failedInTwo().event("run.rolling_back", "one", "", Data{Stages: []string{"one"}}).
 		batch("one", "rollback", "", "n3", "n4").act("", "n3", "n4").state("ROLLED_BACK", "n3", "n4").
@@ -239,7 +239,7 @@ func cleanedUp(s *story) *story {
 
 func simple(spec Spec) *story { return newStory(spec).start() }
 
-// stories are runs that violate a rule or, without one, none.
+// stories are test cases that each violate the named rule. A case with an empty rule is valid.
 var stories = []struct {
 	rule, name string
 	tell       func() *story
@@ -301,7 +301,7 @@ var stories = []struct {
 			retry().batch("one", "retry", "", "n2", "n3").act("", "n2", "n3").batch("one", "retry", "", "n4").act("", "n4").finish("DONE", "", "DONE")
 	}},
 	{"", "a node fails in one stage and, after a retry, in the next", func() *story {
-		return simple(patient).batch("one", "", "", "n1", "n2", "n3", "n4").act("n1", "n1", "n2", "n3", "n4").
+		return simple(tolerant).batch("one", "", "", "n1", "n2", "n3", "n4").act("n1", "n1", "n2", "n3", "n4").
 			batch("two", "", "", "n2", "n3", "n4").act("", "n2", "n3", "n4").finish("FAILED", "nodes_failed", "DONE").
 			retry().batch("one", "retry", "", "n1").act("", "n1").batch("two", "retry", "", "n1").act("n1", "n1").finish("FAILED", "max_failures", "DONE")
 	}},
@@ -390,7 +390,7 @@ var stories = []struct {
 	}},
 	{"", "a disabled node is down", func() *story {
 		s := restOf(simple(careful).batch("one", "", "", "n1").act("", "n1").fall("n1").wait(), "n2", "n3", "n4")
-		s.Told[0].Out = true
+		s.StoredStatuses[0].Out = true
 		return s
 	}},
 	{"", "a node is down in a playbook with the defaults of earlier", func() *story {
@@ -454,14 +454,14 @@ var stories = []struct {
 	{"schedules", "its due time has another run", func() *story { return scheduled("STARTED", "x") }},
 }
 
-// with is a copy of a playbook of one stage, with a change.
+// with returns a modified copy of a single-stage playbook.
 func with(spec Spec, change func(*Spec)) Spec {
 	spec.Stages = slices.Clone(spec.Stages)
 	change(&spec)
 	return spec
 }
 
-// restOf does one node after the other, and ends the run.
+// restOf processes the nodes one at a time, and ends the run.
 func restOf(s *story, nodes ...string) *story {
 	for _, node := range nodes {
 		s.batch("one", "", "", node).act("", node)
@@ -474,7 +474,7 @@ func twoAtOnce(spec *Spec) {
 	spec.Stages[0].Groups = &Groups{By: spec.Stages[0].Groups.By, AtOnce: 2}
 }
 
-// twoRuns are two runs of which one restarts n2 while the other one, of this playbook, takes n1.
+// twoRuns returns two overlapping runs. The first restarts n2 while the second, which uses the playbook other, takes n1.
 func twoRuns(other Spec) *story {
 	shared := func(spec *Spec) { spec.Concurrency = "shared" }
 	s := restOf(simple(with(careful, shared)), "n1", "n2", "n3", "n4")
@@ -485,8 +485,8 @@ func twoRuns(other Spec) *story {
 	return s.beside(restOf(late.act("", "n1"), "n2", "n3", "n4"))
 }
 
-// sharded takes these two nodes together first. Each node holds copies of two shards of a ring, and one of a
-// shard that all have.
+// sharded returns a run whose first batch has the two given nodes. The nodes form a ring, in which each node shares a shard with
+// each neighbour. One more shard is on all nodes.
 func sharded(change func(*Spec), first ...string) *story {
 	s := simple(with(careful, func(spec *Spec) {
 		spec.Stages[0].Batch = 2

@@ -13,19 +13,19 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// What leaders record as the time may be wrong: their clocks are. When they recorded it is known from the log of the store, whose
-// clock is that of the machine on which commands record their own times.
+// Timestamps in records may be wrong, because the tests skew the leaders' clocks. MongoDB's oplog shows when each record was really
+// written. MongoDB uses the same clock as the commands that log their own start and end.
 
-// Commit is one commit of a run: the time that it says, and when the store had it.
+// Commit is one commit of a run. LeaderTS is its time by the leader's clock, and Stored is its time by the store's clock.
 type Commit struct {
-	Says   time.Time
-	Stored time.Time
+	LeaderTS time.Time
+	Stored   time.Time
 }
 
-// LogPosition is a position in the log of a store.
+// LogPosition is a position in MongoDB's oplog.
 type LogPosition = bson.Timestamp
 
-// Position is the end of the log of the store at a MongoDB URL.
+// Position returns the current end of the oplog of the MongoDB at url.
 func Position(ctx context.Context, url string) (LogPosition, error) {
 	var hello struct {
 		OperationTime LogPosition `bson:"operationTime"`
@@ -74,7 +74,7 @@ func readLog[Change any](ctx context.Context, url, database, collection string, 
 			return err
 		}
 		defer func() { _ = stream.Close(context.WithoutCancel(ctx)) }()
-		if _, err := db.Collection(marks).InsertOne(ctx, bson.D{{Key: "_id", Value: collection}}); err != nil { // the end of what is read
+		if _, err := db.Collection(marks).InsertOne(ctx, bson.D{{Key: "_id", Value: collection}}); err != nil { // marks where to stop reading
 			return err
 		}
 		for stream.Next(ctx) {
@@ -112,61 +112,63 @@ type runChange struct {
 	} `bson:"updateDescription"`
 }
 
-// addTo appends the change to the commits of its run if it is one. A leader whose clock is behind the last commit repeats its update_ts.
+// addTo appends the change to commits, unless the change is not a commit. A commit can leave update_ts unchanged, which happens if
+// the leader's clock is behind the previous commit.
 func (c *runChange) addTo(commits []Commit) []Commit {
-	says := cmp.Or(c.Document.UpdateTS, c.Update.Fields.UpdateTS)
-	if says.IsZero() && c.Update.Fields.CommitID != "" && len(commits) > 0 {
-		says = commits[len(commits)-1].Says
+	leaderTS := cmp.Or(c.Document.UpdateTS, c.Update.Fields.UpdateTS)
+	if leaderTS.IsZero() && c.Update.Fields.CommitID != "" && len(commits) > 0 {
+		leaderTS = commits[len(commits)-1].LeaderTS
 	}
-	if says.IsZero() {
+	if leaderTS.IsZero() {
 		return commits
 	}
-	return append(commits, Commit{Says: says, Stored: c.WallTime})
+	return append(commits, Commit{LeaderTS: leaderTS, Stored: c.WallTime})
 }
 
-// timeline translates what the records of a run say.
+// timeline converts the timestamps in a run's records to the store's clock.
 type timeline []Commit
 
-// stored is when the store had what says this time. Between two commits, time passes from the first.
-func (t timeline) stored(says time.Time) time.Time {
-	at, found := slices.BinarySearchFunc(t, says, func(c Commit, says time.Time) int { return c.Says.Compare(says) })
+// stored converts a leader's timestamp to the store's clock. A time between two commits uses the clock offset of the earlier commit.
+func (t timeline) stored(leaderTS time.Time) time.Time {
+	at, found := slices.BinarySearchFunc(t, leaderTS, func(c Commit, leaderTS time.Time) int { return c.LeaderTS.Compare(leaderTS) })
 	if !found {
 		at = max(at-1, 0)
 	}
-	return t[at].Stored.Add(says.Sub(t[at].Says))
+	return t[at].Stored.Add(leaderTS.Sub(t[at].LeaderTS))
 }
 
-// latest returns the latest time that a translated time of a run may stand for: several commits can say the same time.
+// latest returns the upper bound of a converted timestamp. The conversion is ambiguous if several commits have the same leader
+// timestamp.
 func (h *history) latest(run string, stored time.Time) time.Time {
 	commits := h.Commits[run]
 	at := slices.IndexFunc(commits, func(c Commit) bool { return c.Stored.Equal(stored) })
 	if at < 0 {
 		return stored
 	}
-	for at+1 < len(commits) && commits[at+1].Says.Equal(commits[at].Says) {
+	for at+1 < len(commits) && commits[at+1].LeaderTS.Equal(commits[at].LeaderTS) {
 		at++
 	}
 	return commits[at].Stored
 }
 
 func (t timeline) translate(times ...*time.Time) {
-	for _, says := range times {
-		if says != nil && !says.IsZero() {
-			*says = t.stored(*says)
+	for _, leaderTS := range times {
+		if leaderTS != nil && !leaderTS.IsZero() {
+			*leaderTS = t.stored(*leaderTS)
 		}
 	}
 }
 
-// translate replaces the times that the records say by those at which the store had them, but not QueuedTS, which is a place in the
-// queue, and Event.Says.
+// translate converts the timestamps in the records to the store's clock. It keeps Event.LeaderTS, and also QueuedTS, which defines
+// the queue order.
 func (e *Evidence) translate() {
 	if e.Commits == nil {
 		return
 	}
 	timelines := map[string]timeline{}
 	for run, commits := range e.Commits {
-		// A time that is said twice is that of the first commit.
-		timelines[run] = slices.CompactFunc(slices.Clone(timeline(commits)), func(a, b Commit) bool { return a.Says.Equal(b.Says) })
+		// If several commits have the same timestamp, use the first commit.
+		timelines[run] = slices.CompactFunc(slices.Clone(timeline(commits)), func(a, b Commit) bool { return a.LeaderTS.Equal(b.LeaderTS) })
 	}
 	for i := range e.Runs {
 		if r := &e.Runs[i]; len(timelines[r.ID]) > 0 {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// successOnce: a step that succeeded on a node is not started there again, also by a retry, unless its stage was rolled back meanwhile. Stages
-// that always run do so after each retry, and maintenance whenever it is needed.
+// successOnce checks that a step never runs again on a node where it has succeeded, even in a retry, unless the stage was rolled
+// back. Cleanup stages are repeated after each retry, and maintenance steps whenever they are needed.
 func (h *history) successOnce() {
 	for i := range h.Nodes {
 		n := &h.Nodes[i]
@@ -34,7 +34,8 @@ func (e *NodeStage) place() place {
 	return place{e.Name, e.Pass, e.PassNumber}
 }
 
-// rollbacks: a run whose playbook says so is rolled back when a stage fails, on every node that was touched, the newest batch first.
+// rollbacks checks that a failed stage is rolled back if the playbook says so. The rollback must cover every touched node, starting
+// with the newest batch.
 func (h *history) rollbacks() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -51,7 +52,7 @@ func (h *history) rollbacks() {
 	}
 }
 
-// rollbackMissing: a stage with more failures than allowed ends the run, which has to be rolled back first.
+// rollbackMissing reports a run that failed because of max_failures without the rollback that its playbook requires.
 func (h *history) rollbackMissing(r *Run, end *Event) {
 	if end.Data.Code != "max_failures" || end.Data.State != "FAILED" {
 		return
@@ -72,7 +73,8 @@ func (h *history) rollbackMissing(r *Run, end *Event) {
 	}
 }
 
-// rolledBack: every node that a command of the stages was started on is ROLLED_BACK with every step of the rollback, or ROLLBACK_FAILED.
+// rolledBack checks each node that started a command of the rolled-back stages. The node must be ROLLED_BACK with all rollback steps
+// done, or ROLLBACK_FAILED.
 func (h *history) rolledBack(r *Run, begin *Event, events []*Event) {
 	results := map[string]string{}
 	for _, e := range events {
@@ -110,7 +112,7 @@ func (h *history) rolledBack(r *Run, begin *Event, events []*Event) {
 	}
 }
 
-// touched reports whether a command of a stage was started on a node before a time, and its rollback has not succeeded since.
+// touched reports whether the node started a command of the stage before the given time, and has not been rolled back since.
 func (h *history) touched(n *Node, stage string, before time.Time) bool {
 	touched := false
 	for i := range n.Actions {
@@ -126,7 +128,7 @@ func (h *history) touched(n *Node, stage string, before time.Time) bool {
 	return touched
 }
 
-// newestFirst: a batch of a rollback has nodes of one batch of the stage, and those of an earlier one do not come before those of a later one.
+// newestFirst checks that a rollback undoes the original batches in reverse order, and does not mix nodes from different batches.
 func (h *history) newestFirst(r *Run) {
 	ended := map[*batch]time.Time{}
 	for _, s := range h.spans(r) {
@@ -134,7 +136,7 @@ func (h *history) newestFirst(r *Run) {
 			ended[s.batch] = s.end
 		}
 	}
-	undone := map[place][]*batch{} // what the batches of a rollback have undone
+	undone := map[place][]*batch{} // the original batches that each rollback has undone so far
 	for _, b := range h.batchesOf[r.ID] {
 		if b.pass != "rollback" {
 			continue
@@ -158,7 +160,7 @@ func (h *history) newestFirst(r *Run) {
 	}
 }
 
-// forward is the batch that took a node last for the stage that batch b of a rollback undoes.
+// forward returns the node's latest original batch, which the rollback batch b undoes.
 func (h *history) forward(r *Run, b *batch, node string) *batch {
 	var last *batch
 	for _, other := range h.batchesOf[r.ID] {
@@ -172,12 +174,13 @@ func (h *history) forward(r *Run, b *batch, node string) *batch {
 	return last
 }
 
-// cleanups: stages that always run do so before every end of a run that has begun, on every node that is there and on which nothing may be running.
+// cleanups checks that a started run executes its cleanup stages each time before it ends. The cleanup must cover every node that is
+// present and has no unsettled action.
 func (h *history) cleanups() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
 		var began, retried, stopped bool
-		ran := map[string]int{} // number of the pass by stage
+		ran := map[string]int{} // pass number, by stage name
 		for _, e := range h.eventsOf[r.ID] {
 			switch e.Type {
 			case "run.started":

@@ -1,6 +1,6 @@
-// Package validate judges an installation by what it has left when nothing is in flight: its primary store, and what the
-// commands of its agents have recorded about themselves. It shares no code with what it judges, and has no exceptions:
-// what a crash may do to a run is part of the rules.
+// Package validate checks an installation after all its runs have ended. It reads the primary store, and the logs that the agents'
+// commands wrote. It shares no code with the product. The rules have no exceptions, because they already describe what a crash may
+// do to a run.
 package validate
 
 import (
@@ -84,7 +84,7 @@ var rules = []struct {
 	{"timeouts", (*history).timeouts},
 }
 
-// Validate returns what is wrong.
+// Validate checks the evidence against all rules, and returns the violations.
 func Validate(evidence Evidence) []Violation {
 	h := newHistory(evidence)
 	for _, rule := range rules {
@@ -98,13 +98,13 @@ func Validate(evidence Evidence) []Violation {
 type history struct {
 	Evidence
 	runs       map[string]*Run
-	nodesOf    map[string][]*Node      // by run
-	eventsOf   map[string][]*Event     // by run
-	batchesOf  map[string][]*batch     // by run
-	actions    map[string]*action      // by ID
-	executions map[string][]*Execution // by action
-	saidBy     map[string][]Said       // by node
-	toldOf     map[nodeKey][]Told
+	nodesOf    map[string][]*Node       // by run
+	eventsOf   map[string][]*Event      // by run
+	batchesOf  map[string][]*batch      // by run
+	actions    map[string]*action       // by ID
+	executions map[string][]*Execution  // by action
+	probesOf   map[string][]ProbeResult // by node
+	statusesOf map[nodeKey][]StoredStatus
 	rule       string
 	violations []Violation
 }
@@ -114,20 +114,20 @@ type action struct {
 	*Action
 	run  *Run
 	node *Node
-	// unknown is since when the run continued without knowing how the action ended; settled is until when it may have run.
+	// unknown is when the run stopped waiting for the action's result. settled is when the action was known to be no longer running.
 	unknown, settled *time.Time
 	retried          bool
 }
 
 func newHistory(evidence Evidence) *history {
 	for i := range evidence.Events {
-		evidence.Events[i].Says = evidence.Events[i].TS
+		evidence.Events[i].LeaderTS = evidence.Events[i].TS
 	}
 	evidence.translate()
 	h := &history{
 		Evidence: evidence, runs: map[string]*Run{}, nodesOf: map[string][]*Node{}, eventsOf: map[string][]*Event{},
 		batchesOf: map[string][]*batch{},
-		actions:   map[string]*action{}, executions: map[string][]*Execution{}, saidBy: map[string][]Said{}, toldOf: map[nodeKey][]Told{},
+		actions:   map[string]*action{}, executions: map[string][]*Execution{}, probesOf: map[string][]ProbeResult{}, statusesOf: map[nodeKey][]StoredStatus{},
 	}
 	for i := range h.Runs {
 		h.Runs[i].bindBatches()
@@ -162,12 +162,12 @@ func newHistory(evidence Evidence) *history {
 			}
 		}
 	}
-	for _, s := range h.Said {
-		h.saidBy[s.Node] = append(h.saidBy[s.Node], s)
+	for _, s := range h.ProbeResults {
+		h.probesOf[s.Node] = append(h.probesOf[s.Node], s)
 	}
-	for _, t := range h.Told {
+	for _, t := range h.StoredStatuses {
 		key := nodeKey{t.Cluster, t.Node}
-		h.toldOf[key] = append(h.toldOf[key], t)
+		h.statusesOf[key] = append(h.statusesOf[key], t)
 	}
 	slices.SortStableFunc(h.Executions, func(a, b Execution) int { return a.Start.Compare(b.Start) })
 	for i := range h.Executions {

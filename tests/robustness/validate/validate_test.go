@@ -21,8 +21,8 @@ func at(ms int) time.Time { return time.UnixMilli(1_700_000_000_000 + int64(ms))
 
 func ptr[T any](v T) *T { return &v }
 
-// example is evidence in which nothing is wrong: run a, exclusive, of two stages over two nodes, with an attempt that
-// failed, one that an agent's crash made UNKNOWN, and a pause; then run b, which ends at its first failure.
+// example returns valid evidence of two runs. Run a is exclusive, with two stages over two nodes. It has a failed attempt, an
+// attempt that is UNKNOWN after an agent crash, and a pause. Run b follows, and ends at its first failure.
 func example() *Evidence {
 	a := Run{
 		ID: "a", Cluster: "c", State: "DONE", Reason: "first", IdempotencyKey: "key-a", Term: 2, Seq: 16, Stamped: true,
@@ -136,7 +136,7 @@ func (e *Evidence) event(run, kind string) *Event {
 	return &e.Events[slices.IndexFunc(e.Events, func(ev Event) bool { return ev.RunID == run && ev.Type == kind })]
 }
 
-// add puts an event among those of its run.
+// add inserts an event, and renumbers the events of its run.
 func (e *Evidence) add(ev Event) {
 	ev.FinishTS = ptr(at(1300))
 	e.Events = append(e.Events, ev)
@@ -192,7 +192,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 			n.Actions[2].Attempt = 4
 		}},
 		{"one execution per node", "two runs at once", func(e *Evidence) {
-			// of another cluster, so that no other rule is violated
+			// Move run b to another cluster, so that no other rule is violated.
 			e.Runs[1].Cluster = "d"
 			e.Runs[1].StartTS = ptr(at(600))
 			e.event("b", "run.started").TS, e.event("b", "batch.started").TS = at(600), at(600)
@@ -212,7 +212,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 		{"batches", "a node is in no batch", func(e *Evidence) { e.event("b", "batch.started").Data.Nodes = []string{"n2"} }},
 		{"stages in order", "the second stage started within the first", func(e *Evidence) {
 			e.action("a-1-2-1").StartTS = at(505)
-			e.executionOf("a-1-2-1").move(220) // until 610 and more
+			e.executionOf("a-1-2-1").move(220) // now runs until at least 610
 			e.executionOf("a-1-2-1").End = ptr(at(620))
 		}},
 		{"exclusive runs", "executions of both at once", func(e *Evidence) {
@@ -251,7 +251,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 		}},
 		{"paused runs", "a command started", func(e *Evidence) {
 			e.action("a-1-2-1").StartTS = at(430)
-			e.executionOf("a-1-2-1").move(130) // 450
+			e.executionOf("a-1-2-1").move(130) // to 450
 		}},
 		{"paused runs", "a command was running", func(e *Evidence) { e.executionOf("a-1-2-1").End = ptr(at(420)) }},
 		{"requested once", "an acknowledged run does not exist", func(e *Evidence) { e.Requests = append(e.Requests, Request{"fourth", "d"}) }},
@@ -364,7 +364,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 	}
 }
 
-// restartBeside makes the last action on n2 a restart. Ten seconds before, something has happened to n1, the primary.
+// restartBeside turns the last action on n2 into a restart. The event verb hits n1, the primary, ten seconds earlier.
 func (e *Evidence) restartBeside(verb harm.Verb) {
 	e.DatastoresSince = at(730 - 20_000)
 	e.Datastores = map[string]harm.History{"c": {
@@ -431,7 +431,7 @@ func TestTheSizeOfABatchIsThatOfThePlaybook(t *testing.T) {
 func TestTimesAreThoseOfTheStore(t *testing.T) {
 	e := example()
 	ahead := func(ms int) *time.Time { return ptr(at(ms + 60_000)) }
-	// Run b was led by a leader whose clock was a minute ahead from its start on.
+	// From the start of run b, the leader's clock was a minute ahead.
 	e.Commits = map[string][]Commit{"b": {
 		{at(50), at(51)}, {*ahead(1000), at(1001)}, {*ahead(1010), at(1011)}, {*ahead(1100), at(1101)}, {*ahead(1200), at(1201)}, {*ahead(1200), at(1209)},
 	}}
@@ -469,7 +469,7 @@ func TestEveryTimeOfARunIsThatOfTheStore(t *testing.T) {
 	}
 }
 
-func TestARunMayHaveBeenQueuedByTheLastCommitThatSaysItsTime(t *testing.T) {
+func TestARunMayHaveBeenQueuedByTheLastCommitWithTheSameTimestamp(t *testing.T) {
 	e := example()
 	e.Runs[0].QueuedTS = ptr(at(60))
 	e.event("b", "run.created").TS = at(-10)
@@ -506,9 +506,9 @@ func TestExecutionsAreReadFromTheirFiles(t *testing.T) {
 	}
 }
 
-func TestWhatProbesSaidIsReadFromTheirFiles(t *testing.T) {
+func TestProbeResultsAreReadFromTheirFiles(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "n1")
-	for text, want := range map[string][]Said{
+	for text, want := range map[string][]ProbeResult{
 		"1700000000.000100 HEALTHY\n1700000001.000000 UNHEALTHY\n": {
 			{"n1", time.Unix(1700000000, 100_000), "HEALTHY"}, {"n1", time.Unix(1700000001, 0), "UNHEALTHY"},
 		},
@@ -518,7 +518,7 @@ func TestWhatProbesSaidIsReadFromTheirFiles(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got, err := ReadSaid(file)
+		got, err := ReadProbeResults(file)
 		if diff := gocmp.Diff(want, got); diff != "" || (err == nil) != (want != nil) {
 			t.Errorf("%q: %v %s", text, err, diff)
 		}
@@ -544,16 +544,16 @@ func TestTheSizesOfBatchesBeginAgainWithARetry(t *testing.T) {
 	started := func(stage, group, pass string, batch int) *Event {
 		return &Event{Type: "batch.started", Stage: stage, Data: Data{Pass: pass, PassNumber: 1, Group: group, Batch: batch}}
 	}
-	var rungs []int
+	var sizeNumbers []int
 	for _, b := range openedBatches([]*Event{
 		started("one", "x", "", 1), started("one", "y", "", 1), started("one", "x", "", 2), started("one", "x", "newcomers", 1),
 		{Type: "run.retried", Data: Data{Pass: "retry"}}, started("one", "x", "retry", 1), started("one", "x", "cleanup", 1),
 		{Type: "stage.started", Stage: "two"}, started("one", "x", "retry", 2), {Type: "run.retried"}, started("one", "x", "retry", 3),
 	}) {
-		rungs = append(rungs, b.rung)
+		sizeNumbers = append(sizeNumbers, b.sizeNumber)
 	}
-	if want := []int{1, 1, 2, 3, 1, 1, 2, 3}; !slices.Equal(rungs, want) {
-		t.Errorf("the rungs are %v instead of %v", rungs, want)
+	if want := []int{1, 1, 2, 3, 1, 1, 2, 3}; !slices.Equal(sizeNumbers, want) {
+		t.Errorf("the rungs are %v instead of %v", sizeNumbers, want)
 	}
 }
 

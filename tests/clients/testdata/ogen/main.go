@@ -1,4 +1,5 @@
-// Command ogen starts a run and follows it to its end, with a client that ogen makes in the folder api: URL CA_FILE TOKEN PLAYBOOK CLUSTER
+// Command ogen starts a run and waits for it to end, using the client that ogen generates in the folder api. Its arguments are URL
+// CA_FILE TOKEN PLAYBOOK CLUSTER.
 package main
 
 import (

@@ -1,5 +1,5 @@
-# Runs on the machine, which has the apt repository in /srv/replicante and no network. It writes what it found to /root/result; lines with # are
-# for people. The directories in /root have the steps of pages, as writeSteps writes them.
+# Runs on the test machine, which has the apt repository in /srv/replicante and no network. It writes its results to /root/result,
+# where lines starting with # are only for debugging. The directories in /root hold the guides' steps (see writeSteps).
 cd /root
 exec >/root/result 2>/root/errors
 export HOME=/root DEBIAN_FRONTEND=noninteractive
@@ -10,7 +10,8 @@ say() { echo "$1=$(echo ${*:2})"; }
 pids() { systemctl show -p MainPID --value replicore repliagent; }
 programs() { for pid in $(pids); do readlink "/proc/$pid/exe"; done; }
 run_playbook() { replictl run start restart --cluster orders --yes --wait >/root/run 2>&1 && echo DONE || { echo FAILED; sed 's/^/# /' /root/run; }; }
-# prints runs a step and compares its output. The pages leave out that of apt-get and systemctl; all their machines are this one.
+# prints runs a step, and compares its output with the guide. The guides omit the output of apt-get and systemctl. This machine
+# stands in for all machines of a guide.
 prints() (
   apt-get() { command apt-get "$@" >>/root/errors 2>&1; }
   systemctl() { command systemctl "$@" >>/root/errors 2>&1; }
@@ -38,7 +39,7 @@ upgrade() {
   apt-get -o Dpkg::Use-Pty=0 install -y /root/core.deb /root/agent.deb >/root/upgrade
 }
 
-rm /etc/apt/sources.list # it reaches nothing else
+rm /etc/apt/sources.list # the machine has no network
 echo 127.0.0.1 core-1.example redis-1.example >>/etc/hosts
 echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/99yes
 follow packages one-machine/0[12].sh

@@ -6,7 +6,7 @@ printf 'bind 0.0.0.0\nprotected-mode no\nappendonly yes\nrepl-diskless-sync-dela
 [ "$HOSTNAME" = redis-1 ] || echo replicaof 10.77.2.1 6379 >>/etc/redis/redis.conf
 sed -i 's/mymaster 127.0.0.1/mymaster 10.77.2.1/' /etc/redis/sentinel.conf
 
-# systemd tells the judge when the server stops, in which role, and when it has loaded its data again.
+# The unit logs an event with the server's role when the server stops, and another event when it has loaded its data again.
 mkdir /etc/systemd/system/redis-server.service.d
 cat >/etc/systemd/system/redis-server.service.d/events.conf <<END
 [Service]

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Makes version $2 of the package "tool" the only one in the repository below $1. An upgrade to it tells the judge, asks for a reboot, and runs $3.
+# Publishes version $2 of the package "tool" in the repository below $1, replacing other versions. Upgrading to it logs an event,
+# requests a reboot, and runs $3.
 set -eu
 shared=$1 version=$2
 tree=$(mktemp -d)

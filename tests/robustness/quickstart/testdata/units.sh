@@ -1,4 +1,4 @@
-# The control plane, and the node of a Redis without a unit of its own. alice has sudo.
+# Sets up the control plane, and a node whose Redis has no systemd unit. The user alice has sudo.
 trap 'cat /root/log' ERR
 quiet() { "$@" >/root/log 2>&1; }
 say() { echo "$1=$(echo ${*:2})"; }

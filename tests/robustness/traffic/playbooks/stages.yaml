@@ -10,7 +10,7 @@ spec:
       max_failures: 1
       on_failure: continue
       steps:
-        - {name: look, action: external.agent.replicante.io/work, timeout: 8s, retry: {attempts: 2, backoff: 100ms}, on_unknown: retry}
+        - {name: inspect, action: external.agent.replicante.io/work, timeout: 8s, retry: {attempts: 2, backoff: 100ms}, on_unknown: retry}
     - name: act
       batch: 2
       max_failures: 1

@@ -1,4 +1,4 @@
-# Runs on the machine at each boot, and writes what it found to /root/result; lines with # are for people.
+# Runs on the machine at each boot, and writes its results to /root/result. Lines that start with # are only for debugging.
 exec >>/root/result 2>>/root/errors
 export RCTL_SERVER=http://127.0.0.1:16016 RCTL_CLUSTER=redis
 file=/etc/replicante/repliagent.yaml
@@ -7,7 +7,7 @@ wait_for() { for _ in $(seq 600); do "$@" >/dev/null 2>&1 && return; sleep 0.2; 
 state() { replictl run get last -o json | sed -n 's/^  "state": "\(.*\)",$/\1/p'; }
 ended() { case $(state) in DONE | FAILED | CANCELLED) ;; *) false ;; esac; }
 note() { sed 's/^/# /'; }
-# has says yes if a command prints a text.
+# has TEXT COMMAND… prints "yes" if the command's output contains TEXT.
 has() { if "${@:2}" 2>&1 | tee /root/printed | tr -s ' \n' ' ' | grep -qF -- "$1"; then echo yes; else echo no; note </root/printed; fi; }
 node_has() { replictl node get r1 | grep -q "$1"; }
 # outcome starts a run, and prints how it has ended.
@@ -62,7 +62,7 @@ replicore store init --config /etc/replicante/replicore.yaml >/dev/null
 systemctl enable -q --now redis-server replicore repliagent
 wait_for node_has HEALTHY
 redis-cli set key kept >/dev/null
-for name in restart upgrade patch; do # as a user would copy them, to wait less
+for name in restart upgrade patch; do # copy the playbooks as a user would, with shorter waits
   replictl playbook get builtin.$name | sed 's/name: builtin\./name: /; s/settle: \[.*\]/settle: 1s/' >/root/$name.yaml
   replictl apply -f /root/$name.yaml >/dev/null
 done
@@ -80,7 +80,7 @@ echo "service_driver=$(repliagent check --config /root/other.yaml | sed -n 's/^S
 sed "s/unit: plain/unit: empty/" /root/other.yaml >/root/empty.yaml
 echo "empty_service_refused=$(has 'has no process' repliagent check --config /root/empty.yaml)"
 
-# What refuses a start.
+# Cases in which the start is refused.
 systemd-run -q --unit other-agent repliagent --config /root/other.yaml
 wait_for replictl node get p1 --cluster plain
 echo "not_allowed=$(has 'do not allow reboot' replictl run start builtin.reboot --cluster plain --yes)"
@@ -109,7 +109,7 @@ echo "other_node_refused=$other_node"
 systemctl stop second-redis
 sleep 3
 
-# What fails before anything stops.
+# Cases in which the run fails before it stops anything.
 now=$(redis-cli info server | sed -n 's/^redis_version:\([0-9.]*\).*/\1/p')
 next=${now%.*}.$((${now##*.} + 1))
 own tool 1 true && own held 1 true && own replicante-agent 1 true
@@ -129,7 +129,7 @@ redis_again "$now" "$next"
 echo "unknown_version_refused=$(refused 'no version 7.0.99' upgrade -p version=7.0.99)"
 echo "refusals_stopped_nothing=$(starts "$before")"
 
-# A patch restarts the datastore if it has loaded a library that was replaced, and touches nothing that it should not.
+# A patch restarts the datastore if it replaces a library that the datastore has loaded. Excluded packages stay untouched.
 boot >/root/boot
 library=$(version liblzf1)
 again liblzf1 "$library" "$library+1"
@@ -137,7 +137,7 @@ echo mine >/etc/tool.conf
 apt-mark hold held >/dev/null
 own tool 2 'sed "s|.*/||" /proc/self/cgroup | tail -1 >/srv/apt-unit' && own held 2 true && own replicante-agent 2 true
 redis=$(version redis-server)
-sed -i.kept 's/packages: .*/packages: [none]/; s/ upgrade,//' $file && systemctl restart repliagent && sleep 3 # Redis is left out for its unit alone
+sed -i.kept 's/packages: .*/packages: [none]/; s/ upgrade,//' $file && systemctl restart repliagent && sleep 3 # now only its unit excludes Redis from the patch
 echo "library_patched=$(outcome patch) starts=$(starts "$before") rebooted=$(rebooted)"
 echo "patch_kept=$([ "$(version redis-server)" = "$redis" ] && echo redis) $([ "$(version replicante-agent)" = 1 ] && echo agent)" \
   "$([ "$(version held)" = 1 ] && echo held) $([ "$(version tool) $(cat /etc/tool.conf)" = "2 mine" ] && echo configuration)"

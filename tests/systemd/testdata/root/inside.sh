@@ -1,4 +1,4 @@
-# Runs on the machine and writes what it found to /root/result; lines with # are for people.
+# Runs on the machine and writes its results to /root/result. Lines that start with # are only for debugging.
 exec >/root/result 2>/root/errors
 export RCTL_SERVER=http://127.0.0.1:16016
 
@@ -15,7 +15,7 @@ systemd-sysusers
 systemd-tmpfiles --create >/dev/null
 wait_for systemctl is-active etcd
 
-# Commands of root leave nothing that the service cannot open.
+# Commands that root runs must not create files that the service cannot open.
 core="--config /etc/replicante/replicore.yaml"
 store_files() { find /var/lib/replicante -name 'core.db*' "$@" | wc -l; }
 replicore auth bootstrap $core >/root/token && echo bootstrapped_without_a_store=yes
@@ -31,14 +31,14 @@ echo files_of_root_later=$(store_files ! -user replicore)
 accepted() { replictl auth token list | grep bootstrap; }
 accepted >/dev/null && echo bootstrapped_beside_the_replica=yes
 
-# A package with a program, a user and a service, as datastores have them.
+# Build a package like a datastore's, with a program, a user and a service.
 for version in 1 2; do
   mkdir -p /root/tool/DEBIAN /root/tool/usr/bin /root/tool/usr/lib/systemd/system
   printf 'Package: tool\nVersion: %s\nArchitecture: all\nMaintainer: nobody <nobody@example.org>\nDescription: a tool\n' $version >/root/tool/DEBIAN/control
   printf '#!/bin/sh\necho %s\n' $version >/root/tool/usr/bin/tool
   printf '[Service]\nType=oneshot\nExecStart=/usr/bin/tool\n' >/root/tool/usr/lib/systemd/system/tool.service
   printf '#!/bin/sh\nset -e\nid tool >/dev/null 2>&1 || useradd --system tool\ninstall -d -o tool /var/lib/tool\nsystemctl daemon-reload\nsystemctl restart tool\n' >/root/tool/DEBIAN/postinst
-  # As a kernel does, it brings a module, and then looks for all modules and for the disk.
+  # Like a kernel package, it installs a module, and then searches for all modules and for the root disk.
   mkdir -p /root/tool/usr/lib/modules/$version && touch /root/tool/usr/lib/modules/$version/own.ko
   echo 'find /usr/lib/modules /dev -name "*.ko" -o -name disk-of-root | sort | xargs >/srv/found' >>/root/tool/DEBIAN/postinst
   chmod +x /root/tool/usr/bin/tool /root/tool/DEBIAN/postinst
@@ -84,7 +84,7 @@ echo hung=$(outcome "$run")
 echo hung_starts=$(starts)
 
 echo escape=$(outcome "$(start escape)")
-sleep 6 # what may not happen would have happened by now
+sleep 6 # a surviving process would have created its file by now
 [ -e /srv/escaped ] && echo escaped=yes || echo escaped=no
 
 agent=$(main_pid repliagent)

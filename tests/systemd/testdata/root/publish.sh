@@ -22,7 +22,7 @@ own() {
   chmod +x /root/package/DEBIAN/postinst
   build
 }
-# again NAME OLD NEW [FIELD] publishes an installed package with another number in its version, and in its programs.
+# again NAME OLD NEW [FIELD] republishes an installed package. It replaces OLD with NEW in the version and in the binaries.
 again() {
   mkdir -p /root/package/DEBIAN
   dpkg -L "$1" | while read -r path; do [ ! -e "$path" ] || [ -d "$path" ] && continue; echo "$path"; done | tar -c --no-recursion -T - 2>/dev/null | tar -x -C /root/package

@@ -1,4 +1,4 @@
-# Runs on the machine at each boot, and writes what it found to /root/result; lines with # are for people.
+# Runs on the machine at each boot, and writes its results to /root/result. Lines that start with # are only for debugging.
 exec >>/root/result 2>>/root/errors
 export RCTL_SERVER=http://127.0.0.1:16016 RCTL_CLUSTER=cache
 steps=/var/lib/steps

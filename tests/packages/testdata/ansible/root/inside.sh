@@ -1,5 +1,6 @@
-# Runs on the machine, which has the apt repository in /srv/replicante, the page's examples in /srv/*.yml, and no network. It writes what it found
-# to /root/result; lines with # are for people. alice runs Ansible and replictl, and becomes root with sudo.
+# Runs on the test machine, which has the apt repository in /srv/replicante, the guide's examples in /srv/*.yml, and no network. It
+# writes its results to /root/result, where lines starting with # are only for debugging. The user alice runs Ansible and replictl,
+# and has sudo.
 exec >>/root/result 2>/root/errors
 
 wait_for() { for _ in $(seq 1500); do "$@" >/dev/null 2>&1 && return; sleep 0.2; done; echo "# not within 300s: $*"; }
@@ -16,7 +17,7 @@ healthy() { operator replictl node list --cluster orders | grep -o ' HEALTHY .* 
 agent() { wait_for healthy; systemctl is-active repliagent; systemctl is-enabled repliagent; healthy | grep -o HEALTHY; stat -c '%a %U' /etc/replicante/repliagent.yaml; }
 edit() { sed -i "s/cluster: orders}/cluster: orders, $1}/" /srv/agents.yml; }
 
-rm /etc/apt/sources.list # it reaches nothing else
+rm /etc/apt/sources.list # the machine has no network
 useradd --create-home alice
 echo "alice ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/alice
 printf '[cluster_orders]\nredis-1 ansible_connection=local\n' >/home/alice/hosts
@@ -61,7 +62,7 @@ say busy "$(play)"
 touch /srv/go
 wait
 say action "$(test -e /root/done && echo DONE || sed 's/^/# /' /root/run)"
-edit 'attributes: {zone: b, size: "1e3", mode: "0o17", note: "é😀"}' # which YAML 1.1 writes without quotes
+edit 'attributes: {zone: b, size: "1e3", mode: "0o17", note: "é😀"}' # a YAML 1.1 encoder writes these strings without quotes
 say idle "$(play)"
 zone() { operator replictl inventory | grep -o '"zone": "b"'; }
 wait_for zone

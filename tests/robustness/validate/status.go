@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// ReadTold reads what was stored about nodes since a position in the log of the store. Before that, all of them were healthy.
-func ReadTold(ctx context.Context, url, database string, since LogPosition) ([]Told, error) {
-	var all []Told
+// ReadStoredStatuses reads the changes of node status from the oplog, starting at since. It assumes that all nodes were healthy
+// before.
+func ReadStoredStatuses(ctx context.Context, url, database string, since LogPosition) ([]StoredStatus, error) {
+	var all []StoredStatus
 	last := map[nodeKey]storedNode{}
 	err := readLog(ctx, url, database, "nodes", since, func(change *nodeChange) {
 		node, known := last[change.Key.ID]
@@ -20,7 +21,7 @@ func ReadTold(ctx context.Context, url, database string, since LogPosition) ([]T
 			return
 		}
 		last[change.Key.ID] = node
-		all = append(all, Told{
+		all = append(all, StoredStatus{
 			Node: change.Key.ID.Node, Cluster: change.Key.ID.Cluster, TS: change.WallTime, Status: node.Status, Present: node.Present,
 			Out: node.Disabled || node.NeverHealthy,
 		})
@@ -33,7 +34,7 @@ type nodeKey struct {
 	Node    string `bson:"node_id"`
 }
 
-// storedNode is the part of a document of nodes that Told needs.
+// storedNode has the fields of a node document that StoredStatus needs.
 type storedNode struct {
 	Status       string `bson:"status"`
 	Present      bool   `bson:"present"`
@@ -41,7 +42,7 @@ type storedNode struct {
 	NeverHealthy bool   `bson:"never_healthy"`
 }
 
-// nodeChange is a change of a document of nodes: a new document, or fields of it.
+// nodeChange is a change event of the collection "nodes". It has either a whole document or the updated fields.
 type nodeChange struct {
 	Key struct {
 		ID nodeKey `bson:"_id"`
@@ -55,7 +56,7 @@ type nodeChange struct {
 			Disabled     *bool   `bson:"disabled"`
 			NeverHealthy *bool   `bson:"never_healthy"`
 		} `bson:"updatedFields"`
-		Removed []string `bson:"removedFields"` // those that are false may not be stored
+		Removed []string `bson:"removedFields"` // a field may be removed when it becomes false
 	} `bson:"updateDescription"`
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// startProbed starts an installation whose nodes have the status that setStatus says, HEALTHY at first.
+// startProbed starts an installation with HEALTHY nodes. Call setStatus to change the status that their probes report.
 func startProbed(t *testing.T, config cluster.Config) (in *installation, setStatus func(string)) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "probe")
@@ -45,14 +45,14 @@ func (in *installation) awaitGate(id string) {
 	})
 }
 
-// TestAgentsThatAreRestartedDuringARunFailNothing stops each agent shortly before the turn of its node, for eight seconds.
+// Each agent is stopped for eight seconds, shortly before the run reaches its node.
 func TestAgentsThatAreRestartedDuringARunFailNothing(t *testing.T) {
 	t.Parallel()
 	in := start(t, cluster.Config{Replicas: 2, Agents: 4})
 	const stopped = 8 * time.Second
 	var run record.Run
 	for i, agent := range in.Agents {
-		if i < len(in.Agents)-1 { // without its key a node lets the others go first
+		if i < len(in.Agents)-1 { // the run postpones an unregistered node, and takes the other nodes first
 			agent.Kill()
 		} else {
 			in.Must(agent.Terminate(10 * time.Second))
@@ -77,7 +77,8 @@ func TestALeaderWithoutFreeFileDescriptorsFailsNoNode(t *testing.T) {
 	t.Parallel()
 	in := start(t, cluster.Config{Replicas: 1, Agents: 12})
 	leader := in.leader()
-	// Its idle connections to agents are none of those that it has to keep.
+	// The limit counts from the descriptors that are open now. These include idle connections to agents, which the leader need not
+	// keep.
 	in.Must(leader.LimitFiles(2))
 	run := in.startRun("wide", 2*time.Second)
 	wait.Within(30*time.Second).Until(in.T, "it says that it has no free file descriptors", func() bool {
@@ -89,12 +90,13 @@ func TestALeaderWithoutFreeFileDescriptorsFailsNoNode(t *testing.T) {
 	in.awaitReady(leader)
 }
 
-// away is how long etcd, or a receiver of events, is away: longer than the gate, the step, the leases and the grace.
+// away is the length of an outage of etcd or of a webhook receiver. It exceeds the health timeout, the step timeout, the leases and
+// the grace period.
 const away = 20 * time.Second
 
 func TestEtcdThatIsAwayDuringAGateFailsNothing(t *testing.T) { etcdIsAway(t, away) }
 
-// etcdIsAway has the nodes become healthy again while nobody can lead.
+// etcdIsAway lets the nodes become healthy again during an etcd outage, when there is no leader.
 func etcdIsAway(t *testing.T, away time.Duration) {
 	t.Parallel()
 	in, setStatus := startProbed(t, cluster.Config{Replicas: 2, Agents: 3})
@@ -128,7 +130,7 @@ func etcdIsAway(t *testing.T, away time.Duration) {
 	}
 }
 
-// TestAStepOfTheClockDecidesNothing steps the clock of everything by more than any timeout.
+// The clocks of all programs jump by more than the longest timeout.
 func TestAStepOfTheClockDecidesNothing(t *testing.T) {
 	t.Parallel()
 	in, setStatus := startProbed(t, cluster.Config{Replicas: 2, Agents: 3})
@@ -148,13 +150,13 @@ func TestAStepOfTheClockDecidesNothing(t *testing.T) {
 			step(by) // while actions run
 			setStatus("UNHEALTHY")
 			in.awaitGate(run.ID)
-			step(0) // while the gate waits
+			step(0) // during the health check
 			time.Sleep(3 * time.Second)
 			if run := in.Run(run.ID); run.State != record.RunRunning {
 				t.Errorf("after a step of the clock its gate is over: it is %s, %+v", run.State, run.Error)
 			}
 			step(by)
-			leader := in.leader() // the next one has the other clock from its start
+			leader := in.leader() // the next leader has the shifted clock from the start of its term
 			leader.Kill()
 			setStatus("HEALTHY")
 			in.leader(leader)
@@ -166,7 +168,7 @@ func TestAStepOfTheClockDecidesNothing(t *testing.T) {
 	}
 }
 
-// timesInOrder checks that the times of a run do not go back.
+// timesInOrder checks that a run's timestamps never decrease.
 func (in *installation) timesInOrder(id string) {
 	in.T.Helper()
 	events, err := in.Client.Events(in.T.Context(), id, 0)

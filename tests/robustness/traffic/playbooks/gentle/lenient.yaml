@@ -1,6 +1,6 @@
 apiVersion: replicante.io/v1
 kind: Playbook
-metadata: {name: patient}
+metadata: {name: lenient}
 spec:
   description: No failure is allowed, and none may happen because an agent is slow or restarts.
   stages:
