@@ -143,7 +143,7 @@ func TestZooKeeperIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 	e := startEnsemble(t)
 	f := e.lab.Attach()
 	defer f.ShowIfFailed()
-	f.AwaitWell()
+	f.AwaitHealthy()
 	var leader *drivertest.Server
 	var followers []*drivertest.Server
 	for _, n := range f.Nodes() {
@@ -182,7 +182,7 @@ func TestZooKeeperIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 	must(t, followers[0].Start())
 	f.AwaitDone(run.ID)
 
-	f.AwaitWell()
+	f.AwaitHealthy()
 	starts := map[string]string{}
 	for _, n := range f.Nodes() {
 		starts[n.NodeID] = n.StartID

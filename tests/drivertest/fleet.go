@@ -175,8 +175,8 @@ func (f *Fleet) AwaitNode(s *Server, what string, check func(record.Node) bool) 
 	return n
 }
 
-// AwaitWell waits until all nodes are HEALTHY.
-func (f *Fleet) AwaitWell() {
+// AwaitHealthy waits until all nodes are HEALTHY.
+func (f *Fleet) AwaitHealthy() {
 	f.T.Helper()
 	f.Timeout.For(f.T, "all nodes are HEALTHY", func() error {
 		for _, n := range f.Nodes() {

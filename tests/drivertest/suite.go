@@ -33,7 +33,7 @@ func Run(t *testing.T, topology Topology) {
 	lab := NewLab(t)
 	cluster := topology.Start(lab)
 	fleet := lab.Attach()
-	fleet.AwaitWell()
+	fleet.AwaitHealthy()
 	type named struct {
 		name string
 		try  func(*trial)
@@ -52,7 +52,7 @@ func Run(t *testing.T, topology Topology) {
 		passed := t.Run(one.name, func(t *testing.T) {
 			own := *fleet
 			own.Installation = fleet.With(t)
-			own.AwaitWell()
+			own.AwaitHealthy()
 			defer own.ShowIfFailed()
 			one.try(&trial{Fleet: &own, topology: topology, cluster: cluster})
 		})
@@ -309,7 +309,7 @@ func (tr *trial) afterFirst(fault func(first *Server)) {
 	})
 	tr.Apply(`{apiVersion: replicante.io/v1, kind: Freeze, metadata: {name: hold}, spec: {clusters: ["*"], reason: test, from: "2020-01-01T00:00:00Z", to: "2999-01-01T00:00:00Z"}}`)
 	tr.AwaitRun(tr.run, "waits for the freeze", func(r record.Run) bool { return r.Waiting != nil && r.Waiting.For == record.WaitFreeze })
-	tr.AwaitWell()
+	tr.AwaitHealthy()
 	tr.begun = len(tr.restarts())
 	fault(tr.Server(first))
 }
@@ -415,5 +415,5 @@ func (tr *trial) wrongPassword() {
 		tr.T.Errorf("want the node neither down nor hanging, a check that fails, and no password shown; got %+v and:\n%s", n, printed)
 	}
 	tr.Must(os.WriteFile(tr.Lab.PasswordFile, []byte(Password), 0o644))
-	tr.AwaitWell()
+	tr.AwaitHealthy()
 }

@@ -43,7 +43,7 @@ func TestAGaleraNodeStopsOnlyIfTheClusterCanSpareIt(t *testing.T) {
 
 	t.Log("a node has left, and joins again")
 	fleet := l.Attach()
-	fleet.AwaitWell()
+	fleet.AwaitHealthy()
 	l.Must(third.Stop())
 	fleet.AwaitNode(third.Server, "is down", func(n record.Node) bool { return n.Status == record.StatusUnavailable })
 	w.sees(healthy, "needs 2 other synced nodes, and has 1)")
@@ -58,7 +58,7 @@ func TestAGaleraNodeStopsOnlyIfTheClusterCanSpareIt(t *testing.T) {
 	donor.sees("status=UNHEALTHY", "a joining node or a backup is copying its data")
 	bystander.sees(healthy, "and has 0", third.address()+" is joining or down")
 	l.Must(os.Remove(gate))
-	fleet.AwaitWell()
+	fleet.AwaitHealthy()
 	for _, agent := range fleet.Agents {
 		agent.Kill()
 	}

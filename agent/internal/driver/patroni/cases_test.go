@@ -139,7 +139,7 @@ func TestAServerWithoutItsPatroniIsNotDown(t *testing.T) {
 	l := newLab(drivertest.NewLab(t), 3, "", "")
 	only := l.members[0]
 	fleet := l.Attach()
-	fleet.AwaitWell()
+	fleet.AwaitHealthy()
 	direct := statustest.Open(t, postgresql.Kind, driver.Config{TLS: l.ClientTLS(),
 		Login: driver.Login{Address: fmt.Sprintf("127.0.0.1:%d", only.port), User: "postgres", Password: adminPassword}})
 	direct.AwaitRefusal("use the driver patroni")

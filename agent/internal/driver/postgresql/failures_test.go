@@ -30,14 +30,14 @@ func TestAStandbyThatDoesNotReturnToItsPrimaryIsLogged(t *testing.T) {
 	l.withAgents(", primary: in_place")
 	standby.Datastore = ""
 	fleet := l.Attach()
-	fleet.AwaitWell()
+	fleet.AwaitHealthy()
 
 	fleet.Do("node", "hold", primary.Name)
 	primary.stop()
 	standby.stop()
 	primary.startAgain()
 	fleet.Do("node", "release", primary.Name)
-	fleet.AwaitWell()
+	fleet.AwaitHealthy()
 	wait.Until(t, "the agent logs a warning", func() bool {
 		return strings.Contains(fleet.Agents[primary.Name].LogTail(), "only 0 of its 1 standbys have connected again")
 	})

@@ -38,7 +38,7 @@ func startPlays(t *testing.T) plays {
 	l := drivertest.NewLab(t)
 	p.redis = replicated(l, testenv.Redis(t), "", `save ""`, `save ""`, `save ""`).watch()
 	p.Fleet = l.Attach()
-	p.AwaitWell()
+	p.AwaitHealthy()
 	blocks, err := walkthrough.Blocks("holds.md")
 	l.Must(err)
 	p.text = blocks[slices.IndexFunc(blocks, func(b walkthrough.Block) bool { return b.Section == "In Ansible" })].Text

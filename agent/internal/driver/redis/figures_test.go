@@ -182,7 +182,7 @@ func (s shard) Write(ctx context.Context, n int) error {
 
 // measure runs a rolling restart while one writer writes to each shard, and adds the results to the outcomes.
 func (b *bench) measure(to *outcomes, name string, restart func()) {
-	b.AwaitWell()
+	b.AwaitHealthy()
 	ctx, writers := b.T.Context(), map[string]*drivertest.Writer{}
 	for _, key := range shardKeys {
 		b.Must(b.redis.slots.Del(ctx, key).Err())

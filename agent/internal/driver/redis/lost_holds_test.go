@@ -176,7 +176,7 @@ func TestAHoldThatTheStoreHasLostEndsByThePrintedCommand(t *testing.T) {
 		b.AwaitLeader()
 		b.AwaitNodes(drivertest.ClusterID, 3)
 	}
-	b.AwaitWell()
+	b.AwaitHealthy()
 	stopped("mkdir backup; cp core.db* backup")
 	const restore = "rm core.db*; cp backup/* ."
 	for _, lose := range []func(){

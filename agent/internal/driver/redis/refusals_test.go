@@ -31,7 +31,7 @@ func (l *lab) runID(i int) string {
 
 func (l *lab) attach() *drivertest.Fleet {
 	fleet := l.Attach()
-	fleet.AwaitWell()
+	fleet.AwaitHealthy()
 	return fleet
 }
 
@@ -72,7 +72,7 @@ func TestAPrimaryWithoutAHandOverIsLeftOutUnlessTheFileNamesOne(t *testing.T) {
 	f.AwaitNode(l.servers[0], "cannot be asked", func(n record.Node) bool { return strings.Contains(n.StatusReason, "datastore.password") })
 	says(f, 0, quickly+" --node redis-1 -p even_unknown=true", "node redis-1 is left out")
 	l.WriteFile("password", drivertest.Password)
-	f.AwaitWell()
+	f.AwaitHealthy()
 	says(f, 1, "run start builtin.upgrade --yes", "do not allow upgrade", "datastore.allow")
 
 	s := l.servers[0]
@@ -137,7 +137,7 @@ func TestAPrimaryThatReturnsBesideAnotherFailsTheRun(t *testing.T) {
 		return n.Status == record.StatusUnhealthy && strings.Contains(n.StatusReason, "has become a primary too")
 	})
 	l.Must(l.clients[0].Do(t.Context(), "REPLICAOF", "127.0.0.1", l.ports[1]).Err())
-	f.AwaitWell()
+	f.AwaitHealthy()
 }
 
 func TestAServerThatWouldIgnoreItsStopIsWaitedFor(t *testing.T) {
@@ -230,7 +230,7 @@ func TestSentinelHasToBeNamedAndAFailedHandOverLeavesNothingPaused(t *testing.T)
 		t.Fatalf("want the replica promoted whose priority is not 0; got %v", now)
 	}
 
-	f.AwaitWell()
+	f.AwaitHealthy()
 	f.AwaitNode(l.servers[2], "may hand its role over", func(n record.Node) bool { return n.Role == record.RolePrimary && n.UnsafeToStop == "" })
 	l.awaitFailoverEnded(2)
 	l.allow(2, "-config|rewrite")
