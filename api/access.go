@@ -22,7 +22,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// MaxTokenLife is the longest life of a token.
+// MaxTokenLife is the maximum lifetime of a token.
 const MaxTokenLife = 366 * 24 * time.Hour
 
 // accessRoutes manage tokens, bindings and the certificates of nodes.
@@ -35,32 +35,32 @@ type accessRoutes struct {
 
 func (r *accessRoutes) registerAccess(s *server) {
 	register(s, huma.Operation{OperationID: "whoami", Method: http.MethodGet, Path: "/whoami",
-		Summary: "Who the caller is, and the bindings for it"}, somewhere[struct{}](access.Known), r.whoAmI)
+		Summary: "Get the caller's identity and role bindings"}, somewhere[struct{}](access.Known), r.whoAmI)
 	register(s, huma.Operation{OperationID: "can-i", Method: http.MethodGet, Path: "/can-i",
-		Summary: "Whether the caller may do something"}, somewhere[canInput](access.Known), r.canI)
+		Summary: "Check whether the caller has a permission"}, somewhere[canInput](access.Known), r.canI)
 	register(s, huma.Operation{OperationID: "list-tokens", Method: http.MethodGet, Path: "/tokens",
-		Summary: "List the tokens, also those that have expired or were revoked"}, onKnown(access.Grant, all[PageInput]), r.tokens)
+		Summary: "List the tokens, including expired and revoked tokens"}, onKnown(access.Grant, all[PageInput]), r.tokens)
 	register(s, write(huma.Operation{OperationID: "create-token", Method: http.MethodPost, Path: "/tokens", DefaultStatus: http.StatusCreated,
-		Summary: "Register a token by its SHA-256. The caller creates and keeps its text: rpl_ and at least 43 random characters."}),
+		Summary: "Register a token by its SHA-256. The caller generates and keeps the token itself, which is rpl_ followed by at least 43 random characters"}),
 		onKnown(access.Grant, all[createTokenInput]), r.createToken)
 	register(s, write(huma.Operation{OperationID: "revoke-token", Method: http.MethodDelete, Path: "/tokens/{id}",
 		Summary: "Revoke a token: every replica refuses it within 5 seconds"}), onKnown(access.Grant, all[idInput]), r.revokeToken)
 	register(s, huma.Operation{OperationID: "list-bindings", Method: http.MethodGet, Path: "/bindings",
-		Summary: "List who has which role for what, as far as the caller may grant it"}, somewhere[struct{}](access.Grant), r.listBindings)
+		Summary: "List the role bindings that the caller is allowed to manage"}, somewhere[struct{}](access.Grant), r.listBindings)
 	register(s, write(huma.Operation{OperationID: "bind", Method: http.MethodPost, Path: "/bindings", DefaultStatus: http.StatusCreated,
-		Summary: "Give a role to a user, a group or all tokens with a name"}), somewhere[bindInput](access.Grant), r.bind)
+		Summary: "Give a role to a user, a group, or all tokens with a given name"}), somewhere[bindInput](access.Grant), r.bind)
 	register(s, write(huma.Operation{OperationID: "unbind", Method: http.MethodDelete, Path: "/bindings/{id}",
-		Summary: "Take a role away"}), somewhere[idInput](access.Grant), r.unbind)
+		Summary: "Remove a role binding"}), somewhere[idInput](access.Grant), r.unbind)
 	register(s, onLeader(huma.Operation{OperationID: "create-own-token", Method: http.MethodPost, Path: "/own-token", DefaultStatus: http.StatusCreated,
-		Summary: "Register a token for 12 hours, for the person who has logged in with a browser. Browsers and replictl login do this."}),
+		Summary: "Register a 12-hour token for a user who has logged in with a browser. The web page and replictl login call this"}),
 		somewhere[ownTokenInput](access.Known), r.createOwnToken)
 	register(s, onLeader(huma.Operation{OperationID: "revoke-own-token", Method: http.MethodDelete, Path: "/own-token",
-		Summary: "Revoke the token, or the session, that the request is made with"}), somewhere[struct{}](access.Known), r.revokeOwnToken)
+		Summary: "Revoke the token or session that authenticates this request"}), somewhere[struct{}](access.Known), r.revokeOwnToken)
 	register(s, huma.Operation{OperationID: "create-login-code", Method: http.MethodPost, Path: "/login-codes", DefaultStatus: http.StatusCreated,
-		Summary: "Make a code that logs one browser in with the token of the request, at this replica, within 10 minutes"},
+		Summary: "Create a one-time code that logs a browser in with the caller's token. The code is valid for 10 minutes, at this replica only"},
 		somewhere[loginCodeInput](access.Known), r.createLoginCode)
 	register(s, huma.Operation{OperationID: "list-audit", Method: http.MethodGet, Path: "/audit",
-		Summary: "List the audit, newest first: who requested what, and the result"}, onKnown(access.Audit, func(in *auditInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.audit)
+		Summary: "List the audit log, newest first: who requested what, and the result"}, onKnown(access.Audit, func(in *auditInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.audit)
 }
 
 // whoAmI describes the caller.
@@ -85,7 +85,7 @@ type canAnswer struct {
 	Allowed bool `json:"allowed"`
 	// Roles are the roles that have the permission.
 	Roles []record.Role `json:"roles"`
-	Ask   []string      `json:"ask,omitempty" doc:"If it is not allowed: up to three admins who can give such a role."`
+	Ask   []string      `json:"ask,omitempty" doc:"Up to three admins who can grant one of the roles. Present only if the caller lacks the permission."`
 }
 
 func (r *accessRoutes) canI(ctx context.Context, in *canInput) (*oneOutput[canAnswer], error) {
@@ -99,7 +99,8 @@ func (r *accessRoutes) canI(ctx context.Context, in *canInput) (*oneOutput[canAn
 
 const maxAdmins = 3
 
-// admins names a few who may give roles for a target. It names tokens only if no person may: they can belong to programs.
+// admins returns the names of up to maxAdmins users or groups who may grant roles on a target. It falls back to tokens only if there
+// are no such people, because a token may belong to a program.
 func admins(bindings []record.Binding, target access.Target) []string {
 	var people, tokens []string
 	for i := range bindings {
@@ -132,10 +133,10 @@ func (r *accessRoutes) tokens(ctx context.Context, in *PageInput) (*listOutput[r
 
 type createTokenInput struct {
 	Body struct {
-		Name     string    `json:"name" minLength:"1" maxLength:"200" doc:"The name that bindings refer to; several tokens may have one name."`
+		Name     string    `json:"name" minLength:"1" maxLength:"200" doc:"The name that bindings refer to. Several tokens may share a name."`
 		User     string    `json:"user,omitempty" maxLength:"200" doc:"The user who owns the token; absent for a program's token."`
 		Hash     string    `json:"hash" pattern:"^[0-9a-f]{64}$" doc:"The SHA-256 of the token, in hex."`
-		ExpireTS time.Time `json:"expire_ts" doc:"In at most 366 days."`
+		ExpireTS time.Time `json:"expire_ts" doc:"When the token expires, at most 366 days from now."`
 	}
 }
 
@@ -147,7 +148,8 @@ func (r *accessRoutes) createToken(ctx context.Context, in *createTokenInput) (*
 	return r.saveToken(ctx, record.Token{Name: in.Body.Name, User: in.Body.User, Hash: in.Body.Hash, Kind: record.TokenAPI, ExpireTS: expire})
 }
 
-// checkExpiry returns the expiry of a token as it is stored. It must be in the future, and within life.
+// checkExpiry validates a token's expiry time, which must be in the future and at most life from now. It returns the time in the
+// store's precision.
 func checkExpiry(expire time.Time, life time.Duration) (time.Time, error) {
 	now, expire := record.Now(), expire.UTC().Truncate(time.Millisecond)
 	if !expire.After(now) || expire.After(now.Add(life)) {
@@ -170,7 +172,7 @@ func (r *accessRoutes) saveToken(ctx context.Context, token record.Token) (*oneO
 }
 
 func (r *accessRoutes) revokeToken(ctx context.Context, in *idInput) (*struct{}, error) {
-	known, _ := store.Access(ctx, r.Store) // without it, the audit has only the id
+	known, _ := store.Access(ctx, r.Store) // if this read fails, the audit entry has only the token's ID
 	token := record.Token{ID: in.ID}
 	if i := slices.IndexFunc(known.Tokens, func(t record.Token) bool { return t.ID == in.ID }); i >= 0 {
 		token = known.Tokens[i]
@@ -189,14 +191,14 @@ type bindInput struct {
 	Body struct {
 		User      string      `json:"user,omitempty" maxLength:"200"`
 		Group     string      `json:"group,omitempty" maxLength:"200"`
-		Token     string      `json:"token,omitempty" maxLength:"200" doc:"The name of tokens."`
+		Token     string      `json:"token,omitempty" maxLength:"200" doc:"A token name. The binding applies to all tokens with this name."`
 		Role      record.Role `json:"role" enum:"viewer,operator,approver,author,admin,delegate"`
-		Clusters  []string    `json:"clusters,omitempty" minItems:"1" maxItems:"100" doc:"Patterns: * stands for any characters, ? for one. Default: all."`
-		Playbooks []string    `json:"playbooks,omitempty" minItems:"1" maxItems:"100" doc:"Patterns, as for clusters. Default: all."`
+		Clusters  []string    `json:"clusters,omitempty" minItems:"1" maxItems:"100" doc:"Patterns of cluster names: * matches any characters, and ? matches one character. Default: all clusters."`
+		Playbooks []string    `json:"playbooks,omitempty" minItems:"1" maxItems:"100" doc:"Patterns of playbook names, with * and ? as wildcards. Default: all playbooks."`
 	}
 }
 
-// binding returns the requested binding, with its defaults.
+// binding returns the requested binding, with the defaults filled in.
 func (in *bindInput) binding() record.Binding {
 	binding := record.Binding{User: in.Body.User, Group: in.Body.Group, Token: in.Body.Token, Role: in.Body.Role,
 		Clusters: in.Body.Clusters, Playbooks: in.Body.Playbooks}
@@ -223,13 +225,14 @@ func (r *accessRoutes) bind(ctx context.Context, in *bindInput) (*oneOutput[reco
 	})
 }
 
-// bindingID depends only on the subject, the role and the patterns, so binding twice gives one binding.
+// bindingID derives an ID from the subject, the role and the patterns, so a repeated request does not create a duplicate binding.
 func bindingID(b *record.Binding) string {
-	text, _ := json.Marshal([]any{b.User, b.Group, b.Token, b.Role, b.Clusters, b.Playbooks}) // texts only
+	text, _ := json.Marshal([]any{b.User, b.Group, b.Token, b.Role, b.Clusters, b.Playbooks}) // encoding strings cannot fail
 	return access.TokenID(access.HashToken(string(text)))
 }
 
-// mayUnbind refuses a caller who may not remove a binding. It returns all bindings, and the index of that one or -1.
+// mayUnbind fails if the caller may not remove the binding with this ID. It returns all bindings and the index of that binding, or
+// -1 if it does not exist.
 func (r *accessRoutes) mayUnbind(ctx context.Context, id string) ([]record.Binding, int, error) {
 	bindings := r.rights.Bindings(ctx)
 	if i := slices.IndexFunc(bindings, func(b record.Binding) bool { return b.ID == id }); i >= 0 {
@@ -242,7 +245,7 @@ func (r *accessRoutes) unbind(ctx context.Context, in *idInput) (*struct{}, erro
 	if _, _, err := r.mayUnbind(ctx, in.ID); err != nil {
 		return nil, err
 	}
-	known, _ := store.Access(ctx, r.Store) // without it, the audit has only the id
+	known, _ := store.Access(ctx, r.Store) // if this read fails, the audit entry has only the binding's ID
 	binding := record.Binding{ID: in.ID}
 	if i := slices.IndexFunc(known.Bindings, func(b record.Binding) bool { return b.ID == in.ID }); i >= 0 {
 		binding = known.Bindings[i]
@@ -271,7 +274,7 @@ type ownTokenInput struct {
 
 func (r *accessRoutes) createOwnToken(ctx context.Context, in *ownTokenInput) (*oneOutput[record.Token], error) {
 	caller := auth.CallerOf(ctx)
-	if !auth.InBrowser(caller) { // or a token could create another that outlives it
+	if !auth.InBrowser(caller) { // otherwise a token could be used to create a token that expires later
 		return nil, auth.ErrNoPerson
 	}
 	return r.saveToken(ctx, record.Token{Name: record.LoginName, User: caller.Name, Groups: caller.Groups, Hash: in.Body.Hash, Kind: in.Body.Kind,
@@ -291,7 +294,7 @@ type loginCodeInput struct {
 }
 
 type loginCodeAnswer struct {
-	Code     string    `json:"code" doc:"It works once, as /#code=… of this replica."`
+	Code     string    `json:"code" doc:"A one-time code. To log in, open /#code=… at this replica."`
 	ExpireTS time.Time `json:"expire_ts"`
 }
 
@@ -301,7 +304,7 @@ func (r *accessRoutes) createLoginCode(ctx context.Context, in *loginCodeInput) 
 }
 
 type auditInput struct {
-	Caller    string             `query:"caller" doc:"The name of the caller, or of the user on whose behalf it asked."`
+	Caller    string             `query:"caller" doc:"The name of the caller, or of the user on whose behalf the request was made."`
 	Operation string             `query:"operation" doc:"The operationId, such as start-run."`
 	Cluster   string             `query:"cluster"`
 	Run       string             `query:"run" doc:"The id of a run."`
@@ -319,17 +322,17 @@ func (r *accessRoutes) audit(ctx context.Context, in *auditInput) (*listOutput[r
 	}))
 }
 
-// bindingTarget says in the audit who gets or loses which role.
+// bindingTarget returns the audit target for a binding, which names the subject and the role.
 func bindingTarget(b *record.Binding) record.AuditTarget {
 	return record.AuditTarget{Objects: objects("binding/"+b.ID, "user/"+b.User, "group/"+b.Group, "caller/"+b.Token, "role/"+string(b.Role))}
 }
 
-// tokenTarget says in the audit whom a token is for.
+// tokenTarget returns the audit target for a token, which names the token and its owner.
 func tokenTarget(t *record.Token) record.AuditTarget {
 	return record.AuditTarget{Cluster: t.Cluster, Node: t.Node, Objects: objects("token/"+t.ID, "caller/"+t.Name, "user/"+t.User)}
 }
 
-// objects leaves out the objects without a name.
+// objects filters a list of "kind/name" strings, dropping the entries whose name is empty.
 func objects(all ...string) []string {
 	return slices.DeleteFunc(all, func(object string) bool { return strings.Index(object, "/") == len(object)-1 })
 }

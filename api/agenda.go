@@ -21,14 +21,14 @@ import (
 
 func (r *documentRoutes) registerAgenda(s *server) {
 	register(s, huma.Operation{OperationID: "get-agenda", Method: http.MethodGet, Path: "/agenda",
-		Summary: "Foresee two weeks of starts, windows, freezes and collisions"}, somewhere[agendaInput](access.Read), r.agenda)
+		Summary: "Forecast the starts, windows, freezes and collisions of the next two weeks"}, somewhere[agendaInput](access.Read), r.agenda)
 	register(s, huma.Operation{OperationID: "explain-cron", Method: http.MethodGet, Path: "/cron",
-		Summary: "Say a cron expression or window in words"}, somewhere[cronInput](access.Read), explainCron)
+		Summary: "Describe a cron expression or window in plain English"}, somewhere[cronInput](access.Read), explainCron)
 }
 
 // ZoneInput names a time zone.
 type ZoneInput struct {
-	Zone string `query:"time_zone" default:"UTC" maxLength:"100" doc:"Such as Europe/Rome."`
+	Zone string `query:"time_zone" default:"UTC" maxLength:"100" doc:"An IANA time zone, such as Europe/Rome."`
 }
 
 func (in *ZoneInput) zone() (*time.Location, error) {
@@ -41,7 +41,7 @@ func (in *ZoneInput) zone() (*time.Location, error) {
 
 type agendaInput struct {
 	ZoneInput
-	Hours int `query:"hours" minimum:"0" maximum:"336" doc:"Look only so far ahead."`
+	Hours int `query:"hours" minimum:"0" maximum:"336" doc:"Limit the forecast to this many hours."`
 }
 
 func (r *documentRoutes) agenda(ctx context.Context, in *agendaInput) (*oneOutput[agenda.Agenda], error) {
@@ -60,15 +60,15 @@ func (r *documentRoutes) agenda(ctx context.Context, in *agendaInput) (*oneOutpu
 type cronInput struct {
 	ZoneInput
 	Cron string `query:"cron" maxLength:"1024"`
-	For  string `query:"for" maxLength:"64" doc:"Of a window: how long it stays open."`
+	For  string `query:"for" maxLength:"64" doc:"How long the window stays open, if the expression describes a window."`
 }
 
-// ExplainedCron is a cron expression, or a window, for people.
+// ExplainedCron is a human-readable description of a cron expression or a window.
 type ExplainedCron struct {
-	Words    string     `json:"words,omitempty" doc:"Such as: Monday to Friday at 22:00 Europe/Rome. Absent if the expression is too odd for words."`
-	For      string     `json:"for,omitempty" doc:"Such as: 1 h 30 min."`
+	Words    string     `json:"words,omitempty" doc:"The expression in English, such as Monday to Friday at 22:00 Europe/Rome. Absent if the expression is too complex to describe."`
+	For      string     `json:"for,omitempty" doc:"The length of the window, such as 1 h 30 min."`
 	NextTS   *time.Time `json:"next_ts,omitempty"`
-	ClosesTS *time.Time `json:"closes_ts,omitempty" doc:"Only of a window that is open now."`
+	ClosesTS *time.Time `json:"closes_ts,omitempty" doc:"When the window closes. Present only if it is open now."`
 }
 
 func explainCron(_ context.Context, in *cronInput) (*oneOutput[ExplainedCron], error) {
@@ -94,7 +94,7 @@ func explainCron(_ context.Context, in *cronInput) (*oneOutput[ExplainedCron], e
 			if closes := window.Closes(now); !window.Open(closes) {
 				explained.ClosesTS = &closes
 			} else {
-				explained.NextTS = nil // it has no gap in sight
+				explained.NextTS = nil // the window does not close in the foreseeable future
 			}
 		}
 	}
@@ -103,7 +103,7 @@ func explainCron(_ context.Context, in *cronInput) (*oneOutput[ExplainedCron], e
 
 const longestWindow = 10 * 366 * 24 * time.Hour
 
-// warnedSchedules adds texts and warnings to schedules, and what their next starts collide with.
+// warnedSchedules adds messages and warnings to schedules, including the collisions of each schedule's next start.
 func (r *documentRoutes) warnedSchedules(ctx context.Context, schedules []record.Schedule) ([]upload.WarnedSchedule, error) {
 	warned, err := r.uploads.WarnedSchedules(ctx, withTexts(schedules, scheduleWithTexts))
 	if err != nil || len(warned) == 0 {

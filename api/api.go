@@ -1,11 +1,12 @@
-// Package api is the control plane's HTTP interface: its routes, and the forwarding of writes.
+// Package api is the control plane's HTTP interface. It defines the routes, and forwards writes to the leader.
 //
-// Any replica answers reads from the store. While the store does not answer, the leader answers from memory about its unfinished runs. Only
-// the leader carries out writes; other replicas forward them to it, once. The API decides nothing about runs and never writes one: the
-// controller does. Every answer that is not a success is application/problem+json with a stable code.
+// Any replica serves reads from the store. While the store is unavailable, the leader serves its unfinished runs from memory. Only
+// the leader executes writes. Other replicas forward a write to the leader, and a write is forwarded at most once. The API leaves
+// all decisions about runs, and all changes to them, to the controller. Every error response is application/problem+json with a
+// stable code.
 //
-// The packages under internal keep the state: auth has logins and rights, stream the open streams, view the reads of runs, and upload the
-// checks of documents.
+// The internal packages hold the state: auth handles logins and permissions, stream tracks open streams, view reads runs, and upload
+// validates documents.
 package api
 
 import (
@@ -40,8 +41,8 @@ import (
 	"github.com/replicante-io/playbooks/web"
 )
 
-// controller is what the API uses of a leader's controller. It carries out a request once under its key. It returns a *record.RejectedError if
-// it rejects a request; other errors come from the store.
+// controller is the part of the leader's controller that the API uses. The controller executes a request at most once per
+// idempotency key. It rejects a request with a *record.RejectedError. All other errors come from the store.
 type controller interface {
 	Start(ctx context.Context, request record.Request, start record.RunRequest) (record.Run, error)
 	Command(ctx context.Context, request record.Request, runID string, command record.Command) (record.Run, error)
@@ -53,22 +54,24 @@ type controller interface {
 	Release(ctx context.Context, request record.Request, node record.NodeKey, release record.ReleaseRequest) (record.Run, error)
 	// Plan returns what Start would do. It changes nothing.
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)
-	// PlanRun returns what a run will still do. With fresh, it asks all agents first. It changes nothing.
+	// PlanRun returns the remaining work of a run. If fresh is true, it queries all agents first. It changes nothing.
 	PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error)
-	// Turns returns what the clusters of a campaign wait for whose children are still to come.
+	// Turns returns, for each cluster of a campaign whose child run has not started yet, what the cluster is waiting for.
 	Turns(ctx context.Context, runID string) (map[string]record.Turn, error)
-	// Glance returns the known nodes of a cluster with their newest facts, and why agents have not answered. It changes nothing.
+	// Glance returns the known nodes of a cluster with their latest status. silent has the error of each agent that did not respond.
+	// Glance changes nothing.
 	Glance(ctx context.Context, cluster, first string) (nodes []record.Node, silent map[string]string, err error)
-	// Exec runs a read-only action on nodes, and audits that.
+	// Exec runs a read-only action on nodes, and writes an audit entry.
 	Exec(ctx context.Context, request record.Request, exec record.ExecRequest) (record.Exec, error)
-	// Apply stores documents as store.Apply does. They are in force when it returns. The caller must look up the idempotency key first.
+	// Apply stores documents with store.Apply, and returns once they are in effect. The caller must check the idempotency key first.
 	Apply(ctx context.Context, documents record.Documents, written *record.RequestRecord,
 		answer func(record.Documents) string) (record.Documents, error)
 	Suspend(ctx context.Context, request record.Request, schedule string, suspended bool) error
 	DeleteSchedule(ctx context.Context, request record.Request, name string) error
 	DeleteFreeze(ctx context.Context, request record.Request, name string) error
 	DeleteCluster(ctx context.Context, request record.Request, name string) error
-	// Save stores something that no run depends on. It calls save with the term, and with the record to store in the same write.
+	// Save stores data that no run depends on, such as a token. It passes save the leader's term and the request record, which save
+	// must store in the same write as the data.
 	Save(ctx context.Context, request record.Request, about record.AuditTarget,
 		save func(ctx context.Context, term int64, written *record.RequestRecord) error) error
 
@@ -78,30 +81,33 @@ type controller interface {
 	view.Memory
 }
 
-// Config is what the API works with.
+// Config holds the dependencies and settings of the API.
 type Config struct {
 	Store store.Store
-	// Leader returns the replica that was last seen to lead.
+	// Leader returns the last known leader.
 	Leader func() (election.Leader, bool)
-	// Replicas returns the replicas that were last seen in the election, the leader first. It may be nil.
+	// Replicas returns the last known members of the election, with the leader first. It may be nil.
 	Replicas func() []election.Leader
 	// LeaderChanged returns a channel that is closed when the leader may have changed. It may be nil.
 	LeaderChanged func() <-chan struct{}
-	// NotReady returns the reasons why this replica is not ready, or none. It may be nil.
+	// NotReady returns the reasons why this replica is not ready. An empty result means that it is ready. NotReady may be nil.
 	NotReady func(ctx context.Context) []string
-	// StoreUnavailable returns when the store stopped answering, and its last error. The time is zero while the store answers. It may be nil.
+	// StoreUnavailable returns when the store became unavailable, and the latest error. The time is zero while the store is
+	// available. StoreUnavailable may be nil.
 	StoreUnavailable func() (since time.Time, reason error)
-	// Directory knows who may do what, and stores the refused requests. It may be nil for LoginNone.
+	// Directory holds the tokens and bindings, and writes refused requests to the audit log. It may be nil with LoginNone.
 	Directory *Directory
 	Login     Login
-	// Provider is where people log in. Programs identifies programs by their signed tokens. Each may be nil.
+	// Provider is the OpenID provider at which users log in. Programs verifies the signed tokens of programs. Both may be nil.
 	Provider *openid.Provider
 	Programs *openid.Programs
 	// Proxies are the addresses whose X-Forwarded-For header is trusted.
 	Proxies []netip.Prefix
-	// Authority returns the current certificate authority that nodes enrol with. It is nil if there is none.
+	// Authority returns the current certificate authority, which issues the certificates of nodes. The field is nil if the
+	// installation has no authority.
 	Authority func() (*ca.Authority, error)
-	// StoreKind, Etcd and Certificates are for checkups. Certificates also returns why the authority cannot be read. Each may be zero.
+	// StoreKind, Etcd and Certificates are optional, and only checkups use them. Certificates returns an error if the certificate
+	// authority cannot be read.
 	StoreKind    string
 	Etcd         func(context.Context) record.EtcdState
 	Certificates func() ([]record.Certificate, error)
@@ -109,7 +115,7 @@ type Config struct {
 	Name, Instance, Version string
 	// Metrics serves /metrics, if it is not nil.
 	Metrics http.Handler
-	// Hub takes the lasting connections of agents and of other replicas. If it is nil, they are refused.
+	// Hub accepts long-lived connections from agents and other replicas. If Hub is nil, such connections are refused.
 	Hub hub
 	// Agents reads the output of actions from agents. If it is nil, only stored output is served.
 	Agents outputAgents
@@ -120,7 +126,7 @@ type Config struct {
 
 // These types are defined in the packages under internal.
 type (
-	// Failure is the body of every answer that is not a success.
+	// Failure is the body of every error response.
 	Failure = problem.Failure
 	// Directory knows the tokens, bindings and disabled nodes of an installation.
 	Directory = auth.Directory
@@ -134,17 +140,18 @@ type (
 	outputAgents = stream.Agents
 )
 
-// The values of Login. Without a login, a caller may do everything unless it is LoginRequired.
+// The values of Login. Except with LoginRequired, an anonymous caller has all permissions.
 const (
 	LoginNone     Login = auth.LoginNone
 	LoginOptional       = auth.LoginOptional
 	LoginRequired       = auth.LoginRequired
 )
 
-// CallbackPath is where the OpenID provider sends browsers back to.
+// CallbackPath is the path to which the OpenID provider redirects a browser after a login.
 const CallbackPath = auth.CallbackPath
 
-// NewDirectory makes a directory that knows only its own tokens and bindings until its Run has read the store.
+// NewDirectory creates a directory. Until its Run method has read the store, the directory knows only the tokens and bindings in
+// own.
 func NewDirectory(s store.Store, own record.Access, log hclog.Logger) *Directory {
 	return auth.NewDirectory(s, own, log)
 }
@@ -154,11 +161,11 @@ const writeTimeout = 30 * time.Second
 // MaxBody is the limit that the HTTP server must put on the body of a request.
 const MaxBody = 4 << 20
 
-// server has what every request passes through, and the routes that read and command runs. Other routes have types of their own.
+// server holds the middleware of all requests, and the routes that read and control runs. Other routes have their own types.
 type server struct {
 	Config
 	api      huma.API
-	files    http.Handler // of the page
+	files    http.Handler // the static files of the web page
 	gate     *auth.Gate
 	browser  *auth.Browser
 	rights   *auth.Rights
@@ -171,7 +178,7 @@ type server struct {
 	runPlans runPlans
 }
 
-// backend is what the other types of routes share.
+// backend holds the dependencies that the route types share.
 type backend struct {
 	Store    store.Store
 	Log      hclog.Logger
@@ -181,8 +188,8 @@ type backend struct {
 	uploads  *upload.Checker
 }
 
-// New returns the handler of all paths. leading returns the controller while this replica leads. A stream lasts until its request's context
-// ends, so the server must end that context when the replica stops.
+// New returns the handler for all paths. leading must return the controller while this replica is the leader. A stream stays open
+// until its request's context ends, so the HTTP server must cancel that context when the replica stops.
 func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	mux := http.NewServeMux()
 	s := newServer(config, func() controller {
@@ -199,17 +206,17 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 		},
 		Formats:       map[string]huma.Format{"application/json": huma.DefaultJSONFormat, "json": huma.DefaultJSONFormat},
 		DefaultFormat: "application/json",
-		// A misspelt filter would select everything.
+		// Otherwise a misspelt filter would be ignored, and the request would select everything.
 		RejectUnknownQueryParameters: true,
 	})
 	s.registerRoutes()
 	s.browser.Register(mux)
 	complete(s.api.OpenAPI())
-	// huma's own route for the description has a data race between its first requests.
+	// Serve the OpenAPI document here, because huma's built-in route has a data race between its first requests.
 	mux.Handle("GET /openapi.json", constant("application/openapi+json", func() []byte {
 		description, err := json.Marshal(s.api.OpenAPI())
 		if err != nil {
-			panic(err) // the types are ours, so this is a bug
+			panic(err) // our own types always encode, so this is a bug
 		}
 		return description
 	}))
@@ -227,7 +234,7 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	return s.middleware(mux)
 }
 
-// newServer makes the parts of a server, from the bottom up.
+// newServer creates the components of a server in dependency order.
 func newServer(config Config, controller func() controller) *server {
 	s := &server{Config: config, files: web.Handler(), reads: limit.NewReads()}
 	s.gate = &auth.Gate{Login: s.Login, Directory: s.Directory, Programs: s.Programs, Proxies: s.Proxies, Log: s.Log}
@@ -244,7 +251,7 @@ func newServer(config Config, controller func() controller) *server {
 // registerRoutes adds all operations.
 func (s *server) registerRoutes() {
 	shared := backend{Store: s.Store, Log: s.Log, rights: s.rights, leader: s.leader, clusters: s.clusters, uploads: s.leader.uploads}
-	s.starts = &startRoutes{backend: shared, plans: make(limit.Places, maxPlans)}
+	s.starts = &startRoutes{backend: shared, plans: make(limit.Slots, maxPlans)}
 	fleet := &fleetRoutes{backend: shared, Hub: s.Hub, TLS: s.TLS, surveyor: view.NewSurveyor(s.Store)}
 	documents := &documentRoutes{backend: shared, starts: s.starts, forecasts: view.NewForecasts(s.Store, s.rights)}
 	grants := &accessRoutes{backend: shared, gate: s.gate, browser: s.browser, Authority: s.Authority}
@@ -277,7 +284,7 @@ func (s *server) registerRoutes() {
 	s.registerConsequences(documents, fleet, grants)
 }
 
-// constant serves a text that never changes. It calls build once, during the first request.
+// constant serves a body that never changes. It calls build once, during the first request.
 func constant(mediaType string, build func() []byte) http.Handler {
 	text := sync.OnceValue(build)
 	return compressed(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -12,14 +12,14 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// answer is the answer to a call.
+// answer is a recorded HTTP response.
 type answer struct {
 	status int
 	header http.Header
 	body   string
 }
 
-// into reads the answer's JSON.
+// into decodes the JSON body of a response.
 func into[T any](t *testing.T, a answer) T {
 	t.Helper()
 	var value T
@@ -29,10 +29,10 @@ func into[T any](t *testing.T, a answer) T {
 	return value
 }
 
-// addressOf is a header that is none: the address from which a call comes.
+// addressOf is a pseudo-header that sets the remote address of a call.
 const addressOf = "address"
 
-// call calls a handler; headers come in pairs.
+// call sends a request to a handler. headers are pairs of name and value.
 func call(t *testing.T, h http.Handler, method, path, body string, headers ...string) answer {
 	t.Helper()
 	var reader io.Reader
@@ -55,7 +55,7 @@ func call(t *testing.T, h http.Handler, method, path, body string, headers ...st
 	return answer{status: w.Code, header: w.Header(), body: w.Body.String()}
 }
 
-// rejected checks that an answer is a problem with a status and a code, and that its detail contains words.
+// rejected checks that a response is a problem with the given status and code, and that its detail contains the words.
 func rejected(t *testing.T, a answer, status int, code string, words ...string) api.Failure {
 	t.Helper()
 	if got := a.header.Get("Content-Type"); got != "application/problem+json" {
@@ -81,7 +81,7 @@ func ok(t *testing.T, a answer, status int) answer {
 	return a
 }
 
-// leading is a plane and the handler of its leader.
+// leading returns a test control plane and the handler of its leader.
 func leading(t *testing.T, change ...func(*api.Config)) (*apitest.Plane, http.Handler) {
 	p := apitest.New(t)
 	p.Elect("core-1", "http://core-1:1")

@@ -14,17 +14,17 @@ import (
 )
 
 type behindInput struct {
-	Selector  string `query:"selector" maxLength:"4096" doc:"Only clusters with these labels, as for list-clusters."`
-	Find      string `query:"find" maxLength:"256" doc:"Only clusters with this in their name or description. Case is ignored."`
+	Selector  string `query:"selector" maxLength:"4096" doc:"Only clusters that match this label selector, such as engine=redis,env!=staging."`
+	Find      string `query:"find" maxLength:"256" doc:"Only clusters whose name or description contains this text. Case is ignored."`
 	Need      string `query:"need" enum:"version,restart,reboot,lag" doc:"List only nodes with this need. Default: any."`
-	Version   string `query:"version" maxLength:"256" doc:"List the nodes that run this version of datastore, whatever they need."`
-	Datastore string `query:"datastore" maxLength:"256" doc:"Of version. Default: that of agents without a driver."`
+	Version   string `query:"version" maxLength:"256" doc:"List all nodes that run this version of the datastore, even if they need nothing."`
+	Datastore string `query:"datastore" maxLength:"256" doc:"The datastore that version refers to. If absent, version refers to the nodes whose agents have no driver."`
 	Limit     int    `query:"limit" default:"100" minimum:"1" maximum:"10000" doc:"How many nodes to list."`
 }
 
 func (r *fleetRoutes) registerBehind(s *server) {
-	register(s, huma.Operation{OperationID: "get-behind", Method: http.MethodGet, Path: "/behind", Metadata: map[string]any{patience: view.SurveyTimeout},
-		Summary: "Get versions, needs and their remedies"}, somewhere[behindInput](access.Read),
+	register(s, huma.Operation{OperationID: "get-behind", Method: http.MethodGet, Path: "/behind", Metadata: map[string]any{ownTimeout: view.SurveyTimeout},
+		Summary: "Get the versions that nodes run, the nodes that need attention, and the runs that would fix them"}, somewhere[behindInput](access.Read),
 		func(ctx context.Context, in *behindInput) (*oneOutput[record.Behind], error) {
 			sees := r.rights.Sees(ctx)
 			q := view.Question{Sees: func(cluster string) bool { return sees(cluster, "") },
@@ -41,7 +41,7 @@ func (r *fleetRoutes) registerBehind(s *server) {
 		})
 }
 
-// askedClusters returns a function that reports whether a request is about a cluster, or nil if it is about all.
+// askedClusters returns a predicate that matches the clusters that a request selects. It returns nil if the request selects all.
 func (r *fleetRoutes) askedClusters(ctx context.Context, in *behindInput, sees func(cluster string) bool) (func(cluster string) bool, error) {
 	terms, err := parseSelector(in.Selector)
 	if err != nil || len(terms) == 0 && in.Find == "" {

@@ -40,7 +40,7 @@ func remediesOf(behind record.Behind) (lines []string) {
 	return lines
 }
 
-func TestTheFleetSaysWhatIsBehindAndWhatHelps(t *testing.T) {
+func TestBehindListsOutdatedNodesAndRemedies(t *testing.T) {
 	p, h := leading(t)
 	p.Know(running("shop-a/1", "redis 7.0.15", needsRestart), running("shop-a/2", "redis 7.0.9"),
 		running("shop-b/1", "redis 7.0.11", needsRestart), running("shop-b/2", "redis 7.0.2", func(n *record.Node) { n.Disabled = true }),
@@ -82,7 +82,7 @@ func TestTheFleetSaysWhatIsBehindAndWhatHelps(t *testing.T) {
 	}
 }
 
-func TestWhatIsBehindTellsNothingOfHiddenClusters(t *testing.T) {
+func TestBehindRevealsNothingAboutHiddenClusters(t *testing.T) {
 	s := secure(t)
 	s.Know(running("demo/old", "redis 7.0.9"), running("other/new", "redis 7.0.15", needsRestart))
 	if body := ok(t, s.as(t, "viewer", "GET", "/api/v1/behind", ""), 200).body; strings.Contains(body, "other") || strings.Contains(body, "7.0.15") || strings.Contains(body, "restart") {
@@ -135,7 +135,7 @@ func TestAllViewersShareOneReadOfTheNodes(t *testing.T) {
 	})
 }
 
-func TestAnInvitationIsForeseenAsRefusedWithoutAnAuthority(t *testing.T) {
+func TestTheDryRunOfAnInvitationFailsWithoutAnAuthority(t *testing.T) {
 	p, _ := leading(t)
 	h := p.Replica("core-1", func(c *api.Config) { c.Authority = nil })
 	rejected(t, call(t, h, "POST", "/api/v1/clusters/new/invitations/consequence", `{}`), 404, "no_authority")

@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	// maxReason bounds an operator's reason, and maxParams the values of a run's params. Both are bytes.
+	// maxReason and maxParams are the maximum sizes in bytes of an operator's reason and of a run's params.
 	maxReason = 4 << 10
 	maxParams = 1 << 20
-	// maxBodyDepth adds one level for the body itself to the depth that any value may have.
+	// maxBodyDepth is the maximum nesting depth of a value, plus one level for the body that contains it.
 	maxBodyDepth = record.MaxDepth + 1
 )
 
-// checkBody finds the place in a JSON body that could not be stored, or would change when stored. It leaves uploads to their parser, and
-// syntax errors to the decoder.
+// checkBody rejects a JSON body with a value that the store would refuse or alter. It skips uploads, which have their own parser,
+// and leaves syntax errors for the JSON decoder to report.
 func checkBody(r *http.Request, body []byte) *Failure {
 	if isUpload(r) {
 		return nil
@@ -55,7 +55,8 @@ type bodyWalk struct {
 	decoder *json.Decoder
 }
 
-// token returns the next token and its text. It returns nil at a syntax error, which the decoder of the body reports later.
+// token returns the next token and its raw bytes. It returns nil on a syntax error, which is reported later when the body is
+// decoded.
 func (w *bodyWalk) token() (json.Token, []byte) {
 	start := w.decoder.InputOffset()
 	token, err := w.decoder.Token()
@@ -65,7 +66,7 @@ func (w *bodyWalk) token() (json.Token, []byte) {
 	return token, w.body[start:w.decoder.InputOffset()]
 }
 
-// value reads a value, and returns what is wrong in it.
+// value reads one JSON value, and describes the first problem in it. It returns "" if the value is valid.
 func (w *bodyWalk) value(place string, depth int) string {
 	token, raw := w.token()
 	switch t := token.(type) {
@@ -100,7 +101,7 @@ func (w *bodyWalk) value(place string, depth int) string {
 	return ""
 }
 
-// badText returns what is wrong with a string, or "". raw is the string as it was sent.
+// badText describes why a string is invalid, or returns "" if it is valid. raw is the string before JSON decoding.
 func badText(place, value string, raw []byte) string {
 	if err := record.CheckText(value); err != nil {
 		return text.Shorten(place) + " " + err.Error()
@@ -111,7 +112,8 @@ func badText(place, value string, raw []byte) string {
 	return ""
 }
 
-// halfSurrogate reports whether a JSON string escapes only one half of a surrogate pair. The decoder would replace it with another character.
+// halfSurrogate reports whether a JSON string has an unpaired surrogate escape, which the decoder would silently replace with
+// U+FFFD.
 func halfSurrogate(raw []byte) bool {
 	var high bool
 	for i := 0; i < len(raw); i++ {

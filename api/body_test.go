@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestABodyThatCannotBeStoredAsItIsIsNamedWithItsPlace(t *testing.T) {
+func TestAnUnstorableBodyIsRejectedWithThePathOfTheValue(t *testing.T) {
 	nested := func(levels int) string { return strings.Repeat(`{"d":`, levels) + "1" + strings.Repeat("}", levels) }
 	for body, want := range map[string]string{
 		`{"a":[1,-9223372036854775808,9223372036854775807,1e308,0.1,"\ud83d\ude00 \\ud800 \u00e9",null,true,{}]}`: "",
@@ -25,7 +25,7 @@ func TestABodyThatCannotBeStoredAsItIsIsNamedWithItsPlace(t *testing.T) {
 		`{"a":9223372036854775808}`:     "body.a: 9223372036854775808 is too large for an integer (64 bits)",
 		`{"a":-9223372036854775809}`:    "body.a: -9223372036854775809 is too large",
 		`{"a":1e400}`:                   "body.a: 1e400 is too large for a number",
-		`{"a":`:                         "", // a mistake of the syntax: the decoder names it
+		`{"a":`:                         "", // syntax errors are left to the decoder
 		`{"a":1,}`:                      "",
 		`{"a" 1 "b"}`:                   "",
 		`[1 2]`:                         "",

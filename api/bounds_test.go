@@ -45,7 +45,7 @@ func TestAPageOfLargeRecordsEndsEarlyAndIsContinued(t *testing.T) {
 	}
 }
 
-// slowStore is a store whose reads of nodes wait until they are released.
+// slowStore blocks reads of nodes until the test releases them.
 type slowStore struct {
 	store.Store
 	now, most atomic.Int64
@@ -63,7 +63,7 @@ func (s *slowStore) Nodes(ctx context.Context, cluster string, page store.Page) 
 	return s.Store.Nodes(ctx, cluster, page)
 }
 
-func TestFewReadsAreAnsweredAtATime(t *testing.T) {
+func TestConcurrentReadsAreLimited(t *testing.T) {
 	slow := &slowStore{arrived: make(chan struct{}, 100), release: make(chan struct{})}
 	p := apitest.New(t)
 	h := p.Replica("core-1", func(c *api.Config) {

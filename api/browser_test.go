@@ -22,12 +22,12 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// browsed is a secured plane behind TLS, with a provider where people log in.
+// browsed is a test control plane with TLS, required logins and an OpenID provider.
 type browsed struct {
 	*secured
 	url      string
 	provider *mockoidc.MockOIDC
-	client   *http.Client // of a browser
+	client   *http.Client // acts as the browser
 	served   http.Handler
 	config   openid.ProviderConfig
 }

@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	// maxCheckups bounds the checkups at a time, because each reads all nodes.
+	// maxCheckups limits the number of concurrent checkups, because each checkup reads all nodes.
 	maxCheckups = 2
-	// checkupTimeout bounds a checkup. What it has found by then is the answer.
+	// checkupTimeout limits the duration of a checkup. A checkup that times out returns its findings so far.
 	checkupTimeout = 25 * time.Second
 
 	replicaStatePath = "/checkup/replica"
@@ -37,15 +37,15 @@ type checkupRoutes struct {
 	*Config
 	leader   *leadership
 	examiner checkup.Examiner
-	places   limit.Places
+	slots    limit.Slots
 }
 
 func (s *server) registerCheckup() {
-	r := &checkupRoutes{Config: &s.Config, leader: s.leader, places: make(limit.Places, maxCheckups),
+	r := &checkupRoutes{Config: &s.Config, leader: s.leader, slots: make(limit.Slots, maxCheckups),
 		examiner: checkup.Examiner{Store: s.Store, StoreKind: s.StoreKind, Rights: s.rights, Clusters: s.clusters, Etcd: s.Etcd, TLS: s.TLS, Version: s.Version}}
-	register(s, huma.Operation{OperationID: "checkup", Method: http.MethodGet, Path: "/checkup", Metadata: map[string]any{patience: checkupTimeout},
+	register(s, huma.Operation{OperationID: "checkup", Method: http.MethodGet, Path: "/checkup", Metadata: map[string]any{ownTimeout: checkupTimeout},
 		Summary: "Check the installation, as replictl doctor does"}, somewhere[struct{}](access.Read), r.checkup)
-	register(s, huma.Operation{OperationID: "checkup-replica", Method: http.MethodGet, Path: replicaStatePath, Metadata: map[string]any{patience: limit.ReadTimeout},
+	register(s, huma.Operation{OperationID: "checkup-replica", Method: http.MethodGet, Path: replicaStatePath, Metadata: map[string]any{ownTimeout: limit.ReadTimeout},
 		Summary: "Get this replica's part of a checkup"}, somewhere[struct{}](access.Read),
 		func(ctx context.Context, _ *struct{}) (*oneOutput[record.ReplicaState], error) {
 			return &oneOutput[record.ReplicaState]{Body: r.state(ctx)}, nil
@@ -55,10 +55,10 @@ func (s *server) registerCheckup() {
 func (r *checkupRoutes) checkup(ctx context.Context, _ *struct{}) (*oneOutput[record.Checkup], error) {
 	waiting, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
 	defer cancel()
-	if !r.places.Take(waiting) {
+	if !r.slots.Take(waiting) {
 		return nil, problem.ErrBusy
 	}
-	defer r.places.Leave()
+	defer r.slots.Leave()
 	replicas := []checkup.Replica{{Name: r.Name, Ask: func(ctx context.Context) (record.ReplicaState, error) { return r.state(ctx), nil }}}
 	if r.Replicas != nil {
 		for _, other := range r.Replicas() {
@@ -88,7 +88,8 @@ func (r *checkupRoutes) state(ctx context.Context) record.ReplicaState {
 	return state
 }
 
-// ask returns the state of another replica. Of an older one, only the election tells something.
+// ask requests the state of another replica. If that replica is too old to have the route, ask returns only the name and version
+// from the election.
 func (r *checkupRoutes) ask(ctx context.Context, other election.Leader) (state record.ReplicaState, err error) {
 	request, err := http.NewRequestWithContext(transport.ExpectController(ctx), http.MethodGet,
 		strings.TrimSuffix(other.Advertise, "/")+"/api/v1"+replicaStatePath, nil)

@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/openid"
 )
 
-// claimant is somebody about whom the provider says different things in its token and at its userinfo endpoint.
+// claimant is a user whose ID token and userinfo response have different claims.
 type claimant struct{ token, userInfo map[string]any }
 
 func (claimant) ID() string                          { return "1" }
@@ -48,7 +48,7 @@ func (l *lines) String() string {
 	return l.text.String()
 }
 
-// logged has the plane write its log at level info, with another way to know people.
+// logged restarts the replica with a changed provider config, and returns its log at level info.
 func (b *browsed) logged(change func(*openid.ProviderConfig)) *lines {
 	log, config := &lines{}, b.config
 	change(&config)
@@ -64,14 +64,14 @@ func (b *browsed) logged(change func(*openid.ProviderConfig)) *lines {
 
 type object = map[string]any
 
-func TestWhatTheTokenLacksIsAskedFromUserinfo(t *testing.T) {
+func TestMissingClaimsAreFetchedFromUserinfo(t *testing.T) {
 	b := browse(t)
 	bySubject := func(c *openid.ProviderConfig) { c.UserClaim = "sub" }
 	for name, test := range map[string]struct {
 		config func(*openid.ProviderConfig)
 		claimant
 		status     int
-		page, logs string // what has to be there
+		page, logs string // expected substrings
 	}{
 		"all from userinfo": {nil, claimant{nil, object{"sub": "1", "email": "alice@example.org", "email_verified": true, "groups": []string{"dba"}}},
 			200, `"groups":["dba"]`, "from userinfo"},
@@ -113,7 +113,7 @@ func TestWhatTheTokenLacksIsAskedFromUserinfo(t *testing.T) {
 	}
 }
 
-func TestWhoMayDoNothingForWantOfGroupsIsToldSo(t *testing.T) {
+func TestAUserWithoutARoleIsToldThatGroupsAreMissing(t *testing.T) {
 	b := browse(t)
 	b.logged(func(c *openid.ProviderConfig) { c.UserClaim = "sub" })
 	b.provider.QueueUser(claimant{nil, object{"sub": "1"}})
@@ -123,7 +123,7 @@ func TestWhoMayDoNothingForWantOfGroupsIsToldSo(t *testing.T) {
 	}
 }
 
-func TestWhatTheProviderSaysAgainstALoginIsShown(t *testing.T) {
+func TestTheProvidersReasonForRefusingALoginIsShown(t *testing.T) {
 	b := browse(t)
 	b.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	refuse := func(state string) (int, string) {

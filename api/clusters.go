@@ -27,7 +27,7 @@ func (r *fleetRoutes) registerClusters(s *server) {
 }
 
 type clustersInput struct {
-	Selector string `query:"selector" maxLength:"4096" doc:"Only clusters with these labels, such as engine=redis,env!=staging. A missing label is an empty text."`
+	Selector string `query:"selector" maxLength:"4096" doc:"Only clusters with these labels, such as engine=redis,env!=staging. A missing label counts as an empty string."`
 }
 
 func (r *fleetRoutes) listClusters(ctx context.Context, in *clustersInput) (*listOutput[Cluster], error) {
@@ -56,12 +56,13 @@ type labelTerm struct {
 	negated     bool
 }
 
-// selects reports whether all terms hold for labels.
+// selects reports whether labels satisfy all terms.
 func selects(terms []labelTerm, labels map[string]string) bool {
 	return !slices.ContainsFunc(terms, func(t labelTerm) bool { return (labels[t.name] == t.value) == t.negated })
 }
 
-// check refuses a term in the syntax of another tool. A label may contain any character, so it accepts a term that names a label of a cluster.
+// check rejects a term that seems to use another tool's syntax, such as quotes or wildcards. Labels may contain any character, so
+// the term is accepted if some cluster really has that label.
 func (t labelTerm) check(clusters []Cluster) error {
 	var advice string
 	switch {
@@ -102,7 +103,7 @@ type clusterInput struct {
 
 func (in *clusterInput) target() access.Target { return access.Target{Cluster: in.Cluster} }
 
-// clusterDocument gives record.Cluster a name of its own in the description of the API.
+// clusterDocument gives record.Cluster a distinct schema name in the OpenAPI document.
 type clusterDocument record.Cluster
 
 func (r *fleetRoutes) clusterDocument(ctx context.Context, in *clusterInput) (*oneOutput[clusterDocument], error) {
@@ -110,7 +111,7 @@ func (r *fleetRoutes) clusterDocument(ctx context.Context, in *clusterInput) (*o
 	return &oneOutput[clusterDocument]{Body: clusterDocument(found)}, r.noClusterDocument(ctx, in.Cluster, err)
 }
 
-// noClusterDocument names the cluster if err says that it has no document.
+// noClusterDocument turns store.ErrNotFound into a 404 that names the cluster. It returns other errors unchanged.
 func (r *fleetRoutes) noClusterDocument(ctx context.Context, name string, err error) error {
 	if !errors.Is(err, store.ErrNotFound) {
 		return err

@@ -18,14 +18,14 @@ import (
 
 func (s *server) registerCommands() {
 	registerCommand[pause](s, record.VerbPause, "Pause a run: it starts nothing until it is resumed")
-	registerCommand[resume](s, record.VerbResume, "Resume a paused run, or one that waits because nodes are down")
+	registerCommand[resume](s, record.VerbResume, "Resume a paused run, or a run that waits because nodes are down")
 	registerCommand[cancel](s, record.VerbCancel, "Cancel a run")
-	registerCommand[command](s, record.VerbApprove, "Approve a run, or a stage of it, that waits for its approval")
-	registerCommand[command](s, record.VerbReject, "Reject a run, or a stage of it, that waits for its approval: the run is cancelled")
-	registerCommand[command](s, record.VerbConfirm, "Confirm a run, or a stage of it, that waits for a confirmation. Its requester may do that")
+	registerCommand[command](s, record.VerbApprove, "Approve a run or stage that is waiting for approval")
+	registerCommand[command](s, record.VerbReject, "Reject a run or stage that is waiting for approval: the run is cancelled")
+	registerCommand[command](s, record.VerbConfirm, "Confirm a run or stage that is waiting for confirmation. The requester may confirm their own run")
 	registerCommand[retry](s, record.VerbRetry, "Retry a paused or ended run: nodes that are not done begin again where they stopped")
 	register(s, write(huma.Operation{OperationID: "resolve-node", Method: http.MethodPost,
-		Path: "/runs/{id}/nodes/{node}/resolve", Summary: "Resolve a node whose state is UNKNOWN, or accept a FAILED one as DONE"}),
+		Path: "/runs/{id}/nodes/{node}/resolve", Summary: "Resolve an UNKNOWN node, or accept a FAILED node as DONE"}),
 		onRun(s, access.Control, func(in *resolveInput) string { return in.ID }), s.resolve)
 }
 
@@ -34,7 +34,7 @@ type commandInput[B any] struct {
 	Body *B
 }
 
-// registerCommand adds the route of a verb. Its body B has some of the fields of record.Command, under the same names.
+// registerCommand adds the route for a command. Each field of the body type B must have the same name as a field of record.Command.
 func registerCommand[B any](s *server, verb record.Verb, summary string) {
 	register(s, write(huma.Operation{OperationID: string(verb) + "-run", Method: http.MethodPost, Path: "/runs/{id}/" + string(verb), Summary: summary}),
 		onRun(s, permissionFor(verb), func(in *commandInput[B]) string { return in.ID }),
@@ -47,7 +47,7 @@ func registerCommand[B any](s *server, verb record.Verb, summary string) {
 		})
 }
 
-// The bodies of commands. Their names are those of the schemas in /openapi.json.
+// The request bodies of commands. The type names become the schema names in /openapi.json.
 type (
 	command struct {
 		Stage  string `json:"stage,omitempty"`
@@ -56,27 +56,27 @@ type (
 	pause struct {
 		Stage  string `json:"stage,omitempty"`
 		Reason string `json:"reason,omitempty"`
-		All    bool   `json:"all,omitempty" doc:"For a campaign: pause its open children too."`
+		All    bool   `json:"all,omitempty" doc:"For a campaign: also pause its unfinished child runs."`
 	}
 	resume struct {
 		Stage         string        `json:"stage,omitempty"`
 		Reason        string        `json:"reason,omitempty"`
-		OverrideLimit bool          `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
-		Override      []record.Rule `json:"override,omitempty" doc:"Lift these rules, and no others. It needs a reason."`
-		All           bool          `json:"all,omitempty" doc:"For a campaign: resume the children that were paused with it too."`
+		OverrideLimit bool          `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. Requires a reason."`
+		Override      []record.Rule `json:"override,omitempty" doc:"Override only these rules. Requires a reason."`
+		All           bool          `json:"all,omitempty" doc:"For a campaign: also resume the child runs that were paused together with the campaign."`
 	}
 	cancel struct {
-		Kill   bool   `json:"kill,omitempty" doc:"Stop what is in flight instead of waiting for it."`
+		Kill   bool   `json:"kill,omitempty" doc:"Stop the actions in flight instead of waiting for them."`
 		Reason string `json:"reason,omitempty"`
 	}
 	retry struct {
-		Nodes         []string      `json:"nodes,omitempty" minItems:"1" maxItems:"10000" doc:"Only these; without it all that are not done."`
-		Failed        bool          `json:"failed,omitempty" doc:"Only those that have failed: FAILED, UNKNOWN or ROLLBACK_FAILED. It excludes nodes."`
+		Nodes         []string      `json:"nodes,omitempty" minItems:"1" maxItems:"10000" doc:"Retry only these nodes. Default: all nodes that are not done."`
+		Failed        bool          `json:"failed,omitempty" doc:"Retry only the nodes that are FAILED, UNKNOWN or ROLLBACK_FAILED. Cannot be combined with the nodes field."`
 		Reason        string        `json:"reason,omitempty"`
-		OverrideLimit bool          `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
-		Override      []record.Rule `json:"override,omitempty" doc:"Lift these rules, and no others. It needs a reason."`
-		Latest        bool          `json:"latest,omitempty" doc:"A new run of the latest revision does the nodes that are not done, and is the answer. For a campaign: new children do."`
-		Revision      int64         `json:"revision,omitempty" minimum:"1" doc:"As latest, with this revision. Not for a campaign."`
+		OverrideLimit bool          `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. Requires a reason."`
+		Override      []record.Rule `json:"override,omitempty" doc:"Override only these rules. Requires a reason."`
+		Latest        bool          `json:"latest,omitempty" doc:"Start a new run of the latest revision for the nodes that are not done, and return the new run. A campaign starts new child runs instead."`
+		Revision      int64         `json:"revision,omitempty" minimum:"1" doc:"Start a new run of this revision for the nodes that are not done. Not allowed for a campaign."`
 	}
 )
 
@@ -117,7 +117,7 @@ func (s *server) command(ctx context.Context, id string, command record.Command)
 	return &runOutput{Body: shownRun(run)}, nil
 }
 
-// checkOverride rejects an override without a reason, or of an unknown rule. It leaves each rule in the list once.
+// checkOverride rejects an override that has no reason or names an unknown rule. It also removes duplicates from rules.
 func checkOverride(limit bool, rules *[]record.Rule, reason string) error {
 	slices.Sort(*rules)
 	*rules = slices.Compact(*rules)

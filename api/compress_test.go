@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestLargeAnswersAreCompressedForWhoAcceptsThat(t *testing.T) {
+func TestLargeResponsesAreCompressedIfTheClientAcceptsGzip(t *testing.T) {
 	p, h := leading(t)
 	names := make([]string, 2000)
 	for i := range names {

@@ -26,7 +26,7 @@ func (s *server) registerConsequences(documents *documentRoutes, fleet *fleetRou
 	foresee(s, "resume-schedule", "/schedules/{name}/resume", documents.onSchedule(access.Write, access.Start), documents.ifScheduleResumed)
 	foresee(s, "delete-freeze", "/freezes/{name}", documents.onFreeze(access.Write), documents.ifFreezeDeleted)
 	foresee(s, "delete-cluster", "/clusters/{id}", onKnown(access.Describe, (*clusterInput).target), fleet.ifClusterDeleted)
-	foresee(s, "retry-notification", "/runs/{id}/notifications/{hook}/retry", onRun(s, access.Control, func(in *notificationInput) string { return in.ID }), s.ifToldAgain)
+	foresee(s, "retry-notification", "/runs/{id}/notifications/{hook}/retry", onRun(s, access.Control, func(in *notificationInput) string { return in.ID }), s.ifResent)
 	foresee(s, "forget-node", "/clusters/{id}/nodes/{node}", onKnown(access.Forget, (*nodeInput).target), fleet.ifForgotten)
 	foresee(s, "disable-node", "/clusters/{id}/nodes/{node}/disable", onKnown(access.Forget, (*nodeInput).target), fleet.ifDisabled)
 	foresee(s, "enable-node", "/clusters/{id}/nodes/{node}/enable", onKnown(access.Forget, (*nodeInput).target), fleet.ifEnabled)
@@ -40,14 +40,14 @@ func (s *server) registerConsequences(documents *documentRoutes, fleet *fleetRou
 	foresee(s, "unbind", "/bindings/{id}", somewhere[idInput](access.Grant), grants.ifUnbound)
 }
 
-// consequence is what a command would do if it were given now.
+// consequence describes what a command would do if it were given now.
 type consequence struct {
-	// Consequence is for people.
+	// Consequence is a human-readable sentence.
 	Consequence string `json:"consequence"`
 }
 
-// foresee registers a POST to a command's path plus /consequence, which says what the command would do. It needs the same right as the
-// command.
+// foresee registers the dry run of a command: POST path/consequence describes what the command would do. The dry run requires the
+// same permission as the command.
 func foresee[I any](s *server, command, path string, needs right[I], say func(context.Context, *I) (string, error), as ...func(huma.Operation) huma.Operation) {
 	op := huma.Operation{OperationID: "foresee-" + command, Method: http.MethodPost, Path: path + "/consequence",
 		Summary: "Say what " + command + " would do now, without doing it"}
@@ -253,7 +253,8 @@ func (r *fleetRoutes) ifEnabled(ctx context.Context, in *nodeInput) (string, err
 	return message, nil
 }
 
-// runsOn returns the open runs that involve a node. acting may have an action running on it; others have not finished with it.
+// runsOn returns the IDs of the unfinished runs that involve a node. The runs in acting may have an action running on the node. The
+// runs in others have no such action, but have not finished with the node.
 func (r *fleetRoutes) runsOn(ctx context.Context, key record.NodeKey) (acting, others []string, err error) {
 	runs, err := r.Store.OpenRuns(ctx)
 	if err != nil {
@@ -279,7 +280,7 @@ func (r *fleetRoutes) runsOn(ctx context.Context, key record.NodeKey) (acting, o
 	return acting, others, nil
 }
 
-// runsText names runs.
+// runsText formats run IDs as "run a" or "runs a, b".
 func runsText(ids []string) string {
 	if len(ids) == 1 {
 		return "run " + ids[0]

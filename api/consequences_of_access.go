@@ -50,9 +50,9 @@ func (r *accessRoutes) ifTokenCreated(ctx context.Context, in *ifTokenInput) (st
 	}
 	roles := rolesOf(r.rights.Bindings(ctx), &subject)
 	if len(roles) == 0 {
-		return "whoever has the token may do nothing yet: no role is given to " + bearers(&subject), nil
+		return "whoever has the token may do nothing yet: no role is given to " + subjectOf(&subject), nil
 	}
-	return "whoever has the token has the roles of " + bearers(&subject) + ": " + strings.Join(roles, ", "), nil
+	return "whoever has the token has the roles of " + subjectOf(&subject) + ": " + strings.Join(roles, ", "), nil
 }
 
 func (r *accessRoutes) ifTokenRevoked(ctx context.Context, in *idInput) (string, error) {
@@ -72,8 +72,8 @@ func (r *accessRoutes) ifTokenRevoked(ctx context.Context, in *idInput) (string,
 	return "every replica refuses it within 5 seconds; give its users another token", nil
 }
 
-// doing says what each role allows.
-var doing = map[record.Role]string{
+// roleDescriptions describes what each role allows.
+var roleDescriptions = map[record.Role]string{
 	record.RoleViewer:   "sees everything",
 	record.RoleOperator: "starts and controls runs",
 	record.RoleApprover: "approves runs that others have requested",
@@ -98,7 +98,7 @@ func (r *accessRoutes) ifBound(ctx context.Context, in *bindInput) (string, erro
 			nodes += cluster.Nodes
 		}
 	}
-	message := "within 5 seconds, " + bearers(&binding) + " " + doing[binding.Role] + ": now in " + text.Plural(matching, "cluster") + " with " + text.Plural(nodes, "node")
+	message := "within 5 seconds, " + subjectOf(&binding) + " " + roleDescriptions[binding.Role] + ": now in " + text.Plural(matching, "cluster") + " with " + text.Plural(nodes, "node")
 	if !slices.Contains(binding.Playbooks, "*") {
 		message += ", with the playbooks " + strings.Join(binding.Playbooks, ", ")
 	}
@@ -114,13 +114,13 @@ func (r *accessRoutes) ifUnbound(ctx context.Context, in *idInput) (string, erro
 	left := rolesOf(slices.Concat(bindings[:i], bindings[i+1:]), &binding)
 	message := "every replica applies the change within 5 seconds, and runs that were started with the role continue; "
 	if len(left) == 0 {
-		return message + bearers(&binding) + " has no role left", nil
+		return message + subjectOf(&binding) + " has no role left", nil
 	}
-	return message + bearers(&binding) + " is left with: " + strings.Join(left, ", "), nil
+	return message + subjectOf(&binding) + " is left with: " + strings.Join(left, ", "), nil
 }
 
-// bearers names the subject of a binding.
-func bearers(b *record.Binding) string {
+// subjectOf describes the user, group or token that a binding applies to.
+func subjectOf(b *record.Binding) string {
 	switch {
 	case b.User != "":
 		return "user " + b.User
@@ -132,7 +132,8 @@ func bearers(b *record.Binding) string {
 	return "the recipient"
 }
 
-// rolesOf returns the roles that bindings give to the subject of the binding of. Each appears once, in the order of record.Roles.
+// rolesOf returns all roles of the user, group or token that the given binding applies to. Each role appears once, in the order of
+// record.Roles.
 func rolesOf(bindings []record.Binding, of *record.Binding) (roles []string) {
 	for _, role := range record.Roles {
 		if slices.ContainsFunc(bindings, func(b record.Binding) bool {

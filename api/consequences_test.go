@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// foreseen is what a command would do.
+// foreseen returns the text of a /consequence response.
 func foreseen(t *testing.T, a answer) string {
 	t.Helper()
 	return into[struct{ Consequence string }](t, ok(t, a, 200)).Consequence
@@ -23,7 +23,7 @@ func expects(t *testing.T, text string, parts ...string) {
 	}
 }
 
-func TestWhatACommandForAScheduleWouldDoIsSaid(t *testing.T) {
+func TestDryRunsDescribeScheduleCommands(t *testing.T) {
 	p, h := leading(t)
 	ok(t, call(t, h, "POST", "/api/v1/apply", "---\n"+apitest.Playbook+schedule), 200)
 	foresee := func(command string) string {
@@ -42,7 +42,7 @@ func TestWhatACommandForAScheduleWouldDoIsSaid(t *testing.T) {
 	}
 }
 
-func TestWhatFollowsTheEndOfAFreezeIsSaid(t *testing.T) {
+func TestADryRunDescribesTheDeletionOfAFreeze(t *testing.T) {
 	p, h := leading(t)
 	p.Nodes("orders-eu", "a")
 	p.Nodes("orders-us", "b")
@@ -56,7 +56,7 @@ func TestWhatFollowsTheEndOfAFreezeIsSaid(t *testing.T) {
 	expects(t, text, "start again in 1 cluster;", "1 run that it blocks", "still block 1 cluster")
 }
 
-func TestWhatBecomesOfANodeIsSaid(t *testing.T) {
+func TestDryRunsDescribeNodeCommands(t *testing.T) {
 	p, h := leading(t)
 	ok(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook), 200)
 	run := into[record.Run](t, ok(t, call(t, h, "POST", "/api/v1/runs", startDemo), 201))
@@ -75,7 +75,7 @@ func TestWhatBecomesOfANodeIsSaid(t *testing.T) {
 	expects(t, foreseen(t, call(t, h, "POST", enable+"/consequence", "")), "runs can act on it", "had disabled it: its disk is replaced")
 }
 
-func TestWhatRolesAndTokensWouldOpenIsSaid(t *testing.T) {
+func TestDryRunsDescribeTheAccessThatRolesAndTokensGive(t *testing.T) {
 	s := secure(t)
 	s.Nodes("orders", "a", "b")
 	ask := func(path, body string) string {
@@ -98,7 +98,7 @@ func TestWhatRolesAndTokensWouldOpenIsSaid(t *testing.T) {
 	rejected(t, s.as(t, "admin", "POST", "/api/v1/bindings/consequence", `{"user":"alice","role":"viewer"}`), 403, "forbidden")
 }
 
-func TestWhatIsAppliedIsSaidBefore(t *testing.T) {
+func TestADryRunDescribesAnApply(t *testing.T) {
 	_, h := leading(t)
 	ask := func(text string) answer { return call(t, h, "POST", "/api/v1/apply/consequence", text) }
 	all := "---\n" + apitest.Playbook + schedule + freeze
@@ -112,7 +112,7 @@ func TestWhatIsAppliedIsSaidBefore(t *testing.T) {
 	rejected(t, ask(strings.Replace(all, "0 2 *", "0 25 *", 1)), 422, "invalid_playbook", "one problem")
 }
 
-func TestWhatAHookIsToldAgainIsSaid(t *testing.T) {
+func TestADryRunDescribesTheRetryOfANotification(t *testing.T) {
 	p, h := leading(t)
 	ok(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook), 200)
 	run := into[record.Run](t, ok(t, call(t, h, "POST", "/api/v1/runs", startDemo), 201))

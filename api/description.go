@@ -9,15 +9,15 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/auth"
 )
 
-// bearer is the name of the description's security scheme.
+// bearer is the name of the security scheme in the OpenAPI document.
 const bearer = "bearer"
 
-// complete adds to the description what client generators need. Call it after all operations are registered. huma validates requests by the
-// same schemas, and by then it has chosen how to read each body.
+// complete adds the details that client generators need to the OpenAPI document. Call it only after all operations are registered:
+// huma uses the same schemas to validate requests, and decides at registration how to parse each body.
 func complete(description *huma.OpenAPI) {
-	description.Servers = []*huma.Server{{URL: "/", Description: "The replica that this description is from"}}
+	description.Servers = []*huma.Server{{URL: "/", Description: "The replica that served this document"}}
 	description.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
-		bearer: {Type: "http", Scheme: "bearer", Description: "A token of replictl auth token create, or of an issuer in auth.jwt."},
+		bearer: {Type: "http", Scheme: "bearer", Description: "A token created by replictl auth token create, or signed by an issuer listed in auth.jwt."},
 	}
 	description.Security = []map[string][]string{{bearer: {}}}
 	schemas := description.Components.Schemas.Map()
@@ -48,20 +48,22 @@ func complete(description *huma.OpenAPI) {
 	}
 	delete(schemas["Campaign"].Properties, "started_by") // see shownRun
 	delete(schemas["Campaign"].Properties, "approvals")
-	// ogen would name two things PlanParams: the field params of a plan, and the parameters of the operation plan.
+	// Avoid a name clash in ogen, which would use PlanParams both for the params field of Plan and for the plan operation's
+	// parameters.
 	schemas["Plan"].Extensions = map[string]any{"x-ogen-name": "RunPlan"}
 	for name, schema := range schemas {
 		if !sent[name] && schema.AdditionalProperties == false {
-			schema.AdditionalProperties = nil // answers gain fields over time; only requests must reject unknown ones
+			schema.AdditionalProperties = nil // responses gain fields over time, so only requests reject unknown fields
 		}
 	}
 }
 
-// formSchema describes documents that are sent as the files of a form. It must not gain a type, because programs compare descriptions.
+// formSchema describes documents that are uploaded as the files of a multipart form. Do not give the schema a type: tools that
+// compare OpenAPI documents would report a change.
 func formSchema() *huma.Schema {
 	file := &huma.Schema{Type: huma.TypeString, Format: "binary"}
 	return &huma.Schema{Properties: map[string]*huma.Schema{
-		"file": {Type: huma.TypeArray, Items: file, Description: "Files with documents, each with its name."}}}
+		"file": {Type: huma.TypeArray, Items: file, Description: "The files that contain the documents, each with its file name."}}}
 }
 
 // collect adds the names of all schemas that a schema refers to, directly or not.

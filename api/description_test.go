@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// TestTheDescriptionSaysWhatGeneratedClientsNeed checks the parts on which generators and their clients have failed: see also tests/clients.
+// This test checks the parts of the OpenAPI document that client generators are known to depend on. See also tests/clients.
 func TestTheDescriptionSaysWhatGeneratedClientsNeed(t *testing.T) {
 	type schema struct {
 		AdditionalProperties any `json:"additionalProperties"`

@@ -15,7 +15,7 @@ import (
 func TestACallerWhoLeavesDoesNotKeepTheDirectoryFromBeingRead(t *testing.T) {
 	asking, leave := context.WithCancel(t.Context())
 	reads := &store.Interceptor{Store: storetest.NewMemory(), Call: func(_ context.Context, _ string, do func() error) error {
-		leave() // while the store is asked
+		leave() // the caller disconnects during the read
 		return do()
 	}}
 	directory := api.NewDirectory(reads, record.Access{}, hclog.NewNullLogger())

@@ -22,29 +22,30 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// A draft is a text of documents that has not been applied. Nothing here stores anything.
+// A draft is YAML text whose documents have not been applied. The routes in this file store nothing.
 
-// foreseenTimes is how many due times of a schedule a check returns.
-const foreseenTimes = 3
+// dueTimesShown is the number of upcoming due times that checkDraft returns for a schedule.
+const dueTimesShown = 3
 
 func (r *documentRoutes) registerDrafts(s *server) {
 	register(s, huma.Operation{OperationID: "check-draft", Method: http.MethodPost, Path: "/drafts/check",
-		Summary: "Check a text for an editor: its problems, or its documents"}, somewhere[checkDraftInput](access.Read), r.checkDraft)
-	// The right to write a playbook covers all clusters, and includes reading them. So the plan reveals nothing that the caller may not see.
+		Summary: "Validate a draft for an editor, and return its problems or its documents"}, somewhere[checkDraftInput](access.Read), r.checkDraft)
+	// Permission to write a playbook covers all clusters and includes reading them, so the plan reveals nothing that is hidden from
+	// the caller.
 	register(s, onLeader(huma.Operation{OperationID: "plan-draft", Method: http.MethodPost, Path: "/drafts/plan",
-		Summary: "Plan a run of a playbook or campaign in a text that has not been applied"}),
+		Summary: "Plan a run of a playbook or campaign that has not been applied yet"}),
 		onKnown(access.Write, func(in *planDraftInput) access.Target { return access.Target{Playbook: in.Body.Playbook} }), r.planDraft)
 	register(s, huma.Operation{OperationID: "list-actions", Method: http.MethodGet, Path: "/actions",
-		Summary: "List the actions that the agents of nodes know"}, somewhere[struct{}](access.Read), r.listActions)
+		Summary: "List the actions that agents offer"}, somewhere[struct{}](access.Read), r.listActions)
 }
 
-// Draft is a text that has not been applied.
+// Draft is YAML text that has not been applied.
 type Draft struct {
-	Text string `json:"text" doc:"One or several documents, as for apply."`
-	File string `json:"file,omitempty" doc:"The name of its file, for the problems that are found in it."`
+	Text string `json:"text" doc:"One or more documents, in the format that apply accepts."`
+	File string `json:"file,omitempty" doc:"The file name to report problems under."`
 }
 
-// CheckedDraft is what a check has found.
+// CheckedDraft is the result of validating a draft.
 type CheckedDraft struct {
 	Problems  []record.Problem `json:"problems" doc:"Why apply would refuse the text."`
 	Documents []DraftDocument  `json:"documents" doc:"Empty if there are problems."`
@@ -55,10 +56,10 @@ type DraftDocument struct {
 	Kind       string             `json:"kind"`
 	Name       string             `json:"name"`
 	Warnings   []record.Problem   `json:"warnings,omitempty"`
-	Text       string             `json:"text,omitempty" doc:"Of a playbook or campaign: the text that apply would store."`
-	Spec       record.Document    `json:"spec,omitempty" doc:"Of a playbook or campaign: the spec that apply would store."`
-	NextTS     []time.Time        `json:"next_ts,omitempty" doc:"Of a schedule: its next due times."`
-	Collisions []agenda.Collision `json:"collisions,omitempty" doc:"Of a schedule: what its next start would collide with."`
+	Text       string             `json:"text,omitempty" doc:"The text that apply would store. Only for a playbook or campaign."`
+	Spec       record.Document    `json:"spec,omitempty" doc:"The spec that apply would store. Only for a playbook or campaign."`
+	NextTS     []time.Time        `json:"next_ts,omitempty" doc:"The next due times. Only for a schedule."`
+	Collisions []agenda.Collision `json:"collisions,omitempty" doc:"The collisions that the next start would have. Only for a schedule."`
 }
 
 type checkDraftInput struct {
@@ -105,10 +106,10 @@ func (r *documentRoutes) checkDraft(ctx context.Context, in *checkDraftInput) (*
 	return &oneOutput[CheckedDraft]{Body: checked}, nil
 }
 
-// nextTimes returns the first due times of a valid schedule after a time.
+// nextTimes returns the next few due times of a valid schedule after the given time.
 func nextTimes(spec *record.ScheduleSpec, after time.Time) (next []time.Time) {
 	times, err := playbook.TimesOf(spec)
-	for err == nil && len(next) < foreseenTimes {
+	for err == nil && len(next) < dueTimesShown {
 		due, found := times.Next(after)
 		if !found {
 			break
@@ -121,8 +122,8 @@ func nextTimes(spec *record.ScheduleSpec, after time.Time) (next []time.Time) {
 // DraftPlanRequest asks for the plan of a draft.
 type DraftPlanRequest struct {
 	Draft
-	Playbook string          `json:"playbook" minLength:"1" maxLength:"63" doc:"Which playbook or campaign of the text."`
-	Cluster  string          `json:"cluster,omitempty" doc:"For a campaign a pattern, by default *."`
+	Playbook string          `json:"playbook" minLength:"1" maxLength:"63" doc:"The name of the playbook or campaign to plan, which the text must define."`
+	Cluster  string          `json:"cluster,omitempty" doc:"The cluster to plan for. For a campaign this is a pattern, by default *."`
 	Params   record.Document `json:"params,omitempty"`
 	Where    string          `json:"where,omitempty" minLength:"1"`
 	Nodes    []string        `json:"nodes,omitempty" minItems:"1"`
@@ -159,7 +160,8 @@ func (r *documentRoutes) planDraft(ctx context.Context, in *planDraftInput) (*on
 	return &oneOutput[record.Plan]{Body: plan}, nil
 }
 
-// checkDraftChildren refuses to plan a campaign if the text also changes a playbook that it starts. The plan would use the stored revision.
+// checkDraftChildren refuses to plan a campaign if the draft also changes a playbook that the campaign starts. The plan would be
+// misleading, because it uses the stored revision of that playbook.
 func (r *documentRoutes) checkDraftChildren(ctx context.Context, up *upload.Upload, p *playbook.Playbook) error {
 	if !p.Spec.IsCampaign() {
 		return nil
@@ -181,36 +183,36 @@ func (r *documentRoutes) checkDraftChildren(ctx context.Context, up *upload.Uplo
 }
 
 const (
-	// actionsLife is how long a replica remembers which actions nodes know. To find out, it reads every node.
-	actionsLife = 15 * time.Second
-	// actionsPage is how many nodes it reads at a time.
+	// actionsTTL is how long a replica caches the actions that nodes offer. Refreshing the cache reads every node.
+	actionsTTL = 15 * time.Second
+	// actionsPage is the number of nodes per read during a refresh.
 	actionsPage = 2000
-	// maxActions bounds the actions of a cluster and of an answer, because agents choose the names.
+	// maxActions limits the number of actions per cluster and per response, because agents can report any number of names.
 	maxActions = 1000
 )
 
 // KnownAction is an action that agents report.
 type KnownAction struct {
 	Action   string `json:"action"`
-	Nodes    int    `json:"nodes" doc:"How many nodes know it."`
-	Clusters int    `json:"clusters" doc:"In how many clusters they are."`
+	Nodes    int    `json:"nodes" doc:"The number of nodes that offer the action."`
+	Clusters int    `json:"clusters" doc:"The number of clusters in which a node offers the action."`
 }
 
-// actionCounts counts the nodes that know an action, by cluster and action.
+// actionCounts counts the nodes that offer an action, keyed by cluster and then by action.
 type actionCounts map[string]map[string]int
 
-// actionIndex remembers the latest counts.
+// actionIndex caches the latest counts.
 type actionIndex struct {
-	mu     sync.Mutex // held while the nodes are read, so that one request reads them for all
+	mu     sync.Mutex // held during a refresh, so that concurrent requests share the result
 	counts actionCounts
 	read   time.Time
 }
 
-// get returns counts that are at most actionsLife old. Callers must not change them.
+// get returns counts that are at most actionsTTL old. Callers must not change them.
 func (x *actionIndex) get(ctx context.Context, from store.Store) (actionCounts, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if len(x.counts) > 0 && time.Since(x.read) < actionsLife {
+	if len(x.counts) > 0 && time.Since(x.read) < actionsTTL {
 		return x.counts, nil
 	}
 	counts := actionCounts{}

@@ -29,15 +29,15 @@ var (
 
 func (r *accessRoutes) registerEnrolment(s *server) {
 	register(s, write(huma.Operation{OperationID: "create-enroll-token", Method: http.MethodPost, Path: "/clusters/{id}/enroll-tokens", DefaultStatus: http.StatusCreated,
-		Summary: "Register a token that enrols one node, once"}),
+		Summary: "Register a single-use token that enrols one node"}),
 		onKnown(access.Enroll, func(in *enrollTokenInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.createEnrollToken)
 	register(s, write(huma.Operation{OperationID: "enroll", Method: http.MethodPost, Path: "/enroll",
-		Summary: "Get the certificate of a node, with a token for it"}), somewhere[enrollInput](access.Known), r.enroll)
+		Summary: "Exchange an enrolment token for a node certificate"}), somewhere[enrollInput](access.Known), r.enroll)
 	register(s, huma.Operation{OperationID: "renew", Method: http.MethodPost, Path: "/renew",
 		Summary: "Renew the caller's certificate"}, somewhere[renewInput](access.Known), r.renew)
 }
 
-// authority returns the current certificate authority. It reads it on each use, because its files may be replaced at any time.
+// authority returns the current certificate authority. The authority is not cached, because its files may be replaced at any time.
 func (r *accessRoutes) authority() (*ca.Authority, error) {
 	if r.Authority == nil {
 		return nil, errNoAuthority
@@ -59,10 +59,10 @@ type enrollTokenInput struct {
 type EnrollTokenBody struct {
 	Node     string    `json:"node,omitempty" maxLength:"253" doc:"Default: any node of the cluster."`
 	Hash     string    `json:"hash" pattern:"^[0-9a-f]{64}$" doc:"The SHA-256 of the token, in hex."`
-	ExpireTS time.Time `json:"expire_ts" doc:"In at most 7 days."`
+	ExpireTS time.Time `json:"expire_ts" doc:"When the token expires, at most 7 days from now."`
 }
 
-// maxEnrollLife is the longest life of a token that enrols a node.
+// maxEnrollLife is the maximum lifetime of an enrolment token.
 const maxEnrollLife = 7 * 24 * time.Hour
 
 type enrollToken struct {
@@ -75,7 +75,8 @@ func (r *accessRoutes) createEnrollToken(ctx context.Context, in *enrollTokenInp
 	return r.saveTokenForNodes(ctx, record.Token{Kind: record.TokenEnroll, Cluster: in.Cluster}, in.Body.EnrollTokenBody)
 }
 
-// authorityFor returns the authority, if it can issue certificates for a node of a cluster. An empty node is any.
+// authorityFor returns the certificate authority, after checking that the cluster and node names are valid in a certificate. An
+// empty node name stands for any node.
 func (r *accessRoutes) authorityFor(cluster, node string) (*ca.Authority, error) {
 	authority, err := r.authority()
 	if err != nil {
@@ -87,7 +88,7 @@ func (r *accessRoutes) authorityFor(cluster, node string) (*ca.Authority, error)
 	return authority, nil
 }
 
-// saveTokenForNodes completes a token from the body of a request, and stores it.
+// saveTokenForNodes fills in a token from the request body, and stores it.
 func (r *accessRoutes) saveTokenForNodes(ctx context.Context, token record.Token, body EnrollTokenBody) (*oneOutput[enrollToken], error) {
 	authority, err := r.authorityFor(token.Cluster, body.Node)
 	if err != nil {
@@ -104,7 +105,7 @@ func (r *accessRoutes) saveTokenForNodes(ctx context.Context, token record.Token
 	return &oneOutput[enrollToken]{Body: enrollToken{saved.Body, ca.Pin(authority.Root())}}, nil
 }
 
-// maxRequest bounds a certificate request: one for a key on P-256 has about 200 bytes.
+// maxRequest is the maximum size of a certificate request in bytes. A request for a P-256 key has about 200.
 const maxRequest = 4096
 
 type enrollInput struct {
@@ -112,17 +113,17 @@ type enrollInput struct {
 		Token   string `json:"token" maxLength:"200"`
 		Cluster string `json:"cluster" maxLength:"253"`
 		Node    string `json:"node" maxLength:"253"`
-		Request []byte `json:"request" doc:"A certificate request (PKCS #10, DER) for an ECDSA key on P-256; only its key counts."`
+		Request []byte `json:"request" doc:"A certificate request (PKCS #10, DER) for an ECDSA P-256 key. Only the public key is used."`
 	}
 }
 
-// issued is a certificate.
+// issued is the response that carries a new certificate.
 type issued struct {
-	Certificate string `json:"certificate" doc:"PEM, with those of the authorities above it, the root last."`
+	Certificate string `json:"certificate" doc:"The certificate chain as PEM, from the node's certificate to the root."`
 }
 
-// enroll issues the certificate of a node. The same request under the same key gets a certificate again, so that a lost answer does not
-// cost the token.
+// enroll issues the certificate of a node. A retry with the same idempotency key also gets a certificate, so that a lost response
+// does not waste the single-use token.
 func (r *accessRoutes) enroll(ctx context.Context, in *enrollInput) (*oneOutput[issued], error) {
 	authority, err := r.authority()
 	if err != nil {
@@ -160,20 +161,21 @@ func (r *accessRoutes) enroll(ctx context.Context, in *enrollInput) (*oneOutput[
 	return &oneOutput[issued]{Body: issued{string(certificate)}}, nil
 }
 
-// checkRequest fails if no certificate could be issued for a request, so that such a request uses no token up.
+// checkRequest validates a certificate request in advance, so that an invalid request does not use up a token.
 func checkRequest(authority *ca.Authority, node record.NodeKey, der []byte) error {
 	_, err := issueForNode(authority, node, time.Now(), der)
 	return err
 }
 
-// issueForEnrolled issues the certificate of a node that has enrolled with a token. It takes the time from the stored enrolment: a request
-// that is repeated after the node was replaced must not get a certificate that looks new.
+// issueForEnrolled issues the certificate of a node that has enrolled with a token. The certificate carries the stored enrolment
+// time instead of the current time. Otherwise a request that is replayed after the node was replaced would get a certificate that
+// passes as new.
 func (r *accessRoutes) issueForEnrolled(ctx context.Context, authority *ca.Authority, node record.NodeKey, tokenID string, der []byte) ([]byte, error) {
 	enrolment, err := store.Enrolment(ctx, r.Store, node)
 	switch {
 	case err != nil:
 		return nil, err
-	case enrolment == nil: // an earlier version has carried this request out
+	case enrolment == nil: // an earlier version executed this request, and stored no enrolment
 		return issueForNode(authority, node, time.Now(), der)
 	case enrolment.TokenID != tokenID:
 		return nil, errNotEnrolled
@@ -181,7 +183,7 @@ func (r *accessRoutes) issueForEnrolled(ctx context.Context, authority *ca.Autho
 	return issueForNode(authority, node, enrolment.EnrolledTS, der)
 }
 
-// issueForNode issues the certificate of a node, for a request in DER.
+// issueForNode issues the certificate of a node from a DER-encoded certificate request.
 func issueForNode(authority *ca.Authority, node record.NodeKey, enrolled time.Time, der []byte) ([]byte, error) {
 	request, err := parseRequest(der)
 	if err != nil {
@@ -211,11 +213,12 @@ func parseRequest(der []byte) (*x509.CertificateRequest, error) {
 
 type renewInput struct {
 	Body struct {
-		Request []byte `json:"request" doc:"A certificate request (PKCS #10, DER) for an ECDSA key on P-256; only its key counts."`
+		Request []byte `json:"request" doc:"A certificate request (PKCS #10, DER) for an ECDSA P-256 key. Only the public key is used."`
 	}
 }
 
-// renew issues a new certificate to the holder of the current one, if that node is known, and neither disabled nor replaced.
+// renew issues a new certificate to a node that presents its current certificate. The node must be known, and must not have been
+// disabled or replaced.
 func (r *accessRoutes) renew(ctx context.Context, in *renewInput) (*oneOutput[issued], error) {
 	authority, err := r.authority()
 	if err != nil {
@@ -248,7 +251,7 @@ func (r *accessRoutes) renew(ctx context.Context, in *renewInput) (*oneOutput[is
 	return &oneOutput[issued]{Body: issued{string(certificate)}}, nil
 }
 
-// isRepeated reports whether the request has been carried out before under its key.
+// isRepeated reports whether this request has already been executed with the same idempotency key.
 func (r *accessRoutes) isRepeated(ctx context.Context) bool {
 	request := requestOf(ctx)
 	if request.Key == "" {

@@ -40,7 +40,7 @@ func TestANodeEnrolsOnceWithATokenForIt(t *testing.T) {
 		return call(t, handler, "POST", "/api/v1/enroll", string(body), "Idempotency-Key", key)
 	}
 	rejected(t, enroll(text, "node-8", "a"), 401, "unauthenticated", "it is for another one")
-	for range 2 { // the answer may be lost
+	for range 2 { // a client retries if the response is lost
 		issued := into[struct{ Certificate string }](t, ok(t, enroll(text, "node-9", "b"), 200))
 		chain, err := ca.ParseCertificates([]byte(issued.Certificate))
 		if err != nil || len(chain) != 3 || fmt.Sprint(chain[0].URIs) != "[spiffe://prod/node/demo/node-9]" || len(chain[0].DNSNames) > 0 {
@@ -60,7 +60,7 @@ func TestANodeEnrolsOnceWithATokenForIt(t *testing.T) {
 	t.Error("tokens can be guessed without a limit")
 }
 
-// secureAuthority is a secured plane that enrols nodes.
+// secureAuthority returns a test control plane with required logins and a certificate authority.
 func secureAuthority(t *testing.T) *secured {
 	t.Helper()
 	s := secure(t)
@@ -94,7 +94,7 @@ func TestABadCallerKeepsNoNodeAtItsAddressFromEnrolling(t *testing.T) {
 		return call(t, s.handler, "POST", "/api/v1/enroll", string(body), "Idempotency-Key", key)
 	}
 	rejected(t, enroll("rpl_guessed", "a"), 429, "too_many_requests", "not valid")
-	for range 2 { // the answer may be lost, and the token is used then
+	for range 2 { // a retry must succeed although the token is already used
 		ok(t, enroll(text, "b"), 200)
 	}
 }

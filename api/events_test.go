@@ -38,7 +38,7 @@ func TestEventsArePaged(t *testing.T) {
 	rejected(t, call(t, h, "GET", "/api/v1/runs/"+id+"/events?after=-1", ""), 400, "bad_request")
 }
 
-// stream opens an event stream and returns its lines, without comments and empty ones; it is closed at its end.
+// stream opens an event stream and returns its lines, skipping comments and blank lines. The channel is closed when the stream ends.
 func stream(t *testing.T, url string, headers ...string) <-chan string {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), "GET", url, nil)
@@ -69,7 +69,7 @@ func stream(t *testing.T, url string, headers ...string) <-chan string {
 	return lines
 }
 
-// want reads lines that begin with each of prefixes.
+// want checks that the next lines begin with the given prefixes.
 func want(t *testing.T, lines <-chan string, prefixes ...string) {
 	t.Helper()
 	for _, prefix := range prefixes {

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// maxExecs bounds the execs in progress: each keeps connections to agents, and their answers.
+// maxExecs limits the number of concurrent exec requests, because each holds connections to agents and buffers their output.
 const maxExecs = 8
 
 var errManyExecs = problem.Busy("the leader is busy with other execs: try again in a moment")
@@ -23,25 +23,26 @@ var errManyExecs = problem.Busy("the leader is busy with other execs: try again 
 type execInput struct {
 	Cluster string `path:"id"`
 	Body    struct {
-		Action  string   `json:"action" pattern:"^[A-Za-z0-9][A-Za-z0-9._/-]*$" maxLength:"200" patternDescription:"the name of an action, without arguments" doc:"An action that the agents' files mark read_only."`
+		Action  string   `json:"action" pattern:"^[A-Za-z0-9][A-Za-z0-9._/-]*$" maxLength:"200" patternDescription:"the name of an action, without arguments" doc:"An action that is marked read_only in the agents' config files."`
 		Where   string   `json:"where,omitempty" minLength:"1" maxLength:"16384"`
 		Nodes   []string `json:"nodes,omitempty" minItems:"1" maxItems:"1000"`
 		Timeout string   `json:"timeout,omitempty" doc:"How long the action may take on a node: 10s by default, at most 20s."`
 	}
 }
 
-// registerExec adds the route. Any action may be a step of some playbook, so it needs the right to start them all.
+// registerExec adds the exec route. The caller needs permission to start every playbook in the cluster, because the action could be
+// a step of any playbook.
 func (r *startRoutes) registerExec(s *server) {
 	op := onLeader(huma.Operation{OperationID: "exec", Method: http.MethodPost, Path: "/clusters/{id}/exec",
-		Summary: "Run a read-only action on nodes, and get their answers. A repeated request runs it again"})
+		Summary: "Run a read-only action on nodes, and return the results. A repeated request runs the action again"})
 	op.Metadata[audited] = true
-	places := make(limit.Places, maxExecs)
+	slots := make(limit.Slots, maxExecs)
 	register(s, op, onKnown(access.Start, func(in *execInput) access.Target { return access.Target{Cluster: in.Cluster} }),
 		func(ctx context.Context, in *execInput) (*oneOutput[record.Exec], error) {
-			if !places.TryTake() {
+			if !slots.TryTake() {
 				return nil, errManyExecs
 			}
-			defer places.Leave()
+			defer slots.Leave()
 			return r.exec(ctx, in)
 		})
 }

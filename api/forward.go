@@ -20,10 +20,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxAnswer bounds the answer to a write.
+// maxAnswer is the maximum size in bytes of a response from another replica.
 const maxAnswer = 64 << 20
 
-// newLeaderClient makes the client for forwarded writes. It gives up quickly if it cannot connect.
+// newLeaderClient creates the HTTP client for forwarded writes, with a short dial timeout.
 func newLeaderClient(tls *transport.Credentials) *http.Client {
 	return transport.NewClient(transport.ClientConfig{
 		Peer: failpoint.Replica, DialTimeout: 2 * time.Second, HeaderTimeout: writeTimeout + 5*time.Second,
@@ -38,12 +38,13 @@ func (l *leadership) leaderFor(r *http.Request) (election.Leader, *Failure) {
 	}
 	leader, known := l.Leader()
 	if !known || leader.Advertise == "" || leader.Instance == l.Instance && l.Instance != "" {
-		return leader, l.noLeader(r.Context()) // also if this replica has been elected but does not lead yet
+		return leader, l.noLeader(r.Context()) // includes the case that this replica is elected but has not taken over yet
 	}
 	return leader, nil
 }
 
-// forward sends a write to the leader, once, and copies its answer. A failure says whether the write may have been carried out.
+// forward sends a write to the leader without retrying, and copies the leader's response to w. If it fails, the failure tells the
+// client whether the write may have been executed.
 func (l *leadership) forward(w http.ResponseWriter, r *http.Request, body []byte, request record.Request) *Failure {
 	leader, failure := l.leaderFor(r)
 	if failure != nil {
@@ -64,7 +65,7 @@ func (l *leadership) forward(w http.ResponseWriter, r *http.Request, body []byte
 	}
 	auth.PassOn(forwarded.Header, request.Caller, l.Name)
 	forwarded.Header.Set(auth.HeaderRequestID, request.RequestID)
-	forwarded.GetBody = nil // or net/http may repeat the write by itself
+	forwarded.GetBody = nil // otherwise net/http may retry the write on its own
 
 	answer, err := l.client.Do(forwarded)
 	if err != nil {
@@ -90,12 +91,12 @@ func (l *leadership) forward(w http.ResponseWriter, r *http.Request, body []byte
 		}
 	}
 	w.WriteHeader(answer.StatusCode)
-	_, _ = w.Write(content) // the client has gone if this fails
+	_, _ = w.Write(content) // fails only if the client has disconnected
 	return nil
 }
 
-// whileLeads returns a context that ends when leader stops leading, because a leader that hangs may never answer. stop ends the context, and
-// waits for its goroutine.
+// whileLeads returns a context that is cancelled when the given replica loses leadership, because a hung leader may never respond.
+// stop cancels the context, and waits for the watching goroutine to exit.
 func (l *leadership) whileLeads(ctx context.Context, leader election.Leader) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	if l.LeaderChanged == nil {
@@ -126,8 +127,8 @@ func (l *leadership) whileLeads(ctx context.Context, leader election.Leader) (_ 
 var errNotLeader = problem.New(http.StatusServiceUnavailable, problem.CodeNotLeader,
 	"this replica does not lead, and the request has been forwarded once already: try again in a moment")
 
-// noLeader returns the answer for when no replica leads. It adds why this replica is not ready, for example that etcd does not answer. The
-// cause is probably the same.
+// noLeader returns the failure to report when there is no leader. It includes the reasons why this replica is not ready, such as an
+// etcd outage, because they probably also explain the missing leader.
 func (l *leadership) noLeader(ctx context.Context) *Failure {
 	more := ": try again in a moment"
 	if reasons := slices.DeleteFunc(l.notReady(ctx), func(reason string) bool { return reason == NoLeaderKnown }); len(reasons) > 0 {
@@ -136,8 +137,8 @@ func (l *leadership) noLeader(ctx context.Context) *Failure {
 	return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, "no replica leads at the moment"+more)
 }
 
-// olderLeader explains why a leader of another version has refused an upload that this replica finds valid. It returns nil for any other
-// answer.
+// olderLeader returns a failure that explains a version mismatch, if the leader runs another version and rejected an upload that
+// this replica considers valid. It returns nil for any other response.
 func (l *leadership) olderLeader(r *http.Request, body []byte, leader election.Leader, status int, answer []byte) *Failure {
 	if status != http.StatusUnprocessableEntity || !isUpload(r) || leader.Version == l.Version {
 		return nil

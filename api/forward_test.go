@@ -27,7 +27,7 @@ func TestAFollowerForwardsWritesToTheLeader(t *testing.T) {
 	if requests[0].Key != "k" || requests[0].Actor != "192.0.2.1" {
 		t.Fatalf("want the key and the actor of the caller; got %+v", requests[0])
 	}
-	// The same request at the leader itself is the same request.
+	// Sending the same request directly to the leader must return the same run.
 	same := into[record.Run](t, ok(t, call(t, p.Replica("core-1"), "POST", "/api/v1/runs", startDemo, "Idempotency-Key", "k"), 201))
 	if same.ID != run.ID {
 		t.Fatalf("%s is not %s", same.ID, run.ID)

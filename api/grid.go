@@ -24,7 +24,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// gridRoutes answer with a value for each node of a run, in columns.
+// gridRoutes serve the nodes of a run as columns, each with one value per node.
 type gridRoutes struct {
 	backend
 	runs    *view.Runs
@@ -35,8 +35,8 @@ type gridRoutes struct {
 func (r *gridRoutes) registerGrids(s *server) {
 	register(s, huma.Operation{OperationID: "get-run-grid", Method: http.MethodGet, Path: "/runs/{id}/grid",
 		Summary: "Get the names of all nodes of a run, in the natural order of their ids",
-		Description: "The revision is that of the nodes: a node that appears during the run makes another one. " +
-			"The states of the nodes, in this order, are in the messages of live.",
+		Description: "The revision identifies the set of nodes, and changes if a node joins during the run. The stream /runs/{id}/live sends " +
+			"the states of the nodes in the same order.",
 	}, onRun(s, access.Read, func(in *gridInput) string { return in.ID }), r.grid)
 	register(s, huma.Operation{OperationID: "get-stage-grid", Method: http.MethodGet, Path: "/runs/{id}/grid/{name}",
 		Summary: "Get the state and the batch of each node in one stage of a run, in the order of the run's grid"},
@@ -45,8 +45,8 @@ func (r *gridRoutes) registerGrids(s *server) {
 
 type gridInput struct {
 	ID          string `path:"id"`
-	Batches     bool   `query:"batches" doc:"Also the last batch of each node."`
-	Attributes  bool   `query:"attributes" doc:"Also the attributes of each node, as its cluster has them now."`
+	Batches     bool   `query:"batches" doc:"Include the last batch of each node."`
+	Attributes  bool   `query:"attributes" doc:"Include the current attributes of each node."`
 	IfNoneMatch string `header:"If-None-Match"`
 }
 
@@ -57,18 +57,18 @@ type gridOutput struct {
 	Body         *Grid
 }
 
-// Grid has the nodes of a run, and the columns that a page can order them by.
+// Grid lists the nodes of a run, with columns by which the web page can sort them.
 type Grid struct {
 	Revision   string                    `json:"revision"`
 	Nodes      []string                  `json:"nodes"`
 	Batches    *Column[live.Batch]       `json:"batches,omitempty"`
-	Attributes map[string]Column[string] `json:"attributes,omitempty" doc:"At most 32, those that most nodes have."`
+	Attributes map[string]Column[string] `json:"attributes,omitempty" doc:"One column per attribute, limited to the 32 most common attributes."`
 }
 
 // Column has a value for each node of a grid.
 type Column[T any] struct {
 	Values []T   `json:"values"`
-	Of     []int `json:"of" doc:"Of each node, in the order of the grid, the place of its value in values; -1: it has none."`
+	Of     []int `json:"of" doc:"One index into values per node, in the order of the grid. The index is -1 if the node has no value."`
 }
 
 func (r *gridRoutes) grid(ctx context.Context, in *gridInput) (*gridOutput, error) {
@@ -110,7 +110,7 @@ func tagOf(grid *Grid) (string, error) {
 	return grid.Revision + "." + base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:12]), nil
 }
 
-// hasTag reports whether an If-None-Match header has the tag, with or without the suffix of compressed answers.
+// hasTag reports whether an If-None-Match header contains the tag. It ignores the suffix that compression adds to ETags.
 func hasTag(header, tag string) bool {
 	for item := range strings.SplitSeq(header, ",") {
 		item = strings.Trim(strings.TrimPrefix(strings.TrimSpace(item), "W/"), `"`)
@@ -137,7 +137,7 @@ func (r *gridRoutes) attributes(ctx context.Context, id string, grid *live.Grid)
 		return nil, err
 	}
 	columns, err, _ := r.columns.Do(run.Cluster+"/"+grid.Revision, func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit.ReadTimeout) // the first caller may leave
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit.ReadTimeout) // other callers still need the result if the first disconnects
 		defer cancel()
 		return r.readAttributes(ctx, run.Cluster, grid.Nodes)
 	})
@@ -185,16 +185,17 @@ func attributeText(value any) string {
 
 type stageGridInput struct {
 	ID         string `path:"id"`
-	Name       string `path:"name" maxLength:"256" doc:"Of the stage."`
+	Name       string `path:"name" maxLength:"256" doc:"The name of the stage."`
 	Pass       string `query:"pass" default:"main" maxLength:"32"`
 	PassNumber int    `query:"pass_number" default:"1" minimum:"1"`
 }
 
-// StageGrid has each node's part in one stage. A node has no state if the stage is not for it, or has not opened yet.
+// StageGrid holds the state and batch of each node in one stage. A node has no state if the stage did not select it or has not
+// opened yet.
 type StageGrid struct {
-	Revision string             `json:"revision" doc:"Of the run's grid."`
+	Revision string             `json:"revision" doc:"The revision of the run's grid."`
 	Seq      int64              `json:"seq" doc:"The states are at least as new as this event of the run."`
-	States   Column[string]     `json:"states" doc:"As the counts of the stage name them."`
+	States   Column[string]     `json:"states" doc:"The state of each node, with the same state names as the stage's counts."`
 	Batches  Column[live.Batch] `json:"batches"`
 }
 
@@ -217,12 +218,13 @@ func (r *gridRoutes) stageGrid(ctx context.Context, in *stageGridInput) (*oneOut
 	return &oneOutput[*StageGrid]{Body: grid.(*StageGrid)}, nil
 }
 
-// recordIndex returns the index of a stage's record in the run, or -1. Ended passes of one kind share the record of the last one.
+// recordIndex returns the index of a stage in run.Stages, or -1. Finished passes of the same kind share one record, which carries
+// the number of the last such pass.
 func recordIndex(run *record.Run, name string, pass record.PassKind, number int) int {
 	return slices.IndexFunc(run.Stages, func(st record.RunStage) bool { return st.Name == name && st.Pass == pass && st.PassNumber >= number })
 }
 
-// gridOfStage sorts nodes, and returns their parts in the stage run.Stages[at].
+// gridOfStage returns the state and batch of each node in the stage run.Stages[at]. It sorts nodes in place.
 func gridOfStage(run *record.Run, at int, nodes []record.RunNode, seq int64) *StageGrid {
 	slices.SortFunc(nodes, func(a, b record.RunNode) int { return record.CompareIDs(a.Node, b.Node) })
 	stage, names := &run.Stages[at], make([]string, len(nodes))
@@ -259,8 +261,8 @@ func gridOfStage(run *record.Run, at int, nodes []record.RunNode, seq int64) *St
 	return &StageGrid{Revision: live.Revision(names), Seq: seq, States: states.column(), Batches: batches.column()}
 }
 
-// unlistedState returns the state of a node that has no entry in a stage, or "" if the stage is not for it. A stage that takes all nodes of
-// its pass creates a node's entry only when it is the node's turn.
+// unlistedState returns the state of a node that has no entry for a stage, or "" if the stage does not apply to the node. Entries
+// can be missing because a stage that selects all nodes of its pass creates each entry only when it reaches the node.
 func unlistedState(stage *record.RunStage, n *record.RunNode) record.NodeState {
 	open := n.State == record.NodePending || n.State == record.NodeWaiting
 	if stage.State == record.StageRunning {
@@ -276,13 +278,13 @@ func unlistedState(stage *record.RunStage, n *record.RunNode) record.NodeState {
 		e := &n.Stages[i]
 		newcomer := e.Pass == record.PassNewcomers
 		if e.Pass == stage.Pass && e.State != record.NodeStageDone || (newcomer || e.Pass == record.PassMain) && e.Pass != stage.Pass {
-			return "" // it stopped in an earlier stage, or belongs to the other pass
+			return "" // the node stopped in an earlier stage, or belongs to another pass
 		}
 	}
 	return record.NodeNotReached
 }
 
-// columnMaker makes a Column node by node. The zero value of T stands for no value.
+// columnMaker builds a Column one node at a time. The zero value of T means that the node has no value.
 type columnMaker[T comparable] struct {
 	made   Column[T]
 	places map[T]int
@@ -304,7 +306,7 @@ func (m *columnMaker[T]) add(value T) {
 	m.made.Of = append(m.made.Of, at)
 }
 
-// column returns lists that are never null in JSON.
+// column returns the finished column. Its slices are never nil, so JSON encodes them as [] instead of null.
 func (m *columnMaker[T]) column() Column[T] {
 	return Column[T]{Values: append([]T{}, m.made.Values...), Of: append([]int{}, m.made.Of...)}
 }

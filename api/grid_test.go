@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-func TestTheGridHasByWhatAPageOrdersTheNodes(t *testing.T) {
+func TestTheGridHasColumnsForSortingNodes(t *testing.T) {
 	p, h := leading(t)
 	term, err := p.Term(t.Context())
 	if err != nil {
@@ -44,7 +44,7 @@ func TestTheGridHasByWhatAPageOrdersTheNodes(t *testing.T) {
 	ok(t, call(t, h, "GET", path, "", tag...), 200)
 }
 
-func TestTheAttributesOfNodesAreReadOnceForAllWhoAskAtATime(t *testing.T) {
+func TestConcurrentRequestsShareOneReadOfNodeAttributes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reads atomic.Int32
 		release := make(chan struct{})

@@ -18,15 +18,15 @@ import (
 
 func (s *server) registerHealth() {
 	register(s, huma.Operation{OperationID: "leader", Method: http.MethodGet, Path: "/leader",
-		Summary: "Get the replica that leads"}, somewhere[struct{}](access.Known), s.getLeader)
+		Summary: "Get the current leader"}, somewhere[struct{}](access.Known), s.getLeader)
 	register(s, huma.Operation{OperationID: "list-replicas", Method: http.MethodGet, Path: "/replicas",
 		Summary: "List the running replicas, the leader first"}, somewhere[struct{}](access.Known), s.replicas)
 	register(s, huma.Operation{OperationID: "status", Method: http.MethodGet, Path: "/status",
-		Summary: "Who leads, and whether this replica reaches the primary store"}, somewhere[struct{}](access.Known), s.status)
+		Summary: "Get the current leader, and whether this replica can reach the primary store"}, somewhere[struct{}](access.Known), s.status)
 	huma.Register(s.api, huma.Operation{OperationID: "healthz", Method: http.MethodGet, Path: "/healthz",
 		Summary: "Check that this replica is alive"}, s.healthz)
 	huma.Register(s.api, huma.Operation{OperationID: "readyz", Method: http.MethodGet, Path: "/readyz",
-		Summary: "Check that this replica is ready, or why it is not"}, s.readyz)
+		Summary: "Check that this replica is ready. A failure lists the reasons"}, s.readyz)
 }
 
 func (s *server) getLeader(ctx context.Context, _ *struct{}) (*oneOutput[election.Leader], error) {
@@ -37,10 +37,11 @@ func (s *server) getLeader(ctx context.Context, _ *struct{}) (*oneOutput[electio
 	return &oneOutput[election.Leader]{Body: leader}, nil
 }
 
-// known returns the replica that leads, if one does.
+// known returns the current leader, if there is one.
 func (l *leadership) known() (election.Leader, bool) {
 	leader, known := l.Leader()
-	if !known || l.Instance != "" && leader.Instance == l.Instance && l.controller() == nil { // a leader that has lost etcd never sees its own key expire
+	// A leader that is cut off from etcd never sees its own key expire, so also check that this replica still has a controller.
+	if !known || l.Instance != "" && leader.Instance == l.Instance && l.controller() == nil {
 		return election.Leader{}, false
 	}
 	return leader, true
@@ -54,7 +55,7 @@ func (s *server) replicas(context.Context, *struct{}) (*listOutput[election.Lead
 	return list(all, "", nil)
 }
 
-// Health is the state of a replica that is alive.
+// Health is the response of /healthz and /readyz.
 type Health struct {
 	Alive    bool   `json:"alive"`
 	Ready    bool   `json:"ready,omitempty"`
@@ -81,15 +82,16 @@ func (s *server) readyz(ctx context.Context, _ *struct{}) (*oneOutput[Health], e
 	return &oneOutput[Health]{Body: health}, nil
 }
 
-// NoLeaderKnown is the reason that Config.NotReady gives if no leader is known. The answer "no replica leads" does not repeat it.
+// NoLeaderKnown is the reason that Config.NotReady returns if no leader is known. The "no replica leads" error omits this reason as
+// redundant.
 const NoLeaderKnown = "the leader: none is known"
 
 type status struct {
 	Replica string           `json:"replica"`
 	Version string           `json:"version"`
-	Leader  *election.Leader `json:"leader,omitempty" doc:"Absent while nobody leads."`
-	// StoreUnavailable is absent while the primary store answers.
-	StoreUnavailable *storeUnavailable `json:"store_unavailable,omitempty" doc:"Absent while the primary store answers this replica."`
+	Leader  *election.Leader `json:"leader,omitempty" doc:"Absent while there is no leader."`
+	// StoreUnavailable is nil while the primary store is available.
+	StoreUnavailable *storeUnavailable `json:"store_unavailable,omitempty" doc:"Present only while this replica cannot reach the primary store."`
 	TS               time.Time         `json:"ts"`
 }
 

@@ -41,7 +41,7 @@ type (
 	renewHoldInput struct {
 		HeldNode
 		Run     string `path:"run"`
-		Granted bool   `query:"granted" doc:"The hold was granted. If the store has lost it, the answer is a hold that replaces it."`
+		Granted bool   `query:"granted" doc:"Set this if the hold has already been granted. If the store has lost the hold, the server then creates and returns a replacement."`
 	}
 	releaseInput struct {
 		HeldNode
@@ -54,12 +54,12 @@ func (r *holdRoutes) registerHolds(s *server) {
 	register(s, write(huma.Operation{OperationID: "hold-node", Method: http.MethodPost, Path: node + "/hold",
 		Summary: "Ask for a hold on a node. Renew it every second until it is GRANTED"}), onOwnNode[holdInput](access.Start), r.hold)
 	register(s, onLeader(huma.Operation{OperationID: "renew-hold", Method: http.MethodPost, Path: node + "/hold/{run}",
-		Summary: "Say that the holder is still there, and get the hold's status"}), onOwnNode[renewHoldInput](access.Start), r.renew)
+		Summary: "Renew a hold to show that its holder is alive, and get the hold's status"}), onOwnNode[renewHoldInput](access.Start), r.renew)
 	register(s, write(huma.Operation{OperationID: "release-node", Method: http.MethodPost, Path: node + "/release",
-		Summary: "Release a hold, or withdraw one that is not granted yet"}), onOwnNode[releaseInput](access.Control), r.release)
+		Summary: "Release a hold, or withdraw a hold that is not granted yet"}), onOwnNode[releaseInput](access.Control), r.release)
 }
 
-// onOwnNode needs the permission on the holds of a cluster, or the certificate of the node that the input names.
+// onOwnNode requires either the permission on the cluster's holds, or the certificate of the node that the request names.
 func onOwnNode[I interface{ key() record.NodeKey }](permission access.Permission) right[I] {
 	needs := onKnown(permission, func(in *I) access.Target {
 		return access.Target{Cluster: (*in).key().Cluster, Playbook: record.HoldPlaybook}
@@ -92,7 +92,7 @@ func (r *holdRoutes) hold(ctx context.Context, in *holdInput) (*holdOutput, erro
 		return nil, err
 	}
 	out, err := r.answer(ctx, "hold", in.HeldNode, func(c controller) (record.Run, error) { return c.Hold(ctx, requestOf(ctx), in.key(), ask, lasts) })
-	if err == nil && out.Body.RunID == ask.Inside { // the rest of that run is none of the node's business
+	if err == nil && out.Body.RunID == ask.Inside { // the hold is inside another run, whose details the node must not see
 		out.Body = record.HoldStatus{RunID: out.Body.RunID, State: out.Body.State, Hold: out.Body.Hold, Inside: true}
 	}
 	return out, err
@@ -121,7 +121,7 @@ func (r *holdRoutes) release(ctx context.Context, in *releaseInput) (*holdOutput
 	})
 }
 
-// answer calls the controller, and returns what a holder may know of the run.
+// answer calls the controller, and returns the part of the hold's run that the holder may see.
 func (r *holdRoutes) answer(ctx context.Context, verb string, node HeldNode, call func(controller) (record.Run, error)) (*holdOutput, error) {
 	c, err := r.leader.leading()
 	if err != nil {
@@ -134,7 +134,7 @@ func (r *holdRoutes) answer(ctx context.Context, verb string, node HeldNode, cal
 	return &holdOutput{Body: text.ForHold(run)}, nil
 }
 
-// addHolds gives nodes of a cluster the holds that have them, if the caller may see these.
+// addHolds sets the Hold field of each held node, if the caller may see the cluster's holds.
 func (r *backend) addHolds(ctx context.Context, cluster string, nodes []record.Node) error {
 	if !r.rights.Sees(ctx)(cluster, record.HoldPlaybook) {
 		return nil

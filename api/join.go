@@ -20,30 +20,30 @@ import (
 )
 
 const (
-	// defaultUses is how many nodes may join with an invitation.
+	// defaultUses is the default number of nodes that may join with one invitation.
 	defaultUses = 10
-	// maxWitnesses is how many nodes of its cluster a guest's datastore is compared with.
-	maxWitnesses = 500
+	// maxJoinPeers is the maximum number of existing nodes whose datastore is compared with the datastore of a joining node.
+	maxJoinPeers = 500
 )
 
 func (r *accessRoutes) registerJoining(s *server) {
 	register(s, write(huma.Operation{OperationID: "invite", Method: http.MethodPost, Path: "/clusters/{id}/invitations", DefaultStatus: http.StatusCreated,
-		Summary: "Register a token with which nodes join a cluster"}),
+		Summary: "Register an invitation: a token that lets nodes join a cluster"}),
 		onKnown(access.Enroll, func(in *inviteInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.invite)
 	register(s, write(huma.Operation{OperationID: "revoke-invitation", Method: http.MethodDelete, Path: "/clusters/{id}/invitations/{token}",
 		Summary: "Revoke an invitation; nodes that have joined stay"}),
 		onKnown(access.Enroll, func(in *invitationInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.revokeInvitation)
 	register(s, huma.Operation{OperationID: "check-join", Method: http.MethodPost, Path: "/join/check",
-		Summary: "Ask whether a node could join with an invitation; this uses nothing up"}, somewhere[joinInput](access.Known), r.checkJoin)
+		Summary: "Check whether a node could join with an invitation, without using the invitation"}, somewhere[joinInput](access.Known), r.checkJoin)
 	register(s, write(huma.Operation{OperationID: "join", Method: http.MethodPost, Path: "/join",
-		Summary: "Get the certificate of a node, with an invitation"}), somewhere[joinInput](access.Known), r.join)
+		Summary: "Join a cluster with an invitation, and get the node's certificate"}), somewhere[joinInput](access.Known), r.join)
 }
 
 type inviteInput struct {
 	Cluster string `path:"id"`
 	Body    struct {
 		EnrollTokenBody
-		Uses int `json:"uses,omitempty" minimum:"1" maximum:"1000" doc:"How many nodes may join. Default: 10; with node, which may replace a node of that name, only 1."`
+		Uses int `json:"uses,omitempty" minimum:"1" maximum:"1000" doc:"How many nodes may join. Default: 10. An invitation that names a node can be used only once, and may replace an existing node of that name."`
 	}
 }
 
@@ -58,7 +58,7 @@ func (r *accessRoutes) invite(ctx context.Context, in *inviteInput) (*oneOutput[
 	return r.saveTokenForNodes(ctx, token, in.Body.EnrollTokenBody)
 }
 
-// ifInvited says whom an invitation admits. It refuses what invite would.
+// ifInvited describes which nodes an invitation would admit. It rejects the same cluster and node names as invite.
 func (r *accessRoutes) ifInvited(ctx context.Context, in *ifEnrolsInput) (string, error) {
 	if _, err := r.authorityFor(in.Cluster, in.Body.Node); err != nil {
 		return "", err
@@ -85,7 +85,7 @@ type joinInput struct {
 	Body record.JoinRequest
 }
 
-// guest returns who asks to join.
+// guest describes the node that asks to join.
 func (in *joinInput) guest() record.Guest {
 	guest := record.Guest{Node: in.Body.Node, Machine: in.Body.Machine}
 	if in.Body.Driver != "" {
@@ -138,7 +138,7 @@ func (r *accessRoutes) join(ctx context.Context, in *joinInput) (*oneOutput[reco
 	if err := checkRequest(authority, a.Node, in.Body.Request); err != nil {
 		return nil, err
 	}
-	others, _, err := r.Store.Nodes(ctx, a.Node.Cluster, store.Page{Limit: maxWitnesses})
+	others, _, err := r.Store.Nodes(ctx, a.Node.Cluster, store.Page{Limit: maxJoinPeers})
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (r *accessRoutes) join(ctx context.Context, in *joinInput) (*oneOutput[reco
 	}
 	id, hash, guest := a.Invitation.ID, a.Invitation.Hash, in.guest()
 	foreign := func(a *store.Admission) string { return whyForeign(guest.Datastore, in.Body.Alone, a, others) }
-	joined := a // as it was stored, if this request is repeated under its key
+	joined := a // an idempotent retry skips the callback, and uses the stored admission
 	err = c.Save(ctx, requestOf(ctx), record.AuditTarget{Cluster: a.Node.Cluster, Node: a.Node.Node, Objects: []string{"token/" + id}},
 		func(ctx context.Context, term int64, written *record.RequestRecord) error {
 			admitted, err := store.Join(ctx, r.Store, term, id, hash, guest, record.Now(), foreign, written)
@@ -173,8 +173,9 @@ func (r *accessRoutes) join(ctx context.Context, in *joinInput) (*oneOutput[reco
 	return &oneOutput[record.JoinAnswer]{Body: answer}, nil
 }
 
-// whyForeign says that a guest sees another datastore than all other nodes whose datastores are known, or returns "". Earlier guests count
-// too, because their agents may not have started yet.
+// whyForeign explains why a joining node seems to belong to a different datastore than the rest of its cluster. It returns "" if the
+// node matches another node, or if no other node's datastore is known. It also compares with the nodes that joined earlier with the
+// same invitation, because their agents may not have started yet.
 func whyForeign(own *record.Upkeep, alone bool, a *store.Admission, nodes []record.Node) (why string) {
 	others := slices.Clone(a.Invitation.Guests)
 	for i := range nodes {
@@ -197,7 +198,7 @@ func whyForeign(own *record.Upkeep, alone bool, a *store.Admission, nodes []reco
 	return why
 }
 
-// problemOfJoin says why an invitation does not admit a node, with the cure. It returns other errors as they are.
+// problemOfJoin explains why an invitation does not admit a node, and what to do about it. It returns other errors unchanged.
 func (r *accessRoutes) problemOfJoin(ctx context.Context, a *store.Admission, err error) error {
 	token, another := &a.Invitation, "replictl node invite -c "+a.Node.Cluster
 	if token.Node != "" {

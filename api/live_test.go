@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// livePage is what a page knows of a run by its live stream.
+// livePage simulates a web page that follows the live stream of a run.
 type livePage struct {
 	t      *testing.T
 	url    string
@@ -54,7 +54,7 @@ func openPage(t *testing.T, url string) *livePage {
 	return &livePage{t: t, url: url, lines: lines}
 }
 
-// next takes in the next message and returns its type; "" where the stream is closed.
+// next applies the next message and returns its type, or "" if the stream is closed.
 func (p *livePage) next() string {
 	p.t.Helper()
 	event := ""
@@ -137,7 +137,7 @@ func (p *livePage) readGrid() {
 	p.grid, p.names = grid.Revision, grid.Nodes
 }
 
-// until takes in messages until holds is true.
+// until applies messages until the condition is true.
 func (p *livePage) until(holds func() bool) {
 	p.t.Helper()
 	for !holds() {
@@ -147,7 +147,7 @@ func (p *livePage) until(holds func() bool) {
 	}
 }
 
-// end takes in the messages up to the end of the run.
+// end applies messages until the run ends.
 func (p *livePage) end() {
 	p.t.Helper()
 	for event := ""; event != "end"; {
@@ -157,7 +157,7 @@ func (p *livePage) end() {
 	}
 }
 
-// nodes are the states as the page has them.
+// nodes returns the node states that the page currently shows.
 func (p *livePage) nodes() map[string]record.NodeState {
 	nodes := map[string]record.NodeState{}
 	for i, name := range p.names {
@@ -168,7 +168,7 @@ func (p *livePage) nodes() map[string]record.NodeState {
 
 func (p *livePage) state(node string) record.NodeState { return p.nodes()[node] }
 
-// nodeState is that nodes, which may be new ones, are in a state now.
+// nodeState returns a change that puts the named nodes into a state, adding them if they are new.
 func nodeState(state record.NodeState, names ...string) apitest.Change {
 	change := apitest.Change{State: record.RunRunning, Event: record.EventNodesState}
 	for _, name := range names {
@@ -220,7 +220,7 @@ func TestAPageKnowsWhoLeadsAndHowOldItsDataIs(t *testing.T) {
 	if w := page.beat.Waiting; w.For != record.WaitStore || w.Message != "the primary store" || page.beat.CompleteTS.After(w.Since) {
 		t.Errorf("want a wait for the store, and data from before it; got %+v", page.beat)
 	}
-	late, first := openPage(t, page.url), openPage(t, server.URL+"/api/v1/runs/"+other) // which the leader reads from memory
+	late, first := openPage(t, page.url), openPage(t, server.URL+"/api/v1/runs/"+other) // the leader serves both from memory
 	for _, page := range []*livePage{late, first} {
 		page.until(func() bool { return page.snapshots == 1 && page.beat.Waiting != nil })
 	}

@@ -24,8 +24,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// secured is a plane whose callers have to log in. Its store has a token for each role, named after it, for cluster demo and playbook
-// restart; wide ones are for everything.
+// secured is a test control plane that requires logins. It has two tokens per role. The token named ROLE covers cluster demo and
+// playbook restart, and wide-ROLE covers everything.
 type secured struct {
 	*apitest.Plane
 	handler   http.Handler
@@ -93,7 +93,7 @@ func (s *secured) as(t *testing.T, id, method, path, body string, headers ...str
 	return call(t, s.handler, method, path, body, append([]string{"Authorization", "Bearer " + access.TokenPrefix + id}, headers...)...)
 }
 
-// needs is what each operation needs. One that is missing here fails the test.
+// needs maps each operation to the permission that it requires. The test fails if an operation is missing.
 var needs = map[string]access.Permission{
 	"apply": access.Write, "validate": access.Read, "list-playbooks": access.Read, "get-playbook": access.Read, "list-revisions": access.Read,
 	"get-agenda": access.Read, "explain-cron": access.Read, "check-draft": access.Read, "plan-draft": access.Write, "list-actions": access.Read,
@@ -116,7 +116,7 @@ var needs = map[string]access.Permission{
 	"list-bindings": access.Grant, "bind": access.Grant, "unbind": access.Grant,
 }
 
-// forAll are operations that are for no single cluster or no single playbook.
+// forAll lists the operations that require a role on all clusters or on all playbooks.
 var forAll = []string{"exec", "apply", "plan-draft", "delete-cluster", "forget-node", "disable-node", "enable-node", "replace-node", "hold-node", "renew-hold", "release-node", "list-audit", "create-enroll-token", "invite", "revoke-invitation", "list-tokens", "create-token", "revoke-token", "unbind"}
 
 func createToken(text string, life time.Duration) string {
@@ -143,10 +143,11 @@ func TestEveryOperationIsForThoseWithItsPermission(t *testing.T) {
 			continue
 		}
 		for method, operation := range methods {
-			if slices.Contains([]string{"enroll", "join", "check-join"}, operation.OperationID) { // for those who cannot log in yet: see TestANodeEnrolsOnceWithATokenForIt
+			// These operations need no login. See TestANodeEnrolsOnceWithATokenForIt.
+			if slices.Contains([]string{"enroll", "join", "check-join"}, operation.OperationID) {
 				continue
 			}
-			command, foreseen := strings.CutPrefix(operation.OperationID, "foresee-") // who may give a command may ask what it would do
+			command, foreseen := strings.CutPrefix(operation.OperationID, "foresee-") // a dry run needs the same permission as its command
 			permission, known := needs[command]
 			if !known {
 				t.Errorf("it is not known here what %s needs", operation.OperationID)
@@ -156,7 +157,7 @@ func TestEveryOperationIsForThoseWithItsPermission(t *testing.T) {
 				seen++
 			}
 			addresses++
-			path = strings.Replace(path, "/runs/{id}/live", "/runs/"+ended.ID+"/live", 1) // which ends then
+			path = strings.Replace(path, "/runs/{id}/live", "/runs/"+ended.ID+"/live", 1) // use a finished run, so that the stream ends
 			path := strings.NewReplacer("/runs/{id}", "/runs/"+run.ID, "/clusters/{id}", "/clusters/demo", "{node}", "nobody", "{name}", "restart").Replace(path)
 			body := map[string]string{"start-run": startDemo, "plan": startDemo, "start-run-later": later(time.Now().Add(time.Hour), ""), "apply": apitest.Playbook, "validate": apitest.Playbook, "diff": apitest.Playbook,
 				"resolve-node": `{"state":"DONE","reason":"x"}`, "bind": `{"user":"alice","role":"viewer","clusters":["demo"],"playbooks":["restart"]}`,
@@ -173,12 +174,12 @@ func TestEveryOperationIsForThoseWithItsPermission(t *testing.T) {
 			}
 			rejected(t, call(t, s.handler, method, path, body, addressOf, from), 401, "unauthenticated")
 			if operation.OperationID == "revoke-own-token" {
-				continue // it would end these logins
+				continue // the operation would revoke the test's tokens
 			}
 			for _, role := range record.Roles {
 				for _, name := range []string{string(role), "wide-" + string(role)} {
 					may := permission == access.Known || slices.Contains(access.RolesWith(permission), role) ||
-						command == "delete-schedule" && slices.Contains(access.RolesWith(access.Start), role) // of a single run
+						command == "delete-schedule" && slices.Contains(access.RolesWith(access.Start), role) // allowed for a one-time schedule
 					if slices.Contains(forAll, command) {
 						may = may && name != string(role)
 					}
@@ -237,7 +238,7 @@ func TestACallerIsBelievedOnlyFromAReplica(t *testing.T) {
 	}
 }
 
-func TestTheApprovalOfWhoHasAskedForARunIsDenied(t *testing.T) {
+func TestARequesterCannotApproveTheirOwnRun(t *testing.T) {
 	s := secure(t)
 	ok(t, s.as(t, "wide-author", "POST", "/api/v1/apply", apitest.Playbook), 200)
 	run := into[record.Run](t, ok(t, s.as(t, "wide-admin", "POST", "/api/v1/runs", startDemo), 201))
@@ -268,7 +269,7 @@ func TestAScheduleSaysWhoAppliedAndWhoResumedIt(t *testing.T) {
 	}
 }
 
-func TestWhoMayNotStartRunsResumesNoSchedule(t *testing.T) {
+func TestResumingAScheduleRequiresPermissionToStartRuns(t *testing.T) {
 	s := secure(t)
 	ok(t, s.as(t, "wide-admin", "POST", "/api/v1/apply", "---\n"+apitest.Playbook+schedule), 200)
 	ok(t, s.as(t, "author", "POST", "/api/v1/schedules/nightly/suspend", ""), 200)
@@ -276,8 +277,8 @@ func TestWhoMayNotStartRunsResumesNoSchedule(t *testing.T) {
 	ok(t, s.as(t, "wide-admin", "POST", "/api/v1/schedules/nightly/resume", ""), 200)
 }
 
-// TestWhatTheCallerMayNotSeeIsAsIfItDidNotExist has a schedule and freezes of a cluster that the callers of demo may not see.
-func TestWhatTheCallerMayNotSeeIsAsIfItDidNotExist(t *testing.T) {
+// The schedule and the freezes belong to a cluster that is hidden from the callers, who may only see demo.
+func TestHiddenDocumentsAppearNotToExist(t *testing.T) {
 	s := secure(t)
 	s.Nodes("other", "node-1")
 	frozen := func(name, clusters string) string {
@@ -338,7 +339,7 @@ func TestStrangersSendOnlySmallBodies(t *testing.T) {
 	}
 }
 
-// runsAsked counts the runs that lists read.
+// runsAsked counts the runs that list requests read from the store.
 type runsAsked struct {
 	store.Store
 	runs int
@@ -417,7 +418,7 @@ func TestRefusalsAreInTheAuditAndLimited(t *testing.T) {
 		rejected(t, s.as(t, "unknown", "GET", "/api/v1/runs", ""), 401, "unauthenticated")
 	}
 	rejected(t, s.as(t, "unknown", "GET", "/api/v1/runs", ""), 429, "too_many_requests")
-	ok(t, s.as(t, "viewer", "GET", "/api/v1/runs", ""), 200) // who has a token is not kept out
+	ok(t, s.as(t, "viewer", "GET", "/api/v1/runs", ""), 200) // a valid token is not rate-limited
 	ok(t, call(t, s.handler, "GET", "/healthz", ""), 200)
 	var entries []record.AuditEntry
 	wait.Until(t, "the audit has 31 entries", func() bool {
@@ -502,7 +503,7 @@ func TestAReplicaThatCannotReadTheTokensRefusesNone(t *testing.T) {
 	away := &store.Interceptor{Store: s.Memory, Call: func(context.Context, string, func() error) error { return store.ErrUnavailable }}
 	unread := api.NewDirectory(away, record.Access{}, hclog.NewNullLogger())
 	s.handler = s.Replica("core-2", func(c *api.Config) { c.Directory, c.Login = unread, api.LoginRequired })
-	for range 40 { // more than the refusals of an address that are answered one by one
+	for range 40 { // more than the rate limit for failed logins
 		rejected(t, s.as(t, "viewer", "GET", "/api/v1/runs", ""), 503, "store_unavailable")
 	}
 	rejected(t, call(t, s.handler, "GET", "/api/v1/runs", "", "Cookie", "__Host-replicante-session="+access.TokenPrefix+"viewer"), 503, "store_unavailable")

@@ -20,15 +20,15 @@ import (
 	"github.com/replicante-io/playbooks/web"
 )
 
-// maxSmallBody bounds the bodies of nodes and of callers without a login. The server reads a body of this size without taking from its shared
-// budget, so these requests cannot crowd out others.
+// maxSmallBody is the maximum size of a request body from a node or an unauthenticated caller. A body this small does not count
+// against the server's shared memory budget, so these requests cannot starve others.
 const maxSmallBody = 12 << 10
 
 // uploadTypes are the media types of an upload.
 var uploadTypes = []string{transport.MediaTypeJSON, "application/yaml", "application/x-yaml", "text/yaml", "text/x-yaml", "multipart/form-data"}
 
-// Guard returns the guard for the server around New's handler. It refuses what the API does not take from browsers and strangers. names are
-// the host names of the server.
+// Guard returns the guard for the HTTP server that serves New's handler. The guard rejects requests that a foreign web site could
+// make a browser send, such as those with an unknown host name or media type. names are the server's host names.
 func Guard(names []string) *transport.Guard {
 	return &transport.Guard{
 		Names: names,
@@ -53,7 +53,8 @@ func isUpload(r *http.Request) bool {
 	return path == "/api/v1/apply" || path == "/api/v1/validate" || path == "/api/v1/diff"
 }
 
-// middleware wraps every request. It identifies the caller, and answers a panic, an unknown path or a wrong method with a problem.
+// middleware wraps every request. It authenticates the caller, and turns a panic, an unknown path or a wrong method into a
+// problem+json response.
 func (s *server) middleware(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		out := &startedWriter{ResponseWriter: w}
@@ -73,7 +74,8 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 			problem.New(http.StatusInternalServerError, problem.CodeInternal, "internal error: see the log of this replica").Write(w)
 		}()
 		s.Log.Trace("request", "method", r.Method, "path", r.URL.Path)
-		// By default an answer is not cached. A browser must not frame it, or run anything in it. Handlers may override this.
+		// By default, browsers must not cache a response, show it in a frame, or run scripts in it. Handlers may override these
+		// headers.
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
@@ -120,7 +122,7 @@ func notServed(handler http.Handler, w http.ResponseWriter, r *http.Request) {
 	problem.New(http.StatusNotFound, problem.CodeNoSuchPath, detail).Write(w)
 }
 
-// startedWriter records whether an answer has been started.
+// startedWriter records whether the handler has started to write the response.
 type startedWriter struct {
 	http.ResponseWriter
 	started bool
@@ -139,8 +141,8 @@ func (w *startedWriter) Write(body []byte) (int, error) {
 // Unwrap is for http.ResponseController.
 func (w *startedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// isPage reports whether a request is for the web page or one of its files, which are the same for everybody. Only the page knows which paths
-// have a screen.
+// isPage reports whether a request is for the web page or one of its static files, which are the same for all users. A request for
+// HTML at an unknown path also gets the page, because only the page knows its client-side routes.
 func isPage(r *http.Request, served bool) bool {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return false
@@ -149,7 +151,8 @@ func isPage(r *http.Request, served bool) bool {
 		!served && !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
-// boundReads is the middleware of reads. A read keeps its place until its answer is sent; a stream keeps it until it begins.
+// boundReads is middleware that limits concurrent reads. A read holds its slot until the response is sent. A stream releases its
+// slot as soon as streaming begins.
 func (s *server) boundReads(ctx huma.Context, next func(huma.Context)) {
 	_, w := humago.Unwrap(ctx)
 	if isStream(ctx) {
@@ -173,17 +176,18 @@ func (s *server) boundReads(ctx huma.Context, next func(huma.Context)) {
 	next(huma.WithValue(ctx, leaveKey{}, leave))
 }
 
-// leaveKey holds a func() in the context of a read. Calling it gives up the read's place early.
+// leaveKey is the context key of a func() that releases the read's slot early.
 type leaveKey struct{}
 
-// minCompressed is the smallest answer that is compressed. A smaller one fits into one packet anyway.
+// minCompressed is the minimum size of a response that gets compressed. A smaller response fits into one packet anyway.
 const minCompressed = 1024
 
-// compressed compresses the JSON of a handler for clients that accept it.
+// compressed gzips a handler's JSON responses for clients that accept gzip.
 //
-// The length of a compressed answer can leak a secret (BREACH). That needs a secret in the answer, and a browser that another site can make
-// repeat the request. Neither applies here. JSON answers have no secrets, not even the hashes of tokens. Requests from other sites carry no
-// session, because its cookie is SameSite. HTML pages may have secrets of the login, and are not compressed.
+// The length of a compressed response can leak a secret (BREACH). The attack needs a secret in the response, and another site must
+// be able to make the browser repeat the request. Neither is the case here. JSON responses contain no secrets, not even token
+// hashes. Cross-site requests carry no session, because the cookie is SameSite. HTML pages may contain login secrets, and are not
+// compressed.
 var compressed = func() func(http.Handler) http.HandlerFunc {
 	wrap, err := gzhttp.NewWrapper(gzhttp.MinSize(minCompressed), gzhttp.CompressionLevel(gzip.BestSpeed), gzhttp.EnableZstd(false),
 		gzhttp.ContentTypes([]string{transport.MediaTypeJSON, "application/openapi+json", "application/schema+json"}), gzhttp.SuffixETag(compressedTag))
@@ -193,10 +197,10 @@ var compressed = func() func(http.Handler) http.HandlerFunc {
 	return wrap
 }()
 
-// compressedTag ends the ETag of a compressed answer, because its bytes differ.
+// compressedTag is appended to the ETag of a compressed response, because its bytes differ from the uncompressed response.
 const compressedTag = "-gzip"
 
-// compressAnswers is the middleware of all operations. It skips streams, whose messages must be sent at once.
+// compressAnswers is middleware that compresses responses. It skips streams, whose messages must not be buffered.
 func compressAnswers(ctx huma.Context, next func(huma.Context)) {
 	if isStream(ctx) {
 		next(ctx)

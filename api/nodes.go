@@ -49,10 +49,10 @@ func (r *fleetRoutes) registerNodes(s *server) {
 	register(s, write(huma.Operation{OperationID: "enable-node", Method: http.MethodPost, Path: "/clusters/{id}/nodes/{node}/enable",
 		Summary: "Enable a node that was disabled or forgotten"}), onKnown(access.Forget, (*nodeInput).target), r.enable)
 	register(s, write(huma.Operation{OperationID: "replace-node", Method: http.MethodPost, Path: "/clusters/{id}/nodes/{node}/replace",
-		Summary: "Enable a node for a certificate and later ones, and refuse its older ones"}),
+		Summary: "Enable a node with a new certificate, and refuse the node's older certificates"}),
 		onKnown(access.Forget, func(in *replaceInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.replace)
 	register(s, huma.Operation{OperationID: "find-nodes", Method: http.MethodGet, Path: "/nodes",
-		Summary: "Find nodes of all clusters by parts of their names, the shortest names first"}, somewhere[findNodesInput](access.Read), r.findNodes)
+		Summary: "Search all clusters for nodes by parts of their names. The shortest names come first"}, somewhere[findNodesInput](access.Read), r.findNodes)
 }
 
 type nodesInput struct {
@@ -77,7 +77,7 @@ func (r *fleetRoutes) nodes(ctx context.Context, in *nodesInput) (*listOutput[re
 	return list(items, next, err)
 }
 
-// maxCompared is how many nodes of a cluster are read to give a hint about one.
+// maxCompared is the maximum number of a cluster's nodes that are searched for a hint, such as a similar name.
 const maxCompared = 1000
 
 type nodeInput struct {
@@ -89,7 +89,7 @@ func (in *nodeInput) target() access.Target { return access.Target{Cluster: in.C
 
 func (in *nodeInput) key() record.NodeKey { return record.NodeKey{Cluster: in.Cluster, Node: in.Node} }
 
-// notFound names the node if err is store.ErrNotFound.
+// notFound turns store.ErrNotFound into a 404 that names the node.
 func (in *nodeInput) notFound(err error) error {
 	if errors.Is(err, store.ErrNotFound) {
 		return problem.NotFound(in.unknown())
@@ -101,8 +101,8 @@ func (in *nodeInput) unknown() string {
 	return fmt.Sprintf("there is no known node %q of cluster %q", in.Node, in.Cluster)
 }
 
-// otherCase returns the failure for an unknown node. It suggests a node whose id differs only in case, if one of the cluster's first nodes
-// does.
+// otherCase returns the 404 for an unknown node. If one of the cluster's first maxCompared nodes has the same ID apart from case,
+// the message suggests that node.
 func (in *nodeInput) otherCase(ctx context.Context, from store.Store) error {
 	known, _, err := from.Nodes(ctx, in.Cluster, store.Page{Limit: maxCompared})
 	if at := slices.IndexFunc(known, func(n record.Node) bool { return strings.EqualFold(n.NodeID, in.Node) }); err == nil && at >= 0 {
@@ -131,7 +131,7 @@ func (r *fleetRoutes) node(ctx context.Context, in *nodeInput) (*oneOutput[recor
 	return &oneOutput[record.Node]{Body: shown[0]}, in.notFound(err)
 }
 
-// newName returns the name under which the agent of a node that is gone has come back, or "".
+// newName returns the new name of an absent node whose agent has registered again under another name. Otherwise it returns "".
 func (r *fleetRoutes) newName(ctx context.Context, gone *record.Node) (string, error) {
 	known, _, err := r.Store.Nodes(ctx, gone.ClusterID, store.Page{Limit: maxCompared})
 	for i := range known {
@@ -194,8 +194,8 @@ type replaceInput struct {
 	} `nameHint:"Replace"`
 }
 
-// replace does for a certificate that was issued elsewhere what a join does for its own. It does not check who has signed the certificate,
-// because each connection does.
+// replace enables a node with an externally issued certificate, and refuses the node's older certificates from then on. It does not
+// verify the signature, because the TLS handshake of each connection does.
 func (r *fleetRoutes) replace(ctx context.Context, in *replaceInput) (*struct{}, error) {
 	chain, err := ca.ParseCertificates([]byte(in.Body.Certificate))
 	if err != nil {
@@ -217,18 +217,18 @@ func (r *fleetRoutes) replace(ctx context.Context, in *replaceInput) (*struct{},
 
 const (
 	maxFindWords = 8
-	// maxNodesRead is how many nodes a search reads when the store cannot tell which ones the caller may see.
+	// maxNodesRead is the number of nodes that a search reads if the store cannot filter them by the caller's permissions.
 	maxNodesRead = 5000
 )
 
 type findNodesInput struct {
-	Find  string `query:"find" maxLength:"256" doc:"Required: up to 8 words. Each is part of the name of the node or of its cluster, and at least one is part of the node's. Case is ignored."`
+	Find  string `query:"find" maxLength:"256" doc:"Up to 8 words (required). Each word must occur in the node name or the cluster name, and at least one in the node name. Case is ignored."`
 	Limit int    `query:"limit" default:"20" minimum:"1" maximum:"100"`
 }
 
 type foundNodes struct {
 	Items []store.NodeHead `json:"items"`
-	More  bool             `json:"more" doc:"More nodes fit than the limit allows."`
+	More  bool             `json:"more" doc:"True if more nodes match than the limit allows."`
 }
 
 func (r *fleetRoutes) findNodes(ctx context.Context, in *findNodesInput) (*oneOutput[foundNodes], error) {

@@ -56,7 +56,7 @@ func (s *server) retryNotification(ctx context.Context, in *notificationInput) (
 	return nil, s.leader.problemOfWrite(ctx, err)
 }
 
-func (s *server) ifToldAgain(ctx context.Context, in *notificationInput) (string, error) {
+func (s *server) ifResent(ctx context.Context, in *notificationInput) (string, error) {
 	delivery, err := s.Store.Delivery(ctx, in.ID, in.Hook)
 	if errors.Is(err, store.ErrNotFound) {
 		return "nothing changes: hook " + in.Hook + " has no pending events of this run", nil

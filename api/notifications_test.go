@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-func TestWhatAHookWasNotToldIsListedAndRetriedOnce(t *testing.T) {
+func TestUndeliveredNotificationsAreListedAndRetriedOnce(t *testing.T) {
 	p, h := leading(t)
 	id := started(t, h)
 	listed := func(query string) []record.Delivery {

@@ -17,34 +17,34 @@ import (
 
 func (s *server) registerOffers() {
 	register(s, huma.Operation{OperationID: "list-run-commands", Method: http.MethodGet, Path: "/runs/{id}/commands",
-		Summary: "List the commands that a run, or one node of it, takes now and that the caller may give, with what they would do"},
+		Summary: "List the commands that the caller can give to a run or one of its nodes now, and what each would do"},
 		onRun(s, access.Read, func(in *offersInput) string { return in.ID }), s.offers)
 }
 
 type offersInput struct {
 	ID   string `path:"id"`
-	Node string `query:"node" doc:"The commands for this node of the run."`
+	Node string `query:"node" doc:"List the commands for this node instead of the whole run."`
 }
 
 // offer is a command that can be given now.
 type offer struct {
 	Verb  record.Verb      `json:"verb"`
-	Stage string           `json:"stage,omitempty" doc:"Which the command has to name."`
-	Kill  bool             `json:"kill,omitempty" doc:"The command with kill: actions in flight are stopped."`
-	State record.NodeState `json:"state,omitempty" doc:"The only state that a resolve may name; absent if it may name either."`
+	Stage string           `json:"stage,omitempty" doc:"The stage that the command must name."`
+	Kill  bool             `json:"kill,omitempty" doc:"The command sets kill, which stops the actions in flight."`
+	State record.NodeState `json:"state,omitempty" doc:"The only state that the node can be resolved to. Absent if both DONE and FAILED are allowed."`
 	// OverrideLimit and Override need a reason.
-	OverrideLimit bool          `json:"override_limit,omitempty" doc:"The command with override_limit: the run goes on however many nodes are down."`
-	Override      []record.Rule `json:"override,omitempty" doc:"The command with override: these rules no longer block the run."`
-	All           bool          `json:"all,omitempty" doc:"The command with all: it is for the children of the campaign too."`
-	Latest        bool          `json:"latest,omitempty" doc:"The command with latest: a new run of the latest revision does what is left. A campaign continues with the latest revisions."`
-	Failed        bool          `json:"failed,omitempty" doc:"The command with failed: it retries only the nodes that have failed."`
-	Nodes         int           `json:"nodes" doc:"How many nodes it concerns; in a campaign, how many clusters."`
-	Label         string        `json:"label,omitempty" doc:"What to call an override, for people."`
-	// Consequence is for people.
+	OverrideLimit bool          `json:"override_limit,omitempty" doc:"The command sets override_limit, so the run continues no matter how many nodes are down."`
+	Override      []record.Rule `json:"override,omitempty" doc:"The command overrides these rules, so they no longer block the run."`
+	All           bool          `json:"all,omitempty" doc:"The command sets all, so it also applies to the campaign's child runs."`
+	Latest        bool          `json:"latest,omitempty" doc:"The command sets latest, so a new run of the latest revision does the remaining work. A campaign continues with the latest revisions."`
+	Failed        bool          `json:"failed,omitempty" doc:"The command sets failed, so it retries only the nodes that have failed."`
+	Nodes         int           `json:"nodes" doc:"The number of nodes that the command affects. For a campaign, the number of clusters."`
+	Label         string        `json:"label,omitempty" doc:"A human-readable name for the override."`
+	// Consequence describes in a sentence what the command would do.
 	Consequence string `json:"consequence"`
 }
 
-// permissionFor returns what a command needs.
+// permissionFor returns the permission that a command requires.
 func permissionFor(verb record.Verb) access.Permission {
 	switch verb {
 	case record.VerbApprove:
@@ -82,7 +82,8 @@ func (s *server) offers(ctx context.Context, in *offersInput) (*listOutput[offer
 	return list(offers, "", nil)
 }
 
-// commandsOf reads what decides about the commands for a run or, if one is named, for a node of it.
+// commandsOf returns the commands that a run accepts now, together with the run state that they were derived from. If name is not
+// empty, it returns the commands for that node instead.
 func (s *server) commandsOf(ctx context.Context, stored *record.Run, name string) (run rule.Run, commands []record.Command, err error) {
 	if name != "" {
 		node, err := s.runs.Node(ctx, stored.ID, name)
@@ -106,7 +107,7 @@ func (s *server) commandsOf(ctx context.Context, stored *record.Run, name string
 	return run, run.Offers(), nil
 }
 
-// withPresence finds out which of the removed nodes have returned. One that cannot be read has not.
+// withPresence marks the removed nodes that have come back. A node whose record cannot be read counts as still absent.
 func (s *server) withPresence(ctx context.Context, run rule.Run) rule.Run {
 	for i, n := range run.Nodes {
 		if n.State == record.NodeRemoved {

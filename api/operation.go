@@ -17,7 +17,8 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// register adds an operation under /api/v1. It checks the caller's right, sets a deadline, turns errors into problems, and audits refusals.
+// register adds an operation under /api/v1. The handler checks the caller's permission, sets a deadline, turns errors into
+// problem+json responses, and audits refused requests.
 func register[I, O any](s *server, op huma.Operation, needs right[I], answer func(context.Context, *I) (*O, error)) {
 	op.Path = "/api/v1" + op.Path
 	op.MaxBodyBytes = MaxBody + 1 // the server's limit is reached first
@@ -31,7 +32,7 @@ func register[I, O any](s *server, op huma.Operation, needs right[I], answer fun
 	}
 	huma.Register(s.api, op, func(ctx context.Context, input *I) (*O, error) {
 		timeout := limit.ReadTimeout
-		switch own, slow := op.Metadata[patience].(time.Duration); {
+		switch own, slow := op.Metadata[ownTimeout].(time.Duration); {
 		case slow:
 			timeout = own
 		case writes:
@@ -51,24 +52,25 @@ func register[I, O any](s *server, op huma.Operation, needs right[I], answer fun
 		}
 		failure := problem.Of(ctx, err, s.Log)
 		switch {
-		case failure == auth.ErrManyLogins: // the audit has enough of these
+		case failure == auth.ErrManyLogins: // the failed logins before the rate limit are already in the audit log
 		case failure.Status == http.StatusForbidden:
 			s.gate.RecordRefusal(ctx, op.OperationID, needs.about(ctx, input), record.AuditDenied, failure)
-		case audited && failure.Status < http.StatusInternalServerError: // a write that fails with 5xx may have been carried out
+		case audited && failure.Status < http.StatusInternalServerError: // a write that fails with 5xx may still have been executed
 			s.gate.RecordRefusal(ctx, op.OperationID, needs.about(ctx, input), record.AuditRejected, failure)
 		}
 		return nil, failure
 	})
 }
 
-// right is what an operation with inputs of type I needs: a permission on something.
+// right describes the permission that an operation requires, and how to find its target in an input of type I.
 type right[I any] struct {
 	permission access.Permission
-	// target returns what the permission is needed on; see Rights.Check. If it is nil, the handler must check the exact target itself.
+	// target returns the cluster and playbook that the permission must cover; see Rights.Check. If target is nil, the handler must
+	// check the exact target itself.
 	target func(context.Context, *I) (access.Target, error)
 	// run returns the id of the run that the input names. It may be nil.
 	run func(*I) string
-	// node returns the node whose own certificate has the right too. It may be nil.
+	// node returns the node that may also call the operation, using its own certificate. The field may be nil.
 	node func(*I) record.NodeKey
 }
 
@@ -103,20 +105,20 @@ func (r right[I]) about(ctx context.Context, in *I) (about record.AuditTarget) {
 	return about
 }
 
-// somewhere needs the permission on anything. The handler checks the exact target, or filters its answer.
+// somewhere requires the permission on at least one target. The handler must check the exact target, or filter its response.
 func somewhere[I any](permission access.Permission) right[I] { return right[I]{permission: permission} }
 
-// on needs the permission on a target that must be looked up.
+// on requires the permission on a target that needs a lookup, such as a read from the store.
 func on[I any](permission access.Permission, target func(context.Context, *I) (access.Target, error)) right[I] {
 	return right[I]{permission: permission, target: target}
 }
 
-// onKnown needs the permission on a target that the input names.
+// onKnown requires the permission on a target that the input names directly.
 func onKnown[I any](permission access.Permission, target func(*I) access.Target) right[I] {
 	return on(permission, func(_ context.Context, in *I) (access.Target, error) { return target(in), nil })
 }
 
-// onRun needs the permission on the run that the input names. If the caller may not read the run, the answer says that it does not exist.
+// onRun requires the permission on the run that the input names. A caller who may not read the run gets a 404.
 func onRun[I any](s *server, permission access.Permission, id func(*I) string) right[I] {
 	needs := on(permission, func(ctx context.Context, in *I) (access.Target, error) {
 		target, err := s.runs.Target(ctx, id(in))
@@ -132,19 +134,19 @@ func onRun[I any](s *server, permission access.Permission, id func(*I) string) r
 	return needs
 }
 
-// Metadata of an operation.
+// The keys of huma.Operation.Metadata.
 const (
-	writes   = "writes"   // only the leader carries it out
-	audited  = "audited"  // it stores something
-	patience = "patience" // its own timeout, which also counts while the store does not answer
+	writes     = "writes"  // only the leader executes the operation
+	audited    = "audited" // the operation is recorded in the audit log
+	ownTimeout = "timeout" // replaces the default timeout, even while the store is unavailable
 )
 
-// write marks an operation that stores something. The leader carries it out once under its key, and it is audited.
+// write marks an operation that stores data. The operation is audited, and the leader executes it at most once per idempotency key.
 func write(op huma.Operation) huma.Operation {
 	op = onLeader(op)
 	op.Metadata[audited] = true
 	op.Parameters = append(op.Parameters, &huma.Param{Name: headerKey, In: "header", Schema: &huma.Schema{Type: huma.TypeString},
-		Description: "A request that is repeated under the same key is carried out once and gets the same answer."})
+		Description: "A request that is retried with the same key is executed only once, and gets the same response."})
 	return op
 }
 
@@ -152,7 +154,7 @@ func write(op huma.Operation) huma.Operation {
 func onLeader(op huma.Operation) huma.Operation {
 	op.Metadata = map[string]any{writes: true}
 	op.Parameters = []*huma.Param{{Name: auth.HeaderOnBehalf, In: "header", Schema: &huma.Schema{Type: huma.TypeString},
-		Description: "The user for whom a program asks, which needs the role delegate."}}
+		Description: "The user on whose behalf a program makes the request. The program needs the delegate role."}}
 	return op
 }
 
@@ -166,24 +168,24 @@ type idInput struct {
 // PageInput selects a page. It is exported because huma ignores unexported embedded structs.
 type PageInput struct {
 	Limit  int    `query:"limit" default:"100" minimum:"1" maximum:"1000"`
-	Cursor string `query:"cursor" doc:"The next_cursor of the page before."`
+	Cursor string `query:"cursor" doc:"The next_cursor of the previous page."`
 }
 
 func (p *PageInput) page() store.Page { return store.Page{Limit: p.Limit, Cursor: p.Cursor} }
 
-// List is a page of a list; NextCursor is "" on the last one.
+// List is one page of a list. NextCursor is empty on the last page.
 type List[T any] struct {
 	Items      []T    `json:"items"`
 	NextCursor string `json:"next_cursor"`
-	// Partial is true if the leader answers from memory, with only its unfinished runs.
-	Partial bool `json:"partial,omitempty" doc:"The primary store does not answer: only unfinished runs are listed."`
+	// Partial is true if the leader served the list from memory, which holds only unfinished runs.
+	Partial bool `json:"partial,omitempty" doc:"True if only unfinished runs are listed, because the primary store is unavailable."`
 }
 
 type listOutput[T any] struct {
 	Body List[T]
 }
 
-// list returns the answer for a page from the store.
+// list turns a page from the store into a response.
 func list[T any](items []T, next string, err error) (*listOutput[T], error) {
 	if errors.Is(err, store.ErrConflict) {
 		return nil, problem.New(http.StatusBadRequest, problem.CodeBadCursor, "query.cursor is not the next_cursor of an earlier page")

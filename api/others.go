@@ -22,11 +22,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// othersTimeout is how long another replica may take to say whether it knows a document.
+// othersTimeout is the timeout for asking another replica to validate documents.
 const othersTimeout = 3 * time.Second
 
-// Others asks the other replicas of an installation which documents they understand. During an upgrade their versions differ, and any of them
-// may lead next. So the leader accepts only what all of them understand.
+// Others asks the other replicas whether they understand a document. During an upgrade, replicas run different versions, and any
+// replica may become the next leader. The leader therefore accepts only documents that all replicas understand.
 type Others struct {
 	Replicas func() []election.Leader
 	// Name and Version describe this replica.
@@ -42,20 +42,21 @@ func NewOthers(replicas func() []election.Leader, name, version string, tls *tra
 	})}
 }
 
-// Know asks each replica of another version, and rejects documents that one of them does not understand. It ignores a replica that does not
-// answer. If that replica leads before it is upgraded, it leaves alone the runs that it does not understand.
+// Know rejects documents that a replica of another version does not understand. It ignores a replica that does not respond, so that
+// a hung replica cannot keep operators from starting runs. If such a replica becomes leader before its upgrade, it does not touch
+// the runs that it does not understand.
 //
-// Replicas are asked because the language has no version number. Somebody would forget to raise one, and most changes add no key. An older
-// program knows exactly what it can read. A silent replica is ignored so that one that hangs cannot keep operators from starting runs.
+// Asking the replicas is more reliable than giving the playbook language a version number. Somebody would forget to raise the
+// number, especially as most changes add no key. An older program knows exactly what it can read.
 func (o *Others) Know(ctx context.Context, documents record.Documents) error {
 	others := slices.DeleteFunc(o.Replicas(), func(r election.Leader) bool { return r.Version == o.Version })
 	if len(others) == 0 {
 		return nil
 	}
 	slices.SortFunc(others, func(a, b election.Leader) int { return cmp.Compare(a.Name, b.Name) })
-	var text bytes.Buffer // JSON documents are YAML
+	var text bytes.Buffer // JSON is valid YAML
 	for _, manifest := range documents.Manifests() {
-		manifest.Metadata.Name = strings.TrimPrefix(manifest.Metadata.Name, record.BuiltinPrefix) // no replica accepts that in a text
+		manifest.Metadata.Name = strings.TrimPrefix(manifest.Metadata.Name, record.BuiltinPrefix) // replicas reject this prefix in uploads
 		text.WriteString("---\n")
 		encoder := json.NewEncoder(&text)
 		encoder.SetEscapeHTML(false)
@@ -96,7 +97,8 @@ func (o *Others) Know(ctx context.Context, documents record.Documents) error {
 	return &record.RejectedError{Code: record.CodeUnknownFeature, Data: about, Problems: first}
 }
 
-// ask returns the problems that another replica finds in documents. It drops lines and columns, because the user never sees this text.
+// ask returns the problems that another replica finds in documents. It drops line and column numbers, because they refer to
+// generated text that the user never sees.
 func (o *Others) ask(ctx context.Context, other election.Leader, text []byte) (record.Problems, error) {
 	request, err := http.NewRequestWithContext(transport.ExpectController(ctx), http.MethodPost,
 		strings.TrimSuffix(other.Advertise, "/")+"/api/v1/validate", bytes.NewReader(text))
@@ -125,7 +127,7 @@ func (o *Others) ask(ctx context.Context, other election.Leader, text []byte) (r
 	return problems, nil
 }
 
-// versioned names a replica with its version.
+// versioned formats a replica as "name (version)".
 func versioned(r election.Leader) string {
 	return r.Name + " (" + cmp.Or(r.Version, "an older version") + ")"
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// olderReplica refuses every upload that has the word newer, as a replica does to which a key is unknown.
+// olderReplica simulates a replica that does not know a new key. It rejects every upload that contains the word "newer".
 func olderReplica(t *testing.T) *httptest.Server {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -39,7 +39,7 @@ func others(replicas ...election.Leader) *api.Others {
 	return api.NewOthers(func() []election.Leader { return replicas }, "core-1", "2.0", nil, hclog.NewNullLogger())
 }
 
-func TestWhatAReplicaOfAnotherVersionDoesNotKnowIsRejected(t *testing.T) {
+func TestDocumentsThatAnotherReplicaCannotReadAreRejected(t *testing.T) {
 	older := olderReplica(t)
 	newer := record.Documents{Playbooks: []record.Playbook{{Name: "restart", Revision: 3, Spec: record.Document{"newer": true}}}}
 	all := others(election.Leader{Name: "core-3", Advertise: older.URL, Version: "1.0"}, election.Leader{Name: "core-2", Advertise: older.URL + "/"},
@@ -68,8 +68,8 @@ func TestAReplicaThatDoesNotAnswerRejectsNothing(t *testing.T) {
 	}
 }
 
-// What is sent to the others means to them what was applied.
-func TestReplicasOfTwoVersionsKnowWhatBothKnow(t *testing.T) {
+// Re-encoding a document for other replicas must not change its meaning.
+func TestDocumentsThatBothVersionsCanReadAreAccepted(t *testing.T) {
 	p, h := leading(t)
 	ok(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook+`
   description: "a < b & c: \"no\" \u2028 012"
@@ -119,7 +119,7 @@ func TestALeaderThatIsOlderThanAFollowerIsNamed(t *testing.T) {
 	rejected(t, call(t, follower, "POST", "/api/v1/apply", newer+"\n  typo: 1\n"), 422, "invalid_playbook")
 }
 
-func TestAReplicaAnswersAnotherOneWhereCallersHaveToLogIn(t *testing.T) {
+func TestAReplicaAnswersAnotherOneIfCallersHaveToLogIn(t *testing.T) {
 	s := secure(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.handler.ServeHTTP(w, r.WithContext(transport.WithPeer(r.Context(), transport.Peer{Installation: "i", Controller: "core-2"})))

@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// agentsFunc stands for all agents.
+// agentsFunc is a fake for all agents.
 type agentsFunc func(ctx context.Context, node string, request wire.OutputRequest, deliver func(wire.OutputLine) error) error
 
 func (f agentsFunc) Output(ctx context.Context, agent wire.Agent, _ string, request wire.OutputRequest, deliver func(wire.OutputLine) error) error {
@@ -25,7 +25,7 @@ func (f agentsFunc) Output(ctx context.Context, agent wire.Agent, _ string, requ
 
 func withAgents(f agentsFunc) func(*api.Config) { return func(c *api.Config) { c.Agents = f } }
 
-// serveText answers as an agent whose action has printed text, and has ended.
+// serveText responds like an agent whose action has printed text and ended.
 func serveText(text string, request wire.OutputRequest, deliver func(wire.OutputLine) error) error {
 	from := request.Offset
 	if request.Tail > 0 {
@@ -44,7 +44,7 @@ func setActions(p *apitest.Plane, run, node string, state record.NodeState, acti
 	p.Move(run, apitest.Change{State: record.RunRunning, Event: record.EventNodeState, Nodes: []record.RunNode{{Node: node, State: state, Actions: actions}}})
 }
 
-// transcript returns the messages of a node in a stream, in short.
+// transcript returns a short form of one node's messages in a stream.
 func transcript(t *testing.T, body, node string) string {
 	t.Helper()
 	var parts []string

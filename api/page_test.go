@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// cookieOf is what a browser sends after an answer.
+// cookieOf returns the Cookie header that a browser would send after this response.
 func cookieOf(t *testing.T, a answer) string {
 	t.Helper()
 	cookie, attributes, _ := strings.Cut(ok(t, a, http.StatusNoContent).header.Get("Set-Cookie"), ";")
@@ -35,10 +35,10 @@ func TestThePageIsForEverybodyAndItsDataIsNot(t *testing.T) {
 			t.Errorf("%s: %d %s", path, a.status, a.body)
 		}
 	}
-	rejected(t, s.as(t, "bare", "GET", "/nothing", ""), 404, "no_such_path") // from a program
+	rejected(t, s.as(t, "bare", "GET", "/nothing", ""), 404, "no_such_path") // a client that is not a browser gets a 404
 }
 
-func TestALinkLogsOneBrowserInAsWhoMadeIt(t *testing.T) {
+func TestALinkLogsOneBrowserInAsItsCreator(t *testing.T) {
 	s := secure(t)
 	made := into[struct{ Code string }](t, ok(t, s.as(t, "wide-operator", "POST", "/api/v1/login-codes", ""), 201))
 	by := `{"code":"` + made.Code + `"}`
@@ -48,7 +48,7 @@ func TestALinkLogsOneBrowserInAsWhoMadeIt(t *testing.T) {
 		t.Errorf("the browser is logged in as %+v", who)
 	}
 	rejected(t, call(t, s.handler, "POST", "/login/token", by), 401, "login_refused", "replictl page")
-	rejected(t, call(t, s.handler, "POST", "/api/v1/login-codes", "", "Cookie", cookie), 403, "forbidden") // it has no token to pass on
+	rejected(t, call(t, s.handler, "POST", "/api/v1/login-codes", "", "Cookie", cookie), 403, "forbidden") // a login code requires a bearer token
 }
 
 func TestABrowserIsLoggedInNoLongerThanItsTokenIsValid(t *testing.T) {

@@ -19,30 +19,31 @@ import (
 )
 
 const (
-	// maxPictures bounds the pictures that are made at a time.
+	// maxPictures limits the number of concurrent picture requests.
 	maxPictures = 8
-	// maxMarked bounds the runs that are considered for a picture, and the records that are read of one.
+	// maxMarked limits both the runs and the node records that are read to show a run's progress in a picture.
 	maxMarked = 200
 )
 
-// pictureRoutes draw clusters.
+// pictureRoutes serve the picture of a cluster: its topology and the status of its nodes.
 type pictureRoutes struct {
 	*fleetRoutes
-	runs   *view.Runs
-	places limit.Places
+	runs  *view.Runs
+	slots limit.Slots
 }
 
 func (s *server) registerPictures(fleet *fleetRoutes) {
-	r := &pictureRoutes{fleet, s.runs, make(limit.Places, maxPictures)}
+	r := &pictureRoutes{fleet, s.runs, make(limit.Slots, maxPictures)}
 	register(s, onLeader(huma.Operation{OperationID: "draw-cluster", Method: http.MethodPost, Path: "/clusters/{id}/picture",
-		Summary:     "Get the picture of a cluster, with fresh facts. Nothing is changed",
-		Description: "For all callers together, at most 200 agents of a cluster are asked every 2 s. Their answers are awaited for 1 s."}),
+		Summary: "Get the topology of a cluster and the current status of its nodes. Nothing is changed",
+		Description: "The leader queries at most 200 agents of a cluster every 2 s, regardless of the number of callers. It waits up to 1 s " +
+			"for their responses."}),
 		onKnown(access.Read, func(in *pictureInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.picture)
 }
 
 type pictureRequest struct {
-	Node  string `json:"node,omitempty" maxLength:"253" doc:"A node that is asked and listed even if the cluster is large."`
-	RunID string `json:"run_id,omitempty" maxLength:"64" doc:"The run that marks the nodes. By default it is the oldest that is under way."`
+	Node  string `json:"node,omitempty" maxLength:"253" doc:"A node that is always queried and listed, even in a large cluster."`
+	RunID string `json:"run_id,omitempty" maxLength:"64" doc:"The run whose progress is shown on the nodes. Default: the oldest run in progress."`
 }
 
 type pictureInput struct {
@@ -63,10 +64,10 @@ func (r *pictureRoutes) picture(ctx context.Context, in *pictureInput) (*oneOutp
 	if err != nil {
 		return nil, err
 	}
-	if !r.places.Take(ctx) {
+	if !r.slots.Take(ctx) {
 		return nil, problem.ErrBusy
 	}
-	defer r.places.Leave()
+	defer r.slots.Leave()
 	nodes, silent, err := c.Glance(ctx, in.Cluster, asked.Node)
 	if err != nil {
 		return nil, fmt.Errorf("look at cluster %s: %w", in.Cluster, err)
@@ -96,10 +97,11 @@ func (r *pictureRoutes) picture(ctx context.Context, in *pictureInput) (*oneOutp
 	return &oneOutput[view.Picture]{Body: picture}, nil
 }
 
-// underWay are the states of runs that have begun and not ended.
+// underWay lists the states of runs that have started but not ended.
 var underWay = []record.RunState{record.RunRunning, record.RunPausing, record.RunPaused, record.RunCancelling, record.RunRollingBack}
 
-// mark marks the nodes by a run of the cluster that the caller may see. It leaves the picture as it is if there is none.
+// mark adds a run's progress to the nodes of the picture. It does nothing if the cluster has no matching run that the caller may
+// see.
 func (r *pictureRoutes) mark(ctx context.Context, picture *view.Picture, cluster, runID string) error {
 	filter := store.RunFilter{Cluster: cluster, States: underWay}
 	if runID != "" {

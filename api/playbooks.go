@@ -21,17 +21,17 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// documentRoutes apply and show playbooks, schedules and freezes, and delete the last two.
+// documentRoutes apply and show playbooks, schedules and freezes. They also delete schedules and freezes.
 type documentRoutes struct {
 	backend
 	starts    *startRoutes
 	keys      store.OpenKeys
-	naming    sync.Mutex // held while a schedule gets a name and is stored under it
+	naming    sync.Mutex // held from choosing a schedule's name until the schedule is stored
 	actions   actionIndex
 	forecasts *view.Forecasts
 }
 
-// once calls do once under the request's key. do must store its answer as JSON; a repeated request gets that answer.
+// once calls do at most once per idempotency key. do must store its result as JSON, so that a retry can get the same result.
 func once[T any](ctx context.Context, r *documentRoutes, do func(context.Context, *record.RequestRecord) (T, error)) (T, error) {
 	replay := func(_ context.Context, done record.IdempotencyRecord) (answer T, err error) {
 		return answer, json.Unmarshal([]byte(done.Answer), &answer)
@@ -49,9 +49,9 @@ func (r *documentRoutes) registerPlaybooks(s *server) {
 	register(s, withDocuments(write(huma.Operation{OperationID: "apply", Method: http.MethodPost, Path: "/apply",
 		Summary: "Apply documents: store all of them, or none"})), somewhere[upload.Input](access.Write), r.apply)
 	register(s, withDocuments(huma.Operation{OperationID: "validate", Method: http.MethodPost, Path: "/validate",
-		Summary: "Validate documents: check them as apply does, and store nothing"}), somewhere[upload.Input](access.Read), r.validate)
+		Summary: "Validate documents without storing them"}), somewhere[upload.Input](access.Read), r.validate)
 	register(s, withDocuments(huma.Operation{OperationID: "diff", Method: http.MethodPost, Path: "/diff",
-		Summary: "Compare documents with the stored ones: what apply would change"}), somewhere[upload.Input](access.Read), r.diff)
+		Summary: "Compare documents with their stored versions, to show what apply would change"}), somewhere[upload.Input](access.Read), r.diff)
 	register(s, huma.Operation{OperationID: "list-playbooks", Method: http.MethodGet, Path: "/playbooks",
 		Summary: "List the latest revision of every playbook and campaign"}, somewhere[playbooksInput](access.Read), r.playbooks)
 	register(s, huma.Operation{OperationID: "get-playbook", Method: http.MethodGet, Path: "/playbooks/{name}",
@@ -92,7 +92,7 @@ func (r *documentRoutes) store(ctx context.Context, in *upload.Input, written *r
 		return nil, err
 	}
 	stored, err := c.Apply(ctx, up.Documents, written, func(stored record.Documents) string {
-		text, _ := json.Marshal(up.Applied(stored, before)) // strings and numbers only
+		text, _ := json.Marshal(up.Applied(stored, before)) // encoding strings and numbers cannot fail
 		return string(text)
 	})
 	if err != nil {
@@ -168,7 +168,7 @@ func (r *documentRoutes) playbooks(ctx context.Context, in *playbooksInput) (*li
 
 type playbookInput struct {
 	Name     string `path:"name"`
-	Revision int64  `query:"revision" minimum:"0" doc:"0: the latest."`
+	Revision int64  `query:"revision" minimum:"0" doc:"The revision number, or 0 for the latest revision."`
 }
 
 func (r *documentRoutes) playbook(ctx context.Context, in *playbookInput) (*oneOutput[warnedPlaybook], error) {
@@ -203,16 +203,17 @@ func (r *documentRoutes) revisions(ctx context.Context, in *revisionsInput) (*li
 	return list(withKinds(items), next, err)
 }
 
-// withDocuments describes the ways to send documents. Several files are the parts of a form, each with its file name.
+// withDocuments declares the request body of an operation that accepts documents. The body is YAML, or a multipart form with one
+// named part per file.
 func withDocuments(op huma.Operation) huma.Operation {
-	// Without schemas: huma would parse a body that has one.
+	// The media types have no schema, because huma would otherwise parse the body itself.
 	op.RequestBody = &huma.RequestBody{Description: "Playbooks, campaigns, schedules, freezes and clusters: one or several documents.", Content: map[string]*huma.MediaType{
 		"text/yaml": {}, "multipart/form-data": {},
 	}}
 	return op
 }
 
-// warnedPlaybook is a revision with the warnings to show before it is started.
+// warnedPlaybook is a playbook revision, with the warnings to show before a user starts a run of it.
 type warnedPlaybook struct {
 	Playbook
 	Warnings []record.Error `json:"warnings,omitempty"`

@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// recapRoutes say how a run stands, and how it went.
+// recapRoutes serve the summaries of a run: its timeline, its report, and the clusters of a campaign.
 type recapRoutes struct {
 	runs   *view.Runs
 	reader recap.Reader
@@ -30,18 +30,18 @@ func (s *server) registerRecaps() {
 			return c.Turns(ctx, runID)
 		}}}
 	register(s, huma.Operation{OperationID: "list-campaign-clusters", Method: http.MethodGet, Path: "/runs/{id}/clusters",
-		Summary: "List how the clusters of a campaign stand, the obstacles first", Middlewares: huma.Middlewares{s.leader.preferLeader},
+		Summary: "List the status of each cluster of a campaign, starting with the clusters that block it", Middlewares: huma.Middlewares{s.leader.preferLeader},
 		Description: "The order changes as the campaign goes on, so pages may overlap.",
 	}, onRun(s, access.Read, func(in *campaignClustersInput) string { return in.ID }), r.clusters)
 	register(s, huma.Operation{OperationID: "get-run-timeline", Method: http.MethodGet, Path: "/runs/{id}/timeline",
-		Summary: "Get a run's stages, waits, commands and attempts on one axis of time",
+		Summary: "Get the timeline of a run's stages, waits, commands and attempts",
 	}, onRun(s, access.Read, func(in *timelineInput) string { return in.ID }), r.timeline)
 	register(s, huma.Operation{OperationID: "get-run-report", Method: http.MethodGet, Path: "/runs/{id}/report",
 		Summary: "Get the report of a run, in Markdown", Middlewares: huma.Middlewares{s.leader.preferLeader},
 	}, onRun(s, access.Read, func(in *idInput) string { return in.ID }), r.report)
 }
 
-// preferLeader has the leader answer a read, because it knows more. If there is none to ask, this replica answers.
+// preferLeader forwards a read to the leader, which has more information. If forwarding fails, this replica serves the read itself.
 func (l *leadership) preferLeader(ctx huma.Context, next func(huma.Context)) {
 	if l.controller() != nil || l.carryOut(ctx, next) != nil {
 		next(ctx)
@@ -51,11 +51,11 @@ func (l *leadership) preferLeader(ctx huma.Context, next func(huma.Context)) {
 type campaignClustersInput struct {
 	ID      string             `path:"id"`
 	Cluster string             `query:"cluster" maxLength:"256"`
-	Find    string             `query:"find" maxLength:"256" doc:"A part of the cluster's name, in any case."`
-	Stage   string             `query:"stage" maxLength:"256" doc:"Only the clusters of this stage. state then means their state in it."`
+	Find    string             `query:"find" maxLength:"256" doc:"Only clusters whose name contains this text. Case is ignored."`
+	Stage   string             `query:"stage" maxLength:"256" doc:"Only the clusters of this stage. The state filter then applies to their state in this stage."`
 	State   []record.NodeState `query:"state" doc:"One state or several, separated by commas."`
 	Limit   int                `query:"limit" default:"100" minimum:"1" maximum:"1000"`
-	Cursor  int                `query:"cursor" minimum:"0" doc:"How many clusters to pass over."`
+	Cursor  int                `query:"cursor" minimum:"0" doc:"The number of clusters to skip."`
 }
 
 // CampaignClusters is a page of the clusters of a campaign.
@@ -93,9 +93,9 @@ func (r *recapRoutes) clusters(ctx context.Context, in *campaignClustersInput) (
 
 type timelineInput struct {
 	ID     string `path:"id"`
-	Find   string `query:"find" maxLength:"256" doc:"A part of the node's name, in any case."`
+	Find   string `query:"find" maxLength:"256" doc:"Only nodes whose name contains this text. Case is ignored."`
 	Limit  int    `query:"limit" default:"100" minimum:"1" maximum:"200"`
-	Cursor int    `query:"cursor" minimum:"0" doc:"How many lanes to pass over."`
+	Cursor int    `query:"cursor" minimum:"0" doc:"The number of lanes to skip."`
 }
 
 func (r *recapRoutes) timeline(ctx context.Context, in *timelineInput) (*oneOutput[recap.Timeline], error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// hub holds the lasting connections of a replica. An error from an Accept method says why it cannot take one now.
+// hub holds the long-lived connections of a replica. An Accept method returns an error if the hub cannot take the connection now.
 type hub interface {
 	AcceptRegistration(allowed func(cluster, node string) error) (transport.ServeUpgraded, error)
 	AcceptAgent(header http.Header, allowed func(cluster, node string) error) (transport.ServeUpgraded, error)
@@ -24,7 +24,7 @@ type hub interface {
 	Holder(ctx context.Context, cluster, node string) string
 }
 
-// relay takes the lasting connections of agents, and the links of other replicas.
+// relay accepts long-lived connections from agents and from other replicas.
 func (s *server) relay(w http.ResponseWriter, r *http.Request) {
 	caller, protocol := auth.CallerOf(r.Context()), r.Header.Get("Upgrade")
 	serve, failure := s.acceptUpgrade(r, protocol)
@@ -79,7 +79,8 @@ func (s *server) acceptUpgrade(r *http.Request, protocol string) (transport.Serv
 	return serve, nil
 }
 
-// mayRegister returns a check of whether the caller may register a node. If callers log in, only the node's own agent may.
+// mayRegister returns a function that checks whether the caller may register a node. If logins are required, only the node's own
+// agent may register it.
 func mayRegister(caller record.Caller) func(cluster, node string) error {
 	return func(cluster, node string) error {
 		if caller.Kind == record.CallerAnonymous || caller.Kind == record.CallerNode && caller.Name == cluster+"/"+node {

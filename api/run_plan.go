@@ -23,26 +23,26 @@ import (
 const (
 	// briefNodes is how many nodes of each stage keep their steps in a brief plan.
 	briefNodes = 1000
-	// If a plan took longer than cheapPlan, it is reused for planReuse times as long as it took. So the watchers of a large run take only a small
-	// share of a processor, however many they are.
+	// A plan that took longer than cheapPlan to compute is cached for planReuse times its computation time. This keeps CPU usage
+	// low, no matter how many users watch a large run.
 	cheapPlan = 100 * time.Millisecond
 	planReuse = 10
-	// maxKeptPlans bounds how many plans are kept for that.
+	// maxKeptPlans is the maximum number of cached plans.
 	maxKeptPlans = 4
 )
 
 func (s *server) registerRunPlan() {
-	s.runPlans.known, s.runPlans.fresh = make(limit.Places, 1), make(limit.Places, maxPlans)
+	s.runPlans.known, s.runPlans.fresh = make(limit.Slots, 1), make(limit.Slots, maxPlans)
 	register(s, onLeader(huma.Operation{OperationID: "plan-run", Method: http.MethodPost, Path: "/runs/{id}/plan",
-		Summary: "Plan the rest of a run: what it will still do, and what has changed since its request. Nothing is changed"}),
+		Summary: "Plan the remaining work of a run, and show what has changed since the run was requested. This is read-only"}),
 		onRun(s, access.Read, func(in *runPlanInput) string { return in.ID }), s.planRun)
 }
 
 type runPlanInput struct {
 	ID   string `path:"id"`
 	Body *struct {
-		Fresh bool `json:"fresh,omitempty" doc:"Ask all agents first. It needs the right to approve or to start the run."`
-		Brief bool `json:"brief,omitempty" doc:"Only the first 1,000 nodes of each stage have their steps."`
+		Fresh bool `json:"fresh,omitempty" doc:"Query all agents first. Requires permission to approve or start the run."`
+		Brief bool `json:"brief,omitempty" doc:"Include the steps of only the first 1,000 nodes of each stage."`
 	} `nameHint:"RunPlanRequest"`
 }
 
@@ -71,7 +71,7 @@ func (s *server) planRun(ctx context.Context, in *runPlanInput) (*oneOutput[reco
 	return &oneOutput[record.Plan]{Body: text.ForPlan(s.rights.VisiblePlan(ctx, plan))}, nil
 }
 
-// briefStages returns stages in which only the first nodes have their steps. It leaves its argument unchanged.
+// briefStages returns a copy of stages in which only the first briefNodes nodes of each stage keep their steps.
 func briefStages(stages []record.PlanStage) []record.PlanStage {
 	stages = slices.Clone(stages)
 	for i := range stages {
@@ -91,16 +91,18 @@ func briefStages(stages []record.PlanStage) []record.PlanStage {
 	return stages
 }
 
-// runPlans makes the plans of existing runs. It has its own places, so that open pages never delay the plan of a start or of an approval.
+// runPlans computes the plans of existing runs. It has separate concurrency limits, so that open web pages never delay the plan for
+// a start or an approval.
 type runPlans struct {
-	known, fresh limit.Places
+	known, fresh limit.Slots
 	flights      singleflight.Group
 
 	mu   sync.Mutex
-	kept map[string]record.Plan // by position
+	kept map[string]record.Plan // cached plans, keyed by positionOf
 }
 
-// positionOf returns a key that changes when an earlier plan of the run would mislead. Further batches of the open stage do not change it.
+// positionOf returns the cache key of a run's plan. The key changes whenever a cached plan would be misleading, but stays the same
+// from one batch of a stage to the next.
 func positionOf(run *record.Run) string {
 	return fmt.Sprint(run.ID, run.State, run.Pass, run.PassNumber, run.StageIndex, run.Outcome, run.OpenStage() != nil, run.LastCommand)
 }
@@ -118,7 +120,7 @@ func (p *runPlans) get(ctx context.Context, c controller, run *record.Run, fresh
 		room = p.known
 	}
 	plan, err, _ := p.flights.Do(fmt.Sprint(position, fresh), func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // the first caller may leave
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // other callers still need the result if the first disconnects
 		defer cancel()
 		waiting, stop := context.WithTimeout(ctx, limit.ReadTimeout)
 		defer stop()

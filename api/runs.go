@@ -36,26 +36,26 @@ type runOutput = oneOutput[record.Run]
 type runsInput struct {
 	Cluster  string            `query:"cluster"`
 	Playbook string            `query:"playbook"`
-	Children bool              `query:"children" doc:"Also list the runs that campaigns have started. A cluster or a campaign implies it."`
-	Campaign string            `query:"campaign" doc:"Only the children of the campaign's run with this id."`
+	Children bool              `query:"children" doc:"Also list the child runs of campaigns. The cluster and campaign filters imply this."`
+	Campaign string            `query:"campaign" doc:"Only the child runs of the campaign run with this id."`
 	State    []record.RunState `query:"state" doc:"One state or several, separated by commas."`
 	Unknown  bool              `query:"unknown" doc:"Only runs with a node that is UNKNOWN, or with an unsettled action."`
 
 	Since       string `query:"since" maxLength:"64" doc:"Only runs created at this time or later: an RFC 3339 time, or an age such as 7d or 12h."`
-	Until       string `query:"until" maxLength:"64" doc:"Only runs created before this time, written as for since."`
-	RequestedBy string `query:"requested_by" maxLength:"200" doc:"A part of the name of anybody who requested the run, in any case."`
-	Reason      string `query:"reason" maxLength:"200" doc:"A part of the run's reason, in any case."`
-	Search      string `query:"search" maxLength:"200" doc:"Up to 8 words. Each is a part of the run's playbook, cluster, reason or requested_by, in any case, or at least 6 characters that its id begins with."`
+	Until       string `query:"until" maxLength:"64" doc:"Only runs created before this time: an RFC 3339 time, or an age such as 7d or 12h."`
+	RequestedBy string `query:"requested_by" maxLength:"200" doc:"Only runs with a requester whose name contains this text. Case is ignored."`
+	Reason      string `query:"reason" maxLength:"200" doc:"Only runs whose reason contains this text. Case is ignored."`
+	Search      string `query:"search" maxLength:"200" doc:"Up to 8 words. Each word must occur in the run's playbook, cluster, reason or requested_by, ignoring case. A word of at least 6 characters also matches the start of the run's id."`
 	PageInput
 }
 
-// Bounds of a text search. A page that reaches a bound may be short or empty, but has a cursor.
+// The limits of a text search. A search that reaches searchScan may return a short or empty page, with a cursor to continue from.
 const (
 	maxSearchWords = 8
-	searchScan     = 5000 // runs that one read of the store looks at
+	searchScan     = 5000 // the number of runs that one store query scans
 )
 
-// filter checks the query, and returns what it selects.
+// filter validates the query, and converts it to a store filter.
 func (in *runsInput) filter(now time.Time) (store.RunFilter, error) {
 	filter := store.RunFilter{Cluster: in.Cluster, Playbook: in.Playbook, States: slices.Compact(slices.Sorted(slices.Values(in.State))), Parent: in.Campaign,
 		Unknown: in.Unknown, RequestedBy: strings.TrimSpace(in.RequestedBy), Reason: strings.TrimSpace(in.Reason), Words: strings.Fields(in.Search)}
@@ -84,7 +84,7 @@ func (in *runsInput) filter(now time.Time) (store.RunFilter, error) {
 	return filter, nil
 }
 
-// checkStates rejects a state that does not exist: it would select nothing.
+// checkStates rejects an unknown state, which would otherwise silently match nothing.
 func checkStates[S ~string](states, all []S) error {
 	for _, state := range states {
 		if !slices.Contains(all, state) {
@@ -104,7 +104,8 @@ func (s *server) listRuns(ctx context.Context, in *runsInput) (*listOutput[recor
 	if err != nil {
 		return nil, err
 	}
-	filter.NoChildren = s.rights.SeesAll(ctx) && !in.Children && in.Campaign == "" && in.Cluster == "" // a caller who cannot see a campaign still gets its children
+	// Hide child runs only from a caller who sees everything. Other callers may be unable to see the campaign itself.
+	filter.NoChildren = s.rights.SeesAll(ctx) && !in.Children && in.Campaign == "" && in.Cluster == ""
 	filter.For = s.rights.Reader(ctx).For
 	sees := s.rights.Sees(ctx)
 	keep := func(run *record.Run) bool { return sees(run.Cluster, run.Playbook.Name) }
@@ -145,7 +146,8 @@ func (s *server) runNode(ctx context.Context, in *runNodeInput) (*oneOutput[reco
 	return &oneOutput[record.RunNode]{Body: text.ForNode(s.rights.VisibleNode(ctx, node))}, problem.NoRunNode(in.ID, in.Node, err)
 }
 
-// shownRun returns a run as callers get it. It adds the texts, and drops the logins that a campaign keeps for checking rights.
+// shownRun prepares a run for a response. It adds the messages, and removes the caller identities that a campaign stores for
+// permission checks.
 func shownRun(run record.Run) record.Run {
 	if run.Campaign != nil {
 		campaign := *run.Campaign

@@ -56,7 +56,7 @@ func TestWithoutAHeaderTheActorIsTheAddress(t *testing.T) {
 	p, h := leading(t)
 	started(t, h)
 	requests, _, _ := p.Received()
-	if requests[0].Actor != "192.0.2.1" { // httptest's
+	if requests[0].Actor != "192.0.2.1" { // httptest's default remote address
 		t.Fatalf("want the address as the actor; got %+v", requests[0])
 	}
 }
@@ -72,7 +72,7 @@ func TestBodiesAreStrict(t *testing.T) {
 		`{"playbook":"restart","cluster":"demo","revision":-1}`:    "revision",
 		`{"playbook":"restart","cluster":"demo","revision":"1"}`:   "body.revision",
 		`{"playbook":"restart","cluster":"demo","if_busy":"wait"}`: "if_busy",
-		`{"playbook":"restart","cluster":"demo","nodes":[]}`:       "body.nodes", // a list that came out empty is not all nodes
+		`{"playbook":"restart","cluster":"demo","nodes":[]}`:       "body.nodes", // an accidentally empty list must not select all nodes
 		`{"playbook":"restart","cluster":"demo","where":""}`:       "body.where",
 		`{"playbook":"restart","cluster":"demo"} {}`:               "body",
 		`{"playbook":`: "body",
@@ -118,18 +118,18 @@ func TestErrorsOfTheStoreHaveStatusesAndCodes(t *testing.T) {
 	}
 }
 
-func TestAWriteIsInDoubtWhereTheReplicaStopsLeading(t *testing.T) {
+func TestAWriteIsInDoubtIfTheReplicaStopsLeading(t *testing.T) {
 	p, h := leading(t)
 	p.Fail(stopped{p})
 	rejected(t, call(t, h, "POST", "/api/v1/runs", `{"playbook":"restart","cluster":"demo"}`), 503, "in_doubt", "Idempotency-Key")
 }
 
-// stopped is an unexpected error of a controller that no longer leads when the error is examined.
+// stopped is an error that makes the replica lose leadership at the moment when the API inspects the error.
 type stopped struct{ plane *apitest.Plane }
 
 func (s stopped) Error() string { return "not leading" }
 
-// Is is called when the error is examined.
+// Is removes the leader as a side effect of errors.Is.
 func (s stopped) Is(error) bool {
 	s.plane.Elect("", "")
 	return false

@@ -25,7 +25,7 @@ func (r *documentRoutes) registerSchedules(s *server) {
 	register(s, huma.Operation{OperationID: "get-schedule", Method: http.MethodGet, Path: "/schedules/{name}",
 		Summary: "Get a schedule, with its next due time and its last results"}, r.onSchedule(access.Read), r.schedule)
 	register(s, write(huma.Operation{OperationID: "start-run-later", Method: http.MethodPost, Path: "/schedules", DefaultStatus: http.StatusCreated,
-		Summary: "Start a run at a time: make a schedule that starts it once"}), mayStart(r.starts, (*laterInput).request), r.startLater)
+		Summary: "Start a run later, by creating a one-time schedule"}), mayStart(r.starts, (*laterInput).request), r.startLater)
 	register(s, write(huma.Operation{OperationID: "delete-schedule", Method: http.MethodDelete, Path: "/schedules/{name}",
 		Summary: "Delete a schedule; runs that it has started continue"}), r.toDeleteSchedule(), r.deleteSchedule)
 	register(s, write(huma.Operation{OperationID: "suspend-schedule", Method: http.MethodPost, Path: "/schedules/{name}/suspend",
@@ -73,7 +73,8 @@ func (r *documentRoutes) schedules(ctx context.Context, in *PageInput) (*listOut
 	return list(warned, next, err)
 }
 
-// addRunStates fills in the state of each schedule's last run. With results, it also fills in the states of the runs in its results.
+// addRunStates fills in the state of each schedule's last run. If results is true, it also fills in the run state of each entry in
+// Results.
 func (r *documentRoutes) addRunStates(ctx context.Context, schedules []record.Schedule, results bool) error {
 	var ids []string
 	for i := range schedules {
@@ -146,7 +147,7 @@ func (r *documentRoutes) suspend(suspended bool) func(context.Context, *nameInpu
 	}
 }
 
-// scheduleWithTexts adds the next due time and the texts for people.
+// scheduleWithTexts adds the next due time and the human-readable messages to a schedule.
 func scheduleWithTexts(schedule record.Schedule) record.Schedule {
 	schedule = text.ForSchedule(schedule)
 	if !schedule.Spec.Suspended {
@@ -155,8 +156,8 @@ func scheduleWithTexts(schedule record.Schedule) record.Schedule {
 	return schedule
 }
 
-// nextDue returns the first due time of a schedule after now, or nil. It skips a time that has already come: the leader is about to decide on
-// it.
+// nextDue returns the first due time of a schedule after now, or nil. It skips a due time that has already passed, because the
+// leader is about to handle that start.
 func nextDue(schedule *record.Schedule, now time.Time) *time.Time {
 	times, err := playbook.TimesOf(&schedule.Spec)
 	if err != nil {
@@ -184,10 +185,10 @@ func isFrozenBy(freeze *record.Freeze, cluster string, labels map[string]string)
 	return record.MatchesCluster(freeze.Spec.Clusters, cluster) && freeze.Spec.Selector.Selects(labels)
 }
 
-// freezeNow adds whether a freeze holds now, and when that changes.
+// freezeNow fills in whether a freeze is in effect now, and when it next begins or ends.
 func freezeNow(freeze record.Freeze) record.Freeze {
 	period, err := playbook.PeriodOf(&freeze.Spec)
-	if err != nil { // a later version has stored it
+	if err != nil { // a newer version stored the freeze in a form that this version cannot read
 		return freeze
 	}
 	now := record.Now()

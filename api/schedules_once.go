@@ -17,10 +17,10 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// LaterRun asks for a run that starts at a time.
+// LaterRun is a request to start a run at a given time.
 type LaterRun struct {
 	record.RunRequest
-	At time.Time `json:"at" doc:"When it starts."`
+	At time.Time `json:"at" doc:"When the run starts."`
 }
 
 type laterInput struct {
@@ -32,8 +32,8 @@ func (in *laterInput) request() *record.RunRequest { return &in.Body.RunRequest 
 // startWithin is how late a run may start after its requested time.
 const startWithin = "1h"
 
-// startLater makes a schedule that starts a run once. The right to start the run is enough, because nothing is replaced. It checks the request
-// like an immediate start.
+// startLater creates a one-time schedule for a run. Permission to start the run is enough, because no existing schedule is replaced.
+// The request is validated in the same way as an immediate start.
 func (r *documentRoutes) startLater(ctx context.Context, in *laterInput) (*oneOutput[upload.WarnedSchedule], error) {
 	name, err := once(ctx, r, func(ctx context.Context, written *record.RequestRecord) (string, error) {
 		return r.storeLater(ctx, &in.Body, written)
@@ -66,7 +66,8 @@ func (r *documentRoutes) storeLater(ctx context.Context, later *LaterRun, writte
 	}
 	for name, given := range later.Params {
 		if written, isText := given.(string); isText && duration.Long.MatchString(written) && plan.Params[name] != nil {
-			later.Params[name] = plan.Params[name] // in hours if it is a duration: a leader of an earlier version knows no days
+			// Store a duration in hours, as the plan has it, because a leader of an earlier version cannot parse days.
+			later.Params[name] = plan.Params[name]
 		}
 	}
 	at := record.Time(later.At)
@@ -89,7 +90,7 @@ func (r *documentRoutes) storeLater(ctx context.Context, later *LaterRun, writte
 	return schedule.Name, nil
 }
 
-// checkLater rejects a request that cannot be scheduled, or not for that time.
+// checkLater rejects a request if its time or its options are invalid for a scheduled start.
 func (r *documentRoutes) checkLater(ctx context.Context, later *LaterRun) error {
 	if err := r.starts.checkStart(ctx, &later.RunRequest); err != nil {
 		return err
@@ -114,7 +115,7 @@ func (r *documentRoutes) checkLater(ctx context.Context, later *LaterRun) error 
 	return nil // a campaign skips frozen clusters
 }
 
-// checkFrozenLater rejects a start at a time when its cluster is frozen.
+// checkFrozenLater rejects a start if the cluster will be frozen at the requested time.
 func (r *documentRoutes) checkFrozenLater(ctx context.Context, later *LaterRun) error {
 	document, err := store.ClusterDocument(ctx, r.Store, later.Cluster)
 	if err != nil && !errors.Is(err, store.ErrNotFound) {

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// later is a request for a run at a time, with further keys.
+// later returns the JSON body of a request to start a run at a given time. more holds additional fields.
 func later(at time.Time, more string) string {
 	return `{"playbook": "restart", "cluster": "demo", "at": "` + at.Format(time.RFC3339) + `"` + more + `}`
 }
@@ -48,7 +48,7 @@ func TestARunIsRequestedForATimeAndCheckedAtOnce(t *testing.T) {
 	rejected(t, call(t, h, "POST", "/api/v1/schedules", later(at, ""), "Content-Type", "application/json"), 422, "no_nodes")
 }
 
-func TestWhoMayStartARunMayRequestItForATimeAndRevokeIt(t *testing.T) {
+func TestPermissionToStartCoversOneTimeSchedules(t *testing.T) {
 	s := secure(t)
 	ok(t, s.as(t, "wide-admin", "POST", "/api/v1/apply", "---\n"+apitest.Playbook+schedule), 200)
 	at := time.Now().Add(time.Hour)

@@ -69,7 +69,7 @@ func TestAScheduleOfWhatDoesNotExistIsRefusedWithItsPlace(t *testing.T) {
 	if _, err := store.Schedule(t.Context(), p.Memory, "nightly"); !errors.Is(err, store.ErrNotFound) {
 		t.Fatalf("it was stored: %v", err)
 	}
-	ok(t, call(t, h, "POST", "/api/v1/apply", "---\n"+apitest.Playbook+schedule+"  revision: 1\n"), 200) // the one of the request
+	ok(t, call(t, h, "POST", "/api/v1/apply", "---\n"+apitest.Playbook+schedule+"  revision: 1\n"), 200) // revision 1 is created by this same request
 }
 
 func TestAScheduleShowsItsNextDueTimeAndResults(t *testing.T) {
@@ -103,7 +103,7 @@ func TestAScheduleShowsItsNextDueTimeAndResults(t *testing.T) {
 				t.Errorf("%s: %q", reason.Code, message)
 			}
 		}
-		time.Sleep(2 * time.Millisecond) // another due time
+		time.Sleep(2 * time.Millisecond) // so that the next due time differs
 	}
 	suspended := into[record.Schedule](t, ok(t, call(t, h, "POST", "/api/v1/schedules/nightly/suspend", ""), 200))
 	if !suspended.Spec.Suspended || suspended.NextTS != nil {
@@ -153,7 +153,7 @@ func TestAScheduleShowsWhatItWaitsForAndUntilWhen(t *testing.T) {
 			t.Errorf("want a wait for run r1 until an hour after it was due; got %+v", w)
 		}
 	}
-	stored.SinceTS = due // as an older version leaves it
+	stored.SinceTS = due // an older version advances SinceTS without clearing the wait
 	save()
 	for _, found := range read() {
 		if found.Waiting != nil {

@@ -21,7 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// maxPlans bounds the plans that are made at a time: each may take a processor for some seconds.
+// maxPlans limits the number of concurrent plans, because each can keep a CPU busy for several seconds.
 const maxPlans = 2
 
 var errManyPlans = problem.Busy("the leader is making other plans: try again in a moment")
@@ -29,18 +29,18 @@ var errManyPlans = problem.Busy("the leader is making other plans: try again in 
 // startRoutes start runs, and plan them.
 type startRoutes struct {
 	backend
-	plans limit.Places
+	plans limit.Slots
 }
 
 func (r *startRoutes) registerStarts(s *server) {
 	register(s, write(huma.Operation{OperationID: "start-run", Method: http.MethodPost, Path: "/runs",
-		DefaultStatus: http.StatusCreated, Summary: "Start a run of a playbook on a cluster, or of a campaign"}), mayStart(r, (*startInput).request), r.start)
+		DefaultStatus: http.StatusCreated, Summary: "Start a playbook on a cluster, or start a campaign"}), mayStart(r, (*startInput).request), r.start)
 	register(s, onLeader(huma.Operation{OperationID: "plan", Method: http.MethodPost, Path: "/plan",
-		Summary: "Plan a run: what it would do. Nothing is started or stored"}), mayStart(r, (*startInput).request), r.plan)
+		Summary: "Show what a run would do. Nothing is started or stored"}), mayStart(r, (*startInput).request), r.plan)
 }
 
 type startInput struct {
-	Prefer string `header:"Prefer" maxLength:"256" doc:"With wait=1, a start is answered once the run has begun or knows what it waits for, within a second."`
+	Prefer string `header:"Prefer" maxLength:"256" doc:"With wait=1, the server delays its response for up to a second, until the run has begun or has a reason to wait."`
 	Body   record.RunRequest
 }
 
@@ -82,8 +82,8 @@ func (r *startRoutes) checkStart(ctx context.Context, start *record.RunRequest) 
 	return checkParamsVisible(ctx)
 }
 
-// checkParamsVisible refuses params with characters that are invisible or look like a space, as apply does in documents. A caller who means
-// such a character writes an escape, such as \u00a0.
+// checkParamsVisible rejects params with characters that are invisible or resemble a space. Documents have the same rule. A caller
+// who really wants such a character must escape it, for example as \u00a0.
 func checkParamsVisible(ctx context.Context) error {
 	body, _ := ctx.Value(bodyKey{}).([]byte)
 	var sent struct{ Params map[string]json.RawMessage }
@@ -147,7 +147,7 @@ func (r *startRoutes) planStart(ctx context.Context, start record.RunRequest, dr
 	return text.ForPlan(r.rights.VisiblePlan(ctx, plan)), nil
 }
 
-// withHints adds a hint to the rejection of a start: the newest revision, or a similar cluster.
+// withHints adds a hint to a rejected start: the number of the newest revision, or the name of a similar cluster.
 func (r *startRoutes) withHints(ctx context.Context, err error) error {
 	var rejected *record.RejectedError
 	if !errors.As(err, &rejected) || rejected.Code != record.CodePlaybookNotFound {
@@ -178,7 +178,7 @@ func (r *startRoutes) defaultCluster(ctx context.Context, start *record.RunReque
 	return nil
 }
 
-// mayStart is the right to start a run.
+// mayStart requires permission to start the requested playbook in the requested cluster.
 func mayStart[I any](s *startRoutes, request func(*I) *record.RunRequest) right[I] {
 	return on(access.Start, func(ctx context.Context, in *I) (access.Target, error) {
 		start := request(in)
@@ -187,7 +187,7 @@ func mayStart[I any](s *startRoutes, request func(*I) *record.RunRequest) right[
 	})
 }
 
-// withNearCluster adds a similar name to the rejection of a start in an unknown cluster.
+// withNearCluster suggests a similar cluster name if a start was rejected because its cluster is unknown.
 func (r *startRoutes) withNearCluster(ctx context.Context, err error) error {
 	var rejected *record.RejectedError
 	if !errors.As(err, &rejected) || rejected.Code != record.CodeNoNodes {

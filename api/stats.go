@@ -23,14 +23,14 @@ func (s *server) registerStats() {
 		Summary: "List what runs did to a node, the newest run first"},
 		onKnown(access.Read, func(in *nodeRunsInput) access.Target { return access.Target{Cluster: in.Cluster} }), s.nodeRuns)
 	register(s, huma.Operation{OperationID: "suggest-run-filters", Method: http.MethodGet, Path: "/run-suggestions",
-		Summary: "Suggest values to filter runs by: who requested the newest runs, and why"}, somewhere[suggestionsInput](access.Read), s.runSuggestions)
+		Summary: "Suggest values for run filters: the requesters and reasons of recent runs"}, somewhere[suggestionsInput](access.Read), s.runSuggestions)
 }
 
 type statsInput struct {
 	Name    string `path:"name"`
-	Cluster string `query:"cluster" maxLength:"200" doc:"Only runs on this cluster count."`
-	Limit   int    `query:"limit" default:"50" minimum:"1" maximum:"200" doc:"How many of the last runs count."`
-	Brief   bool   `query:"brief" doc:"Leave out the steps and nodes that fail."`
+	Cluster string `query:"cluster" maxLength:"200" doc:"Include only runs on this cluster."`
+	Limit   int    `query:"limit" default:"50" minimum:"1" maximum:"200" doc:"The number of recent runs to include."`
+	Brief   bool   `query:"brief" doc:"Omit the lists of failing steps and nodes."`
 }
 
 func (s *server) playbookStats(ctx context.Context, in *statsInput) (*oneOutput[record.PlaybookStats], error) {
@@ -57,7 +57,7 @@ type nodeRunsInput struct {
 	PageInput
 }
 
-// maxNodeRuns bounds a page of a node's runs.
+// maxNodeRuns is the maximum page size when listing a node's runs.
 const maxNodeRuns = 100
 
 func (s *server) nodeRuns(ctx context.Context, in *nodeRunsInput) (*listOutput[record.NodeRun], error) {
@@ -91,7 +91,7 @@ func (s *server) runSuggestions(ctx context.Context, in *suggestionsInput) (*one
 	return &oneOutput[record.RunSuggestions]{Body: suggestions}, err
 }
 
-// checkTexts refuses a text that a store cannot search for. Its arguments are pairs: a place in the request, and the text there.
+// checkTexts rejects strings that the store cannot search for. The arguments are pairs of a parameter's name and its value.
 func checkTexts(pairs ...string) error {
 	for pair := range slices.Chunk(pairs, 2) {
 		if err := record.CheckText(pair[1]); err != nil {

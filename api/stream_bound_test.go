@@ -16,14 +16,14 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// openStream is a stream of a handler without a server.
+// openStream records a stream by calling the handler directly, without an HTTP server.
 type openStream struct {
 	*httptest.ResponseRecorder
 	begun   chan struct{} // closed by the first write
 	once    sync.Once
 	mu      sync.Mutex    // guards the recorder
 	written chan struct{} // holds a signal after a write
-	accepts chan struct{} // once it is closed, the client accepts what is written
+	accepts chan struct{} // writes block until this is closed
 	close   context.CancelFunc
 	ended   chan struct{}
 }
@@ -79,7 +79,7 @@ func openStreamAt(t *testing.T, h http.Handler, path string, accepts chan struct
 	return s
 }
 
-// seqs are the ids of the messages of a stream that has ended.
+// seqs returns the message IDs of a finished stream.
 func (s *openStream) seqs() string {
 	var seqs []string
 	for line := range strings.Lines(s.Body.String()) {
@@ -98,13 +98,13 @@ func upTo(n int) string {
 	return strings.Join(seqs, " ")
 }
 
-func TestSoManyStreamsAreOpenAtATime(t *testing.T) {
+func TestOpenStreamsAreLimited(t *testing.T) {
 	_, h := leading(t)
 	id := started(t, h)
 	streams := []*openStream{}
 	for range 512 {
 		s := openStreamOf(t, h, id, nil)
-		<-s.begun // else one may wait too long for its read on a busy machine, and end
+		<-s.begun // open one at a time, or on a busy machine a stream may time out waiting for a read slot
 		streams = append(streams, s)
 	}
 	path := "/api/v1/runs/" + id + "/events"
@@ -120,7 +120,8 @@ func TestSoManyStreamsAreOpenAtATime(t *testing.T) {
 	<-openStreamOf(t, h, id, nil).begun
 }
 
-// countedReads is a store that counts the reads of runs and events, which wait until they are released, and what follows.
+// countedReads counts the reads of runs and events, and blocks them until the test releases them. It also counts the calls of
+// Follow.
 type countedReads struct {
 	now, most         atomic.Int64
 	follow, following atomic.Int64
@@ -171,7 +172,7 @@ func TestStreamsReadTheStoreFewAtATimeAndShareAFollower(t *testing.T) {
 	}
 	p.Move(id, apitest.Change{State: record.RunRunning, Event: record.EventNodeState})
 	for _, s := range streams {
-		s.until(252) // all of them follow
+		s.until(252) // every stream has caught up
 	}
 	p.Move(id, apitest.Change{State: record.RunDone, Event: record.EventRunFinished})
 	for _, s := range streams {
@@ -191,7 +192,7 @@ func TestStreamsReadTheStoreFewAtATimeAndShareAFollower(t *testing.T) {
 	}
 }
 
-func TestStreamsWhoseClientsDoNotReadHaveNoPlace(t *testing.T) {
+func TestStreamsWhoseClientsDoNotReadHoldNoReadSlot(t *testing.T) {
 	p, h := leading(t)
 	id := started(t, h)
 	accepts := make(chan struct{})

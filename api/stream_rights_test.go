@@ -37,7 +37,7 @@ func TestAStreamEndsWithTheRightToReadItsRun(t *testing.T) {
 	s := secure(t)
 	s.run(t, "watched")
 	events, live := s.open(t, "viewer", "/api/v1/runs/watched/events"), s.open(t, "viewer", "/api/v1/runs/watched/live")
-	for i := range 10_000 { // a replica remembers of no more runs what they are about
+	for i := range 10_000 { // enough runs to evict the first run from the cache of run targets
 		id := fmt.Sprint("other-", i)
 		s.run(t, id)
 		ok(t, s.as(t, "wide-viewer", "GET", "/api/v1/runs/"+id+"/events", ""), 200)

@@ -18,7 +18,7 @@ import (
 // withParam is the playbook of apitest with a required param.
 var withParam = strings.Replace(apitest.Playbook, "  params:\n", "  params:\n    - {name: bucket, type: string, required: true}\n", 1)
 
-// warned are the warnings of all documents of an upload, each after its name.
+// warned uploads documents, and returns their warnings, each prefixed with the document's name.
 func warned(t *testing.T, h http.Handler, path, text string) string {
 	t.Helper()
 	var all []string
@@ -30,7 +30,7 @@ func warned(t *testing.T, h http.Handler, path, text string) string {
 	return strings.Join(all, "\n")
 }
 
-func TestWhoAppliesAPlaybookIsToldWhichSchedulesItBreaks(t *testing.T) {
+func TestApplyWarnsAboutSchedulesThatAPlaybookBreaks(t *testing.T) {
 	_, h := leading(t)
 	named := func(name, more string) string {
 		return strings.Replace(schedule, "name: nightly", "name: "+name, 1) + more
@@ -43,7 +43,7 @@ func TestWhoAppliesAPlaybookIsToldWhichSchedulesItBreaks(t *testing.T) {
 			t.Errorf("%s: %s", path, got)
 		}
 	}
-	if got := warned(t, h, "/api/v1/apply", withParam); got != want { // the revision before is unknown now
+	if got := warned(t, h, "/api/v1/apply", withParam); got != want { // the warning can no longer suggest the previous revision
 		t.Errorf("applied again: %s", got)
 	}
 	cured := named("nightly", "  params: {bucket: a}\n") + named("weekly", "  params: {bucket: a}\n")
@@ -84,7 +84,7 @@ func TestHundredsOfSchedulesAreReadOnceByAnApply(t *testing.T) {
 	}
 }
 
-func TestAClusterThatNobodyKnowsAndAFreezeThatIsOverAreToldWhenTheyAreApplied(t *testing.T) {
+func TestApplyWarnsAboutUnknownClustersAndExpiredFreezes(t *testing.T) {
 	_, h := leading(t)
 	const freeze = "---\napiVersion: replicante.io/v1\nkind: Freeze\nmetadata: {name: sales}\nspec: "
 	for text, want := range map[string]string{
@@ -104,7 +104,7 @@ func TestAClusterThatNobodyKnowsAndAFreezeThatIsOverAreToldWhenTheyAreApplied(t 
 	}
 }
 
-func TestAStartInAClusterThatNobodyKnowsNamesTheOneThatWasMeant(t *testing.T) {
+func TestAStartInAnUnknownClusterSuggestsASimilarName(t *testing.T) {
 	p, h := leading(t)
 	ok(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook), 200)
 	p.Fail(&record.RejectedError{Code: record.CodeNoNodes, Data: record.Document{"cluster": "dmeo"}})
@@ -129,7 +129,7 @@ func TestInvisibleCharactersOfParamsAreRefusedUnlessTheyAreEscaped(t *testing.T)
 	ok(t, call(t, h, "POST", "/api/v1/runs", fmt.Sprintf(start, `"10\u00a0s"`)), 201)
 }
 
-func TestWhereNoReplicaLeadsTheReasonIsTold(t *testing.T) {
+func TestTheErrorForAMissingLeaderGivesTheReason(t *testing.T) {
 	p := apitest.New(t)
 	h := p.Replica("core-1", func(c *api.Config) {
 		c.NotReady = func(context.Context) []string { return []string{"etcd: connection refused", api.NoLeaderKnown} }
@@ -162,7 +162,7 @@ func TestSlipsInSchedulesAndFreezesAreNamedWhenTheyAreApplied(t *testing.T) {
 		nightly + "playbook: restart, cron: '@daily', time_zone: Europe/Berln": "did you mean Europe/Berlin?",
 		nightly + "playbook: restart, cron: '@daily', time_zone: new york":     "did you mean America/New_York?",
 		nightly + "playbook: restart, cron: '@daily', time_zone: CEST":         "use a name such as",
-		nightly + "playbook: restart, cron: '@daily', time_zone: GMT+2":        "use a name such as", // Etc/GMT+2 is two hours behind
+		nightly + "playbook: restart, cron: '@daily', time_zone: GMT+2":        "use a name such as", // not Etc/GMT+2, which means UTC-2
 		freeze + "clusters: ['Dem*']":                                          "did you mean dem*?",
 		freeze + "clusters: ['dmeo*']":                                         "did you mean demo*?",
 	} {

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-func TestWhoStartsARevisionWithEarlierDefaultsIsToldWhatItLacks(t *testing.T) {
+func TestARevisionWithEarlierDefaultsWarnsAboutWhatItLacks(t *testing.T) {
 	p, h := leading(t)
 	p.StoreOld(apitest.Playbook)
 	p.Planned(record.Plan{Cluster: "demo", Playbook: record.PlanPlaybook{Name: "restart", Revision: 1}})
@@ -91,7 +91,7 @@ func TestApplyingChangesTheDefaultsOnlyIfTheTextNamesThem(t *testing.T) {
 	}
 }
 
-func TestWhatIsProbablyWrongWithAPlaybookIsAnsweredWithItsPlace(t *testing.T) {
+func TestPlaybookWarningsHaveTheirPosition(t *testing.T) {
 	_, h := leading(t)
 	text := strings.Replace(apitest.Playbook, "- name: restart\n", "- name: replicas\n      targets: 'node.role != \"PRIMARY\"'\n      steps: [{name: a, action: x/a}]\n"+
 		"    - name: restart\n      targets: 'node.role == \"PRIMARY\"'\n", 1)

@@ -22,12 +22,12 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// headerKey is the header of a write that makes it safe to repeat.
+// headerKey is the request header that makes a write safe to retry.
 const headerKey = "Idempotency-Key"
 
 const maxKey = 200
 
-// leadership carries out writes. It calls the controller while this replica leads, and forwards to the leader otherwise.
+// leadership executes writes. It calls the controller if this replica is the leader, and forwards the write otherwise.
 type leadership struct {
 	*Config
 	controller func() controller // returns nil while this replica does not lead
@@ -36,20 +36,20 @@ type leadership struct {
 	uploads    *upload.Checker
 }
 
-// requestKey holds the record.Request in the context of a write.
+// requestKey is the context key of a write's record.Request.
 type requestKey struct{}
 
-// bodyKey holds the raw body in the context of a write.
+// bodyKey is the context key of a write's raw body.
 type bodyKey struct{}
 
-// requestOf returns the request of a write.
+// requestOf returns the record.Request that toLeader put into the context.
 func requestOf(ctx context.Context) record.Request {
 	request, _ := ctx.Value(requestKey{}).(record.Request)
 	return request
 }
 
-// toLeader is the middleware of writes. It lets a write through while this replica leads, and forwards it to the leader otherwise. It reads
-// the whole body first, because both ways need a copy.
+// toLeader is the middleware for writes. It passes a write to the handler if this replica is the leader, and forwards it otherwise.
+// It reads the whole body first, because both paths need a copy.
 func (l *leadership) toLeader(ctx huma.Context, next func(huma.Context)) {
 	if failure := l.carryOut(ctx, next); failure != nil {
 		_, w := humago.Unwrap(ctx)
@@ -57,14 +57,14 @@ func (l *leadership) toLeader(ctx huma.Context, next func(huma.Context)) {
 	}
 }
 
-// carryOut does the work of toLeader. If it returns a failure, nothing has been answered yet.
+// carryOut executes a request locally or forwards it to the leader. If it returns a failure, no response has been written yet.
 func (l *leadership) carryOut(ctx huma.Context, next func(huma.Context)) *Failure {
 	r, w := humago.Unwrap(ctx)
 	request, failure := requestFor(r, ctx.Operation().OperationID)
 	if failure == nil && l.controller() == nil {
 		_, failure = l.leaderFor(r)
 	}
-	if failure != nil { // before the body is read
+	if failure != nil { // fail early, without reading the body
 		return failure
 	}
 	body, err := io.ReadAll(r.Body)
@@ -83,7 +83,7 @@ func (l *leadership) carryOut(ctx huma.Context, next func(huma.Context)) *Failur
 	return nil
 }
 
-// leading returns the controller for a write that toLeader has let through. It fails if this replica has stopped leading since.
+// leading returns the controller. It fails if this replica has lost leadership since toLeader let the write through.
 func (l *leadership) leading() (controller, error) {
 	if c := l.controller(); c != nil {
 		return c, nil
@@ -91,7 +91,7 @@ func (l *leadership) leading() (controller, error) {
 	return nil, &record.RejectedError{Code: record.CodeNotLeading}
 }
 
-// requestFor returns who makes a write, and under which key.
+// requestFor returns the caller and the idempotency key of a write.
 func requestFor(r *http.Request, operation string) (record.Request, *Failure) {
 	request := auth.RequestOf(r.Context(), operation)
 	request.Actor, request.Key = request.Caller.Actor(), r.Header.Get(headerKey)
@@ -105,7 +105,7 @@ func requestFor(r *http.Request, operation string) (record.Request, *Failure) {
 	return request, nil
 }
 
-// digestOf returns a digest that is the same for all repetitions of a request.
+// digestOf hashes the method, path and body of a request, so that a retry has the same digest.
 func digestOf(r *http.Request, body []byte) string {
 	digest := sha256.New()
 	_, _ = io.WriteString(digest, r.Method+"\n"+r.URL.EscapedPath()+"\n")
@@ -113,8 +113,8 @@ func digestOf(r *http.Request, body []byte) string {
 	return hex.EncodeToString(digest.Sum(nil))
 }
 
-// problemOfWrite returns problem.ErrInDoubt if a write may have been carried out: this replica has stopped leading, or the time ran out.
-// Otherwise it returns err.
+// problemOfWrite returns problem.ErrInDoubt if the outcome of a write is unknown, because it timed out or this replica lost
+// leadership. Otherwise it returns err.
 func (l *leadership) problemOfWrite(ctx context.Context, err error) error {
 	if errors.As(err, new(*record.RejectedError)) || errors.As(err, new(*Failure)) {
 		return err
@@ -133,7 +133,7 @@ func (l *leadership) problemOfWrite(ctx context.Context, err error) error {
 	return err
 }
 
-// change calls the controller. If that succeeds, it logs the message with its keys and values, and with the actor.
+// change calls do with the controller. On success, it logs the message together with keysAndValues and the actor.
 func (l *leadership) change(ctx context.Context, do func(controller) error, message string, keysAndValues ...any) error {
 	c, err := l.leading()
 	if err != nil {
@@ -146,7 +146,7 @@ func (l *leadership) change(ctx context.Context, do func(controller) error, mess
 	return nil
 }
 
-// save stores a token, a binding or a disabled node, once under the request's key.
+// save stores a token, a binding or a disabled node, at most once per idempotency key.
 func (l *leadership) save(ctx context.Context, about record.AuditTarget, save func(ctx context.Context, term int64, written *record.RequestRecord) error) error {
 	c, err := l.leading()
 	if err != nil {

@@ -11,24 +11,24 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// WhoAmI is who the control plane takes a client for.
+// WhoAmI is the client's identity as the control plane sees it, with its role bindings.
 type WhoAmI struct {
 	record.Caller
 	Bindings []record.Binding `json:"bindings"`
 }
 
-// WhoAmI reads who the client is.
+// WhoAmI returns the client's identity.
 func (c *Client) WhoAmI(ctx context.Context) (WhoAmI, error) {
 	return get[WhoAmI](ctx, c, "/whoami", nil, "name", "kind", "bindings")
 }
 
-// Permitted is whether the client may do something, and which roles may.
+// Permitted says whether the client has a permission, and which roles have it.
 type Permitted struct {
 	Allowed bool          `json:"allowed"`
 	Roles   []record.Role `json:"roles"`
 }
 
-// CanI asks whether the client may do something. "" is any cluster or playbook.
+// CanI checks whether the client has a permission. An empty cluster or playbook means any.
 func (c *Client) CanI(ctx context.Context, permission, cluster, playbook string) (Permitted, error) {
 	query := queryOf(map[string]string{"permission": permission, "cluster": cluster, "playbook": playbook})
 	return get[Permitted](ctx, c, "/can-i", query, "allowed", "roles")
@@ -39,7 +39,7 @@ func (c *Client) Tokens(ctx context.Context) ([]record.Token, error) {
 	return all[record.Token](ctx, c, "/tokens", nil, 0)
 }
 
-// CreateToken has a token accepted: only its hash is sent. user is "" for that of a program.
+// CreateToken registers a token. It sends only the token's hash. Leave user empty for a token that belongs to a program.
 func (c *Client) CreateToken(ctx context.Context, text, name, user string, expires time.Time) (record.Token, error) {
 	return post[record.Token](ctx, c, request{want: []string{"id", "expire_ts"}}, "/tokens", struct {
 		Name     string    `json:"name"`
@@ -54,15 +54,17 @@ func (c *Client) RevokeToken(ctx context.Context, id string) error {
 	return c.remove(ctx, join("tokens", id))
 }
 
-// RevokeOwnToken revokes the token that the client has.
+// RevokeOwnToken revokes the token that this client uses.
 func (c *Client) RevokeOwnToken(ctx context.Context) error { return c.remove(ctx, join("own-token")) }
 
-// LoginURL is where somebody lets a client log in with a token, in a browser. Its server is the one that answered last.
+// LoginURL returns the URL that a user opens in a browser to approve a login with this token. The URL points at the server that
+// responded last.
 func (c *Client) LoginURL(token string) string {
 	return c.Servers[c.current.Load()] + "/login/replictl?token=" + access.HashToken(token)
 }
 
-// PageURL is where a browser shows the page of the control plane. With a token, the address logs one browser in with it, within 10 minutes.
+// PageURL returns the URL of the control plane's web page. If the client has a token, the URL includes a one-time login code that is
+// valid for 10 minutes.
 func (c *Client) PageURL(ctx context.Context) (string, error) {
 	var answer struct {
 		Code string `json:"code"`
@@ -74,14 +76,14 @@ func (c *Client) PageURL(ctx context.Context) (string, error) {
 	if err := c.call(ctx, r, &answer); err != nil {
 		return "", err
 	}
-	page := c.Servers[c.current.Load()] + "/" // the code is known by the server that made it
+	page := c.Servers[c.current.Load()] + "/" // only the server that issued the code accepts it
 	if answer.Code != "" {
 		page += "#code=" + answer.Code
 	}
 	return page, nil
 }
 
-// LoggedIn reports whether somebody has let a client log in with a token.
+// LoggedIn reports whether a user has approved the login with this token.
 func (c *Client) LoggedIn(ctx context.Context, token string) (bool, error) {
 	var answer struct {
 		Accepted bool `json:"accepted"`
@@ -91,12 +93,13 @@ func (c *Client) LoggedIn(ctx context.Context, token string) (bool, error) {
 	return answer.Accepted, err
 }
 
-// Bindings lists who has which role for what.
+// Bindings lists the role bindings.
 func (c *Client) Bindings(ctx context.Context) ([]record.Binding, error) {
 	return all[record.Binding](ctx, c, "/bindings", nil, 0)
 }
 
-// Bind gives a role to one of a user, a group and the tokens of a name. No patterns are all clusters or playbooks.
+// Bind gives a role to a user, a group, or all tokens with a given name. If Clusters or Playbooks is empty, the binding covers all
+// clusters or all playbooks.
 func (c *Client) Bind(ctx context.Context, binding record.Binding) (record.Binding, error) {
 	return post[record.Binding](ctx, c, request{want: []string{"id", "role"}}, "/bindings", struct {
 		User      string      `json:"user,omitempty"`
@@ -108,26 +111,26 @@ func (c *Client) Bind(ctx context.Context, binding record.Binding) (record.Bindi
 	}{binding.User, binding.Group, binding.Token, binding.Role, binding.Clusters, binding.Playbooks})
 }
 
-// Unbind takes a role away, by the id of its binding.
+// Unbind removes the role binding with this ID.
 func (c *Client) Unbind(ctx context.Context, id string) error {
 	return c.remove(ctx, join("bindings", id))
 }
 
-// AuditFilter selects entries of the audit; empty fields select all. Limit 0 is no limit.
+// AuditFilter selects entries of the audit log. An empty field matches everything, and a Limit of 0 means no limit.
 type AuditFilter struct {
 	Caller, Operation, Cluster, RunID, Result string
 	Since                                     time.Time
 	Limit                                     int
 }
 
-// Audit lists who asked for what, newest first.
+// Audit lists entries of the audit log, newest first.
 func (c *Client) Audit(ctx context.Context, filter AuditFilter) ([]record.AuditEntry, error) {
 	query := queryOf(map[string]string{"caller": filter.Caller, "operation": filter.Operation, "cluster": filter.Cluster, "run": filter.RunID,
 		"result": strings.ToLower(filter.Result), "since": timeText(filter.Since)})
 	return all[record.AuditEntry](ctx, c, "/audit", query, filter.Limit)
 }
 
-// queryOf has the filters that are not empty.
+// queryOf builds a URL query from the filters that are not empty.
 func queryOf(filters map[string]string) url.Values {
 	query := url.Values{}
 	for name, value := range filters {
@@ -138,13 +141,14 @@ func queryOf(filters map[string]string) url.Values {
 	return query
 }
 
-// EnrollToken is a token with which a node gets its certificate, and the pin of the root that the node has to trust.
+// EnrollToken is a token that a node exchanges for its certificate. Pin identifies the root certificate that the node must trust.
 type EnrollToken struct {
 	record.Token
 	Pin string `json:"pin"`
 }
 
-// CreateEnrollToken has a token accepted for a node, or any node of the cluster: only its hash is sent.
+// CreateEnrollToken registers an enrolment token for a node, or for any node of the cluster if node is empty. It sends only the
+// token's hash.
 func (c *Client) CreateEnrollToken(ctx context.Context, text, cluster, node string, expires time.Time) (EnrollToken, error) {
 	return post[EnrollToken](ctx, c, request{want: []string{"id", "pin", "expire_ts"}}, join("clusters", cluster, "enroll-tokens"), struct {
 		Node     string    `json:"node,omitempty"`
@@ -153,7 +157,8 @@ func (c *Client) CreateEnrollToken(ctx context.Context, text, cluster, node stri
 	}{node, access.HashToken(text), expires.UTC()})
 }
 
-// Invite registers a token with which nodes join a cluster. With a node it admits only that one, which may exist; uses must then be 1.
+// Invite registers a token that lets nodes join a cluster. If node is not empty, the token admits only that node, even if it already
+// exists, and uses must be 1.
 func (c *Client) Invite(ctx context.Context, text, cluster, node string, uses int, expires time.Time) (EnrollToken, error) {
 	return post[EnrollToken](ctx, c, request{want: []string{"id", "pin", "expire_ts"}}, join("clusters", cluster, "invitations"), struct {
 		Node     string    `json:"node,omitempty"`
@@ -168,17 +173,17 @@ func (c *Client) RevokeInvitation(ctx context.Context, cluster, id string) error
 	return c.remove(ctx, join("clusters", cluster, "invitations", id))
 }
 
-// CheckJoin returns what Join would answer, without a certificate. It uses nothing up.
+// CheckJoin is a dry run of Join. It issues no certificate, and does not count as a use of the invitation.
 func (c *Client) CheckJoin(ctx context.Context, asked record.JoinRequest) (record.JoinAnswer, error) {
 	return ask[record.JoinAnswer](ctx, c, request{want: []string{"cluster", "node"}}, "/join/check", asked)
 }
 
-// Join gets the certificate of a node, with an invitation.
+// Join uses an invitation to get the certificate of a node.
 func (c *Client) Join(ctx context.Context, asked record.JoinRequest) (record.JoinAnswer, error) {
 	return post[record.JoinAnswer](ctx, c, request{want: []string{"cluster", "node", "certificate"}}, "/join", asked)
 }
 
-// Enroll gets the certificate of a node for a request (DER), with a token for it. It is PEM, with those of the authorities above it.
+// Enroll exchanges an enrolment token and a DER certificate request for a node certificate. It returns the certificate chain as PEM.
 func (c *Client) Enroll(ctx context.Context, token, cluster, node string, request []byte) (certificate []byte, err error) {
 	return c.issue(ctx, "/enroll", struct {
 		Token   string `json:"token"`
@@ -188,7 +193,7 @@ func (c *Client) Enroll(ctx context.Context, token, cluster, node string, reques
 	}{token, cluster, node, request})
 }
 
-// Renew gets a certificate for the peer whose certificate the client shows.
+// Renew gets a new certificate for the node whose current certificate the client presents.
 func (c *Client) Renew(ctx context.Context, request []byte) (certificate []byte, err error) {
 	return c.issue(ctx, "/renew", struct {
 		Request []byte `json:"request"`
@@ -200,7 +205,7 @@ func (c *Client) issue(ctx context.Context, path string, body any) ([]byte, erro
 	return []byte(answer.Certificate), err
 }
 
-// timeText returns a time for a query, or "" for the zero time.
+// timeText formats a time for a URL query. It returns "" for the zero time.
 func timeText(at time.Time) string {
 	if at.IsZero() {
 		return ""

@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// File is a text with documents. Its problems are reported with its name.
+// File is a YAML file with one or more documents. Name is used to report problems.
 type File struct {
 	Name string
 	Data []byte
@@ -31,22 +31,23 @@ type Applied struct {
 	Name     string `json:"name"`
 	Revision int64  `json:"revision,omitempty"`
 	Version  string `json:"version,omitempty"`
-	Created  bool   `json:"created"` // false: the latest revision was this already
-	// TextChanged is true if only the comments or the layout of a playbook differed. Its latest revision has the new text now.
+	Created  bool   `json:"created"` // false if the document equals its latest revision
+	// TextChanged is true if only the comments or the layout of a playbook changed. The new text then replaces the text of the
+	// latest revision.
 	TextChanged bool `json:"text_changed,omitempty"`
-	// Warnings are what is probably wrong with a playbook, although it is accepted.
+	// Warnings lists probable mistakes in a playbook that was accepted.
 	Warnings []Problem `json:"warnings,omitempty"`
-	// Gained is what the revision before lacked of today's defaults, and this one has.
+	// Gained lists the current defaults that this revision has and the previous revision lacked.
 	Gained []record.Error `json:"gained,omitempty"`
 }
 
-// WarnedPlaybook is a revision with what whoever starts it should know.
+// WarnedPlaybook is a playbook revision, with the warnings to show before a user starts a run of it.
 type WarnedPlaybook struct {
 	record.Playbook
 	Warnings []record.Error `json:"warnings,omitempty"`
 }
 
-// WarnedSchedule is a schedule with what whoever reads it should know, such as what the revision lacks that it starts.
+// WarnedSchedule is a schedule with its warnings, for example that it starts a revision with outdated defaults.
 type WarnedSchedule struct {
 	record.Schedule
 	Warnings []record.Error `json:"warnings,omitempty"`
@@ -56,55 +57,56 @@ type WarnedSchedule struct {
 type Cluster struct {
 	ClusterID string `json:"cluster_id"`
 	Nodes     int    `json:"nodes"`
-	Present   int    `json:"present"` // of them with a live key
-	// Unhealthy counts the nodes that are neither HEALTHY nor disabled, and FirstUnhealthy names one. Older replicas send none of the three.
+	Present   int    `json:"present"` // the nodes whose agent has a live key in etcd
+	// Unhealthy counts the nodes that are neither HEALTHY nor disabled, and FirstUnhealthy names one of them. Older replicas do not
+	// send Unhealthy, FirstUnhealthy or Disabled.
 	Unhealthy      int    `json:"unhealthy,omitempty"`
 	FirstUnhealthy string `json:"first_unhealthy,omitempty"`
 	Disabled       int    `json:"disabled,omitempty"`
-	// Labels, Description and Revision are those of its document. Revision is 0 if it has none.
+	// Labels, Description and Revision come from the cluster's document. Revision is 0 if there is no document.
 	Labels      map[string]string `json:"labels,omitempty"`
 	Description string            `json:"description,omitempty"`
 	Revision    int64             `json:"revision,omitempty"`
 }
 
-// Leader is the replica that leads; its term is 0 before it has announced one.
+// Leader describes the leader, or another replica in the list of replicas. Term is 0 until the leader has announced its term.
 type Leader struct {
 	Name      string `json:"name"`
 	Advertise string `json:"advertise"`
 	Instance  string `json:"instance,omitempty"`
 	Term      int64  `json:"term"`
 	Version   string `json:"version,omitempty"`
-	// Schema is the latest schema of the primary store that it knows.
+	// Schema is the newest schema version of the primary store that the replica supports.
 	Schema int `json:"schema,omitempty"`
 }
 
-// RunFilter selects runs; empty fields select all. Limit 0 is no limit.
+// RunFilter selects runs. An empty field matches everything, and a Limit of 0 means no limit.
 type RunFilter struct {
 	Cluster, Playbook string
 	States            []string
 	Limit             int
-	// The runs that campaigns have started are left out, unless Children, Campaign or Cluster is set. Campaign is the id of a run.
+	// The child runs of campaigns are listed only if Children, Campaign or Cluster is set. Campaign is the ID of a campaign's run.
 	Children bool
 	Campaign string
-	// Since selects the runs that were created at this time or later, and Until those before it.
+	// Since and Until select runs by creation time. Since is inclusive, and Until is exclusive.
 	Since, Until time.Time
-	// RequestedBy and Reason are parts of these texts, in any case. Each word of Search is a part of the playbook, the cluster, the reason
-	// or the requester, or begins the id.
+	// RequestedBy and Reason match substrings, ignoring case. Each word of Search must occur in the playbook, the cluster, the
+	// reason or the requester, or be a prefix of the run's ID.
 	RequestedBy, Reason, Search string
 }
 
-// Keys of answers.
+// The JSON keys that a valid response must have.
 var (
 	wantList = []string{"items"}
 	wantRun  = []string{"id", "cluster", "state"}
 )
 
-// Apply stores the documents of all files, or none.
+// Apply stores the documents of all files atomically.
 func (c *Client) Apply(ctx context.Context, files []File) ([]Applied, error) {
 	return send[Applied](ctx, c, "/apply", uuid.NewString(), files)
 }
 
-// Validate checks the documents of all files as Apply would.
+// Validate checks the documents of all files without storing them.
 func (c *Client) Validate(ctx context.Context, files []File) ([]Applied, error) {
 	return send[Applied](ctx, c, "/validate", "", files)
 }
@@ -136,19 +138,20 @@ func (c *Client) Playbooks(ctx context.Context) ([]record.Playbook, error) {
 	return all[record.Playbook](ctx, c, "/playbooks", nil, 0)
 }
 
-// BuiltinPlaybooks lists the latest revision of every built-in playbook. Servers without any list their stored ones instead, which it leaves out.
+// BuiltinPlaybooks lists the latest revision of every built-in playbook. An old server without built-in playbooks returns its stored
+// playbooks instead, and these are filtered out.
 func (c *Client) BuiltinPlaybooks(ctx context.Context) ([]record.Playbook, error) {
 	items, err := all[record.Playbook](ctx, c, "/playbooks", url.Values{"builtin": {"true"}}, 0)
 	return slices.DeleteFunc(items, func(p record.Playbook) bool { return !record.IsBuiltin(p.Name) }), err
 }
 
-// Playbook reads a revision; 0 is the latest.
+// Playbook reads a revision of a playbook. Revision 0 means the latest.
 func (c *Client) Playbook(ctx context.Context, name string, revision int64) (record.Playbook, error) {
 	answer, err := c.WarnedPlaybook(ctx, name, revision)
 	return answer.Playbook, err
 }
 
-// WarnedPlaybook reads a revision, as Playbook does, with its warnings.
+// WarnedPlaybook reads a revision of a playbook together with its warnings. Revision 0 means the latest.
 func (c *Client) WarnedPlaybook(ctx context.Context, name string, revision int64) (WarnedPlaybook, error) {
 	query := url.Values{}
 	if revision != 0 {
@@ -167,30 +170,30 @@ func (c *Client) Start(ctx context.Context, start record.RunRequest) (record.Run
 	return c.write(ctx, "/runs", start, "")
 }
 
-// StartPlaced is Start, but the answer also shows whether the run has begun, or what it waits for. That takes at most a second longer.
+// StartPlaced starts a run, and waits up to a second so that the result shows whether the run has begun or what it is waiting for.
 func (c *Client) StartPlaced(ctx context.Context, start record.RunRequest) (record.Run, error) {
 	return c.write(ctx, "/runs", start, "wait=1")
 }
 
-// planPatience bounds one call for a plan: a leader may look at many agents for it.
-const planPatience = 40 * time.Second
+// planTimeout is the timeout of a plan request. It is long because the leader may have to query many agents.
+const planTimeout = 40 * time.Second
 
 func (c *Client) plan(ctx context.Context, path string, body any) (record.Plan, error) {
-	return ask[record.Plan](ctx, c, request{want: []string{"cluster", "playbook", "stages"}, timeout: planPatience}, path, body)
+	return ask[record.Plan](ctx, c, request{want: []string{"cluster", "playbook", "stages"}, timeout: planTimeout}, path, body)
 }
 
-// Plan asks what Start would begin.
+// Plan returns what a run would do, without starting it.
 func (c *Client) Plan(ctx context.Context, start record.RunRequest) (record.Plan, error) {
 	return c.plan(ctx, "/plan", start)
 }
 
-// Command gives a run a command.
+// Command sends a command to a run.
 func (c *Client) Command(ctx context.Context, runID string, command record.Command) (record.Run, error) {
 	path := join("runs", runID, string(command.Verb))
 	if command.Verb == record.VerbResolve {
 		path = join("runs", runID, "nodes", command.Node, "resolve")
 	}
-	// The path has the verb and the node.
+	// The verb and the node are already in the path, so leave them out of the body.
 	command.Verb, command.Node = "", ""
 	return c.write(ctx, path, struct {
 		record.Command
@@ -217,13 +220,15 @@ func (c *Client) Runs(ctx context.Context, filter RunFilter) ([]record.Run, erro
 	return all[record.Run](ctx, c, "/runs", query, filter.Limit)
 }
 
-// RunNodes lists a run's node records by name: those in one of states, or all; at most limit, if it is not 0.
+// RunNodes lists a run's node records, sorted by name. If states is not empty, it lists only nodes in these states. A limit of 0
+// means no limit.
 func (c *Client) RunNodes(ctx context.Context, runID string, states []string, limit int) ([]record.RunNode, error) {
 	query := queryOf(map[string]string{"state": strings.Join(states, ",")})
 	return all[record.RunNode](ctx, c, join("runs", runID, "nodes"), query, limit)
 }
 
-// CampaignClusters lists how the clusters of a campaign stand, the obstacles first. If states are given, it lists only clusters in them.
+// CampaignClusters lists the status of each cluster of a campaign, starting with the clusters that block it. If states is not empty,
+// it lists only clusters in these states.
 func (c *Client) CampaignClusters(ctx context.Context, runID string, states []string) ([]record.CampaignCluster, error) {
 	return all[record.CampaignCluster](ctx, c, join("runs", runID, "clusters"), queryOf(map[string]string{"state": strings.Join(states, ",")}), 0)
 }
@@ -243,7 +248,7 @@ func (c *Client) RunNode(ctx context.Context, runID, node string) (record.RunNod
 	return get[record.RunNode](ctx, c, join("runs", runID, "nodes", node), nil, "node", "state")
 }
 
-// Events lists the events of a run after the one with seq after.
+// Events lists the events of a run whose seq is greater than after.
 func (c *Client) Events(ctx context.Context, runID string, after int64) ([]record.Event, error) {
 	query := url.Values{"after": {strconv.FormatInt(after, 10)}}
 	return all[record.Event](ctx, c, join("runs", runID, "events"), query, 0)
@@ -261,7 +266,8 @@ func (c *Client) Created(ctx context.Context, runID string) (record.Event, error
 // Clusters lists the clusters that have known nodes or a document.
 func (c *Client) Clusters(ctx context.Context) ([]Cluster, error) { return c.SelectClusters(ctx, "") }
 
-// SelectClusters lists the clusters whose labels match a selector such as "engine=redis,env!=staging". An empty one matches all.
+// SelectClusters lists the clusters whose labels match a selector such as "engine=redis,env!=staging". An empty selector matches
+// all.
 func (c *Client) SelectClusters(ctx context.Context, selector string) ([]Cluster, error) {
 	return all[Cluster](ctx, c, "/clusters", queryOf(map[string]string{"selector": selector}), 0)
 }
@@ -286,17 +292,17 @@ func (c *Client) Node(ctx context.Context, cluster, node string) (record.Node, e
 	return get[record.Node](ctx, c, join("clusters", cluster, "nodes", node), nil, "node_id")
 }
 
-// Disable has the certificate of a node refused, and runs leave it out.
+// Disable disables a node. Its certificate is then refused, and runs skip the node.
 func (c *Client) Disable(ctx context.Context, cluster, node, reason string) error {
 	return c.post(ctx, join("clusters", cluster, "nodes", node, "disable"), map[string]string{"reason": reason})
 }
 
-// Enable lets a node in again that was disabled or forgotten.
+// Enable re-enables a node that was disabled or forgotten.
 func (c *Client) Enable(ctx context.Context, cluster, node string) error {
 	return c.post(ctx, join("clusters", cluster, "nodes", node, "enable"), nil)
 }
 
-// Replace enables a node for a certificate, which is PEM, and for later ones. The node's older certificates are refused from then on.
+// Replace enables a node with a new PEM certificate. From then on, only this certificate and newer ones are accepted for the node.
 func (c *Client) Replace(ctx context.Context, cluster, node string, certificate []byte) error {
 	return c.post(ctx, join("clusters", cluster, "nodes", node, "replace"), map[string]string{"certificate": string(certificate)})
 }
@@ -325,7 +331,7 @@ func (c *Client) WarnedSchedules(ctx context.Context) ([]WarnedSchedule, error) 
 	return all[WarnedSchedule](ctx, c, "/schedules", nil, 0)
 }
 
-// wantDocument are keys of a schedule, a freeze or the document of a cluster.
+// wantDocument lists the JSON keys that a schedule, a freeze or a cluster document must have.
 var wantDocument = []string{"name", "revision", "spec"}
 
 // Schedule reads a schedule.
@@ -333,9 +339,10 @@ func (c *Client) Schedule(ctx context.Context, name string) (record.Schedule, er
 	return get[record.Schedule](ctx, c, join("schedules", name), nil, wantDocument...)
 }
 
-// StartLater makes a schedule that starts a run once, at a time. Its offset is that of the name which the schedule gets.
+// StartLater creates a schedule that starts a run once, at the given time. The schedule's name contains that time, in the time zone
+// given by at.
 func (c *Client) StartLater(ctx context.Context, start record.RunRequest, at time.Time) (WarnedSchedule, error) {
-	return post[WarnedSchedule](ctx, c, request{want: wantDocument, timeout: planPatience}, "/schedules", struct {
+	return post[WarnedSchedule](ctx, c, request{want: wantDocument, timeout: planTimeout}, "/schedules", struct {
 		record.RunRequest
 		At time.Time `json:"at"`
 	}{start, at})
@@ -375,24 +382,25 @@ func (c *Client) DeleteFreeze(ctx context.Context, name string) error {
 	return c.remove(ctx, join("freezes", name))
 }
 
-// Leader reads which replica leads.
+// Leader returns the current leader.
 func (c *Client) Leader(ctx context.Context) (Leader, error) {
 	return get[Leader](ctx, c, "/leader", nil, "name")
 }
 
-// Replicas reads which replicas there are, the leader first.
+// Replicas lists the running replicas, with the leader first.
 func (c *Client) Replicas(ctx context.Context) ([]Leader, error) {
 	answer, err := get[struct{ Items []Leader }](ctx, c, "/replicas", nil, wantList...)
 	return answer.Items, err
 }
 
-// maxPage keeps pages of node records, which may hold the tails of several commands' output, at a few megabytes.
+// maxPage is the page size. It keeps a page of node records to a few megabytes, even though each record may contain the output tails
+// of several commands.
 const maxPage = 500
 
-// maxItems is how many items of a list are read.
+// maxItems is the maximum length of a list. Reading a longer list fails.
 const maxItems = 100_000
 
-// all reads page after page, at most limit items if it is not 0.
+// all reads every page of a list. If limit is not 0, it stops after limit items.
 func all[T any](ctx context.Context, c *Client, path string, query url.Values, limit int) ([]T, error) {
 	items := []T{}
 	full := url.Values{}
@@ -402,7 +410,7 @@ func all[T any](ctx context.Context, c *Client, path string, query url.Values, l
 		if limit > 0 {
 			size = min(size, limit-len(items))
 		}
-		if path != "/clusters" && path != "/bindings" { // those are one page
+		if path != "/clusters" && path != "/bindings" { // these two lists are not paginated
 			full.Set("limit", strconv.Itoa(size))
 		}
 		var page struct {
@@ -425,7 +433,7 @@ func all[T any](ctx context.Context, c *Client, path string, query url.Values, l
 	}
 }
 
-// join makes a path of names, which may contain any characters.
+// join builds a URL path from names, escaping each name.
 func join(names ...string) string {
 	var path strings.Builder
 	for _, name := range names {
@@ -434,10 +442,10 @@ func join(names ...string) string {
 	return path.String()
 }
 
-// PlanDraft is Plan for a playbook or campaign in a file that has not been applied. It uses only Playbook, Cluster, Params, Where and Nodes of start.
-// The plan has revision 0.
+// PlanDraft plans a run of a playbook or campaign from a file that has not been applied. It uses only the Playbook, Cluster, Params,
+// Where and Nodes fields of start. The plan has revision 0.
 func (c *Client) PlanDraft(ctx context.Context, file File, start record.RunRequest) (record.Plan, error) {
-	if !utf8.Valid(file.Data) { // JSON would replace the bytes
+	if !utf8.Valid(file.Data) { // JSON encoding would silently replace the invalid bytes
 		return record.Plan{}, fmt.Errorf("%s is not valid UTF-8; save the text as UTF-8", file.Name)
 	}
 	return c.plan(ctx, "/drafts/plan", struct {
@@ -451,18 +459,19 @@ func (c *Client) PlanDraft(ctx context.Context, file File, start record.RunReque
 	}{string(file.Data), file.Name, start.Playbook, start.Cluster, start.Params, start.Where, start.Nodes})
 }
 
-// PlanRun returns what a run will still do, and what has changed since its request. With fresh, the leader asks all agents first.
+// PlanRun returns the remaining work of a run, and what has changed since the run was requested. If fresh is true, the leader
+// queries all agents first.
 func (c *Client) PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error) {
 	return c.plan(ctx, join("runs", runID, "plan"), map[string]bool{"fresh": fresh})
 }
 
-// Notifications lists what a hook, or every one if that is "", still has to be told of runs.
+// Notifications lists the run events that have not been delivered to a hook yet. An empty hook means all hooks.
 func (c *Client) Notifications(ctx context.Context, hook string) ([]record.Delivery, error) {
 	query := queryOf(map[string]string{"hook": hook})
 	return all[record.Delivery](ctx, c, join("notifications"), query, 0)
 }
 
-// RetryNotification has what a hook was not told of a run sent again.
+// RetryNotification resends the undelivered events of a run to a hook.
 func (c *Client) RetryNotification(ctx context.Context, runID, hook string) error {
 	return c.post(ctx, join("runs", runID, "notifications", hook, "retry"), nil)
 }
@@ -471,7 +480,7 @@ func (c *Client) RetryNotification(ctx context.Context, runID, hook string) erro
 type StatsOptions struct {
 	Cluster string
 	Limit   int
-	// Brief leaves out the steps and nodes that fail.
+	// Brief omits the lists of failing steps and nodes.
 	Brief bool
 }
 
@@ -498,7 +507,7 @@ func (c *Client) RunSuggestions(ctx context.Context, cluster, playbook string) (
 	return get[record.RunSuggestions](ctx, c, "/run-suggestions", query, "requested_by", "reasons")
 }
 
-// IfClusterDeleted says, for people, what DeleteCluster would change and what it would leave.
+// IfClusterDeleted returns a human-readable description of what DeleteCluster would do.
 func (c *Client) IfClusterDeleted(ctx context.Context, cluster string) (string, error) {
 	answer, err := ask[struct {
 		Consequence string `json:"consequence"`

@@ -11,17 +11,17 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Checkup has a replica examine the installation. That can take half a minute.
+// Checkup asks a replica to examine the installation, which can take half a minute.
 func (c *Client) Checkup(ctx context.Context) (checkup record.Checkup, err error) {
 	err = c.call(ctx, request{method: http.MethodGet, path: "/checkup", timeout: 35 * time.Second, want: []string{"findings"}}, &checkup)
 	return checkup, err
 }
 
-// Readiness is what a server tells without a login.
+// Readiness is the result of a server's readiness check, which needs no login.
 type Readiness struct {
-	Name, Version string // only of a replica that is ready
-	NotReady      string // why it is not ready, or ""
-	// ClockOffset is how far its clock is ahead of this machine's, to about a second.
+	Name, Version string // set only if the replica is ready
+	NotReady      string // the reason why the replica is not ready, or ""
+	// ClockOffset is how far the server's clock is ahead of the local clock. It is accurate to about a second.
 	ClockOffset time.Duration
 }
 

@@ -1,8 +1,8 @@
 // Package client calls the API of a control plane.
 //
-// A call goes to one server (a replica), and to the next one if that refuses the connection, does not answer, or answers
-// that it cannot serve, until the call's patience ends. Writes are repeated too: each has an Idempotency-Key, under which
-// it is carried out once.
+// The client sends a call to one server (a replica). It moves on to the next server if the connection is refused, the request times
+// out, or the server reports that it is unavailable. It keeps retrying until the timeout Config.Patience expires. Writes are retried
+// too, which is safe because each write has an Idempotency-Key.
 package client
 
 import (
@@ -32,20 +32,20 @@ import (
 // ErrNoServer means that no server could answer. A write may have been carried out.
 var ErrNoServer = errors.New("no server could answer")
 
-// Error is an answer that is not a success.
+// Error is an error response from the API.
 type Error struct {
 	Status   int       `json:"status"`
 	Code     string    `json:"code"`
 	Message  string    `json:"detail"`
 	Problems []Problem `json:"problems"`
-	TooOld   bool      `json:"-"` // the replica is of a version that does not know the call
+	TooOld   bool      `json:"-"` // the replica's version does not support this call
 	// Explanation says the same as Message, in three parts. Only rejected starts and commands have it.
 	Explanation *record.Explanation `json:"explanation,omitempty"`
 }
 
 func (e *Error) Error() string { return e.Message }
 
-// Problem is one thing that is wrong with a text, and where it is.
+// Problem is one mistake in a document, with its position.
 type Problem struct {
 	File    string `json:"file"`
 	Line    int    `json:"line"`
@@ -57,29 +57,29 @@ type Problem struct {
 
 // Config says which servers are called, and how.
 type Config struct {
-	Servers []string // URLs; a name without a scheme is one of https with TLS, else of http
-	// TLS has the roots that vouch for the servers; nil: those of the system do.
+	Servers []string // URLs; the default scheme is https if TLS is set, and http otherwise
+	// TLS holds the root certificates for verifying the servers. If it is nil, the system roots are used.
 	TLS     *transport.Credentials
 	Token   string // bearer token, if any
-	Version string // of the program, for the servers' logs
-	// Direct ignores the proxy that the environment names.
+	Version string // the calling program's version, for the servers' logs
+	// Direct ignores the proxy settings in the environment.
 	Direct bool
-	// Patience is how long a call is repeated until a server answers; default 45s. If every server refuses the
-	// connection, it is a twentieth of that; for a stream that was interrupted, four times that.
+	// Patience is the total time for which a call is retried. The default is 45s. If every server refuses the connection, the client
+	// gives up after Patience/20. An interrupted stream is retried for 4*Patience.
 	Patience time.Duration
-	// Interrupted is called with the reason when a stream is interrupted, and with nil when it continues; it may be nil.
+	// Interrupted is called with the reason when a stream is interrupted, and with nil when the stream resumes. It is optional.
 	Interrupted func(error)
-	// Waiting is called with a message for people when a stream waits for the control plane's store, and with "" when that
-	// answers again; it may be nil.
+	// Waiting is called with a human-readable message when a stream stalls because the control plane's store is unavailable, and
+	// with "" when the store is back. It is optional.
 	Waiting func(string)
-	// Delayed is called once for a call that no server has answered after a fifteenth of Patience, with the reason and how long
-	// it is still repeated; it may be nil.
+	// Delayed is called once if no server has answered a call within Patience/15. It gets the last error and the time left for
+	// retries. It is optional.
 	Delayed func(reason error, left time.Duration)
 	Log     hclog.Logger
 }
 
-// attemptTimeout bounds one call of one server, so that a server that hangs does not keep a call from the next one.
-// firstAttemptTimeout is for the first call of each, if there are several.
+// attemptTimeout limits one request to one server, so that the client can move on from a hung server. If there are several servers,
+// the first request to each uses the shorter firstAttemptTimeout.
 const (
 	firstAttemptTimeout = 5 * time.Second
 	attemptTimeout      = 15 * time.Second
@@ -87,17 +87,17 @@ const (
 
 const basePath = "/api/v1"
 
-// maxAnswer bounds an answer.
+// maxAnswer is the maximum size of a response in bytes.
 const maxAnswer = 256 << 20
 
-// Client calls a control plane. It may be used by many goroutines.
+// Client calls a control plane. It is safe for concurrent use.
 type Client struct {
 	Config
 	http    *http.Client
-	current atomic.Int64 // the server that answered last
+	current atomic.Int64 // the index of the server that responded last
 }
 
-// New checks the servers' addresses; it connects to none.
+// New validates the server addresses and returns a client. It does not connect yet.
 func New(config Config) (*Client, error) {
 	if config.Log == nil {
 		config.Log = hclog.NewNullLogger()
@@ -133,7 +133,7 @@ func New(config Config) (*Client, error) {
 	})}, nil
 }
 
-// request is a call as it is sent to every server.
+// request describes a call, independent of the server that it is sent to.
 type request struct {
 	method, path string
 	query        url.Values
@@ -141,25 +141,25 @@ type request struct {
 	contentType  string
 	key          string
 	prefer       string
-	timeout      time.Duration // of one call of one server; 0: as usual
-	// want are the keys that the answer's object has; without any, the answer is empty (204).
+	timeout      time.Duration // the timeout of each attempt, or 0 for the default
+	// want lists the JSON keys that the response must have. If want is empty, the response must be 204 No Content.
 	want    []string
-	outside bool // the path is not one of /api/v1, and needs no token
+	outside bool // the path is outside /api/v1, and needs no token
 }
 
-// get reads one thing. want are the keys that the answer must have.
+// get reads one object. want lists the JSON keys that the response must have.
 func get[T any](ctx context.Context, c *Client, path string, query url.Values, want ...string) (answer T, err error) {
 	err = c.call(ctx, request{method: http.MethodGet, path: path, query: query, want: want}, &answer)
 	return answer, err
 }
 
-// post is ask for a write: it takes effect once, however often it is repeated.
+// post sends a write with a new idempotency key, so that the write takes effect only once even if it is retried.
 func post[T any](ctx context.Context, c *Client, r request, path string, body any) (T, error) {
 	r.key = uuid.NewString()
 	return ask[T](ctx, c, r, path, body)
 }
 
-// ask posts a body as JSON, or nothing if it is nil. r has the other properties of the request.
+// ask sends a POST request with body encoded as JSON, or without a body if body is nil. r holds the other options.
 func ask[T any](ctx context.Context, c *Client, r request, path string, body any) (answer T, err error) {
 	r.method, r.path = http.MethodPost, path
 	if body != nil {
@@ -199,7 +199,7 @@ func (c *Client) open(ctx context.Context, server string, r request, headers htt
 	return c.http.Do(call)
 }
 
-// call calls servers until one answers, and decodes its answer.
+// call tries the servers until one responds, and decodes the response.
 func (c *Client) call(ctx context.Context, r request, answer any) error {
 	tries := 0
 	return c.repeat(ctx, c.Patience, c.Patience/20, func(server string) error {
@@ -232,7 +232,8 @@ func (c *Client) call(ctx context.Context, r request, answer any) error {
 	})
 }
 
-// decode reads the answer to r, and checks that it is one: a proxy, or another program on the port, also answers 200.
+// decode parses a response, and checks that it has the expected shape. The status is not enough, because a proxy or another program
+// on the same port may also respond with 200.
 func decode(r request, got *http.Response, body []byte, answer any) error {
 	if len(r.want) == 0 {
 		if got.StatusCode != http.StatusNoContent {
@@ -260,7 +261,8 @@ type retryableError struct{ error }
 
 func (e retryableError) Unwrap() error { return e.error }
 
-// failedCall is the error of a call that was not answered. If the server has redirected it, repeating it does not help.
+// failedCall returns the error for a request that got no response. The error is retryable, unless the server redirected the request
+// to an address that failed.
 func failedCall(server string, err error) error {
 	var failed *url.Error
 	if errors.As(err, &failed) {
@@ -272,7 +274,7 @@ func failedCall(server string, err error) error {
 	return retryableError{err}
 }
 
-// errorOf is the error for an answer that is not a success.
+// errorOf converts an error response to an error.
 func errorOf(answer *http.Response, body []byte) error {
 	e := &Error{}
 	if answer.StatusCode == http.StatusBadRequest && strings.Contains(string(body), "HTTP request to an HTTPS server") {
@@ -304,17 +306,17 @@ func errorOf(answer *http.Response, body []byte) error {
 	return e
 }
 
-// lacksCall reports whether an error means that the control plane does not know a call, or a field of it. A join needs no login, so only a
-// version without joins asks for one.
+// lacksCall reports whether an error means that the server is too old to know a call or one of its fields. That includes "log in
+// first" in response to a join, because versions that support joins need no login for them.
 func lacksCall(path string, e *Error) bool {
 	return strings.HasPrefix(path, basePath+"/") && (e.Code == "no_such_path" || e.Code == "method_not_allowed" ||
 		strings.HasSuffix(e.Message, ": unknown query parameter") || strings.HasSuffix(e.Message, ": unexpected property") ||
 		strings.HasPrefix(path, basePath+"/join") && strings.HasPrefix(e.Message, "log in first"))
 }
 
-// repeat tries servers in turn, from the one that answered last, until one answers or patience ends. If no server accepts
-// a connection, it gives up after unreachablePatience.
-func (c *Client) repeat(ctx context.Context, patience, unreachablePatience time.Duration, try func(server string) error) error {
+// repeat tries the servers in turn until one responds or the timeout expires. It starts with the server that responded last. If no
+// server accepts a connection, it gives up after unreachableTimeout.
+func (c *Client) repeat(ctx context.Context, timeout, unreachableTimeout time.Duration, try func(server string) error) error {
 	begun := time.Now()
 	backoff := newBackoff()
 	delayed := false
@@ -344,12 +346,12 @@ func (c *Client) repeat(ctx context.Context, patience, unreachablePatience time.
 			}
 		}
 		waited := time.Since(begun)
-		if waited > patience || unreachable == len(c.Servers) && waited > unreachablePatience {
+		if waited > timeout || unreachable == len(c.Servers) && waited > unreachableTimeout {
 			return c.noServer(lastServer, last)
 		}
 		if !delayed && c.Delayed != nil && waited > c.Patience/15 {
 			delayed = true
-			c.Delayed(c.noServer(lastServer, last), patience-waited)
+			c.Delayed(c.noServer(lastServer, last), timeout-waited)
 		}
 		if !backoff.Wait(ctx) {
 			return ctx.Err()
@@ -359,7 +361,7 @@ func (c *Client) repeat(ctx context.Context, patience, unreachablePatience time.
 
 func newBackoff() *retry.Backoff { return retry.New(200*time.Millisecond, 2*time.Second) }
 
-// isAnswer reports whether err was answered by a server: it says more than the error of a connection.
+// isAnswer reports whether err is a server's response, which is more informative than a connection error.
 func isAnswer(err error) bool {
 	var e *Error
 	return errors.As(err, &e)
@@ -374,7 +376,7 @@ func (c *Client) noServer(server string, err error) error {
 	return fmt.Errorf("%w: %s: %w", ErrNoServer, server, explained(err))
 }
 
-// explained returns why a call got no answer, for people.
+// explained rewrites a connection error so that a user can understand it.
 func explained(err error) error {
 	var failed *url.Error
 	if errors.As(err, &failed) {

@@ -35,7 +35,7 @@ func connect(t *testing.T, servers ...string) *client.Client {
 	return c
 }
 
-// unreachable is an address that refuses connections.
+// unreachable returns an address that refuses connections.
 func unreachable(t *testing.T) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -48,7 +48,7 @@ func unreachable(t *testing.T) string {
 
 var playbooks = []client.File{{Name: "restart.yaml", Data: []byte(apitest.Playbook)}}
 
-// plane is a control plane with a leader, and its address.
+// plane returns a test control plane and the address of its leader.
 func plane(t *testing.T, change ...func(*api.Config)) (*apitest.Plane, string) {
 	p := apitest.New(t)
 	server := p.Serve("core-1", change...)
@@ -151,14 +151,14 @@ func TestProblemsNameTheirFile(t *testing.T) {
 	}
 }
 
-func TestACallGoesToTheNextServerWhereOneRefusesTheConnection(t *testing.T) {
+func TestACallGoesToTheNextServerIfOneRefusesTheConnection(t *testing.T) {
 	_, url := plane(t)
 	if _, err := connect(t, unreachable(t), url).Leader(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestACallGoesToTheNextServerWhereOneCannotServe(t *testing.T) {
+func TestACallGoesToTheNextServerIfOneCannotServe(t *testing.T) {
 	_, url := plane(t)
 	broken := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(503) }))
 	defer broken.Close()
@@ -167,7 +167,7 @@ func TestACallGoesToTheNextServerWhereOneCannotServe(t *testing.T) {
 	}
 }
 
-func TestACallGivesUpSoonWhereEveryServerRefusesTheConnection(t *testing.T) {
+func TestACallGivesUpSoonIfEveryServerRefusesTheConnection(t *testing.T) {
 	var log strings.Builder
 	c, err := client.New(client.Config{Servers: []string{unreachable(t), unreachable(t)}, Patience: 5 * time.Second,
 		Log: hclog.New(&hclog.LoggerOptions{Output: &log, Level: hclog.Debug})})
@@ -177,7 +177,7 @@ func TestACallGivesUpSoonWhereEveryServerRefusesTheConnection(t *testing.T) {
 	if _, err := c.Leader(t.Context()); !errors.Is(err, client.ErrNoServer) || !strings.Contains(err.Error(), "refused") {
 		t.Fatal(err)
 	}
-	if tries := strings.Count(log.String(), "server cannot answer"); tries > 6 { // a call that uses up its patience makes 12
+	if tries := strings.Count(log.String(), "server cannot answer"); tries > 6 { // retrying until the full timeout would make 12 tries
 		t.Fatalf("it made %d tries", tries)
 	}
 }
@@ -393,7 +393,7 @@ func TestWhileServersAreTooBusyForAStreamEventsAreRead(t *testing.T) {
 	}
 }
 
-// limited aborts a stream after so many messages with data.
+// limited aborts a stream after a given number of data messages.
 type limited struct {
 	http.ResponseWriter
 	left int
@@ -410,7 +410,7 @@ func (l *limited) Write(data []byte) (int, error) {
 
 func (l *limited) Unwrap() http.ResponseWriter { return l.ResponseWriter }
 
-func TestAStreamEndsWhereDeliverFailsOrTheContextEnds(t *testing.T) {
+func TestAStreamEndsIfDeliverFailsOrTheContextEnds(t *testing.T) {
 	_, url := plane(t)
 	c := connect(t, url)
 	if _, err := c.Apply(t.Context(), playbooks); err != nil {
@@ -472,7 +472,7 @@ func TestServersWithTLSAreProvenByTheirNames(t *testing.T) {
 	for _, c := range []struct {
 		server string
 		tls    *transport.Credentials
-		want   string // "" for an answer
+		want   string // the expected error, or "" for success
 	}{
 		{address, roots, ""},
 		{"https://localhost:" + port, roots, "the server's certificate is not for localhost, but for 127.0.0.1"},

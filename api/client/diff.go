@@ -11,16 +11,16 @@ type Difference struct {
 	Name string `json:"name"`
 	// Result is created, changed, text_changed (only comments or layout differ) or unchanged.
 	Result   string           `json:"result"`
-	Revision int64            `json:"revision,omitempty"` // the stored one
-	Before   *DocumentVersion `json:"before,omitempty"`   // nil if it is created or unchanged
-	After    *DocumentVersion `json:"after,omitempty"`    // nil if it is unchanged
+	Revision int64            `json:"revision,omitempty"` // the stored revision
+	Before   *DocumentVersion `json:"before,omitempty"`   // nil if Result is created or unchanged
+	After    *DocumentVersion `json:"after,omitempty"`    // nil if Result is unchanged
 	Warnings []Problem        `json:"warnings,omitempty"`
 }
 
-// DocumentVersion is a document as it is stored, or as it would be.
+// DocumentVersion is a document before or after Apply.
 type DocumentVersion struct {
-	Manifest json.RawMessage `json:"manifest"`       // a record.Manifest, with its numbers and the order of its keys
-	Text     string          `json:"text,omitempty"` // only playbooks and campaigns may have one
+	Manifest json.RawMessage `json:"manifest"`       // a record.Manifest, kept raw to preserve numbers and key order
+	Text     string          `json:"text,omitempty"` // set only for playbooks and campaigns
 }
 
 // Diff returns what Apply would do with the documents of all files. It stores nothing.

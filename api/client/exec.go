@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Exec runs a read-only action on nodes, and returns their answers. If the call has to be repeated, so is the action.
+// Exec runs a read-only action on nodes, and returns the results. If the request is retried, the action runs again.
 func (c *Client) Exec(ctx context.Context, exec record.ExecRequest) (record.Exec, error) {
 	body := struct {
 		Action  string   `json:"action"`

@@ -17,26 +17,26 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// silenceTimeout is how long nothing, not even a heartbeat, may arrive before a stream counts as interrupted.
+// silenceTimeout is how long a stream may go without data or heartbeats before it counts as interrupted.
 const silenceTimeout = 40 * time.Second
 
 var (
 	// errFinished ends the stream of a run that has finished.
 	errFinished = errors.New("the run has finished")
-	// errInterrupted ends a stream that was open.
+	// errInterrupted means that an open stream broke off.
 	errInterrupted = errors.New("the stream was interrupted")
 	errSilent      = errors.New("the replica has fallen silent")
 )
 
-// deliverError is an error of Follow's deliver.
+// deliverError wraps an error from the caller's deliver function.
 type deliverError struct{ error }
 
-// errBusy means that every server sends as many streams as it may.
+// errBusy means that every server has reached its limit of streams.
 var errBusy = errors.New("no server opens a stream")
 
-// Follow delivers a run's events after the one with seq after, in order, each once, as they are stored, until the run has
-// finished (nil), deliver fails (its error) or ctx ends. A stream that is interrupted is continued, at any server. While no
-// server opens one since all are busy, it reads what is stored now and then.
+// Follow calls deliver for each event of a run whose seq is greater than after, in order and exactly once. It returns nil when the
+// run has finished, or an error if deliver fails or ctx ends. It resumes an interrupted stream at any server. While all servers are
+// too busy to open a stream, it polls instead.
 func (c *Client) Follow(ctx context.Context, runID string, after int64, deliver func(record.Event) error) error {
 	backoff := newBackoff()
 	for {
@@ -53,7 +53,7 @@ func (c *Client) Follow(ctx context.Context, runID string, after int64, deliver 
 		})
 		if errors.Is(err, errBusy) {
 			if err = c.poll(ctx, runID, &after, deliver); errors.Is(err, ErrNoServer) {
-				err = nil // the next stream is opened, or patience ends
+				err = nil // try a stream again, which fails if the servers stay unreachable
 			}
 		}
 		var failed deliverError
@@ -67,7 +67,7 @@ func (c *Client) Follow(ctx context.Context, runID string, after int64, deliver 
 		case err != nil:
 			return err
 		}
-		// A server had answered, so patience starts again; a stream that is interrupted often is opened less often.
+		// A server has responded, so the retry timeout starts over. Back off in case the stream keeps breaking.
 		if !backoff.Wait(ctx) {
 			return ctx.Err()
 		}
@@ -79,7 +79,7 @@ func isBusy(err error) bool {
 	return errors.As(err, &answer) && answer.Code == "busy"
 }
 
-// poll delivers the events that are stored after the one with seq after: errFinished if the run has no more.
+// poll delivers the stored events whose seq is greater than after. It returns errFinished after the last event of a finished run.
 func (c *Client) poll(ctx context.Context, runID string, after *int64, deliver func(record.Event) error) error {
 	run, err := c.Run(ctx, runID)
 	if err != nil {
@@ -113,7 +113,8 @@ func (c *Client) waiting(message string) {
 	}
 }
 
-// stream reads the stream of one server until it ends: errFinished, or errInterrupted if it stops before the run has finished.
+// stream reads the event stream from one server. It returns errFinished at the end of the run, or errInterrupted if the stream
+// breaks off earlier.
 func (c *Client) stream(ctx context.Context, server, runID string, after *int64, deliver func(record.Event) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -136,7 +137,7 @@ func (c *Client) stream(ctx context.Context, server, runID string, after *int64,
 		return fmt.Errorf("the answer of %s is of type %q, not the event stream of a control plane", server, answer.Header.Get("Content-Type"))
 	}
 	c.interrupted(nil)
-	c.waiting("") // until this server reports otherwise
+	c.waiting("") // assume that the store is available until this server reports otherwise
 	lines := bufio.NewReader(answer.Body)
 	var kind string
 	var data strings.Builder

@@ -22,21 +22,23 @@ import (
 )
 
 const (
-	// outputSilence is how long a stream of output, which has a beat every 5 seconds, may be silent before it counts as interrupted.
+	// outputSilence is how long an output stream may be silent before it counts as interrupted. The server sends a heartbeat every 5
+	// seconds.
 	outputSilence = 15 * time.Second
-	// maxOutputMessage bounds a message of the stream.
+	// maxOutputMessage is the maximum size of one message in bytes.
 	maxOutputMessage = 4 << 20
 )
 
-// OutputRequest says which output is read.
+// OutputRequest selects the output to read.
 type OutputRequest struct {
 	Nodes []string // at most 16
 	// Follow continues with later output, steps and attempts, until the run is done with the nodes.
 	Follow bool
 }
 
-// Output delivers what the actions of some nodes of a run print, in order for each node and each byte once, until there is no more (nil),
-// deliver fails (its error) or ctx ends. A stream that is interrupted is continued, at any server.
+// Output calls deliver with the output of a run's actions on the selected nodes. Each node's output arrives in order and without
+// duplicates. Output returns nil at the end of the output, or an error if deliver fails or ctx ends. It resumes an interrupted
+// stream at any server.
 func (c *Client) Output(ctx context.Context, runID string, asked OutputRequest, deliver func(record.Output) error) error {
 	cursors := map[string]string{} // by node
 	backoff := newBackoff()
@@ -51,7 +53,7 @@ func (c *Client) Output(ctx context.Context, runID string, asked OutputRequest, 
 			})
 			if answer := new(Error); errors.As(err, &answer) && answer.Code == "no_such_path" {
 				old++
-				if old < len(c.Servers) { // during an upgrade, another one may have the route
+				if old < len(c.Servers) { // during an upgrade, another server may already have the route
 					return retryableError{err}
 				}
 			}
@@ -67,14 +69,15 @@ func (c *Client) Output(ctx context.Context, runID string, asked OutputRequest, 
 			return err
 		}
 		c.interrupted(err)
-		c.current.Add(1) // a server that has fallen silent is asked last
+		c.current.Add(1) // try the other servers before the one whose stream broke
 		if !backoff.Wait(ctx) {
 			return ctx.Err()
 		}
 	}
 }
 
-// streamOutput reads the stream of one server until its end (nil), or until it stops before that (errInterrupted).
+// streamOutput reads the output stream from one server. It returns nil at the end, or errInterrupted if the stream breaks off
+// earlier.
 func (c *Client) streamOutput(ctx context.Context, server string, r request, deliver func(record.Output) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -101,7 +104,7 @@ func (c *Client) streamOutput(ctx context.Context, server string, r request, del
 	lines.Buffer(nil, maxOutputMessage)
 	var kind, data string
 	for silent.Reset(outputSilence); lines.Scan(); silent.Reset(outputSilence) {
-		silent.Stop() // deliver may wait for a pager
+		silent.Stop() // deliver may block for a long time, for example on a pager
 		switch name, value, _ := strings.Cut(lines.Text(), ": "); {
 		case name == "event":
 			kind = value

@@ -10,7 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 )
 
-// TestMain names a proxy that answers as a leader does. net/http reads the variables only once, and uses no proxy for 127.0.0.1.
+// TestMain points HTTP_PROXY at a fake leader. It has to do so first, because net/http reads the proxy variables only once. Other
+// tests are not affected, because requests to 127.0.0.1 bypass the proxy.
 func TestMain(m *testing.M) {
 	proxy := leaderNamed("proxy")
 	defer proxy.Close()

@@ -1,8 +1,8 @@
-// Package live shows the states of all nodes of runs, as they change, to many readers.
+// Package live broadcasts the changing node states of a run to many readers.
 //
-// A run that is shown is read once, and followed from then on: its events tell each change of a node's state (see record.EventNodesState),
-// so that no node record is read again. However many readers there are, what changes is encoded once, at most four times a second, and no
-// reader has a queue: one that is behind gets the whole states instead of what it has missed.
+// The package loads a run once, and then follows its events. Events report every change of a node's state (see
+// record.EventNodesState), so node records are never read again. Each update is encoded once for all readers, at most four times a
+// second. Readers have no queues: a reader that falls behind gets a full snapshot instead of the updates that it missed.
 package live
 
 import (
@@ -17,45 +17,45 @@ import (
 const (
 	// Interval is the shortest time between two updates.
 	Interval = 250 * time.Millisecond
-	// headInterval is how often a run is read of which nothing is heard: some of what its record has is told by no event.
+	// headInterval is how often a run is reread while no events arrive, because some fields of a run change without an event.
 	headInterval = 5 * time.Second
-	// retryInterval is how long after a read that failed, or was older than what is known, the run is read again.
+	// retryInterval is the delay before rereading a run after a read that failed or returned stale data.
 	retryInterval = 500 * time.Millisecond
-	// largeHead is the size from which what is shown of a run beside its nodes, which may have thousands of groups, is sent only every
-	// largeInterval.
+	// A head (the run without its nodes) that is larger than largeHead bytes is sent at most once per largeInterval. A head gets
+	// that large if the run has thousands of groups.
 	largeHead     = 32 << 10
 	largeInterval = 2 * time.Second
-	// maxNodes bounds the nodes of all runs that are shown at a time.
+	// maxNodes limits the total number of nodes in all runs that are being shown.
 	maxNodes = 2_000_000
 )
 
-// ErrTooMany means that no further run can be shown now.
+// ErrTooMany means that showing another run would exceed the limit on the total number of nodes.
 var ErrTooMany = errors.New("the runs that are shown live have too many nodes")
 
-// Config is how runs are read.
+// Config holds the functions that read runs.
 type Config struct {
-	// Load reads a run, and the heads of its nodes (see store.Store.RunNodeHeads), for its first reader. The nodes are at least as new as
-	// the event with seq after, and the run is at least as new as they are.
+	// Load reads a run and the heads of its nodes (see store.Store.RunNodeHeads) when the first reader joins. The nodes must reflect
+	// all events with seq <= after, and the run must be at least as recent as the nodes.
 	Load func(ctx context.Context, id string) (run record.Run, nodes []record.RunNode, after int64, err error)
 	// Run reads a run again.
 	Run func(ctx context.Context, id string) (record.Run, error)
-	// Follow hands over a run's events after the one with seq after, as they are stored, until ctx ends (nil). It calls a store that does not
-	// answer again.
+	// Follow delivers a run's events with seq > after as they are stored. It must retry while the store is unavailable, and returns
+	// nil when ctx ends.
 	Follow func(ctx context.Context, id string, after int64, deliver func([]record.Event) error) error
-	// Head is what is shown of a run beside its nodes.
+	// Head returns the fields of a run that readers get in addition to the node states.
 	Head func(record.Run) any
 }
 
-// Runs are the runs that are shown.
+// Runs tracks the runs that currently have readers.
 type Runs struct {
 	Config
 
-	mu    sync.Mutex // taken before that of a run
+	mu    sync.Mutex // lock this before Run.mu
 	runs  map[string]*Run
-	nodes int // of all of them
+	nodes int // the total over all runs
 }
 
-// Join returns a run as soon as it can be shown. It is followed by one Leave, unless it fails.
+// Join adds a reader to a run, and waits until the first snapshot is ready. If Join succeeds, the caller must call Leave once.
 func (r *Runs) Join(ctx context.Context, id string) (*Run, error) {
 	shared := r.join(ctx, id)
 	for {
@@ -90,7 +90,7 @@ func (r *Runs) join(ctx context.Context, id string) *Run {
 		go func() {
 			defer close(shared.ended)
 			err := r.show(ctx, shared)
-			r.forget(shared) // who joins from now on gets one that goes on
+			r.forget(shared) // a later reader gets a new Run instead of this finished one
 			shared.end(err)
 		}()
 	}
@@ -98,7 +98,7 @@ func (r *Runs) join(ctx context.Context, id string) *Run {
 	return shared
 }
 
-// Leave ends what is done for a run if it has no other reader.
+// Leave removes a reader, and stops following the run if that was its last reader.
 func (r *Runs) Leave(shared *Run) {
 	r.mu.Lock()
 	shared.readers--
@@ -121,7 +121,8 @@ func (r *Runs) forget(shared *Run) {
 	shared.counted = 0
 }
 
-// count adds the nodes of a run to those of all runs. One run alone may have as many as there are.
+// count adds a run's nodes to the total, and fails if that exceeds maxNodes. The limit does not apply if no other run is being
+// shown.
 func (r *Runs) count(shared *Run, nodes int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

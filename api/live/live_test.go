@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// source is a run that the test changes, with counted reads.
+// source is a fake run that the test can change. It counts how often it is read.
 type source struct {
 	mu      sync.Mutex
 	run     record.Run
@@ -36,7 +36,7 @@ func newSource(names ...string) *source {
 	return s
 }
 
-// set changes the state of nodes by one event, and the run's.
+// set changes the state of the run and of the named nodes, with a single event.
 func (s *source) set(state record.NodeState, run record.RunState, names ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,7 +93,7 @@ func (s *source) runs() *live.Runs {
 	}}
 }
 
-// reader is what one reader knows.
+// reader rebuilds a run's state from the messages that it receives.
 type reader struct {
 	t                 *testing.T
 	run               *live.Run
@@ -113,7 +113,7 @@ func join(t *testing.T, runs *live.Runs) *reader {
 	return &reader{t: t, run: run}
 }
 
-// read takes in what is new.
+// read applies the new messages.
 func (r *reader) read() live.Next {
 	r.t.Helper()
 	next := r.run.After(r.number)
@@ -149,7 +149,7 @@ func (r *reader) read() live.Next {
 	return next
 }
 
-// check compares what the reader knows with how the nodes are.
+// check compares the reader's node states with the source.
 func (r *reader) check(s *source) {
 	r.t.Helper()
 	grid, _, _ := r.run.Grid()
@@ -173,7 +173,7 @@ func names(n int) []string {
 	return names
 }
 
-// TestTheCostOfManyNodesIsBounded changes 5,000 of 50,000 nodes a second, each by an event of its own.
+// This test changes 5,000 of 50,000 nodes per second, with one event per node.
 func TestTheCostOfManyNodesIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const seconds, nodes = 10, 50_000
@@ -210,7 +210,7 @@ func TestTheCostOfManyNodesIsBounded(t *testing.T) {
 	})
 }
 
-func TestWhereMuchChangesEverythingIsSent(t *testing.T) {
+func TestManyChangesAreSentAsASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := names(1000)
 		s := newSource(all...)

@@ -11,18 +11,19 @@ import (
 var legend = func() []byte {
 	text, err := json.Marshal(States)
 	if err != nil {
-		panic(err) // of texts and booleans only
+		panic(err) // encoding strings and booleans cannot fail
 	}
 	return text
 }()
 
-// snapshotMessage is the server-sent event with everything. head is JSON.
+// snapshotMessage returns a server-sent event with the run and the states of all its nodes. head is the run as JSON.
 func snapshotMessage(head []byte, revision string, states []byte) []byte {
 	return fmt.Appendf(nil, "event: snapshot\ndata: {\"run\":%s,\"grid\":%q,\"legend\":%s,\"states\":%q}\n\n",
 		head, revision, legend, base64.StdEncoding.EncodeToString(states))
 }
 
-// deltaMessage is the server-sent event with the states at some places and, if head is not nil, the run.
+// deltaMessage returns a server-sent event with the states of the nodes whose indexes are in changes. It includes the run if head is
+// not nil.
 func deltaMessage(head []byte, changes []int, states []byte) []byte {
 	text := make([]byte, 0, 64+len(head)+len(changes)*12)
 	text = append(text, "event: delta\ndata: {"...)

@@ -10,7 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Grid names the nodes of a run, in the natural order of their ids. The same nodes have the same revision, on every replica.
+// Grid lists the nodes of a run in the natural order of their IDs. Revision depends only on the list, so it is the same on every
+// replica.
 type Grid struct {
 	Revision string   `json:"revision"`
 	Nodes    []string `json:"nodes"`
@@ -18,7 +19,7 @@ type Grid struct {
 
 func newGrid(names []string) *Grid { return &Grid{Revision: Revision(names), Nodes: names} }
 
-// Revision returns the revision of the grid with these names, which are in its order.
+// Revision returns the revision of a grid. The names must be in the grid's order.
 func Revision(names []string) string {
 	sum := sha256.New()
 	for _, name := range names {
@@ -27,14 +28,14 @@ func Revision(names []string) string {
 	return base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:12])
 }
 
-// State is what a byte of the states stands for: the place of one in States.
+// State describes a node state. A stream encodes each node's state as one byte, which is an index into States.
 type State struct {
 	State  record.NodeState `json:"state"`
-	Final  bool             `json:"final" doc:"The node is done with the run, unless that is retried."`
-	Unwell bool             `json:"unwell" doc:"A person has to look at the node: it failed, nobody knows how it is, or the run left it halfway."`
+	Final  bool             `json:"final" doc:"The run has finished with the node, unless the run is retried."`
+	Unwell bool             `json:"unwell" doc:"The node needs an operator, because it failed, its state is unknown, or the run left it halfway."`
 }
 
-// States are all states, in the order of record.NodeStates, which is only added to.
+// States lists all node states in the order of record.NodeStates, which is append-only.
 var States = func() (states []State) {
 	for _, state := range record.NodeStates {
 		states = append(states, State{State: state, Final: state.Final(), Unwell: slices.Contains(record.UnwellStates, state)})
@@ -42,7 +43,7 @@ var States = func() (states []State) {
 	return states
 }()
 
-// Unknown stands for a state that this replica does not know: the leader may be of a later version.
+// Unknown is the byte for a state that this replica does not know, which can happen if the leader runs a newer version.
 const Unknown = 255
 
 func byteOf(state record.NodeState) byte {
@@ -52,7 +53,7 @@ func byteOf(state record.NodeState) byte {
 	return Unknown
 }
 
-// Batch is a batch of a run.
+// Batch identifies a batch of a run.
 type Batch struct {
 	Stage      string          `json:"stage"`
 	Pass       record.PassKind `json:"pass"`
@@ -61,23 +62,23 @@ type Batch struct {
 	Batch      int             `json:"batch"`
 }
 
-// noBatch is of a node that no batch has taken yet.
+// noBatch is the batch index of a node that has not been in a batch yet.
 const noBatch = -1
 
-// node is how one node is.
+// node holds the current state and batch of one node.
 type node struct {
 	state byte
-	batch int // the last one: its place among the batches, or noBatch
+	batch int // the index of the node's last batch in nodes.batches, or noBatch
 }
 
-// nodes are the nodes of a run by the events so far.
+// nodes holds the states of a run's nodes after the events applied so far.
 type nodes struct {
 	grid    *Grid
 	all     []node          // in the order of grid
-	changed []int           // places in all, since the last take; one may be there twice
-	added   map[string]node // that are not in the grid yet
-	batches []Batch         // only added to
-	places  map[Batch]int   // of batches
+	changed []int           // indexes into all that changed since the last take; may have duplicates
+	added   map[string]node // nodes that are not in the grid yet
+	batches []Batch         // append-only
+	places  map[Batch]int   // the index of each batch in batches
 }
 
 func newNodes(heads []record.RunNode) *nodes {
@@ -101,7 +102,7 @@ func (n *nodes) place(batch Batch) int {
 	return at
 }
 
-// apply takes in what an event tells.
+// apply updates the nodes from an event.
 func (n *nodes) apply(event *record.Event) {
 	text, _ := event.Data["state"].(string)
 	now := node{byteOf(record.NodeState(text)), noBatch}
@@ -121,7 +122,7 @@ func (n *nodes) apply(event *record.Event) {
 	}
 }
 
-// batchOf is the batch that an event is about.
+// batchOf returns the batch that an event refers to.
 func batchOf(event *record.Event) Batch {
 	batch := Batch{Stage: event.Stage, Pass: record.PassMain, PassNumber: 1}
 	if pass, ok := event.Data["pass"].(string); ok {
@@ -134,7 +135,7 @@ func batchOf(event *record.Event) Batch {
 	return batch
 }
 
-// set takes in how a node is now. One that has entered no other batch stays in its last one.
+// set records the new state of a node. If now.batch is noBatch, the node keeps its previous batch.
 func (n *nodes) set(name string, now node) {
 	before, added := n.added[name]
 	if !added && n.grid != nil {
@@ -153,7 +154,8 @@ func (n *nodes) set(name string, now node) {
 	n.added[name] = now
 }
 
-// take returns the places of the nodes that may have changed since it was last called; renewed: the grid is another one.
+// take returns the indexes of the nodes that may have changed since the last call. If nodes were added, it rebuilds the grid instead
+// and returns renewed as true.
 func (n *nodes) take() (changes []int, renewed bool) {
 	changes = n.changed
 	n.changed = nil
@@ -168,7 +170,7 @@ func (n *nodes) take() (changes []int, renewed bool) {
 	names := slices.AppendSeq(slices.Clone(before), maps.Keys(n.added))
 	slices.SortFunc(names, record.CompareIDs)
 	all := make([]node, len(names))
-	next := 0 // of those before
+	next := 0 // index into the old grid
 	for i, name := range names {
 		one, added := n.added[name]
 		if !added {

@@ -7,46 +7,46 @@ import (
 	"time"
 )
 
-// maxUpdates is how many updates a reader may be behind before it gets the whole states.
+// maxUpdates is how many updates a reader may fall behind before it gets a full snapshot instead.
 const maxUpdates = 8
 
-// smallDelta is how many changes are always sent as a delta.
+// An update with at most smallDelta changes is always sent as a delta instead of a snapshot.
 const smallDelta = 64
 
-// Run is a run as its readers are shown it.
+// Run is the published state of a run, which all its readers share.
 type Run struct {
 	id      string
-	readers int // guarded by Runs, as is counted
-	counted int // nodes
+	readers int // guarded by Runs.mu
+	counted int // this run's share of Runs.nodes; guarded by Runs.mu
 	stop    context.CancelFunc
 	ended   chan struct{}
 
 	mu       sync.Mutex
 	changed  chan struct{} // closed, and replaced, when anything below changes
-	number   int64         // of the last update, from 1; 0: nothing is shown yet
-	updates  [][]byte      // the last ones, in order
-	snapshot []byte        // everything as of the last update; nil until a reader needs it
+	number   int64         // the number of the last update, or 0 before the first
+	updates  [][]byte      // the most recent updates, oldest first
+	snapshot []byte        // the cached snapshot message; nil until a reader needs it
 	grid     *Grid
-	states   []byte // of the nodes of grid
-	batch    []int  // of each, its last one among batches, or noBatch
+	states   []byte // one byte per node, in the order of grid
+	batch    []int  // each node's last batch as an index into batches, or noBatch
 	batches  []Batch
-	head     []byte    // JSON
-	complete time.Time // up to when it is known that nothing is missing
+	head     []byte    // the run as JSON
+	complete time.Time // all changes up to this time have been published
 	over     bool
 	err      error
 }
 
-// Next is what a reader is sent next.
+// Next holds the messages that a reader has not received yet.
 type Next struct {
-	Text    []byte // messages; empty: nothing is new. It is not to be changed
-	Number  int64  // of the last update that Text brings, for After
+	Text    []byte // encoded messages, or empty if nothing is new; read-only
+	Number  int64  // the number of the last update in Text; pass it to After
 	Changed <-chan struct{}
-	// Over means that the run has finished and Text was the last; Err that nothing more arrives.
+	// Over is true if the run has finished and no messages follow Text. Err is set if the updates stopped because of an error.
 	Over bool
 	Err  error
 }
 
-// After is what comes after the update with that number; 0: the reader has nothing yet.
+// After returns the messages that follow the update with the given number. A new reader passes 0.
 func (r *Run) After(number int64) Next {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -65,7 +65,7 @@ func (r *Run) After(number int64) Next {
 	return next
 }
 
-// whole is the snapshot as of the last update.
+// whole returns the snapshot message for the last update.
 func (r *Run) whole() []byte {
 	if r.snapshot == nil {
 		r.snapshot = snapshotMessage(r.head, r.grid.Revision, r.states)
@@ -73,21 +73,21 @@ func (r *Run) whole() []byte {
 	return r.snapshot
 }
 
-// Grid are the nodes whose states are shown, the batches so far and, of each node, the place of its last one among them, or -1.
+// Grid returns the run's nodes and its batches so far. The third result has each node's last batch as an index into batches, or -1.
 func (r *Run) Grid() (grid *Grid, batches []Batch, of []int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.grid, r.batches, slices.Clone(r.batch)
 }
 
-// Complete is up to when it is known that nothing is missing in what is shown.
+// Complete returns the time up to which all changes have been published.
 func (r *Run) Complete() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.complete
 }
 
-// end tells the readers that nothing more arrives; nil: because the run has finished.
+// end tells the readers that there will be no more updates. err is nil if the run has finished.
 func (r *Run) end(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -100,7 +100,7 @@ func (r *Run) signal() {
 	r.changed = make(chan struct{})
 }
 
-// update publishes what has changed of the nodes and, if head is not nil, of the run.
+// update publishes the changed node states. It also publishes the run if head is not nil.
 func (r *Run) update(n *nodes, head []byte, complete time.Time) {
 	changes, renewed := n.take()
 	r.mu.Lock()
@@ -125,7 +125,7 @@ func (r *Run) update(n *nodes, head []byte, complete time.Time) {
 	r.number++
 	r.snapshot = nil
 	var text []byte
-	if renewed || len(changes) > max(smallDelta, len(r.states)/8) { // then the snapshot is shorter
+	if renewed || len(changes) > max(smallDelta, len(r.states)/8) { // with this many changes, a snapshot is smaller
 		text = r.whole()
 	} else {
 		text = deltaMessage(head, changes, r.states)

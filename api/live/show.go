@@ -12,31 +12,32 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// show is one run being shown.
+// show is the state of the goroutine that follows one run and publishes its updates.
 type show struct {
 	*Runs
 	shared *Run
 	nodes  *nodes
 
-	seq   int64 // of the last event that was taken in
-	first int64 // the seq from which on the nodes are of one moment: nothing is shown before
+	seq   int64 // the seq of the last event that was applied
+	first int64 // nothing is published before this seq, because the loaded nodes may be inconsistent until then
 
-	latest record.Run // as last read
-	head   []byte     // of it, JSON
+	latest record.Run // the result of the last read
+	head   []byte     // the head of latest, as JSON
 	shown  []byte     // the head that was published last
-	at     time.Time  // when it was
-	stale  bool       // there were events since it was read
-	behind bool       // it is older than they are, or could not be read: it is read again in a moment
-	gone   bool       // it has expired
+	at     time.Time  // when shown was published
+	stale  bool       // events have arrived since latest was read
+	behind bool       // the read failed or lagged behind the events, or the head was delayed; retry soon
+	gone   bool       // the run has expired from the store
 
-	// mark is a time at which the run was read, whose last event had the seq markSeq then. When all events up to there were taken in, the
-	// nodes are complete as of that time.
+	// mark is the time of a read of the run, and markSeq is the run's seq in that read. Once all events up to markSeq have been
+	// applied, the nodes are known to be up to date as of mark.
 	mark     time.Time
 	markSeq  int64
 	complete time.Time
 }
 
-// show publishes the updates of a run until it has finished and everything is published (nil), ctx ends, or something fails.
+// show publishes the updates of a run. It returns nil after the last update of a finished run, or an error if ctx ends or a read
+// fails.
 func (r *Runs) show(ctx context.Context, shared *Run) error {
 	started := time.Now()
 	latest, heads, after, err := r.Load(ctx, shared.id)
@@ -100,7 +101,7 @@ func (s *show) loop(ctx context.Context, events <-chan []record.Event, failed <-
 				due.Reset(retryInterval)
 			}
 		case err := <-failed:
-			if ctx.Err() != nil || errors.Is(err, store.ErrNotFound) { // it has expired
+			if ctx.Err() != nil || errors.Is(err, store.ErrNotFound) { // ErrNotFound means that the run has expired
 				return ctx.Err()
 			}
 			return fmt.Errorf("follow run %s: %w", s.shared.id, err)
@@ -108,7 +109,7 @@ func (s *show) loop(ctx context.Context, events <-chan []record.Event, failed <-
 	}
 }
 
-// finished reports whether the run has finished, and all of it is published.
+// finished reports whether the run has finished and its last update has been published.
 func (s *show) finished() bool {
 	return s.gone || s.latest.State.Final() && s.seq >= s.latest.Seq && !s.stale && !s.behind
 }
@@ -126,11 +127,11 @@ func (s *show) update(ctx context.Context) error {
 			return err
 		}
 	}
-	s.publish() // the nodes at least
+	s.publish() // publish the node states even if the read failed
 	return nil
 }
 
-// take takes in the run as it was read.
+// take records the result of reading the run. read is the time at which the read began.
 func (s *show) take(run record.Run, read time.Time) (err error) {
 	s.latest = run
 	if s.mark.IsZero() {
@@ -140,7 +141,7 @@ func (s *show) take(run record.Run, read time.Time) (err error) {
 	return err
 }
 
-// publish shows what has changed.
+// publish sends the changes since the last update to the readers.
 func (s *show) publish() {
 	if s.seq < s.first {
 		return

@@ -26,7 +26,7 @@ import (
 const (
 	loginPath  = "/login"
 	logoutPath = "/logout"
-	// CallbackPath is where the provider sends browsers back to.
+	// CallbackPath is the path to which the provider redirects a browser after a login.
 	CallbackPath = "/login/callback"
 	// ConfirmPath is where a person confirms the login of replictl. Meanwhile replictl polls acceptedPath.
 	ConfirmPath  = "/login/replictl"
@@ -50,7 +50,7 @@ const (
 var (
 	errNoProvider = problem.New(http.StatusNotFound, problem.CodeNoProvider,
 		"this installation has no provider where people log in (auth.oidc); use a token: replictl auth token create makes one")
-	errProviderAway = problem.New(http.StatusServiceUnavailable, problem.CodeProviderUnavailable,
+	errProviderUnavailable = problem.New(http.StatusServiceUnavailable, problem.CodeProviderUnavailable,
 		"the provider where people log in does not answer: try again in a moment")
 	errLoginRefused = problem.New(http.StatusUnauthorized, problem.CodeLoginRefused,
 		"the login was refused, or took longer than 10 minutes: begin it again; the log of the replica says why")
@@ -63,11 +63,11 @@ type Browser struct {
 	*Gate
 	Provider *openid.Provider // nil if there is none
 
-	api   http.Handler // for calls that the leader carries out
+	api   http.Handler // the API's own mux, for calls that must reach the leader
 	codes loginCodes
 }
 
-// Register adds the paths of the login to the mux of the API.
+// Register adds the login routes to the API's mux.
 func (b *Browser) Register(mux *http.ServeMux) {
 	b.api = mux
 	mux.HandleFunc("GET "+loginPath, b.page(b.beginLogin))
@@ -86,7 +86,8 @@ func InBrowser(caller record.Caller) bool {
 	return caller.How == howProvider || caller.How == howSession
 }
 
-// Refuse answers a request that the gate has not admitted. A browser that asks for a page is sent to the login.
+// Refuse responds to a request that the gate has rejected. A browser that requests a page without a login is redirected to the
+// login.
 func (b *Browser) Refuse(w http.ResponseWriter, r *http.Request, failure *problem.Failure) {
 	if failure == errNoLogin && b.Provider != nil && r.Method == http.MethodGet && strings.Contains(r.Header.Get("Accept"), "text/html") {
 		sendToLogin(w, r)
@@ -109,13 +110,13 @@ func (b *Browser) beginLogin(w http.ResponseWriter, r *http.Request) *problem.Fa
 	if err != nil {
 		return b.loginFailed(r.Context(), err)
 	}
-	kept, _ := json.Marshal(attempt) // texts only
+	kept, _ := json.Marshal(attempt) // encoding strings cannot fail
 	setCookie(w, attemptCookie, base64.RawURLEncoding.EncodeToString(kept), attemptLife)
 	http.Redirect(w, r, to, http.StatusFound)
 	return nil
 }
 
-// ownPath returns text if it is a path on this server, else "/". So a login never redirects to another site.
+// ownPath returns text if it is a path on this server, and "/" otherwise. This keeps a login from redirecting to another site.
 func ownPath(text string) string {
 	to, err := url.Parse(text)
 	if err != nil || to.Scheme != "" || to.Host != "" || !strings.HasPrefix(to.Path, "/") || strings.HasPrefix(to.Path, "//") || strings.Contains(text, "\\") {
@@ -161,7 +162,7 @@ func (b *Browser) endLogin(w http.ResponseWriter, r *http.Request) *problem.Fail
 	return nil
 }
 
-// checkUser refuses a user whose name cannot be shown. It drops groups with such names.
+// checkUser rejects a user whose name is not safe to display. It also drops the groups whose names are not.
 func checkUser(user *openid.User) error {
 	if err := access.CheckName(user.Name); err != nil {
 		return err
@@ -173,15 +174,15 @@ func checkUser(user *openid.User) error {
 	return nil
 }
 
-// loginFailed logs why a login has failed. The answer says less, because the caller is unknown.
+// loginFailed logs why a login has failed. The response has less detail, because the caller is not authenticated.
 func (b *Browser) loginFailed(ctx context.Context, err error) *problem.Failure {
 	if errors.Is(err, openid.ErrUnavailable) {
 		b.Log.Warn("people cannot log in", "error", err)
-		return errProviderAway
+		return errProviderUnavailable
 	}
 	b.Log.Info("login refused", "address", CallerOf(ctx).Address, "error", err)
 	b.RecordRefusal(ctx, "login", record.AuditTarget{}, record.AuditDenied, errLoginRefused)
-	if refused := new(openid.RefusedError); errors.As(err, &refused) { // the provider has already told this browser
+	if refused := new(openid.RefusedError); errors.As(err, &refused) { // the browser already knows this reason from the provider
 		return problem.New(errLoginRefused.Status, errLoginRefused.Code, refused.Error())
 	}
 	return errLoginRefused
@@ -195,7 +196,7 @@ func (b *Browser) logout(w http.ResponseWriter, r *http.Request) *problem.Failur
 	return nil
 }
 
-// endSession revokes the session of a browser and deletes its cookie. A token that it has logged in with stays valid.
+// endSession revokes a browser's session and deletes its cookie. If the browser logged in with an API token, that token stays valid.
 func (b *Browser) endSession(w http.ResponseWriter, r *http.Request) *problem.Failure {
 	if CallerOf(r.Context()).How == howSession {
 		if failure := b.askLeader(r.Context(), http.MethodDelete, "", ""); failure != nil {
@@ -208,7 +209,8 @@ func (b *Browser) endSession(w http.ResponseWriter, r *http.Request) *problem.Fa
 
 var validHash = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// askToConfirm asks a person whether replictl may act for them. replictl has made the token and keeps it; the URL has only its hash.
+// askToConfirm asks the user to approve a login of replictl. replictl has generated the token and keeps it secret, so the URL
+// contains only the token's hash.
 func (b *Browser) askToConfirm(w http.ResponseWriter, r *http.Request) *problem.Failure {
 	hash := r.URL.Query().Get("token")
 	if !validHash.MatchString(hash) {
@@ -238,8 +240,8 @@ func (b *Browser) confirm(w http.ResponseWriter, r *http.Request) *problem.Failu
 	return nil
 }
 
-// accepted says whether the token with a hash can be used; replictl polls it. Only the maker of a token and the person who confirms it know
-// the hash.
+// accepted reports whether the token with the given hash has been approved. replictl polls this route, which needs no login because
+// only replictl and the approving user know the hash.
 func (b *Browser) accepted(w http.ResponseWriter, r *http.Request) {
 	if b.Provider == nil {
 		errNoProvider.Write(w)
@@ -252,11 +254,11 @@ func (b *Browser) accepted(w http.ResponseWriter, r *http.Request) {
 func (b *Browser) askLeader(ctx context.Context, method, hash string, kind record.TokenKind) *problem.Failure {
 	body := []byte{}
 	if method == http.MethodPost {
-		body, _ = json.Marshal(map[string]any{"hash": hash, "kind": kind}) // texts only
+		body, _ = json.Marshal(map[string]any{"hash": hash, "kind": kind}) // encoding strings cannot fail
 	}
 	r, err := http.NewRequestWithContext(ctx, method, "/api/v1/own-token", bytes.NewReader(body))
 	if err != nil {
-		panic(err) // the method and the path are ours, so this is a bug
+		panic(err) // the method and the path are constants, so this is a bug
 	}
 	r.Header.Set("Content-Type", transport.MediaTypeJSON)
 	answer := &problem.Recorder{Headers: http.Header{}}
@@ -271,7 +273,8 @@ func (b *Browser) askLeader(ctx context.Context, method, hash string, kind recor
 	return failure
 }
 
-// setCookie sets a cookie that scripts cannot read. Other sites cannot send it, except by a link. A life of 0 deletes it.
+// setCookie sets a cookie that scripts cannot read. Browsers send it on a cross-site request only if the user follows a link. A life
+// of 0 deletes the cookie.
 func setCookie(w http.ResponseWriter, name, value string, life time.Duration) {
 	cookie := &http.Cookie{Name: name, Value: value, Path: "/", MaxAge: int(life.Seconds()), Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode}
 	if life == 0 {
@@ -300,10 +303,10 @@ func show(w http.ResponseWriter, status int, content notice) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'")
 	w.WriteHeader(status)
-	_ = noticePage.Execute(w, content) // the client has gone if this fails
+	_ = noticePage.Execute(w, content) // fails only if the client has disconnected
 }
 
-// page makes a handler for people. It shows a failure as an HTML page.
+// page returns a handler that renders failures as HTML, for routes that users open in a browser.
 func (b *Browser) page(answer func(http.ResponseWriter, *http.Request) *problem.Failure) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Referrer-Policy", "no-referrer")
@@ -315,5 +318,5 @@ func (b *Browser) page(answer func(http.ResponseWriter, *http.Request) *problem.
 
 func writeJSON(w http.ResponseWriter, answer any) {
 	w.Header().Set("Content-Type", transport.MediaTypeJSON)
-	_ = json.NewEncoder(w).Encode(answer) // the client has gone if this fails
+	_ = json.NewEncoder(w).Encode(answer) // fails only if the client has disconnected
 }

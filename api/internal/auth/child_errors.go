@@ -8,10 +8,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The records of a campaign quote the errors of its children, and those errors quote the output of commands. The right to read a campaign does
-// not cover that output. This file removes the quotes for callers who may not read the child. Its id and its state stay.
+// The records of a campaign quote the errors of its child runs, and these errors can contain command output. Permission to read a
+// campaign does not cover that output. This file removes the quoted errors for callers who may not read the child run. The child's
+// ID and state stay visible.
 
-// withoutChildErrors copies a value of a record.Document, and removes the quoted error from every child_failed in it.
+// withoutChildErrors returns a deep copy of a JSON value in which no child_failed error quotes the child's own error.
 func withoutChildErrors(value any) any {
 	switch value := value.(type) {
 	case record.Document:
@@ -40,7 +41,7 @@ func unquotedData(data record.Document) record.Document {
 	return shown
 }
 
-// unquoted is withoutChildErrors for an error, which may be nil.
+// unquoted returns a copy of err without the quoted errors of child runs. err may be nil.
 func unquoted(err *record.Error) *record.Error {
 	if err == nil {
 		return nil
@@ -53,8 +54,8 @@ func unquoted(err *record.Error) *record.Error {
 	return &shown
 }
 
-// UnquotedRun removes the quotes for every caller, because all live streams of a run share one copy of it. Its texts never show the errors of
-// children anyway.
+// UnquotedRun removes the quoted errors of child runs from a run. It does so regardless of the caller, because all live streams
+// share one copy of the run. The run's messages never show these errors anyway.
 func UnquotedRun(run record.Run) record.Run {
 	run.Error = unquoted(run.Error)
 	if run.Waiting != nil {
@@ -64,7 +65,8 @@ func UnquotedRun(run record.Run) record.Run {
 	return run
 }
 
-// VisibleNode returns the record of a node or a cluster as the caller may see it.
+// VisibleNode removes the quoted errors from a campaign's record of a cluster, unless the caller may read all its child runs. It
+// returns the record of an ordinary node unchanged.
 func (r *Rights) VisibleNode(ctx context.Context, n record.RunNode) record.RunNode {
 	if len(n.Children) == 0 {
 		return n
@@ -82,8 +84,8 @@ func (r *Rights) VisibleNode(ctx context.Context, n record.RunNode) record.RunNo
 	return n
 }
 
-// VisibleEvent returns an event as the caller may see it. An event does not name the child's playbook, so the caller must be able to read
-// every run.
+// VisibleEvent removes the quoted errors of child runs from an event, unless the caller may read all runs. A narrower check is
+// impossible, because the event does not name the child's playbook.
 func (r *Rights) VisibleEvent(ctx context.Context, e record.Event) record.Event {
 	if e.Data["about"] != nil && !r.SeesAll(ctx) {
 		e.Data = unquotedData(e.Data)
@@ -91,7 +93,7 @@ func (r *Rights) VisibleEvent(ctx context.Context, e record.Event) record.Event 
 	return e
 }
 
-// VisibleError is VisibleEvent for an error, which may be nil.
+// VisibleError removes the quoted error of a child run from err, unless the caller may read all runs. err may be nil.
 func (r *Rights) VisibleError(ctx context.Context, err *record.Error) *record.Error {
 	if err == nil || err.Code != record.CodeChildFailed || r.SeesAll(ctx) {
 		return err
@@ -99,7 +101,8 @@ func (r *Rights) VisibleError(ctx context.Context, err *record.Error) *record.Er
 	return unquoted(err)
 }
 
-// VisiblePlan returns a plan as the caller may see it. The reason why a cluster goes last quotes the guard of the child's playbook.
+// VisiblePlan hides why a campaign puts a cluster last, unless the caller may read the child's playbook in that cluster. The reason
+// quotes the playbook's guard.
 func (r *Rights) VisiblePlan(ctx context.Context, plan record.Plan) record.Plan {
 	sees := r.Sees(ctx)
 	if plan.Campaign == nil {

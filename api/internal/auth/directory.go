@@ -19,27 +19,28 @@ import (
 )
 
 const (
-	// accessEvery is how often to check for changed tokens and bindings, so that every replica refuses a revoked one within seconds. accessTimeout
-	// bounds one check.
+	// accessEvery is the interval for polling tokens and bindings, so that every replica notices a revocation within seconds.
+	// accessTimeout is the timeout of one poll.
 	accessEvery   = 2 * time.Second
 	accessTimeout = 5 * time.Second
-	// accessAgain is the pause after a failed check.
+	// accessAgain is the minimum delay after a failed poll.
 	accessAgain = time.Second
-	// touchEvery is how often to store the last use of tokens.
+	// touchEvery is the interval for storing the last-used times of tokens.
 	touchEvery = time.Minute
-	// maxWaitingAudit bounds the refusals that wait to be stored. Further ones are only counted in the log.
+	// maxWaitingAudit is the size of the queue of audit entries for refused requests. If the queue is full, entries are dropped and
+	// their number is logged.
 	maxWaitingAudit = 1000
 )
 
-// Directory keeps the tokens, the bindings, and the disabled and replaced nodes of an installation in memory, so it answers while the store is
-// away. It also stores the last use of tokens, and the refused requests.
+// Directory caches the tokens, the bindings, and the disabled and replaced nodes, so that authentication keeps working while the
+// store is unavailable. It also stores the last-used times of tokens, and writes refused requests to the audit log.
 type Directory struct {
 	store    store.Store
 	log      hclog.Logger
-	own      record.Access // in addition to what the store has
+	own      record.Access // tokens and bindings that are valid without being in the store
 	current  atomic.Pointer[accessList]
-	tried    atomic.Bool   // a read of the store has ended, well or not
-	changed  chan struct{} // this replica has stored a change
+	tried    atomic.Bool   // the first read of the store has finished, successfully or not
+	changed  chan struct{} // signals that this replica has stored a change
 	refusals chan record.AuditEntry
 	lost     atomic.Int64 // refusals that were not stored
 
@@ -48,7 +49,7 @@ type Directory struct {
 
 	mu        sync.Mutex
 	used      map[string]time.Time     // last uses that are not stored yet, by token id
-	connected map[io.Closer]nodeCaller // the lasting connections of agents
+	connected map[io.Closer]nodeCaller // the long-lived connections of agents
 }
 
 type accessList struct {
@@ -62,7 +63,7 @@ type accessList struct {
 	others chan struct{}
 }
 
-// NewDirectory makes a directory that knows only its own tokens and bindings until Run has read the store. Later it knows both.
+// NewDirectory creates a directory. It starts with the tokens and bindings in own, and Run adds those from the store.
 func NewDirectory(s store.Store, own record.Access, log hclog.Logger) *Directory {
 	d := &Directory{store: s, log: log, own: own, changed: make(chan struct{}, 1), refusals: make(chan record.AuditEntry, maxWaitingAudit), used: map[string]time.Time{},
 		connected: map[io.Closer]nodeCaller{}}
@@ -72,13 +73,13 @@ func NewDirectory(s store.Store, own record.Access, log hclog.Logger) *Directory
 
 // Run keeps the directory up to date until ctx ends.
 func (d *Directory) Run(ctx context.Context) {
-	look, touch := time.NewTicker(accessEvery), time.NewTicker(touchEvery)
-	defer look.Stop()
+	poll, touch := time.NewTicker(accessEvery), time.NewTicker(touchEvery)
+	defer poll.Stop()
 	defer touch.Stop()
 	d.Read(ctx)
 	for {
 		select {
-		case <-look.C:
+		case <-poll.C:
 			d.Read(ctx)
 		case <-d.changed:
 			d.Read(ctx)
@@ -92,7 +93,7 @@ func (d *Directory) Run(ctx context.Context) {
 	}
 }
 
-// refresh reads the tokens and bindings again if they have changed. While the store does not answer, the last read stays in force.
+// refresh reloads the tokens and bindings if they have changed. If the store is unavailable, the cached data stays in effect.
 func (d *Directory) refresh(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
 	defer cancel()
@@ -122,7 +123,7 @@ func (d *Directory) refresh(ctx context.Context) error {
 	return nil
 }
 
-// list adds our own tokens and bindings to those that were read.
+// list builds an accessList from the stored data and d.own.
 func (d *Directory) list(read record.Access, replacements []record.Enrolment) *accessList {
 	tokens := slices.Concat(read.Tokens, d.own.Tokens)
 	list := &accessList{revision: read.Revision, tokens: make(map[string]*record.Token, len(tokens)),
@@ -147,7 +148,7 @@ func (d *Directory) Disabled() (nodes map[record.NodeKey]*record.DisabledNode, o
 	return list.disabled, list.others
 }
 
-// Replaced returns when a node was replaced last, as of the last read. It returns the zero time if the node never was.
+// Replaced returns when a node was last replaced, or the zero time if it never was. It uses cached data.
 func (d *Directory) Replaced(cluster, node string) time.Time {
 	return d.current.Load().replaced[record.NodeKey{Cluster: cluster, Node: node}]
 }
@@ -163,8 +164,8 @@ func (d *Directory) reread() {
 	}
 }
 
-// find returns the usable token with this text and one of these kinds, or nil. If it does not know the token, it reads the store first:
-// another replica may have just stored it. It returns a failure if that read fails.
+// find returns the valid token that has this text and one of these kinds, or nil. On a cache miss it reads the store, because
+// another replica may have just created the token. It returns a failure if that read fails.
 func (d *Directory) find(ctx context.Context, text string, kinds ...record.TokenKind) (*record.Token, *problem.Failure) {
 	if d == nil || !strings.HasPrefix(text, access.TokenPrefix) {
 		return nil, nil
@@ -172,7 +173,7 @@ func (d *Directory) find(ctx context.Context, text string, kinds ...record.Token
 	hash := access.HashToken(text)
 	if d.known(hash, kinds...) == nil {
 		if read := d.Read(ctx); !read {
-			return nil, errTokensAway
+			return nil, errTokensUnavailable
 		}
 	}
 	known := d.known(hash, kinds...)
@@ -185,7 +186,7 @@ func (d *Directory) find(ctx context.Context, text string, kinds ...record.Token
 	return known, nil
 }
 
-// known returns the token with this hash as of the last read, or nil if it cannot be used now.
+// known returns the cached token with this hash, or nil if the token is unknown, of another kind, or no longer valid.
 func (d *Directory) known(hash string, kinds ...record.TokenKind) *record.Token {
 	if token := d.current.Load().tokens[hash]; token != nil && slices.Contains(kinds, token.Kind) && token.Usable(time.Now()) {
 		return token
@@ -193,16 +194,16 @@ func (d *Directory) known(hash string, kinds ...record.TokenKind) *record.Token 
 	return nil
 }
 
-// mayEnrol reports whether a token can enrol a node now. It returns true if the store does not answer. Unlike find, it records no use, which
-// would spend such a token.
+// mayEnrol reports whether a token can enrol a node now. It returns true if the store is unavailable. Unlike find, it does not
+// record a use, because that would consume a single-use token.
 func (d *Directory) mayEnrol(ctx context.Context, text string) bool {
 	hash := access.HashToken(text)
 	usable := func() bool { return d.known(hash, record.TokenEnroll, record.TokenInvite) != nil }
 	return usable() || !d.Read(ctx) || usable()
 }
 
-// Read brings the directory up to date. It returns false if the store does not answer.
-// Callers share reads: however many requests have unknown tokens, there is one short read at a time.
+// Read brings the directory up to date. It returns false if the store is unavailable. Concurrent callers share one read, so a flood
+// of unknown tokens cannot overload the store.
 func (d *Directory) Read(ctx context.Context) bool {
 	asked := time.Now()
 	d.reading.Lock()
@@ -216,7 +217,9 @@ func (d *Directory) Read(ctx context.Context) bool {
 	begun := time.Now()
 	defer d.tried.Store(true)
 	if err := d.refresh(ctx); err != nil {
-		if ctx.Err() == nil { // or callers who hang up could block all reads, and keep revoked tokens valid
+		// A cancelled request does not count as a failure. Otherwise callers could block all reads by disconnecting, and so keep
+		// revoked tokens valid.
+		if ctx.Err() == nil {
 			d.failedAt = time.Now()
 		}
 		return false
@@ -225,7 +228,7 @@ func (d *Directory) Read(ctx context.Context) bool {
 	return true
 }
 
-// usable reports whether a token that was accepted before would be accepted now.
+// usable reports whether the token with this ID is still valid.
 func (d *Directory) usable(id string) bool {
 	known := d.current.Load().byID[id]
 	return known != nil && known.Usable(time.Now())
@@ -239,7 +242,7 @@ func (d *Directory) bindings() []record.Binding {
 	return d.current.Load().bindings
 }
 
-// readBindings reads the store and returns the bindings. If the store does not answer, it returns those of the last read.
+// readBindings refreshes the cache and returns the bindings. If the store is unavailable, it returns the cached bindings.
 func (d *Directory) readBindings(ctx context.Context) []record.Binding {
 	if d != nil {
 		d.Read(ctx)
@@ -271,10 +274,10 @@ func (d *Directory) refused(entry record.AuditEntry) {
 	}
 }
 
-// storeRefusals stores first, and all entries in the queue.
+// storeRefusals stores the given audit entry together with all queued entries.
 func (d *Directory) storeRefusals(ctx context.Context, first record.AuditEntry) {
 	entries := []record.AuditEntry{first}
-	for range len(d.refusals) { // nobody else receives
+	for range len(d.refusals) { // never blocks, because this is the only receiver
 		entries = append(entries, <-d.refusals)
 	}
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)

@@ -1,5 +1,5 @@
-// Package auth finds out who makes a request (Gate, Browser), and what that caller may do and see (Rights).
-// Both work from the Directory, which keeps tokens and bindings in memory.
+// Package auth authenticates requests (Gate, Browser) and authorises them (Rights). Both use the Directory, which caches tokens and
+// bindings in memory.
 package auth
 
 import (
@@ -24,11 +24,12 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Headers about who makes a request.
+// The headers that identify a request and its caller.
 const (
-	// headerCaller has the caller of a forwarded request, as JSON in base64. Only replicas are trusted with it.
+	// headerCaller carries the original caller of a forwarded request, as base64-encoded JSON. It is trusted only if a replica sends
+	// it.
 	headerCaller = "Replicante-Caller"
-	// HeaderOnBehalf names the user for whom a program asks. It needs the role delegate.
+	// HeaderOnBehalf names the user on whose behalf a program makes a request. The program needs the delegate role.
 	HeaderOnBehalf  = "Replicante-On-Behalf-Of"
 	HeaderRequestID = "X-Request-Id"
 	// HeaderForwarded names the replica that forwards a request.
@@ -36,9 +37,10 @@ const (
 )
 
 const (
-	// maxRefused is how many invalid logins are answered and audited individually, per address and minute.
+	// maxRefused is the number of failed logins per address and minute that get their own response and audit entry. Further failures
+	// are rate-limited.
 	maxRefused = 30
-	// maxAddresses bounds the addresses that are counted.
+	// maxAddresses is the maximum number of addresses whose failed logins are counted separately.
 	maxAddresses = 10000
 	maxName      = 200
 )
@@ -48,29 +50,29 @@ var (
 		"log in first: the request has no valid token, session or certificate")
 	errSignedToken = problem.New(http.StatusUnauthorized, problem.CodeUnauthenticated,
 		"the signed token is not accepted: the log of this replica says why")
-	errTokensAway = problem.New(http.StatusServiceUnavailable, problem.CodeStoreUnavailable,
+	errTokensUnavailable = problem.New(http.StatusServiceUnavailable, problem.CodeStoreUnavailable,
 		"this replica does not know the token, and the primary store does not answer: try again in a moment, or at another replica")
 	ErrManyLogins = problem.New(http.StatusTooManyRequests, problem.CodeTooManyRequests,
 		"the login is not valid, and too many such requests came from this address: try again in a minute")
 	errBadCaller = problem.New(http.StatusBadRequest, problem.CodeBadCaller, "the header "+HeaderOnBehalf+" must be given once, with the name of a user: 1 to 200 bytes of text; leave it out to ask for the program itself")
 )
 
-// OpenPaths are answered without a login.
+// OpenPaths are the paths that need no login.
 var OpenPaths = map[string]bool{"/healthz": true, "/readyz": true, "/metrics": true,
 	loginPath: true, loginStatePath: true, loginTokenPath: true, CallbackPath: true, logoutPath: true, ConfirmPath: true, acceptedPath: true}
 
 // Login says whether callers have to log in.
 type Login int
 
-// With LoginNone, the zero value, nobody can log in and everybody may do everything. LoginOptional is a step on the way to LoginRequired: a
-// caller without a login may still do everything.
+// With LoginNone, the zero value, there are no logins and every caller has all permissions. LoginOptional is for migrating to
+// LoginRequired: logins work, but an anonymous caller still has all permissions.
 const (
 	LoginNone Login = iota
 	LoginOptional
 	LoginRequired
 )
 
-// Gate finds out who makes a request, and records the requests that are refused. Its exported fields are as in api.Config.
+// Gate authenticates requests, and audits refused requests. See api.Config for the exported fields.
 type Gate struct {
 	Login     Login
 	Directory *Directory
@@ -89,10 +91,10 @@ func CallerOf(ctx context.Context) record.Caller {
 	return caller
 }
 
-// callKey holds the method, the path and the id of a request, as a record.Request.
+// callKey is the context key of a record.Request with the method, path and ID of the request.
 type callKey struct{}
 
-// RequestOf returns the request of ctx, without its key and its digest.
+// RequestOf returns the request that ctx belongs to. The idempotency key and the digest are not set.
 func RequestOf(ctx context.Context, operation string) record.Request {
 	request, _ := ctx.Value(callKey{}).(record.Request)
 	request.Caller, request.Operation = CallerOf(ctx), operation
@@ -107,14 +109,14 @@ func (g *Gate) Admit(r *http.Request) (*http.Request, *problem.Failure) {
 	}
 	ctx := context.WithValue(r.Context(), callKey{}, record.Request{Call: r.Method + " " + r.URL.Path, RequestID: id})
 	caller, failure := g.identify(r)
-	if failure == errTokensAway && OpenPaths[r.URL.Path] {
+	if failure == errTokensUnavailable && OpenPaths[r.URL.Path] {
 		failure = nil
 	}
 	if failure == nil && caller.Kind == "" && !OpenPaths[r.URL.Path] {
 		failure = errNoLogin
 	}
 	r = r.WithContext(context.WithValue(ctx, callerKey{}, caller))
-	if failure == nil || failure == errTokensAway { // the caller is not to blame for errTokensAway
+	if failure == nil || failure == errTokensUnavailable { // a store outage does not count as a failed login
 		return r, failure
 	}
 	tooMany := g.CountRefusal(r.Context())
@@ -135,7 +137,7 @@ func (g *Gate) identify(r *http.Request) (record.Caller, *problem.Failure) {
 	if g.Login == LoginNone {
 		if text := r.Header.Get(headerCaller); text != "" && r.Header.Get(HeaderForwarded) != "" {
 			if passedOn, failure := decodeCaller(text); failure == nil {
-				address = passedOn.Address // without logins nothing is proven, and a false address gains nothing
+				address = passedOn.Address // unverified, but a forged address gains nothing if there are no logins
 			}
 		}
 		return record.Caller{Name: address, Kind: record.CallerAnonymous, Address: address}, nil
@@ -194,7 +196,7 @@ func (g *Gate) identify(r *http.Request) (record.Caller, *problem.Failure) {
 	return caller, nil
 }
 
-// withToken completes a caller who has presented a token.
+// withToken fills in the identity of a caller from its token.
 func withToken(caller record.Caller, token *record.Token) record.Caller {
 	caller.Name, caller.Kind, caller.How, caller.TokenID = token.Name, record.CallerToken, howToken, token.ID
 	if token.User != "" {
@@ -206,25 +208,26 @@ func withToken(caller record.Caller, token *record.Token) record.Caller {
 	return caller
 }
 
-// TurnsAway reports whether to refuse an enrolment at once: its address has had too many refusals, and its token cannot be used. A valid token
-// always passes, because others may share the address.
+// TurnsAway reports whether an enrolment is rate-limited, which happens if its address has too many failed logins and its token is
+// invalid. A valid token always passes, because several machines may share an address.
 func (g *Gate) TurnsAway(ctx context.Context, token string) bool {
 	return g.refusals.many(CallerOf(ctx).Address) && (g.Directory == nil || !g.Directory.mayEnrol(ctx, token))
 }
 
-// CountRefusal counts a request without a valid login. It reports whether its address has made too many of them.
+// CountRefusal counts a failed login, and reports whether the caller's address has exceeded maxRefused.
 func (g *Gate) CountRefusal(ctx context.Context) bool {
 	return g.refusals.count(CallerOf(ctx).Address) > maxRefused
 }
 
 // How callers are authenticated.
 const (
-	howToken    = "token"    // but record.HowLogin if replictl login made it
-	howSession  = "session"  // of a browser
+	howToken    = "token"    // a token from replictl login has record.HowLogin instead
+	howSession  = "session"  // a browser session
 	howProvider = "provider" // the browser has just come back from the provider
 )
 
-// session returns the session or the token in a browser's cookie, or nil. It fails as Directory.find does.
+// session returns the session or the token in a browser's cookie, or nil. It fails if the token is not cached and the store is
+// unavailable.
 func (g *Gate) session(r *http.Request) (*record.Token, *problem.Failure) {
 	cookie, err := r.Cookie(sessionCookie)
 	if err != nil {
@@ -233,14 +236,14 @@ func (g *Gate) session(r *http.Request) (*record.Token, *problem.Failure) {
 	return g.Directory.find(r.Context(), cookie.Value, record.TokenSession, record.TokenAPI)
 }
 
-// PassOn sets the headers with which a replica makes a request for a caller.
+// PassOn sets the headers that identify the original caller when a replica forwards a request.
 func PassOn(header http.Header, caller record.Caller, replica string) {
-	text, _ := json.Marshal(caller) // texts only
+	text, _ := json.Marshal(caller) // encoding strings cannot fail
 	header.Set(headerCaller, base64.StdEncoding.EncodeToString(text))
-	header.Set(HeaderForwarded, cmp.Or(replica, "a replica")) // an empty value would not be noticed
+	header.Set(HeaderForwarded, cmp.Or(replica, "a replica")) // an empty header would count as absent
 }
 
-// decodeCaller reads the caller that another replica passes on.
+// decodeCaller parses the headerCaller value of a forwarded request.
 func decodeCaller(text string) (caller record.Caller, _ *problem.Failure) {
 	raw, err := base64.StdEncoding.DecodeString(text)
 	if err == nil {
@@ -264,7 +267,7 @@ func (g *Gate) RecordRefusal(ctx context.Context, operation string, about record
 	}
 }
 
-// refusalCount counts refused requests by address. It starts again every minute.
+// refusalCount counts refused requests by address. The counts are reset every minute.
 type refusalCount struct {
 	mu        sync.Mutex
 	since     time.Time
@@ -294,5 +297,5 @@ func (c *refusalCount) count(address string) int {
 // EnrollPaths are called by nodes that have no certificate yet. The token in the body says which node they may enrol as.
 var EnrollPaths = map[string]bool{"/api/v1/enroll": true, "/api/v1/join": true, "/api/v1/join/check": true}
 
-// enrolling names the caller of EnrollPaths, who has proven nothing yet.
+// enrolling is the name of the unauthenticated caller of EnrollPaths.
 const enrolling = "a node that enrols"

@@ -22,10 +22,10 @@ var errDisabled = problem.New(http.StatusForbidden, problem.CodeNodeDisabled,
 // nodeCaller is a caller with the certificate of a node.
 type nodeCaller struct {
 	record.NodeKey
-	certificate *x509.Certificate // nil in tests of handlers
+	certificate *x509.Certificate // nil in handler tests
 }
 
-// nodeOf returns the caller of a request, and false if that is no node.
+// nodeOf returns the node that made a request. It returns false if the caller is not a node.
 func (g *Gate) nodeOf(ctx context.Context) (nodeCaller, bool) {
 	peer, _ := transport.PeerOf(ctx)
 	node := nodeCaller{NodeKey: record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}}
@@ -50,20 +50,20 @@ func (l *accessList) refusal(node nodeCaller) *problem.Failure {
 	return nil
 }
 
-// RefusesNode returns why the certificate of a request is refused, or nil. It ignores a caller that is no node.
+// RefusesNode returns a failure if the caller is a node whose certificate is refused. It returns nil for all other callers.
 func (g *Gate) RefusesNode(ctx context.Context) *problem.Failure {
 	node, ok := g.nodeOf(ctx)
 	if !ok {
 		return nil
 	}
-	if !g.Directory.tried.Load() { // agents call within the first moments of a replica
+	if !g.Directory.tried.Load() { // agents may connect before a new replica has read the store
 		g.Directory.Read(ctx)
 	}
 	return g.Directory.current.Load().refusal(node)
 }
 
-// WatchNode returns a function for the lasting connection that a request opens. The function closes conn once the request's certificate is
-// refused, unless stop was called before. It ignores a caller that is no node.
+// WatchNode returns a function that watches a long-lived connection opened by this request. The watch closes conn as soon as the
+// node is disabled or replaced, and ends when stop is called. It does nothing if the caller is not a node.
 func (g *Gate) WatchNode(ctx context.Context) func(conn io.Closer) (stop func()) {
 	node, ok := g.nodeOf(ctx)
 	if !ok {
@@ -86,7 +86,7 @@ func (d *Directory) closeWhenRefused(node nodeCaller, conn io.Closer) (stop func
 	}
 }
 
-// disconnect closes the connections whose certificates a list refuses.
+// disconnect closes the connections of nodes that are disabled or replaced according to list.
 func (d *Directory) disconnect(list *accessList) {
 	var closing sync.WaitGroup
 	defer closing.Wait()

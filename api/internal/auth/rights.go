@@ -16,20 +16,20 @@ import (
 // Rights decides what the caller of a request may do and see.
 type Rights struct {
 	Store     store.Store
-	Directory *Directory // nil if nobody logs in
+	Directory *Directory // nil if logins are switched off
 }
 
-// Bindings returns all bindings. It reads the store first; if that does not answer, it returns those that were read last.
+// Bindings reads all bindings from the store. If the store is unavailable, it returns the cached bindings.
 func (r *Rights) Bindings(ctx context.Context) []record.Binding { return r.Directory.readBindings(ctx) }
 
-// KnownBindings returns the bindings that were read last.
+// KnownBindings returns the cached bindings.
 func (r *Rights) KnownBindings() []record.Binding { return r.Directory.bindings() }
 
 // Changed makes the directory read the store again soon. Call it after a write to tokens, bindings or disabled nodes.
 func (r *Rights) Changed() { r.Directory.reread() }
 
-// Check refuses a caller who lacks a permission on what lookup returns. Without a lookup, the permission on anything is enough.
-// It is also enough if lookup returns store.ErrNotFound: the handler then says what does not exist.
+// Check fails if the caller lacks the permission on the target that lookup returns. If lookup is nil, the permission on any target
+// is enough. The same applies if lookup returns store.ErrNotFound, so that the handler can report the missing object.
 func (r *Rights) Check(ctx context.Context, permission access.Permission, lookup func() (access.Target, error)) error {
 	if CallerOf(ctx).Kind == record.CallerAnonymous {
 		return nil
@@ -55,7 +55,7 @@ func (r *Rights) Check(ctx context.Context, permission access.Permission, lookup
 	return r.Allow(ctx, permission, target)
 }
 
-// somewhere reports whether the caller has one of the permissions on anything.
+// somewhere reports whether the caller has one of the permissions on at least one target.
 func (r *Rights) somewhere(ctx context.Context, permissions ...access.Permission) bool {
 	caller := CallerOf(ctx)
 	return caller.Kind == record.CallerAnonymous || r.granted(ctx, func(bindings []record.Binding) bool {
@@ -73,12 +73,12 @@ func (r *Rights) Allow(ctx context.Context, permission access.Permission, target
 	return r.forbidden(ctx, permission, &target)
 }
 
-// granted reports whether the bindings allow something. The known bindings may be old, so it reads them again before it says no.
+// granted evaluates a permission check against the bindings. The cache may be stale, so granted refreshes it before denying access.
 func (r *Rights) granted(ctx context.Context, by func([]record.Binding) bool) bool {
 	return by(r.Directory.bindings()) || by(r.Directory.readBindings(ctx))
 }
 
-// forbidden returns a failure that names the missing role and its target. A nil target means that the role on anything would do.
+// forbidden returns a failure that names the missing role and its target. target is nil if the role on any target would be enough.
 func (r *Rights) forbidden(ctx context.Context, permission access.Permission, target *access.Target) error {
 	caller, hint, who := CallerOf(ctx), "", CallerOf(ctx).Actor()
 	if caller.Kind == record.CallerUser && (caller.How == howSession || caller.How == record.HowLogin) && len(caller.Groups) == 0 {
@@ -116,7 +116,7 @@ func (r *Rights) forbidden(ctx context.Context, permission access.Permission, ta
 	return problem.Forbidden(fmt.Sprintf("%s may not do this: it needs the role %s%s%s", who, strings.Join(roles, " or "), scope, hint))
 }
 
-// Sees returns a function that reports whether the caller may read about a cluster and a playbook. An empty name stands for any.
+// Sees returns a function that reports whether the caller has read access to a cluster and a playbook. An empty name means any.
 func (r *Rights) Sees(ctx context.Context) func(cluster, playbook string) bool {
 	caller, bindings := CallerOf(ctx), r.Directory.bindings()
 	return func(cluster, playbook string) bool {
@@ -124,26 +124,27 @@ func (r *Rights) Sees(ctx context.Context) func(cluster, playbook string) bool {
 	}
 }
 
-// StillReads reports whether a caller who was admitted earlier may still read about a target. Its token may have been revoked since.
+// StillReads reports whether the caller of a long-running request still has read access to a target. The caller's token may have
+// been revoked since the request began.
 func (r *Rights) StillReads(ctx context.Context, target access.Target) bool {
 	caller := CallerOf(ctx)
 	valid := caller.Kind == record.CallerAnonymous || caller.TokenID == "" || r.Directory.usable(caller.TokenID)
 	return valid && r.Sees(ctx)(target.Cluster, target.Playbook)
 }
 
-// Reader limits a read of runs to those that the caller may see.
+// Reader returns a store.Reader that is restricted to the runs that the caller may see.
 func (r *Rights) Reader(ctx context.Context) store.Reader {
 	if CallerOf(ctx).Kind == record.CallerAnonymous {
 		return store.Reader{}
 	}
 	reader := store.Reader{Sees: r.Sees(ctx), For: access.Reading(CallerOf(ctx), r.Directory.bindings())}
-	for i := range reader.For { // so that the store also finds campaigns, whose cluster is *
+	for i := range reader.For { // the pattern ? matches the cluster name *, so the store also finds campaigns
 		reader.For[i].Clusters = append(slices.Clip(reader.For[i].Clusters), "?")
 	}
 	return reader
 }
 
-// MayGrant refuses a binding that covers more than the caller may grant roles for.
+// MayGrant fails unless the caller may grant roles on every cluster and playbook that the binding covers.
 func (r *Rights) MayGrant(ctx context.Context, binding *record.Binding) error {
 	for _, cluster := range binding.Clusters {
 		for _, playbook := range binding.Playbooks {
@@ -160,7 +161,7 @@ func (r *Rights) SeesAll(ctx context.Context) bool {
 	return r.Sees(ctx)(record.AllClusters, "*")
 }
 
-// schedule returns a schedule and its target. If the caller may not read it, the error says that it does not exist.
+// schedule returns a schedule and its target. A caller who may not read the schedule gets a 404.
 func (r *Rights) schedule(ctx context.Context, name string) (record.Schedule, access.Target, error) {
 	schedule, err := store.Schedule(ctx, r.Store, name)
 	target := access.Target{Cluster: schedule.Spec.Cluster, Playbook: schedule.Spec.Playbook}
@@ -170,7 +171,7 @@ func (r *Rights) schedule(ctx context.Context, name string) (record.Schedule, ac
 	return schedule, target, err
 }
 
-// OnSchedule returns the cluster and the playbook of a schedule. It refuses a caller who lacks one of the permissions there.
+// OnSchedule returns the cluster and the playbook of a schedule. It fails unless the caller has all the permissions on them.
 func (r *Rights) OnSchedule(ctx context.Context, name string, permissions ...access.Permission) (access.Target, error) {
 	_, target, err := r.schedule(ctx, name)
 	for i := 0; err == nil && i < len(permissions); i++ {
@@ -179,7 +180,8 @@ func (r *Rights) OnSchedule(ctx context.Context, name string, permissions ...acc
 	return target, err
 }
 
-// ToDeleteSchedule is OnSchedule for a deletion. A schedule of a single run may also be deleted by a caller who may start that run.
+// ToDeleteSchedule returns the target of a schedule, and fails unless the caller may delete the schedule. Deleting requires write
+// permission. For a one-time schedule, permission to start the run is also enough.
 func (r *Rights) ToDeleteSchedule(ctx context.Context, name string) (access.Target, error) {
 	schedule, target, err := r.schedule(ctx, name)
 	if errors.Is(err, store.ErrNotFound) && !r.somewhere(ctx, access.Write, access.Start) {
@@ -195,8 +197,8 @@ func (r *Rights) ToDeleteSchedule(ctx context.Context, name string) (access.Targ
 	return target, err
 }
 
-// OnFreeze requires a permission on every cluster of a freeze. To read it, one cluster is enough. If the caller may not read it, the error
-// says that it does not exist.
+// OnFreeze requires a permission on every cluster of a freeze, except that read access to one cluster is enough to read the freeze.
+// A caller who may not read the freeze gets a 404.
 func (r *Rights) OnFreeze(ctx context.Context, name string, permission access.Permission) (target access.Target, err error) {
 	freeze, err := store.Freeze(ctx, r.Store, name)
 	if err != nil {
@@ -216,7 +218,7 @@ func (r *Rights) OnFreeze(ctx context.Context, name string, permission access.Pe
 	return target, nil
 }
 
-// SeesFreeze returns a function that reports whether the caller may read about any cluster of a freeze.
+// SeesFreeze returns a function that reports whether the caller has read access to at least one cluster of a freeze.
 func (r *Rights) SeesFreeze(ctx context.Context) func(*record.Freeze) bool {
 	sees := r.Sees(ctx)
 	return func(freeze *record.Freeze) bool {
@@ -229,8 +231,8 @@ func errTaken(kind, name string) error {
 	return problem.Forbidden(fmt.Sprintf("a %s that you may not see has the name %q: choose another name", kind, name))
 }
 
-// MayStore refuses documents unless the caller may write each for its playbook and its clusters. A schedule also needs the right to start its
-// runs. Replacing a schedule or a freeze needs the same rights on the old one.
+// MayStore fails unless the caller has write permission on the playbook and the clusters of each document. A schedule also requires
+// permission to start its runs. Replacing a schedule or a freeze requires the same permissions for the stored version.
 func (r *Rights) MayStore(ctx context.Context, documents record.Documents) error {
 	if CallerOf(ctx).Kind == record.CallerAnonymous {
 		return nil

@@ -24,7 +24,8 @@ const (
 const (
 	// codeLife is how long a login link works.
 	codeLife = 10 * time.Minute
-	// maxCodes bounds all codes. maxCodesOf bounds the codes of one token, so that nobody pushes out the codes of others.
+	// maxCodes limits the total number of login codes. maxCodesOf limits the codes per token, so that one user cannot evict the
+	// codes of other users.
 	maxCodes   = 1000
 	maxCodesOf = 10
 )
@@ -72,7 +73,7 @@ func (c *loginCodes) add(token string, now time.Time) loginCode {
 	return loginCode{hash: code, expire: added.expire}
 }
 
-// take returns the token that a code stands for, once.
+// take returns the token for a code, and deletes the code.
 func (c *loginCodes) take(code string, now time.Time) (token string, ok bool) {
 	hash := access.HashToken(code)
 	c.mu.Lock()
@@ -86,7 +87,8 @@ func (c *loginCodes) take(code string, now time.Time) (token string, ok bool) {
 	return known.token, now.Before(known.expire)
 }
 
-// NewCode makes a code that logs one browser in with the token in an Authorization header. It also returns when the code expires.
+// NewCode creates a one-time code that logs a browser in with the token from an Authorization header. It also returns the code's
+// expiry time.
 func (b *Browser) NewCode(ctx context.Context, authorization string) (string, time.Time, error) {
 	token, given := strings.CutPrefix(authorization, "Bearer ")
 	if caller := CallerOf(ctx); !given || caller.TokenID == "" || caller.OnBehalfOf != "" {
@@ -101,7 +103,8 @@ func (b *Browser) loginState(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, map[string]bool{"logged_in": CallerOf(r.Context()).Kind != "", "provider": b.Provider != nil})
 }
 
-// loginWithToken puts a token into the browser's cookie. It uses the token itself, so the login ends when the token does.
+// loginWithToken stores a token in the browser's cookie. It creates no separate session, so the login ends when the token expires or
+// is revoked.
 func (b *Browser) loginWithToken(w http.ResponseWriter, r *http.Request) *problem.Failure {
 	var by struct{ Token, Code string }
 	if err := json.NewDecoder(r.Body).Decode(&by); err != nil {
@@ -128,7 +131,7 @@ func (b *Browser) loginWithToken(w http.ResponseWriter, r *http.Request) *proble
 	return failure
 }
 
-// forScript makes a handler for the script of the page. It answers with a problem, or without content.
+// forScript returns a handler for requests from the web page's JavaScript. It responds with problem+json or 204 No Content.
 func forScript(do func(http.ResponseWriter, *http.Request) *problem.Failure) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if failure := do(w, r); failure != nil {

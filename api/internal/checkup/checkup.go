@@ -1,5 +1,5 @@
-// Package checkup examines an installation as an expert would, for replictl doctor. It changes nothing, and needs no leader. What does not
-// answer is a finding, not an error.
+// Package checkup diagnoses an installation for replictl doctor. It changes nothing, and needs no leader. An unreachable component
+// is reported as a finding, not as an error.
 package checkup
 
 import (
@@ -20,10 +20,10 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// answerTimeout is how long the store or a replica may take. It is longer than a replica waits for its own store.
+// answerTimeout is the timeout for querying the store or a replica. It is longer than a replica's own timeout for its store.
 const answerTimeout = 5 * time.Second
 
-// Examiner makes checkups. Its fields are as in api.Config.
+// Examiner runs checkups. See api.Config for its fields.
 type Examiner struct {
 	Store     store.Store
 	StoreKind string
@@ -34,26 +34,27 @@ type Examiner struct {
 	Version   string
 }
 
-// Replica is one that takes part in the election.
+// Replica is a replica to examine: a member of the election, with a function that fetches its state.
 type Replica struct {
 	Name, Version string
 	Ask           func(context.Context) (record.ReplicaState, error)
 }
 
-// exam is one checkup while it is made.
+// exam is a checkup in progress.
 type exam struct {
 	with *Examiner
 	record.Checkup
 }
 
-// answer is that of a replica.
+// answer is the result of querying one replica.
 type answer struct {
 	record.ReplicaState
 	err    error
-	offset time.Duration // of its clock
+	offset time.Duration // the offset of the replica's clock
 }
 
-// Examine checks what the caller of ctx may read, until ctx ends. The first replica is this one. Leader is "" if none leads.
+// Examine checks the parts of the installation that the caller may read, and stops early if ctx ends. replicas[0] must be this
+// replica. leader is the leader's name, or "" if there is no leader.
 func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader string) record.Checkup {
 	x := &exam{e, record.Checkup{TS: record.Now(), Replica: replicas[0].Name, Store: &record.StoreState{Kind: e.StoreKind}}}
 	answers := make([]answer, len(replicas))
@@ -102,7 +103,7 @@ func ask(ctx context.Context, replica Replica) (a answer) {
 	return a
 }
 
-// askStore returns what replicore store check would print.
+// askStore returns the same problems that `replicore store check` prints.
 func (x *exam) askStore(ctx context.Context) ([]string, error) {
 	problems, err := x.with.Store.Check(ctx)
 	if err != nil {
@@ -121,7 +122,7 @@ func (x *exam) judgeStore(ctx context.Context, problems []string, err error) {
 		x.Findings.Add(record.FindingStoreUnreachable, record.Case{Name: x.Store.Kind, Detail: err.Error()})
 	}
 	for _, problem := range problems {
-		if !x.with.Rights.SeesAll(ctx) { // it may name the store's user and its rights
+		if !x.with.Rights.SeesAll(ctx) { // the problem may reveal the store's user and its privileges
 			problem = "ask somebody who may read all clusters"
 		}
 		x.Findings.Add(record.FindingStoreProblem, record.Case{Name: x.Store.Kind, Detail: problem})
@@ -131,7 +132,8 @@ func (x *exam) judgeStore(ctx context.Context, problems []string, err error) {
 func (x *exam) judgeEtcd() {
 	const (
 		defaultQuota = 2 << 30
-		// manyRevisions are more than an installation writes before the first compaction, unless thousands of nodes join it at once.
+		// manyRevisions is the threshold for reporting that etcd is never compacted. An installation stays below it until the first
+		// compaction, unless thousands of nodes join at once.
 		manyRevisions = 10_000
 	)
 	for _, m := range x.Etcd.Members {
@@ -158,7 +160,8 @@ func (x *exam) judgeEtcd() {
 	}
 }
 
-// judgeReplicas comes after the store and etcd, so that it need not repeat their findings.
+// judgeReplicas adds the findings about replicas. Call it after judgeStore and judgeEtcd, so that it can avoid repeating their
+// findings.
 func (x *exam) judgeReplicas(answers []answer, leader string) {
 	if leader == "" {
 		x.Findings.Add(record.FindingNoLeader, record.Case{})
@@ -196,19 +199,20 @@ func (x *exam) judgeReplicas(answers []answer, leader string) {
 			}
 		}
 	}
-	if len(answers) == 1 && x.Store.Kind == "mongodb" && leader != "" { // SQLite allows only one
+	if len(answers) == 1 && x.Store.Kind == "mongodb" && leader != "" { // with SQLite, a single replica is the only option
 		x.Findings.Add(record.FindingSingleReplica, record.Case{Name: x.Replica})
 	}
 }
 
-// isKnown reports whether a reason why a replica is not ready has a finding of its own.
+// isKnown reports whether a replica's reason for not being ready is already covered by another finding.
 func (x *exam) isKnown(reason string) bool {
 	return strings.HasPrefix(reason, "the primary store: ") && x.Findings.Has(record.FindingStoreUnreachable) ||
 		strings.HasPrefix(reason, "etcd: read ") && x.Findings.Has(record.FindingEtcdUnreachable)
 }
 
-// judgeCertificate adds a finding if a certificate has ended or ends soon, and reports whether it has ended. Soon is the last quarter of its
-// life, because a renewal is due when a third is left. It is at most 30 days, or 180 for an authority, which takes longer to replace.
+// judgeCertificate adds a finding if a certificate has expired or expires soon, and reports whether it has expired. The warning
+// starts in the last quarter of the lifetime, because renewal is due when a third is left. It starts at most 30 days before expiry,
+// or 180 days for an authority, which takes longer to replace.
 func (x *exam) judgeCertificate(c *record.Certificate, about record.Case, ends, ended record.FindingCode) bool {
 	soon := 30 * 24 * time.Hour
 	if c.Authority {

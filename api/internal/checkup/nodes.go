@@ -13,8 +13,9 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// ExplainExpiry says in the status reason of an unreachable node if its certificate has expired. The node's key has told when that would be.
-// If its agent has called this replica since the node went away, the certificate that it has shown counts instead.
+// ExplainExpiry adds a note to the status reason of an unreachable node whose certificate has expired. The expiry time normally
+// comes from the node's last registration. If the agent has since tried to connect to this replica, the certificate from that
+// attempt is used instead.
 func ExplainExpiry(n *record.Node, tls *transport.Credentials) {
 	if n.Status != record.StatusUnreachable || n.Disabled {
 		return
@@ -27,7 +28,7 @@ func ExplainExpiry(n *record.Node, tls *transport.Credentials) {
 	}
 }
 
-// member is what the checks of a cluster need of each of its nodes.
+// member holds the few fields of a node that the cluster-wide checks need.
 type member struct {
 	node string
 	// upkeep may be nil. It is current only if live is true.
@@ -35,7 +36,7 @@ type member struct {
 	live   bool
 }
 
-// judgeNodes reads all nodes, page by page. It keeps a little of each node of one cluster at a time.
+// judgeNodes checks all nodes, page by page. To save memory, it keeps node summaries for only one cluster at a time.
 func (x *exam) judgeNodes(ctx context.Context) error {
 	sees := x.with.Rights.Sees(ctx)
 	var cluster string
@@ -72,7 +73,7 @@ func (x *exam) judgeNodes(ctx context.Context) error {
 	}
 }
 
-// holds returns the holds that have their nodes, also those that keep a node only by an unsettled action.
+// holds returns the hold of each held node. That includes holds that keep their node only because an action is unsettled.
 func (x *exam) holds(ctx context.Context) (map[record.NodeKey]*record.Hold, error) {
 	holds, err := store.Holds(ctx, x.with.Store, "")
 	if err != nil {
@@ -110,7 +111,7 @@ func (x *exam) judgeNode(n *record.Node) {
 	switch {
 	case expired:
 		return
-	case n.Hold != nil: // its holder may take it down
+	case n.Hold != nil: // a held node is allowed to be down
 	case n.Status == record.StatusUnreachable && n.GoneTS != nil && !n.Present:
 		add(record.FindingNodeUnreachable, "since "+text.Time(*n.GoneTS)+": "+n.StatusReason)
 		return
@@ -135,7 +136,7 @@ func (x *exam) judgeNode(n *record.Node) {
 	}
 }
 
-// judgeCluster compares the datastores of a cluster's nodes with each other, and their members with the nodes.
+// judgeCluster checks that all nodes of a cluster belong to the same datastore, and that each datastore member has a node.
 func (x *exam) judgeCluster(cluster string, members []member) {
 	if len(members) == 0 {
 		return
@@ -150,7 +151,7 @@ func (x *exam) judgeCluster(cluster string, members []member) {
 	for _, datastore := range datastores {
 		switch first := datastore[0]; {
 		case first.node == largest[0].node:
-		case len(datastore) > 1 || len(largest) == 1: // one node is a mistake, more are a design
+		case len(datastore) > 1 || len(largest) == 1: // a single stray node is probably a mistake, a group is deliberate
 			several = true
 		default:
 			x.foreign(cluster, first, largest[0])
@@ -177,7 +178,8 @@ func (x *exam) foreign(cluster string, m, other member) {
 	x.Findings.Add(record.FindingNodeForeign, record.Case{Cluster: cluster, Name: m.node, Detail: detail})
 }
 
-// byDatastore groups the nodes that share a mark, also through others. The largest group comes first. Unknown are the nodes without current marks.
+// byDatastore groups nodes by datastore, with the largest group first. Two nodes are in the same group if they share a mark,
+// directly or through other nodes. Nodes without current marks are returned in unknown.
 func byDatastore(members []member) (datastores [][]member, unknown []member) {
 	byMark, placed := map[string][]int{}, make([]bool, len(members))
 	for i, m := range members {
@@ -208,8 +210,9 @@ func byDatastore(members []member) (datastores [][]member, unknown []member) {
 	return datastores, unknown
 }
 
-// judgeMembers reports if a datastore has more members than nodes. Each of maybe could be one of them. The count decides, and the ids only
-// name the members: a node may not know its own.
+// judgeMembers adds a finding if a datastore has more members than there are nodes for it. The nodes in maybe have an unknown
+// datastore, and are counted as possible members. Only the counts decide, because a node may not know its own member ID. The IDs are
+// used only to name the missing members.
 func (x *exam) judgeMembers(cluster string, nodes, maybe []member) {
 	count := 0
 	for _, m := range nodes {

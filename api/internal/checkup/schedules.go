@@ -12,16 +12,17 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// rejectionCounts is for how long a rejected start is a finding. Nothing tells whether its cause is gone before the next due time.
-const rejectionCounts = 7 * 24 * time.Hour
+// rejectionMaxAge is how long a rejected start is reported as a finding. There is no way to tell whether the cause has been fixed
+// until the schedule is next due.
+const rejectionMaxAge = 7 * 24 * time.Hour
 
-// revision is one that schedules start.
+// revision identifies the playbook revision that a schedule starts.
 type revision struct {
 	playbook string
 	number   int64
 }
 
-// loaded is a revision, or why it cannot be started.
+// loaded holds the spec of a revision, or the reason why the revision cannot be started.
 type loaded struct {
 	spec    *playbook.Spec
 	problem string
@@ -92,13 +93,13 @@ func (x *exam) judgeSchedule(s *record.Schedule, starts loaded, clusters playboo
 	}
 	last := text.ForSchedule(*s).Results[0]
 	if last.State != record.FiringRejected || last.Reason == nil || last.Reason.Code == record.CodeFrozen || last.TS.Before(s.UpdateTS) ||
-		x.TS.Sub(last.TS) > rejectionCounts {
+		x.TS.Sub(last.TS) > rejectionMaxAge {
 		return "", ""
 	}
 	return record.FindingScheduleRejected, "at " + text.Time(last.DueTS) + ": " + last.Reason.Message
 }
 
-// obstacle returns why the next start of a schedule will fail or not happen, as far as the documents tell, or "".
+// obstacle explains why the next start of a schedule will fail or be skipped. It returns "" if the stored documents show no problem.
 func (x *exam) obstacle(s *record.Schedule, starts loaded, clusters playbook.Clusters) string {
 	if _, err := playbook.TimesOf(&s.Spec); err != nil {
 		return "this version cannot read its times: " + err.Error()

@@ -1,4 +1,4 @@
-// Package limit bounds what a replica does at a time, so that neither many clients nor slow ones exhaust its memory.
+// Package limit restricts how much work a replica does concurrently, so that many clients or slow clients cannot exhaust its memory.
 package limit
 
 import (
@@ -10,19 +10,19 @@ import (
 )
 
 const (
-	// ReadTimeout bounds a read, and the wait for a place for it.
+	// ReadTimeout is the timeout of a read, and also the longest wait for a slot.
 	ReadTimeout = 5 * time.Second
-	// maxReads bounds the reads that are answered at a time. For a stream, each read of the store counts.
+	// maxReads limits the number of concurrent reads. A stream takes a slot only while it reads the store.
 	maxReads = 32
-	// unreadTimeout is how long a client may take to accept an answer while another one waits for its place.
+	// unreadTimeout is how long a client may take to read its response while another request is waiting for a slot.
 	unreadTimeout = time.Second
 )
 
-// Places bounds how many things are done at a time.
-type Places chan struct{}
+// Slots is a counting semaphore.
+type Slots chan struct{}
 
-// Take waits for a place. It returns false if ctx ends first.
-func (p Places) Take(ctx context.Context) bool {
+// Take waits for a slot. It returns false if ctx ends first.
+func (p Slots) Take(ctx context.Context) bool {
 	select {
 	case p <- struct{}{}:
 		return true
@@ -31,8 +31,8 @@ func (p Places) Take(ctx context.Context) bool {
 	}
 }
 
-// TryTake takes a place if one is free.
-func (p Places) TryTake() bool {
+// TryTake takes a slot if one is free.
+func (p Slots) TryTake() bool {
 	select {
 	case p <- struct{}{}:
 		return true
@@ -41,32 +41,32 @@ func (p Places) TryTake() bool {
 	}
 }
 
-// Leave frees a place.
-func (p Places) Leave() { <-p }
+// Leave frees a slot.
+func (p Slots) Leave() { <-p }
 
-// Reads bounds the answers to reads. A client that does not accept its answer loses its place to one that waits.
+// Reads limits concurrent read requests. A client that does not read its response loses its slot to a waiting request.
 type Reads struct {
-	places Places
+	slots Slots
 
 	mu      sync.Mutex
-	answers []*Answer // those with a place, oldest first
+	answers []*Answer // the requests that hold a slot, oldest first
 }
 
-// NewReads returns the bound of one replica.
-func NewReads() *Reads { return &Reads{places: make(Places, maxReads)} }
+// NewReads returns the read limiter for a replica.
+func NewReads() *Reads { return &Reads{slots: make(Slots, maxReads)} }
 
-// Answer is a read that has a place.
+// Answer is a read request that holds a slot.
 type Answer struct {
 	since   time.Time
 	control *http.ResponseController
 }
 
-// Take waits for a place, and returns nil if ctx ends first. control belongs to the answer's writer. It is nil if nothing is written while the
-// place is held.
+// Take waits for a slot, and returns nil if ctx ends first. control is used to abort a blocked write of the response. Pass nil if
+// nothing is written while the slot is held.
 func (b *Reads) Take(ctx context.Context, control *http.ResponseController) *Answer {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, unreadTimeout)
-		taken := b.places.Take(attempt)
+		taken := b.slots.Take(attempt)
 		cancel()
 		switch {
 		case taken:
@@ -84,8 +84,8 @@ func (b *Reads) Take(ctx context.Context, control *http.ResponseController) *Ans
 	}
 }
 
-// cutOldest aborts the write that the oldest answer is blocked in. It does not harm an answer that is still being made, because each later
-// write sets a new deadline.
+// cutOldest aborts the blocked write of the oldest response. A response that is still being computed is not affected, because each
+// later write sets a new deadline.
 func (b *Reads) cutOldest() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -94,18 +94,18 @@ func (b *Reads) cutOldest() {
 	}
 	oldest := b.answers[0]
 	_ = oldest.control.SetWriteDeadline(time.Unix(1, 0))
-	b.answers = append(b.answers[1:], oldest) // so that the next waiter cuts another answer
+	b.answers = append(b.answers[1:], oldest) // so that the next waiter aborts a different response
 }
 
-// Leave frees the place of an answer.
+// Leave releases a request's slot.
 func (b *Reads) Leave(answer *Answer) {
 	b.mu.Lock()
 	b.answers = slices.DeleteFunc(b.answers, func(a *Answer) bool { return a == answer })
 	b.mu.Unlock()
-	b.places.Leave()
+	b.slots.Leave()
 }
 
-// Do waits for a place, and calls read with a context that ends after ReadTimeout.
+// Do waits for a slot, and calls read with a context that ends after ReadTimeout.
 func (b *Reads) Do(ctx context.Context, read func(context.Context) error) error {
 	answer := b.Take(ctx, nil)
 	if answer == nil {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// unread is an answer whose client accepts nothing: a write is blocked until its deadline is set.
+// unread simulates a client that never reads its response. A write blocks until a write deadline is set.
 type unread struct {
 	*httptest.ResponseRecorder
 	cut chan struct{}
@@ -20,7 +20,7 @@ func (u *unread) SetWriteDeadline(time.Time) error {
 	return nil
 }
 
-func TestAnAnswerThatIsNotReadGivesItsPlaceToAReadThatWaits(t *testing.T) {
+func TestAnUnreadResponseLosesItsSlotToAWaitingRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bound := NewReads()
 		for range maxReads {
@@ -34,10 +34,10 @@ func TestAnAnswerThatIsNotReadGivesItsPlaceToAReadThatWaits(t *testing.T) {
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 2*maxReads*unreadTimeout)
 		defer cancel()
-		for range maxReads { // and each that waits gets the place of another one
+		for range maxReads { // each waiting request evicts a different blocked response
 			answer := bound.Take(ctx, http.NewResponseController(httptest.NewRecorder()))
 			if answer == nil {
-				t.Fatal("no place")
+				t.Fatal("no slot")
 			}
 			defer bound.Leave(answer)
 			if time.Since(began) < unreadTimeout {

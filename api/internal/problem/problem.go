@@ -1,4 +1,4 @@
-// Package problem makes the answers of the API that are not a success.
+// Package problem builds the error responses of the API.
 package problem
 
 import (
@@ -21,20 +21,20 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Failure is the body of every answer that is not a success: an RFC 9457 problem with a stable code.
+// Failure is the body of every error response: an RFC 9457 problem with a stable code.
 type Failure struct {
 	Type        string              `json:"type,omitempty"`
 	Title       string              `json:"title"`
 	Status      int                 `json:"status"`
 	Detail      string              `json:"detail"`
-	Code        string              `json:"code" doc:"Stable, for programs."`
-	Problems    []record.Problem    `json:"problems,omitempty" doc:"Where in the request the problems are."`
+	Code        string              `json:"code" doc:"A stable, machine-readable error code."`
+	Problems    []record.Problem    `json:"problems,omitempty" doc:"The individual problems, each with its position in the request."`
 	Explanation *record.Explanation `json:"explanation,omitempty" doc:"The detail in three parts: headline, cause and advice."`
 
 	retryAfter int // seconds
 }
 
-// New returns a failure. One with the status 503 asks the client to try again after a second.
+// New returns a failure. For status 503, it sets Retry-After to one second.
 func New(status int, code, detail string) *Failure {
 	f := &Failure{Title: http.StatusText(status), Status: status, Code: code, Detail: detail}
 	if status == http.StatusServiceUnavailable {
@@ -43,24 +43,24 @@ func New(status int, code, detail string) *Failure {
 	return f
 }
 
-// BadRequest says that something in a request is not valid.
+// BadRequest returns a 400 for an invalid request.
 func BadRequest(detail string) *Failure { return New(http.StatusBadRequest, CodeBadRequest, detail) }
 
-// BadValue says that a value is well formed, but not allowed.
+// BadValue returns a 422 for a value that is well formed but not allowed.
 func BadValue(detail string) *Failure {
 	return New(http.StatusUnprocessableEntity, "bad_value", detail)
 }
 
-// Forbidden says that the caller may not do something.
+// Forbidden returns a 403 for a caller who lacks a permission.
 func Forbidden(detail string) *Failure { return New(http.StatusForbidden, CodeForbidden, detail) }
 
-// Busy says that this replica has reached a limit.
+// Busy returns a 503 for a replica that has reached a limit.
 func Busy(detail string) *Failure { return New(http.StatusServiceUnavailable, CodeBusy, detail) }
 
-// NotFound says that something does not exist.
+// NotFound returns a 404.
 func NotFound(detail string) *Failure { return New(http.StatusNotFound, "not_found", detail) }
 
-// Missing names what does not exist if err is store.ErrNotFound. Otherwise it returns err, which may be nil.
+// Missing turns store.ErrNotFound into a 404 that names the missing object. Otherwise it returns err, which may be nil.
 func Missing(kind, name string, err error) error {
 	if errors.Is(err, store.ErrNotFound) {
 		return NotFound(fmt.Sprintf("there is no %s %q", kind, name))
@@ -68,20 +68,20 @@ func Missing(kind, name string, err error) error {
 	return err
 }
 
-// NoRun is Missing for a run.
+// NoRun turns store.ErrNotFound into a 404 that names the run.
 func NoRun(id string, err error) error { return Missing("run", id, err) }
 
-// NoRunNode is Missing for a node of a run.
+// NoRunNode turns store.ErrNotFound into a 404 that names the run and the node.
 func NoRunNode(id, node string, err error) error {
 	return Missing(fmt.Sprintf("run %q with a node", id), node, err)
 }
 
 func (f *Failure) Error() string { return f.Detail }
 
-// GetStatus returns the status of the answer.
+// GetStatus returns the HTTP status.
 func (f *Failure) GetStatus() int { return f.Status }
 
-// GetHeaders returns the additional headers of the answer.
+// GetHeaders returns the additional response headers.
 func (f *Failure) GetHeaders() http.Header {
 	if f.retryAfter == 0 {
 		return nil
@@ -89,7 +89,7 @@ func (f *Failure) GetHeaders() http.Header {
 	return http.Header{"Retry-After": {strconv.Itoa(f.retryAfter)}}
 }
 
-// ContentType returns the content type of the answer.
+// ContentType returns the content type of the response.
 func (f *Failure) ContentType(string) string { return "application/problem+json" }
 
 // Write sends the failure, for handlers outside huma.
@@ -100,10 +100,10 @@ func (f *Failure) Write(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", f.ContentType(""))
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(f.Status)
-	_ = json.NewEncoder(w).Encode(f) // the client has gone if this fails
+	_ = json.NewEncoder(w).Encode(f) // fails only if the client has disconnected
 }
 
-// Failures that several packages answer with.
+// Failures that several packages return.
 var (
 	ErrBusy    = Busy("this replica is busy with other requests: try again in a moment")
 	ErrInDoubt = New(http.StatusServiceUnavailable, CodeInDoubt,
@@ -151,7 +151,7 @@ func init() {
 	}
 }
 
-// codesByStatus are the codes of requests that are rejected before they reach a handler.
+// codesByStatus maps an HTTP status to an error code, for requests that are rejected before they reach a handler.
 var codesByStatus = map[int]string{
 	http.StatusBadRequest:            CodeBadRequest,
 	http.StatusRequestTimeout:        CodeRequestTimeout,
@@ -160,7 +160,7 @@ var codesByStatus = map[int]string{
 	http.StatusInternalServerError:   CodeInternal,
 }
 
-// Rejection returns the answer to a rejected request.
+// Rejection returns the response for a request that the controller has rejected.
 func Rejection(e *record.RejectedError) *Failure {
 	f := New(rejectionStatus(e.Code), e.Code, text.Rejection(e))
 	f.Problems = e.Problems
@@ -186,7 +186,7 @@ func rejectionStatus(code string) int {
 	return http.StatusConflict
 }
 
-// Of returns the answer to err. It logs unexpected errors.
+// Of converts err to an error response. It logs unexpected errors.
 func Of(ctx context.Context, err error, log hclog.Logger) *Failure {
 	var failure *Failure
 	var rejected *record.RejectedError
@@ -215,7 +215,7 @@ func Of(ctx context.Context, err error, log hclog.Logger) *Failure {
 	return New(http.StatusInternalServerError, CodeInternal, "internal error: "+err.Error())
 }
 
-// Recorder keeps the answer of a handler, so that its caller can make a failure of it.
+// Recorder captures a handler's response, so that the caller can turn it into a Failure.
 type Recorder struct {
 	Headers http.Header
 	Status  int

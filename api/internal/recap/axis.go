@@ -7,31 +7,33 @@ import (
 )
 
 const (
-	// A lull can be cut short if it lasts minIdleCut while the run waits, or else minBusyCut.
+	// The axis may compress a period without events if it lasts at least minIdleCut while the run is waiting, or minBusyCut
+	// otherwise.
 	minIdleCut = 10 * time.Second
 	minBusyCut = time.Hour
 	maxCuts    = 15
-	// In percent of the axis: the width of one cut, that of all together, and the least distance of two ticks.
+	// The width of one cut, the total width of all cuts, and the minimum distance between ticks, in percent of the axis.
 	cutWidth  = 9.0
 	cutsWidth = 36.0
 	tickRoom  = 14.0
 )
 
-// axis places times from 0 to 100. It is linear, except that lulls which would squash the work are cut short.
+// axis maps times to positions from 0 to 100. It is linear except for its cuts. A cut is a long period without events, which is
+// compressed to leave room for the actual work.
 type axis struct {
 	period
-	cuts     []period // in their order
+	cuts     []period // in chronological order
 	cutWidth float64
-	rest     time.Duration // outside the cuts
+	rest     time.Duration // the total time outside the cuts
 }
 
-// newAxis returns the axis of a period. Edges are the times at which something that is drawn begins or ends.
+// newAxis returns the axis for a period. edges are the start and end times of the spans to be drawn.
 func newAxis(whole period, lulls []lull, edges []time.Time) *axis {
 	slices.SortFunc(edges, time.Time.Compare)
 	var long []period
 	for _, l := range lulls {
 		least := minIdleCut
-		if !l.idle { // steps that succeed have no events
+		if !l.idle { // successful steps emit no events, so avoid cutting across them
 			l.period, least = longestBetween(l.period, edges), minBusyCut
 		}
 		if l.length() >= least {
@@ -56,7 +58,7 @@ func newAxis(whole period, lulls []lull, edges []time.Time) *axis {
 	return a
 }
 
-// longestBetween returns the longest part of a period that has none of the sorted edges inside it.
+// longestBetween returns the longest part of a period that contains no edge. The edges must be sorted.
 func longestBetween(p period, edges []time.Time) period {
 	longest, from := period{p.from, p.from}, p.from
 	first, _ := slices.BinarySearchFunc(edges, p.from, time.Time.Compare)
@@ -73,7 +75,7 @@ func longestBetween(p period, edges []time.Time) period {
 // linearWidth is the share of the axis that is not cut.
 func (a *axis) linearWidth() float64 { return 100 - a.cutWidth*float64(len(a.cuts)) }
 
-// at returns the place of a time.
+// at returns the position of a time on the axis.
 func (a *axis) at(t time.Time) float64 {
 	place, linear := 0.0, t.Sub(a.from)
 	for _, cut := range a.cuts {
@@ -89,7 +91,8 @@ func (a *axis) at(t time.Time) float64 {
 var tickSteps = []time.Duration{time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute, 2 * time.Minute,
 	5 * time.Minute, 10 * time.Minute, 30 * time.Minute, time.Hour, 2 * time.Hour, 6 * time.Hour, 12 * time.Hour, 24 * time.Hour}
 
-// ticks returns the times that get a label: the start, the end of each cut, and round times between them, as far as there is room.
+// ticks returns the times that get a label: the start, the end of each cut, and round times in between. It skips labels that would
+// overlap.
 func (a *axis) ticks() (ticks []time.Time) {
 	need := time.Duration(float64(a.rest) * tickRoom / max(1, a.linearWidth()))
 	step := need.Truncate(24*time.Hour) + 24*time.Hour

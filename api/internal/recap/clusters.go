@@ -1,4 +1,4 @@
-// Package recap says how a run stands and how it went: the table of a campaign, the timeline, and the report.
+// Package recap summarises a run's progress and history as a timeline, a report or, for a campaign, a table of clusters.
 package recap
 
 import (
@@ -17,26 +17,26 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Reader reads recaps as the caller may see them. The caller must have the right to read the run.
+// Reader builds recaps, leaving out what the caller may not see. It does not check that the caller may read the run itself.
 type Reader struct {
 	Store  store.Store
 	Rights *auth.Rights
-	// Turns asks the leader what the clusters of a campaign wait for. It fails if this replica does not lead.
+	// Turns asks the controller what each cluster of a campaign is waiting for. It fails if this replica is not the leader.
 	Turns func(ctx context.Context, runID string) (map[string]record.Turn, error)
 
 	digests digests
 
 	mu     sync.Mutex
-	sorted map[string][]standing // of large campaigns, for a while; by run and position
+	sorted map[string][]standing // briefly caches the sorted clusters of large campaigns, by run and progress
 }
 
 const (
-	// Work is slow if it takes slowFactor times as long as usual, and at least slowBy longer.
+	// A node or cluster counts as slow if it takes more than slowFactor times the usual time, and more than slowBy longer.
 	slowFactor = 3
 	slowBy     = 2 * time.Second
-	// maxLooks bounds in how many children of one page the node at work is looked up.
-	maxLooks = 50
-	// If sorting a campaign's clusters took longer than cheapSort, the result is reused for sortReuse times as long as it took.
+	// maxLookups limits, per page, the number of child runs whose current action is read from the store.
+	maxLookups = 50
+	// If sorting a campaign's clusters took longer than cheapSort, the result is cached for sortReuse times that duration.
 	cheapSort = 200 * time.Millisecond
 	sortReuse = 5
 	maxSorted = 8
@@ -46,7 +46,7 @@ func isSlow(took, usual time.Duration) bool {
 	return usual > 0 && took > slowFactor*usual && took > usual+slowBy
 }
 
-// median sorts durations. It returns 0 if there are none.
+// median returns the median of durations, or 0 if there are none. It sorts the slice in place.
 func median(durations []time.Duration) time.Duration {
 	if len(durations) == 0 {
 		return 0
@@ -55,7 +55,7 @@ func median(durations []time.Duration) time.Duration {
 	return durations[(len(durations)-1)/2]
 }
 
-// rank is the place of a cluster in the table.
+// rank determines the order of clusters in the table, with the most urgent first.
 type rank int
 
 const (
@@ -63,25 +63,25 @@ const (
 	failed
 	slow
 	blocked
-	working // this and the ranks below it are no obstacles
+	working // from this rank on, a cluster does not block the campaign
 	toCome
 	unfinished
 	done
 	skipped
 )
 
-// standing is what is known of a cluster, whoever asks.
+// standing is the status of a cluster in a campaign, before it is filtered for a caller.
 type standing struct {
 	record.CampaignCluster // without Message and Run
 	rank                   rank
 	node                   *record.RunNode
-	turn                   record.Turn // without a stage if no child is to come, or no leader says so
+	turn                   record.Turn // Stage is empty if no further child run is planned, or the leader could not be asked
 }
 
 // ClusterQuery selects clusters of a campaign. Empty fields select all.
 type ClusterQuery struct {
 	Cluster, Find string
-	// Stage selects the clusters of a stage. States are then those in that stage.
+	// Stage selects the clusters of one stage. States then refers to their state in that stage.
 	Stage         string
 	States        []record.NodeState
 	Offset, Limit int
@@ -103,18 +103,19 @@ func (q *ClusterQuery) selects(s *standing) bool {
 	return (q.Cluster == "" || q.Cluster == s.Cluster) && has(s.Cluster, q.Find) && (len(q.States) == 0 || slices.Contains(q.States, state))
 }
 
-// has reports whether a name contains a part, in any case.
+// has reports whether name contains part, ignoring case.
 func has(name, part string) bool {
 	return part == "" || strings.Contains(strings.ToLower(name), strings.ToLower(part))
 }
 
-// page returns at most limit items from an offset on.
+// page returns at most limit items, starting at offset.
 func page[T any](items []T, offset, limit int) []T {
 	items = items[min(offset, len(items)):]
 	return items[:min(limit, len(items))]
 }
 
-// Clusters returns a page of a campaign's clusters, the obstacles first, and how many the query selects. The children are as they are stored.
+// Clusters returns a page of a campaign's clusters, and the total number that match the query. Clusters that block the campaign come
+// first. The child runs in the rows have no messages yet.
 func (r *Reader) Clusters(ctx context.Context, run *record.Run, query ClusterQuery) (rows []record.CampaignCluster, total int, err error) {
 	all, err := r.standings(ctx, run)
 	if err != nil {
@@ -134,7 +135,7 @@ func (r *Reader) Clusters(ctx context.Context, run *record.Run, query ClusterQue
 			return nil, 0, err
 		}
 	}
-	rows, looks := make([]record.CampaignCluster, len(shown)), 0
+	rows, lookups := make([]record.CampaignCluster, len(shown)), 0
 	for i := range shown {
 		s, row := &shown[i], &rows[i]
 		*row = s.CampaignCluster
@@ -142,8 +143,8 @@ func (r *Reader) Clusters(ctx context.Context, run *record.Run, query ClusterQue
 			row.Run = children[child.RunID]
 		}
 		row.Message = s.reason(run, text.ForNode(r.Rights.VisibleNode(ctx, *s.node)), row.Run)
-		if row.Message == "" && s.node.Followed() && row.Run != nil && looks < maxLooks {
-			looks++
+		if row.Message == "" && s.node.Followed() && row.Run != nil && lookups < maxLookups {
+			lookups++
 			if row.Message, err = r.work(ctx, row.Run); err != nil {
 				return nil, 0, err
 			}
@@ -155,7 +156,8 @@ func (r *Reader) Clusters(ctx context.Context, run *record.Run, query ClusterQue
 	return rows, len(selected), nil
 }
 
-// reason says why a cluster stands as it does. N is its record with texts. Child is nil if the caller may not read it.
+// reason explains the status of a cluster. n is the cluster's record, with its messages filled in. child is nil if the caller may
+// not read the child run.
 func (s *standing) reason(campaign *record.Run, n record.RunNode, child *record.Run) string {
 	switch {
 	case n.Worse():
@@ -180,7 +182,7 @@ func (s *standing) reason(campaign *record.Run, n record.RunNode, child *record.
 	return endReason(&n)
 }
 
-// endReason says why a node has its state. N must have its texts.
+// endReason explains why a node is in its state. The messages of n must be filled in.
 func endReason(n *record.RunNode) string {
 	if n.Error != nil {
 		return n.Error.Message
@@ -191,10 +193,10 @@ func endReason(n *record.RunNode) string {
 	return n.History[len(n.History)-1].Reason
 }
 
-// work names the oldest action in flight among the first nodes at work of a run. It returns "" if there is none.
+// work describes the oldest action in flight in a run, or returns "" if there is none. It reads only the first few running nodes.
 func (r *Reader) work(ctx context.Context, run *record.Run) (string, error) {
-	const looked = 10
-	nodes, _, err := r.Store.RunNodes(ctx, run.ID, []record.NodeState{record.NodeRunning}, store.Page{Limit: looked})
+	const nodesRead = 10
+	nodes, _, err := r.Store.RunNodes(ctx, run.ID, []record.NodeState{record.NodeRunning}, store.Page{Limit: nodesRead})
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
 		return "", fmt.Errorf("read the nodes of run %s: %w", run.ID, err)
 	}
@@ -221,7 +223,7 @@ func (r *Reader) children(ctx context.Context, filter store.RunFilter) (map[stri
 	return byID, nil
 }
 
-// standings returns all clusters of a campaign in their order. The caller must not change them.
+// standings returns all clusters of a campaign, sorted by rank. The caller must not change the result.
 func (r *Reader) standings(ctx context.Context, run *record.Run) ([]standing, error) {
 	key := fmt.Sprint(run.ID, run.State, run.StageIndex, run.LastCommand)
 	r.mu.Lock()
@@ -259,12 +261,12 @@ func (r *Reader) readStandings(ctx context.Context, run *record.Run) ([]standing
 	}
 	var turns map[string]record.Turn
 	if !run.State.Final() {
-		turns, _ = r.Turns(ctx, run.ID) // without them, each reason says that no leader has answered
+		turns, _ = r.Turns(ctx, run.ID) // on an error, the affected rows say that the leader has not answered
 	}
 	return rankClusters(nodes, open, turns, record.Now()), nil
 }
 
-// rankClusters puts the clusters of a campaign in their order. Open has the children that have not ended.
+// rankClusters sorts the clusters of a campaign by rank. open holds the unfinished child runs by ID.
 func rankClusters(nodes []record.RunNode, open map[string]*record.Run, turns map[string]record.Turn, now time.Time) []standing {
 	all, took := make([]standing, len(nodes)), map[string][]time.Duration{}
 	for i := range nodes {
@@ -319,7 +321,7 @@ func (s *standing) judge(open map[string]*record.Run) rank {
 		return failed
 	case n.Followed():
 		child := open[n.Child().RunID]
-		if child == nil { // it is being created, or has just ended
+		if child == nil { // the child run is being created, or has just ended
 			return working
 		}
 		s.Activity = cmp.Or(string(child.Doing()), string(child.State))
@@ -349,13 +351,13 @@ func (s *standing) judge(open map[string]*record.Run) rank {
 	return skipped
 }
 
-// turn is a time in which a node was in a batch, or a cluster had a child. End is the change that ended it; nil: it goes on.
+// turn is a period in which a node was in a batch, or a cluster had a child run. end is nil while the turn is in progress.
 type turn struct {
 	start time.Time
 	end   *record.NodeChange
 }
 
-// turnsOf returns the turns that a node's history still has, the oldest first.
+// turnsOf returns the turns in the retained history of a node, oldest first.
 func turnsOf(n *record.RunNode) (turns []turn) {
 	for i := range n.History {
 		change, isOpen := &n.History[i], len(turns) > 0 && turns[len(turns)-1].end == nil

@@ -13,39 +13,39 @@ import (
 )
 
 const (
-	maxDigests   = 16   // runs whose digests a replica keeps
+	maxDigests   = 16   // the number of runs whose digests are cached
 	eventsAtOnce = 2000 // per read of the store
-	// A digest keeps the last commands, the longest waits, and the longest times without an event.
+	// A digest keeps only the latest commands, the longest waits, and the longest periods without events.
 	maxCommands = 200
 	maxWaits    = 200
 	maxLulls    = 32
 )
 
-// digest is what the events of a run add up to. Its size depends on the number of nodes, not on that of events.
+// digest is a running summary of a run's events. Its size grows with the number of nodes, but not with the number of events.
 type digest struct {
 	seq  int64
-	last time.Time // of the event seq
+	last time.Time // the time of the last event
 
-	nodes  []*effort // in the natural order of their ids, then those that came later
+	nodes  []*effort // sorted by ID, followed by the nodes that joined later
 	byName map[string]*effort
 
 	commands     []record.Event
 	commandCount int
-	waits        []wait        // that have ended
-	waiting      *record.Event // that began the wait which goes on
+	waits        []wait        // the waits that have ended
+	waiting      *record.Event // the event that began the current wait, if any
 	ended        bool
 	lulls        []lull
 }
 
-// effort is how long a node has been at work.
+// effort tracks how long the run has worked on a node.
 type effort struct {
-	name    string
-	state   record.NodeState
-	first   time.Time     // when it first worked, if begun
-	since   time.Time     // when it got its state
-	busy    time.Duration // before since
-	begun   bool
-	stumble bool // an attempt has failed, or the node has
+	name       string
+	state      record.NodeState
+	first      time.Time     // when work first began; valid if begun is true
+	since      time.Time     // when the node entered its current state
+	busy       time.Duration // the working time before the current state
+	begun      bool
+	hadFailure bool // the node or one of its attempts has failed
 }
 
 func (e *effort) took(now time.Time) time.Duration {
@@ -55,18 +55,18 @@ func (e *effort) took(now time.Time) time.Duration {
 	return e.busy
 }
 
-// period is a time from one moment to a later one.
+// period is a time interval.
 type period struct{ from, to time.Time }
 
 func (p period) length() time.Duration { return p.to.Sub(p.from) }
 
-// wait is a wait of the run, with the event that began it.
+// wait is a period in which the run waited, with the event that began it.
 type wait struct {
 	period
 	event record.Event
 }
 
-// lull is a time without an event. Idle is true if the run waited then, or had ended.
+// lull is a period without events. idle is true if the run was waiting or had ended.
 type lull struct {
 	period
 	idle bool
@@ -76,7 +76,7 @@ func longestFirst[T interface{ length() time.Duration }](a, b T) int {
 	return cmp.Compare(b.length(), a.length())
 }
 
-// keepLongest appends an item. It drops the shorter half when there are twice as many as must be kept.
+// keepLongest appends an item. Once the list has 2*keep items, it drops the shorter half.
 func keepLongest[T interface{ length() time.Duration }](items []T, item T, keep int) []T {
 	items = append(items, item)
 	if len(items) < 2*keep {
@@ -97,12 +97,12 @@ func (d *digest) node(name string) *effort {
 	return d.byName[name]
 }
 
-// lullUntil returns the time from the last event to a later moment.
+// lullUntil returns the period from the last event to the given time.
 func (d *digest) lullUntil(to time.Time) lull {
 	return lull{period{d.last, to}, d.waiting != nil || d.ended}
 }
 
-// add takes the next event.
+// add updates the digest with the next event.
 func (d *digest) add(e record.Event) {
 	if d.seq > 0 && e.TS.Sub(d.last) >= minIdleCut {
 		d.lulls = keepLongest(d.lulls, d.lullUntil(e.TS), maxLulls)
@@ -137,34 +137,34 @@ func (d *digest) add(e record.Event) {
 	case record.EventNodeAdded:
 		d.node(e.Node)
 	case record.EventActionRetry, record.EventActionFailed, record.EventActionUnknown:
-		d.node(e.Node).stumble = true
+		d.node(e.Node).hadFailure = true
 	}
 }
 
 func (e *effort) become(state record.NodeState, at time.Time) {
-	e.busy, e.state, e.since, e.stumble = e.took(at), state, at, e.stumble || state.Failed()
+	e.busy, e.state, e.since, e.hadFailure = e.took(at), state, at, e.hadFailure || state.Failed()
 	if state == record.NodeRunning && !e.begun {
 		e.begun, e.first = true, at
 	}
 }
 
-// digests are those of the runs that were last asked for.
+// digests is an LRU cache of run digests.
 type digests struct {
 	mu     sync.Mutex
-	recent []*keptDigest // the latest last
+	recent []*keptDigest // least recently used first
 }
 
 type keptDigest struct {
 	key    string
-	turn   limit.Places // its one place guards digest
-	digest *digest      // nil until the nodes have been read
+	turn   limit.Slots // a cancellable lock that guards digest
+	digest *digest     // nil until the nodes have been read
 }
 
 func (all *digests) of(run *record.Run) *keptDigest {
-	key := fmt.Sprint(run.ID, run.RestoredTS) // after a restore, other events have the same numbers
+	key := fmt.Sprint(run.ID, run.RestoredTS) // a restore of the store reuses event numbers, so it needs a new digest
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	kept := &keptDigest{key: key, turn: make(limit.Places, 1)}
+	kept := &keptDigest{key: key, turn: make(limit.Slots, 1)}
 	if at := slices.IndexFunc(all.recent, func(d *keptDigest) bool { return d.key == key }); at >= 0 {
 		kept = all.recent[at]
 		all.recent = slices.Delete(all.recent, at, at+1)
@@ -175,8 +175,8 @@ func (all *digests) of(run *record.Run) *keptDigest {
 	return kept
 }
 
-// withDigest reads the events that the digest of a run lacks, and calls use, which must not keep it. If time runs out, the next call
-// continues where this one stopped.
+// withDigest brings the digest of a run up to date and passes it to use, which must not retain it. If ctx expires first, the next
+// call continues from the last event that was read.
 func (r *Reader) withDigest(ctx context.Context, run *record.Run, use func(*digest)) error {
 	kept := r.digests.of(run)
 	if !kept.turn.Take(ctx) {

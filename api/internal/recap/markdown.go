@@ -6,13 +6,13 @@ import (
 	"unicode"
 )
 
-// maxLine bounds a cell, or a line of a block, in characters.
+// maxLine is the maximum number of characters in a table cell or in a line of a code block.
 const maxLine = 500
 
-// terminalCode matches the sequences of ECMA-48: control sequences, strings such as links and titles, and short escapes.
+// terminalCode matches ECMA-48 terminal escapes: control sequences, strings such as links and titles, and short escapes.
 var terminalCode = regexp.MustCompile(`(?:\x1b\[|\x{9b})[0-?]*[ -/]*[@-~]|\x1b[\]PX^_][^\x07\x1b\n]*(?:\x07|\x1b\\)?|\x1b[ -/]*[0-~]`)
 
-// oneLine returns a text from outside as one line of bounded length, with only characters that can be seen.
+// oneLine reduces untrusted text to a single line of at most maxLine printable characters.
 func oneLine(text string) string {
 	runes := []rune(strings.Map(func(r rune) rune {
 		switch {
@@ -29,7 +29,7 @@ func oneLine(text string) string {
 	return strings.TrimRight(string(runes), " ")
 }
 
-// inline returns a text so that Markdown shows it as it is, in a cell or a heading.
+// inline escapes text for a Markdown table cell or heading.
 func inline(text string) string {
 	runes := []rune(strings.TrimSpace(oneLine(text)))
 	inWord := func(i int) bool {
@@ -45,7 +45,7 @@ func inline(text string) string {
 	return out.String()
 }
 
-// markdown writes a document. It escapes every text, except that of a paragraph.
+// markdown builds a Markdown document. All methods except paragraph escape their input.
 type markdown struct{ strings.Builder }
 
 func (m *markdown) paragraph(own string) {
@@ -75,7 +75,7 @@ func (m *markdown) table(columns []string, rows [][]string) {
 	m.paragraph(strings.Join(lines, "\n"))
 }
 
-// block writes lines in a fence that is longer than any row of backticks in them.
+// block writes a code block. Its fence is longer than any run of backticks in the lines.
 func (m *markdown) block(lines []string) {
 	clean := make([]string, len(lines))
 	for i, line := range lines {
@@ -88,7 +88,8 @@ func (m *markdown) block(lines []string) {
 	m.paragraph(fence + "text\n" + body + "\n" + fence)
 }
 
-// lastLines returns the last lines of an output. Of a line that is written again after a carriage return, the last state stays.
+// lastLines returns the last lines of command output. If a line was overwritten after a carriage return, only its final text is
+// kept.
 func lastLines(output string, most int) (lines []string) {
 	output = strings.TrimRight(output, " \t\r\n")
 	if output == "" {

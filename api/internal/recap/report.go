@@ -16,24 +16,24 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// What a report has at most.
+// The size limits of a report.
 const (
 	maxListed   = 100 // nodes or clusters
 	maxOutputs  = 10  // failed nodes with their output
-	outputLines = 15  // of each stream
+	outputLines = 15  // for each of stdout and stderr
 	firstEvents = 100
 	lastEvents  = 200
 )
 
-// report is a report that is being written.
+// report holds the state for writing one report.
 type report struct {
 	*Reader
 	markdown
-	run     record.Run // with its texts
+	run     record.Run // with its messages filled in
 	outputs int
 }
 
-// Report returns the report of a run, in Markdown. It stays the same while the run does: nothing in it says when it was made.
+// Report returns the report of a run in Markdown. The report does not contain the current time, so it changes only if the run does.
 func (r *Reader) Report(ctx context.Context, run record.Run) (string, error) {
 	p := &report{Reader: r, run: text.ForRun(run)}
 	var lanes []TimelineLane
@@ -63,7 +63,7 @@ func (r *Reader) Report(ctx context.Context, run record.Run) (string, error) {
 	return p.String(), nil
 }
 
-// words returns a state as people read it.
+// words formats a state in lower case, such as "rolling back" for ROLLING_BACK.
 func words[S ~string](state S) string {
 	return strings.ReplaceAll(strings.ToLower(string(state)), "_", " ")
 }
@@ -83,7 +83,7 @@ func between(from, to *time.Time) string {
 	return lasting(to.Sub(*from))
 }
 
-// lasting returns a duration in its two largest units.
+// lasting formats a duration with its two largest units.
 func lasting(d time.Duration) string {
 	switch s := int64(d.Round(time.Second).Seconds()); {
 	case d < 10*time.Second:
@@ -150,7 +150,7 @@ func (p *report) facts() {
 	}
 	add("Requested by", run.RequestedBy)
 	add("Reason", run.Reason)
-	for _, name := range slices.Sorted(maps.Keys(run.Params)) { // no param is a secret, and the args of actions stay out
+	for _, name := range slices.Sorted(maps.Keys(run.Params)) { // params are never secret; the arguments of actions are not reported
 		value, isText := run.Params[name].(string)
 		if !isText || value == "" {
 			encoded, _ := json.Marshal(run.Params[name]) // a Document holds JSON values only
@@ -185,7 +185,7 @@ func (p *report) stages() {
 	p.table([]string{"Stage", "State", p.unit(), "Started", "Took", "Cause"}, rows)
 }
 
-// leftOut says what the report lacks, if it lacks anything, and which command lists it.
+// leftOut writes a note that n items were omitted, with the command that lists them. It writes nothing if n is 0.
 func (p *report) leftOut(n int, what, command string) {
 	if n > 0 {
 		p.paragraph(fmt.Sprintf("Left out: %s. `replictl run %s %s` has the rest.", text.Plural(n, what), command, p.run.ID))
@@ -197,7 +197,7 @@ func (p *report) nodes(ctx context.Context, lanes []TimelineLane, total int) err
 	var nodes []record.RunNode
 	for _, lane := range lanes {
 		n, err := p.Store.RunNode(ctx, p.run.ID, lane.Node)
-		if errors.Is(err, store.ErrNotFound) { // only an event names it
+		if errors.Is(err, store.ErrNotFound) { // the node appears in an event, but has no record
 			continue
 		}
 		if err != nil {
@@ -253,7 +253,7 @@ func (p *report) clusters(ctx context.Context) error {
 	return nil
 }
 
-// failure writes the error and the last output of a node if it has failed. N must have its texts.
+// failure writes the error and the last output of a failed node. The messages of n must be filled in.
 func (p *report) failure(prefix string, n *record.RunNode) {
 	if !n.State.Failed() || p.outputs == maxOutputs {
 		return
@@ -261,7 +261,7 @@ func (p *report) failure(prefix string, n *record.RunNode) {
 	p.outputs++
 	p.heading(3, prefix+n.Node+": "+words(n.State))
 	p.paragraph("Error: " + inline(endReason(n)))
-	var last *record.Action // that did not succeed, or else the last of all
+	var last *record.Action // the last unsuccessful action, or the last action if all succeeded
 	for i := range n.Actions {
 		if last == nil || last.State == record.ActionDone || n.Actions[i].State != record.ActionDone {
 			last = &n.Actions[i]

@@ -14,33 +14,33 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Timeline is a run on one axis of time. Places on the axis are from 0 to 100.
+// Timeline lays a run out on a time axis. Positions on the axis range from 0 to 100.
 type Timeline struct {
 	Ticks    []TimelineSpan `json:"ticks" doc:"The times that get a label."`
-	Cuts     []TimelineSpan `json:"cuts" doc:"Long times without an event, which the axis shortens."`
+	Cuts     []TimelineSpan `json:"cuts" doc:"Long periods without events, which the axis compresses."`
 	Stages   []TimelineSpan `json:"stages"`
-	Waits    []TimelineSpan `json:"waits" doc:"Of a run with many, the longest."`
-	Commands []TimelineSpan `json:"commands" doc:"The last 200."`
-	Lanes    []TimelineLane `json:"lanes" doc:"Failed and slow nodes first, then the others as they began."`
+	Waits    []TimelineSpan `json:"waits" doc:"The waits of the run. If there are many, only the longest are listed."`
+	Commands []TimelineSpan `json:"commands" doc:"The last 200 commands."`
+	Lanes    []TimelineLane `json:"lanes" doc:"One lane per node. Failed and slow nodes come first, then the others by start time."`
 	Total    int            `json:"total" doc:"How many lanes the query selects."`
 }
 
-// TimelineLane is what a node, or a cluster of a campaign, has done.
+// TimelineLane is the row of one node, or of one cluster in a campaign.
 type TimelineLane struct {
 	Node   string           `json:"node"`
 	State  record.NodeState `json:"state"`
-	TookMS int64            `json:"took_ms" doc:"How long it was at work."`
-	Slow   bool             `json:"slow,omitempty" doc:"That is much longer than the others took."`
-	Spans  []TimelineSpan   `json:"spans" doc:"Later ones lie over earlier ones."`
+	TookMS int64            `json:"took_ms" doc:"How long the run worked on the node."`
+	Slow   bool             `json:"slow,omitempty" doc:"True if the node took much longer than the other nodes."`
+	Spans  []TimelineSpan   `json:"spans" doc:"In drawing order: later spans cover earlier spans."`
 }
 
-// TimelineSpan is something that took time, or happened at a moment.
+// TimelineSpan is an interval or a single moment on the timeline.
 type TimelineSpan struct {
 	At      float64   `json:"at"`
 	Width   float64   `json:"width"`
 	TS      time.Time `json:"ts"`
 	MS      int64     `json:"ms"`
-	State   string    `json:"state,omitempty" doc:"Of an action, a stage or a node; WAITING for a wait, and IDLE between the steps of a node."`
+	State   string    `json:"state,omitempty" doc:"The state of the action, stage or node. A wait has WAITING, and the time between a node's steps has IDLE."`
 	Label   string    `json:"label,omitempty"`
 	Message string    `json:"message,omitempty"`
 	Actor   string    `json:"actor,omitempty"`
@@ -52,16 +52,17 @@ func spanOf[S ~string](p period, state S, label, message string) TimelineSpan {
 	return TimelineSpan{TS: p.from, MS: max(0, p.length().Milliseconds()), State: string(state), Label: label, Message: message}
 }
 
-// maxLaneActions bounds the attempts in a lane; the last ones stay.
+// maxLaneActions is the number of most recent attempts that a lane shows.
 const maxLaneActions = 100
 
-// LaneQuery selects lanes. Find is a part of their names.
+// LaneQuery selects lanes. Find matches a substring of the node's name.
 type LaneQuery struct {
 	Find          string
 	Offset, Limit int
 }
 
-// Timeline returns the timeline of a run. It reads only new events, and the records of the lanes that it returns.
+// Timeline returns the timeline of a run. It reads only the events that are not cached yet, and the node records of the returned
+// lanes.
 func (r *Reader) Timeline(ctx context.Context, run *record.Run, query LaneQuery) (Timeline, error) {
 	whole := period{run.CreatedTS, record.Now()}
 	t := Timeline{Ticks: []TimelineSpan{}, Cuts: []TimelineSpan{}, Stages: []TimelineSpan{}, Waits: []TimelineSpan{}, Commands: []TimelineSpan{}}
@@ -112,7 +113,7 @@ func (r *Reader) shownEvent(ctx context.Context, run *record.Run, e record.Event
 	return text.ForListedEvent(r.Rights.VisibleEvent(ctx, e), run.Campaign != nil)
 }
 
-// commandText says what a command was, and why it was given. Only the run has the reason of its start.
+// commandText describes a command and its reason. The reason for a start comes from the run, because the event does not have it.
 func (r *Reader) commandText(ctx context.Context, run *record.Run, e record.Event) string {
 	said := r.shownEvent(ctx, run, e).Text
 	if e.Type == record.EventRunCreated && run.Reason != "" && e.Data["reason"] == nil {
@@ -121,7 +122,7 @@ func (r *Reader) commandText(ctx context.Context, run *record.Run, e record.Even
 	return said
 }
 
-// waitLabels name the waits whose codes would say little.
+// waitLabels has readable labels for the wait reasons whose codes are not self-explanatory.
 var waitLabels = map[record.WaitReason]string{record.WaitGate: "health check", record.WaitRetry: "next attempt", record.WaitAfter: "next stage",
 	record.WaitChild: "a cluster's run", record.WaitQueue: "another run"}
 
@@ -139,7 +140,7 @@ func messageOf(err *record.Error) string {
 	return err.Message
 }
 
-// lanes returns a page of the lanes, without their spans, and how many the query selects.
+// lanes returns a page of lanes without their spans, and the total number of lanes that match the query.
 func (d *digest) lanes(query LaneQuery, now time.Time) ([]TimelineLane, int) {
 	var took []time.Duration
 	var selected []*effort
@@ -153,8 +154,8 @@ func (d *digest) lanes(query LaneQuery, now time.Time) ([]TimelineLane, int) {
 	}
 	usual := median(took)
 	rank := func(e *effort) int {
-		atWork := e.state == record.NodeRunning && len(selected) > query.Limit // it would be on the last page
-		return slices.Index([]bool{e.state.Failed(), e.stumble, isSlow(e.took(now), usual), atWork, e.begun, true}, true)
+		atWork := e.state == record.NodeRunning && len(selected) > query.Limit // running nodes would otherwise end up on the last page
+		return slices.Index([]bool{e.state.Failed(), e.hadFailure, isSlow(e.took(now), usual), atWork, e.begun, true}, true)
 	}
 	slices.SortStableFunc(selected, func(a, b *effort) int { return cmp.Or(rank(a)-rank(b), a.first.Compare(b.first)) })
 	lanes := []TimelineLane{}
@@ -164,7 +165,7 @@ func (d *digest) lanes(query LaneQuery, now time.Time) ([]TimelineLane, int) {
 	return lanes, len(selected)
 }
 
-// laneSpans returns the turns of a node, the waits that name it, its attempts and its failures. N must have its texts.
+// laneSpans returns the spans of a node's lane: its turns, waits, attempts and failures. The messages of n must be filled in.
 func laneSpans(n record.RunNode, waits []TimelineSpan, now time.Time) []TimelineSpan {
 	spans := []TimelineSpan{}
 	for _, turn := range turnsOf(&n) {
@@ -197,7 +198,7 @@ func laneSpans(n record.RunNode, waits []TimelineSpan, now time.Time) []Timeline
 	return spans
 }
 
-// place makes the axis, and puts all spans on it.
+// place computes the axis, and sets the position and width of every span.
 func (t *Timeline) place(whole period, lulls []lull) {
 	var edges []time.Time
 	for _, lane := range t.Lanes {

@@ -22,8 +22,8 @@ import (
 
 const (
 	heartbeatInterval = 15 * time.Second
-	// staleInterval is the pause before a stream reads its run again, if it has sent run.finished but read an unfinished run. That read may be
-	// older than the event.
+	// staleInterval is the delay before rereading a run that appears unfinished although its run.finished event was sent. The read
+	// may have been stale.
 	staleInterval = 500 * time.Millisecond
 	// storeInterval is how often a stream checks whether the store is available, and retries a failed call.
 	storeInterval = time.Second
@@ -32,19 +32,19 @@ const (
 // eventStream sends the events of a run to one client.
 type eventStream struct {
 	streams  *Streams
-	id       string // of the run
-	campaign bool   // the run is that of a campaign
+	id       string // the run's ID
+	campaign bool   // the run is a campaign
 	reader   reader
 	sender
 
-	seq      int64            // of the last event that was sent
-	last     record.EventType // its type
-	finished bool             // the run may have finished; read it once the events up to end are sent
-	end      int64            // the seq of the run's last event when it was read
-	waiting  *record.Wait     // what the client was last told
+	seq      int64            // the seq of the last event that was sent
+	last     record.EventType // the type of the last event that was sent
+	finished bool             // the run may have finished, so reread it when seq reaches end
+	end      int64            // the run's seq at the last read
+	waiting  *record.Wait     // the last wait that was sent to the client
 }
 
-// Events opens the stream of a run's events after the one with seq after. The run must have been read just now.
+// Events opens a stream of the run's events with seq > after. run must be freshly read.
 func (s *Streams) Events(ctx context.Context, run *record.Run, after int64) Serve {
 	stream := &eventStream{streams: s, id: run.ID, campaign: run.Campaign != nil, reader: readerOf(ctx, view.TargetOf(run)),
 		seq: after, finished: run.State.Final() || run.Seq < after, end: run.Seq}
@@ -70,7 +70,7 @@ func (e *eventStream) serve(ctx context.Context, w http.ResponseWriter) {
 	}
 }
 
-// run sends what arrives until there is nothing more to send (errStreamEnds) or something fails.
+// run sends events as they arrive. It returns errStreamEnds at the normal end of the stream.
 func (e *eventStream) run(ctx context.Context, events <-chan []record.Event, broken <-chan error) error {
 	if err := e.send(": events of run " + e.id + "\n\n"); err != nil {
 		return err
@@ -119,8 +119,8 @@ func (e *eventStream) run(ctx context.Context, events <-chan []record.Event, bro
 	}
 }
 
-// checkFinished ends the stream if the run has finished and all its events were sent. Otherwise it returns when to check again. 0 means when
-// more events arrive.
+// checkFinished ends the stream if the run has finished and all its events were sent. Otherwise it returns the delay until the next
+// check, or 0 to check again only after more events.
 func (e *eventStream) checkFinished(ctx context.Context) (again time.Duration, err error) {
 	run, err := e.streams.readAgain(ctx, e.id)
 	switch {
@@ -148,7 +148,7 @@ func (e *eventStream) checkFinished(ctx context.Context) (again time.Duration, e
 	return 0, nil
 }
 
-// readAgain takes a place among the reads, and reads the run of a stream. It returns problem.ErrBusy if it gets no place in time.
+// readAgain takes a read slot and rereads a run. It returns problem.ErrBusy if no slot becomes free in time.
 func (s *Streams) readAgain(ctx context.Context, id string) (record.Run, error) {
 	waiting, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
 	defer cancel()
@@ -177,7 +177,7 @@ func (e *eventStream) sendEvents(ctx context.Context, events []record.Event) err
 	return e.send(messages.String())
 }
 
-// sendWaiting tells the client when the stream begins or stops waiting. wait is nil if it does not wait.
+// sendWaiting tells the client when the stream starts or stops waiting for the store. wait is nil while the store is available.
 func (e *eventStream) sendWaiting(wait *record.Wait) error {
 	if (wait == nil) == (e.waiting == nil) {
 		return nil
@@ -186,8 +186,8 @@ func (e *eventStream) sendWaiting(wait *record.Wait) error {
 	return e.sendJSON("event: waiting\n", map[string]*record.Wait{"waiting": text.ForWait(wait)})
 }
 
-// follow hands over a run's events after the one with seq after, as they are stored. It returns nil when ctx ends. It reads older events page
-// by page, and holds no place while the client receives a page.
+// follow sends the run's events with seq > after to the channel as they are stored. It returns nil when ctx ends. It replays older
+// events page by page, and holds no read slot while the client receives a page.
 func (s *Streams) follow(ctx context.Context, id string, after int64, events chan<- []record.Event) error {
 	after, err := s.replay(ctx, id, after, events)
 	if err != nil || ctx.Err() != nil {
@@ -205,12 +205,12 @@ func (s *Streams) follow(ctx context.Context, id string, after int64, events cha
 			after = arrived[len(arrived)-1].Seq
 		case err != nil:
 			return err
-		case !kept: // the client is slower than the run
+		case !kept: // the client has fallen behind the follower's buffer
 			before := after
 			if after, err = s.replay(ctx, id, after, events); err != nil {
 				return err
 			}
-			if after == before { // the store's answer is older than what the follower has
+			if after == before { // the read from the store was stale
 				retry.Sleep(ctx, storeInterval)
 			}
 		default:
@@ -223,7 +223,7 @@ func (s *Streams) follow(ctx context.Context, id string, after int64, events cha
 	return nil
 }
 
-// replay hands over the stored events after the one with seq after, and returns the seq of the last one. If the store does not answer, it
+// replay sends the stored events with seq > after to the channel, and returns the last seq. While the store is unavailable, it
 // retries until ctx ends.
 func (s *Streams) replay(ctx context.Context, id string, after int64, events chan<- []record.Event) (last int64, err error) {
 	for ctx.Err() == nil {
@@ -250,7 +250,7 @@ func (s *Streams) replay(ctx context.Context, id string, after int64, events cha
 	return after, nil
 }
 
-// readReplay reads a page of events. Meanwhile it holds a place among the replays, and one among the reads.
+// readReplay reads a page of events while holding both a replay slot and a read slot.
 func (s *Streams) readReplay(ctx context.Context, id string, after int64) (events []record.Event, err error) {
 	if !s.replays.Take(ctx) {
 		return nil, ctx.Err()
@@ -263,7 +263,7 @@ func (s *Streams) readReplay(ctx context.Context, id string, after int64) (event
 	return events, err
 }
 
-// handOver returns false if ctx ends first.
+// handOver sends events to the channel. It returns false if ctx ends first.
 func handOver(ctx context.Context, events chan<- []record.Event, arrived []record.Event) bool {
 	select {
 	case events <- arrived:
@@ -273,15 +273,15 @@ func handOver(ctx context.Context, events chan<- []record.Event, arrived []recor
 	}
 }
 
-// followers has one follower per run, however many streams follow that run.
+// followers holds one follower per run, which all streams of that run share.
 type followers struct {
 	mu   sync.Mutex // taken before a follower's mu
 	runs map[string]*follower
 }
 
-// follower keeps the latest events of a run, as they are stored.
+// follower watches the store for a run's events, and buffers the latest of them.
 type follower struct {
-	streams int // how many use it; guarded by followers.mu
+	streams int // the reference count; guarded by followers.mu
 	stop    context.CancelFunc
 	ended   chan struct{}
 
@@ -292,7 +292,8 @@ type follower struct {
 	err     error          // if set, nothing more arrives
 }
 
-// join returns the follower of a run. A new follower begins after the event with seq after, and outlives ctx. Call leave once afterwards.
+// join returns the follower of a run, and starts one for the events with seq > after if necessary. The follower outlives ctx, so the
+// caller must call leave once.
 func (f *followers) join(ctx context.Context, s store.Store, id string, after int64) *follower {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -328,7 +329,7 @@ func (f *followers) leave(id string, shared *follower) {
 	}
 }
 
-// followStored hands over a run's events as they are stored, until ctx ends. It retries if the store does not answer.
+// followStored passes a run's events to add as they are stored, until ctx ends. It retries while the store is unavailable.
 func followStored(ctx context.Context, s store.Store, id string, after int64, add func([]record.Event)) error {
 	for {
 		err := s.Follow(ctx, id, after, func(arrived []record.Event) error {
@@ -372,7 +373,8 @@ func (f *follower) signal() {
 	f.changed = make(chan struct{})
 }
 
-// after returns the events after seq, and a channel that is closed when there are more. If kept is false, they must be read from the store.
+// after returns the buffered events after seq, and a channel that is closed when more arrive. kept is false if the buffer no longer
+// reaches back to seq, in which case the caller must read the store.
 func (f *follower) after(seq int64) (events []record.Event, kept bool, changed <-chan struct{}, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -12,13 +12,13 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// beatInterval is how often a live stream says that it is alive, who leads, and how old its data is.
+// beatInterval is the interval between the heartbeats of a stream.
 const beatInterval = 5 * time.Second
 
-// beat is the data of that message.
+// beat is the heartbeat of a live stream. It names the leader, and says how current the stream's data is.
 type beat struct {
 	Term       int64        `json:"term,omitempty"`
-	Leader     string       `json:"leader,omitempty"` // its name
+	Leader     string       `json:"leader,omitempty"` // the leader's name
 	TS         time.Time    `json:"ts"`
 	CompleteTS time.Time    `json:"complete_ts"`
 	Waiting    *record.Wait `json:"waiting,omitempty"`
@@ -27,16 +27,16 @@ type beat struct {
 // liveStream sends the states of a run's nodes to one client.
 type liveStream struct {
 	streams *Streams
-	id      string // of the run
+	id      string // the run's ID
 	reader  reader
 	shown   *live.Run
 	sender
-	number int64 // of the last update that was sent
+	number int64 // the number of the last update that was sent
 	last   beat
-	beaten time.Time // when last was sent; unlike the times in it, this survives a step of the clock
+	beaten time.Time // when the last beat was sent; unlike last.TS, it uses the monotonic clock
 }
 
-// Live opens the stream of the states of a run's nodes.
+// Live opens a stream of a run's node states.
 func (s *Streams) Live(ctx context.Context, id string) (Serve, error) {
 	target, err := s.Runs.Target(ctx, id)
 	if err != nil {
@@ -88,14 +88,14 @@ func (l *liveStream) run(ctx context.Context) error {
 	}
 }
 
-// sendBeat sends a beat if one is due, or if it has something new.
+// sendBeat sends a heartbeat if the interval has passed, or if the leader or the store's availability has changed.
 func (l *liveStream) sendBeat() error {
 	now := beat{TS: record.Now(), CompleteTS: record.Time(l.shown.Complete()), Waiting: l.streams.Runs.Wait(l.id)}
 	if leader, known := l.streams.Leader(); known {
 		now.Term, now.Leader = leader.Term, leader.Name
 	}
 	if now.Waiting != nil && now.Waiting.Since.Before(now.CompleteTS) {
-		now.CompleteTS = now.Waiting.Since // the leader answers from memory
+		now.CompleteTS = now.Waiting.Since // since then, the data has come from the leader's memory
 	}
 	if now.Term == l.last.Term && now.Leader == l.last.Leader && (now.Waiting == nil) == (l.last.Waiting == nil) && time.Since(l.beaten) < beatInterval {
 		return nil

@@ -18,7 +18,8 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// How many nodes a replica reads output from at a time: in total, and for one caller. Each needs a connection to an agent.
+// The maximum number of nodes whose output a replica streams concurrently, in total and per caller. Each node needs a connection to
+// its agent.
 const (
 	maxOutputNodes    = 256
 	maxOutputNodesFor = 64
@@ -36,12 +37,12 @@ type Agents interface {
 // OutputRequest selects the output that a stream sends.
 type OutputRequest struct {
 	ID        string   `path:"id"`
-	Nodes     []string `query:"node,explode" maxItems:"16" doc:"Required. Give it once for each node."`
-	Cursors   []string `query:"cursor,explode" maxItems:"16" doc:"The cursor of the last message of a node. Give it once for each node that has one."`
+	Nodes     []string `query:"node,explode" maxItems:"16" doc:"The name of a node (required). Repeat the parameter for several nodes."`
+	Cursors   []string `query:"cursor,explode" maxItems:"16" doc:"To resume a stream, the cursor of a node's last message. Repeat the parameter for several nodes."`
 	Follow    bool     `query:"follow" doc:"Continue with later output, steps and attempts, until the run is done with the nodes."`
 	Action    string   `query:"action" maxLength:"64" doc:"Only the attempt with this id."`
 	LastStage bool     `query:"last_stage" doc:"Begin with the last stage in which a node has an action."`
-	Tail      int64    `query:"tail" minimum:"0" doc:"Skip all but so many bytes of what an attempt has printed already."`
+	Tail      int64    `query:"tail" minimum:"0" doc:"The maximum number of bytes to send from the end of the output that an attempt has already printed."`
 }
 
 // outputStream sends the output of some nodes to one client.
@@ -97,7 +98,7 @@ func revisitsNodes(run *record.Run) bool {
 	})
 }
 
-// Output opens the stream of what the actions of some nodes print.
+// Output opens a stream of the action output of the selected nodes.
 func (s *Streams) Output(ctx context.Context, in *OutputRequest) (Serve, error) {
 	stream, err := s.newOutputStream(ctx, in)
 	if err != nil {
@@ -110,12 +111,12 @@ func (s *Streams) Output(ctx context.Context, in *OutputRequest) (Serve, error) 
 			return
 		}
 		if err := stream.run(ctx, beat, func(m record.Output) error { return out.sendJSON("", m) }); err == nil {
-			_ = out.send(streamEnd) // the client has gone if this fails
+			_ = out.send(streamEnd) // fails only if the client has disconnected
 		}
 	}), nil
 }
 
-// Download opens what a node has printed so far, as plain text. If action is not "", it selects one attempt by its id.
+// Download serves a node's output so far as plain text. If action is not empty, it serves only the attempt with that ID.
 func (s *Streams) Download(ctx context.Context, id, node, action string) (Serve, error) {
 	stream, err := s.newOutputStream(ctx, &OutputRequest{ID: id, Nodes: []string{node}, Action: action})
 	if err != nil {
@@ -134,24 +135,24 @@ func (s *Streams) Download(ctx context.Context, id, node, action string) (Serve,
 			return err
 		})
 		if err != nil {
-			panic(http.ErrAbortHandler) // the client must not take a part for the whole
+			panic(http.ErrAbortHandler) // abort, so that the client notices the truncated download
 		}
 	}), nil
 }
 
-// response wraps serve, so that it runs only if the replica has room for the nodes.
+// response wraps serve so that it first takes an output slot for each node, and responds with 503 if there are not enough.
 func (o *outputStream) response(serve Serve) Serve {
 	return func(ctx context.Context, w http.ResponseWriter) {
-		if !o.streams.outputs.take(o.reader.place.caller, len(o.nodes)) {
+		if !o.streams.outputs.take(o.reader.slot.caller, len(o.nodes)) {
 			errManyOutputs.Write(w)
 			return
 		}
-		defer o.streams.outputs.leave(o.reader.place.caller, len(o.nodes))
+		defer o.streams.outputs.leave(o.reader.slot.caller, len(o.nodes))
 		serve(ctx, w)
 	}
 }
 
-// run sends the messages of all nodes, and calls beat now and then. It returns nil if all were sent.
+// run sends the messages of all nodes, and calls beat periodically. It returns nil once all messages are sent.
 func (o *outputStream) run(ctx context.Context, beat func() error, send func(record.Output) error) error {
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -189,7 +190,7 @@ func (o *outputStream) run(ctx context.Context, beat func() error, send func(rec
 	return nil
 }
 
-// plainOutput turns messages into one text.
+// plainOutput formats output messages as plain text.
 type plainOutput struct {
 	named    bool // each attempt begins with a line that names it
 	openLine bool // the text so far does not end with a line break
@@ -225,15 +226,15 @@ func (p *plainOutput) endLine() string {
 
 func (p *plainOutput) remark(text string) string { return p.endLine() + "==> " + text + "\n" }
 
-// outputPlaces counts the nodes whose output is being read.
-type outputPlaces struct {
+// outputSlots counts the nodes whose output is being read.
+type outputSlots struct {
 	mu       sync.Mutex
 	taken    int
 	byCaller map[string]int
 }
 
-// take takes places for nodes. If it returns true, call leave once afterwards.
-func (p *outputPlaces) take(caller string, nodes int) bool {
+// take takes one slot per node. If it returns true, the caller must call leave once.
+func (p *outputSlots) take(caller string, nodes int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.taken+nodes > maxOutputNodes || p.byCaller[caller]+nodes > maxOutputNodesFor {
@@ -247,7 +248,7 @@ func (p *outputPlaces) take(caller string, nodes int) bool {
 	return true
 }
 
-func (p *outputPlaces) leave(caller string, nodes int) {
+func (p *outputSlots) leave(caller string, nodes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.taken -= nodes

@@ -14,28 +14,29 @@ import (
 )
 
 const (
-	// The pause before a node's record is read again, or its agent is called again, grows from outputFirstPause to outputLongestPause.
+	// The first and the longest delay before rereading a node's record or calling its agent again.
 	outputFirstPause   = 100 * time.Millisecond
 	outputLongestPause = time.Second
-	// If an attempt is not followed, its agent is called at most outputCalls times, and not after outputPatience.
-	outputCalls    = 4
-	outputPatience = 4 * time.Second
-	// maxOutputError bounds the error of an agent in a note.
+	// Unless the stream follows a running attempt, it gives up on an agent after outputCalls calls or after outputTimeout.
+	outputCalls   = 4
+	outputTimeout = 4 * time.Second
+	// maxOutputError is the maximum length of an agent's error in a note.
 	maxOutputError = 500
 )
 
-// nodeOutput reads the output of one node's actions, in order. The agent has what they print. The node's record says which actions exist, and
-// how they end.
+// nodeOutput reads the output of one node's actions in order. The output comes from the agent. The list of actions and their results
+// come from the node's record.
 type nodeOutput struct {
 	streams  *Streams
 	request  *OutputRequest
 	revisits bool // the run may act on the node again after it is done
 	messages chan<- record.Output
 
-	node   record.RunNode      // as it was read last
-	index  int                 // the current or next action; a record only gains actions, at its end
-	cursor record.OutputCursor // of the last message
-	// unreachable is why the agent did not answer about the last attempt. If it is set, the agent is not asked about further ended attempts.
+	node   record.RunNode      // the result of the last read
+	index  int                 // the index of the current or next action; Actions is append-only
+	cursor record.OutputCursor // the cursor of the last message
+	// unreachable is set if the agent did not respond for the previous attempt. Later attempts that have already ended reuse this
+	// error instead of calling the agent.
 	unreachable *record.Error
 }
 
@@ -43,7 +44,7 @@ func indexOfAction(actions []record.Action, id string) int {
 	return slices.IndexFunc(actions, func(a record.Action) bool { return a.ID == id })
 }
 
-// begin finds the first action to read. The keys of cursors are the ids of actions.
+// begin finds the first action to read. cursors is keyed by action ID.
 func (n *nodeOutput) begin(cursors map[string]record.OutputCursor) {
 	actions := n.node.Actions
 	switch {
@@ -60,14 +61,14 @@ func (n *nodeOutput) begin(cursors map[string]record.OutputCursor) {
 	}
 }
 
-// run sends messages until ctx ends. It returns nil when there are no more.
+// run sends the node's messages. It returns nil after the last message, or an error if ctx ends first.
 func (n *nodeOutput) run(ctx context.Context) error {
 	for pause := retry.New(outputFirstPause, outputLongestPause); ; {
 		for ; n.index < len(n.node.Actions); n.index++ {
 			if err := n.sendAction(ctx); err != nil || n.request.Action != "" {
 				return err
 			}
-			if !n.cursor.Ended { // it still runs, and is not followed
+			if !n.cursor.Ended { // the action is still running, and Follow is off
 				return nil
 			}
 			pause.Reset()
@@ -101,7 +102,7 @@ func (n *nodeOutput) isOver(ctx context.Context) (bool, error) {
 	if err != nil || !run.State.Final() {
 		return false, err
 	}
-	err = n.readRecord(ctx) // the record was older than the run
+	err = n.readRecord(ctx) // the node may have gained actions before the run ended
 	return n.index >= len(n.node.Actions), err
 }
 
@@ -123,7 +124,7 @@ func (n *nodeOutput) readRecord(ctx context.Context) error {
 	})
 }
 
-// read calls the store with a place among the reads. It retries until the store answers.
+// read calls the store while holding a read slot. It retries until the store responds.
 func (n *nodeOutput) read(ctx context.Context, call func(context.Context) error) error {
 	for {
 		err := n.streams.Reads.Do(ctx, call)
@@ -142,7 +143,8 @@ func (n *nodeOutput) read(ctx context.Context, call func(context.Context) error)
 
 func (n *nodeOutput) action() *record.Action { return &n.node.Actions[n.index] }
 
-// sendAction sends the rest of the current action. If the action still runs and is not followed, it sends only what was printed so far.
+// sendAction sends the remaining output of the current action. If the action is still running and Follow is off, it sends only the
+// output so far.
 func (n *nodeOutput) sendAction(ctx context.Context) error {
 	if id := n.action().ID; n.cursor.Action != id {
 		n.cursor = record.OutputCursor{Action: id}
@@ -181,14 +183,14 @@ func attemptOf(a *record.Action) *record.OutputAttempt {
 	return &record.OutputAttempt{Stage: a.Stage, Pass: a.Pass, Step: a.Step, Attempt: a.Attempt, State: a.State, ExitCode: a.ExitCode, Error: a.Error}
 }
 
-// sendPrinted sends the agent's output of the current action. If that is incomplete, note says why.
+// sendPrinted sends the output that the agent has for the current action. If the output is incomplete, note says why.
 func (n *nodeOutput) sendPrinted(ctx context.Context) (note *record.Error, err error) {
 	if n.unreachable != nil && !n.action().State.InFlight() {
 		return n.unreachable, nil
 	}
 	n.unreachable = nil
 	pause := retry.New(outputFirstPause, outputLongestPause)
-	waiting := false // the client knows that the agent does not answer
+	waiting := false // whether the client has been told that the agent is unreachable
 	for calls, since := 1, time.Now(); ; calls++ {
 		inFlight, before := n.action().State.InFlight(), n.cursor.Offset
 		complete, err := n.callAgent(ctx, inFlight && n.request.Follow, &waiting)
@@ -196,7 +198,7 @@ func (n *nodeOutput) sendPrinted(ctx context.Context) (note *record.Error, err e
 			calls, since = 1, time.Now()
 			pause.Reset()
 		}
-		exhausted := calls >= outputCalls || time.Since(since) > outputPatience
+		exhausted := calls >= outputCalls || time.Since(since) > outputTimeout
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
@@ -225,13 +227,14 @@ func (n *nodeOutput) sendPrinted(ctx context.Context) (note *record.Error, err e
 	}
 }
 
-// explainNotFound returns the note for an action that the agent does not know. known is false while the action may still be on its way.
+// explainNotFound returns the note for an action that the agent does not know. known is false if the action may not have reached the
+// agent yet, in which case the caller retries.
 func (n *nodeOutput) explainNotFound() (note *record.Error, known bool) {
 	switch action := n.action(); {
 	case action.State == record.ActionSaved:
 		return nil, !n.request.Follow
 	case action.Error != nil && (action.Error.Code == record.CodeRejected || action.Error.Code == record.CodeUnreachable):
-		return nil, true // it never ran
+		return nil, true // the action never ran
 	case action.JournalID == "": // third-party agents answer 404 to every path that they do not know
 		return &record.Error{Code: record.OutputUnsupported}, true
 	}
@@ -242,8 +245,8 @@ func unreachableNote(err error) *record.Error {
 	return &record.Error{Code: record.OutputUnreachable, Data: record.Document{"error": record.CleanText(err.Error(), maxOutputError)}}
 }
 
-// callAgent sends the output of the current action from the cursor on. complete is false if the output ends with a gap. If the client is
-// waiting, callAgent tells it when the agent answers.
+// callAgent sends the output of the current action, starting at the cursor. complete is false if the end of the output is missing.
+// If *waiting is true, callAgent tells the client as soon as the agent responds again.
 func (n *nodeOutput) callAgent(ctx context.Context, follow bool, waiting *bool) (complete bool, err error) {
 	if n.streams.Agents == nil {
 		return false, wire.ErrNoOutput
@@ -258,7 +261,7 @@ func (n *nodeOutput) callAgent(ctx context.Context, follow bool, waiting *bool) 
 				return err
 			}
 		}
-		// Send a gap once its end is known.
+		// Report a gap in the output only when its size is known.
 		if missing := line.Offset - n.cursor.Offset; missing > 0 && (line.Text != "" || line.Ended) {
 			complete, n.cursor.Offset = false, line.Offset
 			if err := n.send(ctx, record.Output{Type: record.OutputGap, Missing: missing}); err != nil {

@@ -1,5 +1,5 @@
-// Package stream sends the answers that last: the events of a run, the states of its nodes, and the output of its actions.
-// It bounds how many are open, and ends a stream when its caller loses the right to read it.
+// Package stream serves the streaming responses: a run's events, its node states, and the output of its actions. It limits the
+// number of open streams, and closes a stream if its caller loses read access.
 package stream
 
 import (
@@ -26,9 +26,9 @@ import (
 )
 
 const (
-	maxStreams = 512 // streams that are open
-	maxReplays = 8   // streams that read stored events at a time; most places for reads stay free for others
-	streamPage = 100 // events that a stream reads at a time, and that a follower keeps
+	maxStreams = 512 // open streams
+	maxReplays = 8   // concurrent reads of old events; leaves most read slots to other requests
+	streamPage = 100 // the number of events per read, and the size of a follower's buffer
 )
 
 var (
@@ -37,7 +37,7 @@ var (
 		"this replica sends as many event streams as it may (%d): try again in a moment, or at another replica", maxStreams))
 )
 
-// Config is what streams work with.
+// Config holds the dependencies of streams.
 type Config struct {
 	Store  store.Store
 	Runs   *view.Runs
@@ -48,55 +48,55 @@ type Config struct {
 	Log    hclog.Logger
 }
 
-// Streams opens and bounds the streams of one replica.
+// Streams opens the streams of one replica, and enforces their limits.
 type Streams struct {
 	Config
-	places    streamPlaces
-	replays   limit.Places
+	slots     streamSlots
+	replays   limit.Slots
 	followers followers
-	outputs   outputPlaces
+	outputs   outputSlots
 	live      live.Runs
 }
 
-// New returns the streams of a replica. head returns a run as live streams send it.
+// New creates the Streams of a replica. head converts a run to the form that live streams send.
 func New(config Config, head func(record.Run) any) *Streams {
-	s := &Streams{Config: config, replays: make(limit.Places, maxReplays)}
+	s := &Streams{Config: config, replays: make(limit.Slots, maxReplays)}
 	s.live.Config = live.Config{Load: s.Runs.Heads, Run: s.readAgain, Head: head,
 		Follow: func(ctx context.Context, id string, after int64, deliver func([]record.Event) error) error {
-			return followStored(ctx, s.Store, id, after, func(arrived []record.Event) { _ = deliver(arrived) }) // it fails when ctx ends
+			return followStored(ctx, s.Store, id, after, func(arrived []record.Event) { _ = deliver(arrived) }) // deliver fails only if ctx ends
 		}}
 	return s
 }
 
-// Serve sends a stream until it is complete, its caller may no longer read it, or ctx ends. Call it exactly once.
+// Serve writes a stream until the stream is complete, the client loses read access, or ctx ends. Call it exactly once.
 type Serve func(ctx context.Context, w http.ResponseWriter)
 
-// Enter takes a place for a stream of the caller. Open the stream with the context that it returns, and call leave at its end.
+// Enter takes a stream slot for the caller. Open the stream with the returned context, and call leave when the stream ends.
 func (s *Streams) Enter(ctx context.Context) (_ context.Context, leave func(), _ *problem.Failure) {
 	caller := auth.CallerOf(ctx)
-	place := s.places.take(string(caller.Kind) + " " + caller.Name)
-	if place == nil {
+	slot := s.slots.take(string(caller.Kind) + " " + caller.Name)
+	if slot == nil {
 		return nil, nil, errManyStreams
 	}
-	return context.WithValue(ctx, placeKey{}, place), func() { s.places.leave(place) }, nil
+	return context.WithValue(ctx, slotKey{}, slot), func() { s.slots.leave(slot) }, nil
 }
 
-// streamPlaces bounds the open streams to maxStreams. When all places are taken, the caller with the most loses its oldest to a caller with
-// fewer. So nobody can take them all.
-type streamPlaces struct {
+// streamSlots limits the open streams to maxStreams. If all slots are taken, a new stream evicts the oldest stream of the caller
+// that has the most. One caller therefore cannot lock the others out.
+type streamSlots struct {
 	mu    sync.Mutex
 	taken int
-	of    map[string][]*streamPlace // by caller, the oldest first
+	of    map[string][]*streamSlot // by caller, the oldest first
 }
 
-// streamPlace is the place of one stream. The stream ends soon after it loses its place.
-type streamPlace struct {
+// streamSlot is the slot of one stream. The stream ends soon after lost is set.
+type streamSlot struct {
 	caller string
 	lost   atomic.Bool
 }
 
-// take returns nil if all places are taken and no other caller has enough to lose one. Otherwise call leave once afterwards.
-func (s *streamPlaces) take(caller string) *streamPlace {
+// take returns a slot, which the caller must release with leave. It returns nil if all slots are taken and no stream can be evicted.
+func (s *streamSlots) take(caller string) *streamSlot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.taken >= maxStreams {
@@ -106,19 +106,20 @@ func (s *streamPlaces) take(caller string) *streamPlace {
 		return nil
 	}
 	if s.of == nil {
-		s.of = map[string][]*streamPlace{}
+		s.of = map[string][]*streamSlot{}
 	}
-	place := &streamPlace{caller: caller}
-	s.of[caller] = append(s.of[caller], place)
+	slot := &streamSlot{caller: caller}
+	s.of[caller] = append(s.of[caller], slot)
 	s.taken++
-	return place
+	return slot
 }
 
-// takeFrom takes a place from the caller who has the most, if that caller has more than the given number. The lock must be held.
-func (s *streamPlaces) takeFrom(more int) {
+// takeFrom evicts the oldest stream of the caller with the most streams, if that caller has more than the given number. s.mu must be
+// held.
+func (s *streamSlots) takeFrom(more int) {
 	most := ""
-	for caller, places := range s.of {
-		if len(places) > len(s.of[most]) {
+	for caller, slots := range s.of {
+		if len(slots) > len(s.of[most]) {
 			most = caller
 		}
 	}
@@ -129,43 +130,43 @@ func (s *streamPlaces) takeFrom(more int) {
 	}
 }
 
-func (s *streamPlaces) leave(place *streamPlace) {
+func (s *streamSlots) leave(slot *streamSlot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !place.lost.Load() {
-		s.remove(place)
+	if !slot.lost.Load() {
+		s.remove(slot)
 	}
 }
 
-// remove frees a place. The lock must be held.
-func (s *streamPlaces) remove(place *streamPlace) {
+// remove frees a slot. The lock must be held.
+func (s *streamSlots) remove(slot *streamSlot) {
 	s.taken--
-	s.of[place.caller] = slices.DeleteFunc(s.of[place.caller], func(p *streamPlace) bool { return p == place })
-	if len(s.of[place.caller]) == 0 {
-		delete(s.of, place.caller)
+	s.of[slot.caller] = slices.DeleteFunc(s.of[slot.caller], func(p *streamSlot) bool { return p == slot })
+	if len(s.of[slot.caller]) == 0 {
+		delete(s.of, slot.caller)
 	}
 }
 
 // reader identifies the caller of a stream.
 type reader struct {
-	place  *streamPlace
-	target access.Target // what the run is about
+	slot   *streamSlot
+	target access.Target // the run's cluster and playbook
 }
 
-// placeKey holds the place of a stream in the context of its operation.
-type placeKey struct{}
+// slotKey is the context key of a stream's slot.
+type slotKey struct{}
 
 func readerOf(ctx context.Context, target access.Target) reader {
-	place, _ := ctx.Value(placeKey{}).(*streamPlace)
-	return reader{place, target}
+	slot, _ := ctx.Value(slotKey{}).(*streamSlot)
+	return reader{slot, target}
 }
 
-// mayStay reports whether a stream may go on: it still has its place, and its caller may still read about the run.
+// mayStay reports whether a stream may continue: it has not been evicted, and its caller still has read access to the run.
 func (s *Streams) mayStay(ctx context.Context, r reader) bool {
-	return !r.place.lost.Load() && s.Rights.StillReads(ctx, r.target)
+	return !r.slot.lost.Load() && s.Rights.StillReads(ctx, r.target)
 }
 
-// errStreamEnds means that nothing more can be sent: the stream is complete, or the client has gone.
+// errStreamEnds means that the stream is complete, or that the client has disconnected.
 var errStreamEnds = errors.New("the stream has ended")
 
 // streamEnd is the last message of a stream that is complete.
@@ -182,10 +183,10 @@ func newSender(w http.ResponseWriter) sender {
 	return sender{w}
 }
 
-// send is write for a string.
+// send writes a string and flushes it.
 func (s sender) send(text string) error { return s.write([]byte(text)) }
 
-// sendJSON sends one message. fields are its lines before the data.
+// sendJSON sends one message with value as its data. fields holds the lines that precede the data, such as "event: beat\n".
 func (s sender) sendJSON(fields string, value any) error {
 	data, err := json.Marshal(value)
 	if err != nil {
@@ -194,7 +195,7 @@ func (s sender) sendJSON(fields string, value any) error {
 	return s.send(fields + "data: " + string(data) + "\n\n")
 }
 
-// write sends messages at once. An error means that the client has gone.
+// write writes messages and flushes them. An error means that the client has disconnected.
 func (s sender) write(text []byte) error {
 	_, err := s.w.Write(text)
 	if err == nil {

@@ -19,17 +19,19 @@ type Applied struct {
 	Name     string `json:"name"`
 	Revision int64  `json:"revision,omitempty"`
 	Version  string `json:"version,omitempty"`
-	// Created is false if the latest revision was already the same.
+	// Created is false if the document equals its latest revision.
 	Created bool `json:"created"`
-	// TextChanged is true if only the comments or the layout of a playbook differed. Its latest revision has the new text now.
+	// TextChanged is true if only the comments or the layout of a playbook changed. The new text then replaces the text of the
+	// latest revision.
 	TextChanged bool `json:"text_changed,omitempty"`
 	// Warnings name probable mistakes in an accepted document, or in stored documents that it affects.
 	Warnings []record.Problem `json:"warnings,omitempty"`
-	// Gained lists the current defaults that this revision has, and the one before lacked.
+	// Gained lists the current defaults that this revision has and the previous revision lacked.
 	Gained []record.Error `json:"gained,omitempty"`
 }
 
-// Stored compares a document of an upload with the stored one of its name. Revision is 0 if there is none.
+// Stored describes how an uploaded document differs from the stored document with the same name. Revision is 0 if no such document
+// is stored.
 type Stored struct {
 	Revision int64
 	Same     bool
@@ -37,11 +39,11 @@ type Stored struct {
 	NewText  bool           // a playbook's comments or layout differ
 
 	was      DocumentVersion
-	next     record.Manifest // what apply would make of it
-	readable bool            // by the caller
+	next     record.Manifest // the document as apply would store it
+	readable bool            // the caller may read the stored document
 }
 
-// Before finds what is stored under the names of an upload's documents.
+// Before compares each document of an upload with its stored version.
 func (c *Checker) Before(ctx context.Context, up *Upload) (map[playbook.DocumentName]Stored, error) {
 	before := map[playbook.DocumentName]Stored{}
 	sees, seesFreeze := c.rights.Sees(ctx), c.rights.SeesFreeze(ctx)

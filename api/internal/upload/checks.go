@@ -22,7 +22,8 @@ func KindOf(spec record.Document) string {
 	return KindPlaybook
 }
 
-// StoredKind returns the kind of the latest revision of a name. It returns "" if there is none, or the caller may not see it.
+// StoredKind returns whether a name belongs to a stored Playbook or Campaign. It returns "" if the name is unknown or hidden from
+// the caller.
 func (c *Checker) StoredKind(ctx context.Context, name string) (string, error) {
 	if !c.rights.Sees(ctx)("", name) {
 		return "", nil
@@ -36,7 +37,8 @@ func (c *Checker) StoredKind(ctx context.Context, name string) (string, error) {
 	return KindOf(latest.Spec), nil
 }
 
-// checkCampaigns finds documents that would turn a playbook into a campaign or the reverse, and stages of campaigns that name no playbook.
+// checkCampaigns reports documents that would turn a playbook into a campaign or the reverse. It also reports campaign stages that
+// do not refer to an existing playbook.
 func (c *Checker) checkCampaigns(ctx context.Context, up *Upload) (problems record.Problems, err error) {
 	names := sync.OnceValues(func() ([]string, error) { return c.playbookNames(ctx, up) })
 	for i := range up.Playbooks {
@@ -68,14 +70,14 @@ func (c *Checker) checkCampaigns(ctx context.Context, up *Upload) (problems reco
 	return problems, nil
 }
 
-// childParamsInHours rewrites the durations among the params that the stages of a campaign give to their playbooks.
+// childParamsInHours converts days to hours in the duration params that a campaign passes to its playbooks.
 func (c *Checker) childParamsInHours(ctx context.Context, up *Upload, campaign *playbook.Playbook) error {
 	for i, stage := range campaign.Spec.Stages {
 		if stage.Run == nil || stage.Run.Params == nil {
 			continue
 		}
 		spec, err := c.specOf(ctx, up, stage.Run.Playbook, 0)
-		if errors.Is(err, store.ErrNotFound) || errors.As(err, new(record.Problems)) { // checkChild or the start reports it
+		if errors.Is(err, store.ErrNotFound) || errors.As(err, new(record.Problems)) { // reported by checkChild, or when the run starts
 			continue
 		} else if err != nil {
 			return err
@@ -104,7 +106,8 @@ func (c *Checker) checkChild(ctx context.Context, up *Upload, name string, names
 	return fmt.Sprintf("there is no playbook %q; apply it first, or together with the campaign", name), err
 }
 
-// checkSchedules checks each schedule of an upload against the playbook that it starts, which is in the upload or stored.
+// checkSchedules validates each uploaded schedule against the playbook that it starts. The playbook may be stored, or part of the
+// same upload.
 func (c *Checker) checkSchedules(ctx context.Context, up *Upload) (problems record.Problems, err error) {
 	playbooks := sync.OnceValues(func() ([]string, error) { return c.playbookNames(ctx, up) })
 	for _, schedule := range up.ParsedSchedules {
@@ -129,7 +132,7 @@ func (c *Checker) checkSchedules(ctx context.Context, up *Upload) (problems reco
 	return problems, nil
 }
 
-// playbookNames returns the playbooks of an upload, and the stored ones that the caller may see.
+// playbookNames returns the names of the uploaded playbooks, and of the stored playbooks that the caller may see.
 func (c *Checker) playbookNames(ctx context.Context, up *Upload) ([]string, error) {
 	stored, _, err := c.Store.Playbooks(ctx, store.Page{})
 	if err != nil {
@@ -144,7 +147,8 @@ func (c *Checker) playbookNames(ctx context.Context, up *Upload) ([]string, erro
 	return names, nil
 }
 
-// specOf returns the spec of the playbook that a schedule or a campaign starts. A playbook in the upload counts as its next revision.
+// specOf returns the spec of the playbook that a schedule or a campaign starts. An uploaded playbook counts as the revision that it
+// is about to become.
 func (c *Checker) specOf(ctx context.Context, up *Upload, name string, number int64) (*playbook.Spec, error) {
 	own := up.Parsed[name]
 	if own != nil && number == 0 {

@@ -11,18 +11,18 @@ import (
 type Difference struct {
 	Kind   string `json:"kind"`
 	Name   string `json:"name"`
-	Result string `json:"result" enum:"created,changed,text_changed,unchanged" doc:"text_changed: only comments or layout differ, which makes no revision."`
-	// Revision is the stored one, or 0.
+	Result string `json:"result" enum:"created,changed,text_changed,unchanged" doc:"text_changed means that only comments or layout differ, so apply would create no new revision."`
+	// Revision is the stored revision, or 0 for a new document.
 	Revision int64            `json:"revision,omitempty"`
 	Before   *DocumentVersion `json:"before,omitempty" doc:"Absent if the result is created or unchanged."`
 	After    *DocumentVersion `json:"after,omitempty" doc:"Absent if the result is unchanged."`
 	Warnings []record.Problem `json:"warnings,omitempty"`
 }
 
-// DocumentVersion is a document as it is stored, or as it would be.
+// DocumentVersion is a document before or after apply.
 type DocumentVersion struct {
 	Manifest record.Manifest `json:"manifest"`
-	Text     string          `json:"text,omitempty" doc:"Of a playbook or campaign, unless an earlier version has stored it."`
+	Text     string          `json:"text,omitempty" doc:"The source text of a playbook or campaign. Absent if an earlier version stored the revision without its text."`
 }
 
 // Diff returns what apply would do with each document of an upload. A stored document that the caller may not read counts as absent.

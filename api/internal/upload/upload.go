@@ -23,7 +23,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// maxUploads bounds the uploads that are parsed at a time: a tree takes many times the memory of its text.
+// maxUploads limits the number of uploads that are parsed concurrently, because a YAML tree needs many times the memory of its text.
 const maxUploads = 2
 
 // Checker reads uploads, and compares them with what is stored. It stores nothing.
@@ -31,18 +31,18 @@ type Checker struct {
 	Store    store.Store
 	rights   *auth.Rights
 	clusters *view.Clusters
-	uploads  limit.Places
+	uploads  limit.Slots
 	advice   adviser
 }
 
 // NewChecker returns the checker of one replica.
 func NewChecker(s store.Store, rights *auth.Rights, clusters *view.Clusters) *Checker {
-	return &Checker{Store: s, rights: rights, clusters: clusters, uploads: make(limit.Places, maxUploads)}
+	return &Checker{Store: s, rights: rights, clusters: clusters, uploads: make(limit.Slots, maxUploads)}
 }
 
-// Input is a file, or a form with several.
+// Input is the request of an upload: one file, or a multipart form with several files.
 type Input struct {
-	File        string `query:"file" doc:"The name of the file, for the problems that are found in it."`
+	File        string `query:"file" doc:"The file name to report problems under."`
 	ContentType string `header:"Content-Type"`
 	RawBody     []byte `contentType:"application/yaml"`
 }
@@ -56,14 +56,14 @@ type file struct {
 // clusters.
 type Upload struct {
 	record.Documents
-	Order           []playbook.DocumentName // campaigns have the kind Playbook here, because both share one set of names
+	Order           []playbook.DocumentName // campaigns have the kind Playbook here, because the two kinds share a namespace
 	files           playbook.Names
 	Parsed          map[string]*playbook.Playbook // playbooks and campaigns, by name
 	ParsedSchedules []*playbook.Schedule
 	freezes         []*playbook.Freeze
 	clusters        []*playbook.Cluster
 	Warnings        map[playbook.DocumentName]record.Problems
-	latest          map[string]record.Playbook // the stored revisions that its playbooks replace, by name
+	latest          map[string]record.Playbook // the latest stored revision of each uploaded playbook, by name
 }
 
 // The kinds of documents.
@@ -74,7 +74,7 @@ const (
 	KindCluster  = "Cluster"
 )
 
-// Kind returns the kind that a document was written with.
+// Kind returns the kind that a document declares. Unlike name.Kind, it tells campaigns from playbooks.
 func (up *Upload) Kind(name playbook.DocumentName) string {
 	if name.Kind == KindPlaybook {
 		return KindOf(up.Parsed[name.Name].Document)
@@ -82,7 +82,7 @@ func (up *Upload) Kind(name playbook.DocumentName) string {
 	return name.Kind
 }
 
-// Read makes records of an upload, or finds all its problems.
+// Read parses and validates an upload. If the upload is invalid, the error lists all its problems.
 func (c *Checker) Read(ctx context.Context, in *Input) (*Upload, error) {
 	if !c.uploads.Take(ctx) {
 		return nil, problem.ErrBusy
@@ -129,7 +129,8 @@ func (c *Checker) Read(ctx context.Context, in *Input) (*Upload, error) {
 	return up, err
 }
 
-// keepDefaults reads the latest revisions of the playbooks, and passes their defaults on. A caller who may not see a playbook learns nothing of it.
+// keepDefaults carries the defaults of each playbook's latest revision over to the uploaded playbook. It skips playbooks that the
+// caller may not read, so that nothing about them leaks.
 func (c *Checker) keepDefaults(ctx context.Context, up *Upload) error {
 	for i := range up.Playbooks {
 		p := up.Parsed[up.Playbooks[i].Name]
@@ -152,7 +153,7 @@ func (c *Checker) keepDefaults(ctx context.Context, up *Upload) error {
 	return nil
 }
 
-// add makes records of the documents of a file.
+// add converts the documents of one file to records.
 func (up *Upload) add(file string, parsed playbook.Documents, now time.Time, by string) (problems record.Problems) {
 	first := func(kind, name string) bool {
 		key := playbook.DocumentName{Kind: kind, Name: name}
@@ -223,7 +224,7 @@ func filesOf(in *Input) ([]file, *problem.Failure) {
 			return nil, problem.BadRequest("the form cannot be read: " + err.Error())
 		}
 		_, header, _ := mime.ParseMediaType(part.Header.Get("Content-Disposition"))
-		name := header["filename"] // with its folders, which part.FileName drops
+		name := header["filename"] // keeps the directories, which part.FileName would drop
 		if !PrintableName(name) {
 			return nil, problem.BadRequest("a file name must be at most 255 printable characters")
 		}
@@ -231,12 +232,12 @@ func filesOf(in *Input) ([]file, *problem.Failure) {
 	}
 }
 
-// PrintableName reports whether a file name can be part of a message.
+// PrintableName reports whether a file name is safe to include in a message.
 func PrintableName(name string) bool {
 	return len(name) <= 255 && !strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f || r == 0xfffd })
 }
 
-// RevisionOf returns p as it is stored, without its number and time.
+// RevisionOf converts p to a stored revision, without a revision number or creation time.
 func RevisionOf(p *playbook.Playbook) record.Playbook {
 	r := record.Playbook{Name: p.Name, Version: p.Version, Labels: p.Labels, Spec: p.Document, Text: p.Text}
 	if p.Source != nil {

@@ -52,7 +52,8 @@ func (c *Checker) warningsOfUpload(ctx context.Context, up *Upload) (map[playboo
 	return warnings, nil
 }
 
-// brokenSchedules adds the warnings about playbooks: those about their text, and the stored schedules that no longer fit them.
+// brokenSchedules adds the warnings for each uploaded playbook. They cover the playbook itself, and the stored schedules that the
+// new revision would break.
 func (c *Checker) brokenSchedules(ctx context.Context, up *Upload, warnings map[playbook.DocumentName]record.Problems) error {
 	if len(up.Parsed) == 0 {
 		return nil
@@ -66,7 +67,8 @@ func (c *Checker) brokenSchedules(ctx context.Context, up *Upload, warnings map[
 		spec := &stored[i].Spec
 		switch {
 		case spec.Revision != 0, up.Parsed[spec.Playbook] == nil, !sees(spec.Cluster, spec.Playbook):
-		case slices.ContainsFunc(up.ParsedSchedules, func(p *playbook.Schedule) bool { return p.Name == stored[i].Name }): // the upload replaces it, and was checked
+		// The upload replaces this schedule, and the new version has already been checked.
+		case slices.ContainsFunc(up.ParsedSchedules, func(p *playbook.Schedule) bool { return p.Name == stored[i].Name }):
 		default:
 			starts[spec.Playbook] = append(starts[spec.Playbook], stored[i])
 		}
@@ -89,20 +91,20 @@ func (c *Checker) brokenSchedules(ctx context.Context, up *Upload, warnings map[
 type WarnedSchedule struct {
 	record.Schedule
 	Warnings   []record.Error     `json:"warnings,omitempty"`
-	Words      string             `json:"words,omitempty" doc:"Its cron expression in words; absent if that is too odd."`
-	Collisions []agenda.Collision `json:"collisions,omitempty" doc:"Of its next start. Each is also a warning with the code collision."`
+	Words      string             `json:"words,omitempty" doc:"The cron expression in English. Absent if it is too complex to describe."`
+	Collisions []agenda.Collision `json:"collisions,omitempty" doc:"The collisions of the next start. Each also appears in warnings, with the code collision."`
 }
 
-// advice has the findings about a revision. They never change.
+// advice holds the warnings and missing defaults of a revision. It never changes, because revisions are immutable.
 type advice struct {
 	lacks    []record.Error
 	warnings record.Problems
 }
 
-// maxAdvice bounds how many revisions an adviser remembers.
+// maxAdvice is the maximum number of revisions in an adviser's cache.
 const maxAdvice = 1000
 
-// adviser finds the advice for revisions. It caches it, because compiling a playbook takes milliseconds.
+// adviser computes the advice for revisions. It caches the results, because compiling a playbook takes milliseconds.
 type adviser struct {
 	mu    sync.Mutex
 	known map[string]advice
@@ -116,7 +118,7 @@ func (a *adviser) about(p *record.Playbook) advice {
 		return known
 	}
 	var found advice
-	if spec, err := playbook.Load(p.Spec); err == nil { // on an error, a later version has stored it
+	if spec, err := playbook.Load(p.Spec); err == nil { // fails if a newer version stored the playbook
 		found.warnings = spec.Warnings()
 		if _, chosen := p.Spec["defaults"]; !chosen && !spec.IsCampaign() {
 			found.lacks = spec.Lacks()
@@ -135,7 +137,7 @@ func (c *Checker) WarningsOf(p *record.Playbook) []record.Error {
 	return append(oldDefaults(p, about.lacks, false), AsWarnings(about.warnings)...)
 }
 
-// AsWarnings returns problems as the warnings of a plan or a revision.
+// AsWarnings converts problems to the warning type that plans and revisions use.
 func AsWarnings(problems record.Problems) (warnings []record.Error) {
 	for _, p := range problems {
 		warnings = append(warnings, record.Error{Code: p.Code, Message: WithPath(p.Path, p.Message), Data: record.Document{"path": p.Path}})
@@ -186,7 +188,8 @@ func (c *Checker) WarnedSchedules(ctx context.Context, schedules []record.Schedu
 	return warned, nil
 }
 
-// eitherDay warns about a cron expression that names both a day of the month and a day of the week: either one is enough.
+// eitherDay warns about a cron expression that restricts both the day of the month and the day of the week. Such a schedule starts
+// if either matches.
 func eitherDay(spec *record.ScheduleSpec) []record.Error {
 	if cron, err := playbook.CronOf(spec.Cron, spec.TimeZone); err == nil && cron.EitherDay() != "" {
 		return []record.Error{{Code: "either_day", Message: fmt.Sprintf("%q %s", spec.Cron, cron.EitherDay())}}
@@ -194,7 +197,7 @@ func eitherDay(spec *record.ScheduleSpec) []record.Error {
 	return nil
 }
 
-// WithPath puts the path of a problem before its message, for readers who do not see the text.
+// WithPath prefixes a problem's message with its path, for users who do not have the document in front of them.
 func WithPath(path, message string) string {
 	where := path + ": "
 	if last := strings.LastIndexByte(path, '.') + 1; strings.HasPrefix(message, path[last:]+":") { // the message already names the key

@@ -19,28 +19,28 @@ import (
 )
 
 const (
-	// maxForecasts bounds how many forecasts a replica makes at a time, and forecastTime how long each one computes.
+	// maxForecasts limits the number of concurrent forecasts. forecastTime limits the computing time of each forecast.
 	maxForecasts = 2
 	forecastTime = 4 * time.Second
-	// maxSpecs bounds how many compiled revisions are remembered.
+	// maxSpecs is the maximum number of compiled revisions in the cache.
 	maxSpecs = 1000
-	// runsAtOnce is how many last runs one query asks for.
+	// runsAtOnce is the number of runs per query when reading the last run of each schedule.
 	runsAtOnce = 500
 )
 
-// Forecasts foresees the starts of the schedules that a caller may see.
+// Forecasts predicts the starts of the schedules that a caller may see.
 type Forecasts struct {
 	store  store.Store
 	rights *auth.Rights
-	places limit.Places
+	slots  limit.Slots
 
 	mu    sync.Mutex
-	specs map[string]*playbook.Spec // by name and revision: compiling one takes milliseconds
+	specs map[string]*playbook.Spec // cached by name and revision, because compiling takes milliseconds
 }
 
 // NewForecasts returns the forecasts of one replica.
 func NewForecasts(s store.Store, rights *auth.Rights) *Forecasts {
-	return &Forecasts{store: s, rights: rights, places: make(limit.Places, maxForecasts)}
+	return &Forecasts{store: s, rights: rights, slots: make(limit.Slots, maxForecasts)}
 }
 
 // Agenda returns the agenda from now until a time.
@@ -56,10 +56,10 @@ func (f *Forecasts) Next(ctx context.Context, draft record.Documents) (next map[
 }
 
 func (f *Forecasts) with(ctx context.Context, draft record.Documents, foresee func(context.Context, *agenda.World)) error {
-	if !f.places.Take(ctx) {
+	if !f.slots.Take(ctx) {
 		return ctx.Err()
 	}
-	defer f.places.Leave()
+	defer f.slots.Leave()
 	w, err := f.world(ctx, draft)
 	if err != nil {
 		return fmt.Errorf("read the documents for the agenda: %w", err)
@@ -83,7 +83,7 @@ func (f *Forecasts) with(ctx context.Context, draft record.Documents, foresee fu
 	return err
 }
 
-// world reads all but the playbooks.
+// world reads the inputs of a forecast, except for the playbooks, which are loaded on demand.
 func (f *Forecasts) world(ctx context.Context, draft record.Documents) (*agenda.World, error) {
 	sees := f.rights.Sees(ctx)
 	w := &agenda.World{Now: record.Now(), SeesFreeze: f.rights.SeesFreeze(ctx), Waits: map[string]*record.Wait{}}
@@ -122,7 +122,7 @@ func (f *Forecasts) world(ctx context.Context, draft record.Documents) (*agenda.
 	return w, nil
 }
 
-// clusters returns those that have nodes or a document, sorted.
+// clusters returns the clusters that have nodes or a document, sorted by name.
 func (f *Forecasts) clusters(ctx context.Context, draft []record.Cluster) (sorted []agenda.Cluster, err error) {
 	known, err := f.store.Clusters(ctx)
 	if err != nil {
@@ -145,7 +145,7 @@ func (f *Forecasts) clusters(ctx context.Context, draft []record.Cluster) (sorte
 	return sorted, nil
 }
 
-// spec returns a revision, or nil if there is none that this version can read.
+// spec returns the spec of a revision. It returns nil if the revision does not exist or this version cannot read it.
 func (f *Forecasts) spec(ctx context.Context, draft record.Documents, name string, number int64) (*playbook.Spec, error) {
 	if at := slices.IndexFunc(draft.Playbooks, func(p record.Playbook) bool { return p.Name == name }); at >= 0 && number == 0 {
 		return readable(draft.Playbooks[at].Spec), nil
@@ -176,7 +176,7 @@ func readable(stored record.Document) *playbook.Spec {
 	return spec
 }
 
-// replaced returns stored documents with those of a draft in the place of their namesakes.
+// replaced merges draft documents into stored documents. A draft replaces the stored document with the same name.
 func replaced[T any](stored, draft []T, name func(*T) string) []T {
 	drafted := map[string]bool{}
 	for i := range draft {

@@ -8,11 +8,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Question says of which clusters and nodes a caller wants to know what is behind.
+// Question is a query for nodes that are outdated, lagging, or due for a restart or reboot.
 type Question struct {
-	// Sees has the clusters that the caller may see: their versions are compared. Asks has those of them that the answer is about, or is nil for all.
+	// Sees matches the clusters that the caller may see, and versions are compared across all of them. Asks narrows down the
+	// clusters in the result. If Asks is nil, the result covers all visible clusters.
 	Sees, Asks func(cluster string) bool
-	// Need, or Version of Datastore, selects the nodes that are listed. Without both, these are all that have any need.
+	// Need selects the nodes with that need. Datastore and Version select the nodes that run that version. If neither is set, all
+	// nodes with any need are listed.
 	Need               record.Need
 	Datastore, Version string
 	Limit              int
@@ -26,7 +28,7 @@ func (q *Question) selects(n *record.BehindNode, needs []record.Need) bool {
 	return slices.Contains(needs, q.Need) || q.Need == "" && (q.Version != "" || len(needs) > 0)
 }
 
-// Newest returns the newest version of each datastore with a driver, in the clusters that a caller may see.
+// Newest returns the newest version of each datastore in the clusters that the caller may see. It ignores nodes without a driver.
 func (s *Survey) Newest(sees func(cluster string) bool) Newest {
 	newest := Newest{}
 	for _, cluster := range s.clusters {
@@ -39,7 +41,7 @@ func (s *Survey) Newest(sees func(cluster string) bool) Newest {
 	return newest
 }
 
-// Behind answers a question.
+// Behind returns the versions, nodes and remedies that match a query.
 func (s *Survey) Behind(q Question) record.Behind {
 	answer := record.Behind{ReadTS: s.readTS, Needs: map[record.Need]int{}, Clusters: []record.BehindCluster{}, Nodes: []record.BehindNode{}}
 	visible := slices.DeleteFunc(slices.Clone(s.clusters), func(c *surveyed) bool { return !q.Sees(c.id) })

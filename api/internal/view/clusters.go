@@ -15,8 +15,8 @@ type Cluster struct {
 	store.Cluster
 	Labels      map[string]string `json:"labels,omitempty"`
 	Description string            `json:"description,omitempty"`
-	Revision    int64             `json:"revision,omitempty" doc:"Of its document; absent if it has none."`
-	Freezes     []ClusterFreeze   `json:"freezes,omitempty" doc:"Those in effect now, at most 10. The first ends last."`
+	Revision    int64             `json:"revision,omitempty" doc:"The revision of the cluster's document. Absent if there is no document."`
+	Freezes     []ClusterFreeze   `json:"freezes,omitempty" doc:"At most 10 freezes that are in effect now, starting with the freeze that ends last."`
 }
 
 // Clusters lists the clusters that a caller may see.
@@ -52,7 +52,7 @@ func (c *Clusters) List(ctx context.Context) ([]Cluster, error) {
 	return slices.DeleteFunc(clusters, func(c Cluster) bool { return !sees(c.ClusterID, "") }), nil
 }
 
-// ForDocuments returns the clusters that the caller may see, as the checks of documents need them.
+// ForDocuments returns the clusters that the caller may see, in the form that document validation needs.
 func (c *Clusters) ForDocuments(ctx context.Context) (playbook.Clusters, error) {
 	known, err := c.List(ctx)
 	if err != nil {
@@ -71,7 +71,7 @@ func (c *Clusters) ForDocuments(ctx context.Context) (playbook.Clusters, error) 
 	return clusters, nil
 }
 
-// Near returns the cluster that an unknown name probably meant, or "". It considers only clusters that the caller may see.
+// Near suggests a cluster for a name that is probably misspelt, or returns "". It considers only clusters that the caller may see.
 func (c *Clusters) Near(ctx context.Context, name string) string {
 	known, err := c.List(ctx)
 	if err != nil { // answer without a hint

@@ -14,13 +14,13 @@ import (
 type ClusterFreeze struct {
 	Name    string     `json:"name"`
 	Reason  string     `json:"reason,omitempty"`
-	UntilTS *time.Time `json:"until_ts,omitempty" doc:"Absent if it lasts until it is deleted."`
+	UntilTS *time.Time `json:"until_ts,omitempty" doc:"When the freeze ends. Absent if it lasts until it is deleted."`
 }
 
-// maxClusterFreezes is how many freezes a cluster lists.
+// maxClusterFreezes is the maximum number of freezes that are listed per cluster.
 const maxClusterFreezes = 10
 
-// AddFreezes tells each cluster which freezes are in effect for it.
+// AddFreezes fills in the freezes that are in effect for each cluster.
 func (c *Clusters) AddFreezes(ctx context.Context, clusters []Cluster, now time.Time) error {
 	stored, _, err := store.Freezes(ctx, c.Store, store.Page{})
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 
 const (
 	maxPage     = 1 << 20 // a page ends after this many bytes, but has at least one item
-	firstItems  = 4       // items in the first read, which shows how large they are
-	hiddenItems = 50      // items per read while the caller may see none of them
+	firstItems  = 4       // the size of the first read, which is used to estimate the size of an item
+	hiddenItems = 50      // the size of a read if all items so far were hidden from the caller
 )
 
 // ReadPage reads a page from the store, and ends it after about maxPage bytes. keep filters the items; it may be nil.
@@ -50,7 +50,7 @@ func ReadPage[T any](page store.Page, keep func(*T) bool, read func(store.Page) 
 	}
 }
 
-// byteCount counts what is written to it.
+// byteCount is an io.Writer that only counts bytes.
 type byteCount int
 
 func (c *byteCount) Write(data []byte) (int, error) {

@@ -10,15 +10,16 @@ import (
 )
 
 const (
-	// staleAfter is the age from which facts are marked as old.
+	// staleAfter is the age at which a node's facts are marked as stale.
 	staleAfter = 15 * time.Second
-	// maxDrawn is the size of the largest cluster that is drawn whole, and maxListed that of the largest whose picture has all nodes.
+	// A cluster with more than maxDrawn nodes is drawn as a summary. With more than maxListed nodes, the picture no longer lists
+	// them all.
 	maxDrawn, maxListed = 48, 200
-	// maxExceptions bounds the nodes that are drawn of a larger cluster.
+	// maxExceptions is the maximum number of nodes that a summary highlights.
 	maxExceptions = 12
-	// maxColumns and maxRows bound the nodes and the shards of a matrix.
+	// A matrix shows at most maxColumns nodes and maxRows shards.
 	maxColumns, maxRows = 12, 24
-	// maxTallies bounds the values of one fact that are counted.
+	// maxTallies is the maximum number of distinct values that are counted per fact.
 	maxTallies = 8
 )
 
@@ -27,57 +28,58 @@ type Shape string
 
 // The shapes.
 const (
-	ShapeTrees   Shape = "trees"   // No node has more than one shard: each shard is its primary above its copies.
+	ShapeTrees   Shape = "trees"   // No node has more than one shard. Each shard is drawn as a tree with its primary on top.
 	ShapeMatrix  Shape = "matrix"  // A few nodes have several shards each.
-	ShapeNodes   Shape = "nodes"   // The nodes alone.
+	ShapeNodes   Shape = "nodes"   // Only the nodes are drawn, without shards.
 	ShapeSummary Shape = "summary" // There are too many nodes: only the exceptions are drawn.
 )
 
-// Picture is a cluster at a glance.
+// Picture is an overview of a cluster's topology and health.
 type Picture struct {
 	Shape      Shape           `json:"shape" enum:"trees,matrix,nodes,summary"`
-	Total      int             `json:"total" doc:"Its nodes."`
+	Total      int             `json:"total" doc:"The number of nodes in the cluster."`
 	ShardCount int             `json:"shard_count"`
-	Nodes      []PictureNode   `json:"nodes" doc:"By name. Of more than 200, only the exceptions, and the node of the request."`
-	Shards     []PictureShard  `json:"shards,omitempty" doc:"Of trees all. Of a matrix at most 24: those with a copy that is behind or not healthy come first."`
-	Exceptions []string        `json:"exceptions,omitempty" doc:"Of a summary: at most 12 nodes that stand out, the worst first."`
-	Unusual    int             `json:"unusual,omitempty" doc:"Of a summary: how many nodes stand out."`
+	Nodes      []PictureNode   `json:"nodes" doc:"The nodes, sorted by name. A cluster of more than 200 nodes lists only the exceptions and the requested node."`
+	Shards     []PictureShard  `json:"shards,omitempty" doc:"All shards for the shape trees. A matrix has at most 24, and prefers shards with a lagging or unhealthy copy."`
+	Exceptions []string        `json:"exceptions,omitempty" doc:"At most 12 nodes that need attention, worst first. Only for the shape summary."`
+	Unusual    int             `json:"unusual,omitempty" doc:"The total number of nodes that need attention. Only for the shape summary."`
 	Datastores []Tally         `json:"datastores,omitempty"`
 	Versions   []Tally         `json:"versions,omitempty"`
 	Zones      []Tally         `json:"zones,omitempty"`
 	Roles      []Tally         `json:"roles,omitempty"`
 	Needs      map[string]int  `json:"needs,omitempty" doc:"How many nodes are behind, held, unsafe to stop or silent, or need a restart or a reboot."`
-	ObservedTS *time.Time      `json:"observed_ts,omitempty" doc:"Of the oldest facts of a node that is present."`
+	ObservedTS *time.Time      `json:"observed_ts,omitempty" doc:"When the oldest facts among the present nodes were observed."`
 	Freezes    []ClusterFreeze `json:"freezes,omitempty"`
-	RunID      string          `json:"run_id,omitempty" doc:"The run that marks the nodes."`
+	RunID      string          `json:"run_id,omitempty" doc:"The run whose progress is shown on the nodes."`
 }
 
-// Tally is how many nodes have one value of a fact. Of more than 8 values, the rare ones are counted together, without a value.
+// Tally counts the nodes that share one value of a fact. If a fact has more than 8 values, the rarest are merged into one Tally with
+// an empty Value.
 type Tally struct {
 	Value string `json:"value"`
 	Nodes int    `json:"nodes"`
 	Older bool   `json:"older,omitempty"`
 }
 
-// PictureNode is a node with what stands out about it.
+// PictureNode is a node with the derived fields that the picture shows.
 type PictureNode struct {
 	record.Node
-	Zone   string      `json:"zone,omitempty" doc:"Its attribute zone."`
-	Leads  int         `json:"leads,omitempty" doc:"Of how many shards it is the primary."`
-	Copies int         `json:"copies,omitempty" doc:"How many other shards it has."`
-	Lag    *record.Lag `json:"lag,omitempty" doc:"Of its shard that is furthest behind."`
-	Behind bool        `json:"behind,omitempty" doc:"That lag is worth a look."`
-	Older  bool        `json:"older,omitempty" doc:"Another node that the caller may see runs a newer version of its datastore."`
-	Stale  bool        `json:"stale,omitempty" doc:"Its facts are older than 15 s, or its agent has not answered the last question."`
-	Silent string      `json:"silent,omitempty" doc:"Why its agent has not answered."`
+	Zone   string      `json:"zone,omitempty" doc:"The node's zone attribute."`
+	Leads  int         `json:"leads,omitempty" doc:"The number of shards for which the node is the primary."`
+	Copies int         `json:"copies,omitempty" doc:"The number of shards that the node holds without being their primary."`
+	Lag    *record.Lag `json:"lag,omitempty" doc:"The largest lag among the node's shards."`
+	Behind bool        `json:"behind,omitempty" doc:"True if the lag is large enough to need attention."`
+	Older  bool        `json:"older,omitempty" doc:"True if another node that the caller may see runs a newer version of the same datastore."`
+	Stale  bool        `json:"stale,omitempty" doc:"True if the node's facts are older than 15 s, or its agent did not answer the last status check."`
+	Silent string      `json:"silent,omitempty" doc:"Why the node's agent did not answer."`
 	InRun  *RunMark    `json:"in_run,omitempty"`
 }
 
-// PictureShard is a shard with the nodes that have it. In a cluster without shards, the nodes with a role are one shard without an id.
+// PictureShard is a shard with its copies. In a cluster without shards, all nodes that have a role form one shard with an empty ID.
 type PictureShard struct {
 	ID      string        `json:"id"`
 	Copies  []PictureCopy `json:"copies"`
-	OneZone string        `json:"one_zone,omitempty" doc:"The zone of all its copies, although the cluster has others."`
+	OneZone string        `json:"one_zone,omitempty" doc:"Set if all copies are in this one zone, although the cluster spans several zones."`
 }
 
 // PictureCopy is a shard on one node.
@@ -86,12 +88,12 @@ type PictureCopy struct {
 	Role   string      `json:"role,omitempty"`
 	Lag    *record.Lag `json:"lag,omitempty"`
 	Behind bool        `json:"behind,omitempty"`
-	Last   bool        `json:"last,omitempty" doc:"The node does not say now what it has. This is what it said last."`
-	Source string      `json:"source,omitempty" doc:"The node that it copies from, if the facts tell."`
+	Last   bool        `json:"last,omitempty" doc:"True if this is the last known state, because the node does not currently report its shards."`
+	Source string      `json:"source,omitempty" doc:"The node that this copy replicates from, if known."`
 }
 
-// Draw makes the picture of a cluster's nodes. Silent has the agents that do not answer. Newest has the versions of other clusters, and gets
-// those of this one. Wanted names a node that must not be left out.
+// Draw builds the picture of a cluster. silent has the errors of the agents that did not respond. newest has the newest versions in
+// other clusters, and Draw adds this cluster's versions to it. The node named wanted is always listed.
 func Draw(nodes []record.Node, silent map[string]string, newest Newest, wanted string, now time.Time) Picture {
 	p := Picture{Total: len(nodes), Nodes: []PictureNode{}, Needs: map[string]int{}}
 	for i := range nodes {
@@ -121,7 +123,7 @@ func Draw(nodes []record.Node, silent map[string]string, newest Newest, wanted s
 		if len(nodes) <= maxListed || n.NodeID == wanted {
 			p.Nodes = append(p.Nodes, n)
 		}
-		if len(nodes) > maxDrawn && n.gravity() > 0 {
+		if len(nodes) > maxDrawn && n.severity() > 0 {
 			p.Unusual++
 			unusual = withException(unusual, n)
 		}
@@ -172,8 +174,8 @@ func (n *PictureNode) needs() (needs []string) {
 	return needs
 }
 
-// gravity orders the nodes that stand out. It is 0 for the others.
-func (n *PictureNode) gravity() int {
+// severity ranks how urgently a node needs attention. It returns 0 for a node without problems.
+func (n *PictureNode) severity() int {
 	switch {
 	case n.Status != record.StatusHealthy && !n.Disabled:
 		return 5
@@ -189,10 +191,10 @@ func (n *PictureNode) gravity() int {
 	return 0
 }
 
-// withException adds a node to a sorted list of the worst ones.
+// withException inserts a node into a list that is sorted by severity, and keeps only the worst maxExceptions nodes.
 func withException(worst []PictureNode, n PictureNode) []PictureNode {
 	at, _ := slices.BinarySearchFunc(worst, n, func(a, b PictureNode) int {
-		return cmp.Or(b.gravity()-a.gravity(), record.CompareIDs(a.NodeID, b.NodeID))
+		return cmp.Or(b.severity()-a.severity(), record.CompareIDs(a.NodeID, b.NodeID))
 	})
 	if at == maxExceptions {
 		return worst

@@ -6,14 +6,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// RunMark is how far a run is with one node: in its open stage, or else as a whole.
+// RunMark is a node's progress in the open stage of a run, or in the whole run if no stage is open.
 type RunMark struct {
 	State record.NodeState      `json:"state"`
-	Phase record.NodeStageState `json:"phase,omitempty" doc:"While it is RUNNING."`
-	Step  string                `json:"step,omitempty" doc:"The step whose action it is busy with."`
+	Phase record.NodeStageState `json:"phase,omitempty" doc:"The node's phase within its batch. Only while state is RUNNING."`
+	Step  string                `json:"step,omitempty" doc:"The step that the node is currently running."`
 }
 
-// Mark gives the nodes of a picture their marks in a run. A node that the run is not for gets none.
+// Mark sets each node's progress in a run. InRun stays nil for nodes that the run does not select.
 func (p *Picture) Mark(run *record.Run, records []record.RunNode) {
 	marks := map[string]*RunMark{}
 	for i := range records {
@@ -34,8 +34,8 @@ func markOf(run *record.Run, n *record.RunNode) *RunMark {
 	case entry == nil || entry.Name != stage.Name || entry.Pass != stage.Pass || entry.PassNumber != stage.PassNumber, entry.State == record.NodeStageSkipped:
 		return nil
 	case !entry.State.InBatch():
-		return &RunMark{State: record.NodeState(entry.State)} // they have the same names
-	case run.State == record.RunPaused: // nothing is at work
+		return &RunMark{State: record.NodeState(entry.State)} // the two state types use the same names
+	case run.State == record.RunPaused: // a paused run is not working on any node
 		return &RunMark{State: record.NodeState(run.State)}
 	}
 	mark := &RunMark{State: record.NodeRunning, Phase: entry.State}

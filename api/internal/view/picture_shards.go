@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// shardsOf returns the shards of data that a node has, or had when that was last known. It leaves out those by which the drivers of Redis and
-// MongoDB count votes.
+// shardsOf returns a node's current or last known data shards. It omits the pseudo-shards that the Redis and MongoDB drivers use to
+// count votes.
 func shardsOf(n *record.Node) []record.Shard {
 	shards := n.Shards
 	if shards == nil {
@@ -25,7 +25,7 @@ func shardsOf(n *record.Node) []record.Shard {
 	return shards
 }
 
-// arrange chooses the shape of a picture, and gives it its shards.
+// arrange chooses the shape of a picture, and fills in its shards.
 func (p *Picture) arrange() {
 	several := slices.ContainsFunc(p.Nodes, func(n PictureNode) bool { return n.Leads+n.Copies > 1 })
 	switch {
@@ -72,7 +72,8 @@ func (p *Picture) shards() (all []PictureShard) {
 	return all
 }
 
-// connect gives the secondaries their source, if exactly one node says now that it is the primary. Nodes are those of the copies.
+// connect sets the Source of the secondaries, if exactly one node currently reports being the primary. nodes[i] is the node of
+// s.Copies[i].
 func (s *PictureShard) connect(nodes []*PictureNode) {
 	var primaries []string
 	for _, c := range s.Copies {
@@ -82,32 +83,32 @@ func (s *PictureShard) connect(nodes []*PictureNode) {
 	}
 	for i := range s.Copies {
 		upstream, _ := nodes[i].Attributes["upstream"].(string)
-		cascades := upstream != "" && upstream != nodes[i].Attributes["primary"] // a standby of PostgreSQL that follows another standby
+		cascades := upstream != "" && upstream != nodes[i].Attributes["primary"] // a PostgreSQL standby that follows another standby
 		if c := &s.Copies[i]; len(primaries) == 1 && c.Role == "SECONDARY" && !c.Last && !cascades && nodes[i].Status == record.StatusHealthy {
 			c.Source = primaries[0]
 		}
 	}
 }
 
-// worstShards returns the shards that a matrix has room for. If there are more, those with a copy that is behind or not healthy come first.
+// worstShards returns at most maxRows shards. If there are more, it prefers shards with a lagging or unhealthy copy.
 func (p *Picture) worstShards(all []PictureShard) []PictureShard {
 	if len(all) <= maxRows {
 		return all
 	}
-	unwell := map[string]bool{}
+	unhealthy := map[string]bool{}
 	for i := range p.Nodes {
-		unwell[p.Nodes[i].NodeID] = p.Nodes[i].Status != record.StatusHealthy
+		unhealthy[p.Nodes[i].NodeID] = p.Nodes[i].Status != record.StatusHealthy
 	}
-	var behind, thin, well []PictureShard
+	var behind, degraded, healthy []PictureShard
 	for _, s := range all {
 		switch {
 		case slices.ContainsFunc(s.Copies, func(c PictureCopy) bool { return c.Behind }):
 			behind = append(behind, s)
-		case slices.ContainsFunc(s.Copies, func(c PictureCopy) bool { return unwell[c.Node] }):
-			thin = append(thin, s)
+		case slices.ContainsFunc(s.Copies, func(c PictureCopy) bool { return unhealthy[c.Node] }):
+			degraded = append(degraded, s)
 		default:
-			well = append(well, s)
+			healthy = append(healthy, s)
 		}
 	}
-	return slices.Concat(behind, thin, well)[:maxRows]
+	return slices.Concat(behind, degraded, healthy)[:maxRows]
 }

@@ -10,32 +10,32 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// MaxNamed is how many nodes, or clusters of a campaign, the request for a run may name.
+// MaxNamed is the maximum number of nodes that a run request may name. For a campaign, the limit applies to clusters.
 const MaxNamed = 1000
 
-// helps has the built-in action for each need that has one.
-var helps = map[record.Need]string{record.NeedVersion: record.ActionUpgrade, record.NeedRestart: record.ActionRestart, record.NeedReboot: record.ActionReboot}
+// remedyActions maps a need to the built-in action that fixes it. Some needs have no such action.
+var remedyActions = map[record.Need]string{record.NeedVersion: record.ActionUpgrade, record.NeedRestart: record.ActionRestart, record.NeedReboot: record.ActionReboot}
 
-// cure identifies a remedy. Only an upgrade has a target.
-type cure struct {
+// remedyKey identifies a remedy. Only an upgrade has a target.
+type remedyKey struct {
 	need   record.Need
 	target release
 }
 
-// patients are the nodes of one remedy.
-type patients struct {
-	nodes    map[string]int  // by cluster
-	refusing map[string]bool // clusters in which the agent of one does not allow the action
+// remedyNodes summarises the nodes that one remedy would fix.
+type remedyNodes struct {
+	nodes    map[string]int  // the number of nodes per cluster
+	refusing map[string]bool // clusters in which some node's agent does not allow the action
 	versions map[string]bool
 }
 
-type remedies map[cure]*patients
+type remedies map[remedyKey]*remedyNodes
 
-// add counts a node for each remedy that helps it, and notes in it what its agent does not allow. Upgrade is the newest version of its release
-// series, or "" if it has that.
+// add counts a node for each remedy that applies to it. If the node's agent does not allow the remedy's action, add records that in
+// n.NotAllowed. upgrade is the newest version in the node's release series, or "" if the node is up to date.
 func (all remedies) add(q *Question, n *surveyedNode, needs []record.Need, upgrade string) {
 	for _, need := range needs {
-		c, action := cure{need: need}, helps[need]
+		c, action := remedyKey{need: need}, remedyActions[need]
 		if need == record.NeedVersion {
 			c.target = release{n.Datastore, upgrade}
 		}
@@ -43,7 +43,7 @@ func (all remedies) add(q *Question, n *surveyedNode, needs []record.Need, upgra
 			continue
 		}
 		if all[c] == nil {
-			all[c] = &patients{map[string]int{}, map[string]bool{}, map[string]bool{}}
+			all[c] = &remedyNodes{map[string]int{}, map[string]bool{}, map[string]bool{}}
 		}
 		all[c].nodes[n.ClusterID]++
 		all[c].versions[n.Version] = true
@@ -54,7 +54,7 @@ func (all remedies) add(q *Question, n *surveyedNode, needs []record.Need, upgra
 	}
 }
 
-// list returns the remedies, upgrades first. Whole says that they were gathered from all clusters that the caller sees.
+// list returns the remedies, with upgrades first. whole is true if they cover all clusters that the caller may see.
 func (all remedies) list(whole bool) []record.Remedy {
 	list := []record.Remedy{}
 	for c, p := range all {
@@ -66,9 +66,10 @@ func (all remedies) list(whole bool) []record.Remedy {
 	return list
 }
 
-// remedy makes the request. Its where selects the nodes. It names the clusters too, unless the where alone selects no others.
-func (p *patients) remedy(c cure, whole bool) record.Remedy {
-	r := record.Remedy{Need: c.need, Action: record.AllowedBy[helps[c.need]], Datastore: c.target.datastore, Version: c.target.version, NotAllowed: len(p.refusing)}
+// remedy builds a remedy with its run request. The request selects nodes with a where expression. It also lists the clusters if the
+// expression alone could match nodes in other clusters.
+func (p *remedyNodes) remedy(c remedyKey, whole bool) record.Remedy {
+	r := record.Remedy{Need: c.need, Action: record.AllowedBy[remedyActions[c.need]], Datastore: c.target.datastore, Version: c.target.version, NotAllowed: len(p.refusing)}
 	clusters := slices.DeleteFunc(slices.Sorted(maps.Keys(p.nodes)), func(cluster string) bool { return p.refusing[cluster] })
 	if len(clusters) == 0 {
 		return r
@@ -94,7 +95,8 @@ func (p *patients) remedy(c cure, whole bool) record.Remedy {
 	return r
 }
 
-// patternOf returns a narrow pattern for sorted clusters, because a campaign needs rights in all that its pattern matches. For one, it is its name.
+// patternOf returns the narrowest prefix pattern that matches a sorted list of clusters, or the name itself for a single cluster.
+// The pattern should be narrow because starting a campaign requires permission on everything that it matches.
 func patternOf(clusters []string) string {
 	first, last := clusters[0], clusters[len(clusters)-1]
 	if first == last {

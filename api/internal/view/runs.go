@@ -19,16 +19,16 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// While the primary store does not answer, the leader answers reads about its unfinished runs from memory, as of their last commit.
+// While the primary store is unavailable, the leader serves its unfinished runs from memory, as of their last commit.
 
-// DegradedAfter is how long the leader waits for the store before it answers from memory. It does not ask a store that is known to be
-// unavailable.
+// DegradedAfter is how long the leader waits for the store before it serves a read from memory. If the store is already known to be
+// unavailable, the leader does not wait at all.
 const DegradedAfter = 3 * time.Second
 
-// Memory is what the leader knows of its unfinished runs.
+// Memory gives access to the unfinished runs that the leader holds in memory.
 type Memory interface {
-	// CommittedRun returns an unfinished run as of its last commit. delayed is true while its next commit waits for the store; its Waiting then
-	// says so.
+	// CommittedRun returns an unfinished run as of its last commit. delayed is true while the next commit is waiting for the store,
+	// and run.Waiting then reports that wait.
 	CommittedRun(runID string) (run record.Run, delayed, ok bool)
 	// CommittedNodes returns the records of a run's nodes, sorted by name.
 	CommittedNodes(runID string) ([]record.RunNode, bool)
@@ -41,7 +41,7 @@ type Runs struct {
 	Store store.Store
 	// Memory returns nil while this replica does not lead.
 	Memory func() Memory
-	// StoreUnavailable is as in api.Config.
+	// StoreUnavailable returns when the store became unavailable, or the zero time. See api.Config.
 	StoreUnavailable func() (since time.Time, reason error)
 
 	targets runTargets
@@ -52,7 +52,7 @@ func StoreFailed(err error) bool {
 	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// StoreWait returns a wait for the store while it is known to be unavailable, else nil.
+// StoreWait returns a record.Wait that describes the current store outage, or nil if no outage is known.
 func (r *Runs) StoreWait() *record.Wait {
 	if r.StoreUnavailable == nil {
 		return nil
@@ -68,11 +68,11 @@ func (r *Runs) StoreWait() *record.Wait {
 	return wait
 }
 
-// committed is an unfinished run of this replica in memory.
+// committed is an unfinished run that this replica holds in memory.
 type committed struct {
 	Memory
 	run     record.Run
-	delayed bool // the store is known not to accept its commits
+	delayed bool // the run's next commit is waiting for the store
 }
 
 // committedRun returns nil if this replica does not have the run in memory.
@@ -94,8 +94,8 @@ func (r *Runs) committedRun(id string) *committed {
 	return &committed{Memory: c, run: run, delayed: delayed}
 }
 
-// read calls fromStore, and reports whether the answer must come from memory instead. That needs inMemory. It happens if the store does not
-// answer in time. If unavailable is true, read does not ask the store at all.
+// read calls fromStore, and reports whether the caller must fall back to memory because the store did not respond in time. The
+// fallback is possible only if inMemory is true. If unavailable is also true, read falls back without trying the store.
 func (r *Runs) read(ctx context.Context, inMemory, unavailable bool, fromStore func(ctx context.Context) error) (degraded bool, err error) {
 	if !inMemory {
 		return false, fromStore(ctx)
@@ -125,10 +125,11 @@ func (r *Runs) Run(ctx context.Context, id string) (run record.Run, err error) {
 	return run, err
 }
 
-// memoryCursor is the prefix of cursors of pages from memory. No cursor of a store has a colon.
+// memoryCursor is the cursor prefix for pages that are served from memory. It cannot clash with a store's cursors, which have no
+// colon.
 const memoryCursor = "memory:"
 
-// Nodes reads a page of a run's node records. A list continues from the source that it began with: memory or the store.
+// Nodes reads a page of a run's node records. All pages of a list come from the same source, either memory or the store.
 func (r *Runs) Nodes(ctx context.Context, id string, states []record.NodeState, page store.Page) (items []record.RunNode, next string, err error) {
 	memory := r.committedRun(id)
 	after, continued := strings.CutPrefix(page.Cursor, memoryCursor)
@@ -184,10 +185,10 @@ func (r *Runs) Node(ctx context.Context, id, name string) (node record.RunNode, 
 	return nodes[at], nil
 }
 
-// searchReads bounds the reads for one page of a search for a text.
+// searchReads is the maximum number of store queries for one page of a text search.
 const searchReads = 3
 
-// List reads a page of the runs that keep accepts. If partial is true, the page comes from memory and has only unfinished runs.
+// List reads a page of runs, filtered by keep. If partial is true, the page comes from memory and has only unfinished runs.
 func (r *Runs) List(ctx context.Context, filter store.RunFilter, keep func(*record.Run) bool, page store.Page) (items []record.Run, next string, partial bool, err error) {
 	reads := 0
 	c := r.Memory()
@@ -210,7 +211,7 @@ func (r *Runs) List(ctx context.Context, filter store.RunFilter, keep func(*reco
 	return items[:min(len(items), page.Limit)], "", true, nil
 }
 
-// Wait returns a wait for the store if the store holds up a run's news, else nil.
+// Wait returns a record.Wait if a store outage is delaying the updates of a run, and nil otherwise.
 func (r *Runs) Wait(id string) *record.Wait {
 	if memory := r.committedRun(id); memory != nil && memory.delayed && !memory.run.State.Final() {
 		return memory.run.Waiting
@@ -218,12 +219,14 @@ func (r *Runs) Wait(id string) *record.Wait {
 	return r.StoreWait()
 }
 
-// Heads reads a run and the heads of its nodes. The leader has those of an open run in memory. Heads takes no place among the reads, because
-// the request that calls it has one.
+// Heads reads a run and the heads of its nodes. The leader serves an unfinished run from memory. Heads takes no read slot, because
+// the calling request already holds one.
 func (r *Runs) Heads(ctx context.Context, id string) (run record.Run, nodes []record.RunNode, after int64, err error) {
 	if c := r.Memory(); c != nil {
 		run, delayed, known := c.CommittedRun(id)
-		if nodes, found := c.CommittedNodes(id); known && found { // the nodes may be of a later commit, whose events are then applied again
+		// The nodes may come from a later commit than the run. The caller then applies that commit's events again, which is
+		// harmless.
+		if nodes, found := c.CommittedNodes(id); known && found {
 			if wait := r.StoreWait(); wait != nil && !delayed && !run.State.Final() {
 				run.Waiting = wait
 			}
@@ -250,7 +253,7 @@ type runTargets struct {
 	oldest []string
 }
 
-// maxRunTargets bounds what is remembered.
+// maxRunTargets is the size of the runTargets cache.
 const maxRunTargets = 10000
 
 func (t *runTargets) put(id string, target access.Target) {
@@ -286,7 +289,7 @@ func (r *Runs) Target(ctx context.Context, id string) (access.Target, error) {
 	return target, nil
 }
 
-// TargetOf returns what rights on a run refer to.
+// TargetOf returns the cluster and playbook that a run's permissions are checked against.
 func TargetOf(run *record.Run) access.Target {
 	return access.Target{Cluster: run.Cluster, Playbook: run.Playbook.Name}
 }

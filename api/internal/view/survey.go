@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// SurveyTimeout bounds the read of all nodes.
+	// SurveyTimeout is the timeout for reading all nodes.
 	SurveyTimeout = 25 * time.Second
-	// A survey is used for surveyRest times as long as it took, and at least for minSurveyLife. So a replica spends at most 2% of a processor on
-	// surveys, however many people look.
+	// A survey is cached for surveyRest times its own duration, and at least for minSurveyLife. A replica therefore spends at most
+	// 2% of a CPU on surveys, regardless of the number of users.
 	surveyRest    = 50
 	minSurveyLife = 2 * time.Second
 	maxSurveyLife = 5 * time.Minute
 )
 
-// Survey has a little of each enabled node, by cluster. It never changes.
+// Survey is an immutable summary of all enabled nodes, grouped by cluster.
 type Survey struct {
 	clusters []*surveyed
 	readTS   time.Time
@@ -32,18 +32,19 @@ type Survey struct {
 type surveyed struct {
 	id       string
 	nodes    []surveyedNode
-	releases map[release]int // nodes
+	releases map[release]int // the number of nodes per release
 }
 
 type surveyedNode struct {
 	record.BehindNode
-	lacks []string // those of helps that its agent is known not to allow
+	lacks []string // the remedy actions that the node's agent is known not to allow
 }
 
 // release is a version of a datastore.
 type release struct{ datastore, version string }
 
-// comparedIn is the same for all versions that can be compared. Without a driver, nothing says that two clusters run the same datastore.
+// comparedIn returns a key that comparable releases share. Nodes without a driver are compared only within their cluster, because
+// another cluster may run a different datastore.
 func (r release) comparedIn(cluster string) string {
 	if r.datastore == "" {
 		return "/" + cluster
@@ -51,25 +52,25 @@ func (r release) comparedIn(cluster string) string {
 	return r.datastore
 }
 
-// series is the same for all versions between which builtin.upgrade moves: 7.0 of 7.0.15, and 15 of 15.8.
+// series returns the release series, such as 7.0 for 7.0.15 or 15 for 15.8. builtin.upgrade only upgrades within a series.
 func (r release) series() string {
 	parts := strings.Split(numbers(r.version), ".")
 	return r.datastore + " " + strings.Join(parts[:max(1, min(len(parts), 3)-1)], ".")
 }
 
-// Surveyor keeps one survey for all callers.
+// Surveyor caches one survey for all callers.
 type Surveyor struct {
 	store   store.Store
-	reading limit.Places
+	reading limit.Slots
 	last    atomic.Pointer[Survey]
 }
 
 // NewSurveyor returns a surveyor that has read nothing yet.
 func NewSurveyor(s store.Store) *Surveyor {
-	return &Surveyor{store: s, reading: make(limit.Places, 1)}
+	return &Surveyor{store: s, reading: make(limit.Slots, 1)}
 }
 
-// Survey returns the latest survey. One caller renews it when it is due, and the others get the earlier one meanwhile.
+// Survey returns the cached survey. When the survey expires, one caller refreshes it while other callers still get the old survey.
 func (s *Surveyor) Survey(ctx context.Context) (*Survey, error) {
 	switch last := s.last.Load(); {
 	case last != nil && (time.Now().Before(last.until) || !s.reading.TryTake()):
@@ -81,7 +82,7 @@ func (s *Surveyor) Survey(ctx context.Context) (*Survey, error) {
 	if last := s.last.Load(); last != nil && time.Now().Before(last.until) {
 		return last, nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), SurveyTimeout) // a caller who gives up gets it at the next try
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), SurveyTimeout) // finish even if the caller gives up, for its next try
 	defer cancel()
 	survey, began := &Survey{readTS: record.Now()}, time.Now()
 	for page := (store.Page{Limit: 1000}); ; {
@@ -105,7 +106,7 @@ func (s *Surveyor) Survey(ctx context.Context) (*Survey, error) {
 	return survey, nil
 }
 
-// add takes nodes in the order of their clusters.
+// add adds a node to the survey. Nodes must arrive grouped by cluster.
 func (s *Survey) add(n *record.Node) {
 	if n.Disabled {
 		return
@@ -125,7 +126,7 @@ func (s *Survey) add(n *record.Node) {
 			short.Lag = shard.Lag
 		}
 	}
-	for _, action := range helps {
+	for _, action := range remedyActions {
 		if n.Kinds != nil && !slices.Contains(n.Kinds, action) {
 			short.lacks = append(short.lacks, action)
 		}

@@ -7,7 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Datastore names what a node runs, or is "" if its agent has no driver. Only the versions of one datastore can be compared.
+// Datastore returns the name of a node's datastore, or "" if its agent has no driver. Versions are comparable only within the same
+// datastore.
 func Datastore(n *record.Node) string {
 	if n.Upkeep == nil || n.Upkeep.Driver == "" {
 		return ""
@@ -20,13 +21,13 @@ func Datastore(n *record.Node) string {
 
 var leadingNumbers = regexp.MustCompile(`^\d+(\.\d+)*`)
 
-// numbers returns the numbers with which a version begins, such as 7.0.15 of v7.0.15-rc1, or "".
+// numbers returns the numeric prefix of a version, such as 7.0.15 for v7.0.15-rc1. It returns "" if there is none.
 func numbers(version string) string {
 	return leadingNumbers.FindString(strings.TrimPrefix(version, "v"))
 }
 
-// Older reports whether a version of a datastore is older than another one. Only their leading numbers count, so a version without any is
-// neither older nor newer. 7.0 is not older than 7.0.15: it may be that one.
+// Older reports whether one datastore version is older than another. It compares only the numeric prefixes, so a version without
+// numbers is neither older nor newer. 7.0 is not older than 7.0.15, because it may be short for 7.0.15.
 func Older(version, than string) bool {
 	own, other := numbers(version), numbers(than)
 	return own != "" && !strings.HasPrefix(other+".", own+".") && record.CompareIDs(own, other) < 0
@@ -35,7 +36,7 @@ func Older(version, than string) bool {
 // Newest has the newest version of each datastore among the nodes that were added.
 type Newest map[string]string
 
-// Add counts a version of a datastore.
+// Add records a version if it is the newest so far for its datastore.
 func (newest Newest) Add(datastore, version string) {
 	own, known := numbers(version), numbers(newest[datastore])
 	if own != "" && record.CompareIDs(own, known) > 0 {
