@@ -4,7 +4,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// In the run of a campaign, nodes stand for clusters. If a code is for both kinds of run, its data has campaign: true in a campaign.
+// A campaign's run records clusters in place of nodes. Codes that both kinds of run use have campaign: true in their data if they
+// come from a campaign.
 
 // noun returns "cluster" if the data is about a campaign, and "node" otherwise.
 func (v values) noun() string {
@@ -63,7 +64,7 @@ func campaignTexts() map[string]func(values) string {
 	}
 }
 
-// needsText says what a child needs a person for: "is paused" or "waits for an approval".
+// needsText says why a child run needs an operator: "is paused" or "waits for an approval".
 func needsText(v values) string {
 	if v.text("needs") == string(record.WaitApproval) {
 		return "waits for an approval"
@@ -71,7 +72,7 @@ func needsText(v values) string {
 	return "is paused"
 }
 
-// clustersFailedText names the clusters that failed. It leaves out their errors, because each is that of a whole run.
+// clustersFailedText names the clusters that failed. It omits their errors, which are long because each describes a whole run.
 func clustersFailedText(v values) string {
 	named := v.first("named", v.number("failed"), ", ", func(cluster values) string { return cluster.text("node") })
 	text := Plural(v.number("failed"), "cluster") + " failed" + optional(": ", named)
@@ -95,7 +96,7 @@ func notForCampaignText(v values) string {
 	return v.text("what") + " is only for the run of a campaign, and this is the run of a playbook"
 }
 
-// obstacleText says why a cluster cannot begin its run. About is the data of that wait, and may be nil.
+// obstacleText says why a cluster cannot begin its run. reason and about are the reason and the data of the wait. about may be nil.
 func obstacleText(reason string, about values) string {
 	switch record.WaitReason(reason) {
 	case record.WaitQueue:
@@ -122,7 +123,7 @@ func clusterWaitText(w *record.Wait, v values) string {
 	return text + ": " + obstacleText(v.text("for"), about) + until(w)
 }
 
-// lostText names the nodes that make a finished cluster worse.
+// lostText names the nodes that have become unhealthy since the campaign finished with their cluster.
 func lostText(v values) string {
 	text := "node " + v.text("node")
 	if more := v.number("nodes") - 1; more > 0 {
@@ -164,7 +165,7 @@ func childWaitText(w *record.Wait, v values) string {
 	}
 }
 
-// forCampaignPlan returns the plan of a campaign, which may be nil, with its texts.
+// forCampaignPlan returns a copy of a campaign's plan with its messages filled in. plan may be nil.
 func forCampaignPlan(plan *record.PlanCampaign) *record.PlanCampaign {
 	if plan == nil {
 		return nil
@@ -202,7 +203,7 @@ func lastText(w *record.Wait) string {
 // clusterRule is the key that marks a wait or an error caused by the cluster's document.
 const clusterRule = "cluster_rule"
 
-// ruleText ends a text if a rule of the cluster is its reason.
+// ruleText returns a suffix for messages that are caused by a rule in the cluster's document, and "" for other messages.
 func ruleText(v values) string {
 	if v[clusterRule] != true {
 		return ""
@@ -210,7 +211,7 @@ func ruleText(v values) string {
 	return "; this is a rule of the cluster"
 }
 
-// guardOf names the guard that holds a stage.
+// guardOf names the guard that blocks a stage.
 func guardOf(stage string, v values) string {
 	if v[clusterRule] == true {
 		return "the guard of the cluster"

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// caveatText describes a caveat of some nodes. What stands before and after the nodes depends on its code.
+// caveatText returns the message function for a caveat. The message names the affected nodes between the strings before and after.
 func caveatText(before, after string) func(values) string {
 	return func(v values) string {
 		nodes := "node " + v.or("node", v.text("next"))
@@ -18,7 +18,7 @@ func caveatText(before, after string) func(values) string {
 	}
 }
 
-// caveatRejection says why a caveat refuses a start, and how to get past it.
+// caveatRejection says which caveat prevents a start, and how to override it.
 func caveatRejection(e *record.RejectedError) string {
 	text := Error(&record.Error{Code: e.Code, Data: e.Data}) + "; nothing was started"
 	if e.Code == record.CodeUnsupported {
@@ -27,8 +27,8 @@ func caveatRejection(e *record.RejectedError) string {
 	return text + ", unless the rule " + e.Code + " is overridden"
 }
 
-// notAllowed returns the first unknown action, and the words of datastore.allow that would enable all unknown actions.
-// It returns nil if any of the actions is not built in.
+// notAllowed returns the first unknown action, and the entries to add to datastore.allow to enable all unknown actions. It returns
+// nil if any of the actions is not built in.
 func notAllowed(v values) (first values, words []string) {
 	unknown := v.objects("unknown")
 	for _, item := range unknown {

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// forChanges returns changes, which may be nil, with their messages.
+// forChanges returns a copy of changes with the messages filled in. changes may be nil.
 func forChanges(changes *record.Changes) *record.Changes {
 	if changes == nil {
 		return nil

@@ -8,7 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Consequence says what a command that the run offers would do, and how many nodes or clusters it concerns.
+// Consequence describes what a command would do to a run, and returns how many nodes or clusters it affects. The command must be one
+// that the run currently offers.
 func Consequence(run command.Run, c record.Command) (concerns int, sentence string) {
 	left := run.Counts[record.NodePending] + run.Counts[record.NodeAdded] + run.Counts[record.NodeWaiting]
 	switch one := c.Node != "" || len(c.Nodes) > 0; {
@@ -77,7 +78,8 @@ func forRetry(run command.Run, c record.Command) (int, string) {
 	return nodes, Plural(nodes, "node") + " will begin again where each stopped, in this same run; nodes that are done are left alone" + unknown
 }
 
-// leftText says how much is left, by the run's progress. Between two stages it is "": the next one has not chosen its nodes.
+// leftText says how many nodes or clusters the run has left. It returns "" between two stages, because the next stage has not
+// selected its nodes yet.
 func leftText(run command.Run) string {
 	progress, noun := run.Counted(), "node"
 	if run.Campaign != nil {
@@ -92,7 +94,7 @@ func leftText(run command.Run) string {
 	return ", with " + Plural(progress.Left, noun) + " left"
 }
 
-// overrides say for each rule what to call the command that lifts it, and what the run does then.
+// overrides has, for each rule, the label of the command that overrides it and a description of the consequence.
 var overrides = map[record.Rule]struct{ name, does string }{
 	record.RuleLimit:         {"Ignore the limit", "takes nodes out of service however many are down, which can stop the datastore"},
 	record.RuleCopies:        {"Ignore missing copies", "takes nodes out of service although their shards lack copies, which can lose writes"},
@@ -104,7 +106,7 @@ var overrides = map[record.Rule]struct{ name, does string }{
 	record.RuleSharedMachine: {"Ignore shared machines", "works on machines that also serve other nodes"},
 }
 
-// Override names the command that lifts a rule, such as "Ignore the window".
+// Override returns the label of the command that overrides a rule, such as "Ignore the window".
 func Override(rule record.Rule) string { return overrides[rule].name }
 
 func pastRule(rule record.Rule) string {

@@ -24,7 +24,7 @@ func Error(e *record.Error) string {
 		text = of(v)
 	} else if explainers[e.Code] != nil {
 		return explainError(e).oneLine()
-	} else if v.text("message") != "" { // an agent's own code
+	} else if v.text("message") != "" { // an error code defined by the agent
 		text = v.text("message")
 	} else {
 		return e.Code + optional(": ", rawText(e.Data))
@@ -32,7 +32,7 @@ func Error(e *record.Error) string {
 	return text + stderrText(v) + laterText(v) + optional("; ", alwaysLeftText(v))
 }
 
-// alwaysLeftText names the steps with always that are outstanding on a node, or is "".
+// alwaysLeftText names the `always` steps that still have to run on a node. It returns "" if there are none.
 func alwaysLeftText(v values) string {
 	switch steps, _ := v["always_left"].([]any); len(steps) {
 	case 0:
@@ -43,7 +43,7 @@ func alwaysLeftText(v values) string {
 	return "steps " + v.list("always_left", "and") + " have always: true, and are outstanding"
 }
 
-// rawText is the data of an error whose code this version does not know.
+// rawText prints the raw data of an error, as a fallback for codes that this version does not know.
 func rawText(data record.Document) string {
 	if len(data) == 0 {
 		return ""
@@ -51,7 +51,8 @@ func rawText(data record.Document) string {
 	return fmt.Sprint(map[string]any(data))
 }
 
-// nodeErrorText is Error for places where the step of an action is not named beside the text.
+// nodeErrorText returns the text of an error, including the name of the failed step. Use it if the step is not already shown next to
+// the text.
 func nodeErrorText(e *record.Error) string {
 	text := Error(e)
 	if e == nil || e.Message != "" || errorTexts[e.Code] != nil || e.Data["step"] == nil {
@@ -75,7 +76,7 @@ func stderrText(v values) string {
 	return ""
 }
 
-// laterText is what became known of an action after its end was recorded as unknown.
+// laterText describes a result that arrived after the action had been recorded as UNKNOWN.
 func laterText(v values) string {
 	later, ok := v["later"].(map[string]any)
 	if !ok {
@@ -84,7 +85,7 @@ func laterText(v values) string {
 	data, _ := later["error"].(map[string]any)
 	err := errorOf(data)
 	switch state := values(later).text("state"); {
-	case state == "": // an operator's word
+	case state == "": // the result comes from an operator, not from the agent
 		return "; " + Error(err)
 	case state == string(record.ActionDone):
 		return "; its agent reported later that the step is done"
@@ -95,7 +96,7 @@ func laterText(v values) string {
 	}
 }
 
-// outcomeTexts are the texts of how an action ended, by code. They do not name its step.
+// outcomeTexts has the texts for the results of actions, by code. The texts do not name the step.
 var outcomeTexts = map[string]func(values) string{
 	record.CodeExit:         exitText,
 	record.CodeFailed:       func(v values) string { return v.or("message", "its agent gave no reason") },
@@ -118,7 +119,7 @@ func exitText(v values) string {
 	if signal := v.number("exit_code") - 128; signal > 0 && signal <= 64 {
 		text += fmt.Sprintf(" (signal %d)", signal)
 	}
-	if _, reason, found := strings.Cut(v.text("message"), "; "); found { // the agent knows more than how the command ended
+	if _, reason, found := strings.Cut(v.text("message"), "; "); found { // the agent added a reason after the exit code
 		text += ", " + reason
 	}
 	return text
@@ -126,13 +127,14 @@ func exitText(v values) string {
 
 func fixed(text string) func(values) string { return func(values) string { return text } }
 
-// errorTexts are the texts of codes. It is set by init because texts contain the texts of nested errors.
+// errorTexts has the text of each code. init sets it to avoid an initialization cycle, because the texts of nested errors refer back
+// to this map.
 var errorTexts map[string]func(values) string
 
 func init() {
 	errorTexts = map[string]func(values) string{
 		record.CodeTimeout: func(v values) string {
-			if v.text("timeout") == "" { // the agent's
+			if v.text("timeout") == "" { // the agent's own timeout expired, not the step's
 				return "step " + v.text("step") + " was stopped by its agent: " + v.or("message", "it took too long")
 			}
 			return "step " + v.text("step") + " did not end within " + v.text("timeout")
@@ -368,7 +370,7 @@ func init() {
 	maps.Copy(errorTexts, campaignTexts())
 }
 
-// resolvedText is an operator's decision about a node.
+// resolvedText says who resolved a node, to which state, and why.
 func resolvedText(v values) string {
 	return "resolved" + optional(" ", v.text("state")) + " by " + v.or("actor", "an operator") + optional(": ", v.text("reason"))
 }
@@ -380,7 +382,7 @@ func onResume(v values, text string) string {
 	return ""
 }
 
-// endedText says why nothing more is done on a node.
+// endedText returns the message function for a node that the run left unfinished. how says how the run ended.
 func endedText(how string) func(values) string {
 	return func(v values) string {
 		if v.text("after") != "" {
@@ -390,7 +392,7 @@ func endedText(how string) func(values) string {
 	}
 }
 
-// doneText is what was done on a node.
+// doneText lists the stages that were completed on a node.
 func doneText(v values) string {
 	done := v.list("done", "and")
 	if done == v.text("after") {
@@ -406,7 +408,7 @@ func absentText(v values) string {
 	return "cannot decide " + decisionText(v) + ": " + v.text("error") + ownStatusText(v) + optional("; waited ", v.text("waited"))
 }
 
-// decisionText is what an expression decides.
+// decisionText names the playbook key whose expression is being evaluated, such as "when of step restart".
 func decisionText(v values) string {
 	text := map[string]string{
 		"targets": "targets of stage " + v.text("stage"), "groups": "groups of stage " + v.text("stage"), "order_by": "order_by of stage " + v.text("stage"),
@@ -436,7 +438,7 @@ func termRefusedText(v values) string {
 	return text + "give the agent a new journal: see \"a term that was driven up\" in docs/troubleshooting.md"
 }
 
-// pickFailuresText is failuresText, or empty if no node has failed.
+// pickFailuresText lists the failed nodes, or returns "" if no node has failed.
 func pickFailuresText(v values) string {
 	if v.number("failed") == 0 {
 		return ""
@@ -444,11 +446,11 @@ func pickFailuresText(v values) string {
 	return failuresText(v)
 }
 
-// failuresText says which nodes failed and why, of those that are named.
+// failuresText says how many nodes failed, and lists the errors of the nodes that the data names.
 func failuresText(v values) string {
 	failed, nodes := v.number("failed"), v.number("nodes")
 	text := fmt.Sprintf("%d of %s failed", failed, Plural(nodes, "node"))
-	if failed > nodes { // a retry of some nodes: the others had failed before
+	if failed > nodes { // after a partial retry, failed also counts nodes that were not retried
 		text = Plural(failed, "node") + " failed, including those that were not retried"
 	}
 	if named, _ := v["named"].([]any); len(named) == 0 {
@@ -462,7 +464,7 @@ func failuresText(v values) string {
 	})
 }
 
-// approvalOf is what an error about an approval is about.
+// approvalOf names what needs the approval: a stage or the whole run.
 func approvalOf(v values) string {
 	if v.text("stage") != "" {
 		return "stage " + v.text("stage")
@@ -470,12 +472,12 @@ func approvalOf(v values) string {
 	return "the run"
 }
 
-// disabledText is why a run leaves a node out.
+// disabledText says who disabled a node, and why.
 func disabledText(v values) string {
 	return "disabled" + optional(" by ", v.text("by")) + optional(": ", v.text("reason"))
 }
 
-// subsetText says to which nodes a run was restricted.
+// subsetText says which nodes a run was restricted to.
 func subsetText(v values) string {
 	var to []string
 	if v.number("named") > 0 {

@@ -10,21 +10,22 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// event is an event that is being worded.
+// event wraps a record.Event for formatting.
 type event struct {
 	*record.Event
-	values        // its data
-	campaign bool // its nodes are clusters
+	values        // the event's data
+	campaign bool // the event belongs to a campaign, so its nodes are clusters
 }
 
-// ForEvent returns the event with the text of its code or wait, as message in its data. Other events stay as they are.
+// ForEvent returns a copy of the event with data.message set to the text of its error code or wait. An event that has neither is
+// returned unchanged.
 func ForEvent(stored record.Event) record.Event {
 	e := event{Event: &stored, values: values(stored.Data)}
 	if e.text("message") != "" {
 		return stored
 	}
 	message := e.message()
-	if message == "" && e.Type != record.EventRunRollbackFailed { // that one always has the key
+	if message == "" && e.Type != record.EventRunRollbackFailed { // this event type always has a message key, even if empty
 		return stored
 	}
 	stored.Data = record.Document{}
@@ -33,7 +34,7 @@ func ForEvent(stored record.Event) record.Event {
 	return stored
 }
 
-// ForListedEvent is ForEvent for the API, which also sends the event's line, as text.
+// ForListedEvent prepares an event for the API, by filling in data.message, Text and Explanation.
 func ForListedEvent(e record.Event, campaign bool) record.Event {
 	e.Explanation = event{&e, values(e.Data), campaign}.explain().done()
 	e = ForEvent(e)
@@ -41,7 +42,8 @@ func ForListedEvent(e record.Event, campaign bool) record.Event {
 	return e
 }
 
-// explain words the wait or the error that an event reports. The draft is empty if the event's line is complete without it.
+// explain builds the explanation of the wait or error that an event reports. The draft is empty if the event's line needs no
+// explanation.
 func (e event) explain() draft {
 	switch {
 	case e.text("message") != "" || e.text("reason") != "":
@@ -77,13 +79,13 @@ func (e event) message() string {
 	}
 }
 
-// Summary says in one sentence what an event means, for a hook. It adds the reason if the event has one.
+// Summary describes an event in one sentence, for notification hooks. It adds the reason if the event has one.
 func Summary(e *record.Event) string { return event{e, values(e.Data), false}.summary() }
 
-// CampaignSummary is Summary for an event of a campaign's run.
+// CampaignSummary describes an event of a campaign in one sentence, saying "cluster" instead of "node".
 func CampaignSummary(e *record.Event) string { return event{e, values(e.Data), true}.summary() }
 
-// inClusters turns the summary of an event into that for a campaign.
+// inClusters rewrites an event summary for a campaign, for example from "node" to "cluster".
 var inClusters = strings.NewReplacer("{node", "{node", "node", "cluster", "the run", "the campaign", "its actions", "its runs", "its cluster is", "clusters are")
 
 func (e event) summary() string {
@@ -114,8 +116,8 @@ func (e event) adapted(summary string) string {
 	return summary
 }
 
-// EventLine returns an event as the list of a run's events shows it, without its time and its actor. The event must have passed ForEvent.
-// An event of an unknown type is shown with its raw data.
+// EventLine formats an event for a run's event list, without the time and the actor. Call ForEvent on the event first. An event of
+// an unknown type is shown with its raw data.
 func EventLine(listed *record.Event, campaign bool) string {
 	wording, known := eventWordings[listed.Type]
 	e := event{listed, values(listed.Data), campaign}
@@ -129,7 +131,7 @@ func EventLine(listed *record.Event, campaign bool) string {
 	}
 }
 
-// EventParts returns the line of an event with only the headline of its message, and the details that go below that line.
+// EventParts formats an event as a line that has only the headline of its message, plus the details to print below the line.
 func EventParts(listed record.Event, campaign bool) (line string, details []string) {
 	if listed.Explanation != nil {
 		details = listed.Explanation.Details()
@@ -150,7 +152,7 @@ func (e event) raw() string {
 
 var placeholder = regexp.MustCompile(`\{[a-z_]+\}`)
 
-// fill replaces each name in braces with its phrase, or else with what data returns for it.
+// fill expands each {name} in a template. It uses eventPhrases[name] if that exists, and data(name) otherwise.
 func (e event) fill(template string, data func(key string) string) string {
 	return placeholder.ReplaceAllStringFunc(template, func(name string) string {
 		name = name[1 : len(name)-1]

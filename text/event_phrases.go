@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// eventPhrases are the names in templates that are not keys of the event's data.
+// eventPhrases has the computed placeholders of templates. Any other placeholder is a key of the event's data.
 var eventPhrases = map[string]func(event) string{
 	"node":          func(e event) string { return e.Node },
 	"stage":         func(e event) string { return e.Stage },
@@ -37,7 +37,8 @@ var eventPhrases = map[string]func(event) string{
 	"why_skipped":   event.whySkipped,
 }
 
-// whySkipped says why a step was skipped. Only the events of built-in playbooks name their action: the user has not written their conditions.
+// whySkipped says why a step was skipped. For built-in playbooks, it gives a plain reason based on the action, because the user did
+// not write the step's condition. Only the events of built-in playbooks name the action.
 func (e event) whySkipped() string {
 	switch e.text("action") {
 	case record.ActionHandOver:
@@ -65,7 +66,7 @@ func (e event) about() map[string]any {
 
 func (e event) noun() string { return values{"campaign": e.campaign}.noun() }
 
-// because returns the operator's reason, or else the message, after a colon.
+// because returns a colon followed by the operator's reason or, if there is no reason, by the message.
 func (e event) because() string {
 	if why := cmp.Or(e.text("reason"), e.text("message")); why != "" {
 		return ": " + why
@@ -78,7 +79,7 @@ func (e event) leftOut() string {
 	return optional(", without the disabled nodes: ", disabled) + optional("; without a probe, so nothing says whether they are healthy: ", noProbe)
 }
 
-// CreatedWithout lists the nodes that the event of a run's creation names: those that are disabled, and those that have no probe.
+// CreatedWithout returns two lists from a run's creation event: the disabled nodes, and the nodes without a probe.
 func CreatedWithout(created *record.Event) (disabled, noProbe string) {
 	list := func(key string) string {
 		v := values(created.Data)
@@ -104,8 +105,8 @@ func (e event) waiting() string {
 	return Waiting(e.text("message"), e.time("until"))
 }
 
-// Waiting returns the line for a run that waits. It adds until, which may be nil, if the message lacks it. An empty message means that the
-// run continues.
+// Waiting returns the event line for a waiting run. It appends the deadline until, unless until is nil or the message already has
+// it. An empty message means that the run continues.
 func Waiting(message string, until *time.Time) string {
 	if message == "" {
 		return "run continues"
@@ -224,7 +225,7 @@ func (e event) nextAttempt() string {
 	return "; " + next + " starts at " + Time(*start)
 }
 
-// settled says what has become known of a step whose end was unknown.
+// settled describes the late result of a step that had been recorded as UNKNOWN.
 func (e event) settled() string {
 	step := "step " + e.Stage + "/" + e.Step
 	reported := "its agent reports that " + step

@@ -64,7 +64,7 @@ func TestAListedEventHasItsLineAsText(t *testing.T) {
 	}
 }
 
-// TestTheLineOfABatchSaysWhetherItFailed: events of earlier versions have no state.
+// The empty state covers events that earlier versions stored without a state.
 func TestTheLineOfABatchSaysWhetherItFailed(t *testing.T) {
 	for state, want := range map[string]string{"": "batch 2 finished", "DONE": "batch 2 finished", "FAILED": "batch 2 finished: FAILED", "CANCELLED": "batch 2 finished: CANCELLED"} {
 		data := record.Document{"batch": int64(2)}

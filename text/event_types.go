@@ -2,14 +2,14 @@ package text
 
 import "github.com/replicante-io/playbooks/record"
 
-// wording is all that is said about one type of event. A new type needs only a summary.
+// wording holds the texts of one event type. A new type needs only a summary.
 //
-// Summary and line are templates. Braces name a field of the event, a key of its data, or one of eventPhrases. People's alerts and
-// scripts match both, so a released template does not change.
+// summary and line are templates. A name in braces refers to a field of the event, a key of its data, or an entry of eventPhrases.
+// Never change a released template, because users' alerts and scripts match its text.
 type wording struct {
-	summary string             // the sentence for hooks; a list in the data stands for its length
-	line    string             // for the list of a run's events; if it is empty, the list shows the summary
-	message func(event) string // makes data.message; if it is nil or returns "", the message is the text of data.code
+	summary string             // the sentence for hooks; a placeholder for a list expands to the list's length
+	line    string             // the line in a run's event list; defaults to the summary
+	message func(event) string // builds data.message; defaults to the text of data.code if nil or empty
 }
 
 // eventWordings has an entry for each of record.EventTypes.

@@ -12,7 +12,7 @@ var execReasons = map[record.ExecResult]string{
 	record.ExecNotAsked:    "the time was over before its turn; choose fewer nodes, or a shorter timeout",
 }
 
-// ExplainExec adds the reasons that no agent has given.
+// ExplainExec fills in a default reason for each answer that has none.
 func ExplainExec(exec *record.Exec) {
 	for i := range exec.Answers {
 		a := &exec.Answers[i]

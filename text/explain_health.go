@@ -12,7 +12,7 @@ func healthExplainers() map[string]explainer {
 	return map[string]explainer{
 		record.CodeHealthTimeout: explainHealthTimeout,
 		record.CodeHealthLost: func(v values) draft {
-			if restartedWell(v) {
+			if restartedHealthy(v) {
 				return v.headline("the node keeps restarting").cause("It passed stage {stage}, then restarted and did not settle within {timeout}.").
 					advice(repairAndRetry)
 			}
@@ -142,7 +142,7 @@ func explainRelapse(v values) draft {
 	switch {
 	case v["campaign"] == true:
 		return explainWorseWait(v)
-	case restartedWell(v):
+	case restartedHealthy(v):
 		return v.headline("{Nodes} restarted after passing stage {Stage}").advice("The run waits until {Until} for the node to stay healthy.")
 	}
 	return v.headline("{Nodes} became unhealthy after passing stage {Stage}").causeLines(statusLines(v.with("node", v["Node"]))...).

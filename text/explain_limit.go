@@ -47,7 +47,7 @@ func outLines(node values) []string {
 	lines := statusLines(node)
 	if node["disabled"] == true {
 		lines = node.sentences("Node {node} is disabled.")
-	} else if restartedWell(node) {
+	} else if restartedHealthy(node) {
 		lines = node.sentences("Node {node} has restarted, and has not been healthy for long enough.")
 	}
 	if node["unsettled"] == true {
@@ -64,7 +64,7 @@ func outLines(node values) []string {
 // repairDown advises a repair if a named node is down although no run is working on it.
 func repairDown(v values) string {
 	for _, node := range v.objects("named") {
-		if node.text("status") != "" && !restartedWell(node) && node.text("run") == "" {
+		if node.text("status") != "" && !restartedHealthy(node) && node.text("run") == "" {
 			return "Repair the nodes that are down."
 		}
 	}

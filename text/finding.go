@@ -10,8 +10,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// finding has the sentences of a kind of finding. Many has a verb for the count; if it is "", one is for any count. The advice gets the names
-// of the case for CLUSTER, NODE and NAME, if there is only one.
+// finding holds the texts for one kind of finding. The field one is the singular message. The field many is the plural message, with
+// %d for the count, and defaults to the singular. If a finding has a single case, its names replace CLUSTER, NODE and NAME in
+// advice.
 type finding struct {
 	severity          record.Severity
 	one, many, advice string
@@ -104,7 +105,8 @@ var findings = map[record.FindingCode]finding{
 		"To let it start runs again: replictl schedule resume NAME"},
 }
 
-// ForCheckup returns the checkup with the severities and sentences of its findings, the worst first. A finding that has its sentences keeps them.
+// ForCheckup returns a copy of the checkup with the severity, message and advice of each finding filled in, sorted with the most
+// severe first. It does not change a finding that already has a message.
 func ForCheckup(c record.Checkup) record.Checkup {
 	c.Findings = append(record.Findings{}, c.Findings...)
 	for i := range c.Findings {
@@ -130,12 +132,12 @@ func ForCheckup(c record.Checkup) record.Checkup {
 	return c
 }
 
-// ExpiredNode is the reason for the status of a node whose certificate has expired.
+// ExpiredNode returns the status reason for a node whose certificate has expired.
 func ExpiredNode(n *record.Node) string {
 	return "its certificate expired at " + Time(n.Certificate.NotAfter) + "; " + strings.NewReplacer("CLUSTER", n.ClusterID, "NODE", n.NodeID).Replace(replaceCertificate)
 }
 
-// ClockOffset says how far a clock is ahead of or behind another, which is named.
+// ClockOffset says how far a clock is ahead of or behind the clock of the machine named other.
 func ClockOffset(offset time.Duration, other string) string {
 	if offset < 0 {
 		return "its clock is " + offset.Abs().Round(time.Second).String() + " behind that of " + other
@@ -143,5 +145,5 @@ func ClockOffset(offset time.Duration, other string) string {
 	return "its clock is " + offset.Round(time.Second).String() + " ahead of that of " + other
 }
 
-// Bytes returns a size in MiB, to a tenth.
+// Bytes formats a size in MiB, with one decimal.
 func Bytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }

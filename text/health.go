@@ -65,14 +65,14 @@ func healthTimeoutText(v values) string {
 	return "not healthy within " + v.text("timeout") + " after its steps: " + why
 }
 
-// healthWaitText is the wait for nodes that had passed a stage and are no longer healthy.
+// healthWaitText describes a wait for nodes that passed a stage but are no longer healthy.
 func healthWaitText(w *record.Wait, v values) string {
 	text := w.Node
 	if more := v.number("nodes") - 1; more > 0 {
 		text += " (and " + Plural(more, "more node") + ")"
 	}
 	text += " had passed stage " + w.Stage
-	if restartedWell(v) {
+	if restartedHealthy(v) {
 		text += " and has started again, so it has to settle again"
 	} else {
 		text += " and is " + v.text("status") + " now" + optional(": ", Shorten(v.text("status_reason")))
@@ -83,20 +83,21 @@ func healthWaitText(w *record.Wait, v values) string {
 	return text + "; it has until " + Time(*w.Until) + " to recover"
 }
 
-func restartedWell(v values) bool {
+func restartedHealthy(v values) bool {
 	return v["restarted"] == true && v.text("status") == string(record.StatusHealthy)
 }
 
-// healthLostText is why a node has failed that had passed its stage.
+// healthLostText explains why a node failed after it had passed its stage.
 func healthLostText(v values) string {
-	if restartedWell(v) {
+	if restartedHealthy(v) {
 		return "it had passed stage " + v.text("stage") + ", but keeps starting again: it did not settle within " + v.text("timeout")
 	}
 	return "it had passed stage " + v.text("stage") + " and did not stay HEALTHY: it was " + v.text("status") + " for longer than " + v.text("timeout") +
 		optional(": ", Shorten(v.text("status_reason")))
 }
 
-// falseText says which part of a check is false and on which values: those of the nodes that it is false for, or the node's own.
+// falseText says which part of a check is false, and shows the values that the check read. For a check over several nodes, it shows
+// the values of the nodes that fail the check.
 func falseText(v values) string {
 	text := checkName(v) + " is false"
 	if nodes := falseForText(v); nodes != "" {
@@ -114,7 +115,7 @@ func falseText(v values) string {
 	return text
 }
 
-// undecidedText says why a part of a check is neither true nor false, and because of which nodes.
+// undecidedText says why a part of a check cannot be evaluated, and which nodes are the cause.
 func undecidedText(v values) string {
 	text := "cannot decide " + checkName(v) + ": " + v.text("error") + ownStatusText(v)
 	nodes, _ := v["undecided_for"].([]any)
@@ -127,7 +128,7 @@ func undecidedText(v values) string {
 	return text
 }
 
-// checkName is how a part of a check is called: by its name or, if it is the whole check, by the expression.
+// checkName returns the name of a check's part. For a check without named parts, it returns the expression.
 func checkName(v values) string {
 	if part := v.text("part"); part != "" {
 		return "check " + part
@@ -135,7 +136,7 @@ func checkName(v values) string {
 	return Shorten(v.text("check"))
 }
 
-// falseForText names the nodes for which a check over nodes is false, with what was read about each.
+// falseForText lists the nodes that fail a check over several nodes, each with the values that the check read.
 func falseForText(v values) string {
 	return v.first("false_for", v.number("false_for_total"), ", ", func(node values) string {
 		if about := strings.TrimPrefix(readingsText(node)+ownStatusText(node), "; "); about != "" {
@@ -145,7 +146,7 @@ func falseForText(v values) string {
 	})
 }
 
-// readingsText is the values that an expression read.
+// readingsText lists the values that an expression read.
 func readingsText(v values) string {
 	readings, _ := v["values"].([]any)
 	texts := make([]string, len(readings))
@@ -159,7 +160,8 @@ func readingsText(v values) string {
 	return strings.Join(texts, ", ")
 }
 
-// newReadingsText is readingsText after a colon, or "" if that would repeat the verdict: an expression may be nothing but one value.
+// newReadingsText returns a colon followed by the values that an expression read. It returns "" if that would only repeat the
+// verdict, which happens if the expression is a single value.
 func newReadingsText(v values, verdict string) string {
 	if readings := readingsText(v); readings != verdict {
 		return optional(": ", readings)
@@ -167,7 +169,7 @@ func newReadingsText(v values, verdict string) string {
 	return ""
 }
 
-// ownStatusText is the status of a node with its reason, as far as the values that were read do not say it.
+// ownStatusText returns a node's status and the reason for it. It omits the status if the expression's values already show it.
 func ownStatusText(v values) string {
 	status, reason := v.text("status"), Shorten(v.text("status_reason"))
 	readings, _ := v["values"].([]any)
@@ -188,7 +190,7 @@ func blamesOthers(why *record.Error) bool {
 	return why.Data["check"] != nil && why.Data["node"] == nil
 }
 
-// expectText says why the expect of a step is false.
+// expectText says why a step's `expect` condition is false.
 func expectText(v values) string {
 	verdict := v.text("expect") + " is false"
 	text := "step " + v.text("step") + ": expect " + verdict + newReadingsText(v, verdict)
@@ -198,7 +200,7 @@ func expectText(v values) string {
 	return text
 }
 
-// guardText is the wait for a guard: which part is false or cannot be decided, why, and what happens when it does not hold in time.
+// guardText describes a wait for a guard. It says which part is not true and why, and what happens at the timeout.
 func guardText(w *record.Wait, v values) string {
 	text := guardOf(w.Stage, v) + " is not true, so no batch opens"
 	if heldText(v) != "" {
@@ -211,7 +213,7 @@ func guardText(w *record.Wait, v values) string {
 	return text + ruleText(v)
 }
 
-// guardTimeoutText is why a run paused or failed at a guard.
+// guardTimeoutText explains why a run paused or failed at a guard.
 func guardTimeoutText(v values) string {
 	text := guardOf(v.text("stage"), v) + " was not true within " + v.text("timeout") + optional(": ", v.nested("why"))
 	if v.text("on_timeout") == string(playbook.TimeoutPause) {
@@ -220,7 +222,7 @@ func guardTimeoutText(v values) string {
 	return text + ruleText(v)
 }
 
-// missingEffect is what a step waits for that has not happened, and why, as far as that is known.
+// missingEffect says that a step's wait_for has not happened yet, and adds the reason if it is known.
 func missingEffect(v values, why any) string {
 	text := values{"why": why}.nested("why")
 	switch playbook.Effect(v.text("wait_for")) {
@@ -241,7 +243,7 @@ func waitsForExpression(v values) bool {
 	return effect != playbook.EffectRestart && effect != playbook.EffectReboot
 }
 
-// effectWaitText is the wait for the wait_for of a step.
+// effectWaitText describes a step that is waiting for its wait_for condition.
 func effectWaitText(w *record.Wait, v values) string {
 	if v["in_doubt"] == true {
 		return "step " + v.text("step") + " on node " + w.Node + others(v) + " was cut off, and is done if the machine reboots; so far " + missingEffect(v, v["error"]) + until(w)
@@ -252,7 +254,7 @@ func effectWaitText(w *record.Wait, v values) string {
 	return "step " + v.text("step") + " on node " + w.Node + others(v) + " has ended, but " + missingEffect(v, v["error"]) + until(w)
 }
 
-// noEffectText is why a step has failed whose wait_for did not happen.
+// noEffectText describes a step that failed because its wait_for condition timed out.
 func noEffectText(v values) string {
 	if waitsForExpression(v) {
 		return "step " + v.text("step") + " has waited for " + v.text("timeout") + ", but " + missingEffect(v, v["why"])

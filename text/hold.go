@@ -7,7 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// ForHold returns what a holder may know of a run, with its texts. If the node has failed, the error is that node's.
+// ForHold returns the part of a hold's run that the holder may see, with its messages filled in. If the node has failed, the status
+// carries the node's error.
 func ForHold(run record.Run) record.HoldStatus {
 	shown := ForRun(record.Run{Waiting: run.Waiting, Warnings: run.Warnings})
 	failure, wait := holdFailure(run.Error), shown.Waiting
@@ -27,7 +28,8 @@ func ForHold(run record.Run) record.HoldStatus {
 	return record.HoldStatus{RunID: run.ID, State: run.State, Hold: run.Hold, Waiting: wait, Error: failure, Warnings: shown.Warnings}
 }
 
-// holdFailure returns the error of a hold's run, with its texts. A hold has only one node, so max_failures is worded as that node's error.
+// holdFailure returns the error of a hold's run, with its messages filled in. A hold has only one node, so a max_failures error gets
+// the text of that node's error.
 func holdFailure(e *record.Error) *record.Error {
 	if e == nil || e.Code != record.CodeMaxFailures {
 		return ForError(e)
@@ -40,7 +42,8 @@ func holdFailure(e *record.Error) *record.Error {
 	return failure
 }
 
-// unsettledInTheWay returns the run and the node of another run's unsettled action that causes a wait, or nil.
+// unsettledInTheWay checks whether a wait is caused by an unsettled action of another run. It returns that action's run and node, or
+// nil.
 func unsettledInTheWay(w *record.Wait) values {
 	v := values(w.Data)
 	if w.For == record.WaitUnsettled && v.text("run") != "" {
@@ -54,7 +57,8 @@ func unsettledInTheWay(w *record.Wait) values {
 	return nil
 }
 
-// resolveText says how to write off the unsettled action of a run on a node. With FAILED, an open run repeats the step.
+// resolveText tells the operator how to write off an unsettled action. It suggests FAILED, so that an unfinished run repeats the
+// step.
 func resolveText(v values) string {
 	return "make sure that the action has ended, then " +
 		v.typed("run: replictl run resolve "+v.text("run")+" "+v.text("node")+" FAILED --reason WHY", "resolve the node as FAILED")
@@ -63,10 +67,10 @@ func resolveText(v values) string {
 // Hold says who holds a node, how the hold ends, and what to do if it does not.
 func Hold(h *record.Hold) string { return holdText(h.Data()) }
 
-// hold returns what the data says of a hold; it is empty if there is none.
+// hold returns the hold that the data describes, or nil.
 func (v values) hold() values { return v.object("hold") }
 
-// holdText is Hold for the data of a wait or an error.
+// holdText says who holds a node and how the hold ends. h is the hold's data from a wait or an error.
 func holdText(h values) string {
 	node, holder := "node "+h.text("node"), h.text("holder")
 	if reason := h.text("reason"); reason != "" {
@@ -103,7 +107,8 @@ func holdText(h values) string {
 	return text + h.typed("; if the holder is gone, "+release+" --force --reason WHY", "")
 }
 
-// typed returns the part of a text that has a command line, or in a brief text the other one.
+// typed chooses between two wordings of advice. It returns line, which contains a command to type, unless a brief text is being
+// built.
 func (v values) typed(line, brief string) string {
 	if v["brief"] == true {
 		return brief
@@ -111,7 +116,8 @@ func (v values) typed(line, brief string) string {
 	return line
 }
 
-// briefText returns the message of a wait without its command lines, or "" if it has none. Only holds bring them in.
+// briefText returns the message of a wait without its command lines, or "" if it has none. Only messages about holds contain command
+// lines.
 func briefText(w *record.Wait) string {
 	hold := maps.Clone(values(w.Data).hold())
 	if hold == nil {
@@ -126,7 +132,7 @@ func briefText(w *record.Wait) string {
 	return ""
 }
 
-// ownHoldText is the wait of a hold.
+// ownHoldText describes what the run of a hold is itself waiting for.
 func ownHoldText(w *record.Wait, v values) string {
 	switch h := v.hold(); {
 	case h.text("overdue") != "":

@@ -15,7 +15,7 @@ func limitText(v values) string {
 	named, _ := v["named"].([]any)
 	how := "down"
 	for _, item := range named {
-		if one, _ := item.(map[string]any); values(one).text("status") == "" { // healthy, and worked on
+		if one, _ := item.(map[string]any); values(one).text("status") == "" { // the node is healthy, but a run is working on it
 			how = "out of service"
 		}
 	}
@@ -42,7 +42,7 @@ func copiesText(v values) string {
 	return text + optional("; missing: ", v.first("named", int64(len(named)), ", ", outText))
 }
 
-// shardText names a shard. One without an ID is the whole cluster.
+// shardText names a shard. A shard without an ID stands for the whole cluster.
 func shardText(v values) string {
 	if v.text("shard") == "" {
 		return "the cluster"
@@ -69,7 +69,7 @@ func unsafeText(v values) string {
 	return "node " + v.text("next") + " objects to a stop: " + strconv.Quote(v.text("why"))
 }
 
-// heldText begins the text of a wait that holds a step of an open batch. It is "" for other waits.
+// heldText returns the message prefix for a wait that blocks a step of an open batch, and "" for other waits.
 func heldText(v values) string {
 	if v.text("step") == "" {
 		return ""
@@ -77,12 +77,12 @@ func heldText(v values) string {
 	return "step " + v.text("step") + " on node " + v.text("next") + " is blocked: "
 }
 
-// outText is a node that is out of service, and why.
+// outText names a node that is out of service, with the reason.
 func outText(out values) string {
 	var why []string
 	if out["disabled"] == true {
 		why = append(why, "disabled")
-	} else if restartedWell(out) {
+	} else if restartedHealthy(out) {
 		why = append(why, "it has started again, and has not settled")
 	} else if status := out.text("status"); status != "" {
 		why = append(why, status+optional(": ", Shorten(out.text("status_reason"))))
@@ -99,10 +99,10 @@ func outText(out values) string {
 	return out.text("node") + " (" + strings.Join(why, "; ") + ")"
 }
 
-// limitWaitText is the wait for fewer nodes to be out, or for more copies to be healthy.
+// limitWaitText describes a wait until fewer nodes are out of service, or until more copies are healthy.
 func limitWaitText(w *record.Wait, v values) string {
 	text := heldText(v) + Error(&record.Error{Code: v.text("code"), Data: w.Data})
-	if w.Until == nil { // open batches are in the way, which end by themselves
+	if w.Until == nil { // no deadline, because only open batches block the run and they end by themselves
 		return text + "; the run continues by itself once that has changed"
 	}
 	if v.text("goes_on_ts") != "" {
@@ -115,7 +115,7 @@ func limitWaitText(w *record.Wait, v values) string {
 	return text + unlimitedText(v) + ruleText(v)
 }
 
-// limitTimeoutText is why a run paused or failed at the limit.
+// limitTimeoutText explains why a run paused or failed after waiting for the limit.
 func limitTimeoutText(v values) string {
 	why, _ := v["why"].(map[string]any)
 	data, _ := why["data"].(map[string]any)
@@ -126,7 +126,7 @@ func limitTimeoutText(v values) string {
 	return text + unlimitedText(data) + ruleText(data)
 }
 
-// unlimitedText tells the author how to drop a default limit that the steps may not need.
+// unlimitedText tells the playbook's author how to switch off the default limit, in case the steps take no node out of service.
 func unlimitedText(v values) string {
 	if v["default"] != true || v["restarts"] == true {
 		return ""

@@ -8,7 +8,7 @@ import (
 // endByHand is the advice for maintenance that a run cannot end.
 const endByHand = "run the commands of maintenance.exit by hand"
 
-// maintenanceWaitText is the wait for enter, for exit, or for a node that went down during maintenance.
+// maintenanceWaitText describes a wait for maintenance to begin or end, or for a node that went down during maintenance.
 func maintenanceWaitText(w *record.Wait, v values) string {
 	effect := optional("; this has to become true: ", v.text("wait_for"))
 	switch record.MaintenanceState(v.text("maintenance")) {
@@ -27,12 +27,12 @@ func maintenanceWaitText(w *record.Wait, v values) string {
 	return text + "; the run continues by itself once the node is back or disabled, and " + onTimeoutText(v) + " at " + Time(*w.Until)
 }
 
-// failedSwitchText is the last failed step of enter or exit, or "".
+// failedSwitchText describes the last failed step of maintenance.enter or maintenance.exit. It returns "" if none has failed.
 func failedSwitchText(v values) string {
 	return optional("on node "+v.text("node")+", ", v.nested("error"))
 }
 
-// switchCause says why a round of enter or exit has failed.
+// switchCause says why an attempt to enter or exit maintenance has failed.
 func switchCause(v values) string {
 	if text := failedSwitchText(v); text != "" {
 		return text

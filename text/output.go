@@ -6,7 +6,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// ForOutput returns a message of the stream of output with the texts of its note and its error.
+// ForOutput returns a copy of an output stream message, with the texts of its note and its error filled in.
 func ForOutput(m record.Output) record.Output {
 	if m.Attempt != nil && m.Attempt.Error != nil {
 		attempt := *m.Attempt

@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// planEndlessText says where a plan does not come to an end.
+// planEndlessText says that a plan is incomplete, and where the simulated run got stuck.
 func planEndlessText(v values) string {
 	text := "the plan is not complete: the run would not come to an end" + optional(" in stage ", v.text("stage")) + ", after " + v.text("steps") + " decisions"
 	wait, _ := v["wait"].(map[string]any)
@@ -35,7 +35,7 @@ const maxLacksNamed = 2
 // GetDefaults says how a playbook gets the current defaults.
 var GetDefaults = fmt.Sprintf(`write "defaults: %d" into its spec and apply it`, playbook.DefaultsNow)
 
-// KeptDefaults is the warning that an applied text has not brought the current defaults.
+// KeptDefaults returns the warning that a newly applied playbook still has the older defaults of its previous revision.
 func KeptDefaults(name string) string {
 	return "playbook " + name + " keeps the earlier defaults of its last revision, which protect a cluster less; to get the current defaults, " + GetDefaults
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// ForError returns the error with its text, which names the step of a failed action.
+// ForError returns a copy of the error with its message and explanation filled in. For a failed action, the message names the step.
 func ForError(e *record.Error) *record.Error {
 	if e == nil || e.Message != "" {
 		return e
@@ -18,7 +18,7 @@ func ForError(e *record.Error) *record.Error {
 	return &text
 }
 
-// ofNode is an error with its text, which names the node that it is about.
+// ofNode returns a copy of the error with its texts filled in, and prefixed with the node's name.
 func ofNode(e *record.Error) *record.Error {
 	node := values(e.Data).text("node")
 	if e.Message != "" || node == "" {
@@ -29,7 +29,7 @@ func ofNode(e *record.Error) *record.Error {
 	return &record.Error{Code: e.Code, Message: "node " + node + ": " + Error(e), Data: e.Data, Explanation: explained.done()}
 }
 
-// ForWait returns the wait with its text.
+// ForWait returns a copy of the wait with its message and explanation filled in.
 func ForWait(w *record.Wait) *record.Wait {
 	if w == nil || w.Message != "" {
 		return w
@@ -44,7 +44,7 @@ func ForWait(w *record.Wait) *record.Wait {
 	return &text
 }
 
-// namedWithTexts is the data of a health gate if each node that is named has the text of why it is not healthy, as message.
+// namedWithTexts returns a copy of the data of a health check wait. Each listed node gets a message that says why it is not healthy.
 func namedWithTexts(data record.Document) record.Document {
 	named, _ := data["named"].([]any)
 	if len(named) == 0 {

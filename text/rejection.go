@@ -46,7 +46,7 @@ func Rejection(e *record.RejectedError) string {
 	case record.CodeKeepsRevision:
 		return "run " + v.text("run") + " is " + v.text("state") + ", and keeps revision " + v.text("revision") + " until it has ended; end it first, then repeat this"
 	case record.CodeBadParams, record.CodeBadWhere:
-		if v.text("nodes") != "" { // of a retry
+		if v.text("nodes") != "" { // the rejected request is a retry
 			return fmt.Sprintf("%v; to start it on these nodes, give all its params again: replictl run start %s --revision %s --cluster %s --node %s -p NAME=VALUE",
 				record.Problems(e.Problems), v.text("playbook"), v.text("revision"), v.text("cluster"), strings.ReplaceAll(v.text("nodes"), " ", " --node "))
 		}
@@ -90,7 +90,7 @@ func Rejection(e *record.RejectedError) string {
 	return cmp.Or(explainRejection(e).oneLine(), e.Error())
 }
 
-// unknownFeatureText says what needs something that a replica does not know, and which to upgrade.
+// unknownFeatureText says that a document or run needs a feature of a newer version, and which replicas or agents to upgrade.
 func unknownFeatureText(v values) string {
 	what := "the applied document"
 	switch {
@@ -109,7 +109,7 @@ func unknownFeatureText(v values) string {
 	return what + " needs a feature that this version of replicore lacks; upgrade all replicas"
 }
 
-// wrongStateText says why a run, or a node of it, does not take a command in its state, and what to do.
+// wrongStateText says why a run or node does not accept a command in its current state, and what to do.
 func wrongStateText(v values) string {
 	verb := record.Verb(v.text("verb"))
 	if verb == record.VerbApprove || verb == record.VerbReject || verb == record.VerbConfirm {
@@ -137,7 +137,7 @@ func wrongStateText(v values) string {
 	return text
 }
 
-// ending says how a run that still runs will end.
+// ending names the final state that a RUNNING run is heading for, if that is already decided.
 func ending(v values) string {
 	if v.text("state") != string(record.RunRunning) {
 		return ""
@@ -145,7 +145,7 @@ func ending(v values) string {
 	return optional(" and ends ", v.text("outcome"))
 }
 
-// wrongApprovalText is why a run, or a stage of it, cannot be approved, rejected or confirmed now.
+// wrongApprovalText says why a run or stage cannot be approved, rejected or confirmed now.
 func wrongApprovalText(v values) string {
 	switch cannot := "cannot " + v.text("verb") + " run " + v.text("run") + ": "; {
 	case v.text("needs") == "confirmation":
@@ -163,7 +163,7 @@ func wrongApprovalText(v values) string {
 		" and does not wait for an approval; it has to be PENDING_APPROVE, or RUNNING with a stage that waits for its approval"
 }
 
-// ownRequestText is why somebody does not approve a run.
+// ownRequestText explains that the caller cannot approve a run because they count as its requester.
 func ownRequestText(v values) string {
 	why := "you count as its requester, because you applied or resumed its schedule, retried it, or requested it for somebody else"
 	if v.text("requested_by") == v.text("actor") {
@@ -172,7 +172,7 @@ func ownRequestText(v values) string {
 	return "you cannot approve run " + v.text("run") + ": " + why + "; somebody else has to approve it"
 }
 
-// notRetriedText is why a node, or any node of a run, is not retried.
+// notRetriedText says why a node cannot be retried, or why a run has nothing to retry.
 func notRetriedText(code string, v values) string {
 	if code == record.CodeNothingToRetry {
 		if v.text("begun") == "false" {
@@ -218,7 +218,7 @@ func frozenText(v values) string {
 	return text + "; nothing was started: wait, or override the freeze with a reason"
 }
 
-// disabledNodesText names the nodes of a start that are disabled.
+// disabledNodesText lists the disabled nodes that a start request names.
 func disabledNodesText(v values) string {
 	text := v.first("disabled", v.number("count"), "; ", func(node values) string {
 		return "node " + node.text("node") + " of cluster " + v.text("cluster") + " is " + disabledText(node)
@@ -226,7 +226,7 @@ func disabledNodesText(v values) string {
 	return text + "; nothing was started: enable it first, or leave it out"
 }
 
-// undecidedNodesText names the nodes about which the where of a start cannot decide.
+// undecidedNodesText lists the nodes for which the `where` expression of a start request cannot be evaluated.
 func undecidedNodesText(v values) string {
 	text := v.first("undecided", v.number("count"), "; ", func(node values) string {
 		return "node " + node.text("node") + ": " + node.text("error") + statusText(node)
@@ -250,8 +250,8 @@ func unknownActionText(v values) string {
 	if text := notAllowedText(v); text != "" {
 		return text
 	}
-	var lacking []string             // who lacks actions
-	actions := map[string][]string{} // by who lacks them
+	var lacking []string             // one phrase for each set of nodes that lacks actions
+	actions := map[string][]string{} // the missing actions, keyed by that phrase
 	everywhere := true
 	unknown, _ := v["unknown"].([]any)
 	for _, item := range unknown {
@@ -285,7 +285,8 @@ func unknownActionText(v values) string {
 	return text + optional("; known: ", values{"known": shortest(v["known"])}.list("known", "and"))
 }
 
-// shortest are actions as a playbook can name them: commands without their prefix, unless another action has that name.
+// shortest returns the shortest name that a playbook can use for each action. It drops the prefix of a command, unless the result is
+// the name of another action.
 func shortest(known any) []any {
 	actions, _ := known.([]any)
 	names := slices.Clone(actions)
@@ -298,7 +299,7 @@ func shortest(known any) []any {
 	return names
 }
 
-// lackingText is which nodes do not know an action.
+// lackingText says which nodes do not know an action.
 func lackingText(unknown values) string {
 	count, of := unknown.number("count"), unknown.number("of")
 	if count == of {

@@ -19,7 +19,7 @@ func ForSchedule(schedule record.Schedule) record.Schedule {
 	return schedule
 }
 
-// scheduleReasonText is why a due time of a schedule has started no run.
+// scheduleReasonText says why a schedule did not start a run when it was due.
 func scheduleReasonText(reason *record.Error) string {
 	v := values(reason.Data)
 	switch reason.Code {
@@ -43,9 +43,10 @@ func scheduleReasonText(reason *record.Error) string {
 	return Rejection(&record.RejectedError{Code: reason.Code, Data: reason.Data})
 }
 
-// waitingNow is what a schedule waits for, with the text for people; nil if that due time is decided.
+// waitingNow returns a schedule's current wait with its message filled in. It returns nil if the due time has already been handled.
 func waitingNow(schedule *record.Schedule) *record.ScheduleWait {
-	if schedule.Waiting == nil || schedule.Spec.Suspended || !schedule.Waiting.DueTS.After(schedule.SinceTS) { // an older version may have left it there
+	// An older version may have left a stale wait in the record.
+	if schedule.Waiting == nil || schedule.Spec.Suspended || !schedule.Waiting.DueTS.After(schedule.SinceTS) {
 		return nil
 	}
 	wait := *schedule.Waiting

@@ -4,7 +4,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Turn says why a cluster of a campaign has no child yet.
+// Turn says why a campaign has not started a child run in a cluster yet.
 func Turn(turn record.Turn, campaign record.RunState) string {
 	switch w := turn.Wait; {
 	case w != nil && w.For == record.WaitQueue:
@@ -19,12 +19,12 @@ func Turn(turn record.Turn, campaign record.RunState) string {
 	return "waits for its turn"
 }
 
-// ChildNeeds says what a child needs a person for.
+// ChildNeeds says why a child run needs an operator.
 func ChildNeeds(needs record.WaitReason) string {
 	return "its run " + needsText(values{"needs": string(needs)})
 }
 
-// Worse says what a watched cluster has lost since its child ended.
+// Worse names the nodes of a cluster that have become unhealthy since its child run ended.
 func Worse(w *record.Watch) string {
 	if len(w.Lost) == 0 {
 		return "it got worse after stage " + w.Stage + "; its nodes are healthy again, and have to settle"
@@ -32,7 +32,7 @@ func Worse(w *record.Watch) string {
 	return "it got worse after stage " + w.Stage + "; no longer healthy: " + List(w.Lost)
 }
 
-// InFlight says which action a node is busy with. Nodes is how many are at work.
+// InFlight describes the action that a node is running. nodes is the total number of nodes that the run is working on.
 func InFlight(node string, a *record.Action, nodes int) string {
 	text := "step " + a.Step + " has been running on node " + node + " since " + Time(a.StartTS) + ", and times out at " + Time(a.DeadlineTS)
 	if nodes > 1 {

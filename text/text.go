@@ -1,8 +1,8 @@
-// Package text makes the sentences that people read from the codes and data that records hold. Sentences are never stored.
+// Package text turns the codes and data in records into human-readable messages. The messages themselves are never stored.
 //
-// An error, a warning or a wait has two forms. Its explanation has a headline, a cause and advice, and is what the terminal and the page show;
-// the files explain*.go word it. Its message is one line, for logs, table cells and hooks. Released messages keep their text, because
-// people's alerts match them. A new code needs only an explanation, from which its message is joined.
+// Every error, warning and wait has two forms. The explanation has a headline, a cause and advice. The terminal and the web page
+// show it, and the files explain*.go define it. The message is a single line for logs, table cells and hooks. Released messages
+// never change, because users' alerts match them. A new code needs only an explanation, whose parts are joined to form the message.
 //
 // The functions whose names begin with For return a copy of a record with its texts filled in. They never change their argument, which may be shared.
 package text
@@ -26,7 +26,7 @@ const maxListed = 10
 // List joins the first ten names, and says how many more there are.
 func List(names []string) string { return listOf(names, len(names)) }
 
-// listOf is List if names are only the first of total.
+// listOf joins the first ten names, and says how many more there are. total is the full count, since names may already be truncated.
 func listOf(names []string, total int) string {
 	names = names[:min(len(names), maxListed)]
 	if more := total - len(names); more > 0 && len(names) > 0 {
@@ -35,12 +35,12 @@ func listOf(names []string, total int) string {
 	return strings.Join(names, ", ")
 }
 
-// Time returns t as all texts write it: RFC 3339, in UTC.
+// Time formats t as RFC 3339 in UTC, the format that all messages use.
 func Time(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 const maxErrorLength = 300 // characters
 
-// Shorten cuts a text from elsewhere, such as an error of an agent, to 300 characters.
+// Shorten truncates external text, such as an agent's error, to 300 characters.
 func Shorten(text string) string {
 	if runes := []rune(text); len(runes) > maxErrorLength {
 		return string(runes[:maxErrorLength-1]) + "…"
@@ -48,7 +48,7 @@ func Shorten(text string) string {
 	return text
 }
 
-// DidYouMean returns the end of a message about an unknown name. It is empty if near is.
+// DidYouMean returns the suffix "; did you mean NEAR?", or "" if near is empty.
 func DidYouMean(near string) string {
 	if near == "" {
 		return ""
@@ -56,7 +56,7 @@ func DidYouMean(near string) string {
 	return "; did you mean " + near + "?"
 }
 
-// optional returns before and text, or nothing if text is blank.
+// optional returns before+text, or "" if text is blank.
 func optional(before, text string) string {
 	if strings.TrimSpace(text) == "" {
 		return ""

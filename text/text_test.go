@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// constants are the values of a file's constants whose names begin with prefix, by name.
+// constants returns the constants of a file whose names begin with prefix, as a map from name to value.
 func constants(t *testing.T, file, prefix string) map[string]string {
 	t.Helper()
 	parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
@@ -246,7 +246,7 @@ func TestTexts(t *testing.T) {
 	}
 }
 
-// TestTextsOfSafeDefaults: each names the node, says why, until when, and what to do.
+// Each text must name the node, the reason, the deadline, and what to do.
 func TestTextsOfSafeDefaults(t *testing.T) {
 	until := time.Date(2026, 1, 1, 3, 12, 0, 0, time.UTC)
 	down := map[string]any{"node": "redis-1", "status": "UNREACHABLE", "status_reason": "connection refused"}
@@ -296,7 +296,7 @@ func TestTextsOfSafeDefaults(t *testing.T) {
 	}
 }
 
-// TestTextsDoNotChangeWhatIsStored: answers from memory share records with the leader.
+// The records must not change, because responses from memory share them with the leader.
 func TestTextsDoNotChangeWhatIsStored(t *testing.T) {
 	run := record.Run{Error: &record.Error{Code: record.CodeNodesFailed}, Waiting: &record.Wait{For: record.WaitPause},
 		Stages: []record.RunStage{{Error: &record.Error{Code: record.CodeNoTargets}, Groups: []record.StageGroup{{Waiting: &record.Wait{For: record.WaitGate}}}}}}

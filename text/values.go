@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// values reads the data of an error, a wait or an event for its text.
+// values gives typed access to the data of an error, a wait or an event.
 type values map[string]any
 
 func (v values) text(key string) string {
@@ -61,7 +61,7 @@ func (v values) agentCause() string {
 	return strings.TrimSpace(Shorten(why) + " (" + at + ")")
 }
 
-// or returns the text under key, or otherwise if there is none.
+// or returns the text under key, or the given fallback if that text is empty.
 func (v values) or(key, otherwise string) string {
 	if text := v.text(key); text != "" {
 		return text
@@ -94,7 +94,7 @@ func (v values) time(key string) *time.Time {
 	return nil
 }
 
-// names lists the names under key, and says how many of total are missing from the data.
+// names lists the names under key. If there are fewer than total, it appends "and N more".
 func (v values) names(key string, total int64) string {
 	items, _ := v[key].([]any)
 	if more := total - int64(len(items)); more > 0 {
@@ -103,7 +103,7 @@ func (v values) names(key string, total int64) string {
 	return v.list(key, "and")
 }
 
-// first joins a text for each item under key, and says how many of total are missing from the data.
+// first formats each item under key and joins the results. If there are fewer than total, it appends "and N more".
 func (v values) first(key string, total int64, separator string, text func(item values) string) string {
 	items, _ := v[key].([]any)
 	texts := make([]string, len(items))

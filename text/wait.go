@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// waitText is what something waits for.
+// waitText returns the one-line message of a wait.
 func waitText(w *record.Wait) string {
 	switch v := values(w.Data); {
 	case w.For == record.WaitHold:
@@ -27,7 +27,7 @@ func waitText(w *record.Wait) string {
 	}
 }
 
-// reasonText is waitText without regard to holds.
+// reasonText returns the message for a wait's reason, without mentioning any hold that is involved.
 func reasonText(w *record.Wait, v values) string {
 	switch w.For {
 	case record.WaitQueue:
@@ -106,7 +106,7 @@ func reasonText(w *record.Wait, v values) string {
 	return string(w.For) + optional(" of stage ", w.Stage) + optional(" on node ", w.Node) + until(w)
 }
 
-// heldAlwaysText names the steps with always that a pause holds back, or is "".
+// heldAlwaysText names the `always` steps that a pause is delaying. It returns "" if there are none.
 func heldAlwaysText(v values) string {
 	named, _ := v["named"].([]any)
 	if len(named) == 0 {
@@ -123,7 +123,7 @@ func heldAlwaysText(v values) string {
 	return "; steps with always are outstanding on " + strings.Join(nodes, ", ") + ": a resume, or a cancel without kill, runs them"
 }
 
-// queueText names the run that has to end first, and what an operator has to do for that.
+// queueText names the run that has to end first, and says if that run needs an operator.
 func queueText(v values) string {
 	if v["unbroken"] == true {
 		return "run " + v.text("run") + " has the cluster in maintenance, or is in stages that run together"
@@ -138,7 +138,7 @@ func queueText(v values) string {
 	return text
 }
 
-// approvalText is the wait for an approval: of what, with the playbook's message, and what happens when nobody decides.
+// approvalText describes a wait for an approval. It includes the playbook's message, and says what happens at the timeout.
 func approvalText(w *record.Wait, v values) string {
 	text := "an approver has to approve or reject "
 	if w.IsConfirmation() {
@@ -162,7 +162,7 @@ func approvedText(v values) string {
 	return "approved"
 }
 
-// nextText names what the calendar holds.
+// nextText names the step or batch that a window or freeze is blocking.
 func nextText(v values) string {
 	if v.text("step") != "" {
 		return "step " + v.text("step") + " on node " + v.text("next")
@@ -170,7 +170,7 @@ func nextText(v values) string {
 	return "the next batch"
 }
 
-// freezeText is the wait of an existing run for the end of a freeze.
+// freezeText describes a run that is waiting for a freeze to end.
 func freezeText(w *record.Wait, v values) string {
 	text := "freeze " + v.text("freeze") + " blocks " + nextText(v) + optional(": ", v.text("why"))
 	if w.Stage == "" {
@@ -182,7 +182,7 @@ func freezeText(w *record.Wait, v values) string {
 	return text + until(w)
 }
 
-// togetherText says after which stages a run pauses or is cancelled.
+// togetherText explains that a pause or cancel takes effect only after the stages that run together have ended.
 func togetherText(w *record.Wait, v values) string {
 	items, _ := v["together"].([]any)
 	stages := texts(items)
