@@ -392,7 +392,7 @@ func endedText(how string) func(values) string {
 	}
 }
 
-// doneText lists the stages that were completed on a node.
+// doneText lists the stages and steps that were completed on a node.
 func doneText(v values) string {
 	done := v.list("done", "and")
 	if done == v.text("after") {
