@@ -1,4 +1,4 @@
-# /etc/replicante/replicore.yaml on core-2, one of three replicas. The files of the three differ in their names only.
+# /etc/replicante/replicore.yaml on core-2, one of three replicas. The other replicas' files differ only in the name.
 name: core-2
 api:
   listen: 0.0.0.0:16016

@@ -1,4 +1,4 @@
-# A member of etcd with TLS: etcd --config-file FILE. The files of the three differ in their names only.
+# One of three etcd members with TLS. Start it with etcd --config-file FILE. The other members' files differ only in the name.
 name: etcd-1
 data-dir: /var/lib/etcd
 listen-client-urls: https://0.0.0.0:2379
@@ -14,7 +14,7 @@ peer-transport-security:                        # only the members have certific
   key-file: /etc/etcd/etcd-1.key
   trusted-ca-file: /etc/etcd/ca.crt
   client-cert-auth: true
-pre-vote: true                                  # a member that was cut off does not disturb the others; the default from 3.5 on
-auto-compaction-mode: periodic                  # nodes write their keys when they change: earlier values are kept for 5 minutes
+pre-vote: true                                  # keeps a partitioned member from disrupting the others (default since 3.5)
+auto-compaction-mode: periodic                  # every change of a node writes its key, so keep only 5 minutes of history
 auto-compaction-retention: "5m"
 quota-backend-bytes: 4294967296                 # when the database has 4 GiB, etcd refuses writes: see "etcd is full" in troubleshooting/control-plane.md

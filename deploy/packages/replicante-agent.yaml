@@ -1,4 +1,4 @@
-# The agent of a node. tools/packages runs nfpm in a directory with what make install installs.
+# The agent of a node. tools/packages runs nfpm on the files that "make install" produces.
 name: replicante-agent
 version: ${VERSION}
 release: "1"

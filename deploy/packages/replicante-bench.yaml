@@ -1,4 +1,4 @@
-# Measures an installation's machines. tools/packages runs nfpm in a directory with what make install installs.
+# The benchmark tool. tools/packages runs nfpm on the files that "make install" produces.
 name: replicante-bench
 version: ${VERSION}
 release: "1"

@@ -1,4 +1,4 @@
-# The control plane. tools/packages runs nfpm in a directory with what make install installs.
+# The control plane. tools/packages runs nfpm on the files that "make install" produces.
 name: replicante-core
 version: ${VERSION}
 release: "1"

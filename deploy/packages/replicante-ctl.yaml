@@ -1,4 +1,4 @@
-# The command line for operators. tools/packages runs nfpm in a directory with what make install installs.
+# The command line for operators. tools/packages runs nfpm on the files that "make install" produces.
 name: replicante-ctl
 version: ${VERSION}
 release: "1"

@@ -1,4 +1,4 @@
-# Alerts for Prometheus: a file for its rule_files. severity is page (now, also at night) or ticket (this week).
+# Prometheus alerting rules. Add this file to rule_files. Severity "page" means act now, even at night, and "ticket" means this week.
 groups:
   - name: replicante
     rules:
@@ -17,7 +17,7 @@ groups:
           summary: "{{ $value }} replicas report that they lead."
           description: Only one of them can change runs. Does this Prometheus read two installations? Then give each a label, and sum by it.
       - alert: ReplicanteLeadershipChangesOften
-        expr: round(sum(increase(replicante_takeovers_total[15m]))) > 3 # increase extrapolates: 3 changes are 3.2
+        expr: round(sum(increase(replicante_takeovers_total[15m]))) > 3 # rounded, because increase() extrapolates 3 changes to about 3.2
         labels: {severity: ticket}
         annotations:
           summary: The leader changed more than 3 times in 15 minutes.
@@ -137,7 +137,7 @@ groups:
           summary: A rollback failed.
           description: "Nodes are in a state that no playbook intended. `replictl run nodes RUN` shows which."
       - alert: ReplicanteScheduleRejected
-        # A series that is not an hour old has no increase yet.
+        # increase() misses the first value of a new series, so series younger than an hour are matched separately.
         expr: >-
           sum by (reason) (increase(replicante_schedule_results_total{state="REJECTED"}[1h])) > 0
           or sum by (reason) (replicante_schedule_results_total{state="REJECTED"}

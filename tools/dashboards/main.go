@@ -42,7 +42,7 @@ func write(path string, builder *dashboard.DashboardBuilder) error {
 	return os.WriteFile(path, append(text, '\n'), 0o644)
 }
 
-// query is an expression of Prometheus and how its series are named.
+// query is a PromQL expression with the legend format for its series.
 type query struct{ expr, legend string }
 
 var source = common.DataSourceRef{Type: cog.ToPtr("prometheus"), Uid: cog.ToPtr("${source}")}
@@ -62,19 +62,19 @@ func targets[P interface {
 	return panel
 }
 
-// lines is a panel of a third of the width with a line for each series.
+// lines returns a line chart that takes a third of the dashboard's width.
 func lines(title, description, unit string, queries ...query) *timeseries.PanelBuilder {
 	return targets(timeseries.NewPanelBuilder().Title(title).Description(description).Unit(unit).Min(0).Datasource(source).
 		Span(8).Height(8).LineWidth(1).FillOpacity(5).ShowPoints(common.VisibilityModeNever), queries)
 }
 
-// areas is like lines, and its series add up.
+// areas returns a stacked area chart.
 func areas(title, description, unit string, queries ...query) *timeseries.PanelBuilder {
 	return lines(title, description, unit, queries...).FillOpacity(40).
 		Stacking(common.NewStackingConfigBuilder().Mode(common.StackingModeNormal))
 }
 
-// number is a small panel with the newest value, which is red from bad on; bad 0 is for values that are never bad.
+// number returns a small panel that shows the latest value. The value turns red when it reaches bad, unless bad is 0.
 func number(title, description, unit string, bad float64, q query) *stat.PanelBuilder {
 	steps := []dashboard.Threshold{{Color: "text"}}
 	if bad > 0 {

@@ -1,10 +1,10 @@
-// licenses writes which licences hold for a program: those of the project, of all Go modules with a package in the program, of Go
-// itself, and of what the web page contains. GOOS and GOARCH choose the program.
+// Command licenses writes the copyright files for a program. They list the licences of this project, the linked Go modules, Go
+// itself, and the web page's dependencies. GOOS and GOARCH select the build.
 //
 //	licenses ./cmd/replicore FILE DEBIAN-FILE
 //
-// Both files have the format https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/. The second refers to the Apache
-// licence that each Debian has, as Debian's policy wants, instead of repeating it.
+// Both files have the format https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/. As Debian policy requires,
+// DEBIAN-FILE refers to the system's copy of the Apache licence instead of repeating the text.
 package main
 
 import (
@@ -64,13 +64,13 @@ func write(program, complete, debian string) error {
 	return errors.Join(os.WriteFile(complete, []byte(all.String()), 0o644), os.WriteFile(debian, []byte(short.String()), 0o644))
 }
 
-// A component has licences of its own, in its root or beside the packages that it gives to the program.
+// component is a separately licensed part of a program. Its licence files are in its root, or next to the linked packages.
 type component struct {
 	root     string
 	packages []string
 }
 
-// componentsOf returns them by the name that they have in the file; the project is "*".
+// componentsOf returns a program's components, keyed by their name in the copyright file. This project is named "*".
 func componentsOf(program string) (map[string]*component, error) {
 	out, err := run("go", "list", "-deps", "-json=ImportPath,Dir,Standard,Module", program)
 	if err != nil {
@@ -122,7 +122,7 @@ func run(name string, args ...string) (string, error) {
 	return string(out), nil
 }
 
-// texts returns the licences by their paths below the root.
+// texts returns the component's licence texts, keyed by their path relative to its root.
 func (c component) texts() (map[string]string, error) {
 	texts, seen := map[string]string{}, map[string]bool{}
 	for _, folder := range append([]string{c.root}, c.packages...) {

@@ -1,4 +1,4 @@
-# meta/argument_specs.yml explains them: ansible-doc -t role replicante_agent.
+# These variables are documented in meta/argument_specs.yml. To read that, run: ansible-doc -t role replicante_agent
 replicante_agent_cluster: ""
 replicante_agent_node: "{{ inventory_hostname }}"
 replicante_agent_join: []

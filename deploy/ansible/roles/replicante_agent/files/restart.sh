@@ -1,10 +1,13 @@
 #!/bin/sh
-# restart.sh WHEN [check]: restarts the agent if its program or configuration has changed since it was started. WHEN is idle (only while no
-# action runs), always or never. It prints "restarted", why the agent waits for a restart, or nothing; with check it does no more than that.
+# Usage: restart.sh WHEN [check]
+#
+# Restarts the agent if its binary or config file has changed since it started. WHEN is "always", "never", or "idle" (only while
+# no action runs). The script prints "restarted", or the reason why a needed restart was postponed. It prints nothing if no restart
+# is needed. With "check", it prints the same but does not restart the agent.
 set -e
 systemctl --quiet is-active repliagent || exit 0
 started=$(date +%s -d "$(TZ=UTC systemctl show --property ExecMainStartTimestamp --value repliagent)")
-# systemd shows the start without its fraction of a second.
+# Add a second, because systemd truncates the start time to whole seconds.
 changed=$(find /usr/bin/repliagent /etc/replicante/repliagent.yaml -newerct "@$((started + 1))")
 test -n "$changed" || exit 0
 
@@ -13,11 +16,11 @@ waits() {
 	echo "the agent waits for a restart, to use the new" $changed"$1"
 	exit 0
 }
-# An agent that stops kills the action that it runs.
+# Stopping a busy agent would kill its running action.
 busy() {
 	case $(systemctl show --property StatusText --value repliagent) in
 	idle) false ;;
-	'') grep -qsz '^REPLICANTE_ACTION_ID=' /proc/[0-9]*/environ ;; # an earlier version has no status; its commands have this variable
+	'') grep -qsz '^REPLICANTE_ACTION_ID=' /proc/[0-9]*/environ ;; # older agents set no status, so search for a running action
 	esac
 }
 case $1 in

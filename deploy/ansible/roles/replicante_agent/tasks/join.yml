@@ -10,7 +10,7 @@
           - --node={{ replicante_agent_config.node.id | default(replicante_agent_node) }}
           - --output=json
       delegate_to: localhost
-      become: false # the login of replictl is the one of who runs Ansible
+      become: false # use the replictl login of the user who runs Ansible
       no_log: true
       changed_when: true
       register: replicante_agent_invitation
@@ -27,11 +27,11 @@
       changed_when: true
       register: replicante_agent_joined
 
-    - name: Show what join has found # it prints no secret
+    - name: Show what join has found # the output contains no secret
       ansible.builtin.debug:
-        msg: "{{ replicante_agent_joined.stdout_lines[:-2] }}" # the rest says how to start the agent
+        msg: "{{ replicante_agent_joined.stdout_lines[:-2] }}" # the last two lines only say how to start the agent
       when: not ansible_check_mode
   rescue:
-    - name: Say why the node has not joined # no_log hides it together with the token
+    - name: Say why the node has not joined # no_log hides the error along with the token
       ansible.builtin.fail:
         msg: "{{ ansible_failed_result.stderr | default(ansible_failed_result.msg, true) }}"

@@ -19,7 +19,7 @@
     name: "{{ replicante_agent_package }}"
     state: "{{ replicante_agent_package_state }}"
     update_cache: true
-  when: not (ansible_check_mode and replicante_agent_source is changed) # then the package is not known yet
+  when: not (ansible_check_mode and replicante_agent_source is changed) # --check has not really added the repository
 
 - name: Look for the program, which --check does not install
   ansible.builtin.stat:
@@ -39,7 +39,7 @@
         owner: root
         group: root
         mode: "0600"
-        validate: >- # on a copy beside actions.d
+        validate: >- # validate a copy in /etc/replicante, so that actions.d is found
           /bin/sh -ec 'trap "rm -f /etc/replicante/.new.yaml" EXIT; install -m 600 "$0" /etc/replicante/.new.yaml;
           /usr/bin/repliagent check --config /etc/replicante/.new.yaml' %s
       when: replicante_agent_config is defined

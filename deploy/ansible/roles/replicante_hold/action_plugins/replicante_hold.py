@@ -1,6 +1,6 @@
 """Runs repliagent hold or repliagent release on a host.
 
-Plain tasks could not see serial or the file of their play, and could say nothing while they wait.
+This is a plugin because plain tasks cannot read the play's "serial" setting or file name, and cannot print progress while they wait.
 The key release of a result is for the role's callback: it has the command that releases the node, and is empty once the node is released.
 """
 
@@ -18,10 +18,11 @@ from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 from ansible.utils.helpers import pct_to_int
 
-# A long wait is a series of calls, each of which is killed after some seconds. A killed call withdraws nothing, and the next one
-# continues the same hold. So no connection is silent for long, and the request of an interrupted play lapses.
+# A long wait is split into short calls of repliagent, each of which is killed after some seconds. A killed call does not withdraw
+# its request, so the next call continues the same hold. This keeps the connection to the host active, and lets the request
+# expire if the play is interrupted.
 FIRST_CALL, LONGEST_CALL = 5, 60
-KILLED = (-9, 124, 137)  # by the version of timeout(1)
+KILLED = (-9, 124, 137)  # the exit code depends on the version of timeout(1)
 LONGEST_NAME = 200
 
 ARGUMENTS = {
@@ -42,7 +43,7 @@ def play_of(task):
 
 
 def largest_batch(serial, hosts):
-    """Returns the size of the largest batch of a play. Unlike ansible_play_batch, it knows later batches, and does not shrink when hosts fail."""
+    """Returns the size of a play's largest batch. ansible_play_batch will not do, as it omits later batches and failed hosts."""
     for done, value in enumerate(serial or [0]):
         size, left = pct_to_int(value, hosts), hosts - done
         if size != 1:
@@ -88,12 +89,12 @@ class ActionModule(ActionBase):
         code, own = None, None
         while code is None:
             code, printed = self.call(command + (["--no-wait"] if own else []))
-            own = re.search(r"node (\S+) is held by %s( \(| since )" % re.escape(self.holder), printed)  # waiting for that would not end
+            own = re.search(r"node (\S+) is held by %s( \(| since )" % re.escape(self.holder), printed)  # the play would wait for itself forever
         if code != 0:
             hint = "\nThis play has left node %s held, or is running twice. Run it with --limit for that host first." % own[1] if own else ""
             return {"failed": True, "rc": code, "msg": "the node is not held: " + printed + hint}
         granted = re.findall(r"^node \S+ is held \(run (\S+)\)$", printed, re.MULTILINE)  # a holder that was suspended may get a second hold
-        if not granted:  # repliagent is inside a run that has the node; that may be this play's own hold
+        if not granted:  # an enclosing run already owns the node, possibly this play's own hold
             run = self.task_vars.get("replicante_hold_granted", {}).get("run", "")
             return {"changed": False, "run": run, "inside": not run}
         self.say("if the play fails, the node stays held; to free it, " + self.cure)
@@ -115,9 +116,9 @@ class ActionModule(ActionBase):
         return {"failed": True, "rc": code, "msg": "the node is not released: " + printed + cure}
 
     def call(self, command):
-        """Runs repliagent, and returns its exit code and its messages. The code is None if it has to be called again."""
+        """Runs repliagent, and returns its exit code and its messages. An exit code of None means that the call must be repeated."""
         left = self.deadline - time.monotonic()
-        last = left <= 2 * self.seconds or "--no-wait" in command  # the last one needs time to reach the control plane, and to withdraw
+        last = left <= 2 * self.seconds or "--no-wait" in command  # the last call needs time to connect and to withdraw the request
         argv = ["repliagent"] + command + self.flags + ["--timeout", "0" if left == math.inf or not last else "%ds" % max(1, math.ceil(left))]
         if not last:
             argv = ["timeout", "-s", "KILL", str(self.seconds)] + argv
@@ -130,7 +131,7 @@ class ActionModule(ActionBase):
             if line.startswith("warning") or again and line == lines[-1]:
                 self.say(line)
         if not again:
-            lines = [line for line in lines if not line.startswith("waiting")]  # an error repeats the last wait
+            lines = [line for line in lines if not line.startswith("waiting")]  # the error message already includes the last "waiting" line
         return None if again else code, "\n".join(lines) or result.get("msg", "")
 
     def say(self, text):

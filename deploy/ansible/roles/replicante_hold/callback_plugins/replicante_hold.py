@@ -1,6 +1,6 @@
 """Names the hosts that a play has left held.
 
-No task or handler can do that: after meta: end_host or end_play, Ansible runs none.
+This needs a callback plugin, because Ansible runs no task or handler after "meta: end_host" or "meta: end_play".
 """
 
 from ansible import constants
@@ -22,16 +22,16 @@ class CallbackModule(CallbackBase):
 
     def __init__(self):
         super().__init__()
-        self.held = {}  # by the name of the host, the command that releases it
+        self.held = {}  # maps each held host to the command that releases it
 
     def v2_runner_on_ok(self, result):
         if result._task.action == "replicante_hold" and "release" in result._result:
             self.held[result._host.get_name()] = result._result["release"]
 
     def v2_runner_on_failed(self, result, ignore_errors=False):
-        self.v2_runner_on_ok(result)  # a node may be released, and not healthy
+        self.v2_runner_on_ok(result)  # the task also fails if the node was released but is unhealthy
 
-    def v2_playbook_on_play_start(self, play):  # also for each batch of serial
+    def v2_playbook_on_play_start(self, play):  # also called for each batch of a serial play
         self.report()
 
     def v2_playbook_on_stats(self, stats):

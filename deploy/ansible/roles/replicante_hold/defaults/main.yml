@@ -1,4 +1,4 @@
-# meta/argument_specs.yml explains them: ansible-doc -t role replicante_hold.
+# These variables are documented in meta/argument_specs.yml. To read that, run: ansible-doc -t role replicante_hold
 replicante_hold_config: ""
 replicante_hold_holder: ""
 replicante_hold_reason: "{{ ansible_play_name }}"

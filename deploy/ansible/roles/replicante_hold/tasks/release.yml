@@ -10,4 +10,4 @@
     config: "{{ replicante_hold_config }}"
     holder: "{{ replicante_hold_holder }}"
     timeout: "{{ replicante_hold_timeout }}"
-  when: not replicante_hold_granted.inside | default(false) # an action or a hold around Ansible has the node
+  when: not replicante_hold_granted.inside | default(false) # skip if Ansible itself runs inside an action or a hold
