@@ -1,4 +1,5 @@
-// Package cmdtest lends parts of the programs to the tests under tests/, which run them in their own process. Nothing else may import it.
+// Package cmdtest exports internal parts of the programs, so that the tests under tests/ can run them in-process. Only tests
+// may import it.
 package cmdtest
 
 import (
@@ -7,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/node"
 )
 
-// The types of the functions below.
+// These types appear in the signatures of the functions below.
 type (
 	Node         = node.Node
 	NodeConfig   = node.Config
@@ -15,7 +16,7 @@ type (
 	DialerConfig = tunnel.DialerConfig
 )
 
-// An agent with its key, a fleet of simulated ones, and an agent's end of a tunnel.
+// These functions run a registered agent, a fleet of simulated agents, and the agent's end of a tunnel.
 var (
 	NewNode   = node.New
 	ServeNode = node.Serve

@@ -46,7 +46,7 @@ func TestAnAgentThatDoesNotReachItselfAtItsURLSaysSo(t *testing.T) {
 		t.Errorf("the agent answers with %q, %v", info.StatusReason, err)
 	}
 
-	// Another agent answers there, and then this one.
+	// At first another agent answers at the advertised URL. Later the right agent does.
 	answers := make(chan string, 1)
 	answers <- `{"node_id": "n2", "cluster_id": "advertised"}`
 	listener, err := net.Listen("tcp", advertise)

@@ -20,8 +20,8 @@ func checkCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "check --config FILE", Short: "Check a configuration without starting the agent",
 		Long: `Check a configuration and its actions.d without starting the agent.
 
-With a datastore, it also shows what the driver sees, tries its peers, and prints the least rights that its user needs.
-With health, it shows each reading and each fact.
+If the configuration has a datastore block, also show the facts that the driver reports, test the connections to the
+other nodes, and print the minimum privileges for the driver's user. If it has a health block, show each reading and fact.
 
 Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.NoArgs,
 		Example: "  repliagent check --config /etc/replicante/repliagent.yaml"}
@@ -41,7 +41,8 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 		if len(warnings) > 0 {
 			verdict = "the configuration is valid, but some of its commands cannot be started now"
 		}
-		// No error either: a node enrols after it has been configured, and the agent may be another user.
+		// TLS problems are only warnings, because a node enrols after it is configured. Permission errors are ignored, because the
+		// agent may run as another user.
 		if _, err := credentialsOf(agent, hclog.NewNullLogger()); err != nil && !errors.Is(err, fs.ErrPermission) {
 			warnings, verdict = append(warnings, err.Error()), "the configuration is valid, but the agent would not start with its TLS files"
 		}
@@ -73,16 +74,18 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 	return cmd
 }
 
-// datastoreBesideAgent returns the datastore of a configuration, or nil, for a process that is not the agent. The caller closes it.
+// datastoreBesideAgent opens the configured datastore for a command such as "check", which runs outside the agent's service.
+// It returns nil if no datastore is configured. The caller closes the datastore.
 func datastoreBesideAgent(c config.Agent) (*datastore.Datastore, error) {
-	if os.Getenv("CREDENTIALS_DIRECTORY") == "" { // outside the unit, root can read those of the running agent
+	if os.Getenv("CREDENTIALS_DIRECTORY") == "" { // outside the unit, root can read the running agent's credentials
 		_ = os.Setenv("CREDENTIALS_DIRECTORY", "/run/credentials/repliagent.service")
 	}
 	_, store, err := agentConfig(c, nil, hclog.NewNullLogger())
 	return store, err
 }
 
-// commandWarnings says which actions and readings, and whether the probe, cannot be started now. That is no error: they may be installed later.
+// commandWarnings returns a warning for each action, reading or probe whose command cannot be started. These are not errors,
+// because the commands may be installed later.
 func commandWarnings(c *config.Agent) []string {
 	var warnings []string
 	check := func(key string, command []string) {

@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestAnAgentWithSecretsLeavesNoCoreDump aborts an agent with secrets, and one without, which shows that there are core dumps here.
+// The test aborts two agents. The agent without secrets is the control, and shows that this machine writes core dumps.
 func TestAnAgentWithSecretsLeavesNoCoreDump(t *testing.T) {
 	for _, c := range []struct {
 		yaml  string

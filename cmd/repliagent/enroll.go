@@ -67,7 +67,7 @@ the root (tls).`,
 	return cmd
 }
 
-// enroll has a certificate issued and stores it. It returns when the certificate expires.
+// enroll requests a certificate, stores it, and returns its expiry time.
 func enroll(ctx context.Context, c config.Agent, token, pin string) (time.Time, error) {
 	root, err := join.FindRoot(ctx, c.Replicas, pin)
 	if err != nil {
@@ -104,16 +104,17 @@ func enroll(ctx context.Context, c config.Agent, token, pin string) (time.Time, 
 	return issued[0].NotAfter, ca.SavePair(c.TLS.CertFile, certificate, c.TLS.KeyFile, key)
 }
 
-// clientOfReplicas calls the replicas directly, as the agent's registration does. A proxy in the environment is meant for its commands.
+// clientOfReplicas returns an API client that bypasses any proxy, as the agent's registration does. Proxy settings in the
+// environment are meant for the commands that the agent runs.
 func clientOfReplicas(c config.Agent, tls *transport.Credentials, log hclog.Logger) (*client.Client, error) {
 	return client.New(client.Config{Servers: c.Replicas, TLS: tls, Version: version.Text(), Direct: true, Log: log})
 }
 
-// renewal has the agent's certificate renewed by the replicas.
+// renewal returns a renewer that requests the agent's new certificates from the replicas.
 func renewal(c config.Agent, own *transport.Credentials, log hclog.Logger) *ca.Renewal {
 	return &ca.Renewal{CertificateFile: c.TLS.CertFile, KeyFile: c.TLS.KeyFile, Log: log,
 		Issue: func(ctx context.Context, _ *x509.Certificate, request []byte) ([]byte, error) {
-			// A client has the certificate of when it was made.
+			// Create a new client each time, because a client keeps the certificate that it was created with.
 			replicas, err := clientOfReplicas(c, own, log)
 			if err != nil {
 				return nil, err

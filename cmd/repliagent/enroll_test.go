@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestANodeEnrolsWithReplicoreDev has an agent without a port, which knows no more than the URL of the replica and a token.
+// The agent has no port, and starts with only the replica's URL and a token.
 func TestANodeEnrolsWithReplicoreDev(t *testing.T) {
 	t.Parallel()
 	t.Run("by default", func(t *testing.T) {

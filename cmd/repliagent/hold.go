@@ -24,7 +24,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The exit codes of hold and release. They are those of sysexits.h, timeout(1) and the shell, so that few commands have the same.
+// The exit codes of hold and release follow sysexits.h, timeout(1) and the shell, so they rarely clash with a held command's codes.
 const (
 	exitNoServer    = 69
 	exitBusy        = 75
@@ -42,7 +42,7 @@ type exitError struct {
 
 func (e *exitError) Error() string { return cmp.Or(e.err, errors.New("")).Error() }
 
-// withExitCode returns the error, which may be nil, with the exit code that belongs to it.
+// withExitCode wraps err with the matching exit code. It returns nil if err is nil.
 func withExitCode(err error) error {
 	switch {
 	case err == nil || errors.As(err, new(*exitError)):
@@ -75,7 +75,7 @@ func (f *holdFlags) add(cmd *cobra.Command, waitsFor string) {
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return withExitCode(err) })
 }
 
-// connect returns the holder of this node, which has the node's certificate.
+// connect returns a Holder for this node. The Holder authenticates with the node's certificate.
 func (f *holdFlags) connect(cmd *cobra.Command, defaultName string) (*holder.Holder, error) {
 	if f.timeout < 0 {
 		return nil, errors.New("--timeout cannot be negative")
@@ -102,7 +102,7 @@ func (f *holdFlags) connect(cmd *cobra.Command, defaultName string) (*holder.Hol
 		Say: say, OnTerminal: term.IsTerminal(int(os.Stderr.Fd()))}, err
 }
 
-// checkReboot refuses a reboot for what only this machine shows. The control plane knows whether it has other nodes.
+// checkReboot runs the local checks that can refuse a reboot. The control plane checks whether other nodes share this machine.
 func (f *holdFlags) checkReboot(cmd *cobra.Command) error {
 	c, err := config.LoadAgent(f.file, cmd.Flags())
 	if err != nil || c.Datastore == nil {
@@ -119,7 +119,7 @@ func (f *holdFlags) checkReboot(cmd *cobra.Command) error {
 	return nil
 }
 
-// userName returns the name of the person who runs this, even through sudo.
+// userName returns the name of the calling user. Under sudo, this is the user who ran sudo.
 func userName() string {
 	name := os.Getenv("SUDO_USER")
 	if current, err := user.Current(); name == "" && err == nil {
@@ -152,7 +152,7 @@ Exit: the command's own code. If it was not run: 69 no control plane, 75 --no-wa
 			}
 			name = fmt.Sprintf("%s of %s under repliagent[%d]@%s", filepath.Base(args[0]), name, os.Getpid(), time.Now().UTC().Format("150405"))
 		}
-		environment := os.Environ() // before the datastore's secrets are read, which changes it
+		environment := os.Environ() // copied now, because reading the datastore's secrets changes the environment
 		h, err := f.connect(cmd, name)
 		if err == nil && reboot && !held.InAction() {
 			err = f.checkReboot(cmd)

@@ -20,7 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// plane is a control plane in this process, which agents in processes of their own register with.
+// plane is an in-process control plane. Its agents run in separate processes.
 type plane struct {
 	t      *testing.T
 	listen string
@@ -72,17 +72,17 @@ func (p *plane) end() {
 	}
 }
 
-// nodes are the agents of one cluster, by number from 1: the node of number 1 is n1.
+// nodes holds the agents of one cluster. They are numbered from 1, and named n1, n2 and so on.
 type nodes struct {
 	*plane
 	t       *testing.T
 	cluster string
 	dir     string
-	agents  []*exec.Cmd // by number; nil where none runs
-	started string      // the file in which the action act writes the names of nodes
+	agents  []*exec.Cmd // indexed by node number; nil for a stopped agent
+	started string      // the file to which the action "act" appends its node's name
 }
 
-// startNodes starts agents, whose configuration has what yaml says for each number, and waits until they are known.
+// startNodes starts n agents, and waits until they are registered. yaml returns the extra configuration for agent i.
 func (p *plane) startNodes(t *testing.T, cluster string, n int, lease time.Duration, yaml func(i int) string) *nodes {
 	t.Helper()
 	c := &nodes{plane: p, t: t, cluster: cluster, dir: t.TempDir(), agents: make([]*exec.Cmd, n+1)}
@@ -180,7 +180,7 @@ func (c *nodes) awaitRun(id string, state record.RunState, want string) {
 	}
 }
 
-// order is in which order the action act was started on nodes.
+// order returns the nodes in the order in which they started the action "act".
 func (c *nodes) order() string {
 	text, err := os.ReadFile(c.started)
 	if err != nil {
@@ -242,7 +242,7 @@ func slowProbe(t *testing.T, p *plane) {
 	}
 }
 
-// slowShards: three questions about a node are answered by one run of its probe, also where that takes long.
+// slowShards checks that three requests for a node's facts share one run of the probe, even if the probe is slow.
 func slowShards(t *testing.T, p *plane) {
 	c := p.startNodes(t, "slow-shards", 1, lease, func(int) string {
 		return probe(`sleep 1.5; echo '{"status": "HEALTHY", "shards": [{"id": "d", "role": "SECONDARY", ` +
@@ -292,7 +292,7 @@ func undecidable(t *testing.T, p *plane) {
 	c.awaitRun(c.run(fmt.Sprintf(spec, `targets: 'node.role != "PRIMARY"'`)).ID, record.RunFailed, "n1=SKIPPED n2=DONE n3=FAILED")
 }
 
-// returns kills an agent before the stage of its node, and starts it again once the run has paused for that.
+// returns kills an agent before its node's stage, waits for the run to pause, and restarts the agent.
 func returns(t *testing.T, p *plane) {
 	c := p.startNodes(t, "returns", 3, lease, func(int) string { return "" })
 	run := c.run(`  membership: {removed: pause, grace: 1s}
@@ -322,7 +322,7 @@ func returns(t *testing.T, p *plane) {
 	}
 }
 
-// TestTimeWithoutAControlPlaneCountsAgainstNoNode ends the control plane for longer than every timeout.
+// The test stops the control plane for longer than any timeout.
 func TestTimeWithoutAControlPlaneCountsAgainstNoNode(t *testing.T) {
 	t.Parallel()
 	p := startPlane(t)
@@ -331,7 +331,7 @@ func TestTimeWithoutAControlPlaneCountsAgainstNoNode(t *testing.T) {
 	gate := p.startNodes(t, "gate", 1, lease, func(int) string {
 		return probe(fmt.Sprintf(`test -e %s && s=UNHEALTHY || s=HEALTHY; echo "{\"status\": \"$s\"}"`, sick))
 	})
-	// The command of an attempt that ends by its timeout outlives SIGTERM; the second attempt succeeds.
+	// The first attempt times out, and its command ignores SIGTERM. The second attempt succeeds.
 	hang := p.startNodes(t, "hang", 1, lease, func(int) string {
 		return fmt.Sprintf("  hang: {command: [sh, -c, 'mkdir %s/first || exit 0; trap \"\" TERM; sleep 60 & wait; sleep 60']}", dir)
 	})

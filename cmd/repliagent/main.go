@@ -35,7 +35,7 @@ func main() {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the program
 	root := command(config.Hangups())
-	root.SetOut(escape.Writer(os.Stdout)) // commands print what datastores, readings and replicas have said
+	root.SetOut(escape.Writer(os.Stdout)) // the output quotes untrusted text from datastores, readings and replicas
 	root.SetErr(escape.Writer(os.Stderr))
 	if err := root.ExecuteContext(ctx); err != nil {
 		status := &exitError{1, err}
@@ -75,7 +75,7 @@ Exit: 0 stopped by a signal, 1 error.`,
 	return cmd
 }
 
-// credentials are for the connections of the agent; those that are nil have no files.
+// credentials are the agent's TLS credentials. A field is nil if no files are configured for it.
 type credentials struct{ peers, etcd *transport.Credentials }
 
 func credentialsOf(c config.Agent, log hclog.Logger) (read credentials, err error) {
@@ -98,7 +98,7 @@ func credentialsOf(c config.Agent, log hclog.Logger) (read credentials, err erro
 	return read, nil
 }
 
-// run serves the agent and keeps its node registered until ctx ends. It loads the configuration again at each hangup.
+// run serves the agent and keeps its node registered until ctx ends. It reloads the configuration on each SIGHUP.
 func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan os.Signal) error {
 	c, err := load()
 	if err != nil {
@@ -119,7 +119,7 @@ func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan 
 		return err
 	}
 	defer store.Close()
-	// The role for Ansible reads this status before it restarts the agent.
+	// The Ansible role reads this status before it restarts the agent.
 	configured.OnStart = func(action wire.Action) { systemd.SetStatus("running action " + action.Kind) }
 	configured.OnEnd = func() { systemd.SetStatus("idle") }
 	configured.OnEnd()
@@ -149,7 +149,7 @@ func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan 
 	n := node.New(nodeConfig)
 	log.Info("agent starts", "node", c.Node.ID, "cluster", c.Node.Cluster, "listen", address, "version", version.Text())
 	work, ctx := errgroup.WithContext(ctx)
-	// The queue is answered from memory, so a slow disk or command does not trigger the watchdog.
+	// The watchdog polls the queue endpoint, which is served from memory. A slow disk or command therefore does not trigger it.
 	const watched = wire.Base + "/actions/queue"
 	alive := systemd.Handles(n.Handler(), watched)
 	if listener != nil {
@@ -159,7 +159,7 @@ func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan 
 	work.Go(func() error { return n.Run(ctx) })
 	work.Go(func() error { return reaper.Run(ctx) })
 	r := &reloader{load: load, started: c, node: n, store: store, reaper: reaper, log: log}
-	go config.Reload(ctx, hangups, log, r.reload, func() { own.peers.Reload(); own.etcd.Reload() }) // a disk that hangs must not delay the stop
+	go config.Reload(ctx, hangups, log, r.reload, func() { own.peers.Reload(); own.etcd.Reload() }) // not awaited, so a hung disk cannot delay shutdown
 	for _, one := range []*transport.Credentials{own.peers, own.etcd} {
 		work.Go(func() error {
 			one.Watch(ctx)
@@ -191,7 +191,8 @@ func advertised(c config.Agent, listener net.Listener) string {
 	return c.API.Advertise
 }
 
-// agentConfig returns the agent of a configuration, and its datastore if it has one. The caller closes that.
+// agentConfig converts the config file to an agent.Config. If a datastore is configured, it also returns the datastore, which the
+// caller must close.
 func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) (agent.Config, *datastore.Datastore, error) {
 	setup := setupOf(c, reaper)
 	a := agent.Config{

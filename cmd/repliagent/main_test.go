@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// asProgram makes the test binary the program itself.
+// asProgram is the environment variable that makes the test binary run as repliagent.
 const asProgram = "REPLIAGENT_TEST_MAIN"
 
 func TestMain(m *testing.M) {

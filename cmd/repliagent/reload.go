@@ -15,17 +15,17 @@ import (
 	"github.com/replicante-io/playbooks/internal/config"
 )
 
-// reloader gives a running node the actions, secrets, probe and readings that its files have now. It is for one goroutine.
+// reloader reloads the actions, secrets, probe and readings of a running agent. It is not safe for concurrent use.
 type reloader struct {
 	load    func() (config.Agent, error)
-	started config.Agent // all other keys stay as they are here
+	started config.Agent // the config at startup, which still applies to keys that cannot be reloaded
 	node    *node.Node
-	store   *datastore.Datastore // nil: there is none
+	store   *datastore.Datastore // nil if no datastore is configured
 	reaper  *agent.Reaper
 	log     hclog.Logger
 }
 
-// reload changes all of them or nothing. It returns the new settings of the log.
+// reload applies the current config files completely or not at all. It returns the new log settings.
 func (r *reloader) reload() (_ config.Log, err error) {
 	defer func() { r.node.SetReloadFailed(err != nil) }()
 	c, err := r.load()
@@ -52,7 +52,8 @@ func (r *reloader) reload() (_ config.Log, err error) {
 	return c.Log, nil
 }
 
-// prepareProcess does what a configuration needs of the process, at the start and at each reload.
+// prepareProcess logs the config's warnings, and disables core dumps if the agent may hold secrets. It runs at startup and at
+// each reload.
 func prepareProcess(c config.Agent, log hclog.Logger) {
 	for _, note := range c.Notes {
 		log.Warn(note)
@@ -84,7 +85,7 @@ func setupOf(c config.Agent, reaper *agent.Reaper) agent.Setup {
 	return setup
 }
 
-// withDatastore returns the setup in which the datastore, if there is one, reports the facts.
+// withDatastore makes the datastore the source of the node's facts. If store is nil, it returns setup unchanged.
 func withDatastore(setup agent.Setup, file *config.Datastore, store *datastore.Datastore) agent.Setup {
 	if store != nil {
 		setup.Probe, setup.ProbeInterval, setup.ProbeTimeout = store.Probe, cmp.Or(setup.ProbeInterval, file.Interval), setup.ProbeTimeout+store.ProbeTimeout()
@@ -92,7 +93,8 @@ func withDatastore(setup agent.Setup, file *config.Datastore, store *datastore.D
 	return setup
 }
 
-// withReadings returns the setup in which readings, if there are any, stand beside what reports the facts.
+// withReadings adds the health readings to the facts from the driver or probe. It returns setup unchanged if there are no
+// readings, or if they already are the source of the facts.
 func withReadings(setup agent.Setup, c config.Agent, reaper *agent.Reaper) agent.Setup {
 	if c.Health != nil && !c.ReadingsReport() {
 		setup.Probe, setup.ProbeTimeout = healthOf(c, reaper).Beside(setup.Probe), setup.ProbeTimeout+c.Health.Timeout
@@ -101,7 +103,7 @@ func withReadings(setup agent.Setup, c config.Agent, reaper *agent.Reaper) agent
 	return setup
 }
 
-// healthOf returns the readings of a configuration that has health. They hide every secret that the configuration names.
+// healthOf creates the readings of c.Health, which must not be nil. All configured secrets are redacted from their output.
 func healthOf(c config.Agent, reaper *agent.Reaper) *health.Health {
 	var secrets readers
 	defer secrets.hide()

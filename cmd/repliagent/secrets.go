@@ -16,13 +16,13 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// hidden has the values of the variables that hide has taken out of the environment, by name. A reload needs them again.
+// hidden stores the environment variables that readers.hide has unset, because a reload needs their values again.
 var hidden sync.Map
 
-// readers reads the values of secrets.
+// readers creates functions that read secrets, and remembers which environment variables contain secrets.
 type readers struct{ variables []string }
 
-// of returns what reads a secret, which may be nil.
+// of returns a function that reads the secret's value. It returns nil if secret is nil.
 func (r *readers) of(secret *config.Secret) func() (string, error) {
 	switch {
 	case secret == nil:
@@ -64,7 +64,7 @@ func (r *readers) all(secrets map[string]config.Secret) map[string]func() (strin
 	return all
 }
 
-// hide takes the variables that have been read out of the environment, so that no command inherits them.
+// hide unsets the environment variables that contain secrets, so that no command inherits them.
 func (r *readers) hide() {
 	for _, name := range r.variables {
 		if value, set := os.LookupEnv(name); set {
@@ -74,9 +74,10 @@ func (r *readers) hide() {
 	}
 }
 
-// readSecret reads a file, but little more than a secret may have. Quotes are part of the value: nothing adds them to a file.
+// readSecret reads a secret from a file, up to twice the maximum size of a secret. It keeps surrounding quotes, because no tool
+// adds them to a file by accident.
 func readSecret(path string) (string, error) {
-	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it does not wait for a pipe
+	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // do not block if path is a FIFO
 	if err != nil {
 		return "", err
 	}
@@ -88,5 +89,6 @@ func readSecret(path string) (string, error) {
 	return yamltree.Trim(string(value)), err
 }
 
-// forbidCoreDumps keeps the memory of the agent out of files, and away from other programs of its user. What the agent starts is not affected.
+// forbidCoreDumps disables core dumps, and prevents other processes of the same user from reading the agent's memory. It does not
+// affect the commands that the agent starts.
 func forbidCoreDumps() error { return unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) }

@@ -73,7 +73,7 @@ term. It is an error if an action was started twice.`,
 	return cmd
 }
 
-// programsIn is the directory that was named, or that of this program.
+// programsIn returns the directory that contains replicore. It defaults to the directory of this executable.
 func programsIn(directory string) (string, error) {
 	if directory != "" {
 		return directory, nil

@@ -12,8 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// TestAnIdleInstallationDoesNotWriteToEtcd has thousands of nodes at one replica: each of them must cost it and etcd little, or none is
-// registered.
+// The test connects thousands of nodes to one replica. They can only register if each node is cheap for the replica and for etcd.
 func TestAnIdleInstallationDoesNotWriteToEtcd(t *testing.T) {
 	programs := testenv.Programs(t)
 	for _, args := range [][]string{{"--nodes", "3000"}, {"--nodes", "100", "--direct"}} {

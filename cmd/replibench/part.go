@@ -14,7 +14,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/config"
 )
 
-// partCommand is what run --replicas starts for its agents. It reads a bench.Part, prints a URL, and ends with its standard input.
+// partCommand returns the hidden command that hosts the agents for "run --replicas". The command reads a bench.Part from standard
+// input, prints its URL, and exits when standard input is closed.
 func partCommand(log *config.Log) *cobra.Command {
 	return &cobra.Command{Use: "part", Hidden: true, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 		var part bench.Part
@@ -24,7 +25,7 @@ func partCommand(log *config.Log) *cobra.Command {
 		ended := make(chan error, 2)
 		go func() {
 			_, err := io.Copy(io.Discard, cmd.InOrStdin())
-			ended <- err // at once: nobody needs thousands of agents to leave in order
+			ended <- err // exit immediately, because simulated agents need no graceful shutdown
 		}()
 		go func() {
 			ended <- bench.RunPart(cmd.Context(), part, log.Logger("replibench", os.Stderr), func(url string) { _, _ = fmt.Fprintln(cmd.OutOrStdout(), url) })
@@ -33,7 +34,7 @@ func partCommand(log *config.Log) *cobra.Command {
 	}}
 }
 
-// startPart starts this program again, as a part of the fleet.
+// startPart runs "replibench part" in a child process.
 func startPart(ctx context.Context, part bench.Part) (url string, pid int, wait func(), err error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -52,7 +53,7 @@ func startPart(ctx context.Context, part bench.Part) (url string, pid int, wait 
 	if err != nil {
 		return "", 0, nil, fmt.Errorf("start agents: %w", err)
 	}
-	wait = func() { _ = child.Wait() } // it is killed
+	wait = func() { _ = child.Wait() } // the child is killed, so an error is expected
 	if err = json.NewEncoder(input).Encode(part); err == nil {
 		_, err = fmt.Fscanln(out, &url)
 	}

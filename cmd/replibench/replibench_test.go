@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// TestMain runs the test's program as replibench where the command under test, or a test, starts it so.
+// TestMain lets the test binary act as replibench when it is started as a child process.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") {
 		main()
@@ -123,7 +123,7 @@ func TestRunWithLimitsAsksEachAgentOnceForEachBatch(t *testing.T) {
 	if l == nil || l.PlainMS <= 0 || l.LimitsMS <= l.PlainMS || l.AskingMS <= 0 {
 		t.Fatalf("want times for all three, and limits slower than none; got %s", out)
 	}
-	if l.Asked < 61 || l.Asked >= 2*61 { // 60 batches of one node, and the groups; again where the machine is busy
+	if l.Asked < 61 || l.Asked >= 2*61 { // once for each of 60 batches and once for the groups, plus repeats on a busy machine
 		t.Errorf("each agent was asked %v times", l.Asked)
 	}
 }

@@ -122,7 +122,7 @@ The memory figures are the peak of this process, which holds the control plane, 
 	return cmd
 }
 
-// startFleet starts this program again, as the fleet.
+// startFleet runs "replibench fleet" in a child process.
 func startFleet(ctx context.Context, config bench.FleetConfig) (fleet bench.Fleet, end func() error, err error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -135,7 +135,7 @@ func startFleet(ctx context.Context, config bench.FleetConfig) (fleet bench.Flee
 	if err != nil {
 		return fleet, nil, fmt.Errorf("start the fleet: %w", err)
 	}
-	child.Cancel, child.WaitDelay = input.Close, 30*time.Second // a fleet that is killed leaves its directory
+	child.Cancel, child.WaitDelay = input.Close, 30*time.Second // stop gracefully, so that the fleet removes its directory
 	out, err := child.StdoutPipe()
 	if err != nil {
 		return fleet, nil, fmt.Errorf("start the fleet: %w", err)

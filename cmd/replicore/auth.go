@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/store/sqlite"
 )
 
-// bootstrapName is of the tokens that this command makes, and of the binding for them.
+// bootstrapName is the name of the tokens that "auth bootstrap" creates, and the ID of their binding.
 const bootstrapName = "bootstrap"
 
 func authCommand() *cobra.Command {
@@ -51,7 +51,8 @@ The token is written straight into the primary store. Anybody who can read the c
 	})
 }
 
-// saveAdministrator stores a new token, and a binding that lets it do everything. Both name their subject. It returns the text of the token.
+// saveAdministrator stores a new token with an admin binding, and returns the token's secret text. The caller sets the token
+// name or user in both token and binding.
 func saveAdministrator(ctx context.Context, s store.Store, token record.Token, binding record.Binding, life time.Duration) (string, record.Token, error) {
 	text := access.NewTokenText()
 	token.Kind, token.Hash, token.CreatedTS = record.TokenAPI, access.HashToken(text), record.Now()
@@ -65,7 +66,7 @@ func saveAdministrator(ctx context.Context, s store.Store, token record.Token, b
 	})
 }
 
-// existing refuses a configuration whose embedded store does not exist: a command that opens it would create it.
+// existing wraps a config loader so that it fails if the SQLite file does not exist. Opening the store would otherwise create it.
 func existing(load func(string, *pflag.FlagSet) (config.Core, error)) func(string, *pflag.FlagSet) (config.Core, error) {
 	return func(file string, flags *pflag.FlagSet) (config.Core, error) {
 		core, err := load(file, flags)
@@ -78,7 +79,7 @@ func existing(load func(string, *pflag.FlagSet) (config.Core, error)) func(strin
 	}
 }
 
-// inTerm writes in the latest term of the store, again if another begins meanwhile.
+// inTerm calls write with the store's current term. It retries if a new term begins meanwhile.
 func inTerm(ctx context.Context, s store.Store, write func(term int64) error) error {
 	for {
 		term, err := s.Term(ctx)

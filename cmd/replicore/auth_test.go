@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/store/sqlite"
 )
 
-// TestBootstrapWorksWhileAReplicaUsesTheEmbeddedStore, and a command that needs a store creates none.
+// The test also checks that a command that needs an existing store does not create one.
 func TestBootstrapWorksWhileAReplicaUsesTheEmbeddedStore(t *testing.T) {
 	dir := t.TempDir()
 	const service = 12345

@@ -33,7 +33,7 @@ root.key is needed only to create a new issuing key: keep it offline.`,
 	return cmd
 }
 
-// dnsLabel is what an installation may be called: its name stands in host names and URIs.
+// dnsLabel matches a valid installation name. The name must be a DNS label because it appears in host names and URIs.
 var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9._-]{0,251}[a-z0-9])?$`)
@@ -45,7 +45,7 @@ func checkInstallationName(name string) error {
 	return nil
 }
 
-// newAuthority writes a root and an issuing key into dir. It returns fs.ErrExist if that has any.
+// newAuthority creates a root CA and an issuing CA in dir. It returns fs.ErrExist if dir already contains either.
 func newAuthority(dir, installation string) error {
 	root, issuing, err := ca.New(installation, time.Now())
 	if err != nil {
@@ -133,7 +133,7 @@ the key on the node, and the key never leaves it.`,
 			if err != nil {
 				return err
 			}
-			if len(hosts) == 0 && !node { // replicas know an agent by its node, and it may have no address
+			if len(hosts) == 0 && !node { // an agent needs no host, because replicas verify its node name
 				return errors.New("--host is missing: the names and addresses under which others call it")
 			}
 			subject := ca.Subject{Path: peer.URI().Path, Hosts: hosts}
@@ -166,7 +166,7 @@ the key on the node, and the key never leaves it.`,
 	return cmd
 }
 
-// peerNamed is whom a certificate is for: a replica, or the agent of a node.
+// peerNamed returns the identity for a certificate. name is a replica's name, or CLUSTER/NODE if node is true.
 func peerNamed(installation, name string, node bool) (transport.Peer, error) {
 	peer := transport.Peer{Installation: installation, Controller: name}
 	if node {

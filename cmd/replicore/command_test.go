@@ -21,7 +21,7 @@ func run(t *testing.T, args ...string) (out string, err error, valid bool) {
 }
 
 func TestInvalidArgumentsAreDistinguishedFromOtherErrors(t *testing.T) {
-	for _, args := range [][]string{{"sever"}, {"server", "--cofnig", "x"}, {"server", "x"}, {"dev", "--agents", "many"}, {"store", "mend"}} {
+	for _, args := range [][]string{{"sever"}, {"server", "--cofnig", "x"}, {"server", "x"}, {"dev", "--agents", "many"}, {"store", "fix"}} {
 		if _, err, valid := run(t, args...); err == nil || valid {
 			t.Errorf("%v: got %v, valid %v", args, err, valid)
 		}

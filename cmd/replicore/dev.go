@@ -67,7 +67,7 @@ you have chosen another context.`,
 				return err
 			}
 			page, err := plane.PageURL(cmd.Context())
-			if cmd.Context().Err() != nil { // it is told to end while it starts
+			if cmd.Context().Err() != nil { // interrupted during startup
 				return nil
 			}
 			if err != nil {
@@ -82,7 +82,8 @@ you have chosen another context.`,
 	return cmd
 }
 
-// replictl is how to call replictl so that it uses our context, whatever else the user has set.
+// replictl returns the command prefix for the printed examples. It adds --context if the user's settings would override the dev
+// context.
 func replictl(others contexts.File) string {
 	_, chosen := others.Contexts[others.Current]
 	for _, variable := range []string{"RCTL_CONTEXT", "RCTL_SERVER", "RCTL_CA_FILE", "RCTL_TOKEN", "RCTL_CLUSTER"} {

@@ -18,8 +18,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestReplictlFindsDevByItsContext follows the context through a crash, a start on another port, and an end. Nobody else gets in, and the
-// user's own contexts stay as they are.
+// The test checks the dev context after a crash, a restart on another port, and a clean stop. Clients without the context must be
+// refused, and the user's own contexts must not change.
 func TestReplictlFindsDevByItsContext(t *testing.T) {
 	file, data := filepath.Join(t.TempDir(), "contexts.yaml"), t.TempDir()
 	t.Setenv("RCTL_CONFIG", file)

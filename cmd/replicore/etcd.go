@@ -23,7 +23,7 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 )
 
-// etcdTimeout bounds what a command does with etcd.
+// etcdTimeout limits the total time of a command's etcd requests.
 const etcdTimeout = time.Minute
 
 func etcdCommand() *cobra.Command {
@@ -35,9 +35,9 @@ func etcdCommand() *cobra.Command {
 
 // etcdUsers are the users that an installation needs.
 type etcdUsers struct {
-	dir          string // of the files with passwords
+	dir          string // directory of the password files
 	clusters     []string
-	certificates []string // common names, of agents as CLUSTER/NAME
+	certificates []string // certificate common names: NAME for a replica, CLUSTER/NAME for an agent
 	enable       bool
 }
 
@@ -106,7 +106,7 @@ etcd asks for passwords only after --enable: give every program its password fir
 	return cmd
 }
 
-// all are the users with their passwords, for the keys below a prefix.
+// all returns the users for the installation with the given key prefix. It reads or creates their password files.
 func (u *etcdUsers) all(prefix string) ([]etcd.User, error) {
 	replicas := strings.ReplaceAll(strings.Trim(prefix, "/"), "/", "-")
 	if replicas == "" || replicas == etcd.RootRole {
@@ -161,14 +161,14 @@ func (u *etcdUsers) print(out io.Writer, user etcd.User) {
 	fmt.Fprintf(out, "%s, %s: %s\n", user.Name, proof, keys)
 }
 
-// password reads the password of a user from its file, which it creates if there is none: before etcd knows the password, so that it
-// cannot be lost.
+// password reads a user's password file. If the file is missing, it generates a password and writes the file. The file is written
+// before etcd gets the password, so a crash cannot lose the password.
 func password(dir, user string) (string, error) {
 	file := filepath.Join(dir, user)
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		text = []byte(rand.Text())
-		mode := fs.FileMode(0o640) // the directory may belong to the group of the control plane, which has to read its password
+		mode := fs.FileMode(0o640) // the replica may need to read its password through the directory's group
 		if user == etcd.RootRole {
 			mode = 0o600
 		}
@@ -179,7 +179,7 @@ func password(dir, user string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	given := yamltree.Trim(string(text)) // as programs read it from etcd.password_file
+	given := yamltree.Trim(string(text)) // trimmed in the same way as etcd.password_file
 	if given == "" {
 		return "", fmt.Errorf("%s is empty; write a password into it, or remove it for a new one", file)
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// TestEachProgramReachesOnlyItsKeysInEtcd gives programs their users while they run, and has etcd ask for them then.
+// The test creates etcd users for running programs, and then enables authentication.
 func TestEachProgramReachesOnlyItsKeysInEtcd(t *testing.T) {
 	server, err := embedded.Start(t.Context(), filepath.Join(t.TempDir(), "etcd"), "127.0.0.1:0")
 	if err != nil {
@@ -50,7 +50,7 @@ func TestEachProgramReachesOnlyItsKeysInEtcd(t *testing.T) {
 	}
 	replica, agent := dial("replicante"), dial("replicante-agents-orders")
 
-	// A node and who watches it, from before etcd asks for users until after.
+	// This node and its watcher keep running while authentication is enabled.
 	node := membership.Node{NodeID: "db-1", ClusterID: "orders", AgentURL: "http://db-1", JournalID: "j", Status: "HEALTHY"}
 	registrar := membership.NewRegistrar(membership.RegistrarConfig{Client: agent, Prefix: "/replicante", TTL: 2 * time.Second, Node: node, Log: hclog.NewNullLogger()})
 	watcher := membership.NewWatcher(membership.WatcherConfig{Client: replica, Prefix: "/replicante", Log: hclog.NewNullLogger()})
@@ -86,7 +86,7 @@ func TestEachProgramReachesOnlyItsKeysInEtcd(t *testing.T) {
 		}
 	}
 	await("HEALTHY")
-	for range 2 { // again, now as a user
+	for range 2 { // the second call has to authenticate
 		if printed, err := initAuth("--enable", "--cluster=orders"); err != nil {
 			t.Fatalf("%s: %v", printed, err)
 		}
@@ -153,7 +153,7 @@ func TestEachProgramReachesOnlyItsKeysInEtcd(t *testing.T) {
 	}
 }
 
-// TestAReplicaNeedsNoMoreThanItsUserMay has one lead with the user that init-auth made for it.
+// A replica must be able to lead with only the permissions that init-auth gives its etcd user.
 func TestAReplicaNeedsNoMoreThanItsUserMay(t *testing.T) {
 	dir := t.TempDir()
 	server, err := embedded.Start(t.Context(), filepath.Join(dir, "etcd"), "127.0.0.1:0")

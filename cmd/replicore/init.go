@@ -125,13 +125,13 @@ func (i *initialiser) advise(ctx context.Context, core *config.Core, service boo
 	fmt.Fprintf(i.out, "Nodes have to reach %s. Invite them:\n  replictl node invite -c CLUSTER\n", core.API.Advertise)
 }
 
-// checkExisting refuses a configuration that is not what the flags ask for.
+// checkExisting fails if the existing configuration has no CA, or conflicts with --host or --port.
 func (i *initialiser) checkExisting(core *config.Core, portGiven bool) error {
 	const cure = "edit that file, or move it away and repeat this. The store, the authority and the nodes' certificates stay"
 	if core.CA == (config.CA{}) {
 		return fmt.Errorf("%s exists and has no ca, so nodes cannot join; %s", i.place.File(), cure)
 	}
-	own, _ := url.Parse(core.API.Advertise) // it has been checked
+	own, _ := url.Parse(core.API.Advertise) // validated by LoadCore
 	for _, host := range i.hosts {
 		if !strings.EqualFold(host, own.Hostname()) && !slices.Contains(core.API.Hosts, strings.ToLower(host)) || portGiven && own.Port() != strconv.Itoa(i.port) {
 			return fmt.Errorf("%s exists, and is for %s; for another host or port, move it away and repeat this. "+
@@ -163,7 +163,7 @@ func (i *initialiser) listenAddress(ctx context.Context, service bool) (string, 
 	if !config.Loopback(listen) {
 		listen = net.JoinHostPort("0.0.0.0", port)
 	}
-	if service && setup.Run(ctx, "systemctl", "is-active", "replicore.service") == nil { // with a file that was moved away
+	if service && setup.Run(ctx, "systemctl", "is-active", "replicore.service") == nil { // the running service may still hold the port
 		return listen, nil
 	}
 	listener, err := net.Listen("tcp", listen)
@@ -173,7 +173,7 @@ func (i *initialiser) listenAddress(ctx context.Context, service bool) (string, 
 	return listen, listener.Close()
 }
 
-// ownAddresses suggests addresses of this machine, as the end of a message.
+// ownAddresses returns a suffix for an error message that suggests one of this machine's addresses for --host.
 func ownAddresses() string {
 	addresses, _ := net.InterfaceAddrs()
 	for _, address := range addresses {
@@ -184,7 +184,7 @@ func ownAddresses() string {
 	return ""
 }
 
-// configure makes the authority, the replica's certificate, and last the configuration.
+// configure creates the CA and the replica's certificate, and then writes the config file.
 func (i *initialiser) configure(ctx context.Context, service bool) error {
 	if err := checkInstallationName(i.installation); err != nil {
 		return err
@@ -193,7 +193,7 @@ func (i *initialiser) configure(ctx context.Context, service bool) error {
 	if err != nil {
 		return err
 	}
-	if service { // as the package does, for make install
+	if service { // the package creates the user and the directories, but "make install" does not
 		if err := cmp.Or(setup.Run(ctx, "systemd-sysusers", "replicore.conf"), setup.Run(ctx, "systemd-tmpfiles", "--create", "replicore.conf")); err != nil {
 			return err
 		}
@@ -207,7 +207,7 @@ func (i *initialiser) configure(ctx context.Context, service bool) error {
 	if err != nil {
 		return err
 	}
-	if service { // a strict umask has locked the service out of the authority
+	if service { // fix the permissions, because a strict umask may have made the CA unreadable for the service
 		if err := setup.Run(ctx, "systemd-tmpfiles", "--create", "replicore.conf"); err != nil {
 			return err
 		}
@@ -255,7 +255,7 @@ runs:
 	return nil
 }
 
-// authority returns the issuing authority in dir. If there is no such directory, it makes one, whole or not at all.
+// authority loads the issuing CA from dir. If dir is missing or empty, it first creates a new CA atomically.
 func (i *initialiser) authority(dir string) (*ca.Authority, error) {
 	verb := "kept"
 	if entries, _ := os.ReadDir(dir); len(entries) == 0 {
@@ -263,7 +263,7 @@ func (i *initialiser) authority(dir string) (*ca.Authority, error) {
 		if err := cmp.Or(os.RemoveAll(draft), newAuthority(draft, i.installation)); err != nil {
 			return nil, err
 		}
-		_ = os.Remove(dir) // if it is there, and empty
+		_ = os.Remove(dir) // dir is either empty or missing
 		if err := os.Rename(draft, dir); err != nil {
 			return nil, err
 		}
@@ -277,7 +277,8 @@ func (i *initialiser) authority(dir string) (*ca.Authority, error) {
 	return authority, nil
 }
 
-// certificate makes the replica's certificate and key, and returns their path without extension. It takes a name that no file has.
+// certificate creates the replica's certificate and key, and returns their path without the extension. It adds a number to the
+// file name if the name is taken.
 func (i *initialiser) certificate(authority *ca.Authority, dir, name string) (string, error) {
 	base := filepath.Join(dir, name)
 	for n := 2; exists(base + ".crt"); n++ {
@@ -295,7 +296,7 @@ func (i *initialiser) certificate(authority *ca.Authority, dir, name string) (st
 	return base, nil
 }
 
-// openStore prepares the store, and the login to it. The replica may be running.
+// openStore initialises the store if necessary, and creates a login for replictl. It is safe while the replica is running.
 func (i *initialiser) openStore(ctx context.Context, core config.Core) error {
 	credentials, err := core.Store.TLS.Credentials(hclog.NewNullLogger())
 	if err != nil {

@@ -19,10 +19,10 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// loginLife is how long the login of init lasts.
+// loginLife is the lifetime of the token that "replicore init" creates.
 const loginLife = 90 * 24 * time.Hour
 
-// userName returns the name of the person who runs this program, also with sudo.
+// userName returns the name of the calling user. Under sudo, this is the user who ran sudo.
 func userName() string {
 	if name := os.Getenv("SUDO_USER"); name != "" && os.Geteuid() == 0 {
 		return name
@@ -33,7 +33,7 @@ func userName() string {
 	return cmp.Or(os.Getenv("USER"), "admin")
 }
 
-// contextFiles returns the files with replictl's contexts: this user's, and that of the person who has called sudo.
+// contextFiles returns the replictl config file of the current user. Under sudo, it also returns the calling user's file.
 func contextFiles() ([]string, error) {
 	own, err := contexts.Path()
 	if err != nil {
@@ -56,7 +56,7 @@ func (i *initialiser) logIn(ctx context.Context, core *config.Core, s store.Stor
 		switch err := i.addContext(ctx, core, s, path); {
 		case err != nil && n == 0:
 			return err
-		case err != nil: // root may not write to a home on a network disk
+		case err != nil: // root may be unable to write to a home directory on NFS
 			fmt.Fprintf(i.out, "warning: %v; use replictl with sudo\n", err)
 		}
 	}
@@ -68,7 +68,7 @@ func (i *initialiser) addContext(ctx context.Context, core *config.Core, s store
 	if err != nil {
 		return err
 	}
-	own, _ := url.Parse(core.API.Advertise) // it has been checked
+	own, _ := url.Parse(core.API.Advertise) // validated by LoadCore
 	name := own.Hostname()
 	for n := 2; file.Contexts[name] != (contexts.Context{}) && file.Contexts[name].Server != core.API.Advertise; n++ {
 		name = fmt.Sprintf("%s-%d", own.Hostname(), n)
@@ -82,7 +82,7 @@ func (i *initialiser) addContext(ctx context.Context, core *config.Core, s store
 	if err != nil {
 		return err
 	}
-	roots, err := filepath.Abs(filepath.Join(filepath.Dir(path), name+".crt")) // only root can read those in /etc/replicante
+	roots, err := filepath.Abs(filepath.Join(filepath.Dir(path), name+".crt")) // a copy, because only root can read /etc/replicante
 	if err != nil {
 		return err
 	}

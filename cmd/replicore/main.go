@@ -29,7 +29,7 @@ func main() {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the program
 	root, entered := command(config.Hangups())
-	root.SetOut(escape.Writer(os.Stdout)) // commands print what certificates, etcd and the store have said
+	root.SetOut(escape.Writer(os.Stdout)) // the output quotes untrusted text from certificates, etcd and the store
 	root.SetErr(escape.Writer(os.Stderr))
 	if err := root.ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(root.ErrOrStderr(), "replicore:", err)

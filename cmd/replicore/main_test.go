@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// asProgram makes the test binary the program itself.
+// asProgram is the environment variable that makes the test binary run as replicore.
 const asProgram = "REPLICORE_TEST_MAIN"
 
 func TestMain(m *testing.M) {
@@ -39,7 +39,7 @@ func TestAHangupEndsNothing(t *testing.T) {
 	}
 }
 
-// launch starts the program, which serves at url, until the test ends. await waits until it is ready.
+// launch runs replicore until the test ends. await blocks until replicore is ready at url.
 func launch(t *testing.T, url string, args ...string) (process *os.Process, await func(what string)) {
 	t.Helper()
 	command := exec.Command(os.Args[0], args...)
@@ -50,7 +50,7 @@ func launch(t *testing.T, url string, args ...string) (process *os.Process, awai
 	ended := make(chan error, 1)
 	go func() { ended <- command.Wait() }()
 	t.Cleanup(func() {
-		_ = command.Process.Signal(syscall.SIGTERM) // it removes its data
+		_ = command.Process.Signal(syscall.SIGTERM) // a graceful stop removes the data directory
 		<-ended
 	})
 	anybody := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// storeTimeout bounds what a command does with a store.
+// storeTimeout limits the total time of a command's store requests.
 const storeTimeout = time.Minute
 
 var errEmptyStore = errors.New("the primary store is empty; prepare it first: replicore store init")
@@ -29,7 +29,7 @@ func storeCommand() *cobra.Command {
 	return cmd
 }
 
-// onStore makes cmd open the primary store of the configuration, with options, call do, and close the store.
+// onStore sets up cmd to open the configured primary store, call do, and close the store.
 func onStore(cmd *cobra.Command, load func(string, *pflag.FlagSet) (config.Core, error), options *store.Config,
 	do func(ctx context.Context, core config.Core, s store.Store) error) *cobra.Command {
 	cmd.Args = cobra.NoArgs

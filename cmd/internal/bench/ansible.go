@@ -12,15 +12,16 @@ import (
 	"time"
 )
 
-// Ansible is how long Ansible takes to run a command on as many hosts as a fleet has nodes. All hosts are this machine, without SSH.
+// Ansible is the time that Ansible takes to run a command on one host per node of the fleet. Every host is a local connection to
+// this machine, without SSH.
 type Ansible struct {
 	Forks int `json:"forks"`
-	// CommandS is the time with its module command, and RawS with raw, which needs no Python on the host.
+	// CommandS is measured with the "command" module. RawS is measured with the "raw" module, which needs no Python on the host.
 	CommandS float64 `json:"command_s"`
 	RawS     float64 `json:"raw_s"`
 }
 
-// ansibleForks is how many hosts Ansible works on at a time. Its default is 5.
+// ansibleForks is how many hosts Ansible works on at a time. Ansible's default is 5.
 const ansibleForks = 50
 
 func measureAnsible(ctx context.Context, fleet Fleet) (_ *Ansible, err error) {

@@ -15,13 +15,13 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// installationName is the installation in the certificates of a fleet.
+// installationName is the installation name in a fleet's certificates.
 const installationName = "bench"
 
-// certificateLife is longer than anything that is measured.
+// certificateLife is long enough for any benchmark.
 const certificateLife = 24 * time.Hour
 
-// Certificates name the files of the control plane that uses a fleet.
+// Certificates are the TLS files that a control plane needs to call the fleet's agents.
 type Certificates struct {
 	CertFile string `json:"cert_file"`
 	KeyFile  string `json:"key_file"`
@@ -37,7 +37,7 @@ func newCertificates(dir string, fleet Fleet) (Certificates, *tls.Config, error)
 	if err != nil {
 		return files, nil, err
 	}
-	key, requested, err := ca.NewRequest() // all share one key, which does not affect the measurement
+	key, requested, err := ca.NewRequest() // all certificates share one key, which does not affect the measurement
 	if err != nil {
 		return files, nil, err
 	}

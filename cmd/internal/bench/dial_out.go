@@ -26,22 +26,24 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 )
 
-// dialingAtOnce bounds how many agents of a process open their first tunnel at a time. Unlike real agents, they share processors with the
-// replicas.
+// dialingAtOnce limits how many agents of a process open their first tunnel concurrently. The limit is needed because simulated
+// agents share their CPUs with the replicas.
 const dialingAtOnce = 8
 
-// Part is a share of a fleet whose agents have no port. It runs in a process of its own, because each agent takes a file descriptor.
+// Part is a subset of a fleet whose agents have no port. Each part runs in its own process, because every agent uses a file
+// descriptor.
 type Part struct {
-	First, Nodes int // the number of its first node, from 0, and how many it has
+	First, Nodes int // the index of the first node, and the number of nodes
 	Clusters     int
 	Command      string
 	Replicas     []string
-	Authority    string // directory of the installation's authority; "": there is no TLS
+	Authority    string // directory of the certificate authority; empty without TLS
 	Dir          string
 	Version      string
 }
 
-// RunPart keeps the agents of a part connected until ctx ends, and then returns nil. It calls ready with the URL that reports their starts.
+// RunPart keeps the agents of a part connected until ctx ends, and then returns nil. It calls ready with the base URL of the
+// /starts endpoint, which counts the started actions.
 func RunPart(ctx context.Context, p Part, log hclog.Logger, ready func(url string)) error {
 	f, err := newFleet(ctx, FleetConfig{first: p.First, Nodes: p.Nodes, Cluster: "bench", Clusters: p.Clusters, Command: p.Command,
 		Replicas: p.Replicas, Version: p.Version, Log: log})
@@ -65,13 +67,13 @@ func RunPart(ctx context.Context, p Part, log hclog.Logger, ready func(url strin
 	return work.Wait()
 }
 
-// issuer returns a function that makes the credentials of a node. Call it for one node at a time.
+// issuer returns a function that issues a node's credentials. The function is not safe for concurrent use.
 func (p Part) issuer() (func(i int) (*transport.Credentials, error), error) {
 	authority, err := ca.Load(filepath.Join(p.Authority, "issuing.crt"), filepath.Join(p.Authority, "issuing.key"))
 	if err != nil {
 		return nil, err
 	}
-	key, requested, err := ca.NewRequest() // all share one key, which does not affect the measurement
+	key, requested, err := ca.NewRequest() // all certificates share one key, which does not affect the measurement
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +101,7 @@ func (p Part) issuer() (func(i int) (*transport.Credentials, error), error) {
 
 // dialOut starts the agents without a port, and keeps them all connected until ctx ends.
 func (f *fleet) dialOut(ctx context.Context, credentials func(i int) (*transport.Credentials, error)) error {
-	mux := http.NewServeMux() // shared: one for each agent would take more memory than its connection
+	mux := http.NewServeMux() // shared, because a mux per agent would use more memory than the agent's connection
 	agent.Mount(mux, "", func(r *http.Request) *agent.Agent { return f.agent(r, r.Host) })
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error {

@@ -31,11 +31,11 @@ type FailoverResult struct {
 	Nodes     int     `json:"nodes"`
 	Replicas  int     `json:"replicas"`
 	LeaseTTLS float64 `json:"lease_ttl_s"`
-	// DispatchS is, for each kill -9 of the leader, the time until an agent starts an action of the next term.
+	// DispatchS has one entry per kill -9 of the leader: the time until an agent starts an action sent by the next leader.
 	DispatchS []float64 `json:"dispatch_s"`
 	MedianS   float64   `json:"median_s"`
 	MaxS      float64   `json:"max_s"`
-	// Starts is how many actions the agents have started, each once.
+	// Starts is how many actions the agents have started. The benchmark fails if any action started twice.
 	Starts int `json:"starts"`
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// fanOut calls every agent without a control plane, width of them at a time.
+// fanOut calls every agent directly, without a control plane. At most width calls are in flight.
 func fanOut(ctx context.Context, fleet Fleet, width int, call func(ctx context.Context, agent wire.Agent) error) (time.Duration, error) {
 	work, ctx := errgroup.WithContext(ctx)
 	var next atomic.Int64
@@ -33,8 +33,8 @@ func fanOut(ctx context.Context, fleet Fleet, width int, call func(ctx context.C
 	return time.Since(begin), err
 }
 
-// act sends a node one action and waits for its end. Without a wait it uses one POST and one GET. With a wait it uses one POST, which is
-// answered when the action has ended.
+// act sends one action to an agent, and waits for the action to end. If wait is 0, this takes a POST and a GET. Otherwise the
+// agent delays its response to the POST for up to wait, so that the GET is usually unnecessary.
 func act(ctx context.Context, agents *agentclient.Client, kind string, agent wire.Agent, wait time.Duration) error {
 	id := uuid.NewString()
 	action, err := agents.Post(ctx, agent, wire.ActionRequest{

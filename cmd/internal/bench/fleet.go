@@ -1,7 +1,8 @@
-// Package bench measures a run over a simulated fleet against the bare fan-out.
+// Package bench measures a run over a simulated fleet. The baseline is the "bare fan-out", which sends the same action to every
+// agent without a control plane.
 //
-// The fleet and its etcd are in one process and the control plane is in another, so that its memory and processor time can be
-// measured. The agents are real, with journals in memory, and are called by HTTP; every node has its key in etcd.
+// The control plane runs in a different process from the fleet and etcd, so that its memory and CPU time can be measured.
+// The agents are real agents with in-memory journals, and are called over HTTP. Every node has its key in etcd.
 package bench
 
 import (
@@ -34,32 +35,33 @@ import (
 type FleetConfig struct {
 	Nodes     int
 	Clusters  int      // how many clusters the nodes are in; 0 means 1
-	Cluster   string   // the name of the cluster, or the prefix of the names of several
-	Listen    string   // address; port 0 takes any
-	Endpoints []string // of etcd; without any the fleet starts an etcd of its own, in Dir
-	Prefix    string   // of the installation in etcd
+	Cluster   string   // the cluster's name, or the name prefix if there are several clusters
+	Listen    string   // listen address; port 0 picks a free port
+	Endpoints []string // etcd endpoints; if empty, the fleet starts its own etcd in Dir
+	Prefix    string   // the installation's key prefix in etcd
 	Dir       string
 	Version   string
-	TLS       bool // agents and control plane prove themselves
-	// Command is a program that the action external.agent.replicante.io/command runs; "" for none.
+	TLS       bool // use mutual TLS between the agents and the control plane
+	// Command is the program for the action external.agent.replicante.io/command. If it is empty, that action is not defined.
 	Command string
-	// Replicas are the URLs of replicas through which each node registers, as agents without access to etcd do. Without any, the fleet writes
-	// all keys itself.
+	// Replicas are the URLs of the replicas through which the nodes register. If it is empty, the fleet writes the nodes' keys
+	// directly to etcd.
 	Replicas []string
-	// NoPort makes the replicas also reach the agents through these connections.
+	// NoPort makes the agents receive their requests over their own connections to the replicas.
 	NoPort bool
 	Log    hclog.Logger
-	// Ready is called once all agents answer and, without Replicas, are registered.
+	// Ready is called once all agents are serving. If Replicas is empty, all nodes are also registered by then.
 	Ready func(Fleet)
-	// Starting, which may be nil, is called before an agent runs an action. The action waits for it. Several goroutines may call it at once.
+	// Starting is an optional hook that is called before each action, and blocks the action until it returns. It may be called
+	// concurrently.
 	Starting func(cluster, node string, action wire.Action)
 
 	first int // the number of the first node
 }
 
-// Fleet is the address of a fleet.
+// Fleet tells a control plane how to reach a running fleet.
 type Fleet struct {
-	URL       string   `json:"url"` // the agent of a node is at <url>/agents/<node>; <url>/starts counts the actions they have started
+	URL       string   `json:"url"` // <url>/agents/<node> is a node's agent, and <url>/starts counts the started actions
 	Endpoints []string `json:"endpoints"`
 	Prefix    string   `json:"prefix"`
 	Cluster   string   `json:"cluster"`
@@ -69,13 +71,13 @@ type Fleet struct {
 	// Certificates are for the control plane that uses the fleet. They are nil without TLS.
 	Certificates *Certificates `json:"certificates,omitempty"`
 
-	parts []string // if its agents have no port, the URLs of its processes replace URL
+	parts []string // the URLs of the fleet's processes, used instead of URL if the agents have no port
 }
 
 // Starts counts the actions that a fleet's agents have started.
 type Starts struct {
 	Starts   int `json:"starts"`
-	Distinct int `json:"distinct"` // by ID
+	Distinct int `json:"distinct"` // number of distinct action IDs
 	Asked    int `json:"asked"`    // how often agents were asked for the facts of their nodes
 	// FirstTS is when the first action of each term was started.
 	FirstTS map[int64]time.Time `json:"first_ts"`
@@ -214,7 +216,7 @@ func newFleet(ctx context.Context, c FleetConfig) (*fleet, error) {
 }
 
 func (f *fleet) start(action wire.Action) {
-	term, _ := strconv.ParseInt(action.Metadata[wire.MetaTerm], 10, 64) // the bare fan-out has none
+	term, _ := strconv.ParseInt(action.Metadata[wire.MetaTerm], 10, 64) // actions of the bare fan-out have no term
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.starts++
@@ -224,7 +226,7 @@ func (f *fleet) start(action wire.Action) {
 	}
 }
 
-// agent returns the agent of a node for a request, and counts a question for facts.
+// agent returns the agent that serves a request for a node. It also counts the requests for facts.
 func (f *fleet) agent(r *http.Request, node string) *agent.Agent {
 	if strings.HasSuffix(r.URL.Path, "/info/node") {
 		f.asked.Add(1)

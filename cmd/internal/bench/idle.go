@@ -20,8 +20,8 @@ import (
 type IdleConfig struct {
 	Nodes    int
 	Replicas int
-	Time     time.Duration // for how long it is measured
-	Store    string        // URL of a primary store; "" takes SQLite, for one replica
+	Time     time.Duration // how long to measure
+	Store    string        // URL of the primary store; if empty, a single replica uses SQLite
 	Programs string        // directory of replicore
 	// Direct registers the nodes in etcd without the replicas, as agents with access to etcd do.
 	Direct bool
@@ -31,13 +31,13 @@ type IdleConfig struct {
 	Log     hclog.Logger
 }
 
-// IdleResult is what an installation did while nobody used it.
+// IdleResult is the resource usage of an idle installation.
 type IdleResult struct {
 	Nodes int     `json:"nodes"`
 	TimeS float64 `json:"time_s"`
 	// Writes is how much the revision of etcd has grown.
 	Writes int64 `json:"etcd_writes"`
-	// Replicas are the leader and then the others.
+	// Replicas lists all replicas, the leader first.
 	Replicas []IdleReplica `json:"replicas"`
 }
 
@@ -45,13 +45,13 @@ type IdleResult struct {
 type IdleReplica struct {
 	Name    string `json:"name"`
 	Leading bool   `json:"leading"`
-	// Percent is the share of one processor that it used.
+	// Percent is the replica's CPU usage, as a percentage of one core.
 	Percent float64 `json:"processor_percent"`
 	RSSMB   int     `json:"rss_mb"`
 }
 
-// calmAfter is how long etcd must have had no write before the installation counts as idle.
-const calmAfter = 5 * time.Second
+// idleAfter is how long etcd must have had no write before the installation counts as idle.
+const idleAfter = 5 * time.Second
 
 // Idle measures what replicas do while there is no run. Each replica has a process of its own. Etcd and the agents run in this process.
 func Idle(ctx context.Context, c IdleConfig) (result IdleResult, err error) {
@@ -98,7 +98,7 @@ func (c IdleConfig) measure(ctx context.Context, in *installation.Installation) 
 	}
 	defer func() { _ = client.Close() }()
 	var before int64
-	if err := await(ctx, calmAfter, "etcd to have no more writes", func(ctx context.Context) (bool, error) {
+	if err := await(ctx, idleAfter, "etcd to have no more writes", func(ctx context.Context) (bool, error) {
 		last := before
 		before, err = revision(ctx, client)
 		return before == last, err

@@ -10,24 +10,25 @@ import (
 	"github.com/replicante-io/playbooks/controller"
 )
 
-// Limits compares a run in about 100 batches, under every kind of limit, with a run in one plain batch. Times are processor time of the
-// control plane, per node.
+// Limits compares two runs. The plain run has a single batch. The run with limits has about 100 batches, and uses every kind of
+// limit. Fields in milliseconds are the control plane's CPU time per node.
 type Limits struct {
-	// PlainMS is the time of the run with one plain batch, and LimitsMS that of the run with limits.
+	// PlainMS is the CPU time of the plain run. LimitsMS is the CPU time of the run with limits.
 	PlainMS  float64 `json:"plain_ms"`
 	LimitsMS float64 `json:"limits_ms"`
 	// Asked is how often each agent was asked for the facts of its node.
 	Asked float64 `json:"asked"`
-	// AskingMS is the time of as many requests with the control plane's HTTP client alone.
+	// AskingMS is the CPU time that the HTTP client alone needs for Asked requests for facts.
 	AskingMS float64 `json:"asking_ms"`
 	// Ratio is LimitsMS divided by PlainMS.
 	Ratio float64 `json:"ratio"`
-	// CheckedMS is the time of a run in about 100 batches with a health check and only the default limit. CheckedS is how long that run took.
+	// CheckedMS is the CPU time of a third run, which has about 100 batches, a health check and only the default limit.
+	// CheckedS is the wall-clock time of that run.
 	CheckedMS float64 `json:"checked_ms"`
 	CheckedS  float64 `json:"checked_s"`
 }
 
-// limitedBatches are the keys of a stage that are decided again before each batch.
+// limitedBatches sets the stage keys that the engine evaluates again before each batch.
 const limitedBatches = `      groups: {by: node.attributes.zone}
       order_by: 'node.role == "PRIMARY"'
       guard: 'nodes.filter(n, n.status == "HEALTHY").size() * 2 > nodes.size()'
@@ -36,7 +37,7 @@ const limitedBatches = `      groups: {by: node.attributes.zone}
       health: none
 `
 
-// checkedBatches are about 100 batches with nothing but the defaults and a health check.
+// checkedBatches configures a stage with about 100 batches, a health check and default limits.
 const checkedBatches = `      batch: "1%"
       health: {settle: 0s}
 `

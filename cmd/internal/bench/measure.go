@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// measure measures a control plane. Initial is its memory at its start, in KiB.
+// measure benchmarks a running control plane. initial is the control plane's memory usage at startup, in KiB.
 func (c Config) measure(ctx context.Context, api *client.Client, initial int) (result Result, err error) {
 	if err := c.Fleet.awaitKnown(ctx, api, c.Log); err != nil {
 		return result, err
@@ -27,7 +27,7 @@ func (c Config) measure(ctx context.Context, api *client.Client, initial int) (r
 	if _, err := c.run(ctx, api, "warm-up", warmUp, false); err != nil {
 		return result, err
 	}
-	if _, err := c.floor(ctx, postWait); err != nil { // its warm-up
+	if _, err := c.floor(ctx, postWait); err != nil { // warm up the fan-out too
 		return result, err
 	}
 	measure := c.measureOnce
@@ -54,7 +54,7 @@ func (c Config) measure(ctx context.Context, api *client.Client, initial int) (r
 	return result, err
 }
 
-// measureOnce measures one run amid fan-outs of both kinds.
+// measureOnce measures one run. Both kinds of bare fan-out are measured before and after the run.
 func (c Config) measureOnce(ctx context.Context, api *client.Client) (Result, error) {
 	var run spent
 	var postAndGet, post []float64
@@ -76,7 +76,7 @@ func (c Config) measureOnce(ctx context.Context, api *client.Client) (Result, er
 	return Result{FloorS: floor, FloorPostS: median(post), RunS: took, ProcessorS: run.processor.Seconds(), Ratio: took / floor}, nil
 }
 
-// measurePairs measures floors and runs in turn, so that a machine whose speed drifts slows both.
+// measurePairs alternates between bare fan-outs and runs, so that a drift in the machine's speed affects both equally.
 func (c Config) measurePairs(ctx context.Context, api *client.Client) (result Result, err error) {
 	var floors, runs, used, ratios []float64
 	for i := range c.Pairs {
@@ -98,7 +98,7 @@ func (c Config) measurePairs(ctx context.Context, api *client.Client) (result Re
 	return result, nil
 }
 
-// floor returns how long a bare fan-out takes. See act for wait.
+// floor returns how long a bare fan-out takes, which is the lower bound for a run. It passes wait on to act.
 func (c Config) floor(ctx context.Context, wait time.Duration) (time.Duration, error) {
 	used := c.plane.processorTime()
 	took, err := fanOut(ctx, c.Fleet, controller.Concurrency, func(ctx context.Context, agent wire.Agent) error {
@@ -108,7 +108,7 @@ func (c Config) floor(ctx context.Context, wait time.Duration) (time.Duration, e
 	return took, err
 }
 
-// plainRun runs one action on each node, and checks that each has started once.
+// plainRun runs one action on each node, and verifies that each action started exactly once.
 func (c Config) plainRun(ctx context.Context, api *client.Client, profiled bool) (spent, error) {
 	before, err := c.Fleet.count(ctx)
 	if err != nil {
@@ -125,11 +125,12 @@ func (c Config) plainRun(ctx context.Context, api *client.Client, profiled bool)
 	return took, err
 }
 
-// spent is what something took.
+// spent is the wall-clock time and the CPU time of a measurement.
 type spent struct{ time, processor time.Duration }
 
-// run runs a playbook in all clusters at the same time, and returns what that took until all runs were DONE. Keys are added to its stage.
-// It returns only when the store has stamped their records: that would slow what is measured next.
+// run runs a one-stage playbook in all clusters concurrently, and measures the time until all runs are DONE. keys is extra YAML
+// for the stage. Before returning, run waits until the store has stamped the records as finished, so that this background work
+// does not slow the next measurement.
 func (c Config) run(ctx context.Context, api *client.Client, name, keys string, profiled bool) (spent, error) {
 	text := fmt.Sprintf(playbookText, name, c.Fleet.action(), keys)
 	if _, err := api.Apply(ctx, []client.File{{Name: name, Data: []byte(text)}}); err != nil {
@@ -177,7 +178,7 @@ func (f Fleet) start(ctx context.Context, api *client.Client, playbook string) (
 	return ids, starting.Wait()
 }
 
-// awaitRuns waits until over is true of each run. It fails if one has ended otherwise than DONE.
+// awaitRuns waits until over returns true for every run. It fails if a run ends in a state other than DONE.
 func awaitRuns(ctx context.Context, api *client.Client, ids []string, begin time.Time, over func(*record.Run) bool) error {
 	var polled time.Time
 	return await(ctx, pollInterval, "the runs to end", func(ctx context.Context) (bool, error) {
@@ -198,7 +199,7 @@ func awaitRuns(ctx context.Context, api *client.Client, ids []string, begin time
 	})
 }
 
-// awaitIdle waits until the control plane uses hardly any processor time: no more than it takes to answer the pings of its agents.
+// awaitIdle waits until the control plane uses only the little CPU time that it needs to answer the agents' pings.
 func (c Config) awaitIdle(ctx context.Context) error {
 	used, first := c.plane.processorTime(), true
 	idle := 20*time.Millisecond + time.Duration(c.Fleet.Nodes*len(c.Fleet.parts))*time.Microsecond/2

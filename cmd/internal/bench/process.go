@@ -15,7 +15,7 @@ func processorTime() time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
-// tick is the unit of proc(5), USER_HZ.
+// tick is the unit of CPU times in proc(5), 1/USER_HZ.
 const tick = 10 * time.Millisecond
 
 // processorTimeOf returns the processor time that a process has used so far.
@@ -24,7 +24,7 @@ func processorTimeOf(pid int) (time.Duration, error) {
 	if err != nil {
 		return 0, fmt.Errorf("read the processor time of a process: %w", err)
 	}
-	_, fields, _ := strings.Cut(string(stat), ") ") // the name before it is a program's
+	_, fields, _ := strings.Cut(string(stat), ") ") // skip the PID and the program name
 	var ignored string
 	var user, system int64
 	if _, err := fmt.Sscan(fields, &ignored, &ignored, &ignored, &ignored, &ignored, &ignored, &ignored, &ignored, &ignored, &ignored, &ignored,
@@ -37,10 +37,10 @@ func processorTimeOf(pid int) (time.Duration, error) {
 // processes are the IDs of processes that are measured together.
 type processes []int
 
-// processorTime returns their processor time so far. A process that has ended counts as 0.
+// processorTime returns the total CPU time that the processes have used. A process that has exited counts as 0.
 func (p processes) processorTime() (sum time.Duration) {
 	for _, pid := range p {
-		used := processorTime() // more exact
+		used := processorTime() // getrusage is more precise than /proc
 		if pid != os.Getpid() {
 			used, _ = processorTimeOf(pid)
 		}
@@ -49,7 +49,7 @@ func (p processes) processorTime() (sum time.Duration) {
 	return sum
 }
 
-// memory returns the sum of their memoryOf.
+// memory sums one field of /proc/PID/status, such as VmRSS, over all processes. The result is in KiB.
 func (p processes) memory(name string) (sum int, err error) {
 	for _, pid := range p {
 		kib, err := memoryOf(pid, name)

@@ -24,39 +24,39 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 )
 
-// ReplicasConfig is an installation of several processes whose agents have no port.
+// ReplicasConfig describes an installation in which each replica has its own process, and the agents have no port.
 type ReplicasConfig struct {
 	Replicas int
 	Programs string // directory of replicore
 	TLS      bool
 	// Kill kills a follower at the end.
 	Kill bool
-	// StartPart starts a process that calls RunPart, and returns its URL. The process ends with ctx; wait waits for that.
+	// StartPart starts a process that calls RunPart. The process is killed when ctx ends, and wait blocks until it has exited.
 	StartPart func(ctx context.Context, part Part) (url string, pid int, wait func(), err error)
 }
 
-// Replicas has the figures that exist only with several processes.
+// Replicas holds the results that only RunReplicas measures.
 type Replicas struct {
 	Replicas int `json:"replicas"`
-	// AgentKiB is the memory that each connected agent adds to all replicas together. Without Pairs, that includes garbage.
+	// AgentKiB is the memory per connected agent, summed over all replicas. If Config.Pairs is 0, it includes uncollected garbage.
 	AgentKiB float64 `json:"agent_kib"`
-	// LeaderS, FollowersS and AgentsS are the processor time that these used during the run.
+	// LeaderS, FollowersS and AgentsS are the CPU time of the leader, the followers and the agents during the run.
 	LeaderS    float64 `json:"leader_s"`
 	FollowersS float64 `json:"followers_s"`
 	AgentsS    float64 `json:"agents_s"`
-	// Moved is how many agents a follower held when it was killed. MovedS is how long the others took to register all of them.
+	// Moved is how many agents were connected to the killed follower. MovedS is how long they took to register at other replicas.
 	Moved  int     `json:"moved,omitempty"`
 	MovedS float64 `json:"moved_s,omitempty"`
 }
 
-// garbageKept is how long replicas may keep the garbage of their agents' arrival.
+// garbageKept is how long a replica may take to release the temporary memory that it used while its agents connected.
 const garbageKept = 15 * time.Second
 
 // prefix is the default prefix of an installation's keys in etcd.
 const prefix = "/replicante"
 
-// startReplicas starts replicas with a temporary directory and a new database. Without a Store they use SQLite, and without Endpoints an
-// etcd in this process. End stops everything, and removes the directory.
+// startReplicas starts replicas with a temporary directory and a new database. The store defaults to SQLite, and etcd to an
+// embedded server in this process. The returned function stops everything, and removes the directory.
 func startReplicas(ctx context.Context, config installation.Config) (in *installation.Installation, end func() error, err error) {
 	dir, err := os.MkdirTemp("", "replibench-")
 	if err != nil {
@@ -83,8 +83,8 @@ func startReplicas(ctx context.Context, config installation.Config) (in *install
 	}, nil
 }
 
-// RunReplicas is like Run, but the replicas have processes of their own, and the agents dial them. It uses only the numbers and the command of
-// c.Fleet.
+// RunReplicas measures a run with each replica in its own process, and with agents that connect to the replicas. From c.Fleet it
+// reads only Nodes, Clusters and Command.
 func RunReplicas(ctx context.Context, c Config, r ReplicasConfig) (result Result, err error) {
 	in, end, err := startReplicas(ctx, installation.Config{
 		Programs: r.Programs, Store: c.Store, TLS: r.TLS, Replicas: r.Replicas, LeaseTTL: 15 * time.Second, Env: []string{"REPLICORE_LOG_LEVEL=warn"},
@@ -155,7 +155,7 @@ func RunReplicas(ctx context.Context, c Config, r ReplicasConfig) (result Result
 	return result, err
 }
 
-// startParts starts the processes of the fleet, and enters them in c.Fleet.
+// startParts starts the fleet's processes, and records their URLs in c.Fleet.
 func (r ReplicasConfig) startParts(ctx context.Context, c *Config, in *installation.Installation, running *sync.WaitGroup) (processes, error) {
 	most := min(transport.MaxDescriptors()*3/4, 20_000)
 	parts := (c.Fleet.Nodes + most - 1) / most
@@ -195,13 +195,13 @@ func clientOf(in *installation.Installation, leader *installation.Member, versio
 	return api, credentials, err
 }
 
-// holders knows which replica holds each agent.
+// holders tracks which replica each agent is connected to.
 type holders struct {
 	mu     sync.Mutex
 	byNode map[string]membership.Connection
 }
 
-// reachAgents gives c the client of the bare fan-out. It reaches agents as a leader does, through links to the replicas.
+// reachAgents sets c.agents, the client for the bare fan-out. Like a leader, this client reaches agents through the replicas.
 func (c *Config) reachAgents(ctx context.Context, in *installation.Installation, tls *transport.Credentials, running *sync.WaitGroup) (*holders, error) {
 	keys, err := etcd.Dial(etcd.DialConfig{Endpoints: in.Endpoints})
 	if err != nil {
@@ -251,7 +251,7 @@ func (c *Config) reachAgents(ctx context.Context, in *installation.Installation,
 	return h, nil
 }
 
-// elsewhere counts the nodes that other replicas hold.
+// elsewhere counts the agents that are connected to any replica except the given one.
 func (h *holders) elsewhere(replica string) (count int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -263,7 +263,7 @@ func (h *holders) elsewhere(replica string) (count int) {
 	return count
 }
 
-// kill kills a replica, and measures when the others hold all nodes.
+// kill kills a replica, and measures how long its agents take to reconnect to the other replicas.
 func (h *holders) kill(ctx context.Context, m *installation.Member, nodes int, result *Replicas) error {
 	result.Moved = nodes - h.elsewhere(m.Name)
 	begin := time.Now()

@@ -24,46 +24,46 @@ import (
 // Config says what to measure.
 type Config struct {
 	Fleet   Fleet
-	Store   string // URL of the primary store; "" takes SQLite in a temporary directory
+	Store   string // URL of the primary store; defaults to SQLite in a temporary directory
 	Version string
 	Log     hclog.Logger
-	// FanOuts is how many bare fan-outs of each kind are measured, half of them after the run; at least 1.
+	// FanOuts is how often each kind of bare fan-out is measured, and must be at least 1. Half are measured after the run.
 	FanOuts int
-	// Pairs, unless it is 0, replaces them: so many runs are measured, each after a fan-out of one POST.
+	// Pairs is the number of runs to measure, each preceded by a fan-out of one POST per node. If it is set, FanOuts is ignored.
 	Pairs int
-	// Ansible makes Ansible run the same command on as many hosts.
+	// Ansible also measures Ansible, with the same command and one host per node.
 	Ansible bool
 	// Limits adds a second run, under every kind of limit.
 	Limits bool
-	// Measuring, which may be nil, is called before the measured run. The function that it returns is called after the run. With Limits, that
-	// run is the second one.
+	// Measuring is an optional hook that is called before the measured run. The function that it returns is called after the
+	// run. If Limits is set, the hook surrounds the run with limits.
 	Measuring func() (measured func())
 
 	agents *agentclient.Client // shared by the control plane and the bare fan-out, so that both use the same connections
-	plane  processes           // of the control plane, the leader first
+	plane  processes           // the control plane's processes, the leader first
 }
 
 // Result is what was measured.
 type Result struct {
 	Nodes int `json:"nodes"`
-	// Clusters is how many clusters they are in, each with a run of its own at the same time.
+	// Clusters is the number of clusters. Each cluster has its own run, and the runs are concurrent.
 	Clusters int `json:"clusters"`
-	// FloorS is how long the bare fan-out of one POST and one GET per node takes: the median of several, before and after the run.
-	// With Pairs, it is FloorPostS, and all times are medians.
+	// FloorS is the median duration of a bare fan-out with one POST and one GET per node, measured before and after the run.
+	// If Config.Pairs is set, FloorS equals FloorPostS, and all durations are medians over the pairs.
 	FloorS float64 `json:"floor_s"`
-	// FloorPostS is the same with one POST per node, whose answer the agent holds until the action has ended.
+	// FloorPostS is the median duration of a bare fan-out with only one POST per node. The agent responds when the action ends.
 	FloorPostS float64 `json:"floor_post_s"`
-	// RunS is how long the runs take, from the first request to the answer that the last one is DONE, both by HTTP.
+	// RunS is the time from the first start request until the HTTP API reports that all runs are DONE.
 	RunS float64 `json:"run_s"`
-	// Ratio is RunS divided by FloorS. With Pairs, it is the median of their ratios.
+	// Ratio is RunS divided by FloorS. If Config.Pairs is set, it is the median of the ratios of the pairs.
 	Ratio float64 `json:"ratio"`
-	// ProcessorS is the processor time that the process of the control plane used meanwhile.
+	// ProcessorS is the CPU time that the control plane used during the run.
 	ProcessorS float64 `json:"processor_s"`
 	// Starts is how many actions the agents started for the run.
 	Starts int `json:"starts"`
 	// RSSMB is the peak memory of the control plane's process until the run was over, in MiB.
 	RSSMB int `json:"rss_mb"`
-	// NodeKiB is how much that memory has grown since the process started, per node, in KiB.
+	// NodeKiB is the growth of the control plane's memory since startup, in KiB per node.
 	NodeKiB float64 `json:"node_kib"`
 	// Pairs has the times of each pair, if pairs were asked for.
 	Pairs []Pair `json:"pairs,omitempty"`
@@ -75,7 +75,7 @@ type Result struct {
 	Replicas *Replicas `json:"replicas,omitempty"`
 }
 
-// Pair is a run, and the fan-out of one POST per node before it.
+// Pair holds the times of one run and of the bare fan-out that preceded it.
 type Pair struct {
 	RunS       float64 `json:"run_s"`
 	FloorS     float64 `json:"floor_s"`
@@ -87,17 +87,17 @@ const (
 	awaitTimeout = 20 * time.Minute
 	// actionTimeout bounds one action of the bare fan-out.
 	actionTimeout = time.Minute
-	// pollInterval is the least time between two checks for the end of a run. A long run is checked less often, by pollShare, because each
-	// check costs processor time.
+	// pollInterval is the shortest interval between checks for the end of a run. Each check costs CPU time, so the interval
+	// grows to 1/pollShare of the elapsed time.
 	pollInterval = 10 * time.Millisecond
 	pollShare    = 100
 	// progressEvery is how often a long wait is logged.
 	progressEvery = 15 * time.Second
-	// postWait is how long an agent may hold its answer to a POST in the second kind of fan-out: as long as the controller lets it.
+	// postWait is how long an agent may delay its response in the POST-only fan-out. The controller uses the same value.
 	postWait = 20 * time.Millisecond
 	// startsAtOnce is how many runs are requested at a time.
 	startsAtOnce = 16
-	// warmUpNodes is how many nodes a first run acts on, so that connections exist and files have grown.
+	// warmUpNodes is the size of the warm-up run, which opens connections and grows files before the measurement.
 	warmUpNodes = 512
 )
 
@@ -140,7 +140,7 @@ func Run(ctx context.Context, c Config) (result Result, err error) {
 		Membership: config.Membership{Grace: 30 * time.Second, ForgetAfter: 72 * time.Hour},
 	}
 	if files := c.Fleet.Certificates; files != nil {
-		core.TLS = config.TLS{CertFile: files.CertFile, KeyFile: files.KeyFile, CAFile: files.CAFile, Mode: config.TLSOptional} // we have no token
+		core.TLS = config.TLS{CertFile: files.CertFile, KeyFile: files.KeyFile, CAFile: files.CAFile, Mode: config.TLSOptional} // the benchmark has no token
 	}
 	credentials, err := replica.NewCredentials(core, c.Log)
 	if err != nil {
@@ -218,7 +218,7 @@ func (f Fleet) countAt(ctx context.Context, url string) (starts Starts, err erro
 		if err != nil {
 			return starts, err
 		}
-		ctx = transport.ExpectNode(ctx, f.agent(0).Cluster, nodeID(0)) // one server has them all
+		ctx = transport.ExpectNode(ctx, f.agent(0).Cluster, nodeID(0)) // one server serves all nodes, so any node will do
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/starts", nil)
 	if err != nil {

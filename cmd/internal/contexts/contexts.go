@@ -1,5 +1,6 @@
-// Package contexts reads and writes the file in which replictl keeps named sets of settings. One of them is current. Only its owner can read
-// the file, because it may hold tokens. The context of a replicore dev is in a second file, so that dev never changes the user's.
+// Package contexts reads and writes replictl's config file. The file holds contexts (named sets of settings), and names the
+// current context. It may contain tokens, so only its owner can read it. "replicore dev" keeps its contexts in a second file,
+// and never changes the user's file.
 package contexts
 
 import (
@@ -16,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 )
 
-// Dev is the context of the replicore dev that was ready last.
+// Dev is the name of the context for the most recently started "replicore dev".
 const Dev = "replicore-dev"
 
 // variable is the environment variable that overrides the path of the file.

@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
 )
 
-// TestTheFileOfTheUserIsNotThatOfDev has two devs at a time, one of them killed, beside a file that only its owner changes.
+// Two dev instances run at once, and one is killed. Neither may change the user's own config file.
 func TestTheFileOfTheUserIsNotThatOfDev(t *testing.T) {
 	dir := t.TempDir()
 	path, target, root := filepath.Join(dir, "config.yaml"), filepath.Join(t.TempDir(), "dotfile"), filepath.Join(dir, "ca.crt")

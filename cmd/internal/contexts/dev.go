@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// devPath returns the file with the contexts of replicore dev, next to the user's file at path. The dev that was ready last has the name Dev.
-// Other running ones get their names from devName.
+// devPath returns the path of the file for the contexts of "replicore dev". The file is next to the user's config file.
+// The newest instance's context is named Dev, and the contexts of older instances are named by devName.
 func devPath(path string) string { return path + "." + Dev }
 
 // IsDev reports whether a context of this name belongs to replicore dev.
@@ -26,8 +26,8 @@ func devName(context Context) string {
 	return Dev + "-" + parsed.Port()
 }
 
-// ReadAll is like Read, but adds the contexts of replicore dev. Do not write what it returns. The context of a killed dev counts as long as
-// its certificates exist.
+// ReadAll returns the user's contexts together with the contexts of "replicore dev". Do not write the result back to the file.
+// If a dev instance was killed, its context is included for as long as its CA file exists.
 func ReadAll(path string) (File, error) {
 	file, err := Read(path)
 	if err != nil || path == "" {
@@ -42,7 +42,7 @@ func ReadAll(path string) (File, error) {
 	return file, err
 }
 
-// WriteDev makes the context of a replicore dev that is ready now. Others that still run get other names.
+// WriteDev saves the context of a new "replicore dev" under the name Dev. It renames the contexts of other running instances.
 func WriteDev(path string, context Context) error {
 	before, _ := Read(devPath(path)) // an unreadable file is replaced
 	now := File{}
@@ -72,8 +72,8 @@ func answers(context Context) bool {
 	return true
 }
 
-// DeleteDev deletes the context of a replicore dev, unless another one has replaced it. If it was the last that was ready, one that still runs
-// takes its name.
+// DeleteDev deletes the context of a "replicore dev" instance, unless another instance has overwritten it. If the deleted
+// context was named Dev, one of the remaining contexts takes that name.
 func DeleteDev(path string, context Context) error {
 	dev, err := Read(devPath(path))
 	if err != nil {

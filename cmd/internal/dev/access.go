@@ -17,23 +17,23 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Files in the data directory, for callers.
+// Clients need these files from the data directory.
 const (
-	rootFile  = "ca.crt" // of all certificates
+	rootFile  = "ca.crt" // the root certificate
 	tokenFile = "token"
 )
 
 // life is how long certificates and the token are valid. Each start makes new certificates, and extends the token.
 const life = 365 * 24 * time.Hour
 
-// Access is how callers reach the installation. It stays the same as long as the data directory does.
+// Access tells clients how to reach the installation. It stays valid for as long as the data directory is kept.
 type Access struct {
 	URL    string
-	CAFile string // the root of its certificates
-	Token  string // may do everything
+	CAFile string // path of the root certificate
+	Token  string // an administrator's token
 }
 
-// AccessTo reads how to reach the installation with this data directory that serves at url.
+// AccessTo returns the Access for the installation at url. It reads the token from the installation's data directory.
 func AccessTo(data, url string) (Access, error) {
 	token, err := os.ReadFile(filepath.Join(data, tokenFile))
 	if err != nil {
@@ -55,7 +55,7 @@ func (a Access) Client() (*client.Client, error) {
 func tokenIn(data string) (record.Token, error) {
 	file := filepath.Join(data, tokenFile)
 	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 { // an empty file was written halfway, so nobody has used it
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 { // an empty file comes from an interrupted write
 		text = []byte(access.NewTokenText() + "\n")
 		err = os.WriteFile(file, text, 0o600)
 	}
@@ -73,7 +73,7 @@ type authority struct {
 	rootFile string
 }
 
-// issuingIn returns the files of the authority in a data directory. Agents of other processes can enrol with it.
+// issuingIn returns the paths of the issuing CA's certificate and key. Agents in other processes can enrol with this CA.
 func issuingIn(data string) config.CA {
 	dir := filepath.Join(data, "ca")
 	return config.CA{CertFile: filepath.Join(dir, ca.IssuingCertificate), KeyFile: filepath.Join(dir, ca.IssuingKey)}
@@ -83,7 +83,7 @@ func openAuthority(data string) (authority, error) {
 	root, files := filepath.Join(data, rootFile), issuingIn(data)
 	issuing, err := ca.Load(files.CertFile, files.KeyFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, issuing, err = ca.New(installation, time.Now()); err == nil { // nobody needs the key of the root again
+		if _, issuing, err = ca.New(installation, time.Now()); err == nil { // the root key is discarded
 			err = errors.Join(os.WriteFile(root, ca.EncodeCertificates(issuing.Root()), 0o644),
 				issuing.Save(filepath.Dir(files.CertFile), ca.IssuingCertificate, ca.IssuingKey, true))
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// TestARunNamesThePartOfACheckThatIsFalseAndTheNodesThatItIsFalseFor: the nodes of the batch are well.
+// The check fails although the nodes of the batch itself are healthy.
 func TestARunNamesThePartOfACheckThatIsFalseAndTheNodesThatItIsFalseFor(t *testing.T) {
 	t.Parallel()
 	text := `apiVersion: replicante.io/v1
@@ -27,7 +27,7 @@ spec:
           up: 'node.status == "HEALTHY"'
           zones: 'nodes.all(n, n.attributes.zone != params.zone)'
 `
-	life(t, dev.Config{Agents: 3}, func(plane *client.Client) {
+	withDev(t, dev.Config{Agents: 3}, func(plane *client.Client) {
 		if _, err := plane.Apply(t.Context(), []client.File{{Name: "checked.yaml", Data: []byte(text)}}); err != nil {
 			t.Fatal(err)
 		}

@@ -1,8 +1,8 @@
-// Package dev is a whole installation in one process, for a laptop. It has an embedded etcd, one replica on an embedded or a given store, and
-// agents of made-up nodes. All have certificates from its own authority, and callers need its token.
+// Package dev runs a whole installation in one process, for use on a laptop. It consists of an embedded etcd, one replica, and
+// the agents of simulated nodes. The store is embedded by default. A private CA issues all certificates, and clients need a token.
 //
-// With a data directory it continues after any end, even a kill -9: runs are in the store, and actions in the agents' journals. The content of
-// etcd is made again at every start, so that nothing from an earlier start has to expire first.
+// With a data directory, the installation survives even kill -9, because runs are in the store and actions are in the agents'
+// journals. etcd starts empty every time, so a restart does not have to wait for old leases to expire.
 package dev
 
 import (
@@ -32,11 +32,11 @@ import (
 const Cluster = "demo"
 
 const (
-	name         = "dev" // of the replica, and of the token
-	installation = "dev" // in the certificates
+	name         = "dev" // the name of both the replica and the token
+	installation = "dev" // the installation name in the certificates
 
 	prefix   = "/replicante"
-	database = "replicante" // of a store in MongoDB
+	database = "replicante" // the database name, if the store is MongoDB
 	leaseTTL = 5 * time.Second
 	// MaxAgents is how many agents one process may have.
 	MaxAgents = 500
@@ -46,10 +46,11 @@ const (
 type Config struct {
 	Agents int
 	Fleet  bool   // adds the simulated clusters
-	Data   string // the data directory; "": a temporary one
-	Listen string // loopback
+	Data   string // the data directory; if empty, a temporary directory is used
+	Listen string // must be a loopback address
 	Store  string // URL of a primary store; "" for an embedded one
-	// Etcd is the loopback address at which the embedded etcd serves agents of other processes, or "". Such agents need no certificates.
+	// Etcd is an optional loopback address for the embedded etcd. Agents in other processes can register there without
+	// certificates.
 	Etcd    string
 	Version string
 	Log     hclog.Logger
@@ -107,7 +108,7 @@ func Run(ctx context.Context, c Config) (err error) {
 	if err != nil {
 		return err
 	}
-	var agents *agentclient.Client // nil: the replica makes one
+	var agents *agentclient.Client // if nil, the replica creates its own client
 	if c.Etcd != "" {
 		if agents, err = c.agentClient(core); err != nil {
 			return err
@@ -145,7 +146,7 @@ func Run(ctx context.Context, c Config) (err error) {
 	return work.Wait()
 }
 
-// startEtcd starts an etcd for this process alone, or one for everybody on this machine.
+// startEtcd starts the embedded etcd. If c.Etcd is set, any local process can connect. Otherwise etcd requires a certificate.
 func (c Config) startEtcd(ctx context.Context, tls config.TLS) (*embedded.Etcd, error) {
 	dir := filepath.Join(c.Data, "etcd")
 	if c.Etcd != "" {
@@ -246,7 +247,7 @@ func (c Config) allPresent(ctx context.Context, plane *client.Client) bool {
 	return true
 }
 
-// lock makes the data directory and keeps others out of it.
+// lock creates the data directory, and locks it against other processes.
 func lock(dir string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make the data directory: %w", err)

@@ -31,8 +31,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// life runs a whole installation while do works with it.
-func life(t *testing.T, c dev.Config, do func(plane *client.Client)) {
+// withDev starts an installation, calls do, and stops the installation.
+func withDev(t *testing.T, c dev.Config, do func(plane *client.Client)) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -59,7 +59,7 @@ func life(t *testing.T, c dev.Config, do func(plane *client.Client)) {
 	}
 }
 
-// applyExample applies an example whose health checks have to hold only once: here no node gets worse.
+// applyExample applies an example playbook without its settle time, because these nodes never become unhealthy.
 func applyExample(t *testing.T, plane *client.Client, name string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../../examples", name+".yaml"))
@@ -120,7 +120,7 @@ func TestTheExamplesEndAsTheySay(t *testing.T) {
 		{"failing-node", nil, record.RunFailed, map[record.NodeState]int{record.NodeDone: 1, record.NodeFailed: 1, record.NodeNotReached: 2}},
 		{"by-zone", nil, record.RunDone, map[record.NodeState]int{record.NodeDone: 3, record.NodeSkipped: 1}},
 	}
-	life(t, dev.Config{Agents: 4}, func(plane *client.Client) {
+	withDev(t, dev.Config{Agents: 4}, func(plane *client.Client) {
 		for _, c := range cases {
 			t.Run(c.playbook, func(t *testing.T) {
 				applyExample(t, plane, c.playbook)
@@ -144,7 +144,7 @@ func TestTheExamplesEndAsTheySay(t *testing.T) {
 
 func TestNodesAreThoseOfTheDemo(t *testing.T) {
 	t.Parallel()
-	life(t, dev.Config{Agents: 4}, func(plane *client.Client) {
+	withDev(t, dev.Config{Agents: 4}, func(plane *client.Client) {
 		nodes, err := plane.Nodes(t.Context(), dev.Cluster)
 		if err != nil || len(nodes) != 4 {
 			t.Fatalf("nodes %v, %v", nodes, err)
@@ -165,7 +165,7 @@ func TestARunGoesOnInTheNextLife(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
 	var id, url string
-	life(t, dev.Config{Agents: 3, Data: data}, func(plane *client.Client) {
+	withDev(t, dev.Config{Agents: 3, Data: data}, func(plane *client.Client) {
 		applyExample(t, plane, "rolling-restart")
 		run, err := plane.Start(t.Context(), record.RunRequest{Playbook: "rolling-restart", Cluster: dev.Cluster})
 		if err != nil {
@@ -184,7 +184,7 @@ func TestARunGoesOnInTheNextLife(t *testing.T) {
 		}
 		url = nodes[0].AgentURL
 	})
-	life(t, dev.Config{Agents: 3, Data: data}, func(plane *client.Client) {
+	withDev(t, dev.Config{Agents: 3, Data: data}, func(plane *client.Client) {
 		run := follow(t, plane, id)
 		if run.State != record.RunDone || run.Term < 2 {
 			t.Errorf("it ended %s in term %d: %+v", run.State, run.Term, run.Error)
@@ -199,7 +199,7 @@ func TestARunGoesOnInTheNextLife(t *testing.T) {
 func TestOneDataDirectoryHasOneProcess(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
-	life(t, dev.Config{Agents: 1, Data: data}, func(*client.Client) {
+	withDev(t, dev.Config{Agents: 1, Data: data}, func(*client.Client) {
 		err := dev.Run(t.Context(), dev.Config{Data: data, Listen: "127.0.0.1:0", Log: hclog.NewNullLogger()})
 		if err == nil || !strings.Contains(err.Error(), "another process uses "+data) {
 			t.Errorf("got %v", err)
@@ -210,7 +210,7 @@ func TestOneDataDirectoryHasOneProcess(t *testing.T) {
 func TestAStoreThatItDidNotCreateIsRefused(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
-	url := "sqlite://" + filepath.Join(data, "core.db") // where it would keep its own
+	url := "sqlite://" + filepath.Join(data, "core.db") // the path of dev's embedded store
 	s, err := sqlite.Open(t.Context(), sqlite.Config{Config: store.Config{URL: url}})
 	if err != nil {
 		t.Fatal(err)
@@ -239,8 +239,8 @@ func TestAStoreThatItDidNotCreateIsRefused(t *testing.T) {
 func TestOneStoreHasOneProcess(t *testing.T) {
 	t.Parallel()
 	url := testenv.MongoSet(t, 1).URL
-	for range 2 { // also in a later life, without what the first one kept
-		life(t, dev.Config{Agents: 1, Store: url}, func(plane *client.Client) {
+	for range 2 { // the second start has a new data directory
+		withDev(t, dev.Config{Agents: 1, Store: url}, func(plane *client.Client) {
 			leader, err := plane.Leader(t.Context())
 			if err != nil {
 				t.Fatal(err)
@@ -268,7 +268,7 @@ func TestItServesThisMachineAlone(t *testing.T) {
 	}
 }
 
-// guest runs an agent of its own, of cluster own, which is registered in the etcd at address. It returns what ends it.
+// guest runs an external agent in the cluster "own", registered in the etcd at address. The returned function stops the agent.
 func guest(t *testing.T, address string, config agent.Config) (end func()) {
 	t.Helper()
 	client3, err := etcd.Dial(etcd.DialConfig{Endpoints: []string{"http://" + address}})
@@ -301,7 +301,7 @@ func guest(t *testing.T, address string, config agent.Config) (end func()) {
 	return end
 }
 
-// joined waits until cluster own has so many healthy nodes.
+// joined waits until the cluster "own" has the wanted number of healthy nodes.
 func joined(t *testing.T, plane *client.Client, want int) {
 	t.Helper()
 	wait.For(t, "the agents join", func() error {
@@ -327,6 +327,6 @@ func TestAnAgentOfItsOwnIsThereInEveryLife(t *testing.T) {
 	guest(t, address, agent.Config{NodeID: "guest"})
 	data := t.TempDir()
 	for range 2 {
-		life(t, dev.Config{Data: data, Etcd: address}, func(plane *client.Client) { joined(t, plane, 1) })
+		withDev(t, dev.Config{Data: data, Etcd: address}, func(plane *client.Client) { joined(t, plane, 1) })
 	}
 }

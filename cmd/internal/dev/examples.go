@@ -11,11 +11,11 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 )
 
-// examplesFile in the data directory marks that the examples now belong to the user.
+// examplesFile is a marker in the data directory. Once it exists, the example playbooks are never stored again.
 const examplesFile = "examples-stored"
 
-// storeExamples stores the example playbooks for the demo nodes at the first start. It stores nothing if anybody has written anything, so the
-// user's changes and deletions stay.
+// storeExamples stores the example playbooks for the demo nodes at the first start. It does nothing if the store already has
+// playbooks or audit entries, so it never undoes the user's changes or deletions.
 func storeExamples(ctx context.Context, plane *client.Client, data string) error {
 	done := filepath.Join(data, examplesFile)
 	if _, err := os.Stat(done); err == nil {
@@ -44,7 +44,7 @@ func storeExamples(ctx context.Context, plane *client.Client, data string) error
 	return nil
 }
 
-// labelsFile in the data directory marks that the documents of the simulated clusters now belong to the user.
+// labelsFile is a marker in the data directory. Once it exists, the documents of the simulated clusters are never stored again.
 const labelsFile = "fleet-stored"
 
 // storeLabels stores the documents of the simulated clusters, once.

@@ -24,7 +24,7 @@ func TestTheFirstStartStoresTheExamplesAndNoOther(t *testing.T) {
 		}
 		return found
 	}
-	life(t, dev.Config{Agents: 1, Data: data}, func(plane *client.Client) {
+	withDev(t, dev.Config{Agents: 1, Data: data}, func(plane *client.Client) {
 		if got := revisions(plane); !slices.Equal(got, []int64{1, 1, 1, 1}) {
 			t.Errorf("after the first start there are revisions %v", got)
 		}
@@ -35,19 +35,19 @@ func TestTheFirstStartStoresTheExamplesAndNoOther(t *testing.T) {
 		if run = follow(t, plane, run.ID); run.State != record.RunDone {
 			t.Errorf("the run ended %s: %+v", run.State, run.Error)
 		}
-		applyExample(t, plane, "rolling-restart") // with other health checks
+		applyExample(t, plane, "rolling-restart") // differs from the stored example in its health checks
 	})
-	life(t, dev.Config{Agents: 1, Data: data}, func(plane *client.Client) {
+	withDev(t, dev.Config{Agents: 1, Data: data}, func(plane *client.Client) {
 		if got := revisions(plane); !slices.Equal(got, []int64{1, 1, 1, 2}) {
 			t.Errorf("after a change and another start there are revisions %v", got)
 		}
 	})
 }
 
-// It does not run beside the other test of this directory: one installation runs only once on a machine.
+// This test is not parallel. Another test unpacks the same data directory, and dev locks each installation machine-wide.
 func TestADirectoryThatWasUsedGetsNoExamples(t *testing.T) {
 	data := unpack(t, "testdata/first-version.tar.gz")
-	life(t, dev.Config{Agents: 12, Data: data}, func(plane *client.Client) {
+	withDev(t, dev.Config{Agents: 12, Data: data}, func(plane *client.Client) {
 		stored, err := plane.Playbooks(t.Context())
 		if err != nil || slices.ContainsFunc(stored, func(p record.Playbook) bool { return p.Name == "approved-stage" }) {
 			t.Errorf("want no examples; got %+v, %v", stored, err)
@@ -55,13 +55,13 @@ func TestADirectoryThatWasUsedGetsNoExamples(t *testing.T) {
 	})
 }
 
-// TestACommandIsNamedAsInTheConfigurationAndKnowsItsRun runs a command of an agent by its short name.
+// The playbook refers to an agent's command by the short name from the agent's config.
 func TestACommandIsNamedAsInTheConfigurationAndKnowsItsRun(t *testing.T) {
 	t.Parallel()
 	address := etcdAddress(t)
 	guest(t, address, agent.Config{NodeID: "redis-1", Actions: map[string]agent.Command{
 		"restart-redis": shell(`echo "$REPLICANTE_ACTION_KIND $REPLICANTE_RUN_ID $REPLICANTE_STAGE $REPLICANTE_STEP"`)}})
-	life(t, dev.Config{Etcd: address}, func(plane *client.Client) {
+	withDev(t, dev.Config{Etcd: address}, func(plane *client.Client) {
 		joined(t, plane, 1)
 		run, err := startOwn(t, plane, "short", "    - {name: one, health: none, steps: [{name: restart, action: restart-redis}]}\n")
 		if err != nil {

@@ -15,7 +15,7 @@ import (
 
 func shell(script string) agent.Command { return agent.Command{Command: []string{"sh", "-c", script}} }
 
-// startOwn applies a playbook of these stages and runs it on cluster own.
+// startOwn applies a playbook with the given stages, and runs it on the cluster "own".
 func startOwn(t *testing.T, plane *client.Client, name, stages string) (record.Run, error) {
 	t.Helper()
 	text := "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: " + name + "}\nspec:\n  stages:\n" + stages
@@ -31,7 +31,7 @@ func TestAFailedActionIsNamedWithItsExitCodeAndBothEndsOfItsOutput(t *testing.T)
 	guest(t, address, agent.Config{NodeID: "redis-3", Actions: map[string]agent.Command{
 		"restart": shell("echo tried; echo '{\"n\": 1}' > \"$REPLICANTE_OUTPUT\"; echo trying >&2; echo could not connect to 10.0.0.1 >&2; exit 3"),
 	}})
-	life(t, dev.Config{Etcd: address}, func(plane *client.Client) {
+	withDev(t, dev.Config{Etcd: address}, func(plane *client.Client) {
 		joined(t, plane, 1)
 		run, err := startOwn(t, plane, "restart", `    - name: restart
       health: none
@@ -50,7 +50,7 @@ func TestAFailedActionIsNamedWithItsExitCodeAndBothEndsOfItsOutput(t *testing.T)
 		texts["node"] = nodes[0].Error.Message
 		for i, a := range nodes[0].Actions {
 			texts[fmt.Sprint("action of attempt ", a.Attempt)] = a.Error.Message
-			last := i == len(nodes[0].Actions)-1 // of earlier attempts, the outputs are not kept
+			last := i == len(nodes[0].Actions)-1 // only the last attempt keeps its output
 			if last && (a.StdoutTail != "tried\n" || !strings.HasPrefix(a.StderrTail, "trying\n") || a.Payload["n"] != int64(1)) || *a.ExitCode != 3 {
 				t.Errorf("attempt %d is not kept: %+v", a.Attempt, a)
 			}
@@ -89,7 +89,7 @@ func TestAnUnknownActionIsRefusedBeforeTheRunStarts(t *testing.T) {
 	address := etcdAddress(t)
 	guest(t, address, agent.Config{NodeID: "redis-1", Actions: map[string]agent.Command{"restart": shell("true"), "promote": shell("true")}})
 	guest(t, address, agent.Config{NodeID: "redis-2", Actions: map[string]agent.Command{"restart": shell("true")}})
-	life(t, dev.Config{Etcd: address}, func(plane *client.Client) {
+	withDev(t, dev.Config{Etcd: address}, func(plane *client.Client) {
 		joined(t, plane, 2)
 		for name, c := range map[string]struct{ stage, refused string }{
 			"misspelled": {"steps: [{name: restart, action: external.agent.replicante.io/restrat}]", "in cluster own, no node knows action external.agent.replicante.io/restrat of step restart (stage one; did you mean external.agent.replicante.io/restart?)"},

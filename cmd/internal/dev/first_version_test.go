@@ -57,12 +57,12 @@ func unpack(t *testing.T, archive string) string {
 	}
 }
 
-// TestADirectoryOfTheFirstVersionIsContinued opens what replicore dev of the first released version had kept when it was killed: runs in the
-// middle of everything, and ended ones.
+// The archive is the data directory of a "replicore dev" from the first release, which was killed. It contains finished runs, and
+// runs that were interrupted in various states.
 func TestADirectoryOfTheFirstVersionIsContinued(t *testing.T) {
 	t.Parallel()
 	data := unpack(t, filepath.Join("testdata", "first-version.tar.gz"))
-	life(t, dev.Config{Agents: 12, Data: data}, func(plane *client.Client) {
+	withDev(t, dev.Config{Agents: 12, Data: data}, func(plane *client.Client) {
 		var runs []record.Run
 		converted := func(run record.Run) bool { return run.Stages[0].PassNumber > 0 }
 		wait.Until(t, "the runs are converted", func() bool { // the replica serves before it leads
@@ -129,7 +129,7 @@ func TestADirectoryOfTheFirstVersionIsContinued(t *testing.T) {
 func TestAnotherStoreIsNotTakenForThatOfTheFirstVersion(t *testing.T) {
 	t.Parallel()
 	data := unpack(t, filepath.Join("testdata", "first-version.tar.gz"))
-	if err := os.Remove(filepath.Join(data, "agents", "port")); err != nil { // it is a directory of a replica, then
+	if err := os.Remove(filepath.Join(data, "agents", "port")); err != nil { // without this file, the directory seems to belong to a normal replica
 		t.Fatal(err)
 	}
 	err := dev.Run(t.Context(), dev.Config{Data: data, Listen: "127.0.0.1:0", Log: hclog.NewNullLogger()})

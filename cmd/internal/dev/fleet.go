@@ -25,7 +25,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// fleet is the agents, each with a port and a certificate of its own.
+// fleet holds the agents of this process. Each agent has its own port and certificate.
 type fleet struct {
 	agents []*served
 	client *clientv3.Client
@@ -36,13 +36,13 @@ type served struct {
 	listener net.Listener
 	tls      *transport.Credentials
 	config   node.Config
-	// reboots has a token when the node's simulated machine reboots; nil if it has none.
+	// reboots receives a value when the node's simulated machine reboots. It is nil for the demo nodes, which cannot reboot.
 	reboots <-chan struct{}
 	running atomic.Pointer[node.Node]
 }
 
-// newFleet makes the agents node-1, node-2 and so on. They are in the zones a, b and c in turn, and the first is the primary. With
-// Config.Fleet it adds those of the simulated clusters.
+// newFleet creates the demo agents node-1, node-2 and so on, spread over the zones a, b and c. node-1 is the primary.
+// If c.Fleet is set, newFleet also creates the agents of the simulated clusters.
 func newFleet(c Config, issuing authority, where config.Etcd, toEtcd *transport.Credentials) (*fleet, error) {
 	client, err := replica.Connect(where, toEtcd, nil)
 	if err != nil {
@@ -108,7 +108,7 @@ func (f *fleet) add(c Config, issuing authority, own agent.Config, reboots <-cha
 	return nil
 }
 
-// boot makes the agent anew.
+// boot creates a new instance of the agent, as after a boot of its machine.
 func (s *served) boot() {
 	if s.reboots != nil {
 		s.config.Agent.BootID = strconv.FormatUint(rand.Uint64(), 16)
@@ -120,7 +120,7 @@ func (s *served) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.running.Load().Handler().ServeHTTP(w, r)
 }
 
-// run runs the agent until ctx ends. In a simulated reboot it ends, and comes back with a new boot id.
+// run runs the agent until ctx ends. A simulated reboot stops the agent, and restarts it with a new boot ID.
 func (s *served) run(ctx context.Context) error {
 	for {
 		up, shutDown := context.WithCancel(ctx)
@@ -157,11 +157,11 @@ func (f *fleet) Close() {
 	_ = f.client.Close()
 }
 
-// The agents' ports lie below the range for outgoing connections, so that none is taken by accident.
+// The agents' ports are below the ephemeral port range, so that no outgoing connection takes one by accident.
 const firstPort, lastPort = 16100, 16999
 
-// listenAsBefore listens on the port that the file names. If there is no file yet, it takes a free port and writes it there. An action that
-// was saved with its agent's URL before a restart thus still reaches its agent.
+// listenAsBefore listens on the port that is saved in file. If the file does not exist, it picks a free port and saves that.
+// The port must survive a restart, because stored actions contain their agent's URL.
 func listenAsBefore(file string) (net.Listener, error) {
 	text, err := os.ReadFile(file)
 	if err == nil {

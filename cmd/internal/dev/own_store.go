@@ -11,10 +11,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// ownStore reserves a primary store for this process. The store must have been created by replicore dev, and no other dev on this machine may
-// use it. If two on different machines use one store, the one that began to lead first ends.
+// ownStore reserves a primary store for this process. It accepts only a store that "replicore dev" created, and that no other
+// instance on this machine uses. If instances on different machines share a store, the instance with the older term exits.
 type ownStore struct {
-	// unmarked is true if the store is the file in a data directory of the first released version, which did not mark its stores.
+	// unmarked is true for an embedded store from the first release. That release did not record who created a store.
 	unmarked     bool
 	installation string
 	unlock       func()

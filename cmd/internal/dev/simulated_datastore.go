@@ -20,21 +20,21 @@ import (
 // downtime is how long a simulated restart or reboot takes.
 const downtime = 4 * time.Second
 
-// datastore is a simulated cluster. It exists only in memory, and has no data: its members have roles, versions and needs, which the built-in
-// actions change.
+// datastore is a simulated cluster that exists only in memory, and holds no data. Each member has a role and a version, and may
+// need a restart or a reboot. The built-in actions change this state.
 type datastore struct {
 	name, driver, env string
 	members           []*member
 	shards            []*shard
 
-	mu sync.Mutex // guards what changes in members and shards
+	mu sync.Mutex // guards the mutable fields of members and shards
 }
 
 type shard struct {
 	id      string
 	primary *member
-	copies  []*member // with the primary
-	needs   int       // healthy copies; 0 is the default
+	copies  []*member // includes the primary
+	needs   int       // minimum number of healthy copies; 0 selects the default
 }
 
 type member struct {
@@ -43,10 +43,10 @@ type member struct {
 	reboots  chan struct{}
 
 	version                   string
-	unhealthy                 string  // why; a restart cures it
-	behind                    float64 // seconds; a restart cures it
+	unhealthy                 string  // why the member is unhealthy; cleared by a restart
+	behind                    float64 // replication lag in seconds; cleared by a restart
 	needsRestart, needsReboot string
-	started                   time.Time // in the future while it is down
+	started                   time.Time // in the future while the member is down
 	booted                    time.Time
 }
 
@@ -76,7 +76,7 @@ func (m *member) probe(context.Context) (agent.Info, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	upkeep := &record.Upkeep{Driver: m.driver, NeedsRestart: m.needsRestart, NeedsReboot: m.needsReboot,
-		StoreStartTS: new(m.started), BootTS: new(m.booted)} // without these, having no need would be an absent fact
+		StoreStartTS: new(m.started), BootTS: new(m.booted)} // without these times, an empty Needs field means "unknown"
 	if m.down() {
 		return agent.Info{Status: wire.StatusUnavailable, Reason: "it is starting", Upkeep: upkeep}, nil
 	}
@@ -96,7 +96,7 @@ func (m *member) probe(context.Context) (agent.Info, error) {
 	return info, nil
 }
 
-// handOver gives each shard of which the member is the primary to a copy that is well.
+// handOver moves each of the member's primary roles to a healthy copy of the shard.
 func (m *member) handOver(_ context.Context, call *agent.Call) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -114,7 +114,7 @@ func (m *member) handOver(_ context.Context, call *agent.Call) error {
 	return nil
 }
 
-// stop takes the member down for a while, and makes a change meanwhile.
+// stop hands over the member's roles, marks the member as down for a while, and calls change with the lock held.
 func (m *member) stop(ctx context.Context, call *agent.Call, change func()) error {
 	if err := m.handOver(ctx, call); err != nil {
 		return err
@@ -127,7 +127,7 @@ func (m *member) stop(ctx context.Context, call *agent.Call, change func()) erro
 	return nil
 }
 
-// cycle is stop, and returns when the member is back.
+// cycle stops the member, and waits until it is up again.
 func (m *member) cycle(ctx context.Context, call *agent.Call, change func()) error {
 	if err := m.stop(ctx, call, change); err != nil {
 		return err
@@ -143,20 +143,20 @@ func (m *member) restart(ctx context.Context, call *agent.Call) error {
 	return m.cycle(ctx, call, func() {})
 }
 
-// reboot ends as a real one may: the agent stops before it can report.
+// reboot simulates a reboot in which the agent stops before it can report the action's result.
 func (m *member) reboot(ctx context.Context, call *agent.Call) error {
 	if err := m.stop(ctx, call, func() { m.needsReboot, m.booted = "", time.Now() }); err != nil {
 		return err
 	}
-	m.reboots <- struct{}{} // the action lasts until the token has been taken, so there is room
+	m.reboots <- struct{}{} // never blocks, because the previous reboot ended only after its signal was received
 	<-call.Closing()
 	return nil
 }
 
-// wanted returns the version that an upgrade is asked for.
+// wanted returns the target version of an upgrade.
 func (m *member) wanted(call *agent.Call) string {
 	var args struct{ Version string }
-	_ = json.Unmarshal(call.Args(), &args) // without arguments it is the newest
+	_ = json.Unmarshal(call.Args(), &args) // missing arguments select the newest version
 	return cmp.Or(args.Version, newest[m.driver])
 }
 

@@ -9,7 +9,7 @@ import (
 // newest has the version that an upgrade installs, by driver.
 var newest = map[string]string{"redis": "7.2.7", "patroni": "16.6", "mongodb": "7.0.15", "kafka": "3.9.0"}
 
-// simulated returns the simulated clusters that the installation has, as they are at its start.
+// simulated returns the simulated clusters in their initial state, or nil if c.Fleet is false.
 func (c Config) simulated() []*datastore {
 	if !c.Fleet {
 		return nil
@@ -65,7 +65,7 @@ func newDatastore(name, driver, env, version string, size int) *datastore {
 	return d
 }
 
-// addShard gives a shard to members, by their index. The first is its primary.
+// addShard adds a shard with a copy on each of the given members. The first member is the primary.
 func (d *datastore) addShard(id string, members ...int) {
 	s := &shard{id: id, primary: d.members[members[0]]}
 	for _, i := range members {

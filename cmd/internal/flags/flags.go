@@ -1,4 +1,4 @@
-// Package flags gives the flags of all programs the same habits.
+// Package flags makes all programs parse duration and list flags in the same way.
 package flags
 
 import (
@@ -11,14 +11,14 @@ import (
 	"github.com/replicante-io/playbooks/internal/duration"
 )
 
-// AcceptDays makes every duration flag of cmd and its subcommands read what duration.Parse reads.
+// AcceptDays makes every duration flag of cmd and its subcommands use duration.Parse, which also accepts days, such as "7d".
 func AcceptDays(cmd *cobra.Command) {
 	visit(cmd, func(flag *pflag.Flag) {
 		if flag.Value.Type() != "duration" {
 			return
 		}
 		flag.Value = days{flag.Value}
-		if flag.DefValue == "0s" { // help hides it only for pflag's own type
+		if flag.DefValue == "0s" { // pflag would show "0s" as the default of a custom type
 			flag.DefValue = "0"
 		}
 	})
@@ -42,7 +42,7 @@ func (v days) Set(text string) error {
 	return v.Value.Set(d.String())
 }
 
-// String returns zero in the form that help hides.
+// String returns "0" instead of "0s", so that pflag omits a zero default from the help.
 func (v days) String() string {
 	if text := v.Value.String(); text != "0s" {
 		return text
@@ -50,7 +50,7 @@ func (v days) String() string {
 	return "0"
 }
 
-// Split returns the items of a list that commas separate, without the spaces around them.
+// Split splits a comma-separated list, and trims the spaces around each item.
 func Split(list string) []string {
 	items := strings.Split(list, ",")
 	for i := range items {
@@ -71,7 +71,7 @@ func AcceptSpaces(cmd *cobra.Command) {
 			return
 		}
 		flag.Value = spacedList{spaced{flag.Value}, list}
-		if flag.DefValue == "[]" { // help hides it only for pflag's own type
+		if flag.DefValue == "[]" { // pflag would show "[]" as the default of a custom type
 			flag.DefValue = ""
 		}
 	})
@@ -79,7 +79,7 @@ func AcceptSpaces(cmd *cobra.Command) {
 
 type spaced struct{ pflag.Value }
 
-// spacedList stays a pflag.SliceValue.
+// spacedList wraps a list flag, and still implements pflag.SliceValue.
 type spacedList struct {
 	spaced
 	pflag.SliceValue
@@ -89,6 +89,7 @@ func (v spaced) Set(text string) error {
 	if strings.Contains(text, `"`) { // pflag reads CSV, in which quotes keep commas and spaces
 		return v.Value.Set(text)
 	}
-	// A value of only spaces stays as it is, and is refused: an empty list often means "all".
+	// A value that contains only spaces is passed on unchanged, so that validation rejects it. Trimming it would give an empty
+	// list, which often means "all".
 	return v.Value.Set(cmp.Or(strings.Join(Split(text), ","), text))
 }

@@ -1,4 +1,5 @@
-// Package holder is the caller's side of a hold, for repliagent and replictl: it asks, waits for the grant, keeps the hold alive, and releases it.
+// Package holder is the client side of a hold, shared by repliagent and replictl. It requests the hold, waits for the grant,
+// keeps the hold alive, and releases it.
 package holder
 
 import (
@@ -13,60 +14,68 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Why a hold was not granted, besides a refusal and client.ErrNoServer. The error that wraps one says what the hold was waiting for.
+// These errors mean that the holder gave up waiting. They are wrapped with a description of what the hold was waiting for.
+// A request can also fail with a refusal from the control plane, or with client.ErrNoServer.
 var (
 	ErrBusy    = errors.New("the node cannot be held now")
 	ErrTimeout = errors.New("--timeout has passed")
 )
 
 const (
-	// quickly and slowly are the times between questions: while the hold moves, and while it waits. aliveEvery is for a granted one.
-	quickly    = 200 * time.Millisecond
-	slowly     = time.Second
-	aliveEvery = 3 * time.Second
-	// callTimeout bounds one question, so that the next can reach another replica before the holder counts as gone.
+	// fastPollInterval applies while the hold makes progress, and slowPollInterval while it is blocked.
+	fastPollInterval = 200 * time.Millisecond
+	slowPollInterval = time.Second
+	// keepAliveInterval is how often a granted hold is renewed.
+	keepAliveInterval = 3 * time.Second
+	// callTimeout limits one request. It leaves time to try another replica before the leader considers the holder gone.
 	callTimeout = 12 * time.Second
-	// firstContact is how long a control plane may be away before the answer is no. Once a hold exists, its timeout decides.
-	firstContact = 30 * time.Second
-	// handOverSettles is how long the members may disagree after a hand-over, before that is worth a line. noWaitPatience is how long even a holder
-	// that does not wait allows for it: otherwise each try on a primary would move the role, and then give up.
-	handOverSettles = 10 * time.Second
-	noWaitPatience  = 2 * time.Minute
-	// withdrawPatience is how long a holder that gives up tries to say so. The control plane notices its silence anyway.
-	withdrawPatience = 10 * time.Second
-	// releasePatience is how long a release is repeated. If it never arrives, a person has to free the node.
-	releasePatience = 5 * time.Minute
-	// grantLasts is how long after its question a holder may act on a grant. A released node has to be healthy for longer than that before
-	// the next node is granted.
-	grantLasts = 3 * time.Second
+	// firstRequestTimeout is how long the first request is retried while the control plane is unreachable. Once the hold
+	// exists, only the caller's timeout applies.
+	firstRequestTimeout = 30 * time.Second
+	// quietAfterHandOver is how long progress messages are suppressed after a hand-over. The nodes normally need a moment to
+	// agree on the new primary.
+	quietAfterHandOver = 10 * time.Second
+	// noWaitHandOverTimeout is how long a holder waits after a hand-over, even with --no-wait. Without this wait, every attempt
+	// on a primary would move the role and then give up.
+	noWaitHandOverTimeout = 2 * time.Minute
+	// withdrawTimeout is how long a holder tries to withdraw its request. If that fails, the control plane still notices that
+	// the renewals have stopped.
+	withdrawTimeout = 10 * time.Second
+	// releaseTimeout is how long a release is retried. If the release never arrives, an operator has to free the node.
+	releaseTimeout = 5 * time.Minute
+	// maxGrantAge is how long a holder may act on a grant, counted from when it sent the request. This is safe because a
+	// released node must stay healthy for longer than maxGrantAge before the next hold is granted.
+	maxGrantAge = 3 * time.Second
 )
 
-// Holder holds one node. It is for one goroutine at a time.
+// Holder holds one node. It is not safe for concurrent use.
 type Holder struct {
 	Client        *client.Client
 	Cluster, Node string
-	Name          string // "" stands for the caller
-	// Say prints a line for people.
+	Name          string // if empty, the control plane uses the authenticated caller's name
+	// Say prints a message for the user.
 	Say func(format string, args ...any)
 	// OnTerminal shows messages in three parts. Otherwise each stays on one line, because the Ansible role and scripts parse them.
 	OnTerminal bool
 
 	said       string
 	quietUntil time.Time
-	asked      time.Time // when the last question was sent
-	replaced   string    // the run that the store has lost, once another one has replaced it
+	asked      time.Time // when the last request was sent
+	replaced   string    // the ID of a run that the store lost and the leader has since replaced
 }
 
-// Acquire asks for a hold, and returns it once it is granted. Timeout is 0 for none. With noWait, it gives up as soon as something is in the way.
+// Acquire requests a hold, and returns once the hold is granted. A timeout of 0 means no limit. With noWait, Acquire gives up as
+// soon as the hold is blocked.
 //
-// Announce prints a grant. The caller must print nothing between the return and its work, because a stopped terminal can block that for any time.
-// If the grant is old by then, Acquire asks again: it gets the same hold, or waits for a new one if somebody has released the first.
+// Acquire calls announce to print the grant. A stopped terminal can block printing indefinitely, so the grant may be stale
+// afterwards. Acquire then repeats the request, and either gets the same hold or, if the hold was released, waits for a new one.
+// For the same reason, the caller must not print anything between the return of Acquire and the start of its work.
 //
-// After an error the holder has nothing that it did not have before, unless Acquire has warned of that.
+// If Acquire fails, it either leaves no new hold behind, or warns that the node may still be held.
 func (h *Holder) Acquire(ctx context.Context, ask record.HoldRequest, timeout time.Duration, noWait bool, announce func(record.HoldStatus) error) (record.HoldStatus, error) {
 	ask.Holder = h.Name
 	var last record.HoldStatus
-	for lasts := grantLasts; ; lasts *= 2 { // a slow control plane must not keep the holder asking for ever
+	for lasts := maxGrantAge; ; lasts *= 2 { // doubled so that the loop ends even if the control plane is slow
 		status, err := h.acquire(ctx, ask, timeout, noWait)
 		if err == nil && status.RunID != last.RunID {
 			err = announce(status)
@@ -81,12 +90,12 @@ func (h *Holder) Acquire(ctx context.Context, ask record.HoldRequest, timeout ti
 	}
 }
 
-// elapsed is time.Since, but includes a sleep of the machine, which only the wall clock counts.
+// elapsed returns the time since a moment, including any time that the machine was suspended. Only the wall clock counts that.
 func elapsed(since time.Time) time.Duration {
 	return max(time.Since(since), time.Since(since.Round(0)))
 }
 
-// WarnStillHeld says why the holder could not end its hold, and how a person can.
+// WarnStillHeld prints why the hold could not be released, and the command that releases it manually.
 func (h *Holder) WarnStillHeld(cause error) {
 	if errors.Is(cause, context.Canceled) {
 		cause = errors.New("interrupted")
@@ -119,7 +128,8 @@ func (h *Holder) acquire(ctx context.Context, ask record.HoldRequest, timeout ti
 		if err != nil || granted(&status) {
 			return status, err
 		}
-		if status.Error == nil || status.Error.Data["why"] != "silent" { // else the control plane could not hear this holder for a while
+		// A "silent" hold ended only because its renewals did not arrive for a while, so it is requested again.
+		if status.Error == nil || status.Error.Data["why"] != "silent" {
 			return status, fmt.Errorf("the hold was not granted: %s", h.why(&status))
 		}
 	}
@@ -129,7 +139,7 @@ func granted(s *record.HoldStatus) bool {
 	return s.State == record.RunRunning && s.Hold.Is(record.HoldGranted)
 }
 
-// message returns the form of a message that suits the output. Suffix follows the line or the headline.
+// message returns the explanation on a terminal, and the single line otherwise. It appends suffix to the headline or the line.
 func (h *Holder) message(line string, explanation *record.Explanation, suffix string) string {
 	if !h.OnTerminal || explanation == nil {
 		return line + suffix
@@ -151,7 +161,7 @@ func (h *Holder) why(s *record.HoldStatus) string {
 }
 
 func (h *Holder) ask(ctx context.Context, ask record.HoldRequest, noWait bool) (record.HoldStatus, error) {
-	calls, cancel := context.WithTimeout(ctx, firstContact)
+	calls, cancel := context.WithTimeout(ctx, firstRequestTimeout)
 	defer cancel()
 	cause := client.ErrNoServer
 	for {
@@ -166,7 +176,7 @@ func (h *Holder) ask(ctx context.Context, ask record.HoldRequest, noWait bool) (
 		case calls.Err() == nil:
 			h.progress("waiting for the control plane: " + err.Error())
 		}
-		if !retry.Sleep(calls, slowly) && !errors.Is(ctx.Err(), context.Canceled) {
+		if !retry.Sleep(calls, slowPollInterval) && !errors.Is(ctx.Err(), context.Canceled) {
 			return status, cause
 		}
 	}
@@ -179,22 +189,23 @@ func (h *Holder) awaitGrant(ctx context.Context, status record.HoldStatus, noWai
 		if s.Hold != nil && s.Hold.HandedOver && handedOver.IsZero() {
 			h.Say("node %s has handed the primary's role over", h.Node)
 			handedOver = time.Now()
-			h.quietUntil = handedOver.Add(handOverSettles)
+			h.quietUntil = handedOver.Add(quietAfterHandOver)
 		}
 		switch {
 		case s.State != record.RunRunning || !s.Hold.Is(record.HoldWaiting):
 			return true, nil
-		case noWait && s.Waiting != nil && time.Since(handedOver) > noWaitPatience:
+		case noWait && s.Waiting != nil && time.Since(handedOver) > noWaitHandOverTimeout:
 			return true, fmt.Errorf("%w: %s", ErrBusy, h.message(s.Waiting.Message, s.Waiting.Explanation, ""))
 		}
 		return false, nil
 	})
 }
 
-// follow renews a hold and says what it waits for, until done is true or ctx ends. It outlasts a control plane that is away.
+// follow renews a hold and prints its progress, until done returns true or ctx ends. It keeps retrying while the control plane
+// is unreachable.
 func (h *Holder) follow(ctx context.Context, status record.HoldStatus, done func(*record.HoldStatus) (bool, error)) (record.HoldStatus, error) {
 	for {
-		pause, last := slowly, ""
+		pause, last := slowPollInterval, ""
 		switch next, err := h.renew(ctx, status.RunID); {
 		case err == nil:
 			status, last = next, h.why(&next)
@@ -202,7 +213,7 @@ func (h *Holder) follow(ctx context.Context, status record.HoldStatus, done func
 				return status, err
 			}
 			if status.Waiting == nil {
-				pause = quickly
+				pause = fastPollInterval
 			} else {
 				h.progress("waiting: " + last)
 			}
@@ -227,13 +238,13 @@ func (h *Holder) renew(ctx context.Context, runID string) (record.HoldStatus, er
 	return h.Client.RenewHold(ctx, h.Cluster, h.Node, runID)
 }
 
-// refused reports whether the control plane has answered, and would answer the same again.
+// refused reports whether the control plane has rejected a request, so that a retry is pointless.
 func refused(err error) bool {
 	var answer *client.Error
 	return !errors.Is(err, client.ErrNoServer) && errors.As(err, &answer) && answer.Status < http.StatusInternalServerError
 }
 
-// progress says something new, but at most every few seconds: a text may contain a lag.
+// progress prints text if it has changed. Output is rate-limited, because a text with a replication lag changes constantly.
 func (h *Holder) progress(text string) {
 	const often = 3 * time.Second
 	if text != h.said && time.Now().After(h.quietUntil) {
@@ -242,17 +253,17 @@ func (h *Holder) progress(text string) {
 	}
 }
 
-// withdraw takes a request back, even if ctx has ended, and waits a little for its run to end.
+// withdraw cancels the request for a hold, even if ctx has ended, and waits briefly for the hold's run to end.
 func (h *Holder) withdraw(ctx context.Context, runID string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawPatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()
 	status, err := h.Client.Release(ctx, h.Cluster, h.Node, record.ReleaseRequest{RunID: runID, Holder: h.Name})
-	for err == nil && !status.State.Final() && retry.Sleep(ctx, quickly) {
+	for err == nil && !status.State.Final() && retry.Sleep(ctx, fastPollInterval) {
 		status, err = h.renew(ctx, runID)
 	}
 }
 
-// errReplaced is the refusal of a hold that the store has lost, if another hold now keeps its node.
+// errReplaced means that the store has lost the hold, and that a replacement hold now protects the node.
 var errReplaced = &client.Error{Status: http.StatusNotFound, Message: "the control plane had lost the hold, and has replaced it"}
 
 // renewGranted renews a hold that has been granted. If the store has lost it, the leader is asked to replace it.
@@ -273,14 +284,16 @@ func (h *Holder) renewGranted(ctx context.Context, runID string) (record.HoldSta
 	return status, errReplaced
 }
 
-// kept reports whether a holder still has a hold that was granted. In a restored store the hold may be waiting, and is granted again.
+// kept reports whether the holder still owns a hold that it was granted earlier. After a restore of the store, such a hold may
+// be back in the waiting state, and will be granted again.
 func kept(status *record.HoldStatus) bool {
 	return granted(status) || status.State == record.RunRunning && status.Hold.Is(record.HoldWaiting)
 }
 
-// KeepAlive renews a granted hold until ctx ends. It only warns if the hold is lost, because it cannot stop what the holder is doing.
+// KeepAlive renews a granted hold until ctx ends. If the hold is lost, KeepAlive can only print a warning, because it has no way
+// to stop the holder's work.
 func (h *Holder) KeepAlive(ctx context.Context, runID string) {
-	for warned := false; retry.Sleep(ctx, aliveEvery); {
+	for warned := false; retry.Sleep(ctx, keepAliveInterval); {
 		switch status, err := h.renewGranted(ctx, runID); {
 		case err == nil && !kept(&status):
 			h.Say("warning: somebody has released the hold (run %s); other nodes may now leave service", runID)
@@ -288,21 +301,22 @@ func (h *Holder) KeepAlive(ctx context.Context, runID string) {
 		case errors.Is(err, errReplaced):
 			h.Say("warning: %s; when the work has ended, run: %s", err, h.releaseCommand())
 			return
-		case refused(err) && !warned: // it goes on asking: a new store may not know the node yet
+		case refused(err) && !warned: // keep retrying, because a new store may not know the node yet
 			h.Say("warning: the hold cannot be renewed (%s), so other nodes may leave service; to hold the node again, run: replictl node hold %s -c %s", err, h.Node, h.Cluster)
 			warned = true
 		}
 	}
 }
 
-// AwaitsReboot reports whether a reboot is going to release a hold. A command inside the hold may have asked for that.
+// AwaitsReboot reports whether the hold is to last until the machine has rebooted. The held command may have requested this
+// after the grant.
 func (h *Holder) AwaitsReboot(ctx context.Context, runID string) (reboot bool, err error) {
 	status, err := h.persist(ctx, func(ctx context.Context) (record.HoldStatus, error) { return h.renewGranted(ctx, runID) })
 	return err == nil && kept(&status) && status.Hold.BootID != "", err
 }
 
-// Release ends a hold. It outlasts a control plane that is away for some minutes. With force it does not: if an answer was lost, a new request
-// could free the next holder's hold.
+// Release ends a hold. It retries for up to releaseTimeout while the control plane is unreachable. A forced release is not
+// retried, because if only the response was lost, the retry could end the next holder's hold.
 func (h *Holder) Release(ctx context.Context, release record.ReleaseRequest) (record.HoldStatus, error) {
 	release.Holder = h.Name
 	if release.Force {
@@ -314,7 +328,7 @@ func (h *Holder) Release(ctx context.Context, release record.ReleaseRequest) (re
 }
 
 func (h *Holder) persist(ctx context.Context, call func(context.Context) (record.HoldStatus, error)) (record.HoldStatus, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, releasePatience, client.ErrNoServer)
+	ctx, cancel := context.WithTimeoutCause(ctx, releaseTimeout, client.ErrNoServer)
 	defer cancel()
 	for {
 		status, err := call(ctx)
@@ -324,14 +338,14 @@ func (h *Holder) persist(ctx context.Context, call func(context.Context) (record
 		if ctx.Err() == nil {
 			h.progress("only the release is left, and waits for the control plane: " + err.Error())
 		}
-		if !retry.Sleep(ctx, slowly) {
+		if !retry.Sleep(ctx, slowPollInterval) {
 			return status, context.Cause(ctx)
 		}
 	}
 }
 
-// End releases a hold and, unless noWait is true, waits until its node is healthy again. Timeout is 0 for none. It is no error if nobody
-// holds the node: an earlier try may have released it.
+// End releases a hold and, unless noWait is true, waits until the node is healthy again. A timeout of 0 means no limit.
+// End succeeds if the node is not held, because an earlier attempt may have released it.
 func (h *Holder) End(ctx context.Context, release record.ReleaseRequest, timeout time.Duration, noWait bool) (record.HoldStatus, error) {
 	if timeout > 0 {
 		var cancel context.CancelFunc

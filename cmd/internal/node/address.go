@@ -11,11 +11,12 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// addressTimeout bounds one check of the agent's URL. The probe's time comes on top, twice, because the answer may wait for two probes.
+// addressTimeout limits one check of the agent's URL. callSelf adds twice the probe timeout, because the response may have to wait
+// for two probes.
 const addressTimeout = 2 * time.Second
 
-// checkAddress calls the agent at its own URL until it answers or ctx ends. Meanwhile the log and the node's status_reason carry a warning. It
-// is only a warning, because in some networks a machine cannot reach its own URL while others can.
+// checkAddress calls the agent's own URL until the agent answers or ctx ends. While the calls fail, the log and the node's
+// status_reason show a warning. A failure is not fatal, because in some networks only other machines can reach the URL.
 func (n *Node) checkAddress(ctx context.Context) {
 	agents := client.New(client.Config{DialTimeout: addressTimeout, TLS: n.config.TLS})
 	defer agents.Close()
@@ -29,7 +30,7 @@ func (n *Node) checkAddress(ctx context.Context) {
 			warning = fmt.Sprintf("the agent does not reach itself at api.advertise: %v; correct api.advertise, unless only this machine "+
 				"cannot reach it there", err)
 		}
-		changed := n.setWarning(&n.warned, warning)
+		changed := n.setWarning(&n.urlWarning, warning)
 		if changed && err != nil {
 			n.config.Log.Warn("the agent does not reach itself at api.advertise: where the control plane does not either, no action reaches the "+
 				"node; correct api.advertise, unless only this machine cannot reach it there", "url", n.config.URL, "error", err)
@@ -57,10 +58,10 @@ func (n *Node) callSelf(ctx context.Context, agents *client.Client) error {
 func (n *Node) warning() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return agent.JoinReasons(n.warned, n.stale)
+	return agent.JoinReasons(n.urlWarning, n.reloadWarning)
 }
 
-// setWarning sets one of the node's warnings, and puts it into the key at once. It reports whether the warning has changed.
+// setWarning sets one of the node's warnings, and updates the node's etcd key immediately. It reports whether the warning changed.
 func (n *Node) setWarning(field *string, warning string) (changed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -68,7 +69,7 @@ func (n *Node) setWarning(field *string, warning string) (changed bool) {
 		return false
 	}
 	*field = warning
-	n.reported.StatusReason = agent.JoinReasons(n.warned, n.stale, n.reason)
+	n.reported.StatusReason = agent.JoinReasons(n.urlWarning, n.reloadWarning, n.reason)
 	n.updateAtOnce()
 	return true
 }

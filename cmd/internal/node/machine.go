@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// maxAddresses is how many addresses of a machine are listed. The first few are enough to find it.
+// maxAddresses limits how many IP addresses are reported. A few are enough to identify the machine.
 const maxAddresses = 3
 
-// machine returns the name and the addresses of this machine, so that people can find it. The name alone is not enough: a clone has the name
-// of its original.
+// machine returns the host name and IP addresses, so that an operator can identify this machine. The host name alone is not
+// enough, because a cloned machine has the same name as the original.
 func machine() string {
 	name, _ := os.Hostname()
 	names := []string{name}

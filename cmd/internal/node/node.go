@@ -25,13 +25,13 @@ import (
 
 // Config says what the node is, and where it is registered.
 type Config struct {
-	Agent agent.Config // OnInfo, Warning and Version are set here
-	URL   string       // where others reach the agent; with wire.NoPort they use its connection to a replica
+	Agent agent.Config // New overwrites OnInfo, Warning and Version
+	URL   string       // the agent's advertised URL, or wire.NoPort if requests arrive through a tunnel
 	// CheckURL makes the agent call itself at its URL, and warn while that fails.
 	CheckURL bool
 	// TLS has the node's certificate. It may be nil.
 	TLS *transport.Credentials
-	// Etcd keeps the node's key. If it is nil, the replicas at the URLs in Replicas keep the key.
+	// Etcd is the client that writes the node's key. If it is nil, the agent registers through Replicas instead.
 	Etcd     *clientv3.Client
 	Prefix   string
 	Replicas []string
@@ -41,17 +41,17 @@ type Config struct {
 	Log     hclog.Logger
 }
 
-// Node is one agent with its key.
+// Node is an agent together with its registration in etcd.
 type Node struct {
 	config Config
 	agent  *agent.Agent
 
-	mu        sync.Mutex
-	reported  membership.Node // what the key holds
-	reason    string          // why the node's status is what it is
-	warned    string          // what is wrong with the URL
-	stale     string          // the warning after a reload that has failed
-	registrar registrar
+	mu            sync.Mutex
+	reported      membership.Node // the content of the node's key
+	reason        string          // the status reason from the latest probe
+	urlWarning    string          // set while the agent cannot reach its own URL
+	reloadWarning string          // set after a failed reload
+	registrar     registrar
 }
 
 // registrar keeps the node's key, directly or through replicas.
@@ -61,7 +61,7 @@ type registrar interface {
 	Run(ctx context.Context) error
 }
 
-// New makes a node that does nothing yet.
+// New creates a node. Call Run to start it.
 func New(config Config) *Node {
 	n := &Node{config: config, reported: membership.Node{
 		NodeID: config.Agent.NodeID, ClusterID: config.Agent.ClusterID, AgentURL: config.URL,
@@ -77,9 +77,9 @@ func New(config Config) *Node {
 	return n
 }
 
-// maxShards bounds the bytes of shards in a node's key, because a relay refuses much longer lines. If an agent has more, the leader asks it
-// for them.
-const maxShards = 200 << 10
+// maxShardBytes limits the size of the shard list in a node's key, in bytes, because a relay rejects much longer lines. A larger
+// list is omitted, and the leader requests it from the agent instead.
+const maxShardBytes = 200 << 10
 
 // shards converts the shards for the node's key. It returns nil if they are unknown, or too many for a key.
 func shards(probed []agent.Shard) []membership.Shard {
@@ -90,7 +90,7 @@ func shards(probed []agent.Shard) []membership.Shard {
 	for i, s := range probed {
 		shards[i] = membership.Shard{ID: s.ID, Role: s.Role, Lag: (*membership.Lag)(s.Lag), MinHealthyCopies: s.MinHealthyCopies}
 	}
-	if encoded, err := json.Marshal(shards); err != nil || len(encoded) > maxShards {
+	if encoded, err := json.Marshal(shards); err != nil || len(encoded) > maxShardBytes {
 		return nil
 	}
 	return shards
@@ -99,10 +99,10 @@ func shards(probed []agent.Shard) []membership.Shard {
 // Handler serves the agent.
 func (n *Node) Handler() http.Handler { return n.agent.Handler() }
 
-// Agent returns the agent, for agent.Mount if many agents share a server.
+// Agent returns the node's agent. Use it with agent.Mount to serve many agents from one HTTP server.
 func (n *Node) Agent() *agent.Agent { return n.agent }
 
-// Run opens the agent, keeps its key, and works until ctx ends. The key appears only once the agent answers.
+// Run runs the agent and keeps the node registered until ctx ends. It registers the node only after the agent is ready.
 func (n *Node) Run(ctx context.Context) error {
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error {
@@ -143,7 +143,7 @@ func (n *Node) Run(ctx context.Context) error {
 	return work.Wait()
 }
 
-// register makes the registrar, with what has been published so far. dialer is nil if the agent has a port.
+// register creates the registrar with the node's current state. dialer is nil if the agent has a port.
 func (n *Node) register(dialer *tunnel.Dialer) registrar {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -170,7 +170,8 @@ func (n *Node) register(dialer *tunnel.Dialer) registrar {
 // certificateEvery is how often the node checks whether its certificate has been replaced.
 const certificateEvery = 10 * time.Second
 
-// publishCertificate puts into the key when the node's certificate ends. So the control plane knows that while the node is away.
+// publishCertificate writes the certificate's validity period to the node's key. The control plane then knows the expiry date
+// even while the node is offline.
 func (n *Node) publishCertificate() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -184,12 +185,12 @@ func (n *Node) publishCertificate() {
 	}
 }
 
-// publish puts what is known of the node into its key.
+// publish writes the node's latest facts to its key.
 func (n *Node) publish(info agent.Info) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.reason = info.StatusReason()
-	n.reported.Status, n.reported.StatusReason = info.Status, agent.JoinReasons(n.warned, n.stale, n.reason)
+	n.reported.Status, n.reported.StatusReason = info.Status, agent.JoinReasons(n.urlWarning, n.reloadWarning, n.reason)
 	n.reported.Role, n.reported.Attributes, n.reported.WasHealthy = info.Role, info.Attributes, n.agent.WasHealthy()
 	n.reported.StoreID, n.reported.StoreVersion, n.reported.StartID = info.StoreID, info.StoreVersion, info.StartID
 	n.reported.Shards, n.reported.MinHealthyCopies = shards(info.Shards), info.MinHealthyCopies

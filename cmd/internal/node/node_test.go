@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/etcdtest"
 )
 
-// TestTheKeyOfANodeSaysWhatItsProbeAndItsMachineReport starts a datastore again, and gives it more shards than a key may have.
+// The test restarts a datastore, and gives it more shards than fit into the node's key.
 func TestTheKeyOfANodeSaysWhatItsProbeAndItsMachineReport(t *testing.T) {
 	etcd, _ := etcdtest.Dial(t, etcdtest.Start(t, 1))
 	facts := make(chan agent.Info, 1)

@@ -9,16 +9,16 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// ConnectRelays returns the function with which a membership.Remote connects to the replicas at these URLs.
+// ConnectRelays returns a Connect function for membership.Remote that dials the replicas at urls in turn.
 func ConnectRelays(urls []string, tls *transport.Credentials) func(ctx context.Context) (io.ReadWriteCloser, error) {
 	return (&relays{urls: urls, tls: tls}).connect
 }
 
-// relays are the replicas that keep the node's key. Only one goroutine may use them.
+// relays selects the replica through which the node registers. It is not safe for concurrent use.
 type relays struct {
 	urls []string
 	tls  *transport.Credentials
-	next int // 0: none was chosen yet
+	next int // 0 before the first connection
 }
 
 // connect connects to the next replica in turn. It starts at a random one, so that nodes spread over the replicas.

@@ -23,7 +23,7 @@ func leadsToTCP(conn any) bool {
 	return ok && leadsToTCP(wrapped.NetConn())
 }
 
-// TestKeepaliveCanBeSetOnBothSidesOfARegistration: else agents and replicas exchange a line every few seconds.
+// Without TCP keepalive, agents and replicas would have to exchange a heartbeat line every few seconds.
 func TestKeepaliveCanBeSetOnBothSidesOfARegistration(t *testing.T) {
 	prod := transporttest.NewAuthority(t, "prod")
 	optional := prod.Files(t, t.TempDir(), prod.Controller("core-1"))

@@ -6,13 +6,14 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 )
 
-// maxKinds bounds the bytes of the kinds of actions in a node's key. If an agent has more, the leader asks it for them.
-const maxKinds = 8 << 10
+// maxKindBytes limits the size of the list of action kinds in a node's key, in bytes. A larger list is omitted, and the leader
+// requests it from the agent instead.
+const maxKindBytes = 8 << 10
 
-// reloadWarning leaves out the error, which may quote the agent's file.
-const reloadWarning = "the last reload has failed, so the agent keeps its earlier actions, secrets and probe; its log says why"
+// reloadFailedWarning omits the error itself, because the error may quote the agent's config file.
+const reloadFailedWarning = "the last reload has failed, so the agent keeps its earlier actions, secrets and probe; its log says why"
 
-// Reload gives the agent a new setup, and puts that into the node's key at once. After an error nothing has changed.
+// Reload applies a new setup to the agent, and updates the node's key immediately. If Reload fails, nothing changes.
 func (n *Node) Reload(setup agent.Setup) error {
 	if err := n.agent.Reload(setup); err != nil {
 		return err
@@ -28,12 +29,12 @@ func (n *Node) Reload(setup agent.Setup) error {
 func (n *Node) SetReloadFailed(failed bool) {
 	warning := ""
 	if failed {
-		warning = reloadWarning
+		warning = reloadFailedWarning
 	}
-	n.setWarning(&n.stale, warning)
+	n.setWarning(&n.reloadWarning, warning)
 }
 
-// reportSetup puts the agent's setup into what is reported. The caller holds mu.
+// reportSetup copies the agent's setup into n.reported. The caller holds mu.
 func (n *Node) reportSetup() {
 	setup := n.agent.Setup()
 	n.reported.NoProbe, n.reported.Effects = setup.Probe == nil, n.agent.Effects()
@@ -41,12 +42,12 @@ func (n *Node) reportSetup() {
 	if setup.ProbeTimeout > 0 {
 		n.reported.ProbeTimeout = setup.ProbeTimeout.String()
 	}
-	if kinds := n.agent.Kinds(); len(strings.Join(kinds, "")) <= maxKinds {
+	if kinds := n.agent.Kinds(); len(strings.Join(kinds, "")) <= maxKindBytes {
 		n.reported.Kinds = kinds
 	}
 }
 
-// updateAtOnce writes the node's key without a quiet period. The caller holds mu.
+// updateAtOnce writes the node's key immediately, bypassing the registrar's rate limit. The caller holds mu.
 func (n *Node) updateAtOnce() {
 	if n.registrar != nil {
 		n.registrar.UpdateAtOnce(n.reported)

@@ -20,8 +20,10 @@ const (
 	minConnections      = 1024
 )
 
-// Serve serves a number of agents on listener, under the host names in names: see transport.Guard. When ctx ends, it ends held requests at
-// once, and returns nil. With tls, it answers only replicas of the installation.
+// Serve serves handler on listener until ctx ends. It then ends long-polling requests immediately, and returns nil.
+//
+// agents is the number of agents behind handler, and determines the connection limit. names lists the accepted host names
+// (see transport.Guard). If tls is set, only replicas of the installation are served.
 func Serve(ctx context.Context, listener net.Listener, handler http.Handler, agents int, names []string, tls *transport.Credentials, log hclog.Logger) error {
 	return transport.NewServer(transport.ServerConfig{
 		Handler: forReplicas(handler, tls), Guard: guard(names), MaxBody: agent.MaxBody,
@@ -29,8 +31,8 @@ func Serve(ctx context.Context, listener net.Listener, handler http.Handler, age
 	}).Serve(ctx, listener)
 }
 
-// forReplicas answers GET /healthz for everybody. If clients must prove themselves, it passes only the requests of replicas on to handler. The
-// agent itself may also read, because it checks its own address.
+// forReplicas restricts handler to replicas if client certificates are required. There are two exceptions. Anybody may call
+// GET /healthz, and the agent may send GET requests to itself to check its address.
 func forReplicas(handler http.Handler, tls *transport.Credentials) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		peer, proven := transport.PeerOf(r.Context())
@@ -53,8 +55,8 @@ func answer(w http.ResponseWriter, status int, body any) {
 	_ = json.NewEncoder(w).Encode(body) // the client has gone if this fails
 }
 
-// guard protects an agent from browsers and strangers. Every POST must state the type of its body. A page of another origin can send a POST
-// without a body, but none with this type.
+// guard protects an agent from cross-site requests and from requests for unknown host names. Every POST needs a Content-Type,
+// even without a body, because a web page can send an empty cross-origin POST but cannot mark it as JSON.
 func guard(names []string) *transport.Guard {
 	return &transport.Guard{
 		Names:     names,

@@ -71,7 +71,7 @@ func TestAnAgentWithTLSWorksForReplicasOfItsInstallationOnly(t *testing.T) {
 	go func() { served <- node.Serve(ctx, listener, handler, 1, nil, own, hclog.NewNullLogger()) }()
 	for name, test := range map[string]struct {
 		credentials *transport.Credentials // nil: no certificate
-		get, post   int                    // 0: there is no connection
+		get, post   int                    // expected HTTP status, or 0 if the connection must fail
 	}{
 		"a replica":                         {prod.Credentials(t, prod.Controller("core-1")), 200, 200},
 		"the agent itself":                  {own, 200, 403},

@@ -12,7 +12,7 @@ import (
 
 var (
 	errNotAccepted = errors.New("the primary store cannot be taken")
-	// errNotAlone means that another process leads with the store, although this replica must be its only user.
+	// errNotAlone means that another process has become leader on a store that this replica must use exclusively.
 	errNotAlone = errors.New("another process has begun to lead with the primary store: end it, or give one of the two another store")
 )
 
@@ -50,7 +50,7 @@ func (r *Replica) stepDownForLaterTerm(ctx context.Context, own int64, stepDown 
 	}
 }
 
-// notAlone returns errNotAlone if Config.Alone is set and err shows that another process leads with the store. Otherwise it returns err.
+// notAlone wraps a stale-term error in errNotAlone if Config.Alone is set. It returns any other error unchanged.
 func (r *Replica) notAlone(err error) error {
 	if r.config.Alone != nil && errors.Is(err, store.ErrStaleTerm) {
 		return fmt.Errorf("%w: %w", errNotAlone, err)

@@ -65,8 +65,8 @@ func (c Credentials) Reload() {
 	}
 }
 
-// OpenStore opens the primary store of a configuration. The store need not be reachable yet. Options adds settings that the configuration
-// lacks.
+// OpenStore opens the configured primary store, which need not be reachable yet. options supplies the settings that are not
+// part of the config file.
 func OpenStore(c config.Core, options store.Config, credentials *transport.Credentials, log hclog.Logger) (store.Store, error) {
 	settings := options
 	settings.URL, settings.Database, settings.FinishedTTL = c.Store.URL, c.Store.Database, c.Runs.FinishedTTL
@@ -98,7 +98,8 @@ func Connect(c config.Etcd, credentials *transport.Credentials, onError func(met
 		OnError: onError})
 }
 
-// connectEtcd connects to the configured etcd, or starts the embedded one. The store must be open: its lock also covers that etcd's directory.
+// connectEtcd connects to the configured etcd, or starts the embedded etcd. Open the store first, because the store's lock also
+// protects the embedded etcd's directory.
 func (r *Replica) connectEtcd(ctx context.Context) (client *clientv3.Client, err error) {
 	onError := func(method, code string) { r.metrics.etcdErrors.WithLabelValues(method, code).Inc() }
 	if !r.config.EmbedsEtcd() {

@@ -32,7 +32,7 @@ func (c certificates) Collect(out chan<- prometheus.Metric) {
 			}
 		}
 	}
-	for endpoint, first := range c.members.Expire(context.Background()) { // it has its own timeout
+	for endpoint, first := range c.members.Expire(context.Background()) { // Expire has its own timeout
 		out <- prometheus.MustNewConstMetric(certExpiry, prometheus.GaugeValue, time.Until(first.NotAfter).Seconds(), endpoint)
 	}
 }

@@ -17,7 +17,7 @@ func (r *Replica) storeKind() string {
 	return strings.TrimSuffix(scheme, "+srv")
 }
 
-// etcdState asks each member of etcd, for at most answerTimeout.
+// etcdState requests the status of each etcd member. It takes at most answerTimeout.
 func (r *Replica) etcdState(ctx context.Context) record.EtcdState {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -43,9 +43,10 @@ func (r *Replica) etcdState(ctx context.Context) record.EtcdState {
 	return state
 }
 
-// certificates lists each certificate that the replica uses or trusts, once. The error is why its authority cannot be read.
+// certificates lists the certificates that the replica uses or trusts, without duplicates. If the built-in CA cannot be read, it
+// returns that error together with the other certificates.
 func (r *Replica) certificates() (list []record.Certificate, err error) {
-	const maxRoots = 4 // a file with more is a bundle of public roots, of which some always expire
+	const maxRoots = 4 // larger files are public CA bundles, in which some root is always about to expire
 	var seen []*x509.Certificate
 	add := func(file string, certificates ...*x509.Certificate) {
 		for _, c := range certificates {

@@ -25,7 +25,7 @@ func (r *running) checkup() record.Checkup {
 	return checkup
 }
 
-// TestACheckupReadsEtcd has an etcd of its own, because it compacts that and raises an alarm.
+// This test needs its own etcd, because it compacts etcd and raises an alarm.
 func TestACheckupReadsEtcd(t *testing.T) {
 	cluster := etcdtest.Start(t, 1)
 	etcd, _ := etcdtest.Dial(t, cluster)

@@ -11,8 +11,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// watchNodes delivers the nodes that have a key or are disabled. It delivers all of them again whenever the set of disabled nodes changes. It
-// returns nil when ctx ends, or the error of deliver.
+// watchNodes passes updates about registered and disabled nodes to deliver. Whenever the set of disabled nodes changes, it
+// delivers the complete list again. It returns nil when ctx ends, and fails if deliver fails.
 func (r *Replica) watchNodes(ctx context.Context, deliver func(membership.Update) error) error {
 	for !r.directory.Read(ctx) { // never admit a node that an earlier leader has disabled
 		if !retry.Sleep(ctx, time.Second) {
@@ -50,8 +50,9 @@ func (r *Replica) watchOnce(ctx context.Context, deliver func(membership.Update)
 	})
 }
 
-// markDisabled marks the disabled nodes in an update. To a complete update it also adds the disabled nodes that have no key.
-// One that was disabled as it joined has never had a key, and is not marked as gone, so that it is listed.
+// markDisabled marks the disabled nodes in an update. If the update is complete, it also adds the disabled nodes that have no
+// etcd key, and marks them as gone. The exception is a node that was disabled while joining. That node never had a key, and
+// would not be listed at all if it were marked as gone.
 func markDisabled(update *membership.Update, disabled map[record.NodeKey]*record.DisabledNode) {
 	if len(disabled) == 0 {
 		return
@@ -75,7 +76,7 @@ func markDisabled(update *membership.Update, disabled map[record.NodeKey]*record
 	}
 }
 
-// refuseDisabled keeps the agents of disabled nodes from being called.
+// refuseDisabled returns an error if the node is disabled. The agent client checks it before each call.
 func (r *Replica) refuseDisabled(cluster, node string) error {
 	disabled, _ := r.directory.Disabled()
 	if why := disabled[record.NodeKey{Cluster: cluster, Node: node}]; why != nil {

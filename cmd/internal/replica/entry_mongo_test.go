@@ -11,7 +11,7 @@ import (
 )
 
 func TestWhatCannotBeStoredInMongoDBIsRefusedWhereItEnters(t *testing.T) {
-	set := testenv.MongoSet(t, 1) // before etcd's framework leaves the source tree
+	set := testenv.MongoSet(t, 1) // before etcdtest.Start changes the working directory
 	cluster := etcdtest.Start(t, 1)
 	etcd, _ := etcdtest.Dial(t, cluster)
 	i := &installation{t: t, cluster: cluster, etcd: etcd, prefix: "/entry"}

@@ -30,7 +30,7 @@ spec:
       steps: [{name: ping, action: agent.replicante.io/test.success}]
 `
 
-// nested is a JSON value of so many levels.
+// nested returns a JSON value with the given nesting depth.
 func nested(levels int) string {
 	return strings.Repeat(`{"d":`, levels) + "1" + strings.Repeat("}", levels)
 }
@@ -80,7 +80,7 @@ func (r *running) refuses(what string, status int, answer []byte, words ...strin
 	}
 }
 
-// whatEnters sends what cannot be stored wherever something can be sent, and checks that it is refused, by name, and harms nothing.
+// whatEnters sends unstorable values to every input. Each value must be rejected with a specific error, and have no effect.
 func whatEnters(t *testing.T, i *installation, r *running) {
 	url, _ := i.agent("a")
 	r.ready()
@@ -111,7 +111,7 @@ func whatEnters(t *testing.T, i *installation, r *running) {
 	r.readsBack(`{}`)
 }
 
-// goodValues are unusual, and read back as they are.
+// goodValues are unusual but valid, and must be read back unchanged.
 var goodValues = `{"":1,"$set":2,"a.b":{"$x":[]},"_id":{},"deep":` + nested(61) + `,"max":9223372036854775807,"min":-9223372036854775808,"one":1.0,
 	"big":1e308,"small":5e-324,"text":"\u2028\ud83d\ude00é\u001b","none":null,"list":[[],[null],true]}`
 
@@ -191,7 +191,7 @@ func (r *running) hostilePlaybooks() {
 	}
 	for name, value := range values {
 		if name == "1e400" {
-			continue // a string, by the rules of YAML
+			continue // YAML reads this value as a string
 		}
 		for place := range 4 {
 			if len(value) > 100_000 && place != 3 {
@@ -266,7 +266,7 @@ func otherNodesAgent(t *testing.T, i *installation, r *running, url string) {
 	wait.Until(t, "dup can be forgotten", func() bool { return r.plane.Forget(t.Context(), "c", "dup") == nil })
 }
 
-// hostileKeys puts keys of nodes into etcd, beside that of the node a, and asks agents that answer badly.
+// hostileKeys registers nodes with malformed keys or malformed agent responses, next to the valid node "a".
 func hostileKeys(t *testing.T, i *installation, r *running) {
 	answers := map[string]string{ // by the path of the agent's URL
 		"nul": `{"node_status":"HEALTHY","attributes":{"a\u0000b":1}}`, "deep": `{"node_status":"HEALTHY","attributes":` + nested(250) + `}`,
@@ -316,8 +316,8 @@ func hostileKeys(t *testing.T, i *installation, r *running) {
 	}
 }
 
-// hostilePayloads runs an action on agents that answer with what cannot be stored. Each such node fails with that reason, and the run
-// goes to its end meanwhile; so does the next one.
+// hostilePayloads runs an action on agents whose responses cannot be stored. Each such node must fail with that reason. Both this
+// run and the next run must still finish.
 func hostilePayloads(t *testing.T, i *installation, r *running) {
 	ends := map[string]string{ // by node
 		"nul": `"payload":{"a\u0000b":1}`, "deep": `"payload":` + nested(1200), "huge": `"payload":{"n":1e400}`, "twice": `"payload":{"n":1,"n":2}`, "raw": "\"payload\":{\"a\":\"\xff\"}",

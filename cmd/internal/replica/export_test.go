@@ -16,10 +16,10 @@ func NewOn(config Config, s store.Store) *Replica {
 // StoreElsewhereAfter changes how long the store must have been unavailable before a leader asks the other replicas.
 func (r *Replica) StoreElsewhereAfter(after time.Duration) { r.storeElsewhereAfter = after }
 
-// KnowSchema changes which schema of the store the replica knows. A value on settled says that the others have known theirs long enough.
+// KnowSchema sets the latest store schema that the replica supports. Send on settled to end the delay before an upgrade.
 func (r *Replica) KnowSchema(schema int, settled <-chan time.Time) {
 	r.schema, r.schemaSettled = schema, func() <-chan time.Time { return settled }
 }
 
-// Others is how many other replicas it knows.
+// Others returns the number of other replicas that r knows.
 func (r *Replica) Others() int { return len(r.candidate.Others()) }

@@ -64,11 +64,11 @@ func (s unfenced) Commit(ctx context.Context, term int64, commit record.Commit) 
 // lateStore reports each commit as stored at once, and stores it afterwards. The commits of a run keep their order.
 type lateStore struct {
 	store.Store
-	background func(do func(context.Context)) // until Close
+	background func(do func(context.Context)) // runs do in a goroutine, whose context Close cancels
 	end        func()                         // stops the background work, and waits for it
 
 	mu   sync.Mutex
-	last map[string]chan struct{} // by run; closed when its latest commit is stored
+	last map[string]chan struct{} // by run ID; closed when the run's latest commit is stored
 }
 
 func newLateStore(s store.Store) *lateStore {

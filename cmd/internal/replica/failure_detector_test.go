@@ -29,7 +29,7 @@ spec:
       steps: [{name: slow, action: agent.replicante.io/test.loop, args: {count: 20, delay: 50ms}}]
 `
 
-// falseAlarm makes a leader that lives look dead: others reach it through a proxy that stops.
+// falseAlarm makes a live leader appear dead, by stopping the proxy through which other replicas reach it.
 func falseAlarm(t *testing.T, i *installation) {
 	i.agent("a")
 	memory := shared{storetest.NewMemory()}
@@ -69,7 +69,7 @@ func falseAlarm(t *testing.T, i *installation) {
 	if nodes, err = second.plane.RunNodes(t.Context(), run.ID, nil, 0); err != nil || len(nodes[0].Actions) != 1 || nodes[0].Actions[0].Term != 1 {
 		t.Errorf("actions: %+v, %v", nodes[0].Actions, err)
 	}
-	first.ready() // it follows
+	first.ready() // now as a follower
 	if term, err := memory.Term(t.Context()); err != nil || term.Term != 2 {
 		t.Errorf("the term is %d, %v: there was more than one election", term.Term, err)
 	}
@@ -77,13 +77,13 @@ func falseAlarm(t *testing.T, i *installation) {
 
 // front is a proxy in front of a replica.
 type front struct {
-	behind string // where the replica is to listen
+	behind string // the replica's listen address
 	server *httptest.Server
 	held   chan struct{} // closed once a presence call is held open
 }
 
 func newFront(t *testing.T) *front {
-	free := httptest.NewServer(nil) // for its port
+	free := httptest.NewServer(nil) // started only to find a free port
 	behind, err := url.Parse(free.URL)
 	if err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func (f *front) stop() {
 	f.server.CloseClientConnections()
 }
 
-// passing calls passed when the first part of an answer was passed on: its reader asks for the next.
+// passing wraps a response body. It calls passed at the second read, which shows that the first chunk has been forwarded.
 type passing struct {
 	io.ReadCloser
 	parts  int

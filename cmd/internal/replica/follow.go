@@ -7,14 +7,14 @@ import (
 	"github.com/replicante-io/playbooks/election"
 )
 
-// leader returns who leads. An elected replica that has not begun its term does not lead yet.
+// leader returns the current leader. An elected replica counts as leader only after it has begun its term.
 func (r *Replica) leader() (election.Leader, bool) {
 	leader, known := r.candidate.Leader()
 	return leader, known && leader.Term > 0
 }
 
-// followLeaders logs when another replica leads, and remembers the latest leader, until ctx ends. It also checks the store that the leader has
-// prepared, so that this replica need not prepare it during a takeover.
+// followLeaders tracks and logs changes of leader until ctx ends. After each change it checks whether the new leader has prepared
+// the store. If so, this replica can skip the preparation when it takes over.
 func (r *Replica) followLeaders(ctx context.Context) error {
 	var last election.Leader
 	for {
@@ -38,7 +38,7 @@ func (r *Replica) followLeaders(ctx context.Context) error {
 
 // checkStore reports whether the store is prepared for this version.
 func (r *Replica) checkStore(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, beginAttempt)
+	ctx, cancel := context.WithTimeout(ctx, beginAttemptTimeout)
 	defer cancel()
 	problems, err := r.store.Check(ctx)
 	return err == nil && len(problems) == 0

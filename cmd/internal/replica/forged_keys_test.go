@@ -29,8 +29,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
-// TestForgedKeysMakeNodesUnreachableAndNothingElse is an attacker who may write every key of the cluster orders, and has the certificate
-// of its node db-2.
+// The test simulates an attacker who can write every etcd key of the cluster "orders", and has the certificate of its node db-2.
 func TestForgedKeysMakeNodesUnreachableAndNothingElse(t *testing.T) {
 	prod := transporttest.NewAuthority(t, "prod")
 	listen := func(credentials *transport.Credentials, handler http.Handler) string {
@@ -88,7 +87,7 @@ func TestForgedKeysMakeNodesUnreachableAndNothingElse(t *testing.T) {
 	key("shop", "db-1", elsewhere, "")
 	key("orders", "db-2", two, "")
 	key("orders", "db-1", one, `, "status": "UNAVAILABLE", "role": "PRIMARY", "journal_id": "forged", "attributes": {"zone": "forged"}`)
-	forged := map[string]string{ // why nothing reaches the node
+	forged := map[string]string{ // the expected error for each node
 		"at-another-node": "node db-1 of cluster orders of prod answers", "at-another-cluster": "node db-1 of cluster shop of prod answers",
 		"at-a-stolen-certificate": "node db-2 of cluster orders of prod answers", "without-tls": "does not speak TLS",
 		"names-another-node": `names node "db-1"`, "names-another-cluster": `of cluster "shop"`, "garbage": "cannot be read", "huge": "node db-1 of cluster orders",
@@ -134,7 +133,7 @@ func TestForgedKeysMakeNodesUnreachableAndNothingElse(t *testing.T) {
 	}
 	nodes := make([]record.Node, len(asked))
 	var asking sync.WaitGroup
-	for i, of := range asked { // each alone: among others, a slow answer is not waited for
+	for i, of := range asked { // one check per node, because a shared round does not wait for slow responses
 		asking.Go(func() { nodes[i] = inventory.NewStatusCheck(of.Cluster).Round(t.Context(), []string{of.Node})[0] })
 	}
 	asking.Wait()

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
-// hanging is a store that answers nothing about runs.
+// hanging is a store whose queries for runs never return a result.
 type hanging struct{ *storetest.Memory }
 
 func (hanging) Run(ctx context.Context, _ string) (record.Run, error) {
@@ -42,15 +42,15 @@ func TestACallThatItsCallerGivesUpIsNoErrorOfTheStore(t *testing.T) {
 		gone, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(2*time.Second, cancel)
 		call(gone)
-		late, cancel := context.WithTimeout(t.Context(), leastPatience/2)
+		late, cancel := context.WithTimeout(t.Context(), minCallTimeout/2)
 		defer cancel()
 		call(late)
 		if counted() || len(r.monitor.suspect) != 0 {
 			t.Error("a call that was given up counts as an error of the store")
 		}
-		patient, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		longTimeout, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		call(patient)
+		call(longTimeout)
 		if !counted() || len(r.monitor.suspect) != 1 {
 			t.Error("a store that does not answer in time is not noticed")
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// openHooks reads the files of the hooks that receive the events of runs.
+// openHooks creates the notification hooks, and reads their URL, secret and CA files.
 func (r *Replica) openHooks() (*notify.Hooks, error) {
 	config := notify.Config{URL: r.url, Result: r.metrics.notified, Log: r.config.Log}
 	for i := range r.config.Notify {

@@ -14,7 +14,8 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// ErrOtherInstallation means that etcd is bound to another installation than the store's. Their terms cannot be compared, so nobody may lead.
+// ErrOtherInstallation means that etcd is not bound to this replica's store. Terms from different stores cannot be compared, so
+// the replica must not lead.
 var ErrOtherInstallation = errors.New("etcd and the primary store do not belong together")
 
 // etcdTimeout bounds one call of etcd.
@@ -37,8 +38,8 @@ func boundInstallation(ctx context.Context, client *clientv3.Client, prefix stri
 	return string(answer.Kvs[0].Value), nil
 }
 
-// bindInstallation makes sure that etcd is bound to the store with this terms record. It binds an unbound etcd only if bind is true or the
-// store has never had a leader.
+// bindInstallation verifies that etcd is bound to the store that term was read from. If etcd is not bound to any store,
+// bindInstallation binds it, provided that bind is true or the store has never had a leader.
 func bindInstallation(ctx context.Context, client *clientv3.Client, prefix string, term record.Term, bind bool) error {
 	bound, err := boundInstallation(ctx, client, prefix)
 	if err != nil {
@@ -103,7 +104,7 @@ func (r *Replica) checkInstallation(ctx context.Context) error {
 	return err
 }
 
-// AdoptEtcd binds etcd to the store with this terms record. It replaces any earlier binding, and returns it.
+// AdoptEtcd binds etcd to the store that term was read from. It returns the ID of the previously bound store, if there was one.
 func AdoptEtcd(ctx context.Context, client *clientv3.Client, prefix string, term record.Term) (before string, err error) {
 	before, err = boundInstallation(ctx, client, prefix)
 	if err != nil || before == term.Installation {

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// leading is the controller of a leader.
+// leading holds the controller of the current term while this replica is the leader.
 type leading struct {
 	controller *controller.Controller
 	ended      <-chan struct{} // closed when the controller must stop
@@ -54,7 +54,7 @@ func (r *Replica) lead(ctx context.Context, l *election.Leadership) (err error) 
 	entry.termBegan(term.Term)
 
 	err = r.control(ctx, term, entry.gained)
-	if schema := r.commonSchema(); errors.Is(err, errUpgrade) && schema > term.Schema { // no older replica has come meanwhile
+	if schema := r.commonSchema(); errors.Is(err, errUpgrade) && schema > term.Schema { // check again, because an older replica may have joined
 		if _, failed := r.upgradeStore(ctx, term.Term, schema); failed != nil {
 			return failed
 		}

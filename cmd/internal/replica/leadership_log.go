@@ -20,7 +20,7 @@ type leadershipLog struct {
 	log      hclog.Logger
 	metrics  *metrics
 	previous atomic.Pointer[election.Leader] // the latest leader that was seen
-	declined string                          // why this replica last failed to lead after an election; only entries use it
+	declined string                          // why this replica last failed to lead after an election; used only by leadershipEntry
 }
 
 // follows logs that another replica leads.
@@ -37,11 +37,11 @@ func (l *leadershipLog) elected() *leadershipEntry {
 // two may be skipped.
 type leadershipEntry struct {
 	*leadershipLog
-	after       *election.Leader // the previous leader; nil: unknown
+	after       *election.Leader // the previous leader, or nil if unknown
 	electedAt   time.Time
 	termBeganAt time.Time
-	term        int64     // 0 until it has begun
-	gainedAt    time.Time // zero: this replica has not led
+	term        int64     // 0 until the term has begun
+	gainedAt    time.Time // zero until the takeover is complete
 }
 
 func (e *leadershipEntry) termBegan(term int64) {
@@ -50,7 +50,7 @@ func (e *leadershipEntry) termBegan(term int64) {
 	e.metrics.term.Set(float64(term))
 }
 
-// gained logs that this replica leads: all open runs continue.
+// gained logs that the takeover is complete, which means that all open runs have been resumed.
 func (e *leadershipEntry) gained(openRuns int) {
 	e.gainedAt = time.Now()
 	e.declined = ""
@@ -66,7 +66,8 @@ func (e *leadershipEntry) gained(openRuns int) {
 	e.log.Info("leadership gained", fields...)
 }
 
-// ended logs why this replica stopped leading, or never began. Cause is what made it stop, or nil. Err is why it could not continue.
+// ended logs why this replica stopped leading, or never began. cause is the reason for a cancellation from outside, such as a lost
+// lease. err is the leader's own error. Either may be nil.
 func (e *leadershipEntry) ended(cause, err error) {
 	e.metrics.leading.Set(0)
 	reason, why := leadershipEnd(cause, err)
@@ -77,7 +78,7 @@ func (e *leadershipEntry) ended(cause, err error) {
 	if why != nil {
 		fields = append(fields, "error", why)
 	}
-	if e.gainedAt.IsZero() { // it may be elected again and again, so log only a new reason
+	if e.gainedAt.IsZero() { // the replica may be elected repeatedly, so log only a new reason
 		if declined := fmt.Sprint(reason, why); declined != e.declined {
 			e.declined = declined
 			e.log.Warn("leadership not taken", append([]any{"leadership", "declined"}, fields...)...)

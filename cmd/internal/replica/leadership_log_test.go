@@ -38,7 +38,7 @@ func (l *lines) log() hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Name: "replicore", Output: l, JSONFormat: true, Level: hclog.Info})
 }
 
-// leaderships are the lines about who leads, in short.
+// leaderships returns a summary of each log line about leadership.
 func (l *lines) leaderships(t *testing.T) []string {
 	t.Helper()
 	l.mu.Lock()
@@ -84,7 +84,7 @@ func oneLineEach(t *testing.T, i *installation) {
 		return i.start(config, memory), log
 	}
 	first, firstLog := start("core-1")
-	firstLog.want(t, "gained 1 open_runs=0") // it is ready before that
+	firstLog.want(t, "gained 1 open_runs=0") // the replica is ready before it logs this line
 	second, secondLog := start("core-2")
 	second.ready()
 	secondLog.want(t, "followed 1 leader=core-1")
@@ -98,10 +98,10 @@ func oneLineEach(t *testing.T, i *installation) {
 	secondLog.want(t, "followed 1 leader=core-1", "gained 2 after=core-1 after_term=1 open_runs=0", "lost 2 reason=key_lost",
 		"gained 3 after=core-2 after_term=2 open_runs=0")
 
-	if _, err := memory.BeginTerm(t.Context(), 10); err != nil { // as a replica of another network would
+	if _, err := memory.BeginTerm(t.Context(), 10); err != nil { // simulates a leader that uses another etcd
 		t.Fatal(err)
 	}
-	i.agent("a") // saving it is refused
+	i.agent("a") // the store refuses to save the new node
 	secondLog.want(t, "followed 1 leader=core-1", "gained 2 after=core-1 after_term=1 open_runs=0", "lost 2 reason=key_lost",
 		"gained 3 after=core-2 after_term=2 open_runs=0", "lost 3 reason=later_term", "gained 12 after=core-2 after_term=3 open_runs=0")
 	if got := scrape(t, second); got["replicante_takeovers_total"] != 3 ||
@@ -122,7 +122,7 @@ func whyNotTaken(t *testing.T, i *installation) {
 	second := i.start(config, nil)
 	second.refused(replica.ErrOtherInstallation.Error())
 	given := i.etcd.Watch(t.Context(), i.prefix+"/election/", clientv3.WithPrefix(), clientv3.WithFilterPut())
-	for range 3 { // it is elected and refuses again
+	for range 3 { // the replica is elected, and declines each time
 		<-given
 	}
 	log.want(t, "declined <nil> reason=other_installation")

@@ -11,29 +11,29 @@ import (
 )
 
 const (
-	// tendEvery is how often a replica looks at its memory.
-	tendEvery = 5 * time.Second
-	// usualPercent is Go's own GOGC. Each collection scans all connections, so a lower one slows runs.
+	// memorySampleInterval is how often a replica samples its memory usage.
+	memorySampleInterval = 5 * time.Second
+	// usualPercent is Go's default GOGC. A lower value slows runs down, because each collection scans all connections.
 	usualPercent = 100
-	// arrivingPercent is GOGC while agents arrive. The garbage of their handshakes leaves holes between what their connections keep, and
-	// those cannot be returned.
+	// arrivingPercent is the GOGC while agents are connecting. Garbage from their handshakes would otherwise fragment the heap
+	// around the long-lived connections, and fragmented memory cannot be returned to the OS.
 	arrivingPercent = 50
-	// A replica is calm if it has allocated less than 1/calmShare of its heap since the last look. It was busy if it has allocated
-	// 1/busyShare since it last returned memory.
+	// A replica is calm if it has allocated less than 1/calmShare of its heap since the last sample. It was busy if it has
+	// allocated more than 1/busyShare of its heap since it last returned memory to the OS.
 	calmShare = 256
 	busyShare = 4
 )
 
-// memory is what a replica has seen at a look.
+// memory is the latest sample of a replica's memory usage.
 type memory struct {
 	agents    int
 	allocated uint64 // bytes since the start
-	returned  uint64 // allocated, when memory was last returned
+	returned  uint64 // the value of allocated when memory was last returned to the OS
 }
 
-// look returns the GOGC for the time until the next look, and whether a burst is over, such as a large run. Heap is the size at which the next
-// collection is due.
-func (m *memory) look(agents int, allocated, heap uint64) (percent int, burstOver bool) {
+// sample records the current usage. It returns the GOGC to use until the next sample, and whether a burst of allocations, such
+// as a large run, has just ended. heap is the heap size that triggers the next collection.
+func (m *memory) sample(agents int, allocated, heap uint64) (percent int, burstOver bool) {
 	percent = usualPercent
 	if agents > m.agents {
 		percent = arrivingPercent
@@ -46,15 +46,15 @@ func (m *memory) look(agents int, allocated, heap uint64) (percent int, burstOve
 	return percent, burstOver
 }
 
-// tendMemory sets GOGC, unless the environment does, and returns garbage to the system after a burst: the runtime alone keeps it for minutes.
-// It ends with ctx.
-func (r *Replica) tendMemory(ctx context.Context) {
+// manageMemory adjusts GOGC until ctx ends, unless GOGC is set in the environment. After a burst of allocations it also returns
+// free memory to the OS, which the runtime would take minutes to do.
+func (r *Replica) manageMemory(ctx context.Context) {
 	samples := []runtimemetrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/goal:bytes"}}
 	var m memory
-	for set := usualPercent; retry.Sleep(ctx, tendEvery); {
+	for set := usualPercent; retry.Sleep(ctx, memorySampleInterval); {
 		runtimemetrics.Read(samples)
 		agents, _ := r.hub.Agents()
-		percent, burstOver := m.look(agents, samples[0].Value.Uint64(), samples[1].Value.Uint64())
+		percent, burstOver := m.sample(agents, samples[0].Value.Uint64(), samples[1].Value.Uint64())
 		if percent != set && os.Getenv("GOGC") == "" {
 			debug.SetGCPercent(percent)
 			set = percent

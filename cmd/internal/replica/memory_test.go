@@ -6,7 +6,7 @@ func TestMemoryIsReturnedOnceAfterEachBurst(t *testing.T) {
 	const heap = 1 << 30
 	var m memory
 	var allocated uint64
-	for _, look := range []struct {
+	for _, step := range []struct {
 		what      string
 		agents    int
 		allocates uint64
@@ -21,9 +21,9 @@ func TestMemoryIsReturnedOnceAfterEachBurst(t *testing.T) {
 		{"a large run, and agents leave", 4000, heap, usualPercent, false},
 		{"it is over", 4000, 1 << 20, usualPercent, true},
 	} {
-		allocated += look.allocates
-		if percent, returns := m.look(look.agents, allocated, heap); percent != look.percent || returns != look.returns {
-			t.Errorf("%s: want GOGC %d, and memory returned: %t; got %d, %t", look.what, look.percent, look.returns, percent, returns)
+		allocated += step.allocates
+		if percent, returns := m.sample(step.agents, allocated, heap); percent != step.percent || returns != step.returns {
+			t.Errorf("%s: want GOGC %d, and memory returned: %t; got %d, %t", step.what, step.percent, step.returns, percent, returns)
 		}
 	}
 }

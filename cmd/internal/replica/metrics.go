@@ -17,25 +17,25 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// metrics are the metrics of one replica. Each replica has its own registry, so that several can share a process. The values of a label are
-// bounded by the number of clusters, or by maxMeasuredPlaybooks.
+// metrics are the metrics of one replica. Each replica has its own registry, so that several replicas can share a process.
+// Label cardinality is bounded by the number of clusters, or by maxMeasuredPlaybooks.
 type metrics struct {
-	registry       *prometheus.Registry
-	leading, term  prometheus.Gauge
-	takeovers      prometheus.Counter
-	takeover       prometheus.Histogram
-	takeoverPhases *prometheus.HistogramVec // phase
-	losses         *prometheus.CounterVec   // reason
-	ended          *prometheus.CounterVec   // state
-	rollbacks      *prometheus.CounterVec   // state
-	commits        *prometheus.CounterVec   // result
-	commit         prometheus.Histogram
-	dispatches     *prometheus.CounterVec // result
-	storeErrors    *prometheus.CounterVec // call, kind
-	etcdErrors     *prometheus.CounterVec // call, code
-	schedules      *prometheus.CounterVec // state, reason
-	told, notTold  *prometheus.CounterVec // hook
-	playbooks      *playbookMetrics
+	registry                 *prometheus.Registry
+	leading, term            prometheus.Gauge
+	takeovers                prometheus.Counter
+	takeover                 prometheus.Histogram
+	takeoverPhases           *prometheus.HistogramVec // phase
+	losses                   *prometheus.CounterVec   // reason
+	ended                    *prometheus.CounterVec   // state
+	rollbacks                *prometheus.CounterVec   // state
+	commits                  *prometheus.CounterVec   // result
+	commit                   prometheus.Histogram
+	dispatches               *prometheus.CounterVec // result
+	storeErrors              *prometheus.CounterVec // call, kind
+	etcdErrors               *prometheus.CounterVec // call, code
+	schedules                *prometheus.CounterVec // state, reason
+	notifySent, notifyFailed *prometheus.CounterVec // hook
+	playbooks                *playbookMetrics
 }
 
 // takeoverBuckets and commitBuckets are in seconds.
@@ -76,12 +76,12 @@ func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bo
 		etcdErrors: counter("etcd_errors_total", "Failed calls of etcd, by method and gRPC code.", "call", "code"),
 		schedules: counter("schedule_results_total",
 			"Due times of schedules that this replica decided, by result (STARTED, SKIPPED, REJECTED) and the code of the reason.", "state", "reason"),
-		told:    counter("notify_sent_total", "Messages from this replica that a hook accepted.", "hook"),
-		notTold: counter("notify_failed_total", "Failed attempts of this replica to send a message to a hook.", "hook"),
+		notifySent:   counter("notify_sent_total", "Messages from this replica that a hook accepted.", "hook"),
+		notifyFailed: counter("notify_failed_total", "Failed attempts of this replica to send a message to a hook.", "hook"),
 	}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		m.leading, m.term, m.takeovers, m.takeover, m.takeoverPhases, m.losses, m.ended, m.rollbacks, m.commits, m.commit, m.dispatches,
-		m.storeErrors, m.etcdErrors, m.schedules, m.told, m.notTold, statsCollector{stats}, credentials, playbooks,
+		m.storeErrors, m.etcdErrors, m.schedules, m.notifySent, m.notifyFailed, statsCollector{stats}, credentials, playbooks,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "replicante_store_unavailable",
 			Help: "1 while the primary store does not answer this replica."}, func() float64 {
 			if storeUnavailable() {
@@ -107,9 +107,9 @@ func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bo
 // notified counts an attempt to deliver to a hook.
 func (m *metrics) notified(hook string, delivered bool) {
 	if delivered {
-		m.told.WithLabelValues(hook).Inc()
+		m.notifySent.WithLabelValues(hook).Inc()
 	} else {
-		m.notTold.WithLabelValues(hook).Inc()
+		m.notifyFailed.WithLabelValues(hook).Inc()
 	}
 }
 
@@ -122,7 +122,7 @@ func (m *metrics) handler() http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{})
 }
 
-// errorKind classifies a failure of the store. It returns "" if err is no such failure.
+// errorKind returns the metric label for a store error. It returns "" for nil, and for normal results such as "not found".
 func errorKind(err error) string {
 	switch {
 	case err == nil, errors.Is(err, store.ErrNotFound), errors.Is(err, store.ErrExists), errors.Is(err, store.ErrKeyReused):

@@ -32,7 +32,7 @@ spec:
         - {name: again, action: agent.replicante.io/test.success, when: 'results.upgrade.ping[node.id].state == "DONE"'}
 `
 
-// planOfCanary asks a follower, which forwards it, for the plan of a canary, and then runs the canary.
+// planOfCanary requests the plan of a canary playbook through a follower, and then runs the playbook.
 func planOfCanary(t *testing.T, i *installation) {
 	memory := shared{storetest.NewMemory()}
 	i.start(i.config("core-1", ""), memory).ready()

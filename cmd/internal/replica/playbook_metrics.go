@@ -24,7 +24,7 @@ const (
 	maxKnownPlaybooks = 2000
 	// statsMaxAge is the age at which statistics are read again even if no run has ended, because runs expire.
 	statsMaxAge = 15 * time.Minute
-	// A scrape begins no read after statsBudget, and gives up after statsTimeout. The next scrape continues.
+	// A scrape starts no new read after statsBudget, and cancels a running read after statsTimeout. The next scrape reads the rest.
 	statsBudget  = 500 * time.Millisecond
 	statsTimeout = 3 * time.Second
 )
@@ -42,8 +42,8 @@ var (
 		"Playbooks that have no metrics because 200 others ran more recently. Leader only.", nil, nil)
 )
 
-// playbookMetrics exports the statistics of playbooks. They come from the store, so a new leader reports the same figures. A scrape reads
-// those that have changed.
+// playbookMetrics exports the statistics of playbooks. The statistics come from the store, so a new leader reports the same
+// figures. They are cached, and a scrape refreshes only the stale entries.
 type playbookMetrics struct {
 	// source returns the store and the term. It returns false while the replica does not lead.
 	source func() (store.Store, *leading, bool)
@@ -62,8 +62,8 @@ type playbookMetrics struct {
 
 type measuredPlaybook struct {
 	stats record.PlaybookStats // without Runs and Nodes
-	last  time.Time            // the creation of its newest run; zero if it has none
-	read  time.Time            // zero if it has to be read
+	last  time.Time            // when the playbook's newest run was created; zero without runs
+	read  time.Time            // when stats was read; zero forces a refresh
 }
 
 // runChanged notes that a run of a playbook has ended, or was retried.
@@ -91,7 +91,7 @@ func (m *playbookMetrics) Collect(out chan<- prometheus.Metric) {
 	}
 	m.scraping.Lock()
 	defer m.scraping.Unlock()
-	if m.term != weak.Make(term) { // others have led since
+	if m.term != weak.Make(term) { // the cache is from an earlier term
 		m.term, m.listed, m.known = weak.Make(term), time.Time{}, map[string]*measuredPlaybook{}
 	}
 	if !m.unavailable() {
@@ -155,7 +155,7 @@ func (m *playbookMetrics) refresh(s store.Store) error {
 	return nil
 }
 
-// list makes the stored playbooks known, and the built-in ones that have runs.
+// list adds all stored playbooks to m.known. It adds a built-in playbook only if that playbook has runs.
 func (m *playbookMetrics) list(ctx context.Context, s store.Store) error {
 	for _, p := range builtin.All() {
 		if stats, err := store.PlaybookStats(ctx, s, store.StatsQuery{Playbook: p.Name, Limit: 1}); err != nil {
@@ -180,7 +180,7 @@ func (m *playbookMetrics) list(ctx context.Context, s store.Store) error {
 	}
 }
 
-// add makes a playbook known. It returns nil if too many are.
+// add returns a playbook's entry in m.known, creating it if necessary. It returns nil if there is no room for a new entry.
 func (m *playbookMetrics) add(name string) *measuredPlaybook {
 	if m.known[name] == nil && len(m.known) < maxKnownPlaybooks {
 		m.known[name] = &measuredPlaybook{stats: record.PlaybookStats{Playbook: name}}
@@ -197,7 +197,7 @@ func (p *measuredPlaybook) set(stats record.PlaybookStats) {
 	var steps []record.FailingStep
 	for _, step := range stats.Steps[:min(len(stats.Steps), maxMeasuredSteps)] {
 		if step.Step == "" {
-			step.Step = "(" + step.Code + ")" // no step has such a name
+			step.Step = "(" + step.Code + ")" // the parentheses avoid a clash with real step names
 		}
 		steps = append(steps, record.FailingStep{Stage: step.Stage, Step: step.Step, Runs: step.Runs})
 	}

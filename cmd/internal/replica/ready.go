@@ -16,26 +16,26 @@ import (
 // answerTimeout is how long the store, etcd or another replica may take to answer before it counts as unavailable.
 const answerTimeout = 3 * time.Second
 
-// readyFor is how long the answers of the store and etcd are cached.
-const readyFor = time.Second
+// readyCacheTTL is how long the answers of the store and etcd are cached.
+const readyCacheTTL = time.Second
 
-// readiness caches the last answers of the store and etcd. Only the holder of the token may ask them, or read the other fields.
+// readiness caches the latest check of the store and etcd. token is a lock that guards both the check and the other fields.
 type readiness struct {
 	token   chan struct{}
 	askedAt time.Time
 	reasons []string
 }
 
-// NotReady returns why this replica is not ready, one sentence for each reason. It is empty if the replica is ready. It asks the store and
-// etcd at most once in readyFor, and writes to neither.
+// NotReady returns the reasons why this replica is not ready, or nothing if it is ready. The checks of the store and etcd are
+// read-only, and their result is cached for readyCacheTTL.
 func (r *Replica) NotReady(ctx context.Context) []string {
 	select {
 	case r.readiness.token <- struct{}{}:
 	case <-ctx.Done():
 		return []string{"the primary store or etcd: no answer yet"}
 	}
-	if time.Since(r.readiness.askedAt) >= readyFor {
-		r.readiness.reasons = r.ask(context.WithoutCancel(ctx)) // others wait for the answer too
+	if time.Since(r.readiness.askedAt) >= readyCacheTTL {
+		r.readiness.reasons = r.ask(context.WithoutCancel(ctx)) // other requests share this result
 		r.readiness.askedAt = time.Now()
 	}
 	reasons := slices.Clone(r.readiness.reasons)
@@ -48,7 +48,7 @@ func (r *Replica) NotReady(ctx context.Context) []string {
 	return reasons
 }
 
-// ask asks the store and etcd why this replica is not ready.
+// ask checks the store and etcd, and returns their problems.
 func (r *Replica) ask(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -64,7 +64,7 @@ func (r *Replica) ask(ctx context.Context) []string {
 	})
 	asking.Wait()
 	if other {
-		return []string{ofEtcd} // nobody will prepare the store
+		return []string{ofEtcd} // the store's message would promise a leader that never comes
 	}
 	var reasons []string
 	for _, reason := range []string{ofStore, ofEtcd} {

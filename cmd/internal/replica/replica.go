@@ -1,9 +1,8 @@
-// Package replica is one process of the control plane as a library: the HTTP interface, a candidate for the leadership,
-// and, while it leads, the controller.
+// Package replica implements one process of the control plane. A replica serves the HTTP API, takes part in the leader election,
+// and runs the controller while it is the leader.
 //
-// Any number of replicas of an installation run at the same time. Each serves reads; the one that etcd elected writes.
-// A leader that stops first ends its work and waits for it, then closes its port, and only then gives the leadership
-// back.
+// An installation can have any number of replicas. All replicas serve reads, and only the leader writes. On shutdown, a leader
+// stops its work and waits for it to end, then closes its port, and only then resigns.
 package replica
 
 import (
@@ -37,7 +36,7 @@ import (
 type Config struct {
 	config.Core
 	Credentials Credentials
-	// Agents is the client of the agents that have a port; nil: the replica makes one.
+	// Agents is the client for agents that have a port. If it is nil, the replica creates its own client.
 	Agents *agentclient.Client
 	// Alone is set if the replica is the only one of its installation, and has its own etcd that is empty at every start.
 	// New sets it for a replica that embeds its etcd.
@@ -50,14 +49,14 @@ type Config struct {
 	Serving func(url string)
 }
 
-// Alone configures an installation of one replica. The replica binds its etcd even to a store that has had a leader before. Run ends if
-// another process leads with the store.
+// Alone configures a single-replica installation. Its etcd starts empty, so the replica binds etcd to the store even if the store
+// has had a leader before. Replica.Run fails if another process becomes leader on the same store.
 type Alone struct {
-	CreatedBy string // of a store that the replica creates
-	// Accept checks the store's terms record before the replica leads. If it fails, Run ends with its error. It may be called several times,
-	// and may be nil.
+	CreatedBy string // recorded as the creator if the replica creates the store
+	// Accept is an optional check of the store, called before the replica leads. It may be called several times. If it returns
+	// an error, Replica.Run fails with that error.
 	Accept func(term record.Term) error
-	Token  record.Token // accepted beside those of the store, if it has a hash
+	Token  record.Token // accepted in addition to the stored tokens; ignored if Hash is empty
 	// LastCommitFile is where the replica notes its latest commit, so that it notices a restore of the store. It may be "".
 	LastCommitFile string
 }
@@ -70,42 +69,42 @@ type Replica struct {
 	instance string
 	metrics  *metrics
 	history  *leadershipLog
-	// storeElsewhereAfter is how long the store must have been unavailable before a leader asks the other replicas.
+	// storeElsewhereAfter is how long the store must be unavailable before a leader checks whether other replicas can reach it.
 	storeElsewhereAfter time.Duration
-	// schema is the latest schema of the store that this replica knows. schemaSettled fires once the others have known it for long enough.
+	// schema is the latest store schema that this replica supports. schemaSettled starts the timer that delays a schema upgrade.
 	schema        int
 	schemaSettled func() <-chan time.Time
 
 	// Opened by start.
 	listener        net.Listener
-	metricsListener net.Listener // nil: none
+	metricsListener net.Listener // nil unless metrics.listen is set
 	url             string
 	store           store.Store
 	monitor         *storeMonitor
-	embedded        *embedded.Private // nil: the configuration names an etcd
+	embedded        *embedded.Private // nil with an external etcd
 	etcd            *clientv3.Client
 	candidate       *election.Candidate
 	others          *api.Others
 	hub             *tunnel.Hub
 	agents          *agentclient.Client
-	tracer          *tracing.Tracer // nil: there are no traces
+	tracer          *tracing.Tracer // nil if tracing is off
 	directory       *api.Directory
-	provider        *openid.Provider // nil: none
-	programs        *openid.Programs // nil: none
+	provider        *openid.Provider // nil unless auth.oidc is set
+	programs        *openid.Programs // nil unless auth.jwt is set
 	hooks           *notify.Hooks
 
 	leading       atomic.Pointer[leading] // nil while this replica does not lead
-	termFloor     atomic.Int64            // the next term is above it
-	raisedTerm    map[record.NodeKey]bool // nodes whose agents made a term of this replica end; only lead uses it
+	termFloor     atomic.Int64            // the next term must be higher than this value
+	raisedTerm    map[record.NodeKey]bool // nodes whose agents made this replica step down by reporting a higher term; used only by lead
 	whyNotLeading atomic.Pointer[string]  // nil unless this replica was elected and cannot lead
 	readiness     readiness
-	reportedTTL   atomic.Int64           // the store's TTL, once it was logged that the configuration's differs
-	installation  atomic.Pointer[string] // the id of the store when it was read last; nil: not read yet
-	elsewhere     atomic.Bool            // true once it was logged that etcd is bound to another store
-	storePrepared atomic.Bool            // by the leader that this replica follows
+	reportedTTL   atomic.Int64           // the store's TTL at the last warning about a mismatch with the config
+	installation  atomic.Pointer[string] // the store's ID, or nil before the first read
+	elsewhere     atomic.Bool            // true after logging that etcd is bound to another store
+	storePrepared atomic.Bool            // true if another leader has already prepared the store
 }
 
-// New makes a replica that does nothing yet.
+// New creates a replica. Call Run to start it.
 func New(config Config) *Replica {
 	if config.Log == nil {
 		config.Log = hclog.NewNullLogger()
@@ -135,8 +134,8 @@ func (c Config) openStore() (store.Store, error) {
 	return OpenStore(c.Core, options, c.Credentials.Store, c.Log)
 }
 
-// Run serves and campaigns until ctx ends, and then returns nil. It fails only if waiting cannot help. While etcd or the store is unavailable,
-// or nobody leads, the replica waits, and /readyz says why.
+// Run serves the API and takes part in elections until ctx ends, and then returns nil. It fails only on permanent errors. While
+// etcd or the store is unavailable, or there is no leader, the replica waits and /readyz reports the reason.
 func (r *Replica) Run(ctx context.Context) (err error) {
 	if err := r.start(ctx); err != nil {
 		return err
@@ -144,8 +143,10 @@ func (r *Replica) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, r.close()) }()
 	defer r.sendTraces()
 
-	// There are three lifetimes, each within the next. A leader leads until ctx ends or any part of the replica fails. Requests are answered
-	// until the leader's work has ended. The store is watched and maintained until the last request has ended.
+	// Shutdown has three phases, each with its own context:
+	//  1. leading ends when ctx ends or any part of the replica fails.
+	//  2. serving ends when the leader's work has stopped.
+	//  3. background, which monitors and maintains the store, ends after the last request.
 	parts, leading := errgroup.WithContext(ctx)
 	serving, drain := context.WithCancel(context.WithoutCancel(ctx))
 	defer drain()
@@ -159,7 +160,7 @@ func (r *Replica) Run(ctx context.Context) (err error) {
 	parts.Go(func() error { return r.monitor.Run(background) })
 	parts.Go(func() error { return r.maintainStore(background) })
 	parts.Go(func() error {
-		r.tendMemory(background)
+		r.manageMemory(background)
 		return nil
 	})
 	parts.Go(func() error {
@@ -200,8 +201,8 @@ func (r *Replica) Run(ctx context.Context) (err error) {
 	return parts.Wait()
 }
 
-// campaign leads whenever this replica is elected, until ctx ends. It gives the leadership back only after the work has ended and, if this
-// replica is stopping, after its port is closed.
+// campaign takes part in elections until ctx ends, and leads whenever this replica wins. The replica resigns only after its work
+// has stopped. On shutdown, it also closes its port before it resigns.
 func (r *Replica) campaign(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()

@@ -37,7 +37,7 @@ import (
 )
 
 func TestReplica(t *testing.T) {
-	written := writtenBefore(t, "sqlite.sql") // before etcd's framework leaves the source tree
+	written := writtenBefore(t, "sqlite.sql") // before etcdtest.Start changes the working directory
 	cluster := etcdtest.Start(t, 1)
 	cases := []struct {
 		name string
@@ -92,7 +92,7 @@ type installation struct {
 	cluster *integration.Cluster
 	etcd    *clientv3.Client
 	prefix  string
-	written []string // of writtenBefore
+	written []string // the result of writtenBefore
 }
 
 func (i *installation) config(name, storeURL string) replica.Config {
@@ -110,7 +110,7 @@ func (i *installation) config(name, storeURL string) replica.Config {
 
 func (i *installation) sqlite() string { return "sqlite://" + filepath.Join(i.t.TempDir(), "core.db") }
 
-// running is a replica that runs.
+// running is a replica that the test has started.
 type running struct {
 	*replica.Replica
 	t      *testing.T
@@ -120,7 +120,8 @@ type running struct {
 	done   chan error
 }
 
-// start starts a replica, on s if it is not nil, after change has changed it, and waits until it serves.
+// start starts a replica, and waits until it serves. If s is not nil, it replaces the configured store. The change functions
+// can modify the replica before it starts.
 func (i *installation) start(c replica.Config, s store.Store, change ...func(*replica.Replica)) *running {
 	i.t.Helper()
 	serving := make(chan string, 1)
@@ -267,14 +268,14 @@ func newEtcd(t *testing.T, i *installation) {
 	first.ready()
 	first.stop()
 
-	i.prefix += "-rebuilt" // as good as a new etcd
+	i.prefix += "-rebuilt" // a new prefix is equivalent to a new etcd
 	second := i.start(i.config("core-2", url), nil)
 	second.refused("replicore store adopt-etcd")
 	if status, body := get(t, second.url+"/api/v1/leader"); status != http.StatusServiceUnavailable {
 		t.Errorf("/api/v1/leader answers %d: %s", status, body)
 	}
 
-	second.stop() // one SQLite file has one user
+	second.stop() // releases the lock on the SQLite file
 	s, err := replica.OpenStore(i.config("tool", url).Core, store.Config{}, nil, etcdtest.Log(t, "tool"))
 	if err != nil {
 		t.Fatal(err)
@@ -369,7 +370,7 @@ func takeOver(t *testing.T, i *installation) {
 	}
 }
 
-// shared is a store that several replicas of a test use; each would close it.
+// shared wraps a store that several replicas use, so that none of them closes it.
 type shared struct{ store.Store }
 
 func (shared) Close() error { return nil }
@@ -419,7 +420,7 @@ func higherTerm(t *testing.T, i *installation) {
 	}
 }
 
-// higherTermElsewhere has an agent that knows the very term that another replica would begin next.
+// higherTermElsewhere tests an agent that has already seen the term that another replica would begin next.
 func higherTermElsewhere(t *testing.T, i *installation) {
 	url, journal := i.agent("a")
 	memory := storetest.NewMemory()
@@ -446,7 +447,7 @@ func higherTermElsewhere(t *testing.T, i *installation) {
 	}
 }
 
-// wildTerm has somebody call an agent with terms that no leader had.
+// wildTerm sends an agent requests with terms that no leader has ever had.
 func wildTerm(t *testing.T, i *installation) {
 	url, journal := i.agent("a")
 	memory := storetest.NewMemory()
@@ -474,7 +475,7 @@ func wildTerm(t *testing.T, i *installation) {
 	}
 }
 
-// raisedOnce has an agent raise the term twice: the second time it is not believed.
+// raisedOnce makes an agent report a higher term twice. The leader must raise its term only the first time.
 func raisedOnce(t *testing.T, i *installation) {
 	url, journal := i.agent("a")
 	memory := storetest.NewMemory()
@@ -542,7 +543,7 @@ func otherTTL(t *testing.T, i *installation) {
 	}
 }
 
-// pings counts what a store is asked by /readyz.
+// pings counts the store calls that /readyz causes.
 type pings struct {
 	store.Store
 	pings, terms atomic.Int64
@@ -573,7 +574,7 @@ func readyIsCheap(t *testing.T, i *installation) {
 		})
 	}
 	_ = group.Wait()
-	if asked := counted.pings.Load() - pings; asked > 100 || counted.terms.Load() != terms { // once each second
+	if asked := counted.pings.Load() - pings; asked > 100 || counted.terms.Load() != terms { // the result is cached for a second
 		t.Errorf("500 requests asked the store %d times, and read the terms record %d times", asked, counted.terms.Load()-terms)
 	}
 }
@@ -605,7 +606,7 @@ func oneFile(t *testing.T, i *installation) {
 	url := i.sqlite()
 	first := i.start(i.config("core-1", url), nil)
 	first.ready()
-	i.prefix += "-elsewhere" // so that it is elected
+	i.prefix += "-elsewhere" // a separate election, which the second replica wins
 	c := i.config("core-2", url)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

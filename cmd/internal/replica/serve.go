@@ -17,8 +17,9 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// connections divides the file descriptors of the process. Callers are operators, programs, other replicas, and agents until their connection
-// is upgraded. Agents can never take the share of callers, or that of the store, etcd and files.
+// connections splits the process's file descriptors into a limit for API callers and a limit for agents. The rest is reserved for
+// the store, etcd and files, so agents can never exhaust the descriptors. Callers are operators, programs and other replicas.
+// An agent counts as a caller until its connection is upgraded.
 func connections(files int) (callers, agents int) {
 	callers = min(max(files/8, 64), 12_000)
 	own := min(max(files/50, 64), 1024)
@@ -57,7 +58,7 @@ func (r *Replica) serve(ctx context.Context) error {
 	return serving.Wait()
 }
 
-// login returns whether callers must log in. They must if TLS is required. Without TLS, anybody on the way could read the tokens.
+// login returns the login mode, which follows the TLS mode. Login is off without TLS, because tokens would travel in clear text.
 func login(t config.TLS) api.Login {
 	switch {
 	case !t.Used():
@@ -76,22 +77,22 @@ func authority(c config.CA) func() (*ca.Authority, error) {
 	return func() (*ca.Authority, error) { return ca.Load(c.CertFile, c.KeyFile) }
 }
 
-// renew keeps the replica's own certificate valid until ctx ends, if the replica has the authority.
+// renew keeps renewing the replica's certificate until ctx ends. It does nothing unless the built-in CA is configured.
 func (r *Replica) renew(ctx context.Context) {
 	if own := renewal(r.config.Core, r.log); own != nil {
 		own.Run(ctx)
 	}
 }
 
-// RenewExpired renews the replica's certificate if that has expired while the replica was down, and it has the authority. Call it before
-// NewCredentials, which reports any problem.
+// RenewExpired uses the built-in CA, if configured, to renew a certificate that expired while the replica was down. Call it before
+// NewCredentials, which reports any remaining problem with the certificate.
 func RenewExpired(ctx context.Context, c config.Core, log hclog.Logger) {
 	if own := renewal(c, log); own != nil {
 		own.IfExpired(ctx)
 	}
 }
 
-// renewal returns nil if the replica has no authority.
+// renewal returns the renewer of the replica's certificate, or nil if the built-in CA is not configured.
 func renewal(c config.Core, log hclog.Logger) *ca.Renewal {
 	load := authority(c.CA)
 	if load == nil {
@@ -107,7 +108,7 @@ func renewal(c config.Core, log hclog.Logger) *ca.Renewal {
 		}}
 }
 
-// reportNoToken logs once per term that nobody can log in yet, and what to do.
+// reportNoToken logs a warning if nobody can log in because no token exists yet. It is called once per term.
 func (r *Replica) reportNoToken(ctx context.Context) {
 	if login(r.config.TLS) == api.LoginNone || r.provider != nil || r.programs != nil || r.config.Alone != nil && r.config.Alone.Token.Hash != "" {
 		return

@@ -83,7 +83,7 @@ func (r *Replica) newHub() *tunnel.Hub {
 	return tunnel.NewHub(tunnel.HubConfig{
 		Name: r.config.Name, Instance: r.instance, URL: r.url, Replicas: r.candidate.All, MaxAgents: agents,
 		Relay: membership.NewRelay(r.etcd, r.config.Etcd.Prefix, r.config.Log),
-		// A leader that has died is silent too, until its lease ends.
+		// The timeout exceeds the lease, so that the replica does not mistake a dead leader for being cut off.
 		CutOffTimeout: max(tunnel.CutOffTimeout, r.config.Etcd.LeaseTTL+tunnel.CutOffTimeout/2),
 		TLS:           r.config.Credentials.Peers, Log: r.config.Log.Named("tunnel"),
 	})
@@ -109,8 +109,8 @@ func (r *Replica) close() error {
 	return err
 }
 
-// checkStoreUsable fails if waiting for the store cannot help: another process has its file, the login is wrong, or it belongs to another
-// installation.
+// checkStoreUsable fails only on permanent problems with the store. For example, another process has locked the file, the
+// credentials are wrong, or the store belongs to another installation.
 func (r *Replica) checkStoreUsable(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -125,7 +125,7 @@ func (r *Replica) checkStoreUsable(ctx context.Context) error {
 	return r.accept(term)
 }
 
-// reportTTL logs once if the store keeps finished runs for another time than this replica's configuration says. The store's time applies.
+// reportTTL warns once if runs.finished_ttl differs between the store and this replica's config. The store's value applies.
 func (r *Replica) reportTTL(term record.Term) {
 	kept, configured := term.FinishedTTL(), r.config.Runs.FinishedTTL
 	if kept == 0 || kept == configured || r.reportedTTL.Swap(int64(kept)) == int64(kept) {

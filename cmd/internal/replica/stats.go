@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// stats counts what this replica manages; it returns false while it does not lead.
+// stats returns the controller's statistics, or false if this replica is not the leader.
 func (r *Replica) stats() (controller.Stats, bool) {
 	if c, leads := r.controller(); leads {
 		return c.Stats()
@@ -17,7 +17,7 @@ func (r *Replica) stats() (controller.Stats, bool) {
 	return controller.Stats{}, false
 }
 
-// statsCollector counts when metrics are read. A replica that does not lead has none of these metrics.
+// statsCollector reads the controller's statistics at each scrape. Only the leader exports these metrics.
 type statsCollector struct {
 	stats func() (controller.Stats, bool)
 }

@@ -14,26 +14,26 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// errStoreElsewhere means that another replica reaches the store and this one does not, so that the other should lead.
+// errStoreElsewhere ends the term of a leader that cannot reach the store while another replica can.
 var errStoreElsewhere = errors.New("the primary store answers another replica and not this one")
 
 const (
-	// storeElsewhereAfter is how long the store must have been unavailable before a leader asks the other replicas. storeElsewhereEvery is how
-	// often it asks.
+	// After the store has been unavailable for storeElsewhereAfter, the leader checks whether another replica can reach it.
+	// storeElsewhereEvery is the interval between these checks.
 	storeElsewhereAfter = 5 * time.Second
 	storeElsewhereEvery = 2 * time.Second
 )
 
-// stepDownForStore calls stepDown with errStoreElsewhere once this replica has lost the store for a while, and another candidate is ready.
-// Both must last longer than this replica would need to notice that the store is back. If no other replica can use the store either, this one
-// keeps leading, because it has the runs in memory. It returns when ctx ends.
+// stepDownForStore calls stepDown if this replica cannot reach the store while another replica is ready. It first waits long
+// enough to notice a store that has just recovered. If no replica can reach the store, this replica keeps leading, because it
+// already has the runs in memory. stepDownForStore returns when ctx ends.
 func (r *Replica) stepDownForStore(ctx context.Context, stepDown context.CancelCauseFunc) {
 	peers := transport.NewClient(transport.ClientConfig{
 		Peer: failpoint.Replica, DialTimeout: answerTimeout, Timeout: answerTimeout, NewConnections: true, TLS: r.config.Credentials.Peers,
 	})
 	ticker := time.NewTicker(storeElsewhereEvery)
 	defer ticker.Stop()
-	var readySince time.Time // since when another replica has been ready while this one lacks the store; zero: none is
+	var readySince time.Time // when another replica was first seen ready during this outage; zero if none is ready
 	for {
 		select {
 		case <-ticker.C:

@@ -22,10 +22,10 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestCertificatesAndRootsForMongoDBAreReplacedWithoutARestart has the server and the replica go over to another authority. All connections
-// are cut after each step, so that the next ones need what is in the files now.
+// The test moves MongoDB and the replica to a new CA. It cuts all connections after each step, so that new connections must use
+// the current files.
 func TestCertificatesAndRootsForMongoDBAreReplacedWithoutARestart(t *testing.T) {
-	program := testenv.Mongod(t) // before etcd's framework leaves the source tree
+	program := testenv.Mongod(t) // before etcdtest.Start changes the working directory
 	old, next := transporttest.NewAuthority(t, "old"), transporttest.NewAuthority(t, "next")
 	both := bytes.Join([][]byte{old.PEM(), next.PEM()}, nil)
 	server, ours := t.TempDir(), t.TempDir()

@@ -36,25 +36,25 @@ func (r *Replica) observed(inner store.Store) store.Store {
 	return tracedStore{countedStore{interceptor, r.metrics}, r.tracer}
 }
 
-// leastPatience is how long a call must have lasted before its missed deadline says anything about the store.
-const leastPatience = time.Second
+// minCallTimeout is the shortest timeout whose expiry counts as a failure of the store.
+const minCallTimeout = time.Second
 
-// gaveUp reports whether a call failed because its caller has gone, or gave it hardly any time.
+// gaveUp reports whether a failure is the caller's doing, because the caller cancelled the call or set a very short timeout.
 func gaveUp(ctx context.Context, begun time.Time) bool {
-	return errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && time.Since(begun) < leastPatience
+	return errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && time.Since(begun) < minCallTimeout
 }
 
-// storeMonitor knows whether the primary store answers. A call that fails or is slow makes the store suspect. If the monitor's own call then
-// fails too, the store counts as unavailable until such a call succeeds.
+// storeMonitor tracks whether the primary store is available. After any failed or slow call, the monitor checks the store with a
+// call of its own. If this check fails too, the store counts as unavailable until a later check succeeds.
 type storeMonitor struct {
 	call func(ctx context.Context) error
 	log  hclog.Logger
 
 	mu          sync.Mutex // no other lock is taken under it
-	since       time.Time  // of the first failure after the last answer; zero: there was none
+	since       time.Time  // time of the first failure since the last successful check, or zero
 	unavailable bool
 	cause       error
-	suspect     chan struct{} // holds one token
+	suspect     chan struct{} // wakes Run; has a buffer of one
 }
 
 func newStoreMonitor(call func(ctx context.Context) error, log hclog.Logger) *storeMonitor {
@@ -68,7 +68,7 @@ func (m *storeMonitor) callFailed(err error) {
 	}
 }
 
-// errLate is the reason to suspect a store that is only slow so far.
+// errLate is the cause that is recorded for a slow call that has not failed yet.
 var errLate = fmt.Errorf("%w: no answer within %s", store.ErrUnavailable, answerTimeout)
 
 // callIsLate is called for each call that has taken answerTimeout.
@@ -87,7 +87,7 @@ func (m *storeMonitor) suspectFor(cause error) {
 	}
 }
 
-// Unavailable returns since when the store has not answered, and why. The time is zero while it answers.
+// Unavailable returns the start and the cause of the current outage. The time is zero if the store is available.
 func (m *storeMonitor) Unavailable() (since time.Time, cause error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -97,7 +97,7 @@ func (m *storeMonitor) Unavailable() (since time.Time, cause error) {
 	return m.since, m.cause
 }
 
-// Run checks the store whenever it is suspect, and repeats that until it answers. It returns when ctx ends.
+// Run checks the store after each failed or slow call, and retries until the store responds. It returns when ctx ends.
 func (m *storeMonitor) Run(ctx context.Context) error {
 	for {
 		select {
@@ -116,7 +116,7 @@ func (m *storeMonitor) check(ctx context.Context) bool {
 	defer cancel()
 	err := m.call(calling)
 	if ctx.Err() != nil {
-		return true // nobody needs to know
+		return true // the replica is stopping, so the result does not matter
 	}
 	before, after, since := m.update(err)
 	switch {
@@ -128,8 +128,8 @@ func (m *storeMonitor) check(ctx context.Context) bool {
 	return !after
 }
 
-// update records how a call of the monitor ended. It returns whether the store was unavailable before, whether it is now, and when that outage
-// began.
+// update records the result of a check. before and after report whether the store counted as unavailable before and after the
+// check. since is the start of the outage.
 func (m *storeMonitor) update(err error) (before, after bool, since time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

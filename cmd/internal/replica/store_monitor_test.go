@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// removable is a store of several replicas that can be made unavailable to all of them.
+// removable is a shared store that the test can make unavailable to all replicas.
 type removable struct {
 	shared
 	gone *atomic.Bool
@@ -92,7 +92,7 @@ func storeUnavailable(t *testing.T, i *installation) {
 		run, err := both.Run(t.Context(), run.ID)
 		return err == nil && run.State == record.RunRunning && strings.Contains(waitMessage(run), "the primary store has not answered since")
 	})
-	for range 20 { // the action has ended meanwhile: that is not stored, shown or sent
+	for range 20 { // the action ends during the outage, but the run must not advance
 		time.Sleep(100 * time.Millisecond)
 		nodes, err := both.RunNodes(t.Context(), run.ID, nil, 0)
 		if err != nil || len(nodes) != 1 || len(nodes[0].Actions) != 1 || nodes[0].Actions[0].State != record.ActionRunning {

@@ -11,8 +11,8 @@ import (
 // storeUsableEvery is how often a leader checks that its store is usable. An idle leader would not notice otherwise.
 const storeUsableEvery = 2 * time.Second
 
-// stepDownForUnusableStore calls stepDown once the store reports that it can no longer be used, for example because its file or a right was
-// removed. It returns when ctx ends.
+// stepDownForUnusableStore calls stepDown if the store becomes unusable, for example because its file was deleted or a permission
+// was revoked. It returns when ctx ends.
 func (r *Replica) stepDownForUnusableStore(ctx context.Context, stepDown context.CancelCauseFunc) {
 	ticker := time.NewTicker(storeUsableEvery)
 	defer ticker.Stop()

@@ -17,8 +17,8 @@ const (
 	// beginTimeout bounds the time from the election to the start of a term. If an elected replica cannot reach the store for that long, it
 	// lets another one try.
 	beginTimeout = 30 * time.Second
-	// beginAttempt bounds one attempt.
-	beginAttempt = 10 * time.Second
+	// beginAttemptTimeout bounds one attempt.
+	beginAttemptTimeout = 10 * time.Second
 )
 
 // beginTerm begins the term of an elected replica, trying again while the store is unavailable.
@@ -38,9 +38,9 @@ func (r *Replica) beginTerm(ctx context.Context, l *election.Leadership) (record
 	}
 }
 
-// tryBeginTerm makes one attempt to begin a term. Read unfinished work only after it has succeeded.
+// tryBeginTerm makes one attempt to begin a term. The leader must not load unfinished runs before this has succeeded.
 func (r *Replica) tryBeginTerm(ctx context.Context, l *election.Leadership) (record.Term, error) {
-	ctx, cancel := context.WithTimeout(ctx, beginAttempt)
+	ctx, cancel := context.WithTimeout(ctx, beginAttemptTimeout)
 	defer cancel()
 	if !r.storePrepared.Swap(false) {
 		if err := r.store.Init(ctx); err != nil {
@@ -67,7 +67,7 @@ func (r *Replica) tryBeginTerm(ctx context.Context, l *election.Leadership) (rec
 		return record.Term{}, fmt.Errorf("begin a term: %w", err)
 	}
 	failpoint.Point(failpoint.Elected)
-	// A later leader may have begun its term already: its term is then higher, and this one must not claim anything.
+	// Confirm the leadership again. If a newer leader has begun a term meanwhile, this replica must not claim any runs.
 	if err := l.Confirm(ctx); err != nil {
 		return record.Term{}, fmt.Errorf("begin term %d: %w", term.Term, err)
 	}
@@ -77,12 +77,12 @@ func (r *Replica) tryBeginTerm(ctx context.Context, l *election.Leadership) (rec
 	return term, nil
 }
 
-// raiseTerm makes the next term later than the one that an agent has seen, whichever replica begins it. Otherwise another replica would count
-// on from the store's term, and could begin the agent's term a second time.
+// raiseTerm raises the store's term above the term that an agent has reported. Remembering the term in memory is not enough,
+// because another replica would continue from the stored term, and could reuse the agent's term.
 func (r *Replica) raiseTerm(ctx context.Context, higher *controller.HigherTermError) {
 	r.raisedTerm[higher.Node] = true
 	r.termFloor.Store(max(r.termFloor.Load(), higher.Term)) // in case the store is unavailable now
-	ctx, cancel := context.WithTimeout(ctx, beginAttempt)
+	ctx, cancel := context.WithTimeout(ctx, beginAttemptTimeout)
 	defer cancel()
 	if _, err := r.store.BeginTerm(ctx, higher.Term); err != nil && ctx.Err() == nil {
 		r.log.Warn("cannot raise the store's term above the one that an agent knows", "term", higher.Term, "error", err)

@@ -10,18 +10,18 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// lastTraces is how long a replica that stops tries to send its last spans.
-const lastTraces = 3 * time.Second
+// traceFlushTimeout is how long a replica tries to send its remaining spans on shutdown.
+const traceFlushTimeout = 3 * time.Second
 
 func (r *Replica) sendTraces() {
-	ctx, cancel := context.WithTimeout(context.Background(), lastTraces)
+	ctx, cancel := context.WithTimeout(context.Background(), traceFlushTimeout)
 	defer cancel()
 	if err := r.tracer.Close(ctx); err != nil {
 		r.log.Warn("the last traces were not sent", "error", err)
 	}
 }
 
-// tracedStore makes spans of what is committed.
+// tracedStore creates trace spans from successful commits.
 type tracedStore struct {
 	store.Store
 	tracer *tracing.Tracer

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// span is what a collector got: its attributes are texts.
+// span is a span that the collector has received, with its attributes as strings.
 type span struct {
 	name, trace, parent string
 	failed              bool
@@ -25,7 +25,7 @@ type span struct {
 	attributes          map[string]string
 }
 
-// collect is a collector of traces, which keeps the spans that it gets.
+// collect starts a trace collector. It returns the collector's URL, and a function that lists the received spans.
 func collect(t *testing.T) (url string, spans func() []span) {
 	t.Helper()
 	var mu sync.Mutex

@@ -10,16 +10,16 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// errUpgrade ends a term once all replicas know a later schema than the store has. The records are then changed while no run continues.
+// errUpgrade ends a term once all replicas support a newer store schema. The records are then migrated while no run advances.
 var errUpgrade = errors.New("all replicas know a later schema of the primary store: its records are changed before the next term")
 
-// schemaSettled is how long the same replicas must have known a later schema before the store gets it. It leaves time for a replica to
-// restart, and for an upgrade to be undone.
+// schemaSettled is how long the set of replicas must stay unchanged before the store's schema is upgraded. The delay leaves time
+// for a replica to restart, and for an operator to roll back to the previous version.
 const schemaSettled = 10 * time.Minute
 
 // stepDownToUpgrade calls stepDown once the store can be upgraded from this schema. It returns when ctx ends.
 //
-// The leader does this by itself: an installation that waited for a command would keep two schemas alive forever.
+// The upgrade is automatic. If it needed a command, some installations would never run it, and both schemas would stay in use.
 func (r *Replica) stepDownToUpgrade(ctx context.Context, schema int, stepDown context.CancelCauseFunc) {
 	if r.schema <= schema {
 		return
@@ -42,12 +42,12 @@ func (r *Replica) stepDownToUpgrade(ctx context.Context, schema int, stepDown co
 func (r *Replica) commonSchema() int {
 	common := r.schema
 	for _, other := range r.candidate.Others() {
-		common = min(common, max(other.Schema, 1)) // the first versions do not announce it
+		common = min(common, max(other.Schema, 1)) // early versions do not announce their schema
 	}
 	return common
 }
 
-// upgradeStore takes the store to a schema, trying again while it does not answer.
+// upgradeStore migrates the store to the given schema. It retries while the store is unavailable.
 func (r *Replica) upgradeStore(ctx context.Context, term int64, schema int) (record.Term, error) {
 	r.log.Info("upgrading the primary store; runs wait until that is done, and replicas that do not know its schema cannot use it any more", "schema", schema, "term", term)
 	begun := time.Now()

@@ -13,7 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
-// witness returns where leaders note their latest commit. That is etcd, unless etcd is empty at every start.
+// witness returns the place outside the store in which leaders record their latest commit, to detect a restore. It is normally an
+// etcd key. A replica whose etcd starts empty uses a file instead.
 func (r *Replica) witness() controller.Witness {
 	switch alone := r.config.Alone; {
 	case alone == nil:

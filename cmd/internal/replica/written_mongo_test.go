@@ -18,7 +18,7 @@ import (
 
 func TestAMongoDBThatAnEarlierVersionHasWrittenIsContinued(t *testing.T) {
 	written := writtenBefore(t, "mongo.json")
-	set := testenv.MongoSet(t, 1) // before etcd's framework leaves the source tree
+	set := testenv.MongoSet(t, 1) // before etcdtest.Start changes the working directory
 	cluster := etcdtest.Start(t, 1)
 	etcd, _ := etcdtest.Dial(t, cluster)
 	client, err := mongo.Connect(options.Client().ApplyURI(set.URL))

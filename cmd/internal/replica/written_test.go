@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// writtenBefore are the stores of earlier versions: see tests/robustness/upgrade/written_test.go.
+// writtenBefore returns dumps of the stores that earlier versions wrote. See tests/robustness/upgrade/written_test.go.
 func writtenBefore(t *testing.T, file string) []string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join("testdata", "written-by-*", file))
@@ -45,7 +45,7 @@ func continuesSQLite(t *testing.T, i *installation) {
 			t.Fatal(err)
 		}
 		continues(t, i, i.config("core-1", url))
-		// People find every field in the views, also one that the earlier version did not know.
+		// The SQL views must include the fields that the earlier version did not have.
 		var columns int
 		if err := db.QueryRow("SELECT count(also_requested_by) + count(*) FROM playbook_runs").Scan(&columns); err != nil || columns < 3 {
 			t.Errorf("the view of runs: %d, %v", columns, err)
@@ -56,7 +56,8 @@ func continuesSQLite(t *testing.T, i *installation) {
 	}
 }
 
-// continues has a replica continue what an earlier version has left: a run that has ended, one that waits for an approval, and one behind it.
+// continues starts a replica on an earlier version's store. The store has a finished run, a run that awaits approval, and a
+// queued run.
 func continues(t *testing.T, i *installation, c replica.Config) {
 	s, err := replica.OpenStore(c.Core, store.Config{}, nil, etcdtest.Log(t, "store"))
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package setup has what replicore init and repliagent join share: where their files go, and how their program is started.
+// Package setup contains the code that "replicore init" and "repliagent join" share. It chooses directories and starts services.
 package setup
 
 import (
@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// systemConfig is where the units read their configuration.
+// systemConfig is the config directory of the systemd units.
 const systemConfig = "/etc/replicante"
 
 // Place is where a program keeps its files.
@@ -24,8 +24,8 @@ type Place struct {
 	Data    string // the directory that it writes to
 }
 
-// PlaceOf returns the place of a program. That is dir, if it is not "". Else root gets the directories of the unit, with systemData, and another user
-// gets the directory own among that user's data.
+// PlaceOf chooses a program's directories. If dir is set, all files go there. Otherwise root gets /etc/replicante and systemData,
+// and other users get the subdirectory own of $XDG_DATA_HOME/replicante.
 func PlaceOf(program, dir, systemData, own string) (Place, error) {
 	if dir == "" && os.Geteuid() == 0 {
 		return Place{program, systemConfig, systemData}, nil
@@ -48,7 +48,8 @@ func PlaceOf(program, dir, systemData, own string) (Place, error) {
 // File returns the path of the program's configuration.
 func (p Place) File() string { return filepath.Join(p.Config, p.Program+".yaml") }
 
-// Unused returns a hint if the program has a unit that this place does not belong to, although nobody has asked for that. Otherwise it returns "".
+// Unused returns a hint to use sudo if the program's systemd unit goes unused only because the user is not root. Otherwise it
+// returns "". dir is the value of --dir.
 func (p Place) Unused(ctx context.Context, dir string) string {
 	if dir != "" || p.Config == systemConfig || !hasUnit(ctx, p.Program) {
 		return ""
@@ -73,7 +74,7 @@ func hasUnit(ctx context.Context, program string) bool {
 	return hasSystemd() && Run(ctx, "systemctl", "cat", program+".service") == nil
 }
 
-// Start enables the program's unit, and applies a verb of systemctl to it, such as start.
+// Start enables the program's unit, and then runs "systemctl VERB" on it.
 func (p Place) Start(ctx context.Context, out io.Writer, verb string) error {
 	unit := p.Program + ".service"
 	for _, verb := range []string{"enable", verb} {
@@ -98,7 +99,7 @@ func (p Place) Command(words ...string) string {
 	return strings.Join(append(append([]string{Shell(program)}, words...), "--config", Shell(p.File())), " ")
 }
 
-// Run runs a tool of the system. Its error has what the tool has printed.
+// Run runs a system command. If the command fails, the error includes its output.
 func Run(ctx context.Context, program string, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
@@ -110,7 +111,7 @@ func Run(ctx context.Context, program string, args ...string) error {
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_/.,:@=+-]+$`)
 
-// Shell returns a text as one word of a shell.
+// Shell quotes text, if necessary, so that a shell reads it as one word.
 func Shell(text string) string {
 	if plainWord.MatchString(text) {
 		return text
@@ -132,7 +133,7 @@ func YAML(texts ...string) string {
 			var quoted strings.Builder
 			encoder := json.NewEncoder(&quoted)
 			encoder.SetEscapeHTML(false)
-			_ = encoder.Encode(text) // a text always encodes
+			_ = encoder.Encode(text) // encoding a string cannot fail
 			values[i] = strings.TrimSpace(quoted.String())
 		}
 	}

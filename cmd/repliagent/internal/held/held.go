@@ -22,29 +22,29 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The variables that a command gets. Actions have envRun too, so one rule finds the run around a process.
+// These environment variables are set for a held command. The agent also sets envRun for actions, so enclosingRun works for both.
 const (
 	EnvConfig = "REPLICANTE_AGENT_CONFIG"
 	envRun    = "REPLICANTE_RUN_ID"
 )
 
-// shutdownShows is how soon a machine that shuts down has told its processes to end.
-const shutdownShows = 3 * time.Second
+// shutdownSignalTimeout is how long to wait for the SIGTERM that shows that the machine is shutting down.
+const shutdownSignalTimeout = 3 * time.Second
 
-// Request is a hold, and what to do in it.
+// Request describes a hold, and the command to run during the hold.
 type Request struct {
 	Hold    record.HoldRequest
-	Command []string // none: the node stays held
-	Env     []string // of the command
-	Config  string   // the agent's file
+	Command []string // if empty, the node stays held after Run returns
+	Env     []string // the command's environment
+	Config  string   // path of the agent's config file
 	Timeout time.Duration
 	NoWait  bool
 }
 
-// Run acquires a hold, runs the command, and releases the hold unless something else ends it. It returns the command's exit code.
-// After an error the command has not run.
+// Run acquires a hold, runs the command, and returns the command's exit code. It releases the hold, unless the hold belongs to an
+// outer caller or lasts until a reboot. If Run returns an error, the command has not run.
 func Run(ctx context.Context, h *holder.Holder, r Request) (code int, err error) {
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a terminal that has gone must not keep the release from being sent
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // survive a closed output, so that the release is still sent
 	waiting, stop := signal.NotifyContext(ctx, syscall.SIGHUP)
 	defer stop()
 	r.Hold.Command, r.Hold.Inside = len(r.Command) > 0, enclosingRun()
@@ -57,7 +57,7 @@ func Run(ctx context.Context, h *holder.Holder, r Request) (code int, err error)
 	if err != nil || len(r.Command) == 0 {
 		return 0, err
 	}
-	ctx = context.WithoutCancel(ctx) // a signal now is for the command
+	ctx = context.WithoutCancel(ctx) // from here on, signals are forwarded to the command
 	alive, dead := context.WithCancel(ctx)
 	var renewing sync.WaitGroup
 	frees := !status.Inside && status.Hold.Command
@@ -73,7 +73,8 @@ func Run(ctx context.Context, h *holder.Holder, r Request) (code int, err error)
 	return code, nil
 }
 
-// execute runs the command to its end, and passes signals on to it. Killed is true if a signal has ended it, or has reached this process.
+// execute runs the command, and forwards signals to it. killed is true if a signal ended the command, or if this process
+// received a signal meanwhile.
 func execute(h *holder.Holder, r Request, runID string) (code int, killed bool) {
 	cmd := exec.Command(r.Command[0], r.Command[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
@@ -84,7 +85,7 @@ func execute(h *holder.Holder, r Request, runID string) (code int, killed bool) 
 	defer signal.Stop(signals)
 	if err := cmd.Start(); err != nil {
 		h.Say("%s", err)
-		return 126, false // as the shell
+		return 126, false // the shell's code for "cannot execute"
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
@@ -92,8 +93,9 @@ func execute(h *holder.Holder, r Request, runID string) (code int, killed bool) 
 		select {
 		case s := <-signals:
 			killed = true
-			if byKey := s == syscall.SIGINT || s == syscall.SIGQUIT; !byKey || !term.IsTerminal(int(os.Stdin.Fd())) { // a terminal tells the command itself
-				_ = cmd.Process.Signal(s) // it may just have ended
+			// A terminal sends keyboard signals to the command directly, so they are not forwarded.
+			if byKey := s == syscall.SIGINT || s == syscall.SIGQUIT; !byKey || !term.IsTerminal(int(os.Stdin.Fd())) {
+				_ = cmd.Process.Signal(s) // the command may have just exited
 			}
 		case <-ended:
 			if status := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signaled() {
@@ -104,12 +106,13 @@ func execute(h *holder.Holder, r Request, runID string) (code int, killed bool) 
 	}
 }
 
-// release frees the node after its command, unless a reboot is going to. A command that has failed by itself has probably ordered none.
+// release releases the node after the command has ended, unless the hold lasts until a reboot. If the command failed and no
+// signal arrives, the machine is probably not rebooting, so the node is released anyway.
 func release(ctx context.Context, h *holder.Holder, runID string, code int, killed bool) {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	reboot, err := h.AwaitsReboot(ctx, runID)
-	if reboot && (code == 0 || killed || !retry.Sleep(ctx, shutdownShows)) {
+	if reboot && (code == 0 || killed || !retry.Sleep(ctx, shutdownSignalTimeout)) {
 		h.Say("node %s stays held until its machine has rebooted, and it is healthy", h.Node)
 		return
 	}
@@ -123,8 +126,8 @@ func release(ctx context.Context, h *holder.Holder, runID string, code int, kill
 	h.Say("node %s is released; its hold ends when it is healthy", h.Node)
 }
 
-// enclosingRun returns the run whose action or hold has started this process, or "". The control plane checks that the run still has the node,
-// so a stale value does no harm.
+// enclosingRun returns the ID of the run whose action or hold started this process, or "". A stale ID is harmless, because the
+// control plane verifies that the run still owns the node.
 func enclosingRun() string {
 	const longest = 64
 	if run := inherited(envRun); len(run) <= longest {
@@ -133,15 +136,16 @@ func enclosingRun() string {
 	return ""
 }
 
-// InAction reports whether an action has started this process. A hold would have set both variables.
+// InAction reports whether an action started this process. An action sets only envRun, while a hold also sets EnvConfig.
 func InAction() bool { return inherited(envRun) != "" && inherited(EnvConfig) == "" }
 
-// inherited returns a variable of the environment. It also asks the ancestors, because sudo clears that.
+// inherited returns the value of an environment variable. It also searches the ancestor processes, because sudo clears the
+// environment.
 func inherited(name string) string {
 	const most = 64
 	value := os.Getenv(name)
 	for pid, i := os.Getppid(), 0; value == "" && pid > 1 && i < most; pid, i = parent(pid), i+1 {
-		environment, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)) // without the right to read it, the process has none
+		environment, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)) // an unreadable environment counts as empty
 		for variable := range bytes.SplitSeq(environment, []byte{0}) {
 			if rest, found := bytes.CutPrefix(variable, []byte(name+"=")); found {
 				value = string(rest)

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/datastore"
 )
 
-// askWhatIsAllowed sets what runs may do to the datastore, and how they do it.
+// askWhatIsAllowed determines the allowed built-in actions, the restart command, and whether a primary may stop in place.
 func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial) error {
 	store := &i.file.datastore
 	store.Allow = withoutNone(i.Allow)
@@ -96,7 +96,7 @@ func (i *interview) askForRestartCommand(ctx context.Context) (err error) {
 // firstProgram matches a command that begins with the plain name of a program.
 var firstProgram = regexp.MustCompile(`^\s*([\w./+-]+)(\s|;|$)`)
 
-// checkCommand finds what is wrong with a shell command without running it: its syntax, or its first program.
+// checkCommand validates a shell command without running it. It checks the syntax, and that the first program can be started.
 func checkCommand(ctx context.Context, command string) error {
 	if printed, err := exec.CommandContext(ctx, "/bin/sh", "-nc", command).CombinedOutput(); err != nil {
 		return errors.New(cmp.Or(strings.TrimSpace(string(printed)), err.Error()))

@@ -21,21 +21,21 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The files with passwords, beside the agent's file.
+// These password files are written next to the agent's config file.
 const (
 	passwordFile = "datastore.pw"
 	sentinelFile = "sentinel.pw"
 )
 
-// draft is the agent's file before it is written.
+// draft is the agent's config file before it is written.
 type draft struct {
 	place     setup.Place
-	service   bool // the agent runs in its unit
+	service   bool // true if the agent will run as a systemd service
 	node      record.NodeKey
 	replicas  []string
-	datastore config.Datastore  // without a driver, there is none
+	datastore config.Datastore  // omitted from the file if Driver is empty
 	restart   string            // a shell command, or ""
-	passwords map[string]string // by the path of their file
+	passwords map[string]string // keyed by the path of the password file
 }
 
 func (d *draft) tls() config.TLS {
@@ -43,7 +43,7 @@ func (d *draft) tls() config.TLS {
 	return config.TLS{CertFile: filepath.Join(dir, "node.crt"), KeyFile: filepath.Join(dir, "node.key"), CAFile: filepath.Join(dir, "ca.crt")}
 }
 
-// keep remembers a password, and returns where it will be. It returns nil for "".
+// keep remembers a password for writing later, and returns a reference to its future file. It returns nil for an empty password.
 func (d *draft) keep(name, password string) *config.Secret {
 	path := filepath.Join(d.place.Config, name)
 	if password == "" {
@@ -57,7 +57,7 @@ func (d *draft) keep(name, password string) *config.Secret {
 	return &config.Secret{File: path}
 }
 
-// secret returns what reads a password that has not been written yet, or nil for nil.
+// secret returns a function that reads a password from the draft, because its file does not exist yet. It returns nil if s is nil.
 func (d *draft) secret(s *config.Secret) func() (string, error) {
 	if s == nil {
 		return nil
@@ -65,7 +65,7 @@ func (d *draft) secret(s *config.Secret) func() (string, error) {
 	return func() (string, error) { return d.passwords[s.File], nil }
 }
 
-// text returns the file.
+// text renders the config file as YAML.
 func (d *draft) text() string {
 	var b strings.Builder
 	quote := setup.YAML
@@ -126,7 +126,9 @@ func (d *draft) text() string {
 	}
 	const action = "  replace: {restart: restart-datastore}\nactions:\n  restart-datastore:\n    effect: restart\n"
 	switch {
-	case d.restart != "" && d.service: // systemd would expand $, and stop the server with the agent's unit
+	case d.restart != "" && d.service:
+		// systemd-run starts the server outside the agent's unit, so that stopping the agent does not stop the server.
+		// Each $ is doubled, because systemd would expand it.
 		fmt.Fprintf(&b, action+"    command: [systemd-run, --wait, --quiet, --collect, --property=KillMode=process, /bin/sh, -c, %s]\n",
 			quote(strings.ReplaceAll(d.restart, "$", "$$")))
 	case d.restart != "":
@@ -137,7 +139,7 @@ func (d *draft) text() string {
 
 var position = regexp.MustCompile(`(?m)^.*repliagent\.yaml:\d+:\d+: `)
 
-// load returns the datastore as the agent will read it.
+// load parses the draft with the agent's config loader, and returns the datastore block.
 func (d *draft) load() (config.Datastore, error) {
 	dir, err := os.MkdirTemp("", "replicante-join-")
 	if err != nil {
@@ -155,7 +157,7 @@ func (d *draft) load() (config.Datastore, error) {
 	return *cmp.Or(c.Datastore, &config.Datastore{}), nil
 }
 
-// write writes the passwords, and last the file. It returns their paths.
+// write writes the password files first and the config file last. It returns all their paths.
 func (d *draft) write() (paths []string, err error) {
 	if err := ca.MakeDirectory(filepath.Join(d.place.Config, config.ActionsDir)); err != nil {
 		return nil, err
@@ -169,7 +171,7 @@ func (d *draft) write() (paths []string, err error) {
 	return append([]string{d.place.File()}, paths...), atomicfile.Write(d.place.File(), []byte(d.text()), 0o600)
 }
 
-// mayWrite fails if a directory can be neither written nor made.
+// mayWrite checks that dir is writable or, if it does not exist, that it can be created.
 func mayWrite(dir string) error {
 	err := unix.Access(dir, unix.W_OK|unix.X_OK)
 	switch {

@@ -22,7 +22,7 @@ import (
 
 const (
 	none = "none"
-	// maxLogins is how often a person is asked for a login.
+	// maxLogins is how many times the user is prompted for credentials.
 	maxLogins = 3
 )
 
@@ -33,22 +33,22 @@ func withoutNone(words []string) []string {
 	return words
 }
 
-// asFlags turns the keys in a message about the file into the flags that set them.
+// asFlags replaces the config keys in an error message with the corresponding flags of join.
 var asFlags = strings.NewReplacer("datastore.sentinel.password", "--sentinel-password-file", "datastore.sentinel.name", "--sentinel-name",
 	"datastore.password", "--password-file", "datastore.options", "--option", "datastore.tls.cert_file", "--tls-cert-file", "datastore.tls.key_file", "--tls-key-file",
 	"datastore.tls.verify", "--tls-verify", "datastore.tls", "--tls", "datastore.sentinel", "--sentinel", "datastore.address", "--address", "datastore.user", "--user",
 	"datastore.unit", "--unit", "datastore.packages", "--packages", "datastore.allow", "--allow", "datastore.driver", "--driver", "datastore.primary", "--primary",
 	"replace.restart", "--restart-command")
 
-// interview fills in the datastore of a draft: from the flags, from the machine, and from the person at the terminal.
+// interview fills in the datastore block of a draft. It uses the flags, inspects the machine, and prompts the user.
 type interview struct {
 	Options
 	*terminal
 	file      *draft
-	sentinels []string // on this machine
+	sentinels []string // addresses of the Redis Sentinels on this machine
 }
 
-// run returns a trial of the draft as it will be written.
+// run completes the draft, tests it against the datastore, and returns the result of the test.
 func (i *interview) run(ctx context.Context) (trial datastore.Trial, err error) {
 	defer func() {
 		if err != nil {
@@ -131,7 +131,7 @@ func (i *interview) copyPassword(name, from string) (*config.Secret, error) {
 	return i.file.keep(name, password), nil
 }
 
-// absolute returns a path that does not depend on the working directory, or "" for "".
+// absolute makes a path absolute. An empty path stays empty.
 func absolute(path string) string {
 	if full, err := filepath.Abs(path); err == nil && path != "" {
 		return full
@@ -139,7 +139,7 @@ func absolute(path string) string {
 	return path
 }
 
-// chooseServer completes driver and address from the servers on this machine.
+// chooseServer fills in a missing driver or address by detecting the servers that run on this machine.
 func (i *interview) chooseServer(ctx context.Context) error {
 	found, sentinels, err := datastore.Find()
 	store := &i.file.datastore
@@ -182,14 +182,14 @@ func (i *interview) foundNothing() error {
 	return errors.New("found " + what + ". Start it, or name it with --driver and --address. For a datastore without a driver, give --driver service --unit NAME, or --driver none")
 }
 
-// askWhich returns the index of the server that is this node.
+// askWhich asks the user which of the detected servers this node represents, and returns its index.
 func (i *interview) askWhich(ctx context.Context, found []datastore.Found) (int, error) {
 	list := fmt.Sprintf("this machine has %d datastores, and a node is one of them:", len(found))
 	for n, f := range found {
 		list += fmt.Sprintf("\n  %d  --driver %s --address %s", n+1, f.Driver, f.Address)
 	}
 	others := "To make another one a node too, join again with its flags, --node NAME and --dir DIRECTORY."
-	if i.Dir == "" && os.Geteuid() != 0 { // each name has a directory of its own
+	if i.Dir == "" && os.Geteuid() != 0 { // each node name gets its own directory, so --dir is not needed
 		others = "To make another one a node too, join again with its flags and --node NAME."
 	}
 	if !i.interactive {
@@ -204,7 +204,7 @@ func (i *interview) askWhich(ctx context.Context, found []datastore.Found) (int,
 	}
 }
 
-// errFile marks an error in the draft itself, which no login cures.
+// errFile marks an error in the draft itself. Prompting for other credentials would not help.
 type errFile struct{ error }
 
 func (i *interview) try(ctx context.Context) (trial datastore.Trial, rights string, err error) {
@@ -215,7 +215,7 @@ func (i *interview) try(ctx context.Context) (trial datastore.Trial, rights stri
 	return try(ctx, file, i.file.secret)
 }
 
-// try looks at the datastore of a file. It also returns the rights that the driver's user needs.
+// try connects to the configured datastore and inspects it. It also returns the privileges that the driver's user needs.
 func try(ctx context.Context, file config.Datastore, secret func(*config.Secret) func() (string, error)) (trial datastore.Trial, rights string, err error) {
 	empty, err := os.MkdirTemp("", "replicante-join-")
 	if err != nil {
@@ -231,7 +231,7 @@ func try(ctx context.Context, file config.Datastore, secret func(*config.Secret)
 	return trial, d.Rights(), err
 }
 
-// logIn tries the datastore, and asks for what it needs until it answers.
+// logIn connects to the datastore. After each failure it prompts for the missing credentials, TLS files or Sentinel, and retries.
 func (i *interview) logIn(ctx context.Context) (datastore.Trial, error) {
 	store := &i.file.datastore
 	for logins := 0; ; {
@@ -267,7 +267,7 @@ func (i *interview) logIn(ctx context.Context) (datastore.Trial, error) {
 	}
 }
 
-// withoutHint returns the text of a refusal without its advice to check keys of the file.
+// withoutHint returns the error text without the advice to check config keys, because no config file exists yet.
 func withoutHint(err error) string {
 	text, _, _ := strings.Cut(err.Error(), "; check datastore.")
 	return text
@@ -294,7 +294,8 @@ func (i *interview) askForLogin(ctx context.Context, ofSentinel bool) (err error
 	return err
 }
 
-// findSentinel gives the datastore a Sentinel, or returns missing.
+// findSentinel adds a Sentinel to the draft. It uses the local Sentinel if there is exactly one, and otherwise prompts for an
+// address. If it gets no address, it returns the error passed as missing.
 func (i *interview) findSentinel(ctx context.Context, missing error) error {
 	if len(i.sentinels) == 1 {
 		i.Sentinel.Address = i.sentinels[0]
@@ -318,7 +319,7 @@ func (i *interview) findSentinel(ctx context.Context, missing error) error {
 	return nil
 }
 
-// speaksTLS reports whether a server begins with TLS. It sends nothing but the greeting.
+// speaksTLS reports whether the server answers a TLS handshake. It aborts the handshake, and sends no data.
 func speaksTLS(ctx context.Context, address string) (speaks bool) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -355,7 +356,7 @@ func (i *interview) askForTLS(ctx context.Context) error {
 	return nil
 }
 
-// show takes unit and packages from a trial, unless flags name them, and says what has been found.
+// show prints what the trial has detected. It also copies the detected unit and packages to the draft, unless flags set them.
 func (i *interview) show(trial *datastore.Trial) {
 	store := &i.file.datastore
 	store.Unit = cmp.Or(store.Unit, trial.Unit)

@@ -1,7 +1,8 @@
-// Package join makes a machine a node: it checks an invitation, works out the agent's file, gets a certificate, and starts the agent.
+// Package join turns a machine into a node. It validates an invitation, generates the agent's config file, gets a certificate, and
+// starts the agent.
 //
-// Nothing is written before the control plane has admitted the node, and the file is written last. So any failure leaves a machine on which
-// the same command can be repeated.
+// Nothing is written before the control plane has admitted the node, and the config file is written last. The same command can
+// therefore be repeated after any failure.
 package join
 
 import (
@@ -42,27 +43,27 @@ type Options struct {
 	Packages, Allow      []string
 	Primary              string
 
-	// Secret returns what reads a secret of an existing file, or nil for nil.
+	// Secret returns a function that reads a secret of an existing config file. It returns nil if its argument is nil.
 	Secret func(*config.Secret) func() (string, error)
 }
 
 const (
 	systemData = "/var/lib/replicante-agent"
-	// connectPatience is how long join waits for the agent that it has started.
-	connectPatience = 20 * time.Second
+	// connectTimeout is how long join waits for the agent that it has started.
+	connectTimeout = 20 * time.Second
 )
 
-// joiner is one run of the command.
+// joiner holds the state of one invocation of "repliagent join".
 type joiner struct {
 	Options
 	*terminal
 	plane        *plane
 	place        setup.Place
 	asked        record.JoinRequest
-	replacesFile bool // of an earlier join
+	replacesFile bool // true if an earlier join wrote a config file that has since been removed
 }
 
-// Run joins the control plane at the URLs in args. It asks questions only if in is a terminal.
+// Run joins the control plane at the URLs in args. It prompts the user only if the input is a terminal.
 func Run(ctx context.Context, args []string, o Options, in *os.File, out io.Writer) error {
 	j := &joiner{Options: o, terminal: newTerminal(in, out)}
 	token, err := j.readToken(ctx)
@@ -75,11 +76,11 @@ func Run(ctx context.Context, args []string, o Options, in *os.File, out io.Writ
 	defer j.plane.close()
 	j.asked.Node = j.Node
 	if j.Node == "" {
-		host, _ := os.Hostname() // the control plane refuses ""
+		host, _ := os.Hostname() // on failure the name is empty, which the control plane rejects
 		j.asked.Node, _, _ = strings.Cut(host, ".")
 	}
 	j.asked.Token, j.asked.Machine = j.plane.token, machineProof(j.plane.token, j.Dir)
-	if j.Node == "" { // the place may depend on the name, and the invitation may have one
+	if j.Node == "" { // the invitation may name the node, and the directory may depend on that name
 		if invited, err := j.plane.CheckJoin(ctx, j.asked); err == nil {
 			j.asked.Node = invited.Node
 		}
@@ -103,7 +104,8 @@ func (j *joiner) check(ctx context.Context) (record.JoinAnswer, error) {
 	return invited, explain(err)
 }
 
-// withNewFile asks for the agent's file, and writes it. A certificate from an earlier join is used if the invitation admits no more.
+// withNewFile interviews the user, and writes a new config file. If the invitation can no longer be used, it falls back to the
+// certificate from an earlier join.
 func (j *joiner) withNewFile(ctx context.Context) error {
 	file := &draft{place: j.place, service: j.place.HasUnit(ctx), replicas: j.plane.Servers}
 	earlier := j.plane.ownerOf(ctx, file.tls())
@@ -142,7 +144,7 @@ func (j *joiner) withNewFile(ctx context.Context) error {
 	return j.start(ctx, invited, "restart")
 }
 
-// withExistingFile gets a certificate for the node of the file, if it needs one.
+// withExistingFile keeps the existing config file, and gets a certificate for the configured node if necessary.
 func (j *joiner) withExistingFile(ctx context.Context) error {
 	path := j.place.File()
 	again := "To answer the questions again, move that file away and repeat this. For a second node on this machine, add --node NAME --dir DIRECTORY"
@@ -183,7 +185,8 @@ func (j *joiner) withExistingFile(ctx context.Context) error {
 	return j.start(ctx, invited, "reload-or-restart")
 }
 
-// contradicts reports whether the flags name another server, or allow something else, than an existing file. D may be nil.
+// contradicts reports whether the flags conflict with the driver, address, user or allowed actions of an existing config file.
+// d is nil if the file has no datastore block.
 func (j *joiner) contradicts(d *config.Datastore) bool {
 	if d == nil {
 		d = &config.Datastore{Driver: none}
@@ -217,7 +220,8 @@ func (j *joiner) getCertificate(ctx context.Context, files config.TLS) (record.J
 	return joined, nil
 }
 
-// start applies a verb of systemctl to the agent's unit, or says how to start the agent. Then it says how the node is.
+// start runs "systemctl VERB" on the agent's unit, and prints the node's status. Without a unit, or with --no-start, it prints
+// how to start the agent instead.
 func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb string) error {
 	service := j.place.HasUnit(ctx)
 	if service && !j.NoStart {
@@ -251,9 +255,10 @@ func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb strin
 	return nil
 }
 
-// awaitAgent returns the status of the node once its agent has connected. It returns none if the invitation cannot tell.
+// awaitAgent waits for the agent to connect, and returns the node's status. The status is empty after a timeout, or if this
+// machine did not join with this invitation.
 func (j *joiner) awaitAgent(ctx context.Context) (status record.Status, reason string) {
-	ctx, cancel := context.WithTimeout(ctx, connectPatience)
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	for {
 		node, err := j.plane.CheckJoin(ctx, j.asked)
@@ -265,7 +270,7 @@ func (j *joiner) awaitAgent(ctx context.Context) (status record.Status, reason s
 		}
 		if !retry.Sleep(ctx, 200*time.Millisecond) {
 			if status == "" {
-				j.say("warning: the agent has not connected within %s; see journalctl -u repliagent", connectPatience)
+				j.say("warning: the agent has not connected within %s; see journalctl -u repliagent", connectTimeout)
 			}
 			return status, reason
 		}

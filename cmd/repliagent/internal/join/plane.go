@@ -26,20 +26,20 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// plane is the control plane that an invitation is from.
+// plane is a client of the control plane that issued the invitation.
 type plane struct {
 	*client.Client
 	token    string // without the pin
 	root     *x509.Certificate
-	rootFile string // a temporary file with root
+	rootFile string // a temporary file that contains the root certificate
 }
 
 func (p *plane) close() { _ = os.Remove(p.rootFile) }
 
-// wholeToken finds a token with its pin, also in the whole line of an invitation.
+// wholeToken matches a token with its pin, even if the user has pasted the whole command line of the invitation.
 var wholeToken = regexp.MustCompile(`\b` + access.TokenPrefix + `[\w-]{43}\.[\w-]{43}(?:[^\w-]|$)`)
 
-// readToken returns the token of the flags, with its pin.
+// readToken returns the token, including its pin, from --token or --token-file.
 func (j *joiner) readToken(ctx context.Context) (text string, err error) {
 	text = j.Token
 	switch {
@@ -115,8 +115,8 @@ func reach(ctx context.Context, args []string, token string) (*plane, error) {
 	return p, nil
 }
 
-// replicaURLs returns the URLs in args, which commas or spaces may separate. A pasted line may leave its CR as an argument.
-// A bare host gets the usual scheme and port.
+// replicaURLs splits args into URLs at commas and whitespace, including the stray CR of a pasted line. It adds the default scheme
+// and port to a bare host name.
 func replicaURLs(args []string) (urls []string, err error) {
 	for _, text := range strings.FieldsFunc(strings.Join(args, ","), func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
 		if strings.Contains(text, access.TokenPrefix) {
@@ -141,7 +141,7 @@ func replicaURLs(args []string) (urls []string, err error) {
 	return urls, nil
 }
 
-// FindRoot asks one replica after the other for the root that the pin is of.
+// FindRoot returns the root certificate that matches pin. It tries the replicas in order.
 func FindRoot(ctx context.Context, replicas []string, pin string) (*x509.Certificate, error) {
 	var failed error
 	for _, replica := range replicas {
@@ -167,8 +167,8 @@ func FindRoot(ctx context.Context, replicas []string, pin string) (*x509.Certifi
 	return nil, failed
 }
 
-// ownerOf returns the node whose valid certificate of this installation the files have, or the zero key. The certificate of a replaced
-// machine is not valid.
+// ownerOf returns the node that the certificate in files was issued to. It returns the zero key if the certificate is missing or
+// invalid, belongs to another installation, or belongs to a machine that has been replaced.
 func (p *plane) ownerOf(ctx context.Context, files config.TLS) record.NodeKey {
 	pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
 	if err != nil {
@@ -202,24 +202,25 @@ func (p *plane) isReplaced(ctx context.Context, files config.TLS) bool {
 	return errors.As(err, &refusal) && refusal.Code == "node_replaced"
 }
 
-// machineProof returns what only this machine can say again, for one invitation and one directory. It needs no file of its own.
+// machineProof returns a hash by which the control plane recognises a repeated join. Only the same machine, with the same
+// invitation and directory, can reproduce the hash, so it does not have to be stored.
 func machineProof(token, dir string) string {
 	id, _ := os.ReadFile("/etc/machine-id")
-	if len(id) == 0 { // as in many containers
+	if len(id) == 0 { // many containers have no machine ID
 		id, _ = os.ReadFile("/proc/sys/kernel/random/boot_id")
 	}
 	host, _ := os.Hostname()
 	return access.HashToken(fmt.Sprintf("%q %q %q %d %q", token, id, host, os.Geteuid(), dir))
 }
 
-// admitsNoMore reports whether an invitation was refused for a reason that does not matter to a node with a certificate: it has ended, or the
-// node exists.
+// admitsNoMore reports whether a join was refused because the invitation is no longer valid, or because the node already exists.
+// Neither matters to a node that already has a certificate.
 func admitsNoMore(err error) bool {
 	var refusal *client.Error
 	return errors.As(err, &refusal) && (refusal.Status == http.StatusUnauthorized || refusal.Status == http.StatusConflict)
 }
 
-// explain adds the cure to an error of the control plane that has none.
+// explain adds advice to a TLS host name mismatch. It returns other errors unchanged.
 func explain(err error) error {
 	if errors.As(err, new(x509.HostnameError)) {
 		return fmt.Errorf("%w; use that name in the URL", err)

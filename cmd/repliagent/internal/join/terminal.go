@@ -15,12 +15,12 @@ import (
 
 var errNoAnswer = errors.New("the question was not answered")
 
-// terminal shows what join does, and asks the person who runs it.
+// terminal prints progress, and prompts the user.
 type terminal struct {
 	in    *os.File
 	lines *bufio.Reader
 	out   io.Writer
-	// interactive is false without a terminal. Nothing is asked then: the input might be the rest of a script.
+	// interactive is true if the input is a terminal. Otherwise join never prompts, because it might consume the rest of a script.
 	interactive bool
 }
 
@@ -36,7 +36,7 @@ func (t *terminal) ask(ctx context.Context, question string) (string, error) {
 	return strings.TrimSpace(answer), err
 }
 
-// askSecret is ask, but does not show what is typed.
+// askSecret prompts for a secret, with echo turned off.
 func (t *terminal) askSecret(ctx context.Context, question string) (string, error) {
 	fd := int(t.in.Fd())
 	shown, err := unix.IoctlGetTermios(fd, unix.TCGETS)
@@ -45,7 +45,7 @@ func (t *terminal) askSecret(ctx context.Context, question string) (string, erro
 	}
 	hidden := *shown
 	hidden.Lflag &^= unix.ECHO
-	if err := unix.IoctlSetTermios(fd, unix.TCSETS, &hidden); err != nil { // before the question: a program answers at once
+	if err := unix.IoctlSetTermios(fd, unix.TCSETS, &hidden); err != nil { // before the prompt, because a script may answer instantly
 		return "", err
 	}
 	defer func() { _ = unix.IoctlSetTermios(fd, unix.TCSETS, shown) }()
@@ -70,7 +70,8 @@ func (t *terminal) confirm(ctx context.Context, question string) (bool, error) {
 	}
 }
 
-// read shows a question, and waits for the answer or for ctx. In the second case the program ends, and with it the read.
+// read prints a question, and waits until it is answered or ctx ends. If ctx ends, the reading goroutine is left behind, which is
+// harmless because the program then exits.
 func (t *terminal) read(ctx context.Context, question string, read func() (string, error)) (string, error) {
 	answered := make(chan *string, 1)
 	fmt.Fprint(t.out, question+" ")
