@@ -39,7 +39,7 @@ the root (tls).`,
 			return err
 		}
 		if len(c.Replicas) == 0 {
-			return errors.New("replicas is missing: set the URLs of the control plane's replicas in the configuration, or with --replicas")
+			return errors.New("the setting replicas is missing\n  List the URLs of the control plane in the config file, or with --replicas")
 		}
 		text := *token
 		if text == "-" {
@@ -55,7 +55,8 @@ the root (tls).`,
 		}
 		secret, pin, ok := access.SplitPin(text)
 		if !ok {
-			return errors.New("--token is not one that enrols: it begins with rpl_ and ends with a pin; make one with replictl node enroll-token")
+			return errors.New("--token is not an enrolment token\n  An enrolment token begins with rpl_ and ends with a certificate pin.\n" +
+				"  To create one, run: replictl node enroll-token")
 		}
 		until, err := enroll(cmd.Context(), c, secret, pin)
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-func execLooksBesideARun(t *testing.T, p *plane) {
+func execWorksDuringARun(t *testing.T, p *plane) {
 	const version = "  version: {command: [echo, '7.2'], read_only: true}"
 	c := p.startNodes(t, "exec", 4, time.Minute, func(i int) string { return []string{1: version, 2: version, 3: "", 4: version}[i] })
 	run := c.run("  stages: [{name: work, health: none, steps: [{name: act, action: act, args: {seconds: 60}}]}]\n")

@@ -68,8 +68,8 @@ type holdFlags struct {
 
 func (f *holdFlags) add(cmd *cobra.Command, waitsFor string) {
 	cmd.Flags().StringVar(&f.file, "config", cmp.Or(os.Getenv(held.EnvConfig), "/etc/replicante/repliagent.yaml"), "the agent's configuration `file`")
-	cmd.Flags().StringVar(&f.holder, "holder", "", "the holder's `name` (default: the user's; with a command, that process)")
-	cmd.Flags().StringVar(&f.reason, "reason", "", "the reason, for those who wait and for the audit")
+	cmd.Flags().StringVar(&f.holder, "holder", "", "the holder's `name` (default: your user name, or a name for this process if it runs a command)")
+	cmd.Flags().StringVar(&f.reason, "reason", "", "the reason, shown to waiting holders and in the audit log")
 	cmd.Flags().DurationVar(&f.timeout, "timeout", time.Hour, "the `duration` to wait for "+waitsFor+"; 0: no limit")
 	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait for "+waitsFor)
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return withExitCode(err) })
@@ -133,14 +133,17 @@ func holdCommand() *cobra.Command {
 	var lasts time.Duration
 	var reboot bool
 	cmd := &cobra.Command{Use: "hold [flags] [-- COMMAND [ARG...]]", Short: "Wait until this node may leave service, then run a command",
-		Long: `Wait until the cluster can spare this node, and hand a primary's role over. Then run the command, and release the node.
-Without a command, the node stays held until repliagent release. Inside an action or a hold on this node, the command just runs.
+		Long: `Wait until the cluster can spare this node, and hand over its role if it is a primary. Then run the command, and release
+the node.
+
+Without a command, the node stays held until repliagent release. If hold is called from an action or from another hold
+on this node, it runs the command immediately.
 
 Exit: the command's own code. If it was not run: 69 no control plane, 75 --no-wait, 124 --timeout, 125 refused, 127 no such command.`,
 		Example: `  repliagent hold -- apt-get -y dist-upgrade
   repliagent hold --reboot -- systemctl reboot`}
 	f.add(cmd, "the grant")
-	cmd.Flags().DurationVar(&lasts, "for", record.DefaultHoldFor, "the `duration` after which the hold calls a person; that frees nothing")
+	cmd.Flags().DurationVar(&lasts, "for", record.DefaultHoldFor, "the `duration` after which the hold is reported as overdue; the node stays held")
 	cmd.Flags().BoolVar(&reboot, "reboot", false, "keep the hold until the machine has rebooted")
 	cmd.Flags().SetInterspersed(false)
 	flags.AcceptDays(cmd)
@@ -174,12 +177,12 @@ func releaseCommand() *cobra.Command {
 	var f holdFlags
 	var force bool
 	cmd := &cobra.Command{Use: "release", Short: "Release this node, and wait until it is healthy",
-		Long: `Release the hold on this node, and wait until the node is healthy again. It is no error if nobody holds it.
+		Long: `Release the hold on this node, and wait until the node is healthy again. The command also succeeds if the node is not held.
 
 Exit: 0 done, 69 no control plane, 124 --timeout, 125 refused.`,
 		Args: func(cmd *cobra.Command, args []string) error { return withExitCode(cobra.NoArgs(cmd, args)) }}
 	f.add(cmd, "the node's health")
-	cmd.Flags().BoolVar(&force, "force", false, "release another holder's hold that is not overdue; it needs --reason")
+	cmd.Flags().BoolVar(&force, "force", false, "release somebody else's hold even if it is not overdue; requires --reason")
 	flags.AcceptDays(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if force && f.reason == "" {

@@ -219,7 +219,7 @@ func TestNodesAreTreatedAsTheirAgentsSay(t *testing.T) {
 		{"ActionsAreReloadedAndTheirDifferencesShown", actionsAreReloaded},
 		{"PathsAreNoDifference", pathsAreNoDifference},
 		{"ArgumentsAreCheckedBeforeAStart", argumentsAreCheckedBeforeAStart},
-		{"AnExecLooksBesideARun", execLooksBesideARun},
+		{"AnExecWorksDuringARun", execWorksDuringARun},
 		{"AProbeBesideADriverIsReloaded", probeBesideADriverIsReloaded},
 		{"ReadingsAreReloadedAndBlockAStop", readingsBlockAStop},
 		{"ANodeThatReturnsGoesThroughItsStage", returns},

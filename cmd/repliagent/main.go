@@ -53,7 +53,7 @@ func command(hangups <-chan os.Signal) *cobra.Command {
 		Short: "The agent of one node",
 		Long: `repliagent runs the actions that the control plane sends to this node, and reports the state of the node.
 
-It runs only the commands in its file, and in the folder actions.d beside it. Every configuration key with a single
+It runs only the commands in its config file and in the adjacent folder actions.d. Every configuration key with a single
 value is also a flag and an environment variable: node.id is --node-id and REPLIAGENT_NODE_ID. A flag overrides the
 environment, and the environment overrides the file. Only the file can set datastore, actions, actions_dir, secrets,
 probe, health and node.attributes.

@@ -18,9 +18,9 @@ func failoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "failover --store URL", Short: "Measure how soon a run continues after its leader was killed", Args: cobra.NoArgs,
 		Long: `Start a simulated fleet with its own etcd, and replicas of the control plane, each in its own process. The replicas use the
-MongoDB replica set at --store, in a new database replibench_…, which is kept. Kill the leader with -9 in the middle of runs
-of actions that take 200 ms, several times, and measure the time from each kill until an agent starts an action of the next
-term. It is an error if an action was started twice.`,
+MongoDB replica set at --store, in a new database replibench_…, which is kept. Start runs whose actions take 200 ms, and
+repeatedly kill the leader with SIGKILL. Measure the time from each kill until an agent starts an action from the next
+leader. The command fails if an action was started twice.`,
 	}
 	var nodes int
 	var output string

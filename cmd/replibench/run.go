@@ -30,10 +30,10 @@ func runCommand(log *config.Log) *cobra.Command {
   - with --clusters, a run for each cluster, all at the same time, until all are DONE;
   - the bare fan-out: one POST and one GET per node, with the controller's HTTP client and concurrency but without a store.
     The result is the median of five (--fan-outs), before and after the run. The ratio is the run's time divided by it;
-  - the same with one POST per node, whose answer the agent holds until the action has ended (POST /action?wait=20ms).
+  - a bare fan-out with only one POST per node, which the agent answers when the action ends (POST /action?wait=20ms).
 
-With --pairs, measure that many runs, each after a fan-out of one POST. That is the floor: no tool can do less. The result has
-the medians of the times and of each pair's ratio. --log-level info shows the progress.
+With --pairs, measure that many runs, each after a fan-out of one POST. This fan-out is the floor, the least work that
+any tool must do. The result shows the median times and the median ratio. --log-level info shows the progress.
 
 With --ansible, also measure how long Ansible takes to run the same command on as many hosts. All hosts are this machine,
 without SSH (connection local). Ansible runs once with its module command, and once with raw, which needs no Python.
@@ -45,7 +45,7 @@ the cost of that without a control plane is measured too.
 With --replicas, start that many replicas in processes of their own. The agents have no port and dial them. The bare
 fan-out then goes through the replicas too, and the memory is that of all replicas together.
 
-The memory figures are the peak of this process, which holds the control plane, and its growth per node since the start.`,
+The memory figures are the control plane's peak memory, and its growth per node since startup.`,
 	}
 	var fleet bench.FleetConfig
 	var output, profile string
@@ -60,11 +60,11 @@ The memory figures are the peak of this process, which holds the control plane, 
 	flags.IntVar(&c.FanOuts, "fan-outs", 5, "number of times that each kind of bare fan-out is measured")
 	flags.IntVar(&c.Pairs, "pairs", 0, "number of runs to measure, each after a fan-out of one POST; replaces --fan-outs")
 	flags.StringVar(&fleet.Command, "command", "", "`program` that each agent runs; default: an action that does nothing")
-	flags.BoolVar(&c.Ansible, "ansible", false, "also measure Ansible, which has to be installed: the same command (true without --command) on as many hosts")
+	flags.BoolVar(&c.Ansible, "ansible", false, "also measure Ansible (must be installed) with one host per node; it runs --command, or else \"true\"")
 	flags.BoolVar(&c.Limits, "limits", false, "also measure a run in about 100 batches with groups, order_by, guard and max_unavailable")
-	flags.IntVar(&replicas.Replicas, "replicas", 0, "number of replicas, which agents without a port dial; default: one in this process, which dials the agents")
+	flags.IntVar(&replicas.Replicas, "replicas", 0, "number of replica processes, to which the agents connect; default: one in-process replica that connects to the agents")
 	flags.StringVar(&replicas.Programs, "programs", "", "with --replicas, the `directory` of replicore; default: the directory of this program")
-	flags.BoolVar(&replicas.Kill, "kill", false, "with several replicas, kill a follower at the end, and measure when the others hold its agents")
+	flags.BoolVar(&replicas.Kill, "kill", false, "with several replicas, kill a follower at the end, and measure how long its agents take to reconnect")
 	flags.StringVarP(&output, "output", "o", "text", "text or json")
 	flags.StringVar(&profile, "cpuprofile", "", "write a CPU profile of the control plane during the run to `FILE`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {

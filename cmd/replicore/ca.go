@@ -25,8 +25,8 @@ func caCommand() *cobra.Command {
 		Use: "ca", Short: "Manage the built-in certificate authority", Args: cobra.NoArgs,
 		Long: `Manage the built-in certificate authority, for installations that have none of their own.
 
-Every replica that may lead needs issuing.crt and issuing.key: it issues the certificates of agents, and renews its own.
-root.key is needed only to create a new issuing key: keep it offline.`,
+Every replica that may lead needs issuing.crt and issuing.key, to issue certificates to agents and to renew its own.
+root.key is needed only to create a new issuing key. Keep root.key offline.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(caInitCommand(), caIssueCommand(), caShowCommand())
@@ -71,7 +71,8 @@ func caInitCommand() *cobra.Command {
 			}
 			err := newAuthority(dir, installation)
 			if errors.Is(err, fs.ErrExist) {
-				return fmt.Errorf("%w: there is an authority already; for another issuing key below its root, add --new-issuing-key", err)
+				return fmt.Errorf("a certificate authority already exists\n  %w\n"+
+					"  To replace its issuing key and keep its root, add --new-issuing-key", err)
 			}
 			if err != nil {
 				return err
@@ -127,14 +128,14 @@ the key on the node, and the key never leaves it.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			issuing, err := ca.Load(filepath.Join(dir, ca.IssuingCertificate), filepath.Join(dir, ca.IssuingKey))
 			if err != nil {
-				return fmt.Errorf("%w; to make an authority: replicore ca init", err)
+				return fmt.Errorf("%w\n  To create a certificate authority, run: replicore ca init", err)
 			}
 			peer, err := peerNamed(issuing.Installation(), args[0], node)
 			if err != nil {
 				return err
 			}
 			if len(hosts) == 0 && !node { // an agent needs no host, because replicas verify its node name
-				return errors.New("--host is missing: the names and addresses under which others call it")
+				return errors.New("--host is missing\n  Give each name or address that clients use to reach the replica")
 			}
 			subject := ca.Subject{Path: peer.URI().Path, Hosts: hosts}
 			if node {
@@ -160,9 +161,9 @@ the key on the node, and the key never leaves it.`,
 		}}
 	caDir(cmd, &dir)
 	cmd.Flags().StringVar(&out, "out", ".", "the `directory` to write to")
-	cmd.Flags().StringSliceVar(&hosts, "host", nil, "a `name` or address that clients use to reach it; may be repeated")
+	cmd.Flags().StringSliceVar(&hosts, "host", nil, "a `name` or address that clients use to reach the replica or node; may be repeated")
 	cmd.Flags().BoolVar(&node, "node", false, "the certificate is for the agent of a node")
-	cmd.Flags().DurationVar(&ttl, "ttl", ca.Life, "how long the certificate is valid; programs renew it when a third of that is left")
+	cmd.Flags().DurationVar(&ttl, "ttl", ca.Life, "how long the certificate is valid; programs renew it when a third of its lifetime is left")
 	return cmd
 }
 

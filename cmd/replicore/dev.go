@@ -39,7 +39,7 @@ you have chosen another context.`,
 	flags.BoolVar(&c.Fleet, "fleet", false, "add simulated clusters")
 	flags.StringVar(&c.Data, "data", "", "`directory` for all data; without it nothing is kept")
 	flags.StringVar(&c.Listen, "listen", devListen, "`address` to serve on; port 0 chooses a free one")
-	flags.StringVar(&c.Store, "store", "", "`URL` of a primary store to use instead of the embedded one, such as mongodb://…: a new one, or one that dev created")
+	flags.StringVar(&c.Store, "store", "", "`URL` of a primary store to use instead of the embedded one, such as mongodb://…; it must be new or created by replicore dev")
 	flags.StringVar(&c.Etcd, "etcd-listen", "", "`address` of the embedded etcd, for agents of your own; they need no certificates")
 	flags.StringVar(&log.Level, "log-level", "warn", "trace, debug, info, warn or error")
 	flags.StringVar(&log.Format, "log-format", "text", "text or json")

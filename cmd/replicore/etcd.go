@@ -56,7 +56,7 @@ etcd asks for passwords only after --enable: give every program its password fir
 	config.CoreFlags(cmd.Flags())
 	cmd.Flags().StringVar(&users.dir, "passwords", "/etc/replicante/etcd", "the `directory` of the files with passwords")
 	cmd.Flags().StringSliceVar(&users.clusters, "cluster", nil, "create a user for the agents of the cluster with this `ID`; may be repeated")
-	cmd.Flags().StringSliceVar(&users.certificates, "certificate", nil, "create a user without a password for the common `NAME` of a replica's certificate, or CLUSTER/NAME of an agent's; may be repeated")
+	cmd.Flags().StringSliceVar(&users.certificates, "certificate", nil, "create a user without a password for the certificate with this common `NAME` (for an agent, write CLUSTER/NAME); may be repeated")
 	cmd.Flags().BoolVar(&users.enable, "enable", false, "turn on authentication: etcd then refuses all other clients")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		// The replicas' own user and its password may not exist yet.
@@ -79,7 +79,7 @@ etcd asks for passwords only after --enable: give every program its password fir
 		asRoot.Username, asRoot.PasswordFile = etcd.RootRole, filepath.Join(users.dir, etcd.RootRole)
 		client, err := replica.Connect(asRoot, credentials, nil)
 		if errors.Is(err, rpctypes.ErrAuthFailed) {
-			return fmt.Errorf("%w; write the password of etcd's user root into %s", err, asRoot.PasswordFile)
+			return fmt.Errorf("%w\n  Write the password of etcd's user root into %s", err, asRoot.PasswordFile)
 		}
 		if err != nil {
 			return err
@@ -94,11 +94,12 @@ etcd asks for passwords only after --enable: give every program its password fir
 			users.print(cmd.OutOrStdout(), user)
 		}
 		if !users.enable {
-			fmt.Fprintln(cmd.OutOrStdout(), "etcd does not ask for users before --enable: give all programs etcd.username and etcd.password_file first")
+			fmt.Fprintln(cmd.OutOrStdout(), "this command has not enabled authentication in etcd\n"+
+				"  Set etcd.username and etcd.password_file for all programs, then repeat the command with --enable.")
 			return nil
 		}
 		if _, err := client.AuthEnable(ctx); err != nil {
-			return fmt.Errorf("have etcd ask for users: %w", err)
+			return fmt.Errorf("enable authentication in etcd: %w", err)
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), "etcd refuses everybody else")
 		return nil

@@ -148,7 +148,7 @@ func TestEachProgramReachesOnlyItsKeysInEtcd(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(passwords, "root"), []byte("another"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := initAuth(); err == nil || !strings.Contains(err.Error(), "write the password of etcd's user root into") {
+	if _, err := initAuth(); err == nil || !strings.Contains(err.Error(), "Write the password of etcd's user root into") {
 		t.Errorf("with a wrong password of root: %v", err)
 	}
 }

@@ -44,11 +44,11 @@ func initCommand() *cobra.Command {
 	var i initialiser
 	cmd := &cobra.Command{Use: "init --host HOST", Short: "Set up a control plane on this machine, and start it", Args: cobra.NoArgs,
 		Long: `Set up a control plane on this machine: a certificate authority, a configuration, a store in SQLite, and a login for replictl.
-It needs no etcd of its own. Then start the service, or print the command that starts the control plane.
+Then start the service, or print the command that starts the control plane. You do not need to install etcd.
 
-Root gets /etc/replicante and /var/lib/replicante. Other users get ~/.local/share/replicante/core.
+For root, the files go to /etc/replicante and /var/lib/replicante. For other users they go to ~/.local/share/replicante/core.
 
-You can repeat it: it overwrites nothing, makes what is missing, and replaces a login that has ended.`,
+Repeating the command is safe. It keeps existing files, creates missing files, and replaces a login that is no longer valid.`,
 		Example: "  replicore init --host core.example --host 10.0.0.5",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			i.out = cmd.OutOrStdout()
@@ -127,15 +127,15 @@ func (i *initialiser) advise(ctx context.Context, core *config.Core, service boo
 
 // checkExisting fails if the existing configuration has no CA, or conflicts with --host or --port.
 func (i *initialiser) checkExisting(core *config.Core, portGiven bool) error {
-	const cure = "edit that file, or move it away and repeat this. The store, the authority and the nodes' certificates stay"
+	const advice = "Edit that file, or move it away and repeat this command. The store, the authority and the nodes' certificates are kept"
 	if core.CA == (config.CA{}) {
-		return fmt.Errorf("%s exists and has no ca, so nodes cannot join; %s", i.place.File(), cure)
+		return fmt.Errorf("%s exists and has no ca block\n  Nodes cannot join without a certificate authority.\n  %s", i.place.File(), advice)
 	}
 	own, _ := url.Parse(core.API.Advertise) // validated by LoadCore
 	for _, host := range i.hosts {
 		if !strings.EqualFold(host, own.Hostname()) && !slices.Contains(core.API.Hosts, strings.ToLower(host)) || portGiven && own.Port() != strconv.Itoa(i.port) {
-			return fmt.Errorf("%s exists, and is for %s; for another host or port, move it away and repeat this. "+
-				"The store and the authority stay, but nodes that have joined need the new URL in their files", i.place.File(), core.API.Advertise)
+			return fmt.Errorf("%s exists, and is for %s\n  To use another host or port, move the file away and repeat this command.\n"+
+				"  The store and the authority are kept, but existing nodes need the new URL in their config files", i.place.File(), core.API.Advertise)
 		}
 	}
 	return nil
@@ -144,7 +144,7 @@ func (i *initialiser) checkExisting(core *config.Core, portGiven bool) error {
 // listenAddress checks the hosts and the port, and returns where to listen.
 func (i *initialiser) listenAddress(ctx context.Context, service bool) (string, error) {
 	if len(i.hosts) == 0 {
-		return "", errors.New("--host is missing: the name or address by which nodes reach this machine" + ownAddresses())
+		return "", errors.New("--host is missing\n  Give the name or address by which nodes reach this machine" + ownAddresses())
 	}
 	if i.port < 1 || i.port > 65535 {
 		return "", errors.New("--port must be from 1 to 65535")
@@ -152,11 +152,11 @@ func (i *initialiser) listenAddress(ctx context.Context, service bool) (string, 
 	for n, host := range i.hosts {
 		i.hosts[n] = strings.ToLower(host)
 		if ip := net.ParseIP(host); ip.IsUnspecified() || ip == nil && !hostName.MatchString(i.hosts[n]) {
-			return "", fmt.Errorf("--host %q: write a name or an address of this machine, without https:// and port%s", host, ownAddresses())
+			return "", fmt.Errorf("--host %q is not valid\n  Give a name or an address of this machine, without https:// and port%s", host, ownAddresses())
 		}
 	}
 	if _, err := net.DefaultResolver.LookupHost(ctx, i.hosts[0]); err != nil {
-		return "", fmt.Errorf("--host %s: this machine does not know that name; add it to DNS, or give an address%s", i.hosts[0], ownAddresses())
+		return "", fmt.Errorf("--host %s: this machine does not know that name\n  Add the name to DNS, or give an address%s", i.hosts[0], ownAddresses())
 	}
 	port := strconv.Itoa(i.port)
 	listen := net.JoinHostPort(i.hosts[0], port)
@@ -168,7 +168,7 @@ func (i *initialiser) listenAddress(ctx context.Context, service bool) (string, 
 	}
 	listener, err := net.Listen("tcp", listen)
 	if err != nil {
-		return "", fmt.Errorf("%w; end what listens there, or give another --port", err)
+		return "", fmt.Errorf("%w\n  Stop the process that uses the port, or give another --port", err)
 	}
 	return listen, listener.Close()
 }
@@ -271,7 +271,8 @@ func (i *initialiser) authority(dir string) (*ca.Authority, error) {
 	}
 	authority, err := ca.Load(filepath.Join(dir, ca.IssuingCertificate), filepath.Join(dir, ca.IssuingKey))
 	if err != nil {
-		return nil, fmt.Errorf("%w; restore the authority in %s, or move it away: nodes that have joined then have to join again", err, dir)
+		return nil, fmt.Errorf("cannot load the certificate authority in %s\n  %w\n"+
+			"  Restore that directory. If you move it away instead, all nodes have to join again", dir, err)
 	}
 	i.report(verb, dir, "the certificate authority")
 	return authority, nil

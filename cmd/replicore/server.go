@@ -17,8 +17,8 @@ import (
 func serverCommand(hangups <-chan os.Signal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "server --config FILE", Short: "Run one replica of the control plane", Args: cobra.NoArgs,
-		Long: `Run one replica of the control plane, with an etcd and a primary store. Any number of replicas may share the two: one of
-them leads, and another takes over when it fails. With SQLite and without etcd.endpoints, the one replica embeds its etcd.`,
+		Long: `Run one replica of the control plane. Any number of replicas can share the same etcd and primary store. One replica
+leads, and another takes over if the leader fails. A single replica with SQLite embeds etcd, unless etcd.endpoints is set.`,
 	}
 	file := cmd.Flags().String("config", "", "configuration `file` (replicore.yaml)")
 	config.CoreFlags(cmd.Flags())

@@ -18,7 +18,7 @@ import (
 // storeTimeout limits the total time of a command's store requests.
 const storeTimeout = time.Minute
 
-var errEmptyStore = errors.New("the primary store is empty; prepare it first: replicore store init")
+var errEmptyStore = errors.New("the primary store is empty\n  To prepare it, run: replicore store init")
 
 func storeCommand() *cobra.Command {
 	cmd := &cobra.Command{

@@ -14,7 +14,7 @@ import (
 func storeInitCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "init", Short: "Create the collections and indexes that are missing in the primary store",
 		Long: `Create the collections and indexes that are missing in the primary store. A new leader does the same; use this command
-to see errors earlier. Unlike a leader, it also makes an empty store in the place of an SQLite file that has vanished.
+to see errors earlier. Unlike a leader, this command also creates an empty store if the SQLite file has disappeared.
 
 The store records how long finished runs are kept. It takes runs.finished_ttl from the configuration when it is created,
 and again with --set-finished-ttl.`}

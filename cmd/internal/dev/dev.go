@@ -61,13 +61,13 @@ type Config struct {
 // Run works until ctx ends, and then returns nil.
 func Run(ctx context.Context, c Config) (err error) {
 	if !config.Loopback(c.Listen) {
-		return fmt.Errorf("listen on %s: this is for one machine alone: use an address such as 127.0.0.1:16016", c.Listen)
+		return fmt.Errorf("cannot listen on %s\n  replicore dev serves one machine alone.\n  Use a loopback address, such as 127.0.0.1:16016", c.Listen)
 	}
 	if c.Etcd != "" && !config.Loopback(c.Etcd) {
-		return fmt.Errorf("listen on %s with etcd: this is for one machine alone: use an address such as 127.0.0.1:2379", c.Etcd)
+		return fmt.Errorf("etcd cannot listen on %s\n  replicore dev serves one machine alone.\n  Use a loopback address, such as 127.0.0.1:2379", c.Etcd)
 	}
 	if c.Agents < 0 || c.Agents > MaxAgents {
-		return fmt.Errorf("%d agents: at most %d", c.Agents, MaxAgents)
+		return fmt.Errorf("cannot run %d agents\n  --agents must be at least 0 and at most %d", c.Agents, MaxAgents)
 	}
 	if c.Data == "" {
 		if c.Data, err = os.MkdirTemp("", "replicore-dev-"); err != nil {
@@ -254,7 +254,7 @@ func lock(dir string) (unlock func(), err error) {
 	}
 	unlock, err = lockFile(filepath.Join(dir, "lock"))
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil, fmt.Errorf("another process uses %s: end it, or give this one another data directory (%w)", dir, err)
+		return nil, fmt.Errorf("another process uses %s\n  The directory is locked (%w).\n  Stop that process, or choose another directory with --data", dir, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("lock the data directory: %w", err)

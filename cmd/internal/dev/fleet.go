@@ -167,8 +167,8 @@ func listenAsBefore(file string) (net.Listener, error) {
 	if err == nil {
 		listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strings.TrimSpace(string(text))))
 		if err != nil {
-			return nil, fmt.Errorf("listen for an agent where it was before: %w: end what uses the port, "+
-				"or remove %s (what was in flight is then unknown)", err, file)
+			return nil, fmt.Errorf("an agent cannot listen on its previous port\n  %w\n  Stop the process that uses the port, "+
+				"or remove %s (the agent's actions in flight then become UNKNOWN)", err, file)
 		}
 		return listener, nil
 	}

@@ -54,7 +54,7 @@ func (p Place) Unused(ctx context.Context, dir string) string {
 	if dir != "" || p.Config == systemConfig || !hasUnit(ctx, p.Program) {
 		return ""
 	}
-	return "You are not root, so the service " + p.Program + " is not used. For that, repeat this with sudo instead."
+	return "You are not root, so the service " + p.Program + " is not used. To use the service, repeat this command with sudo."
 }
 
 // HasUnit reports whether systemd runs, and has a unit that reads this place's configuration.

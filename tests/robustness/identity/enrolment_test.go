@@ -48,7 +48,7 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 		{in.token("node", "enroll-token", "--node", "other"), "the token does not enrol this node"},
 		{"rpl_guessed." + pin, "the token does not enrol this node"},
 		{secret + "." + strings.Repeat("A", len(pin)), "belongs to another installation than the token"},
-		{secret, "is not one that enrols"},
+		{secret, "is not an enrolment token"},
 		{token, "node late of cluster test has a certificate until "},
 		{token, "the token does not enrol this node"},
 	} {

@@ -52,12 +52,12 @@ func TestFromNothingToARestartWithoutRootOrSystemd(t *testing.T) {
 	u.fails("replictl plan restart -c orders", "use builtin.restart")
 	u.fails("replictl run start builtin.restart -c orders --yes", "db-2 do not allow restart")
 	u.does("rm .local/share/replicante/db-2/repliagent.yaml")
-	printed = u.does(second, "End the agent if it runs")
+	printed = u.does(second, "If the agent is running, stop it")
 	endSecond(syscall.SIGTERM)
 	endSecond = u.starts(printed)
 	u.awaits("replictl plan builtin.restart -c orders", "stage restart: 2 nodes")
 	u.does(second, "has joined before")
-	u.fails(line+" --node db-2 --allow restart,patch", "says something else than the flags")
+	u.fails(line+" --node db-2 --allow restart,patch", "conflicts with the flags")
 	u.does(line+" --node db-2 --allow 'restart, restart'  \r\n", "has joined before") // as pasted from a mail
 	u.fails(line+" --node db-3 --driver none", "is used up", "replictl node invite -c orders")
 
@@ -80,9 +80,9 @@ func TestAnInvitationAdmitsOnlyWhatItIsFor(t *testing.T) {
 	u.controlPlane()
 	line := u.invites("") + " --driver none"
 	url, token := strings.Fields(line)[2], strings.Fields(line)[4]
-	u.fails(strings.Replace(line, url, "https://"+testenv.FreeAddress(t), 1), "connection refused", "no firewall closes port")
-	u.fails(strings.Replace(line, "127.0.0.1", "localhost", 1), "certificate is not for localhost", "use that name")
-	u.fails(strings.Replace(line, token, token[:80], 1), "the token is not whole")
+	u.fails(strings.Replace(line, url, "https://"+testenv.FreeAddress(t), 1), "connection refused", "no firewall blocks port")
+	u.fails(strings.Replace(line, "127.0.0.1", "localhost", 1), "certificate is not for localhost", "Use one of the certificate's names")
+	u.fails(strings.Replace(line, token, token[:80], 1), "the token is incomplete")
 	u.fails(strings.Replace(line, token, token[:48]+strings.Repeat("A", 43), 1), "another installation")
 	u.fails(strings.Replace(line, token, "rpl_"+strings.Repeat("A", 43)+token[47:], 1), "not that of an invitation")
 	u.fails(line+" --node 'a b'", `"a b"`)

@@ -26,7 +26,8 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 	}
 	if len(store.Allow) == 0 {
 		if i.Allow == nil {
-			i.say("nothing is allowed, so built-in playbooks cannot run here; to change that, move the agent's file away and join again")
+			i.say("nothing is allowed, so built-in playbooks cannot run here\n" +
+				"  To allow actions, move the agent's config file away and join again.")
 		}
 		return nil
 	}
@@ -80,7 +81,8 @@ func (i *interview) askForActions(ctx context.Context) error {
 func (i *interview) askForRestartCommand(ctx context.Context) (err error) {
 	const why = "the server has no systemd unit of its own"
 	if !i.interactive {
-		return errors.New(why + "; give --restart-command with a command that stops it and starts it again in the background, or --unit")
+		return errors.New(why + "\n  Name its unit with --unit, or give --restart-command.\n" +
+			"  That command must stop the server, and start it again in the background")
 	}
 	i.say("%s. Which shell command stops it, and starts it again in the background?\nIt runs as the user who joins, and must also work while the server is down. Use full paths.", why)
 	for i.file.restart == "" && err == nil {

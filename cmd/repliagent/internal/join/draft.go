@@ -80,7 +80,8 @@ func (d *draft) text() string {
 		}
 	}
 	files := d.tls()
-	fmt.Fprintf(&b, "# Written by repliagent join. repliagent check --config FILE tries a change. After one in datastore, restart the agent while no action runs.\n"+
+	fmt.Fprintf(&b, "# Written by repliagent join. To test a change, run: repliagent check --config FILE\n"+
+		"# After changing the datastore block, restart the agent while no action runs.\n"+
 		"node: {id: %s, cluster: %s}\napi: {listen: none}\nreplicas: [%s]\ndata_dir: %s\ntls:\n  cert_file: %s\n  key_file: %s\n  ca_file: %s\n",
 		quote(d.node.Node), quote(d.node.Cluster), quote(d.replicas...), quote(d.place.Data), quote(files.CertFile), quote(files.KeyFile), quote(files.CAFile))
 	store := &d.datastore
@@ -178,7 +179,7 @@ func mayWrite(dir string) error {
 	case errors.Is(err, fs.ErrNotExist) && filepath.Dir(dir) != dir:
 		return mayWrite(filepath.Dir(dir))
 	case err != nil:
-		return fmt.Errorf("%s cannot be written: %w; run this as root, or name another directory with --dir", dir, err)
+		return fmt.Errorf("%s cannot be written: %w\n  Run this command as root, or name another directory with --dir", dir, err)
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func (i *interview) run(ctx context.Context) (trial datastore.Trial, err error) 
 	}()
 	if i.Driver == none {
 		if len(withoutNone(i.Allow)) > 0 {
-			return trial, errors.New("--allow needs a driver; for any unit, give --driver service --unit NAME")
+			return trial, errors.New("--allow needs a driver\n  To manage a plain systemd unit, give --driver service --unit NAME")
 		}
 		_, err := i.file.load()
 		return trial, err
@@ -177,9 +177,10 @@ func (i *interview) foundNothing() error {
 		what = "no " + cmp.Or(i.Driver, "known") + " server at " + cmp.Or(i.Address, "any port of this machine")
 	}
 	if os.Geteuid() != 0 {
-		what += " among your processes; only root sees all"
+		what += "\n  Only your own processes were searched, because you are not root."
 	}
-	return errors.New("found " + what + ". Start it, or name it with --driver and --address. For a datastore without a driver, give --driver service --unit NAME, or --driver none")
+	return errors.New("found " + what + "\n  Start the datastore, or name it with --driver and --address.\n" +
+		"  For a datastore without a driver, give --driver service --unit NAME, or --driver none")
 }
 
 // askWhich asks the user which of the detected servers this node represents, and returns its index.
@@ -240,13 +241,14 @@ func (i *interview) logIn(ctx context.Context) (datastore.Trial, error) {
 		case err == nil || ctx.Err() != nil || errors.As(err, new(errFile)) || errors.Is(err, datastore.ErrUnsupported):
 			return trial, err
 		case errors.Is(err, datastore.ErrDown):
-			return trial, fmt.Errorf("%w; start it, or correct --address", err)
+			return trial, fmt.Errorf("%w\n  Start the datastore, or correct --address", err)
 		case errors.Is(err, datastore.ErrNoSentinel):
 			err = i.findSentinel(ctx, err)
 		case store.TLS == nil && speaksTLS(ctx, store.Address):
 			err = i.askForTLS(ctx)
 		case errors.As(err, new(*tls.CertificateVerificationError)):
-			return trial, fmt.Errorf("%w; check --tls-ca-file. If only the name is wrong, give an --address with that name, or --tls-verify ca", err)
+			return trial, fmt.Errorf("%w\n  Check --tls-ca-file.\n"+
+				"  If only the host name is wrong, use the certificate's name in --address, or give --tls-verify ca", err)
 		case !i.interactive || logins == maxLogins:
 			flags := "--user and --password-file"
 			if errors.Is(err, datastore.ErrSentinel) {
@@ -334,7 +336,8 @@ func speaksTLS(ctx context.Context, address string) (speaks bool) {
 func (i *interview) askForTLS(ctx context.Context) error {
 	store := &i.file.datastore
 	if !i.interactive {
-		return fmt.Errorf("%s uses TLS; give --tls-ca-file, and --tls-cert-file with --tls-key-file if it asks for a certificate", store.Address)
+		return fmt.Errorf("%s uses TLS\n  Give --tls-ca-file.\n"+
+			"  If the server requires a client certificate, also give --tls-cert-file and --tls-key-file", store.Address)
 	}
 	i.say("%s uses TLS.", store.Address)
 	files := &config.DatastoreTLS{}

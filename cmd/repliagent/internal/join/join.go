@@ -98,7 +98,8 @@ func Run(ctx context.Context, args []string, o Options, in *os.File, out io.Writ
 func (j *joiner) check(ctx context.Context) (record.JoinAnswer, error) {
 	invited, err := j.plane.CheckJoin(ctx, j.asked)
 	if err == nil && invited.Node != j.asked.Node {
-		return invited, fmt.Errorf("the invitation is for node %s, and this is node %s; make another one: replictl node invite -c %s --node %[2]s",
+		return invited, fmt.Errorf("the invitation is for node %s, and this is node %s\n"+
+			"  To invite this node, run: replictl node invite -c %s --node %[2]s",
 			invited.Node, j.asked.Node, invited.Cluster)
 	}
 	return invited, explain(err)
@@ -138,7 +139,7 @@ func (j *joiner) withNewFile(ctx context.Context) error {
 	}
 	written, err := file.write()
 	if err != nil {
-		return fmt.Errorf("%w; repeat this command, which uses nothing up", err)
+		return fmt.Errorf("%w\n  Repeat this command, which does not count as another use of the invitation", err)
 	}
 	j.say("wrote %s", strings.Join(written, ", "))
 	return j.start(ctx, invited, "restart")
@@ -147,32 +148,33 @@ func (j *joiner) withNewFile(ctx context.Context) error {
 // withExistingFile keeps the existing config file, and gets a certificate for the configured node if necessary.
 func (j *joiner) withExistingFile(ctx context.Context) error {
 	path := j.place.File()
-	again := "To answer the questions again, move that file away and repeat this. For a second node on this machine, add --node NAME --dir DIRECTORY"
+	again := "  To configure the agent again, move that file away and repeat this command.\n" +
+		"  For a second node on this machine, add --node NAME --dir DIRECTORY"
 	c, err := config.LoadAgent(path, nil)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w\n%s", err, again)
 	case !c.TLS.Used():
-		return fmt.Errorf("%s exists, and has no tls. %s", path, again)
+		return fmt.Errorf("%s exists, and has no tls block\n%s", path, again)
 	case j.Node != "" && j.Node != c.Node.ID:
-		return fmt.Errorf("%s exists, and is for node %s. %s", path, c.Node.ID, again)
+		return fmt.Errorf("%s exists, and is for node %s\n%s", path, c.Node.ID, again)
 	case j.contradicts(c.Datastore):
-		return fmt.Errorf("%s exists, and its datastore block says something else than the flags; edit it. %s", path, again)
+		return fmt.Errorf("%s exists, and its datastore block conflicts with the flags\n  To change a setting, edit the file.\n%s", path, again)
 	}
 	j.asked.Node = c.Node.ID
 	certified := j.plane.ownerOf(ctx, c.TLS) == record.NodeKey{Cluster: c.Node.Cluster, Node: c.Node.ID}
 	invited, err := j.check(ctx)
 	switch {
 	case err == nil && invited.Cluster != c.Node.Cluster:
-		return fmt.Errorf("%s exists, and is for cluster %s; the invitation is for cluster %s. %s", path, c.Node.Cluster, invited.Cluster, again)
+		return fmt.Errorf("%s exists, and is for cluster %s\n  The invitation is for cluster %s.\n%s", path, c.Node.Cluster, invited.Cluster, again)
 	case certified && (admitsNoMore(err) || err == nil && invited.Repeated):
-		j.say("kept %s and the certificate: this machine has joined before. To change the agent, edit that file", path)
+		j.say("kept %s and the certificate: this machine has joined before\n  To change the agent's settings, edit that file.", path)
 		invited.Cluster, invited.Node = c.Node.Cluster, c.Node.ID
 		return j.start(ctx, invited, "start")
 	case err != nil:
 		return err
 	case !slices.ContainsFunc(c.Replicas, func(url string) bool { return slices.Contains(j.plane.Servers, strings.TrimRight(url, "/")) }):
-		j.say("warning: replicas in %s has none of these URLs", path)
+		j.say("warning: %s lists none of the given URLs under replicas", path)
 	}
 	if c.Datastore != nil {
 		trial, _, _ := try(ctx, *c.Datastore, j.Secret) // a node whose datastore is down still needs its certificate
@@ -206,7 +208,8 @@ func (j *joiner) getCertificate(ctx context.Context, files config.TLS) (record.J
 	asked.Request = request
 	joined, err := j.plane.Join(ctx, asked)
 	if errors.Is(err, client.ErrNoServer) {
-		return joined, fmt.Errorf("%w; nothing was written: repeat this command, which uses nothing up", err)
+		return joined, fmt.Errorf("%w\n  Nothing was written.\n"+
+			"  Repeat this command, which does not count as another use of the invitation", err)
 	}
 	if err != nil {
 		return joined, explain(err)
@@ -215,7 +218,7 @@ func (j *joiner) getCertificate(ctx context.Context, files config.TLS) (record.J
 		err = cmp.Or(err, ca.MakeDirectory(filepath.Dir(file)))
 	}
 	if err := cmp.Or(err, ca.AddRoot(files.CAFile, j.plane.root), ca.SavePair(files.CertFile, []byte(joined.Certificate), files.KeyFile, key)); err != nil {
-		return joined, fmt.Errorf("%w; repeat this command, which uses nothing up", err)
+		return joined, fmt.Errorf("%w\n  Repeat this command, which does not count as another use of the invitation", err)
 	}
 	return joined, nil
 }
@@ -246,7 +249,7 @@ func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb strin
 	}
 	switch {
 	case !service && j.replacesFile:
-		j.say("End the agent if it runs, since it has the earlier file. Then start it, and keep it running:\n  %s", j.place.Command())
+		j.say("If the agent is running, stop it, because it still uses the old config file. Then start it, and keep it running:\n  %s", j.place.Command())
 	case !service:
 		j.say("Start the agent, and keep it running:\n  %s", j.place.Command())
 	case j.NoStart:

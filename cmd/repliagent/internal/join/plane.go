@@ -44,7 +44,7 @@ func (j *joiner) readToken(ctx context.Context) (text string, err error) {
 	text = j.Token
 	switch {
 	case (j.Token == "") == (j.TokenFile == ""):
-		return "", errors.New("give one of --token and --token-file; replictl node invite -c CLUSTER prints the whole command")
+		return "", errors.New("give one of --token and --token-file\n  To get the complete join command, run: replictl node invite -c CLUSTER")
 	case j.TokenFile != "":
 		text, err = readSmall(j.TokenFile)
 	case text == "-" && j.interactive:
@@ -58,7 +58,8 @@ func (j *joiner) readToken(ctx context.Context) (text string, err error) {
 	const length = len(access.TokenPrefix) + 43 + 1 + 43
 	text = wholeToken.FindString(text)
 	if text == "" {
-		return "", fmt.Errorf("the token is not whole: a whole one has %d characters, begins with %s and has a dot in the middle; copy it from replictl node invite",
+		return "", fmt.Errorf("the token is incomplete\n  A token has %d characters, begins with %s and has a dot in the middle.\n"+
+			"  Copy it again from the output of replictl node invite",
 			length, access.TokenPrefix)
 	}
 	return text[:length], nil
@@ -128,7 +129,7 @@ func replicaURLs(args []string) (urls []string, err error) {
 		}
 		u, err := url.Parse(strings.TrimRight(text, "/"))
 		if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.Path != "" || u.User != nil {
-			return nil, fmt.Errorf("%q is not the URL of a replica with TLS; write for example https://core.example:16016", text)
+			return nil, fmt.Errorf("%q is not the URL of a replica with TLS\n  Use a URL such as https://core.example:16016", text)
 		}
 		if bare && u.Port() == "" {
 			u.Host = net.JoinHostPort(u.Hostname(), "16016")
@@ -136,7 +137,7 @@ func replicaURLs(args []string) (urls []string, err error) {
 		urls = append(urls, "https://"+u.Host)
 	}
 	if len(urls) == 0 {
-		return nil, errors.New("the URL of the control plane is missing; replictl node invite -c CLUSTER prints the whole command")
+		return nil, errors.New("the URL of the control plane is missing\n  To get the complete join command, run: replictl node invite -c CLUSTER")
 	}
 	return urls, nil
 }
@@ -156,11 +157,11 @@ func FindRoot(ctx context.Context, replicas []string, pin string) (*x509.Certifi
 		case err == nil:
 			return root, nil
 		case errors.As(err, new(*net.DNSError)):
-			err = fmt.Errorf("this machine does not know the name %s; add it to DNS or to /etc/hosts", address.Hostname())
+			err = fmt.Errorf("this machine does not know the name %s\n  Add the name to DNS or to /etc/hosts", address.Hostname())
 		case errors.As(err, &network) && network.Op == "dial" || errors.Is(err, context.DeadlineExceeded):
-			err = fmt.Errorf("%w; check that replicore runs there, and that no firewall closes port %s", err, port)
+			err = fmt.Errorf("%w\n  Check that replicore runs there, and that no firewall blocks port %s", err, port)
 		default:
-			err = fmt.Errorf("%w; use the URL and the token of one line of replictl node invite", err)
+			err = fmt.Errorf("%w\n  Take the URL and the token from the same output of replictl node invite", err)
 		}
 		failed = errors.Join(failed, fmt.Errorf("%s: %w", replica, err))
 	}
@@ -223,7 +224,7 @@ func admitsNoMore(err error) bool {
 // explain adds advice to a TLS host name mismatch. It returns other errors unchanged.
 func explain(err error) error {
 	if errors.As(err, new(x509.HostnameError)) {
-		return fmt.Errorf("%w; use that name in the URL", err)
+		return fmt.Errorf("%w\n  Use one of the certificate's names in the URL", err)
 	}
 	return err
 }

@@ -20,16 +20,16 @@ argument_specs:
       replicante_agent_config:
         type: dict
         description:
-          - What /etc/replicante/repliagent.yaml has, if join is not to write it. The agent checks it before it replaces the file.
+          - The content of /etc/replicante/repliagent.yaml. If it is not set, join writes the file. New content is validated first.
           - With api.listen set to none, and the URLs of several replicas in replicas, the node needs no open port.
       replicante_agent_apt_source:
         type: str
         default: ""
-        description: The line of sources.list for the repository with the package. Without it the machine knows one already, or the package is a URL.
+        description: The line of sources.list for the repository with the package. Leave it empty if the repository is already configured, or if the package is a URL.
       replicante_agent_package:
         type: str
         default: replicante-agent
-        description: The package, where wanted with its version as apt or dnf writes it; or the URL of an RPM.
+        description: The package name, optionally with a version in apt or dnf syntax, or the URL of an RPM.
       replicante_agent_package_state:
         type: str
         default: present
@@ -40,5 +40,5 @@ argument_specs:
         default: idle
         choices: [idle, always, never]
         description:
-          - When an agent is restarted that runs with an earlier program or configuration. An agent that stops kills the action that it runs.
-          - With idle, only while it runs none. With always, also then. Hosts that wait for a restart are listed.
+          - When to restart an agent whose binary or configuration has changed. A restart kills the running action.
+          - With idle, the role restarts only agents that run no action. It lists the hosts that still need a restart.

@@ -2,7 +2,7 @@ argument_specs:
   main:
     short_description: Hold the node of a host while a play works on it
     description:
-      - Waits until the cluster can spare the node. Import it in pre_tasks, and import its tasks release in post_tasks.
+      - Waits until the cluster can spare the node. Import the role in pre_tasks, and its task file "release" in post_tasks.
       - The play needs serial 1, and the document of the cluster needs nodes_may_hold.
       - The id of the hold is then in replicante_hold_granted.run. A task that calls repliagent hold needs it in REPLICANTE_RUN_ID.
     options:
@@ -15,14 +15,14 @@ argument_specs:
         default: ""
         description:
           - The holder's name. By default it has the user and the machine that run Ansible, and the file and line at which the play begins.
-          - Plays with one name share their holds, so they must not run at the same time.
+          - Plays with the same holder name share their holds, so they must not run at the same time.
       replicante_hold_reason:
         type: str
-        description: The reason, for those who wait and for the audit; by default the name of the play.
+        description: The reason, shown to waiting holders and in the audit log. The default is the name of the play.
       replicante_hold_for:
         type: int
         default: 3600
-        description: The seconds after which the hold calls a person. That frees nothing.
+        description: The seconds after which the hold is reported as overdue. The node stays held.
       replicante_hold_timeout:
         type: int
         default: 3600
