@@ -2,7 +2,6 @@ package campaign
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/playbook"
@@ -11,9 +10,6 @@ import (
 
 // A child's state does not show which actions ran. So before a campaign continues, it reviews the node records of each child that
 // has ended.
-
-// testActions is the prefix of the built-in actions that change nothing.
-const testActions = "agent.replicante.io/test."
 
 // Review is a request to find out what an ended child did. The runner responds with Findings.
 type Review struct {
@@ -46,7 +42,7 @@ func (r Review) Find(spec *playbook.Spec, nodes []record.RunNode, known []record
 				continue
 			}
 			ran[step{a.Stage, a.Step}] = true
-			if effect := effects[n.ID()][a.Kind]; effect != record.EffectNone && !strings.HasPrefix(a.Kind, testActions) {
+			if effect := effects[n.ID()][a.Kind]; effect != record.EffectNone && !record.IsTestAction(a.Kind) {
 				f.changed, touched[n.ID()], stopped = true, true, effect == record.EffectStop
 			}
 		}

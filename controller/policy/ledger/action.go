@@ -278,7 +278,8 @@ func larger(rec *record.RunNode, most int) bool {
 	rough := roughPart * (1 + len(rec.Stages) + len(rec.Actions) + len(rec.History))
 	for i := range rec.Actions {
 		a := &rec.Actions[i]
-		rough += len(a.AgentURL) + len(a.Digest.Action) + len(a.Digest.Program) + contentSize(a) + errorSize(a.Error)
+		rough += len(a.Digest.Action) + len(a.Digest.Program) + len(a.Digest.Shape) + len(a.Digest.Files)
+		rough += len(a.AgentURL) + contentSize(a) + errorSize(a.Error)
 		for _, s := range a.Secrets {
 			rough += roughSecret + len(s.Name) + len(s.Path)
 		}

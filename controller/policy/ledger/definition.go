@@ -13,10 +13,10 @@ import (
 // maxDifferences bounds the warnings of a run about steps whose digests differ.
 const maxDifferences = 10
 
-// digestKey identifies a step and one of record.DigestParts.
+// digestKey identifies the digests of a step that may be compared with each other. See record.Digest.Compared.
 type digestKey struct {
-	stage, step, part string
-	rollback          bool
+	stage, step, part, scope string
+	rollback                 bool
 }
 
 // nodeDigest is one part of a digest, with the node that reported it.
@@ -58,7 +58,7 @@ func (l *Ledger) setDigest(n *Node, digest record.Digest) {
 	a.Digest = digest
 	for i, first := range l.firstDigests(n, a) {
 		part := record.DigestParts[i]
-		if own := digest.Part(part); own != "" && own != first.digest {
+		if _, own := digest.Compared(part); own != "" && own != first.digest {
 			l.warnOfDifference(a, part, first, nodeDigest{n.ID(), own})
 			return
 		}
@@ -69,9 +69,10 @@ func (l *Ledger) setDigest(n *Node, digest record.Digest) {
 // If none is known yet, it records and returns the action's own digest.
 func (r *Records) firstDigests(n *Node, a *record.Action) (first []nodeDigest) {
 	for _, part := range record.DigestParts {
-		key := digestKey{a.Stage, a.Step, part, a.Pass == record.PassRollback}
+		scope, hash := a.Digest.Compared(part)
+		key := digestKey{a.Stage, a.Step, part, scope, a.Pass == record.PassRollback}
 		if r.digests[key].digest == "" {
-			r.digests[key] = nodeDigest{n.ID(), a.Digest.Part(part)}
+			r.digests[key] = nodeDigest{n.ID(), hash}
 		}
 		first = append(first, r.digests[key])
 	}
