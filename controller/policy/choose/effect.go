@@ -69,12 +69,13 @@ func LacksAction(r *ledger.Records, n *ledger.Node, step *playbook.Step) bool {
 }
 
 // LostStep returns the index of a step that a node has to repeat because its agent has lost the step's result, or -1.
+// A step that the agent no longer offers is not repeated: the run would skip it, and come back to it for ever.
 func LostStep(r *ledger.Records, n *ledger.Node) int {
 	a := n.LastAction()
 	if !TraitsOf(r).RepeatsLostSteps || a == nil || !a.ResultLost(&n.Fact) {
 		return -1
 	}
-	return slices.IndexFunc(r.StageSpec().Steps, func(step playbook.Step) bool { return step.Name == a.Step })
+	return slices.IndexFunc(r.StageSpec().Steps, func(step playbook.Step) bool { return step.Name == a.Step && !LacksAction(r, n, &step) })
 }
 
 // tookOut reports whether this run may have stopped a node, and has not seen it healthy since.
