@@ -113,7 +113,7 @@ func TestSmallMistakesGetAHint(t *testing.T) {
 	d.write(filepath.Join(folder, "more", "demo.yaml"), demoDocument)
 	d.shows(d.run("apply", "-f", folder).err, "not read without -R")
 	d.fails(exit.Error, "did you mean "+d.file+"?", "apply", "-f", filepath.Join(folder, "restart.yml"))
-	d.fails(exit.Error, "The newest revision is 1", "run", "start", "restart", "--revision", "9")
+	d.fails(exit.Error, "the newest is 1", "run", "start", "restart", "--revision", "9")
 	d.Fail(&record.RejectedError{Code: record.CodePlaybookNotFound, Data: record.Document{"playbook": "restart", "revision": int64(9)}})
-	d.fails(exit.Error, "the newest is 1", "plan", "restart", "--revision", "9")
+	d.fails(exit.Error, "The newest revision is 1", "plan", "restart", "--revision", "9")
 }

@@ -17,14 +17,9 @@ func TestAHoldEndsIfItsAgentReturnsWithoutJournalAndWithoutRejoin(t *testing.T) 
 	node := w.known["node-1"]
 	node.Kinds, node.JournalID = []string{record.ActionRejoin}, "first"
 	w.known["node-1"], w.facts["node-1"] = node, node
-	w.run.Hold = &record.Hold{RunID: w.run.ID, Node: "node-1", State: record.HoldWaiting, HoldTerms: record.HoldTerms{ForMS: 60_000}}
+	w.run.Hold = &record.Hold{RunID: w.run.ID, Node: "node-1", State: record.HoldReleased, Replaces: "earlier", ExpiresTS: new(w.now.Add(time.Hour))}
 	w.load(false)
 	w.apply(policy.Admit{})
-	for range 3 {
-		w.observe()
-		w.apply(policy.Asked{})
-	}
-	w.apply(policy.Release{})
 	w.watch(3 * time.Second)
 	w.end("node-1", record.ActionDone, "")
 	w.ended(record.RunRunning)

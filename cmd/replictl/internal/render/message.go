@@ -31,6 +31,9 @@ func withoutRepeats(e, other *record.Explanation, label string) *record.Explanat
 		end++
 	}
 	rest.Cause = slices.Concat(e.Cause[:at], e.Cause[end:])
+	if len(rest.Cause) > 0 && strings.HasPrefix(rest.Cause[0], "… and ") { // the list before this line is gone
+		rest.Cause = rest.Cause[1:]
+	}
 	rest.Advice = strings.TrimSpace(strings.TrimPrefix(e.Advice, other.Advice))
 	return &rest
 }

@@ -17,6 +17,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
+// busy is the data of a failed step.
+var busy = map[string]any{"step": "stop", "exit_code": 1, "last_stderr_line": "redis: cannot stop: busy"}
+
 var started = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 type nodeCounts = map[record.NodeState]int
@@ -34,7 +37,7 @@ func runningView() View {
 				{Name: "verify_everything", State: record.StagePending},
 			}},
 		ProblemNodes: []record.RunNode{
-			{Node: "node-2", State: record.NodeFailed, Error: &record.Error{Code: "exit", Message: `step stop failed: exit code 1: "redis: cannot stop: busy"`}},
+			{Node: "node-2", State: record.NodeFailed, Error: text.ForError(&record.Error{Code: "exit", Data: busy})},
 		},
 	}
 }
@@ -46,8 +49,8 @@ func TestARunIsDrawnToFitTheWidth(t *testing.T) {
 	failed.Run.FinishTS, failed.Run.RequestedBy = &settled, "ann@desk"
 	failed.Run.State, failed.Run.EndTS, failed.Run.Waiting = record.RunFailed, &finish, nil
 	failed.Run.Reason = "security update"
-	failed.Run.Error = &record.Error{Code: "max_failures",
-		Message: `2 of 10 nodes failed: node-2 (step stop failed: exit code 1: "redis: cannot stop: busy"); and 1 more; max_failures is 1`}
+	failed.Run.Error = text.ForError(&record.Error{Code: "max_failures", Data: record.Document{"stage": "restart", "failed": 2, "nodes": 10, "max_failures": 1,
+		"named": []any{map[string]any{"node": "node-2", "error": map[string]any{"code": "exit", "data": busy}}}}})
 	failed.Run.Stages[1].State, failed.Run.Stages[1].Error = record.StageFailed, failed.Run.Error
 	failed.Run.Stages[2].State = record.StageNotReached
 
@@ -77,7 +80,7 @@ func TestARunIsDrawnToFitTheWidth(t *testing.T) {
 		record.RunStage{Name: "restart", Pass: record.PassNewcomers, PassNumber: 1, State: record.StageDone, Batch: 1, Batches: 1,
 			Counts: nodeCounts{record.NodeDone: 1}},
 		record.RunStage{Name: "restart", Pass: record.PassNewcomers, PassNumber: 2, State: record.StageCancelled, Batch: 1, Batches: 1,
-			Counts: nodeCounts{record.NodeCancelled: 1}, Error: &record.Error{Message: "stage restart: 1 of 2 nodes failed"}})
+			Counts: nodeCounts{record.NodeCancelled: 1}, Error: text.ForError(&record.Error{Code: "max_failures", Data: record.Document{"stage": "restart", "failed": 1, "nodes": 2}})})
 	passes.ProblemNodes = []record.RunNode{{Node: "node-2", State: record.NodeUnknown, Error: &record.Error{Code: record.CodeUnknown,
 		Message: "its agent did not report how step stop ended"}},
 		{Node: "node-1", State: record.NodeIncomplete, History: []record.NodeChange{{State: record.NodeIncomplete,
