@@ -1,4 +1,4 @@
-// Package docs_test keeps the documents true: what they show is evaluated, validated and compared with the code.
+// Package docs_test checks the manual: it evaluates and validates the examples, and compares the tables with the code.
 package docs_test
 
 import (
@@ -12,7 +12,7 @@ import (
 // block is a fenced block of a document.
 type block struct {
 	file string
-	line int // of its first line of text
+	line int // the number of the block's first line of text
 	lang string
 	text string
 }
@@ -49,7 +49,7 @@ func read(t *testing.T, file string) string {
 	return string(text)
 }
 
-// blocks are the fenced blocks of a document. A fence in a list is indented, and its text with it.
+// blocks returns the fenced blocks of a document, including indented blocks inside lists.
 func blocks(t *testing.T, file string) []block {
 	t.Helper()
 	var found []block
@@ -76,8 +76,8 @@ func blocks(t *testing.T, file string) []block {
 	return found
 }
 
-// of are the blocks of all documents in one language.
-func of(t *testing.T, lang string) []block {
+// blocksIn returns the fenced blocks of all documents that are marked with the language lang.
+func blocksIn(t *testing.T, lang string) []block {
 	t.Helper()
 	var found []block
 	for _, file := range files(t) {
@@ -90,7 +90,7 @@ func of(t *testing.T, lang string) []block {
 	return found
 }
 
-// section is the text of a document from a heading to the next one of the same level or above.
+// section returns the text under a heading, including its subsections.
 func section(t *testing.T, file, heading string) string {
 	t.Helper()
 	_, text, found := strings.Cut("\n"+read(t, file), "\n"+heading+"\n")

@@ -17,7 +17,7 @@ import (
 
 const expressions = "reference/expressions.md"
 
-// sample is the playbook and the facts on which the documents show examples.
+// sample is the playbook and the facts against which the manual's example expressions are evaluated.
 type sample struct {
 	playbook string
 	spec     record.Document
@@ -27,7 +27,7 @@ type sample struct {
 func readSample(t *testing.T) sample {
 	t.Helper()
 	found := blocks(t, expressions)
-	if len(found) < 2 { // they are the last two
+	if len(found) < 2 { // the sample is in the last two blocks
 		t.Fatalf("%s has no sample", expressions)
 	}
 	text, vars := found[len(found)-2], found[len(found)-1]
@@ -47,7 +47,7 @@ func document(t *testing.T, b block, text string) record.Document {
 	return d
 }
 
-// withStage is the sample's playbook with one more stage, as it is applied.
+// withStage appends a stage to the sample's playbook, validates the playbook as apply does, and returns the parsed stage.
 func (s sample) withStage(t *testing.T, stage map[string]any) (*playbook.Stage, error) {
 	t.Helper()
 	spec := record.Document{}
@@ -66,7 +66,7 @@ func (s sample) withStage(t *testing.T, stage map[string]any) (*playbook.Stage, 
 	return &loaded.Stages[len(stages)], nil
 }
 
-// args are the args of a step of the sample, compiled.
+// args compiles args as the arguments of a step in the sample's playbook.
 func (s sample) args(t *testing.T, args any) (*playbook.Template, error) {
 	t.Helper()
 	stage, err := s.withStage(t, map[string]any{"name": "example", "steps": []any{
@@ -77,13 +77,13 @@ func (s sample) args(t *testing.T, args any) (*playbook.Template, error) {
 	return stage.Steps[0].Args, nil
 }
 
-// example is an expression, and the comment behind it that says what it gives.
+// example is an expression with its expected result, which the manual shows in a trailing comment.
 type example struct {
 	block
 	text, want string
 }
 
-// examples are those of a block: an expression may take several lines, and the comment with its result ends it.
+// examples splits a block into examples. An expression may span several lines, and ends at the comment with its result.
 func examples(t *testing.T, b block) []example {
 	t.Helper()
 	var found []example
@@ -105,7 +105,7 @@ func examples(t *testing.T, b block) []example {
 func TestExpressionsOfTheDocumentsGiveWhatTheySay(t *testing.T) {
 	s := readSample(t)
 	count := 0
-	for _, b := range of(t, "cel") {
+	for _, b := range blocksIn(t, "cel") {
 		for _, x := range examples(t, b) {
 			count++
 			if got := s.result(t, x.text); !agrees(x.want, got) {
@@ -118,7 +118,7 @@ func TestExpressionsOfTheDocumentsGiveWhatTheySay(t *testing.T) {
 	}
 }
 
-// result is what an expression gives, as JSON, or why it gives nothing.
+// result evaluates an expression. It returns the value as JSON, or the reason why there is no value.
 func (s sample) result(t *testing.T, text string) string {
 	if strings.Contains(text, "before.") {
 		return s.effect(t, text)
@@ -141,7 +141,7 @@ func (s sample) result(t *testing.T, text string) string {
 	return string(encoded)
 }
 
-// effect is what an expression gives as the wait_for of a step.
+// effect evaluates an expression as the wait_for of a step.
 func (s sample) effect(t *testing.T, text string) string {
 	t.Helper()
 	stage, err := s.withStage(t, map[string]any{"name": "example", "steps": []any{
@@ -156,7 +156,7 @@ func (s sample) effect(t *testing.T, text string) string {
 	return strconv.FormatBool(holds)
 }
 
-// reason is the first problem.
+// reason returns the text of the first problem in err.
 func reason(err error) string {
 	var problems record.Problems
 	if errors.As(err, &problems) && len(problems) > 0 {
@@ -165,7 +165,7 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// agrees compares a result with what a document says, which may be the beginning of why something is absent, fails or is refused.
+// agrees reports whether a result matches the manual. For an absent value or an error, the manual may quote only the beginning.
 func agrees(want, got string) bool {
 	if kind, _, _ := strings.Cut(want, ":"); kind == "absent" || kind == "fails" || kind == "refused" {
 		return strings.HasPrefix(got, want)

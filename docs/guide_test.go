@@ -105,7 +105,7 @@ func TestTheGuideMakesOneBackupPerRunAndKeepsTheNewest(t *testing.T) {
 	}
 	p.must("pg-2", firstRun, "make-backup", backups)
 	p.touch("pg-2/full")
-	p.must("pg-2", firstRun, "make-backup", backups) // it copies nothing, or it would fail
+	p.must("pg-2", firstRun, "make-backup", backups) // succeeds on a full disk, because the backup already exists
 	if p.try("pg-2", secondRun, "make-backup", backups) {
 		t.Error("a backup succeeded on a full disk")
 	}

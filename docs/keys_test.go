@@ -16,17 +16,17 @@ import (
 	"github.com/replicante-io/playbooks/tests/generated"
 )
 
-// keyPart is a generated part of the reference. It describes one mapping, and the mappings in it that have no part of their own.
+// keyPart is a generated part of the reference. It describes one YAML mapping, and any nested mappings without their own part.
 type keyPart struct {
 	file, name string
 	table      *keys.Mapping
-	// An example is proved in a document that consists of head, the example, and those lines of rest whose keys the example lacks.
+	// The test wraps each example in a document: head, then the example, then the lines of rest whose keys the example does not set.
 	head   string
 	indent int
 	rest   []string
 }
 
-// keyParts returns the parts. A mapping that several of them have is described in the first.
+// keyParts returns all generated parts. If several parts contain the same mapping, only the first describes it.
 func keyParts() []keyPart {
 	inner := func(m *keys.Mapping, key string) *keys.Mapping { return mappingIn(m.Key(key).Type) }
 	var parts []keyPart
@@ -56,7 +56,7 @@ func keyParts() []keyPart {
 		[]string{"name: example", "run: {playbook: upgrade}"}})
 }
 
-// mappingIn returns the mapping that a value of the type, or an item of it, can be. It returns nil if there is none.
+// mappingIn returns the mapping that t accepts, either directly or as an item. It returns nil if t accepts no mapping.
 func mappingIn(t keys.Type) *keys.Mapping {
 	switch t := t.(type) {
 	case *keys.Mapping:
@@ -77,7 +77,7 @@ func mappingIn(t keys.Type) *keys.Mapping {
 type describedKey struct {
 	keys.Key
 	path string // such as health.settle
-	like string // a link to an earlier key with the same keys inside; "": none
+	like string // a link to an earlier key with the same nested keys, or empty
 }
 
 // described returns the keys of the part, each followed by the keys inside it.
@@ -215,7 +215,7 @@ func typeInWords(t keys.Type) string {
 	panic(fmt.Sprintf("typeInWords has no case for %T: add one", t))
 }
 
-// unbreakable is a word, which may include code with spaces.
+// unbreakable matches a word that must stay on one line. A code span counts as one word, even if it contains spaces.
 var unbreakable = regexp.MustCompile("(?:`[^`]*`|\\S)+")
 
 // wrapLines breaks the paragraphs and list items of Markdown at 140 characters.
@@ -265,7 +265,7 @@ func TestEveryKeyHasAnExampleThatTheParserAccepts(t *testing.T) {
 	}
 }
 
-// usesKey reports whether a value, or an item of it, has the path.
+// usesKey reports whether value contains the key at path. For a list, any item may contain it.
 func usesKey(value any, path []string) bool {
 	if len(path) == 0 {
 		return value != nil
@@ -277,7 +277,7 @@ func usesKey(value any, path []string) bool {
 	return usesKey(mapping[path[0]], path[1:])
 }
 
-// around completes an example to a document.
+// around wraps an example in a complete document.
 func (p keyPart) around(example string, parsed yamltree.Value) string {
 	given := func(key string) bool { return parsed.Child(key).Given() }
 	for _, line := range p.rest {
@@ -296,7 +296,7 @@ func isExampleOfKey(b block) bool {
 	})
 }
 
-// TestGeneratedDifferencesOfEarlierDefaults lists what is reported for a playbook that has every difference.
+// TestGeneratedDifferencesOfEarlierDefaults generates its list from a playbook that every changed default affects.
 func TestGeneratedDifferencesOfEarlierDefaults(t *testing.T) {
 	parsed, err := playbook.Parse("earlier.yaml", []byte(`
 apiVersion: replicante.io/v1

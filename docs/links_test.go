@@ -21,7 +21,7 @@ var (
 
 func TestLinksLeadSomewhere(t *testing.T) { followLinks(t, files(t)) }
 
-// TestLinksOfTheInstalledManualLeadSomewhere looks only at what the package of the manual has: the other packages may be absent.
+// Links must resolve within replicante-core, which ships the manual, because the other packages may not be installed.
 func TestLinksOfTheInstalledManualLeadSomewhere(t *testing.T) {
 	installed, packed := t.TempDir(), t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "../tools/install-manual", installed).CombinedOutput(); err != nil {

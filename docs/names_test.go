@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// TestHooksCanBeForEveryTypeOfEvent compares the list by which configurations are checked.
+// TestHooksCanBeForEveryTypeOfEvent checks the list of event types that config files are validated against.
 func TestHooksCanBeForEveryTypeOfEvent(t *testing.T) {
 	var listed []string
 	for _, event := range record.EventTypes {
@@ -32,7 +32,7 @@ func TestTheDocumentOfProbesNamesEveryStatus(t *testing.T) {
 	}
 }
 
-// TestEveryCodeOfAnAnswerIsDescribed looks at the codes that are not written as one of the described constants.
+// TestEveryCodeOfAnAnswerIsDescribed checks the codes that the source writes without using a documented constant.
 func TestEveryCodeOfAnAnswerIsDescribed(t *testing.T) {
 	used := constants("../agent/wire/wire.go", "Code")(t)
 	for _, pattern := range []string{"../api/*.go", "../api/internal/*/*.go", "../internal/transport/*.go"} {
@@ -54,7 +54,7 @@ func TestEveryCodeOfAnAnswerIsDescribed(t *testing.T) {
 	}
 }
 
-// TestTheReferenceNamesTheDataOfEvents takes the events from the transcripts of the policy, which show most of their data.
+// TestTheReferenceNamesTheDataOfEvents takes its events from the policy's test transcripts, which contain most data keys.
 func TestTheReferenceNamesTheDataOfEvents(t *testing.T) {
 	common, table, _ := strings.Cut(read(t, "reference/events.md"), "<!-- generated")
 	event, key := regexp.MustCompile(`(?m)^  ([a-z]+\.[a-z]+)( .*)?$`), regexp.MustCompile(` ([a-z_]+)=`)
@@ -99,7 +99,7 @@ func TestDocumentsAlertsAndDashboardsUseMetricsThatExist(t *testing.T) {
 	}
 }
 
-// ansibleVariables are the names of the roles for Ansible and their variables, which look like metrics.
+// ansibleVariables returns the names of the Ansible roles and their variables, which could be mistaken for metric names.
 func ansibleVariables(t *testing.T) []string {
 	var found []string
 	for _, role := range []string{"replicante_agent", "replicante_hold"} {

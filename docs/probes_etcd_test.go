@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-func TestTheProbeAndTheScriptsOfEtcdWorkWithUsersAndAConfigurationFile(t *testing.T) {
+func TestTheProbeOfEtcdWorksWithUsersAndAConfigurationFile(t *testing.T) {
 	for version, programs := range versions(t, "etcd", "etcd", "/usr/bin") {
 		t.Run(version, func(t *testing.T) {
 			members := startEtcd(t, programs)
@@ -44,10 +44,7 @@ func TestTheProbeAndTheScriptsOfEtcdWorkWithUsersAndAConfigurationFile(t *testin
 				return leader, follower
 			}
 			leader, follower := roles()
-			if out, err := follower.script("move-leader"); err != nil || !strings.Contains(out, "is not the leader") {
-				t.Errorf("move-leader on a follower: %v\n%s", err, out)
-			}
-			if out, err := leader.script("move-leader"); err != nil {
+			if out, err := leader.ctl("move-leader", follower.observe(t).StoreID); err != nil {
 				t.Errorf("move-leader on the leader: %v\n%s", err, out)
 			}
 			if now, _ := roles(); now == leader {
@@ -69,7 +66,7 @@ func TestTheProbeAndTheScriptsOfEtcdWorkWithUsersAndAConfigurationFile(t *testin
 	}
 }
 
-// etcdMember is a member that ends with the test.
+// etcdMember is an etcd process that is stopped when the test ends.
 type etcdMember struct {
 	name, dir, url, peer, programs string
 	process                        interface{ Kill() }
@@ -98,7 +95,7 @@ func startEtcd(t *testing.T, programs string) []*etcdMember {
 	for _, m := range members {
 		text := strings.NewReplacer("name: etcd-1", "name: "+m.name, "/var/lib/etcd", m.file("data"), "/etc/etcd/", m.dir+"/",
 			"https://0.0.0.0:2379", m.url, "https://etcd-1.example:2379", m.url, "https://0.0.0.0:2380", m.peer, "https://etcd-1.example:2380", m.peer,
-		).Replace(example) + "heartbeat-interval: 500\nelection-timeout: 5000\n" // the leader does not change because the machine is busy
+		).Replace(example) + "heartbeat-interval: 500\nelection-timeout: 5000\n" // long timeouts, so that a busy machine causes no election
 		for name, text := range map[string]string{
 			"etcd.yaml": text, "etcd-1.crt": string(certificate), "etcd-1.key": string(key), "ca.crt": string(ca.EncodeCertificates(issuing.Root())),
 			".curlrc": fmt.Sprintf("cacert = %q\ncert = %q\nkey = %q\n", m.file("ca.crt"), m.file("etcd-1.crt"), m.file("etcd-1.key")),
@@ -119,14 +116,6 @@ func (m *etcdMember) observe(t *testing.T) agent.Info {
 	t.Helper()
 	info, _ := observe(t, m.name, "/usr/bin/env", "CURL_HOME="+m.dir, "ETCD_URL="+m.url, "ETCD_PEER_URL="+m.peer, "../examples/probes/etcd-probe")
 	return info
-}
-
-// script runs one of examples/etcd for this member.
-func (m *etcdMember) script(name string) (string, error) {
-	command := exec.Command("../examples/etcd/"+name, m.dir)
-	command.Env = append(os.Environ(), "PATH="+m.programs+":"+os.Getenv("PATH"), "ETCDCTL_CACERT="+m.file("ca.crt"))
-	out, err := command.CombinedOutput()
-	return string(out), err
 }
 
 func (m *etcdMember) ctl(args ...string) (string, error) {

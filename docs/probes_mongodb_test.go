@@ -5,11 +5,8 @@ package docs_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -17,8 +14,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/playbook"
-	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -51,44 +46,23 @@ func TestTheProbeOfMongoDBReportsAnArbiterWhereEverybodyElseLogsIn(t *testing.T)
 		}
 		return err
 	})
-	wait.For(t, "the primary to have the user of the probe", func() error { // the first user needs no rights to be made
-		return admin.RunCommand(t.Context(), bson.D{{Key: "createUser", Value: "probe"}, {Key: "pwd", Value: "secret"}, {Key: "roles", Value: bson.A{"clusterMonitor", "clusterManager"}}}).Err()
+	wait.For(t, "the primary to have the user of the probe", func() error { // creating the first user needs no login
+		return admin.RunCommand(t.Context(), bson.D{{Key: "createUser", Value: "probe"}, {Key: "pwd", Value: "secret"}, {Key: "roles", Value: bson.A{"clusterMonitor"}}}).Err()
 	})
 
 	const query = "/?directConnection=true&serverSelectionTimeoutMS=5000"
-	nodes := map[string]map[string]any{}
 	for role, uri := range map[string]string{
 		"PRIMARY": "probe:secret@" + servers[0].Addr, "SECONDARY": "probe:secret@" + servers[1].Addr, "ARBITER": servers[2].Addr,
 	} {
 		wait.For(t, "a healthy "+role, func() error {
-			info, facts := observe(t, role, "/usr/bin/env", "MONGODB_URI=mongodb://"+uri+query, "../examples/probes/mongodb-probe")
+			info, _ := observe(t, role, "/usr/bin/env", "MONGODB_URI=mongodb://"+uri+query, "../examples/probes/mongodb-probe")
 			if info.Status != wire.StatusHealthy || info.Role != role || copies(info) != "rs0:2 rs0-votes:2" || len(info.Warnings) > 0 {
 				return fmt.Errorf("%+v", info)
 			}
-			nodes[role] = facts
+			if role != "ARBITER" && !caughtUp("mongodb", info) {
+				return fmt.Errorf("the member lags: %+v", info)
+			}
 			return nil
 		})
-	}
-	spec := recipe(t, "mongodb")
-	params, problems := spec.BindParams(record.Document{})
-	if len(problems) > 0 {
-		t.Fatal(problems)
-	}
-	for role, node := range nodes {
-		if healthy, err := holds(spec.Stages[0].Health.Check, playbook.Vars{"params": params, "node": node, "nodes": []any{node}}); err != nil || !healthy {
-			t.Errorf("the health check of the recipe is not true for the %s: %v", role, err)
-		}
-	}
-
-	// No other member is electable, so a step-down that has logged in gets as far as that.
-	member := t.TempDir()
-	_, port, _ := net.SplitHostPort(servers[0].Addr)
-	if err := os.WriteFile(filepath.Join(member, "mongod.conf"), []byte("  port: "+port+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	stepDown := exec.Command("../examples/mongodb/step-down", member)
-	stepDown.Env = append(os.Environ(), "REPLICANTE_ARG_USER=probe", "REPLICANTE_ARG_PASSWORD=secret")
-	if out, err := stepDown.CombinedOutput(); err == nil || !strings.Contains(string(out), "No electable secondaries") {
-		t.Errorf("want step-down to log in, and to find no successor; got %v: %s", err, out)
 	}
 }

@@ -27,7 +27,7 @@ func TestTheProbeOfPostgreSQLKnowsWhichReplicaIsAheadWithoutAPrimary(t *testing.
 			first.start()
 			first.sql("CREATE TABLE written (value int)")
 			first.stop()
-			// The last by name has received most.
+			// The replica that sorts last by name will receive the most WAL.
 			behind, ahead := first.replica(), first.replica()
 			first.start()
 			behind.start()
@@ -79,18 +79,18 @@ func TestTheProbeOfPostgreSQLKnowsWhichReplicaIsAheadWithoutAPrimary(t *testing.
 	}
 }
 
-// postgres is a server that ends with the test.
+// postgres is a server that is stopped when the test ends.
 type postgres struct {
 	t        *testing.T
 	programs string // directory
 	dir      string
 	port     string
-	primary  string // port; "" for a primary
+	primary  string // the port of its primary; empty if this server is the primary
 }
 
 func newPostgres(t *testing.T, programs string) *postgres {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "postgresql-test-") // a directory of the test's own is closed to other users
+	dir, err := os.MkdirTemp("", "postgresql-test-") // the user postgres cannot enter t.TempDir()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func newPostgres(t *testing.T, programs string) *postgres {
 
 func (p *postgres) data() string { return filepath.Join(p.dir, "data") }
 
-// as is a command of the server as the user who may run it: it refuses root.
+// as returns the command line of a PostgreSQL program. Under root it switches to the user postgres, because PostgreSQL refuses root.
 func (p *postgres) as(program string, args ...string) []string {
 	argv := append([]string{filepath.Join(p.programs, program)}, args...)
 	if os.Getuid() == 0 {
@@ -126,7 +126,7 @@ func (p *postgres) run(argv ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// replica copies a server that does not run.
+// replica creates a replica by copying the files of p, which must be stopped.
 func (p *postgres) replica() *postgres {
 	p.t.Helper()
 	r := &postgres{t: p.t, programs: p.programs, dir: p.dir + "-" + strconv.Itoa(testenv.FreePort(p.t)), port: strconv.Itoa(testenv.FreePort(p.t)), primary: p.port}
@@ -163,7 +163,7 @@ func (p *postgres) stop() {
 	p.run(p.as("pg_ctl", "stop", "--mode", "fast", "--wait", "--pgdata", p.data())...)
 }
 
-// kill ends the server without a word to its replicas.
+// kill stops the server immediately, as in a crash.
 func (p *postgres) kill() {
 	p.t.Helper()
 	p.run(p.as("pg_ctl", "stop", "--mode", "immediate", "--wait", "--pgdata", p.data())...)

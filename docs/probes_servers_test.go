@@ -12,8 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// versions are the installed versions of a datastore, each with the directory of its programs: those in the directories given, and what
-// tools/test-deps other-versions has installed. If there is none, the test is skipped.
+// versions maps each installed version of a datastore to the directory of its programs. It searches the given directories, and
+// the directories that tools/test-deps other-versions fills. It skips the test if no version is installed.
 func versions(t *testing.T, store, program string, directories ...string) map[string]string {
 	t.Helper()
 	found := map[string]string{}
@@ -34,7 +34,7 @@ func versions(t *testing.T, store, program string, directories ...string) map[st
 	return found
 }
 
-// stage is one that stands alone on the page of a datastore.
+// stage parses the YAML block of a datastore's page that consists of the named stage.
 func stage(t *testing.T, store, name string) *playbook.Stage {
 	t.Helper()
 	for _, b := range blocks(t, "datastores/"+store+".md") {

@@ -52,7 +52,7 @@ func TestProbesBecomeWhatTheDocumentSays(t *testing.T) {
 	}
 }
 
-// served is what an agent with this probe reports.
+// served starts an agent with script as its probe, and returns the first status that the agent reports.
 func served(t *testing.T, script string, timeout time.Duration) (status, reason string) {
 	t.Helper()
 	infos := make(chan agent.Info, 1)
@@ -78,7 +78,7 @@ func served(t *testing.T, script string, timeout time.Duration) (status, reason 
 	}
 }
 
-// cases of a datastore are what its tools print on nodes of a cluster, as recorded in testdata/probes.
+// These are the node states for which testdata/probes has the recorded output of each datastore's tools.
 const (
 	primary = "primary"
 	replica = "replica"
@@ -90,13 +90,23 @@ const (
 // stores are the datastores whose tools are recorded in testdata/probes.
 var stores = []string{"redis", "postgresql", "mongodb", "etcd", "kafka"}
 
-// needed are the shards of a replica, with how many healthy copies its probe says they need; 0: it does not say.
+// needed lists the shards that each probe must report for a replica, as SHARD:MIN_HEALTHY_COPIES. 0 means no minimum.
 var needed = map[string]string{
-	"redis": "data:0", "postgresql": "data:0", "mongodb": "rs0:2", "etcd": "raft:2", // one of the four is a learner
+	"redis": "data:0", "postgresql": "data:0", "mongodb": "rs0:2", "etcd": "raft:2", // one of the four etcd members is a learner
 	"kafka": "orders-0:2 orders-1:2 logs-0:1 __cluster_metadata-0:2",
 }
 
-// copies are the shards in the form of needed.
+// maxLag is the acceptable lag of each datastore, in the unit of its probe. The Kafka probe reports no lag.
+var maxLag = map[string]float64{"redis": 1 << 20, "postgresql": 16 << 20, "mongodb": 10, "etcd": 1000}
+
+// caughtUp reports whether a node is healthy and has an acceptable lag in all its shards.
+func caughtUp(store string, info agent.Info) bool {
+	limit, hasLag := maxLag[store]
+	lags := func(s agent.Shard) bool { return hasLag && (s.Lag == nil || s.Lag.Value > limit) }
+	return info.Status == wire.StatusHealthy && !slices.ContainsFunc(info.Shards, lags)
+}
+
+// copies formats the shards of a node as SHARD:MIN_HEALTHY_COPIES, separated by spaces.
 func copies(info agent.Info) string {
 	var all []string
 	for _, shard := range info.Shards {
@@ -111,10 +121,12 @@ func TestTheProbesOfTheExamplesReportWhatTheToolsPrint(t *testing.T) {
 			primary: {wire.StatusHealthy}, replica: {wire.StatusHealthy}, behind: {wire.StatusHealthy, wire.StatusUnhealthy},
 			broken: {wire.StatusUnhealthy, wire.StatusHealthy}, down: {wire.StatusUnavailable},
 		} {
-			info, _ := look(t, store, name)
+			info, _ := observeRecorded(t, store, name)
 			switch {
 			case !slices.Contains(want, info.Status):
 				t.Errorf("%s, %s: %s (%s), want %v", store, name, info.Status, info.StatusReason(), want)
+			case caughtUp(store, info) != (name == primary || name == replica):
+				t.Errorf("%s, %s: want only the primary and the replica to be caught up; got %+v", store, name, info)
 			case len(info.Warnings) > 0:
 				t.Errorf("%s, %s: %v", store, name, info.Warnings)
 			case info.Status != wire.StatusHealthy && info.Reason == "":
@@ -130,8 +142,8 @@ func TestTheProbesOfTheExamplesReportWhatTheToolsPrint(t *testing.T) {
 	}
 }
 
-// look runs the probe of a datastore with the recorded output, and returns what an agent and an expression make of it.
-func look(t *testing.T, store, name string) (agent.Info, map[string]any) {
+// observeRecorded runs the probe of a datastore against the recorded output of its tools, and returns the facts.
+func observeRecorded(t *testing.T, store, name string) (agent.Info, map[string]any) {
 	t.Helper()
 	script, err := filepath.Abs("../examples/probes/" + store + "-probe")
 	if err != nil {
@@ -152,7 +164,7 @@ func look(t *testing.T, store, name string) (agent.Info, map[string]any) {
 	return observe(t, name, script)
 }
 
-// observe runs a probe, and returns what an agent and an expression make of it.
+// observe runs a probe. It returns the facts twice: as the agent parses them, and as the variable "node" of an expression.
 func observe(t *testing.T, id string, argv ...string) (agent.Info, map[string]any) {
 	t.Helper()
 	info := probe(t, 20*time.Second, argv...)
@@ -180,7 +192,7 @@ func observe(t *testing.T, id string, argv ...string) (agent.Info, map[string]an
 	return info, facts
 }
 
-// kafkaProbe runs the probe of a broker where kafka-topics.sh and kafka-metadata-quorum.sh print this.
+// kafkaProbe runs the probe of a broker with fake tools: kafka-topics.sh prints topics, and kafka-metadata-quorum.sh prints voters.
 func kafkaProbe(t *testing.T, broker int, topics, voters string) (info agent.Info, printed []byte) {
 	t.Helper()
 	tools := t.TempDir()
@@ -222,7 +234,7 @@ func TestTheKafkaProbeReportsThePartitionsOfItsBroker(t *testing.T) {
 		{1, before39, "a.b_c-1:2 __cluster_metadata-0:2", wire.StatusUnhealthy, "PRIMARY"},
 		{2, since39, "a.b_c-1:2 a.b_c-2:2 __cluster_metadata-0:2", wire.StatusUnhealthy, "SECONDARY"},
 		{5, since39, "__cluster_metadata-0:2", wire.StatusUnhealthy, "SECONDARY"}, // a controller that is down
-		{4, since39, "", wire.StatusHealthy, "SECONDARY"},                         // what is copied to it is not there yet
+		{4, since39, "", wire.StatusHealthy, "SECONDARY"},                         // a partition that is still being copied to the broker does not count
 		{11, before39, "a.b_c-0:2 a.b_c-2:2", wire.StatusHealthy, "SECONDARY"},
 		{7, since39, "", wire.StatusHealthy, "SECONDARY"},
 	} {
@@ -236,7 +248,7 @@ func TestTheKafkaProbeReportsThePartitionsOfItsBroker(t *testing.T) {
 	}
 }
 
-// TestTheKafkaProbePrintsLittleOfALargeCluster with 10,000 partitions on 100 brokers.
+// The cluster has 10,000 partitions on 100 brokers.
 func TestTheKafkaProbePrintsLittleOfALargeCluster(t *testing.T) {
 	var topics strings.Builder
 	for topic := range 200 {
@@ -253,42 +265,39 @@ func TestTheKafkaProbePrintsLittleOfALargeCluster(t *testing.T) {
 	}
 }
 
-// systemPath is where the probes find what is not recorded.
+// systemPath lets the probes find ordinary tools such as sed and awk.
 const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-func TestTheRecipesTakeThePrimaryLastAndWaitForReplicas(t *testing.T) {
-	for _, store := range stores {
-		t.Run(store, func(t *testing.T) {
-			spec := recipe(t, store)
-			params, problems := spec.BindParams(record.Document{})
-			if len(problems) > 0 {
-				t.Fatal(problems)
+func TestTheRedisRecipeTakesThePrimaryLastAndWaitsForReplicas(t *testing.T) {
+	const store = "redis"
+	spec := recipe(t, store)
+	params, problems := spec.BindParams(record.Document{})
+	if len(problems) > 0 {
+		t.Fatal(problems)
+	}
+	nodes := map[string]map[string]any{}
+	for _, name := range []string{primary, replica, behind, broken, down} {
+		_, nodes[name] = observeRecorded(t, store, name)
+	}
+	vars := func(node string, others ...string) playbook.Vars {
+		all := []any{}
+		for _, name := range others {
+			all = append(all, nodes[name])
+		}
+		return playbook.Vars{"params": params, "node": nodes[node], "nodes": all}
+	}
+	checkOrder(t, spec, vars)
+	for i := range spec.Stages {
+		health := spec.Stages[i].Health
+		for _, other := range []string{replica, behind, broken, down} {
+			healthy, err := holds(health.Check, vars(other, primary, other))
+			if other == replica && (err != nil || !healthy) {
+				t.Errorf("stage %s is not healthy with a healthy replica: %v", spec.Stages[i].Name, err)
 			}
-			nodes := map[string]map[string]any{}
-			for _, name := range []string{primary, replica, behind, broken, down} {
-				_, nodes[name] = look(t, store, name)
+			if other != replica && err == nil && healthy {
+				t.Errorf("stage %s is healthy with a replica that is %s", spec.Stages[i].Name, other)
 			}
-			vars := func(node string, others ...string) playbook.Vars {
-				all := []any{}
-				for _, name := range others {
-					all = append(all, nodes[name])
-				}
-				return playbook.Vars{"params": params, "node": nodes[node], "nodes": all}
-			}
-			checkOrder(t, spec, vars)
-			for i := range spec.Stages {
-				health := spec.Stages[i].Health
-				for _, other := range []string{replica, behind, broken, down} {
-					healthy, err := holds(health.Check, vars(other, primary, other))
-					if other == replica && (err != nil || !healthy) {
-						t.Errorf("stage %s is not healthy with a healthy replica: %v", spec.Stages[i].Name, err)
-					}
-					if other != replica && err == nil && healthy {
-						t.Errorf("stage %s is healthy with a replica that is %s", spec.Stages[i].Name, other)
-					}
-				}
-			}
-		})
+		}
 	}
 }
 

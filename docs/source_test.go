@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// inspect visits the syntax of the files, without tests.
+// inspect visits every syntax node of the Go files that match pattern. It skips test files.
 func inspect(t *testing.T, pattern string, visit func(ast.Node)) {
 	t.Helper()
 	for _, path := range matching(t, pattern) {
@@ -26,7 +26,7 @@ func inspect(t *testing.T, pattern string, visit func(ast.Node)) {
 	}
 }
 
-// literals are the strings that are written in a piece of syntax.
+// literals returns the string literals inside a syntax node.
 func literals(within ast.Node) []string {
 	var found []string
 	ast.Inspect(within, func(n ast.Node) bool {
@@ -39,7 +39,7 @@ func literals(within ast.Node) []string {
 	return found
 }
 
-// constant is a constant of the source, with its comment and that of its block.
+// constant is a Go constant, with its own comment and the comment of its const block.
 type constant struct{ value, comment, block string }
 
 // declared returns the constants whose type is kind, or that have no type and whose name begins with kind.
@@ -99,7 +99,7 @@ func metrics(t *testing.T) []metric {
 			return
 		}
 		switch texts := append(literals(call), ""); {
-		case texts[0] == "replicante_": // the function counter itself
+		case texts[0] == "replicante_": // the definition of the helper "counter", not a metric
 		case len(texts) < 3 || !strings.HasSuffix(texts[1], "."):
 			t.Errorf("the metric %s has no help text that ends with a full stop", texts[0])
 		default:

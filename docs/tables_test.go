@@ -16,10 +16,10 @@ import (
 	"github.com/replicante-io/playbooks/tests/keystest"
 )
 
-// dataKey finds the keys in the part of a comment after "Data:", and what stands beside them.
+// dataKey matches a key, or a remark in parentheses, in the text after "Data:" in a comment.
 var dataKey = regexp.MustCompile(`\((?:[^()]|\([^)]*\))*\)|[a-z_]+`)
 
-// constantTable has a row for each constant. What follows "Cure:" and "Data:" in comments gets columns of its own.
+// constantTable returns a table with a row for each constant. The "Cure:" and "Data:" parts of comments become separate columns.
 func constantTable(t *testing.T, title string, list []constant) string {
 	rows := [][]string{{title, "meaning", "what to do", "data"}}
 	for _, c := range list {
@@ -106,7 +106,7 @@ func TestGeneratedMetrics(t *testing.T) {
 	generated.Part(t, "reference/metrics.md", "metrics", generated.Table(rows))
 }
 
-// TestGeneratedConfiguration lists the keys that are the same in both programs once.
+// TestGeneratedConfiguration generates the tables of config keys. A key that both programs share is listed only once.
 func TestGeneratedConfiguration(t *testing.T) {
 	rows := map[string][][]string{}
 	for part, program := range map[string]struct {
@@ -162,7 +162,7 @@ func keyRows(t *testing.T, prefix string, table *keys.Mapping, flags *pflag.Flag
 		}
 		if flag := flags.Lookup(strings.NewReplacer(".", "-", "_", "-").Replace(path)); flag != nil {
 			value = flag.Usage
-		} else if !strings.ContainsAny(path, "[<") && !strings.HasPrefix(path, "datastore.") && !strings.HasPrefix(path, "health.") { // the text says it once for these
+		} else if !strings.ContainsAny(path, "[<") && !strings.HasPrefix(path, "datastore.") && !strings.HasPrefix(path, "health.") { // the page says "file only" once for these whole sections
 			about += " File only."
 		}
 		if key.Of == "" {
@@ -181,7 +181,7 @@ func keyRows(t *testing.T, prefix string, table *keys.Mapping, flags *pflag.Flag
 	return rows
 }
 
-// defaultOf is the default that the usage of a key states. A value is set as code, a description is not.
+// defaultOf extracts a key's default from its usage text. It formats a literal value as code, and a description as plain text.
 func defaultOf(key keys.Key, usage string) string {
 	m := statedDefault.FindStringSubmatch(usage)
 	switch {

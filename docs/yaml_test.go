@@ -14,19 +14,19 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// minimalAgent is what a part of an agent's configuration lacks.
+// minimalAgent has the required keys that turn a snippet into a complete agent configuration.
 const minimalAgent = "node: {id: node-1, cluster: orders}\netcd: {endpoints: [http://etcd-1:2379]}\n"
 
-// minimalReplica is what a part of a replica's configuration lacks.
+// minimalReplica has the required keys that turn a snippet into a complete replica configuration.
 const minimalReplica = "tls: {cert_file: /a, key_file: /b, ca_file: /c}\nstore: {url: sqlite:///var/lib/core.db}\netcd: {endpoints: [http://etcd-1:2379]}\n"
 
-// TestYAMLOfTheDocumentsIsValid reads each block of YAML as what it is: a playbook, some stages, a configuration, or a part of one.
+// TestYAMLOfTheDocumentsIsValid parses each YAML block. The first key tells whether it is a playbook, a stage or a configuration.
 func TestYAMLOfTheDocumentsIsValid(t *testing.T) {
 	s := readSample(t)
 	count := 0
 	password := file(t, "secret")
-	for _, b := range of(t, "yaml") {
-		if isExampleOfKey(b) { // TestEveryKeyHasAnExampleThatTheParserAccepts
+	for _, b := range blocksIn(t, "yaml") {
+		if isExampleOfKey(b) { // checked by TestEveryKeyHasAnExampleThatTheParserAccepts
 			continue
 		}
 		count++
@@ -43,8 +43,8 @@ func TestYAMLOfTheDocumentsIsValid(t *testing.T) {
 			checkPlaybook(t, b, "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: example}\nspec:\n"+indented(b.text, 2))
 		case "- name":
 			checkPlaybook(t, b, s.playbook+indented(b.text, 4))
-		case "- hosts", "replicante_agent_config": // of Ansible: tests/packages and the tests of the driver for Redis run it
-		case "args": // TestArgsOfTheDocumentsBecomeWhatTheySay
+		case "- hosts", "replicante_agent_config": // Ansible; run by tests/packages and by the Redis driver's tests
+		case "args": // checked by TestArgsOfTheDocumentsBecomeWhatTheySay
 		case "name":
 			_, err := config.LoadCore(file(t, b.text), nil)
 			check(t, b, err)
@@ -57,7 +57,7 @@ func TestYAMLOfTheDocumentsIsValid(t *testing.T) {
 		case "actions", "probe", "datastore", "health", "secrets":
 			_, err := config.LoadAgent(file(t, minimalAgent+b.text), nil)
 			check(t, b, err)
-		case "rule_files", "scrape_configs", "uri": // of Prometheus, and of MongoDB's tools
+		case "rule_files", "scrape_configs", "uri": // config files of Prometheus and of MongoDB's tools
 			var settings map[string]any
 			check(t, b, yaml.Unmarshal([]byte(b.text), &settings))
 		default:
@@ -80,7 +80,8 @@ func checkPlaybook(t *testing.T, b block, text string) {
 	}
 }
 
-// checkDownNodesPass proves that no step that is for a role fails a node that is down: it has no role, and is taken first.
+// checkDownNodesPass checks that a step whose "when" reads node.role is skipped, without an error, on a node that is down.
+// Such a node has no role, and a run takes it first.
 func checkDownNodesPass(t *testing.T, b block, spec *playbook.Spec) {
 	t.Helper()
 	down := map[string]any{"id": "node-2", "cluster": "orders", "status": record.StatusUnavailable, "attributes": map[string]any{}}

@@ -28,7 +28,7 @@ def accept(action):
             return 400, {"error": "there is no action " + action["kind"]}
         if query("SELECT id FROM actions WHERE id = ?", action["id"]):
             return 409, {"error": "the action was accepted before"}
-        query("INSERT INTO actions VALUES (?, ?, ?, ?)", action["id"], action["kind"], term, RUNNING)  # before it starts
+        query("INSERT INTO actions VALUES (?, ?, ?, ?)", action["id"], action["kind"], term, RUNNING)  # record it before it starts
     threading.Thread(target=run, args=(action,)).start()
     return 200, {"id": action["id"]}
 
@@ -72,7 +72,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-def register():  # the key lives as long as this process, and 15 s
+def register():  # the key expires 15 s after this process ends
     def etcdctl(*args):
         return subprocess.run(["etcdctl", *args], check=True, stdout=subprocess.PIPE, text=True).stdout
     while True:
@@ -82,7 +82,7 @@ def register():  # the key lives as long as this process, and 15 s
             while True:
                 time.sleep(5)
                 etcdctl("lease", "keep-alive", "--once", lease)
-        except subprocess.CalledProcessError:  # etcd was away, or the lease has ended: a new one
+        except subprocess.CalledProcessError:  # etcd was down, or the lease expired: get a new lease
             time.sleep(1)
 
 query("CREATE TABLE IF NOT EXISTS actions (id TEXT PRIMARY KEY, kind TEXT, term INT, state TEXT)")

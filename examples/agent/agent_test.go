@@ -18,12 +18,12 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// reader types the commands of the page, with directories and ports of its own.
+// reader runs the commands of the page, with temporary directories and free ports.
 type reader struct {
 	t      *testing.T
 	dir    string
 	adapt  *strings.Replacer
-	agent  string // its command
+	agent  string // the command that starts the agent
 	begun  string // a file with a line for each backup that has begun
 	finish string // a file that ends all backups once it exists
 }
@@ -67,11 +67,11 @@ func TestThePageAboutAgentsIsTrue(t *testing.T) {
 	}
 	r.release()
 	last := r.adapt.Replace("bin/replictl run get last")
-	wait.ForText(r.t, "done", func() string { // DONE, or later than the run waited for it
+	wait.ForText(r.t, "done", func() string { // the action may also finish after the run has stopped waiting for it
 		return strings.ToLower(r.output(r.adapt.Replace("bin/replictl run nodes last")))
 	})
 
-	// The agent is killed while an action runs, and started again: nobody knows how that ended, and it does not begin again.
+	// Kill and restart the agent during an action. The action's result is then unknown, and it must not start again.
 	if err := os.Remove(r.finish); err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func newReader(t *testing.T) *reader {
 	t.Setenv("RCTL_CONFIG", filepath.Join(dir, "contexts.yaml"))
 	bin := testenv.Programs(t)
 	r := &reader{t: t, dir: dir, begun: filepath.Join(dir, "begun"), finish: filepath.Join(dir, "finish")}
-	// The backup takes as long as the test needs, whatever that is on this machine.
+	// The backup runs until the test ends it, so the speed of the machine does not matter.
 	program := r.read("examples/agent/agent.py")
 	backup := fmt.Sprintf(`echo begun >> %s; while [ -d %s ] && [ ! -e %s ]; do sleep 0.1; done`, r.begun, dir, r.finish)
 	changed := strings.Replace(program, `"sleep 10"`, fmt.Sprintf("%q", backup), 1)
@@ -138,7 +138,7 @@ func (r *reader) start(name, command string) *cluster.Process {
 
 var exitCode = regexp.MustCompile(`# exit code (\d+)`)
 
-// run runs a command to its end, which has to be as the page says, and returns what it prints.
+// run runs a command, checks that it ends as the page says, and returns its output.
 func (r *reader) run(command string) string {
 	r.t.Helper()
 	want := "0"
@@ -158,7 +158,7 @@ func (r *reader) run(command string) string {
 	return string(out)
 }
 
-// output is what a command prints that may fail, in one line.
+// output returns the output of a command as one line. The command may fail.
 func (r *reader) output(command string) string {
 	out, _ := exec.CommandContext(r.t.Context(), "bash", "-c", command).CombinedOutput()
 	return strings.Join(strings.Fields(string(out)), " ")

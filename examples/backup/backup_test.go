@@ -40,10 +40,10 @@ func TestEachRunMakesOneBackupFromTheLeastLaggingReplica(t *testing.T) {
 	x.checkRestored(first, there)
 
 	x.followSchedule()
-	x.Done(1) // it can have started before the kill
+	x.Done(1) // the scheduled run may have started before the kill
 	x.backup("pg-3")
 
-	// The backup of pg-3 fails in the middle, so pg-2 makes one, late as it is.
+	// The backup of pg-3 fails halfway, so pg-2 makes the backup despite its lag.
 	there = x.values("pg-2")
 	interrupted := x.interrupt("pg-3")
 	x.Start("backup.yaml", playbook, record.Document{"max_rate": "5M", "keep": 1})
@@ -69,7 +69,7 @@ type installation struct {
 }
 
 func start(t *testing.T) installation {
-	programs, err := filepath.Glob("/usr/lib/postgresql/*/bin") // where Debian has them
+	programs, err := filepath.Glob("/usr/lib/postgresql/*/bin") // Debian's location of the server programs
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func start(t *testing.T) installation {
 	return x
 }
 
-// write has a client write values to the primary.
+// write starts a client that writes to the primary.
 func (x installation) write() *example.Writer {
 	return example.StartWriter(x.T, func(ctx context.Context, value int) error {
 		_, err := x.sql(ctx, "pg-1", fmt.Sprintf("INSERT INTO written VALUES (%d)", value))
@@ -108,7 +108,7 @@ func query(ctx context.Context, port, statement string) (string, error) {
 	return string(out), err
 }
 
-// delay has a replica apply nothing any more, and waits until it is the last choice.
+// delay pauses WAL replay on a replica, and waits until the plan picks another replica.
 func (x installation) delay(server string) {
 	x.T.Helper()
 	x.values(server)
@@ -139,7 +139,7 @@ func (x installation) delay(server string) {
 	})
 }
 
-// schedule applies the schedule, but for every minute.
+// schedule applies nightly.yaml, changed to start a run every minute.
 func (x installation) schedule() {
 	x.T.Helper()
 	data, err := os.ReadFile("nightly.yaml")
@@ -152,7 +152,7 @@ func (x installation) schedule() {
 	}
 }
 
-// followSchedule waits until the schedule has started a run, suspends it, and follows the run.
+// followSchedule waits for the first scheduled run, makes it the current run, and suspends the schedule.
 func (x installation) followSchedule() {
 	x.T.Helper()
 	x.Await("the schedule to start a run", func() error {
@@ -168,7 +168,7 @@ func (x installation) followSchedule() {
 	}
 }
 
-// interrupt has a server close the connection of its next backup in the middle. The function that it returns checks that this has happened.
+// interrupt makes a server drop the connection of its next backup halfway. The returned function checks that it did.
 func (x installation) interrupt(server string) func() {
 	ctx, stop := context.WithCancel(x.T.Context())
 	result := make(chan error, 1)
@@ -192,7 +192,7 @@ func (x installation) interrupt(server string) func() {
 	}
 }
 
-// backup is where the run's only backup is, which has to be from a server.
+// backup returns the path of the run's backup. The test fails unless there is exactly one backup, made by server.
 func (x installation) backup(server string) string {
 	x.T.Helper()
 	var paths []string
@@ -215,7 +215,7 @@ func (x installation) backup(server string) string {
 	return paths[0]
 }
 
-// values are those that a server has, once it has any.
+// values waits until a server has at least one value, and returns all its values.
 func (x installation) values(server string) []int {
 	x.T.Helper()
 	var values []int
@@ -244,7 +244,7 @@ func written(ctx context.Context, port string) ([]int, error) {
 	return values, nil
 }
 
-// checkRestored starts a server from a backup, which has to have the values.
+// checkRestored starts a server from a backup, and checks that the server has the wanted values.
 func (x installation) checkRestored(backup string, want []int) {
 	x.T.Helper()
 	data, port := filepath.Join(x.Dir, "restored-"+filepath.Base(backup)), example.Ports(x.T, 1)
@@ -260,7 +260,7 @@ func (x installation) checkRestored(backup string, want []int) {
 	}
 }
 
-// checkValues checks that the server on a port has all values, as soon as it has caught up.
+// checkValues waits until the server at port has all wanted values.
 func (x installation) checkValues(what, port string, want []int) {
 	x.T.Helper()
 	x.Await(what+" to have all values", func() error {

@@ -24,14 +24,11 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-const (
-	clusters = 10
-	patience = 4 * time.Minute
-)
+const clusters = 10
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
-func TestTenClustersAreUpgradedAndNoAcknowledgedWriteIsLost(t *testing.T) {
+func TestTenClustersAreRestartedAndNoAcknowledgedWriteIsLost(t *testing.T) {
 	x := startExample(t)
 	before := map[int]string{}
 	for _, port := range x.ports {
@@ -54,9 +51,7 @@ func TestTenClustersAreUpgradedAndNoAcknowledgedWriteIsLost(t *testing.T) {
 	}
 	awaitWrites()
 
-	run, err := x.Client.Start(t.Context(), record.RunRequest{
-		Playbook: "upgrade-redis", Cluster: record.AllClusters, Params: record.Document{"version": info(t, x.ports[0])["redis_version"]},
-	})
+	run, err := x.Client.Start(t.Context(), record.RunRequest{Playbook: "restart-redis", Cluster: record.AllClusters})
 	must(t, err)
 	x.Timeout.Until(t, "the end of the campaign", func() bool {
 		run, err = x.Client.Run(t.Context(), run.ID)
@@ -91,17 +86,20 @@ func TestTenClustersAreUpgradedAndNoAcknowledgedWriteIsLost(t *testing.T) {
 			w.check(t, port)
 		}
 	}
-	histories, _ := filepath.Glob(filepath.Join(x.Dir, "redis-*/history"))
+	histories, _ := filepath.Glob(filepath.Join(x.Dir, "*/history"))
+	if len(histories) != len(x.ports) {
+		t.Errorf("want a history for each server; got %v", histories)
+	}
 	for _, name := range histories {
 		text, err := os.ReadFile(name)
 		must(t, err)
-		if strings.Count(string(text), " install ") != 1 || strings.Count(string(text), " restart ") != 1 {
-			t.Errorf("%s does not have one install and one restart:\n%s", name, text)
+		if strings.Count(string(text), " restart ") != 1 {
+			t.Errorf("want exactly one restart in %s; got:\n%s", name, text)
 		}
 	}
 }
 
-// writer adds the numbers from 0 to a set in one cluster. It repeats each until a server acknowledges it.
+// writer adds the numbers 0, 1, 2… to a set in one cluster. It retries each number until a server acknowledges it.
 type writer struct {
 	ports        []int
 	acknowledged atomic.Int64
@@ -113,7 +111,7 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// writeTo writes to a server until that refuses or fails.
+// writeTo writes to one server until a write fails.
 func (w *writer) writeTo(ctx context.Context, port int) {
 	conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
@@ -168,7 +166,7 @@ func info(t *testing.T, port int) map[string]string {
 // redises is the example with its control plane.
 type redises struct {
 	*example.Example
-	ports []int // of Redis: the first primary, its replica, the second primary, and so on
+	ports []int // Redis ports: the first primary, its replica, the second primary, and so on
 }
 
 // startExample does what the README says, up to the start of the campaign.
@@ -181,7 +179,7 @@ func startExample(t *testing.T) *redises {
 		ports = append(ports, strconv.Itoa(x.ports[i]))
 	}
 	x.Example = example.New(t, "", len(ports), "REDIS_PORTS="+strings.Join(ports, " "))
-	x.Do("apply", "-f", "clusters.yaml", "-f", "upgrade.yaml", "-f", "campaign.yaml")
+	x.Do("apply", "-f", "clusters.yaml", "-f", "campaign.yaml")
 	return x
 }
 

@@ -1,3 +1,7 @@
 #!/bin/sh
 # Stops the agents and the servers in the directory $DIR.
-exec "$(dirname "$0")/../redis/stop.sh"
+set -eu
+. "$(dirname "$0")/../local/lib.sh"
+each stop agent
+each stop redis
+"$service" stop "$DIR/manager"

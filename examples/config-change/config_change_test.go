@@ -36,7 +36,7 @@ func TestABadValueIsRolledBackWhereverItWasAppliedAndLosesNoWrite(t *testing.T) 
 		return err
 	})
 
-	// No server starts with it, so only the canary gets it.
+	// Redis does not start with this value, so the run stops at the canary.
 	x.change("maxclients", "none")
 	x.Ended(record.RunFailed, 1)
 	x.checkStates(map[record.NodeState]int{record.NodeRolledBack: 1, record.NodeNotReached: 3})
@@ -45,9 +45,9 @@ func TestABadValueIsRolledBackWhereverItWasAppliedAndLosesNoWrite(t *testing.T) 
 	}
 	x.checkUnchanged(before)
 
-	// Only the primary does not work with it, so all servers have it by then.
+	// This value breaks only the primary, so all servers are changed before the run fails.
 	x.change("min-replicas-to-write", "10")
-	x.KillInAction("restore")
+	x.KillInAction("restart_restored")
 	x.Ended(record.RunFailed, 2)
 	x.checkStates(map[record.NodeState]int{record.NodeRolledBack: 4})
 	applied, restored := x.inOrder("apply"), x.inOrder("restore")
@@ -60,7 +60,7 @@ func TestABadValueIsRolledBackWhereverItWasAppliedAndLosesNoWrite(t *testing.T) 
 	x.checkUnchanged(before)
 
 	x.change("maxclients", "500")
-	x.KillInAction("apply")
+	x.KillInAction("restart")
 	x.Done(3)
 	for i := range x.ports {
 		if got, err := x.cli(t.Context(), i, "CONFIG", "GET", "maxclients"); err != nil || got != "maxclients\n500" {
@@ -112,7 +112,7 @@ func (x installation) checkStates(want map[record.NodeState]int) {
 	}
 }
 
-// inOrder are the servers in the order in which actions of a step started on them.
+// inOrder returns the servers in the order in which they started a step.
 func (x installation) inOrder(step string) []string {
 	x.T.Helper()
 	var servers []string

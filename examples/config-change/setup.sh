@@ -1,40 +1,26 @@
 #!/bin/sh
-# Creates in the directory $DIR one directory for each of four redis servers, a primary and three replicas, with the
-# configuration of the server and of its agent. Directories that exist are not changed.
+# Configures a Redis primary, three replicas and their agents in the directory $DIR.
 set -eu
-here=$(cd "$(dirname "$0")" && pwd)
-DIR=${DIR:?set it to a directory to create, such as DIR=/tmp/config-demo}
-ETCD=${ETCD:-http://127.0.0.1:7620}            # where the agents register: the etcd of the control plane
-PORTS=${PORTS:-7601 7602 7603 7604}            # the first one is that of the primary
+ETCD=${ETCD:-http://127.0.0.1:7620}
+PORTS=${PORTS:-7601 7602 7603 7604}            # the primary's port comes first
 AGENT_PORTS=${AGENT_PORTS:-7611 7612 7613 7614}
+. "$(dirname "$0")/../local/lib.sh"
+create_dir
 
-word() { echo "$2" | cut -d ' ' -f "$1"; }
-mkdir -p "$DIR"
-DIR=$(cd "$DIR" && pwd)
 for number in 1 2 3 4; do
-  server=$DIR/redis-$number
-  port=$(word $number "$PORTS")
-  [ ! -e "$server" ] || continue
-  mkdir "$server"
-  mkfifo "$server/requests"
-  cat >"$server/redis.conf" <<CONF
-bind 127.0.0.1
-port $port
-dir "$server"
-save 3600 1
-save 300 100
-repl-diskless-sync-delay 0
-CONF
-  [ "$number" = 1 ] || echo "replicaof 127.0.0.1 $(word 1 "$PORTS")" >>"$server/redis.conf"
-  cat >"$server/agent.yaml" <<YAML
-node: {id: redis-$number, cluster: config}
-api: {listen: "127.0.0.1:$(word $number "$AGENT_PORTS")"}
-etcd: {endpoints: ["$ETCD"]}
-data_dir: "$server/agent"
+  server=$DIR/redis-$number port=$(word $number "$PORTS")
+  add_redis "$server" "$port" "$(word 1 "$PORTS")"
+  add_agent "$server" config "$(word $number "$AGENT_PORTS")" <<YAML
+datastore:
+  driver: redis
+  address: 127.0.0.1:$port
+  primary: in_place
+  allow: [restart]
+  replace: {restart: restart-service}          # with systemd, write "unit: redis-server" instead
 actions:
-  apply-config: {command: ["$here/apply-config", "$server"], effect: restart}
+  restart-service: {command: ["$service", restart, "$server/redis"], effect: restart}
+  apply-config: {command: ["$here/apply-config", "$server"]}
   check-writes: {command: ["$here/check-writes", "$server"]}
-  restore-config: {command: ["$here/restore-config", "$server"], effect: restart}
-probe: {command: [env, "REDIS_PORT=$port", "$here/../probes/redis-probe"], interval: 2s}
+  restore-config: {command: ["$here/restore-config", "$server"]}
 YAML
 done

@@ -1,4 +1,4 @@
-# What make demo stores for the simulated clusters of replicore dev --fleet. It adds a freeze of billing for the next three days.
+# make demo applies these documents to the simulated clusters of replicore dev --fleet. It also freezes billing for three days.
 apiVersion: replicante.io/v1
 kind: Cluster
 metadata: {name: orders, labels: {engine: patroni, env: production}}
@@ -17,13 +17,13 @@ spec:
       at_once: "100%"
       run: {playbook: builtin.patch}
 ---
-# Its next starts lie in the freeze.
+# The next starts of this schedule fall within the freeze.
 apiVersion: replicante.io/v1
 kind: Schedule
 metadata: {name: billing-nightly}
 spec: {playbook: builtin.restart, cluster: billing, cron: "30 4 * * *", time_zone: UTC}
 ---
-# It is due outside the window of its cluster.
+# This schedule is due outside its cluster's window.
 apiVersion: replicante.io/v1
 kind: Schedule
 metadata: {name: orders-weekly}

@@ -28,7 +28,7 @@ func TestARollingRestartLosesNoWriteAndRestartsTheLeaderLast(t *testing.T) {
 	x, urls := start(t)
 	leader := x.primary()
 	writer := example.StartWriter(t, x.put(urls))
-	x.Start("rolling-restart.yaml", "etcd-rolling-restart", nil)
+	x.StartStored("builtin.restart", nil)
 	x.KillInAction("restart")
 	x.Done(2)
 	acknowledged := writer.Stop(t)
@@ -36,7 +36,7 @@ func TestARollingRestartLosesNoWriteAndRestartsTheLeaderLast(t *testing.T) {
 	var latest record.Action
 	for _, n := range x.Nodes() {
 		for _, a := range n.Actions {
-			if a.Step == "move_leader" {
+			if a.Step == "hand_over" {
 				moved += n.Node
 			}
 			if a.StartTS.After(latest.StartTS) {
@@ -51,7 +51,7 @@ func TestARollingRestartLosesNoWriteAndRestartsTheLeaderLast(t *testing.T) {
 }
 
 func TestAMemberThatLostItsDiskIsReplaced(t *testing.T) {
-	newer, err := filepath.Glob("/usr/local/lib/datastores/etcd-*/bin") // of tools/test-deps other-versions
+	newer, err := filepath.Glob("/usr/local/lib/datastores/etcd-*/bin") // installed by tools/test-deps other-versions
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestAMemberThatLostItsDiskIsReplaced(t *testing.T) {
 			t.Setenv("PATH", path)
 			x, urls := start(t)
 			writer := example.StartWriter(t, x.put(urls[:2]))
-			x.Script("stop-member.sh", filepath.Join(x.Dir, "etcd-3"))
+			x.Service("stop", "etcd-3", "etcd")
 			if err := os.RemoveAll(filepath.Join(x.Dir, "etcd-3", "data")); err != nil {
 				t.Fatal(err)
 			}
@@ -89,7 +89,7 @@ func start(t *testing.T) (installation, []string) {
 	return installation{example.New(t, "etcd", 3, "CLIENT_PORTS="+ports, "PEER_PORTS="+example.Ports(t, 3))}, urls
 }
 
-// primary is the member that leads.
+// primary returns the node ID of the leader.
 func (x installation) primary() string {
 	x.T.Helper()
 	nodes, err := x.Client.Nodes(x.T.Context(), "etcd")
@@ -105,7 +105,7 @@ func (x installation) primary() string {
 	return ""
 }
 
-// put writes a value by one of the members, in turn.
+// put returns a write function that sends each value to the next member in turn.
 func (x installation) put(urls []string) func(ctx context.Context, value int) error {
 	return func(ctx context.Context, value int) error {
 		_, err := call(ctx, urls[value%len(urls)]+"/v3/kv/put", map[string]any{"key": key(value), "value": key(value)})

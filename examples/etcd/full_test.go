@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// TestTheDocumentedCommandsRepairAnEtcdThatIsFull runs those of docs/troubleshooting/control-plane.md.
+// The commands come from docs/troubleshooting/control-plane.md.
 func TestTheDocumentedCommandsRepairAnEtcdThatIsFull(t *testing.T) {
 	guide, err := os.ReadFile("../../docs/troubleshooting/control-plane.md")
 	if err != nil {

@@ -1,22 +1,7 @@
 #!/bin/sh
-# Stops the agents and the members in the directory $DIR.
+# Stops the agents and the servers in the directory $DIR.
 set -eu
-here=$(cd "$(dirname "$0")" && pwd)
-DIR=${DIR:?set it to the directory that setup.sh created}
-
-agent() { cat "$1/agent.pid" 2>/dev/null || echo none; }
-for directory in "$DIR"/etcd-*; do
-  kill "$(agent "$directory")" 2>/dev/null || true
-done
-for directory in "$DIR"/etcd-*; do
-  (
-    set -- "$directory"
-    . "$here/lib.sh"
-    gone() { [ ! -e "/proc/$(agent "$server")/exe" ]; }
-    until_true 10 gone || fail "the agent of $server does not stop"
-    rm -f "$server/agent.pid"
-    kill "$(cat "$server/manager.pid" 2>/dev/null)" 2>/dev/null || true
-    rm -f "$server/manager.pid"
-    stop_server
-  )
-done
+. "$(dirname "$0")/../local/lib.sh"
+each stop agent
+each stop etcd
+"$service" stop "$DIR/manager"

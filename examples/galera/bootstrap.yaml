@@ -6,10 +6,10 @@ metadata:
 spec:
   description: After all nodes have stopped, start the cluster from the node with the last transaction.
   params:
-    - {name: size, type: int, default: 3}                 # a node that is missing may be the most advanced
+    - {name: size, type: int, default: 3}                 # all nodes must report, because any may have the last transaction
   membership: {added: fail, removed: fail}
   stages:
-    - name: look                                          # fails if a server runs or an agent does not answer
+    - name: inspect                                       # fails if a server runs or an agent does not answer
       batch: "100%"
       steps:
         - {name: stopped, action: is-active, expect: 'result.exit_code != 0'}
@@ -18,11 +18,11 @@ spec:
     - name: bootstrap
       guard:
         check:
-          all_seen: 'results.look.position.size() == params.size'
+          all_seen: 'results.inspect.position.size() == params.size'
           all_down: 'nodes.all(n, n.status == "UNAVAILABLE")'
-          one_history: 'nodes.all(n, results.look.position[n.id].payload.uuid == results.look.position[nodes[0].id].payload.uuid)'
+          one_history: 'nodes.all(n, results.inspect.position[n.id].payload.uuid == results.inspect.position[nodes[0].id].payload.uuid)'
         timeout: 1m
-      targets: 'nodes.all(n, results.look.position[n.id].payload.seqno <= results.look.position[node.id].payload.seqno)'
+      targets: 'nodes.all(n, results.inspect.position[n.id].payload.seqno <= results.inspect.position[node.id].payload.seqno)'
       pick: 1
       steps:
         - {name: bootstrap, action: bootstrap, wait_for: 'node.status == "HEALTHY"'}

@@ -36,20 +36,27 @@ wsrep_cluster_name=shop
 wsrep_cluster_address=gcomm://$(address 4),$(address 5),$(address 6)
 wsrep_node_name=db-$number
 wsrep_node_address=$(address $((number + 3)))
+wsrep_node_incoming_address=$(address $number)
 wsrep_sst_method=rsync
 wsrep_sst_receive_address=$(address $((number + 9)))
 # The timeouts are long because the nodes share their processors.
 wsrep_provider_options="gmcast.listen_addr=tcp://$(address $((number + 3)));ist.recv_addr=$(address $((number + 6)));gcache.size=16M;gmcast.peer_timeout=PT15S;evs.suspect_timeout=PT30S;evs.inactive_timeout=PT1M"
 CONF
-  # Like Debian's unit, it recovers the position before it starts the server.
+  # Like Debian's unit, this service recovers the Galera position before it starts the server.
   cat >"$node/mariadb.service" <<UNIT
 [ ! -e '$node/data/grastate.dat' ] || set -- "\$@" "--wsrep-start-position=\$('$here/position' '$node/my.cnf' '$node/data')"
 exec $(as_user mysql) /usr/sbin/mariadbd '--defaults-file=$node/my.cnf' "\$@"
 UNIT
   options=--defaults-file=$node/my.cnf
   add_agent "$node" galera "$(word $number "$AGENT_PORTS")" <<YAML
+datastore:
+  driver: mysql
+  address: $(address $number)
+  user: root
+  allow: [restart]
+  replace: {restart: restart-service}          # with systemd, write "unit: mariadb" instead
 actions:
-  restart-mariadb: {command: ["$service", restart, "$node/mariadb"], effect: restart}
+  restart-service: {command: ["$service", restart, "$node/mariadb"], effect: restart}
   start-mariadb: {command: ["$service", start, "$node/mariadb"]}
   is-active: {command: ["$service", is-active, "$node/mariadb"]}
   desync: {command: [mariadb, "$options", -e, "SET GLOBAL wsrep_desync = ON"]}
@@ -57,7 +64,6 @@ actions:
   dump: {command: ["$here/dump", "$node/my.cnf", "$DIR/backups"]}
   position: {command: ["$here/position", "$node/my.cnf", "$node/data"]}
   bootstrap: {command: ["$here/bootstrap", "$node/data", "$service", start, "$node/mariadb", --wsrep-new-cluster]}
-probe: {command: ["$examples/probes/galera-probe", "$options"], interval: 3s}
 YAML
 done
 mariadb-install-db "--defaults-file=$DIR/db-1/my.cnf" "--user=$user" --wsrep-on=OFF --auth-root-authentication-method=normal --skip-test-db >"$DIR/db-1/install.log" 2>&1 ||

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Starts the agents in the directory $DIR and, the first time, the cluster. After stop.sh, bootstrap.yaml starts the cluster.
+# Starts the agents in the directory $DIR. Only the first call also starts the servers. After stop.sh, run bootstrap.yaml for that.
 set -eu
 . "$(dirname "$0")/../local/lib.sh"
 start_manager
 
-synced() { "$examples/probes/galera-probe" "--defaults-file=$1/my.cnf" | grep -q '"HEALTHY"'; }
+synced() { mariadb "--defaults-file=$1/my.cnf" -e "SHOW STATUS LIKE 'wsrep_local_state_comment'" | grep -qw Synced; }
 if [ ! -e "$DIR/db-1/data/grastate.dat" ]; then
   option=--wsrep-new-cluster
   for node in "$DIR"/db-*; do

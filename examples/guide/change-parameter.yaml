@@ -15,8 +15,8 @@ spec:
           args: {name: "${params.name}", value: "${params.value}"}
           on_unknown: retry
         - {name: check, action: check-config, timeout: 30s}
-        - {name: restart, action: restart, wait_for: restart}
+        - {name: restart, action: agent.replicante.io/restart}
       on_failure: rollback
       rollback:
         - {name: restore, action: restore-config, on_unknown: retry}
-        - {name: restart_restored, action: restart, wait_for: restart}
+        - {name: restart_restored, action: agent.replicante.io/restart}

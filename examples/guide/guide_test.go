@@ -25,7 +25,7 @@ var (
 	settle   = regexp.MustCompile(`(?m)^ +settle: .*\n`)
 )
 
-// reader has a terminal with directories and ports of its own.
+// reader simulates a user's terminal, with temporary directories and free ports.
 type reader struct {
 	t       *testing.T
 	dir     string
@@ -86,7 +86,7 @@ func start(t *testing.T) *reader {
 	return r
 }
 
-// copyPlaybooks gives the reader copies whose health checks do not settle, which saves the test a minute and a half.
+// copyPlaybooks copies the playbooks with "settle: 0s", which saves the test a minute and a half.
 func (r *reader) copyPlaybooks() {
 	names, err := filepath.Glob("*.yaml")
 	if err != nil {

@@ -3,12 +3,12 @@ kind: Playbook
 metadata: {name: restart}
 spec:
   params:
-    - {name: max_lag, type: int, default: 16777216}   # bytes
+    - {name: max_lag, type: int, default: 5}          # seconds
   stages:
     - name: restart
       order_by: 'node.role == "PRIMARY"'
       steps:
-        - {name: restart, action: restart, wait_for: restart}
+        - {name: restart, action: agent.replicante.io/restart}
       health:
         check:
           up: 'node.status == "HEALTHY"'

@@ -23,7 +23,7 @@ for port in $AGENT_PORTS; do
   echo 15.13 >"$node/installed"
   echo 15.13 0 >"$node/running"
   echo "port = 5432" >"$node/postgresql.conf"
-  # Every action gets the fakes first on its PATH, however the agent is started.
+  # Every action finds the fakes first on its PATH. The driver postgresql needs a real server, so a fake probe reports the facts.
   with="env, FAKE_NODE=$node, PATH=$DIR/fake:/usr/bin:/bin"
   cat >"$node/agent.yaml" <<YAML
 node: {id: pg-$number, cluster: orders}
@@ -32,7 +32,9 @@ etcd: {endpoints: ["$ETCD"]}
 data_dir: $node/agent
 probe: {command: [$with, probe], interval: 1s}
 secrets: {app: {file: $DIR/app.pw}}
+datastore: {driver: service, primary: in_place, allow: [restart], replace: {restart: restart-service}}
 actions:
+  restart-service: {command: [$with, systemctl], effect: restart}
 $(grep -h '^  .*command:' "$here"/actions/*.yaml | sort -u | sed -e 's|, user: postgres||' -e 's|\[/usr/[^,]*/bin/|[|; s|\[/usr/bin/|[|' \
     -e "s|/usr/local/sbin|$here|; s|/etc/postgresql/15/main|$node|; s|/var/backups/orders|$DIR/backups|; s|\[|[$with, |")
 YAML

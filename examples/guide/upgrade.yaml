@@ -13,7 +13,7 @@ spec:
           action: install-version
           args: {version: "${params.version}"}
           retry: {attempts: 2, backoff: 5s}
-        - {name: restart, action: restart, wait_for: restart}
+        - {name: restart, action: agent.replicante.io/restart}
       health:
         check: &upgraded
           up: 'node.status == "HEALTHY"'

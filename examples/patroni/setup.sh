@@ -2,7 +2,7 @@
 # Configures three Patroni members, their agents, and an etcd for Patroni in the directory $DIR.
 set -eu
 . "$(dirname "$0")/../local/lib.sh"
-PORTS=${PORTS:-7401 7402 7403 7404 7405 7406 7407 7408}      # three of PostgreSQL, three of Patroni, two of etcd
+PORTS=${PORTS:-7401 7402 7403 7404 7405 7406 7407 7408}      # three for PostgreSQL, three for Patroni, two for etcd
 AGENT_PORTS=${AGENT_PORTS:-7421 7422 7423}
 POSTGRESQL_BIN=${POSTGRESQL_BIN:-$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)}
 create_dir
@@ -47,14 +47,17 @@ postgresql:
   parameters: {unix_socket_directories: ""}
 YAML
   add_agent "$node" patroni "$(word $number "$AGENT_PORTS")" <<YAML
+datastore:
+  driver: patroni
+  address: $api
+  options: {postgresql: "$address"}
+  allow: [restart]
+health:                                        # reports the parameters that Patroni has processed on this member
+  readings:
+    dynamic: {file: "$node/data/patroni.dynamic.json"}
+  attributes: {parameters: dynamic.json.postgresql.parameters}
 actions:
-  restart-postgresql: {command: [patronictl, -c, "$node/patroni.yml", restart, orders, pg-$number, --force], effect: restart}
-  switchover: {command: ["$here/switchover", "$node/patroni.yml", pg-$number]}
   set-parameter: {command: ["$here/set-parameter", "http://$api"]}
   check-parameter: {command: ["$here/check-parameter", -h, 127.0.0.1, -p, "${address#*:}", -U, postgres], effect: none}
-  install-postgresql: {command: ["$here/install-postgresql", "$node"], effect: none}
-  pause-failover: {command: [curl, -fsS, -o, /dev/null, -X, PATCH, -d, '{"pause": true}', "http://$api/config"]}
-  resume-failover: {command: [curl, -fsS, -o, /dev/null, -X, PATCH, -d, '{"pause": null}', "http://$api/config"]}
-probe: {command: [env, "PATRONI_URL=http://$api", "PGDATA=$node/data", "$examples/probes/patroni-probe"], interval: 3s, timeout: 20s}
 YAML
 done

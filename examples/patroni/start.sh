@@ -1,5 +1,5 @@
 #!/bin/sh
-# Starts what setup.sh has configured in the directory $DIR, unless it is running.
+# Starts the servers and agents that setup.sh configured in the directory $DIR. Running services are not restarted.
 set -eu
 . "$(dirname "$0")/../local/lib.sh"
 start_manager

@@ -1,5 +1,6 @@
-# Makes the replica that has received most the primary, after the primary was lost, and has the others follow it. What only the lost primary had is
-# gone. See to it first that it does not come back as a second primary, and that all replicas that are left answer.
+# Replaces a lost primary: promotes the replica that has received the most WAL, and points the other replicas to it.
+# Writes that reached no replica are lost. Before you start, make sure that the old primary cannot come back as a second
+# primary, and that all remaining replicas answer.
 apiVersion: replicante.io/v1
 kind: Playbook
 metadata:
@@ -7,7 +8,7 @@ metadata:
   version: 1.0.0
   labels: {example: "true", store: postgresql}
 spec:
-  description: Replace a primary that is lost by the replica that has received most.
+  description: Replace a lost primary with the replica that has received the most WAL.
   together: [[promote, repoint]]
   stages:
     - name: promote
@@ -18,10 +19,10 @@ spec:
       steps:
         - name: promote
           action: promote
-          args: {end: 0/0}                                # where the lost primary ended is not known
+          args: {end: 0/0}                                # the last WAL position of the lost primary is unknown
           timeout: 2m
           on_unknown: retry                               # it is safe to repeat
-      health: {check: 'node.role == "PRIMARY"', timeout: 1m, settle: 0s}     # the others wait for it
+      health: {check: 'node.role == "PRIMARY"', timeout: 1m, settle: 0s}     # repoint the replicas without delay
 
     - name: repoint
       targets: has(node.role) && node.role == "SECONDARY"

@@ -19,7 +19,7 @@ func TestTheReplicaThatHasReceivedMostReplacesALostPrimary(t *testing.T) {
 			t.Fatalf("%s of %s: %v\n%s", function, name, err, out)
 		}
 	}
-	server("pg-2", "stop_server") // the first by name lacks what is written now
+	server("pg-2", "stop_server") // pg-2 sorts first by name, but misses the next write
 	if _, err := x.sql(t.Context(), "", "INSERT INTO written VALUES (1), (2)"); err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ func TestThePlaybooksLoseNoWriteWhileTheControlPlaneIsKilled(t *testing.T) {
 	x := start(t)
 	writer := x.write()
 
-	x.Start("rolling-restart.yaml", "postgresql-rolling-restart", nil)
+	x.StartStored("builtin.restart", nil)
 	x.KillInAction("restart")
 	x.Done(2)
 	if last := x.last(); last != "pg-1" {
@@ -40,7 +40,7 @@ func TestThePlaybooksLoseNoWriteWhileTheControlPlaneIsKilled(t *testing.T) {
 	}
 
 	directory := filepath.Join(x.Dir, "pg-1")
-	x.Script("stop-server.sh", directory)
+	x.Service("stop", "pg-1", "postgresql")
 	if err := os.RemoveAll(filepath.Join(directory, "data")); err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ type installation struct {
 }
 
 func start(t *testing.T) installation {
-	programs, err := filepath.Glob("/usr/lib/postgresql/*/bin") // where Debian has them
+	programs, err := filepath.Glob("/usr/lib/postgresql/*/bin") // Debian's location of the server programs
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func start(t *testing.T) installation {
 	return x
 }
 
-// write has a client write values to the primary, wherever it is.
+// write starts a client that writes to the current primary.
 func (x installation) write() *example.Writer {
 	return example.StartWriter(x.T, func(ctx context.Context, value int) error {
 		_, err := x.sql(ctx, "", fmt.Sprintf("INSERT INTO written VALUES (%d)", value))
@@ -81,7 +81,7 @@ func (x installation) write() *example.Writer {
 	})
 }
 
-// sql runs a statement on the server with a port, or, where there is none, on the one that can be written to.
+// sql runs a statement on the server at port, or on the primary if port is empty.
 func (x installation) sql(ctx context.Context, port, statement string) (string, error) {
 	target := "host=127.0.0.1 port=" + port
 	if port == "" {
@@ -109,7 +109,7 @@ func (x installation) last() string {
 	return last
 }
 
-// primary is the only server that can be written to.
+// primary returns the node ID of the primary. The test fails unless there is exactly one.
 func (x installation) primary() string {
 	x.T.Helper()
 	var found []string

@@ -14,15 +14,15 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// TestAnOldPrimaryJoinsAgainWithoutACopyOfAllData with a pg_rewind that takes the options of PostgreSQL 13 and 14.
+// The test wraps pg_rewind so that it rejects --config-file, as in PostgreSQL 13 and 14.
 func TestAnOldPrimaryJoinsAgainWithoutACopyOfAllData(t *testing.T) {
-	installed, err := filepath.Glob("/usr/lib/postgresql/*/bin") // where Debian has them
+	installed, err := filepath.Glob("/usr/lib/postgresql/*/bin") // Debian's location of the server programs
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", strings.Join(append(installed, os.Getenv("PATH")), ":"))
 	real := cmp.Or(os.Getenv("POSTGRESQL_BIN"), filepath.Dir(testenv.Program(t, "postgresql", "pg_rewind")))
-	dir, err := os.MkdirTemp("", "rejoin-test-") // a directory of the test's own is closed to the user postgres
+	dir, err := os.MkdirTemp("", "rejoin-test-") // the user postgres cannot enter t.TempDir()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,12 +49,12 @@ func TestAnOldPrimaryJoinsAgainWithoutACopyOfAllData(t *testing.T) {
 	}
 	script("pg_rewind", `case "$*" in *--config-file*) echo "pg_rewind: unrecognized option '--config-file'" >&2; exit 1 ;; esac
 exec `+filepath.Join(real, "pg_rewind")+` "$@"`)
-	script("repliagent", "exit 0") // no action of this test comes from an agent
+	script("repliagent", "exit 0") // this test runs the scripts directly, without agents
 
 	ports := strings.Fields(example.Ports(t, 3))
 	run := func(env, name string, args ...string) {
 		t.Helper()
-		log, err := os.Create(filepath.Join(dir, "log")) // what a script starts keeps running, with its output
+		log, err := os.Create(filepath.Join(dir, "log")) // not a pipe, which the started servers would keep open
 		if err != nil {
 			t.Fatal(err)
 		}

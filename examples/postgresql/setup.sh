@@ -1,21 +1,18 @@
 #!/bin/sh
-# Creates in the directory $DIR one directory for each of three PostgreSQL servers, with the configuration of the server and of its agent.
-# Directories that exist are not changed.
+# Configures three PostgreSQL servers and their agents in the directory $DIR.
 set -eu
-here=$(cd "$(dirname "$0")" && pwd)
-DIR=${DIR:?set it to a directory to create, such as DIR=/tmp/postgresql-demo}
-ETCD=${ETCD:-http://127.0.0.1:7320}            # where the agents register: the etcd of the control plane
+ETCD=${ETCD:-http://127.0.0.1:7320}
 PORTS=${PORTS:-7301 7302 7303}
 AGENT_PORTS=${AGENT_PORTS:-7311 7312 7313}
+. "$(dirname "$0")/../local/lib.sh"
+create_dir
 
-word() { echo "$2" | cut -d ' ' -f "$1"; }
-mkdir -p "$DIR"
-DIR=$(cd "$DIR" && pwd)
+bin=${POSTGRESQL_BIN:-$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)}
+PATH=$bin:$PATH
+address() { echo "127.0.0.1:$(word "$1" "$PORTS")"; }
 for number in 1 2 3; do
   server=$DIR/pg-$number
-  [ ! -e "$server" ] || continue
   mkdir "$server"
-  mkfifo "$server/requests"
   [ "$(id -u)" != 0 ] || chown postgres "$server"
   cat >"$server/postgresql.conf" <<CONF
 data_directory = '$server/data'
@@ -25,28 +22,30 @@ port = $(word $number "$PORTS")
 unix_socket_directories = ''
 shared_buffers = 16MB
 wal_log_hints = on                                   # for pg_rewind
-wal_keep_size = 256MB                                # a replica that was away finds what it missed
+wal_keep_size = 256MB                                # lets a replica catch up after downtime
 wal_retrieve_retry_interval = 1s
 CONF
   cat >"$server/pg_hba.conf" <<CONF
 host all,replication postgres 127.0.0.1/32 trust
 CONF
-  cat >"$server/agent.yaml" <<YAML
-node: {id: pg-$number, cluster: postgresql, attributes: {address: "127.0.0.1:$(word $number "$PORTS")"}}
-api: {listen: "127.0.0.1:$(word $number "$AGENT_PORTS")"}
-etcd: {endpoints: ["$ETCD"]}
-data_dir: "$server/agent"
+  echo "exec $(as_user postgres) '$(command -v postgres)' -D '$server/data' -c 'config_file=$server/postgresql.conf'" >"$server/postgresql.service"
+  echo "psql -X -c 'SELECT 1' postgresql://postgres@$(address $number)/postgres" >"$server/postgresql.ready"
+  echo INT >"$server/postgresql.signal" # fast shutdown
+  add_agent "$server" "${CLUSTER:-postgresql}" "$(word $number "$AGENT_PORTS")" "{address: \"$(address $number)\"}" <<YAML
+datastore:
+  driver: postgresql
+  address: $(address $number)
+  user: postgres
+  options: {peers: "$(address 1) $(address 2) $(address 3)"}
+  primary: in_place
+  allow: [restart]
+  replace: {restart: restart-service}          # with systemd, write "unit: postgresql@15-main" instead
 actions:
-  restart-postgresql: {command: ["$here/restart-postgresql", "$server"], effect: restart}
+  restart-service: {command: ["$service", restart, "$server/postgresql"], effect: restart}
   stop-primary: {command: ["$here/stop-primary", "$server"], effect: stop}
   promote: {command: ["$here/promote", "$server"]}
   follow: {command: ["$here/follow", "$server"]}
   rejoin: {command: ["$here/rejoin", "$server"], effect: restart}
-probe: {command: [env, PGHOST=127.0.0.1, "PGPORT=$(word $number "$PORTS")", PGUSER=postgres, "$here/../probes/postgresql-probe"], interval: 2s}
 YAML
 done
-(
-  set -- "$DIR/pg-1"
-  . "$here/lib.sh"
-  [ -e "$data" ] || as_postgres initdb --pgdata "$data" --username postgres --auth trust --no-sync >/dev/null
-)
+$(as_user postgres) initdb --pgdata "$DIR/pg-1/data" --username postgres --auth trust --no-sync >/dev/null

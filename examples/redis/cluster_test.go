@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	// shards is how many a Redis Cluster has here. Server i is the first primary of shard i, and server shards+i its replica.
+	// shards is the number of shards in the test cluster. Server i starts as the primary of shard i, and server shards+i as its replica.
 	shards = 3
-	// unreplicated is how long before a crash a write may be lost: replication is asynchronous.
+	// Replication is asynchronous, so writes from this period before a crash may be lost.
 	unreplicated = 2 * time.Second
 )
 
@@ -32,7 +32,7 @@ const (
 func TestAPrimaryThatCrashesDuringARollingRestartLosesNoWrite(t *testing.T) {
 	const victim = 1
 	x := newCluster(t)
-	var acknowledged sync.Map // when, by value
+	var acknowledged sync.Map // maps each value to the time of its acknowledgement
 	writer := example.StartWriter(t, func(ctx context.Context, value int) error {
 		port := strconv.Itoa(x.redis[value%len(x.redis)])
 		out, err := exec.CommandContext(ctx, "redis-cli", "-c", "-p", port, "SET", strconv.Itoa(value), "x").Output()

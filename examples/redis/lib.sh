@@ -1,4 +1,4 @@
-# Functions of the other scripts for one server. $1 is its directory, as created by setup.sh.
+# Shared by the scripts that act on one Redis server. $1 is the server's directory, which setup.sh created.
 
 server=$1
 conf=$server/redis.conf
@@ -8,7 +8,7 @@ port=$(sed -n 's/^port //p' "$conf")
 cli() { redis-cli -h 127.0.0.1 -p "$port" "$@" | tr -d '\r'; }
 cli_at() { at_host=$1 at_port=$2; shift 2; redis-cli -h "$at_host" -p "$at_port" "$@" | tr -d '\r'; }
 
-# field NAME prints the value of a line NAME:VALUE of the output of INFO (stdin).
+# field NAME reads the output of INFO from stdin, and prints the value of NAME.
 field() { sed -n "s/^$1://p"; }
 
 fail() { echo "$*" >&2; exit 1; }
@@ -16,7 +16,7 @@ fail() { echo "$*" >&2; exit 1; }
 # note EVENT writes a line to the history of the server, with the id of the action, or "manual" outside of an action.
 note() { echo "$(date -u +%Y-%m-%dT%H:%M:%SZ) $1 ${REPLICANTE_ACTION_ID:-manual}" >>"$server/history"; }
 
-# until_true SECONDS COMMAND… repeats the command until it succeeds, and fails after the time.
+# until_true SECONDS COMMAND… retries the command until it succeeds, and fails after SECONDS.
 until_true() {
   tries=$(($1 * 10)); shift
   while ! "$@" 2>/dev/null; do
@@ -30,7 +30,7 @@ until_true() {
 listens() { redis-cli -h 127.0.0.1 -p "$port" PING >/dev/null; }
 answers() { [ "$(cli PING)" = PONG ]; }
 
-# replicating succeeds if this server is a primary, or a replica whose replication link is up and that has copied all data.
+# replicating succeeds on a primary. On a replica, it succeeds if the replication link is up and no full sync is in progress.
 replicating() {
   replication_info=$(cli INFO replication)
   case $(echo "$replication_info" | field role) in
@@ -43,7 +43,7 @@ replicating() {
   esac
 }
 
-# start_server has the service manager start the server, as "systemctl start" does.
+# start_server asks the service manager to start the server, like "systemctl start".
 start_server() {
   note start
   timeout 30 sh -c 'echo start >"$1"' sh "$server/requests" || fail "the service manager does not answer; see start.sh"

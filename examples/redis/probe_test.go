@@ -32,7 +32,7 @@ func TestTheProbeNamesTheShardsOfARedisCluster(t *testing.T) {
 	replica.awaitFacts(t, "HEALTHY SECONDARY slot-9000:0")
 }
 
-// member is a server of a Redis Cluster that ends with the test.
+// member is a Redis Cluster server that is stopped when the test ends.
 type member struct{ port, bus string }
 
 func startMember(t *testing.T) member {
@@ -51,7 +51,7 @@ func startMember(t *testing.T) member {
 	return m
 }
 
-// ask returns the answer to a command, or why there is none.
+// ask returns the response to a command, or the error text.
 func (m member) ask(command ...string) string {
 	out, _ := exec.Command("redis-cli", append([]string{"-p", m.port}, command...)...).CombinedOutput()
 	return strings.TrimSpace(string(out))
@@ -62,7 +62,7 @@ func (m member) awaitAnswer(t *testing.T, want string, command ...string) {
 	awaitText(t, want, func() string { return m.ask(command...) })
 }
 
-// awaitFacts waits until the probe reports this status, role, and shards with the copies that they need.
+// awaitFacts waits until the probe reports want, in the format "STATUS ROLE SHARD:MIN_HEALTHY_COPIES…".
 func (m member) awaitFacts(t *testing.T, want string) {
 	t.Helper()
 	probe := agent.CommandProbe([]string{"env", "REDIS_PORT=" + m.port, "../probes/redis-probe"}, wait.Timeout, nil)

@@ -37,7 +37,7 @@ func TestARollingRestartSurvivesKillsOfItsControlPlane(t *testing.T) {
 		before[i] = x.info(i)["run_id"]
 	}
 
-	// It is killed while the first replica is restarting, and does not run when that ends.
+	// Kill the control plane while the first replica restarts, and keep it down until that restart has ended.
 	x.hold()
 	x.Start("rolling-restart.yaml", "redis-rolling-restart", nil)
 	x.awaitHeld()
@@ -52,7 +52,7 @@ func TestARollingRestartSurvivesKillsOfItsControlPlane(t *testing.T) {
 	})
 	x.StartPlane()
 
-	// It is killed in the health gate of the last replica, when no action is in flight.
+	// Kill the control plane during the health check of the last replica, when no action is in flight.
 	x.Await("the health gate of the last replica", func() error {
 		for _, n := range x.Nodes() {
 			for _, s := range n.Stages {
@@ -67,7 +67,7 @@ func TestARollingRestartSurvivesKillsOfItsControlPlane(t *testing.T) {
 	x.hold()
 	x.StartPlane()
 
-	// It is killed while the old primary is restarting, which is still in flight when the next one leads.
+	// Kill the control plane while the old primary restarts. The restart is still in flight when the next leader takes over.
 	x.awaitHeld()
 	last := x.inFlight()
 	x.Kill()
@@ -91,15 +91,15 @@ func TestARollingRestartSurvivesKillsOfItsControlPlane(t *testing.T) {
 // redisExample is the example with its control plane.
 type redisExample struct {
 	*example.Example
-	dir   string // of the files hold and held
+	dir   string // contains the files "hold" and "held"
 	redis []int  // ports
 }
 
-// newExample starts count servers by the scripts in a folder.
+// newExample starts count servers with the scripts in folder.
 func newExample(t *testing.T, folder string, count int, env ...string) *redisExample {
 	server := testenv.Redis(t)
 	x := &redisExample{dir: t.TempDir()}
-	// A server that does not start while there is a file "hold".
+	// This wrapper of redis-server delays the start for as long as the file "hold" exists.
 	slow := fmt.Sprintf("#!/bin/sh\nif [ -e %[1]s/hold ]; then\n  : >%[1]s/held\n"+
 		"  while [ -e %[1]s/hold ]; do sleep 0.05; done\nfi\nexec %[2]s \"$@\"\n", x.dir, server)
 	path := filepath.Join(x.dir, "path")
@@ -124,7 +124,7 @@ func (x *redisExample) hold() {
 	}
 }
 
-// awaitHeld waits until a server is between its end and its next start.
+// awaitHeld waits until a server has stopped and the file "hold" blocks its start.
 func (x *redisExample) awaitHeld() {
 	x.T.Helper()
 	x.Await("a server to be restarting", func() error {
@@ -212,7 +212,7 @@ func (x *redisExample) read(server, file string) string {
 	return string(data)
 }
 
-// checkActions compares what was done according to the run, the agents and the commands.
+// checkActions checks that the run, the agents and the scripts' history files agree on which actions ran.
 func (x *redisExample) checkActions(survivors ...string) {
 	x.T.Helper()
 	var recorded, executed, begun []string
@@ -260,7 +260,7 @@ func (x *redisExample) checkActions(survivors ...string) {
 	}
 }
 
-// checkReplication checks that there is one primary, not the one before, and that the others replicate from it.
+// checkReplication checks that another server has become the only primary, and that all other servers replicate from it.
 func (x *redisExample) checkReplication() {
 	x.T.Helper()
 	var primaries []int

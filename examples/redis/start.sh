@@ -1,5 +1,5 @@
 #!/bin/sh
-# Starts the servers in the directory $DIR, with a stand-in for their service manager, and the agent of each. Those that are running are not restarted.
+# Starts the servers, service managers and agents in the directory $DIR. Running processes are not restarted.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 DIR=${DIR:?set it to the directory that setup.sh created}

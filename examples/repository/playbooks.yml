@@ -1,4 +1,4 @@
-# A workflow of GitHub: merge requests are checked, and what is merged is applied. Copy it to .github/workflows/ of the repository with the playbooks.
+# A GitHub workflow that validates pull requests, and applies the playbooks after a merge. Copy it to .github/workflows/.
 name: playbooks
 on:
   pull_request: {paths: [playbooks/**]}
@@ -6,7 +6,7 @@ on:
 
 jobs:
   playbooks:
-    runs-on: [self-hosted] # it reaches the control plane, and has replictl
+    runs-on: [self-hosted] # the runner needs replictl, and must reach the control plane
     permissions: {contents: read, id-token: write}
     env:
       RCTL_SERVER: https://core-1.example:16016,https://core-2.example:16016,https://core-3.example:16016

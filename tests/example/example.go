@@ -1,4 +1,4 @@
-// Package example follows an example as a user would: it runs the scripts of the example's folder, beside a control plane that can be killed.
+// Package example runs the scripts of an example as a user would, with a control plane that tests can kill.
 package example
 
 import (
@@ -20,8 +20,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// patience bounds everything that a test waits for.
-const patience = 10 * time.Minute
+// timeout limits each wait and each script.
+const timeout = 10 * time.Minute
 
 // Example is an example with its control plane. Its scripts setup.sh, start.sh and stop.sh keep
 // what they create in $DIR.
@@ -30,23 +30,24 @@ type Example struct {
 	Dir        string   // $DIR
 	AgentPorts []string // $AGENT_PORTS
 
-	folder  string // of the scripts and playbooks
+	folder  string // contains the scripts and playbooks
 	cluster string
-	dir     string // of everything
+	dir     string // the test's temporary directory
 	env     []string
-	run     string // id
+	run     string // the ID of the current run
 }
 
-// New starts the control plane and, by the scripts, the nodes. Start runs playbooks in the cluster clusterID. env is for the scripts.
+// New starts a control plane and the example in the working directory, and waits until all nodes are healthy.
+// Start runs playbooks in the cluster clusterID. env is added to the environment of the scripts.
 func New(t *testing.T, clusterID string, nodes int, env ...string) *Example {
 	return NewIn(t, ".", clusterID, nodes, env...)
 }
 
-// NewIn is New for the example in a folder. Several examples may run side by side.
+// NewIn is like New, but takes the example from folder. Several examples may run at the same time.
 func NewIn(t *testing.T, folder, clusterID string, nodes int, env ...string) *Example {
 	etcd := testenv.FreeAddress(t)
 	x := &Example{Dev: testenv.StartDev(t, "--agents", "0", "--log-level", "info", "--etcd-listen", etcd), folder: folder, cluster: clusterID, dir: t.TempDir()}
-	x.Timeout = wait.Within(patience)
+	x.Timeout = wait.Within(timeout)
 	if err := os.Chmod(x.dir, 0o755); err != nil { // servers may run as another user
 		t.Fatal(err)
 	}
@@ -78,7 +79,7 @@ func NewIn(t *testing.T, folder, clusterID string, nodes int, env ...string) *Ex
 	return x
 }
 
-// Ports are free ports, as the scripts take them.
+// Ports returns count free ports, separated by spaces.
 func Ports(t *testing.T, count int) string {
 	t.Helper()
 	ports := make([]string, count)
@@ -101,10 +102,10 @@ func (x *Example) logOutput() {
 	}
 }
 
-// Script runs one of the example's scripts. What it starts keeps running.
+// Script runs one of the example's scripts. Processes that the script starts keep running.
 func (x *Example) Script(name string, args ...string) {
 	x.T.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	out, err := os.CreateTemp(x.dir, filepath.Base(name))
 	if err != nil {
@@ -119,31 +120,46 @@ func (x *Example) Script(name string, args ...string) {
 	}
 }
 
+// Service starts, stops or kills a service of a node with examples/local/service.
+// The test's package must be two levels below the top of the source tree.
+func (x *Example) Service(verb, node, name string) {
+	x.T.Helper()
+	if out, err := exec.Command("../../examples/local/service", verb, filepath.Join(x.Dir, node, name)).CombinedOutput(); err != nil {
+		x.T.Errorf("%s %s on %s: %v\n%s", verb, name, node, err, out)
+	}
+}
+
 // StartPlane starts the control plane again after Kill.
 func (x *Example) StartPlane() {
 	x.T.Helper()
 	x.Dev.Start()
 }
 
-// Await is wait.For with the patience of examples.
+// Await calls try until it returns nil, and fails the test after the timeout.
 func (x *Example) Await(what string, try func() error) {
 	x.T.Helper()
 	x.Timeout.For(x.T, what, try)
 }
 
-// Start applies the playbook in a file of the example and starts it.
+// Start applies a file of the example and starts a playbook. The new run becomes the current run.
 func (x *Example) Start(file, playbook string, params record.Document) {
 	x.T.Helper()
 	data, err := os.ReadFile(filepath.Join(x.folder, file))
 	x.Must(err)
 	x.Apply(string(data))
+	x.StartStored(playbook, params)
+}
+
+// StartStored starts a playbook that is built in or already applied. The new run becomes the current run.
+func (x *Example) StartStored(playbook string, params record.Document) {
+	x.T.Helper()
 	x.run = x.StartRun(record.RunRequest{Playbook: playbook, Cluster: x.cluster, Params: params}).ID
 }
 
-// Follow makes a run that was started otherwise, such as by a schedule, the one that the other methods are about.
+// Follow sets the current run, for example to a run that a schedule started.
 func (x *Example) Follow(runID string) { x.run = runID }
 
-// RunID is the id of the run that the other methods are about.
+// RunID returns the ID of the current run, which Nodes, Done and Ended inspect.
 func (x *Example) RunID() string { return x.run }
 
 // KillInAction kills the control plane while an action of a step is in flight, and starts it again.
@@ -163,13 +179,13 @@ func (x *Example) KillInAction(step string) {
 	x.StartPlane()
 }
 
-// Nodes are the run's records of its nodes.
+// Nodes returns the node records of the current run.
 func (x *Example) Nodes() []record.RunNode {
 	x.T.Helper()
 	return x.RunNodes(x.run)
 }
 
-// Done waits for the end of the run, which has to be DONE with all of its actions, in the term or a later one.
+// Done waits for the current run to end, and checks that the run and all its actions are DONE. See Ended for term.
 func (x *Example) Done(term int64) record.Run {
 	x.T.Helper()
 	run := x.Ended(record.RunDone, term)
@@ -183,7 +199,8 @@ func (x *Example) Done(term int64) record.Run {
 	return run
 }
 
-// Ended waits for the end of the run, which has to be in a state, in the term or a later one: the first leader that was killed had term 1.
+// Ended waits for the current run to end, and checks its final state. The run's term must be at least term.
+// The first leader has term 1, and each restart of the control plane adds one.
 func (x *Example) Ended(state record.RunState, term int64) record.Run {
 	x.T.Helper()
 	run := x.AwaitRun(x.run, "the run ends", func(run record.Run) bool { return run.State.Final() })
@@ -197,13 +214,15 @@ func (x *Example) Ended(state record.RunState, term int64) record.Run {
 	return run
 }
 
-// checkHistories checks that the commands of the run were begun once for each action, by what they wrote themselves: lines of time, event
-// and action. An event in which a script started the server is a part of the action.
+// checkHistories checks that the command of each action started exactly once, according to the nodes' history files.
 func (x *Example) checkHistories() {
 	x.T.Helper()
 	for _, n := range x.Nodes() {
 		begun := x.History(n.Node)
 		for _, a := range n.Actions {
+			if a.Kind == record.ActionHandOver {
+				continue // the driver runs no command for it
+			}
 			if got := begun[a.ID]; got != 1 {
 				x.T.Errorf("the command of step %s of %s, action %s, began %d times", a.Step, n.Node, a.ID, got)
 			}
@@ -211,7 +230,8 @@ func (x *Example) checkHistories() {
 	}
 }
 
-// History counts how often the commands of a node began, by action. A node on which nothing was done has none.
+// History returns how often a command started on a node, by action ID. The scripts log lines of time, event and action ID.
+// The event "start" is not counted, because it only marks a server start within an action.
 func (x *Example) History(node string) map[string]int {
 	x.T.Helper()
 	data, err := os.ReadFile(filepath.Join(x.Dir, node, "history"))

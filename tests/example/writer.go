@@ -9,12 +9,11 @@ import (
 	"time"
 )
 
-// Writer writes numbered values, one after the other, until it is stopped. A value that was not acknowledged may have been written or not, and is
-// not written again.
+// Writer writes increasing numbers until it is stopped. It does not retry a failed write, which may or may not have taken effect.
 type Writer struct {
 	acknowledged []int
 	failed       int
-	longest      time.Duration // without an acknowledged write
+	longest      time.Duration // the longest time without an acknowledged write
 	stop         context.CancelFunc
 	done         sync.WaitGroup
 }
@@ -26,7 +25,7 @@ func StartWriter(t *testing.T, write func(ctx context.Context, value int) error)
 	w.stop = stop
 	w.done.Go(func() {
 		last := time.Now()
-		pace := time.NewTicker(50 * time.Millisecond) // the servers need the processor, too
+		pace := time.NewTicker(50 * time.Millisecond) // leaves CPU time for the servers
 		defer pace.Stop()
 		for value := 0; ctx.Err() == nil; value++ {
 			<-pace.C

@@ -20,11 +20,12 @@ const maxPaused = 10 * time.Second
 
 // Each drill breaks an upgrade of Patroni, repairs the damage, and lets the upgrade finish.
 func TestFailoverIsSwitchedOnAgain(t *testing.T) {
+	t.Setenv("LEASE_TTL", "5s") // a dead agent must be noticed within maxPaused
 	for name, drill := range map[string]func(patroni){
 		"machine": leadersMachineDies, "agent": agentDies, "plane": controlPlaneDies, "disk": diskIsFull,
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := installPatroni(t)
+			x := installPatroni(t, "testdata/paused")
 			x.whileWriting(x.table, func() {
 				drill(x)
 				x.awaitEnd(record.RunDone)
@@ -54,13 +55,13 @@ func agentDies(x patroni) {
 	x.start("upgrade", x.upgrade)
 	node := x.awaitAction("restart", record.ActionRunning)
 	fault := time.Now()
-	x.service("kill", node, "agent")
+	x.Service("kill", node, "agent")
 	x.checkFailoverOn(func() time.Time { return fault })
-	x.service("start", node, "agent")
+	x.Service("start", node, "agent")
 }
 
-// The next leader continues the run, which then works until its last batch ends. If a node has not registered again by the takeover, the run
-// leaves maintenance at once, and the time counts from the fault.
+// Usually the next leader continues the run, and the time counts from the end of the last batch. If a node has not registered
+// again when the new leader takes over, the run leaves maintenance at once. The time then counts from the kill.
 func controlPlaneDies(x patroni) {
 	x.start("upgrade", x.upgrade)
 	x.awaitAction("restart", record.ActionRunning)
@@ -98,7 +99,8 @@ func diskIsFull(x patroni) {
 	}
 }
 
-// checkFailoverOn waits until no member is in maintenance mode, and then asks when the run stopped working.
+// checkFailoverOn waits until no member is paused, and checks that at most maxPaused has passed since the run stopped working.
+// stopped returns when the run stopped working, and is called after the wait.
 func (x patroni) checkFailoverOn(stopped func() time.Time) {
 	x.T.Helper()
 	if x.lastEvent("maintenance.entered").IsZero() {

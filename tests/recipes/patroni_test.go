@@ -12,8 +12,8 @@ import (
 )
 
 func testPatroni(t *testing.T) {
-	x := installPatroni(t)
-	x.whileWriting(x.table, func() { x.run("rolling-restart", nil, record.RunDone) })
+	x := installPatroni(t, "../../examples/patroni")
+	x.whileWriting(x.table, func() { x.run("builtin.restart", nil, record.RunDone) })
 	x.checkDone("restart", 3)
 
 	x.whileWriting(x.table, func() {
@@ -25,8 +25,15 @@ func testPatroni(t *testing.T) {
 		}
 	}
 	x.run("change-parameter", record.Document{"name": "work_mem", "value": "64mb"}, record.RunFailed)
-	x.run("change-parameter", record.Document{"name": "work_mem", "value": "8192kB"}, record.RunDone) // it is shown as 8MB
+	x.run("change-parameter", record.Document{"name": "work_mem", "value": "8192kB"}, record.RunDone) // PostgreSQL shows 8MB
+}
 
+// testPausedUpgrade tests a playbook's maintenance mode and the packaged probe on a real Patroni cluster.
+func testPausedUpgrade(t *testing.T) {
+	x := installPatroni(t, "testdata/paused")
+	if nodes := x.Do("node", "get", "pg-1", "--cluster", "patroni", "-o", "json"); !strings.Contains(nodes, "shared_buffers") {
+		t.Errorf("want the probe to report the cluster's parameters; got %s", nodes)
+	}
 	x.whileWriting(x.table, func() { x.run("upgrade", x.upgrade, record.RunDone) })
 	x.checkDone("install", 3)
 	x.checkDone("restart", 3)
@@ -37,12 +44,12 @@ func testPatroni(t *testing.T) {
 
 type patroni struct {
 	installation
-	bin     string // of PostgreSQL
+	bin     string // the directory of the PostgreSQL programs
 	table   *table
 	upgrade record.Document // the params that install the running version again
 }
 
-func installPatroni(t *testing.T) patroni {
+func installPatroni(t *testing.T, folder string) patroni {
 	x := patroni{bin: "/usr/lib/postgresql/VERSION/bin"}
 	if servers, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres"); len(servers) > 0 {
 		x.bin = filepath.Dir(servers[len(servers)-1])
@@ -50,7 +57,7 @@ func installPatroni(t *testing.T) patroni {
 	for _, program := range []string{"patroni", "etcd", "curl", "jq", "ps", x.bin + "/postgres"} {
 		testenv.Program(t, "patroni", program)
 	}
-	x.installation = install(t, "patroni", 8, "POSTGRESQL_BIN="+x.bin)
+	x.installation = install(t, folder, "patroni", 8, "POSTGRESQL_BIN="+x.bin)
 	primary := []string{x.bin + "/psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-d",
 		"user=postgres target_session_attrs=read-write host=127.0.0.1,127.0.0.1,127.0.0.1 port=" + strings.Join(x.ports[:3], ",")}
 	x.query(append(primary, "-c", "CREATE TABLE IF NOT EXISTS written (value int PRIMARY KEY)")...)

@@ -1,11 +1,10 @@
 //go:build outside
 
-// Package recipes_test runs the recipes for Patroni, Galera and Sentinel against real servers, while a client writes.
+// Package recipes_test runs the Patroni and Galera examples against real servers, while a client writes.
 package recipes_test
 
 import (
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -18,12 +17,12 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
-// The examples mostly wait, so all run at once: t.Parallel would allow only one per processor. The name is short because it is
-// part of the path of MariaDB's socket.
+// The examples mostly wait, so they all run at once. t.Parallel would allow only one per processor.
+// The test's name is short because it is part of the path of MariaDB's socket.
 func TestNoRowIsLost(t *testing.T) {
-	t.Setenv("LEASE_TTL", "30s") // no agent dies here, however slow the machine is
+	t.Setenv("LEASE_TTL", "30s") // no agent's lease may expire here, however slow the machine is
 	var tests sync.WaitGroup
-	for name, test := range map[string]func(*testing.T){"patroni": testPatroni, "galera": testGalera, "sentinel": testSentinel} {
+	for name, test := range map[string]func(*testing.T){"patroni": testPatroni, "galera": testGalera, "paused": testPausedUpgrade} {
 		tests.Go(func() { t.Run(name, test) })
 	}
 	tests.Wait()
@@ -32,27 +31,25 @@ func TestNoRowIsLost(t *testing.T) {
 // installation is an example with three nodes.
 type installation struct {
 	*example.Example
-	name  string   // of its folder and its cluster
+	name  string   // the cluster ID, and the prefix of the playbook names
 	ports []string // $PORTS; clients use the first three
 }
 
-func install(t *testing.T, name string, ports int, env ...string) installation {
+func install(t *testing.T, folder, name string, ports int, env ...string) installation {
 	list := example.Ports(t, ports)
-	return installation{example.NewIn(t, "../../examples/"+name, name, 3, append(env, "PORTS="+list)...), name, strings.Fields(list)}
-}
-
-// service starts, stops or kills a service of a node.
-func (x installation) service(verb, node, name string) {
-	x.T.Helper()
-	x.Script("../local/service", verb, filepath.Join(x.Dir, node, name))
+	return installation{example.NewIn(t, folder, name, 3, append(env, "PORTS="+list)...), name, strings.Fields(list)}
 }
 
 func (x installation) start(playbook string, params record.Document) {
 	x.T.Helper()
+	if strings.HasPrefix(playbook, "builtin.") {
+		x.StartStored(playbook, params)
+		return
+	}
 	x.Start(playbook+".yaml", x.name+"-"+playbook, params)
 }
 
-// run runs a playbook, which has to end in a state.
+// run runs a playbook, and checks that the run ends in the wanted state.
 func (x installation) run(playbook string, params record.Document, want record.RunState) {
 	x.T.Helper()
 	began := time.Now()

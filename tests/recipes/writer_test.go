@@ -22,8 +22,8 @@ const maxStall = 90 * time.Second
 
 // table says how to write and read the rows of a datastore with its own client.
 type table struct {
-	client func() []string            // the command line of a client that reads statements, for each new connection
-	insert string                     // the format of a line that writes a number, and has the client print OK if that was acknowledged
+	client func() []string            // returns the command line for a new connection; the client reads statements from stdin
+	insert string                     // format of a statement that writes a number and prints OK on success
 	list   func(port string) []string // the command line that prints the numbers that one server has
 	rows   int                        // how many numbers have been used
 }
@@ -104,7 +104,7 @@ func (w *writer) disconnect() {
 	}
 }
 
-// awaitRows waits until a row is acknowledged that was sent after the call.
+// awaitRows waits for the acknowledgement of a row that is sent after this call.
 func (w *writer) awaitRows() {
 	w.x.T.Helper()
 	want := w.count.Load() + 2
@@ -116,7 +116,7 @@ func (w *writer) awaitRows() {
 	})
 }
 
-// stop returns the acknowledged rows. It waits for one more first, so that a stall at the end is measured.
+// stop stops the writer and returns the acknowledged rows. It first waits for one more row, to measure a stall at the end too.
 func (w *writer) stop() []int {
 	w.x.T.Helper()
 	w.awaitRows()

@@ -2,4 +2,3 @@ actions:
   set-parameter: {command: [/usr/local/sbin/set-parameter, /etc/postgresql/15/main/postgresql.conf]}
   restore-config: {command: [/usr/local/sbin/restore-config, /etc/postgresql/15/main/postgresql.conf]}
   check-config: {command: [/usr/lib/postgresql/15/bin/postgres, -D, /etc/postgresql/15/main, -C, port], user: postgres}
-  restart: {command: [/usr/bin/systemctl, restart, postgresql@15-main], effect: restart}

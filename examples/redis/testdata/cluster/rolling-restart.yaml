@@ -1,4 +1,4 @@
-# Nothing here guards against a primary that crashes: that is up to the engine.
+# This playbook has no guard against a crashed primary, because the test checks that the engine handles the crash.
 apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: cluster-restart}
