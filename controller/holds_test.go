@@ -502,6 +502,24 @@ func TestAHoldIsReplacedEvenIfItsHolderDisconnectsDuringTheWrite(t *testing.T) {
 	})
 }
 
+func TestAHoldEndsIfItsAgentReturnsWithoutJournalAndWithoutRejoin(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		h.kill()
+		h.keys = map[string][]string{"node-1": {record.ActionLeave, record.ActionRejoin}}
+		h.lead()
+		held := h.granted("ann", "node-1")
+		h.free(held)
+		h.pass(3 * time.Second) // rejoin is done, and the node has not settled
+		h.want(held, record.HoldReleased)
+
+		reinstalled := h.key("node-1")
+		reinstalled.Node.JournalID, reinstalled.Node.Kinds = "new", []string{"x/restart"}
+		h.join <- membership.Update{Changes: []membership.Change{reinstalled}}
+		h.pass(time.Minute)
+		h.want(held, record.RunDone)
+	})
+}
+
 func TestARestoredHoldThatMayHaveBeenGrantedSinceDoesNotLetItsNodeRejoin(t *testing.T) {
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		h.kill()
