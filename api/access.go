@@ -99,8 +99,8 @@ func (r *accessRoutes) canI(ctx context.Context, in *canInput) (*oneOutput[canAn
 
 const maxAdmins = 3
 
-// admins returns the names of up to maxAdmins users or groups who may grant roles on a target. It falls back to tokens only if there
-// are no such people, because a token may belong to a program.
+// admins returns the names of up to maxAdmins users or groups who may grant roles on a target. If there are none, it returns the
+// names of tokens. People are preferred, because a token may belong to a program.
 func admins(bindings []record.Binding, target access.Target) []string {
 	var people, tokens []string
 	for i := range bindings {
@@ -148,8 +148,8 @@ func (r *accessRoutes) createToken(ctx context.Context, in *createTokenInput) (*
 	return r.saveToken(ctx, record.Token{Name: in.Body.Name, User: in.Body.User, Hash: in.Body.Hash, Kind: record.TokenAPI, ExpireTS: expire})
 }
 
-// checkExpiry validates a token's expiry time, which must be in the future and at most life from now. It returns the time in the
-// store's precision.
+// checkExpiry validates a token's expiry time, and returns it in the store's precision. The time must be in the future. The argument
+// life is the maximum lifetime.
 func checkExpiry(expire time.Time, life time.Duration) (time.Time, error) {
 	now, expire := record.Now(), expire.UTC().Truncate(time.Millisecond)
 	if !expire.After(now) || expire.After(now.Add(life)) {
@@ -231,8 +231,8 @@ func bindingID(b *record.Binding) string {
 	return access.TokenID(access.HashToken(string(text)))
 }
 
-// mayUnbind fails if the caller may not remove the binding with this ID. It returns all bindings and the index of that binding, or
-// -1 if it does not exist.
+// mayUnbind fails if the caller may not remove the binding with this ID. Otherwise it returns the list of all bindings, and the
+// binding's index in the list (-1 if not found).
 func (r *accessRoutes) mayUnbind(ctx context.Context, id string) ([]record.Binding, int, error) {
 	bindings := r.rights.Bindings(ctx)
 	if i := slices.IndexFunc(bindings, func(b record.Binding) bool { return b.ID == id }); i >= 0 {

@@ -103,7 +103,7 @@ func explainCron(_ context.Context, in *cronInput) (*oneOutput[ExplainedCron], e
 
 const longestWindow = 10 * 366 * 24 * time.Hour
 
-// warnedSchedules adds messages and warnings to schedules, including the collisions of each schedule's next start.
+// warnedSchedules adds messages and warnings to schedules. It also adds the predicted collisions for each schedule's next start.
 func (r *documentRoutes) warnedSchedules(ctx context.Context, schedules []record.Schedule) ([]upload.WarnedSchedule, error) {
 	warned, err := r.uploads.WarnedSchedules(ctx, withTexts(schedules, scheduleWithTexts))
 	if err != nil || len(warned) == 0 {

@@ -5,8 +5,8 @@
 // all decisions about runs, and all changes to them, to the controller. Every error response is application/problem+json with a
 // stable code.
 //
-// The internal packages hold the state: auth handles logins and permissions, stream tracks open streams, view reads runs, and upload
-// validates documents.
+// The internal packages hold the state. Package auth handles logins and permissions, package stream tracks open streams, package
+// view reads runs, and package upload validates documents.
 package api
 
 import (
@@ -47,7 +47,7 @@ type controller interface {
 	Start(ctx context.Context, request record.Request, start record.RunRequest) (record.Run, error)
 	Command(ctx context.Context, request record.Request, runID string, command record.Command) (record.Run, error)
 	Forget(ctx context.Context, request record.Request, node record.NodeKey) error
-	// Hold, RenewHold, ReplaceLostHold and Release return the run of a hold.
+	// Hold, RenewHold, ReplaceLostHold and Release return the run that carries out the hold.
 	Hold(ctx context.Context, request record.Request, node record.NodeKey, ask record.HoldRequest, lasts time.Duration) (record.Run, error)
 	RenewHold(ctx context.Context, actor string, node record.NodeKey, runID string) (record.Run, error)
 	ReplaceLostHold(ctx context.Context, node record.NodeKey, runID string) (record.Run, error)
@@ -56,10 +56,10 @@ type controller interface {
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)
 	// PlanRun returns the remaining work of a run. If fresh is true, it queries all agents first. It changes nothing.
 	PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error)
-	// Turns returns, for each cluster of a campaign whose child run has not started yet, what the cluster is waiting for.
+	// Turns returns what each cluster of a campaign is waiting for. It covers only clusters whose child run has not started yet.
 	Turns(ctx context.Context, runID string) (map[string]record.Turn, error)
-	// Glance returns the known nodes of a cluster with their latest status. silent has the error of each agent that did not respond.
-	// Glance changes nothing.
+	// Glance returns the known nodes of a cluster with their latest status. The map silent contains the error of each agent that did
+	// not respond. Glance changes nothing.
 	Glance(ctx context.Context, cluster, first string) (nodes []record.Node, silent map[string]string, err error)
 	// Exec runs a read-only action on nodes, and writes an audit entry.
 	Exec(ctx context.Context, request record.Request, exec record.ExecRequest) (record.Exec, error)
@@ -70,8 +70,8 @@ type controller interface {
 	DeleteSchedule(ctx context.Context, request record.Request, name string) error
 	DeleteFreeze(ctx context.Context, request record.Request, name string) error
 	DeleteCluster(ctx context.Context, request record.Request, name string) error
-	// Save stores data that no run depends on, such as a token. It passes save the leader's term and the request record, which save
-	// must store in the same write as the data.
+	// Save stores data that no run depends on, such as a token. The callback save receives the leader's term and the request record.
+	// The callback must store that record in the same write as the data.
 	Save(ctx context.Context, request record.Request, about record.AuditTarget,
 		save func(ctx context.Context, term int64, written *record.RequestRecord) error) error
 
@@ -92,8 +92,8 @@ type Config struct {
 	LeaderChanged func() <-chan struct{}
 	// NotReady returns the reasons why this replica is not ready. An empty result means that it is ready. NotReady may be nil.
 	NotReady func(ctx context.Context) []string
-	// StoreUnavailable returns when the store became unavailable, and the latest error. The time is zero while the store is
-	// available. StoreUnavailable may be nil.
+	// StoreUnavailable returns the time at which the store became unavailable, and the latest error. The time is zero while the
+	// store is available. StoreUnavailable may be nil.
 	StoreUnavailable func() (since time.Time, reason error)
 	// Directory holds the tokens and bindings, and writes refused requests to the audit log. It may be nil with LoginNone.
 	Directory *Directory
@@ -128,7 +128,7 @@ type Config struct {
 type (
 	// Failure is the body of every error response.
 	Failure = problem.Failure
-	// Directory knows the tokens, bindings and disabled nodes of an installation.
+	// Directory caches the tokens, bindings and disabled nodes of an installation.
 	Directory = auth.Directory
 	// Login says whether callers have to log in.
 	Login = auth.Login
@@ -140,7 +140,7 @@ type (
 	outputAgents = stream.Agents
 )
 
-// The values of Login. Except with LoginRequired, an anonymous caller has all permissions.
+// The values of Login. An anonymous caller has all permissions unless the value is LoginRequired.
 const (
 	LoginNone     Login = auth.LoginNone
 	LoginOptional       = auth.LoginOptional
@@ -150,8 +150,8 @@ const (
 // CallbackPath is the path to which the OpenID provider redirects a browser after a login.
 const CallbackPath = auth.CallbackPath
 
-// NewDirectory creates a directory. Until its Run method has read the store, the directory knows only the tokens and bindings in
-// own.
+// NewDirectory creates a directory. The argument own provides its initial tokens and bindings. The Run method later adds the stored
+// ones.
 func NewDirectory(s store.Store, own record.Access, log hclog.Logger) *Directory {
 	return auth.NewDirectory(s, own, log)
 }
@@ -188,8 +188,8 @@ type backend struct {
 	uploads  *upload.Checker
 }
 
-// New returns the handler for all paths. leading must return the controller while this replica is the leader. A stream stays open
-// until its request's context ends, so the HTTP server must cancel that context when the replica stops.
+// New returns the handler for all paths. The callback leading must return the controller while this replica is the leader. A stream
+// stays open until its request's context ends, so the HTTP server must cancel that context when the replica stops.
 func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	mux := http.NewServeMux()
 	s := newServer(config, func() controller {
@@ -206,7 +206,7 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 		},
 		Formats:       map[string]huma.Format{"application/json": huma.DefaultJSONFormat, "json": huma.DefaultJSONFormat},
 		DefaultFormat: "application/json",
-		// Otherwise a misspelt filter would be ignored, and the request would select everything.
+		// Reject unknown parameters, because ignoring a misspelt filter would make the request select everything.
 		RejectUnknownQueryParameters: true,
 	})
 	s.registerRoutes()
@@ -284,7 +284,7 @@ func (s *server) registerRoutes() {
 	s.registerConsequences(documents, fleet, grants)
 }
 
-// constant serves a body that never changes. It calls build once, during the first request.
+// constant serves a body that never changes. It calls build() once, during the first request.
 func constant(mediaType string, build func() []byte) http.Handler {
 	text := sync.OnceValue(build)
 	return compressed(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -32,7 +32,7 @@ func into[T any](t *testing.T, a answer) T {
 // addressOf is a pseudo-header that sets the remote address of a call.
 const addressOf = "address"
 
-// call sends a request to a handler. headers are pairs of name and value.
+// call sends a request to a handler. The headers are pairs of name and value.
 func call(t *testing.T, h http.Handler, method, path, body string, headers ...string) answer {
 	t.Helper()
 	var reader io.Reader

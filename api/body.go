@@ -101,7 +101,7 @@ func (w *bodyWalk) value(place string, depth int) string {
 	return ""
 }
 
-// badText describes why a string is invalid, or returns "" if it is valid. raw is the string before JSON decoding.
+// badText describes why a string is invalid, or returns "" if it is valid. The argument raw is the string before JSON decoding.
 func badText(place, value string, raw []byte) string {
 	if err := record.CheckText(value); err != nil {
 		return text.Shorten(place) + " " + err.Error()

@@ -89,7 +89,7 @@ func (r *checkupRoutes) state(ctx context.Context) record.ReplicaState {
 }
 
 // ask requests the state of another replica. If that replica is too old to have the route, ask returns only the name and version
-// from the election.
+// that the replica published in the leader election.
 func (r *checkupRoutes) ask(ctx context.Context, other election.Leader) (state record.ReplicaState, err error) {
 	request, err := http.NewRequestWithContext(transport.ExpectController(ctx), http.MethodGet,
 		strings.TrimSuffix(other.Advertise, "/")+"/api/v1"+replicaStatePath, nil)

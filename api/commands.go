@@ -117,7 +117,7 @@ func (s *server) command(ctx context.Context, id string, command record.Command)
 	return &runOutput{Body: shownRun(run)}, nil
 }
 
-// checkOverride rejects an override that has no reason or names an unknown rule. It also removes duplicates from rules.
+// checkOverride rejects an override that has no reason or names an unknown rule. It also removes duplicates from the list of rules.
 func checkOverride(limit bool, rules *[]record.Rule, reason string) error {
 	slices.Sort(*rules)
 	*rules = slices.Compact(*rules)

@@ -253,8 +253,8 @@ func (r *fleetRoutes) ifEnabled(ctx context.Context, in *nodeInput) (string, err
 	return message, nil
 }
 
-// runsOn returns the IDs of the unfinished runs that involve a node. The runs in acting may have an action running on the node. The
-// runs in others have no such action, but have not finished with the node.
+// runsOn returns the IDs of the unfinished runs that involve a node. The first result lists the runs that may have an action running
+// on the node. The second lists the other runs that have not finished with the node.
 func (r *fleetRoutes) runsOn(ctx context.Context, key record.NodeKey) (acting, others []string, err error) {
 	runs, err := r.Store.OpenRuns(ctx)
 	if err != nil {

@@ -48,8 +48,8 @@ func complete(description *huma.OpenAPI) {
 	}
 	delete(schemas["Campaign"].Properties, "started_by") // see shownRun
 	delete(schemas["Campaign"].Properties, "approvals")
-	// Avoid a name clash in ogen, which would use PlanParams both for the params field of Plan and for the plan operation's
-	// parameters.
+	// Avoid a name clash in the client generator ogen. It would name two types PlanParams: the type of Plan.params, and the
+	// parameters of the operation "plan".
 	schemas["Plan"].Extensions = map[string]any{"x-ogen-name": "RunPlan"}
 	for name, schema := range schemas {
 		if !sent[name] && schema.AdditionalProperties == false {

@@ -30,8 +30,7 @@ const dueTimesShown = 3
 func (r *documentRoutes) registerDrafts(s *server) {
 	register(s, huma.Operation{OperationID: "check-draft", Method: http.MethodPost, Path: "/drafts/check",
 		Summary: "Validate a draft for an editor, and return its problems or its documents"}, somewhere[checkDraftInput](access.Read), r.checkDraft)
-	// Permission to write a playbook covers all clusters and includes reading them, so the plan reveals nothing that is hidden from
-	// the caller.
+	// The plan cannot leak anything, because a caller who may write a playbook may also read all clusters.
 	register(s, onLeader(huma.Operation{OperationID: "plan-draft", Method: http.MethodPost, Path: "/drafts/plan",
 		Summary: "Plan a run of a playbook or campaign that has not been applied yet"}),
 		onKnown(access.Write, func(in *planDraftInput) access.Target { return access.Target{Playbook: in.Body.Playbook} }), r.planDraft)

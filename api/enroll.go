@@ -168,8 +168,8 @@ func checkRequest(authority *ca.Authority, node record.NodeKey, der []byte) erro
 }
 
 // issueForEnrolled issues the certificate of a node that has enrolled with a token. The certificate carries the stored enrolment
-// time instead of the current time. Otherwise a request that is replayed after the node was replaced would get a certificate that
-// passes as new.
+// time instead of the current time. Otherwise a machine that has been replaced could replay its request, and get a certificate that
+// looks newer than the replacement.
 func (r *accessRoutes) issueForEnrolled(ctx context.Context, authority *ca.Authority, node record.NodeKey, tokenID string, der []byte) ([]byte, error) {
 	enrolment, err := store.Enrolment(ctx, r.Store, node)
 	switch {

@@ -38,7 +38,7 @@ func (l *leadership) leaderFor(r *http.Request) (election.Leader, *Failure) {
 	}
 	leader, known := l.Leader()
 	if !known || leader.Advertise == "" || leader.Instance == l.Instance && l.Instance != "" {
-		return leader, l.noLeader(r.Context()) // includes the case that this replica is elected but has not taken over yet
+		return leader, l.noLeader(r.Context()) // this replica may also have been elected without having taken over yet
 	}
 	return leader, nil
 }
@@ -96,7 +96,7 @@ func (l *leadership) forward(w http.ResponseWriter, r *http.Request, body []byte
 }
 
 // whileLeads returns a context that is cancelled when the given replica loses leadership, because a hung leader may never respond.
-// stop cancels the context, and waits for the watching goroutine to exit.
+// Calling stop() cancels the context, and waits for the watching goroutine to exit.
 func (l *leadership) whileLeads(ctx context.Context, leader election.Leader) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	if l.LeaderChanged == nil {
@@ -137,8 +137,8 @@ func (l *leadership) noLeader(ctx context.Context) *Failure {
 	return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, "no replica leads at the moment"+more)
 }
 
-// olderLeader returns a failure that explains a version mismatch, if the leader runs another version and rejected an upload that
-// this replica considers valid. It returns nil for any other response.
+// olderLeader detects that a leader of another version has rejected an upload that this replica considers valid. It returns a
+// failure that explains the version mismatch, or nil for any other response.
 func (l *leadership) olderLeader(r *http.Request, body []byte, leader election.Leader, status int, answer []byte) *Failure {
 	if status != http.StatusUnprocessableEntity || !isUpload(r) || leader.Version == l.Version {
 		return nil

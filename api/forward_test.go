@@ -82,7 +82,7 @@ func TestAForwardedWriteEndsWhenAnotherReplicaLeads(t *testing.T) {
 	leader := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		close(asked)
-		<-r.Context().Done() // it hangs
+		<-r.Context().Done() // simulate a hung server
 	}))
 	defer leader.Close()
 	p.Elect("core-1", leader.URL)

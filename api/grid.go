@@ -126,8 +126,8 @@ const (
 	nodesAtOnce   = 5000 // per read of the store
 )
 
-// attributes returns a column for each attribute of a run's nodes that is a string, a number or a boolean. Reading them takes much memory, so
-// concurrent requests share one read.
+// attributes returns a column for each node attribute whose value is a string, a number or a boolean. Reading the nodes takes a lot
+// of memory, so concurrent requests share one read.
 func (r *gridRoutes) attributes(ctx context.Context, id string, grid *live.Grid) (map[string]Column[string], error) {
 	run, err := r.runs.Target(ctx, id)
 	if err != nil {
@@ -261,8 +261,8 @@ func gridOfStage(run *record.Run, at int, nodes []record.RunNode, seq int64) *St
 	return &StageGrid{Revision: live.Revision(names), Seq: seq, States: states.column(), Batches: batches.column()}
 }
 
-// unlistedState returns the state of a node that has no entry for a stage, or "" if the stage does not apply to the node. Entries
-// can be missing because a stage that selects all nodes of its pass creates each entry only when it reaches the node.
+// unlistedState returns the state of a node that has no entry for a stage, or "" if the stage does not apply to the node. A stage
+// that selects all nodes creates their entries lazily, so a node has no entry until the stage reaches it.
 func unlistedState(stage *record.RunStage, n *record.RunNode) record.NodeState {
 	open := n.State == record.NodePending || n.State == record.NodeWaiting
 	if stage.State == record.StageRunning {

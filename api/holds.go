@@ -92,7 +92,7 @@ func (r *holdRoutes) hold(ctx context.Context, in *holdInput) (*holdOutput, erro
 		return nil, err
 	}
 	out, err := r.answer(ctx, "hold", in.HeldNode, func(c controller) (record.Run, error) { return c.Hold(ctx, requestOf(ctx), in.key(), ask, lasts) })
-	if err == nil && out.Body.RunID == ask.Inside { // the hold is inside another run, whose details the node must not see
+	if err == nil && out.Body.RunID == ask.Inside { // the request comes from within a run that already has the node; hide that run's details
 		out.Body = record.HoldStatus{RunID: out.Body.RunID, State: out.Body.State, Hold: out.Body.Hold, Inside: true}
 	}
 	return out, err
@@ -121,7 +121,7 @@ func (r *holdRoutes) release(ctx context.Context, in *releaseInput) (*holdOutput
 	})
 }
 
-// answer calls the controller, and returns the part of the hold's run that the holder may see.
+// answer calls the controller, and converts the resulting run to the status that the holder may see.
 func (r *holdRoutes) answer(ctx context.Context, verb string, node HeldNode, call func(controller) (record.Run, error)) (*holdOutput, error) {
 	c, err := r.leader.leading()
 	if err != nil {

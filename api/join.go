@@ -22,7 +22,7 @@ import (
 const (
 	// defaultUses is the default number of nodes that may join with one invitation.
 	defaultUses = 10
-	// maxJoinPeers is the maximum number of existing nodes whose datastore is compared with the datastore of a joining node.
+	// maxJoinPeers limits how many existing nodes a joining node is compared with, to check that they belong to the same datastore.
 	maxJoinPeers = 500
 )
 
@@ -58,7 +58,7 @@ func (r *accessRoutes) invite(ctx context.Context, in *inviteInput) (*oneOutput[
 	return r.saveTokenForNodes(ctx, token, in.Body.EnrollTokenBody)
 }
 
-// ifInvited describes which nodes an invitation would admit. It rejects the same cluster and node names as invite.
+// ifInvited describes which nodes an invitation would admit. It rejects the same cluster and node names as invite().
 func (r *accessRoutes) ifInvited(ctx context.Context, in *ifEnrolsInput) (string, error) {
 	if _, err := r.authorityFor(in.Cluster, in.Body.Node); err != nil {
 		return "", err
@@ -174,8 +174,8 @@ func (r *accessRoutes) join(ctx context.Context, in *joinInput) (*oneOutput[reco
 }
 
 // whyForeign explains why a joining node seems to belong to a different datastore than the rest of its cluster. It returns "" if the
-// node matches another node, or if no other node's datastore is known. It also compares with the nodes that joined earlier with the
-// same invitation, because their agents may not have started yet.
+// node matches another node, or if no other node's datastore is known. The comparison includes the nodes that joined earlier with
+// the same invitation, because their agents may not have started yet.
 func whyForeign(own *record.Upkeep, alone bool, a *store.Admission, nodes []record.Node) (why string) {
 	others := slices.Clone(a.Invitation.Guests)
 	for i := range nodes {

@@ -24,8 +24,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// secured is a test control plane that requires logins. It has two tokens per role. The token named ROLE covers cluster demo and
-// playbook restart, and wide-ROLE covers everything.
+// secured is a test control plane that requires logins. It has two tokens per role. For example, the token "viewer" covers only the
+// cluster "demo" and the playbook "restart", and "wide-viewer" covers everything.
 type secured struct {
 	*apitest.Plane
 	handler   http.Handler
@@ -87,7 +87,7 @@ func (s *secured) save(t *testing.T, term int64, token record.Token) {
 	}
 }
 
-// as makes a call with the token of this id.
+// as sends a request that is authenticated by the token with the given ID.
 func (s *secured) as(t *testing.T, id, method, path, body string, headers ...string) answer {
 	t.Helper()
 	return call(t, s.handler, method, path, body, append([]string{"Authorization", "Bearer " + access.TokenPrefix + id}, headers...)...)
@@ -277,7 +277,7 @@ func TestResumingAScheduleRequiresPermissionToStartRuns(t *testing.T) {
 	ok(t, s.as(t, "wide-admin", "POST", "/api/v1/schedules/nightly/resume", ""), 200)
 }
 
-// The schedule and the freezes belong to a cluster that is hidden from the callers, who may only see demo.
+// The schedule and the freezes belong to a cluster that is hidden from the callers, who may only see the cluster "demo".
 func TestHiddenDocumentsAppearNotToExist(t *testing.T) {
 	s := secure(t)
 	s.Nodes("other", "node-1")

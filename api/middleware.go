@@ -28,7 +28,7 @@ const maxSmallBody = 12 << 10
 var uploadTypes = []string{transport.MediaTypeJSON, "application/yaml", "application/x-yaml", "text/yaml", "text/x-yaml", "multipart/form-data"}
 
 // Guard returns the guard for the HTTP server that serves New's handler. The guard rejects requests that a foreign web site could
-// make a browser send, such as those with an unknown host name or media type. names are the server's host names.
+// make a browser send, such as those with an unknown host name or media type. The argument lists the server's host names.
 func Guard(names []string) *transport.Guard {
 	return &transport.Guard{
 		Names: names,
@@ -100,7 +100,7 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 	})
 }
 
-// notServed answers a request that matches no pattern. handler is the mux's fallback, which would answer in plain text.
+// notServed answers a request that matches no pattern. The given handler is the mux's fallback, which would answer in plain text.
 func notServed(handler http.Handler, w http.ResponseWriter, r *http.Request) {
 	answer := &problem.Recorder{Headers: http.Header{}}
 	handler.ServeHTTP(answer, r)

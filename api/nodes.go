@@ -77,7 +77,7 @@ func (r *fleetRoutes) nodes(ctx context.Context, in *nodesInput) (*listOutput[re
 	return list(items, next, err)
 }
 
-// maxCompared is the maximum number of a cluster's nodes that are searched for a hint, such as a similar name.
+// maxCompared limits how many nodes of a cluster are searched to find a hint, such as a similar name.
 const maxCompared = 1000
 
 type nodeInput struct {

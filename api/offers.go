@@ -82,8 +82,8 @@ func (s *server) offers(ctx context.Context, in *offersInput) (*listOutput[offer
 	return list(offers, "", nil)
 }
 
-// commandsOf returns the commands that a run accepts now, together with the run state that they were derived from. If name is not
-// empty, it returns the commands for that node instead.
+// commandsOf returns the commands that a run accepts now, together with the run state that they were derived from. If a node name is
+// given, it returns the commands for that node instead.
 func (s *server) commandsOf(ctx context.Context, stored *record.Run, name string) (run rule.Run, commands []record.Command, err error) {
 	if name != "" {
 		node, err := s.runs.Node(ctx, stored.ID, name)

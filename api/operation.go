@@ -65,8 +65,8 @@ func register[I, O any](s *server, op huma.Operation, needs right[I], answer fun
 // right describes the permission that an operation requires, and how to find its target in an input of type I.
 type right[I any] struct {
 	permission access.Permission
-	// target returns the cluster and playbook that the permission must cover; see Rights.Check. If target is nil, the handler must
-	// check the exact target itself.
+	// target returns the cluster and playbook that the permission must cover; see Rights.Check. If this field is nil, the handler
+	// must check the exact target itself.
 	target func(context.Context, *I) (access.Target, error)
 	// run returns the id of the run that the input names. It may be nil.
 	run func(*I) string
@@ -199,7 +199,7 @@ func list[T any](items []T, next string, err error) (*listOutput[T], error) {
 	return &listOutput[T]{Body: List[T]{Items: items, NextCursor: next}}, nil
 }
 
-// withTexts returns a new slice with fill applied to each item.
+// withTexts returns a new slice with fill() applied to each item.
 func withTexts[T any](items []T, fill func(T) T) []T {
 	out := make([]T, len(items))
 	for i := range items {

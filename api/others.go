@@ -35,7 +35,7 @@ type Others struct {
 	log           hclog.Logger
 }
 
-// NewOthers makes the Others of a replica; tls may be nil.
+// NewOthers creates an Others for this replica. The TLS credentials may be nil.
 func NewOthers(replicas func() []election.Leader, name, version string, tls *transport.Credentials, log hclog.Logger) *Others {
 	return &Others{Replicas: replicas, Name: name, Version: version, log: log, client: transport.NewClient(transport.ClientConfig{
 		Peer: failpoint.Replica, DialTimeout: othersTimeout, Timeout: othersTimeout, NewConnections: true, TLS: tls,

@@ -25,7 +25,7 @@ func (f agentsFunc) Output(ctx context.Context, agent wire.Agent, _ string, requ
 
 func withAgents(f agentsFunc) func(*api.Config) { return func(c *api.Config) { c.Agents = f } }
 
-// serveText responds like an agent whose action has printed text and ended.
+// serveText responds like an agent whose action has printed the given text and ended.
 func serveText(text string, request wire.OutputRequest, deliver func(wire.OutputLine) error) error {
 	from := request.Offset
 	if request.Tail > 0 {

@@ -31,7 +31,8 @@ type documentRoutes struct {
 	forecasts *view.Forecasts
 }
 
-// once calls do at most once per idempotency key. do must store its result as JSON, so that a retry can get the same result.
+// once calls do() at most once per idempotency key. The callback must store its result as JSON, so that a retry can get the same
+// result.
 func once[T any](ctx context.Context, r *documentRoutes, do func(context.Context, *record.RequestRecord) (T, error)) (T, error) {
 	replay := func(_ context.Context, done record.IdempotencyRecord) (answer T, err error) {
 		return answer, json.Unmarshal([]byte(done.Answer), &answer)
@@ -219,7 +220,7 @@ type warnedPlaybook struct {
 	Warnings []record.Error `json:"warnings,omitempty"`
 }
 
-// addWarnings adds the warnings that a plan does not have yet.
+// addWarnings appends warnings to a plan, skipping duplicates.
 func addWarnings(plan *record.Plan, warnings []record.Error) {
 	for _, w := range warnings {
 		if !slices.ContainsFunc(plan.Warnings, func(had record.Error) bool { return had.Code == w.Code && text.Error(&had) == w.Message }) {

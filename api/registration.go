@@ -46,7 +46,7 @@ func (s *server) relay(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// acceptUpgrade returns the function that serves a request's connection after its upgrade to protocol.
+// acceptUpgrade returns the function that serves a request's connection after its upgrade to the given protocol.
 func (s *server) acceptUpgrade(r *http.Request, protocol string) (transport.ServeUpgraded, *Failure) {
 	caller := auth.CallerOf(r.Context())
 	peer, proven := transport.PeerOf(r.Context())

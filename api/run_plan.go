@@ -23,8 +23,8 @@ import (
 const (
 	// briefNodes is how many nodes of each stage keep their steps in a brief plan.
 	briefNodes = 1000
-	// A plan that took longer than cheapPlan to compute is cached for planReuse times its computation time. This keeps CPU usage
-	// low, no matter how many users watch a large run.
+	// A plan that took longer than cheapPlan to compute is cached. Its lifetime is the computation time multiplied by planReuse.
+	// This keeps CPU usage low, no matter how many users watch a large run.
 	cheapPlan = 100 * time.Millisecond
 	planReuse = 10
 	// maxKeptPlans is the maximum number of cached plans.
@@ -71,7 +71,7 @@ func (s *server) planRun(ctx context.Context, in *runPlanInput) (*oneOutput[reco
 	return &oneOutput[record.Plan]{Body: text.ForPlan(s.rights.VisiblePlan(ctx, plan))}, nil
 }
 
-// briefStages returns a copy of stages in which only the first briefNodes nodes of each stage keep their steps.
+// briefStages returns a copy of the stages in which only the first briefNodes nodes of each stage keep their steps.
 func briefStages(stages []record.PlanStage) []record.PlanStage {
 	stages = slices.Clone(stages)
 	for i := range stages {

@@ -104,7 +104,8 @@ func (s *server) listRuns(ctx context.Context, in *runsInput) (*listOutput[recor
 	if err != nil {
 		return nil, err
 	}
-	// Hide child runs only from a caller who sees everything. Other callers may be unable to see the campaign itself.
+	// Omit child runs only if the caller may read all runs. Any other caller may lack access to the campaign, and would then see
+	// neither the campaign nor its child runs.
 	filter.NoChildren = s.rights.SeesAll(ctx) && !in.Children && in.Campaign == "" && in.Cluster == ""
 	filter.For = s.rights.Reader(ctx).For
 	sees := s.rights.Sees(ctx)

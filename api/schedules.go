@@ -73,8 +73,8 @@ func (r *documentRoutes) schedules(ctx context.Context, in *PageInput) (*listOut
 	return list(warned, next, err)
 }
 
-// addRunStates fills in the state of each schedule's last run. If results is true, it also fills in the run state of each entry in
-// Results.
+// addRunStates fills in the state of each schedule's last run. If the argument results is true, it also fills in the run state of
+// each entry in Schedule.Results.
 func (r *documentRoutes) addRunStates(ctx context.Context, schedules []record.Schedule, results bool) error {
 	var ids []string
 	for i := range schedules {

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// later returns the JSON body of a request to start a run at a given time. more holds additional fields.
+// later returns the JSON body of a request to start a run at a given time. The second argument holds additional JSON fields.
 func later(at time.Time, more string) string {
 	return `{"playbook": "restart", "cluster": "demo", "at": "` + at.Format(time.RFC3339) + `"` + more + `}`
 }

@@ -125,7 +125,7 @@ func (r *startRoutes) plan(ctx context.Context, in *startInput) (*oneOutput[reco
 	return &oneOutput[record.Plan]{Body: plan}, nil
 }
 
-// planStart asks the leader what a start would do. If draft is not nil, it replaces the stored playbook.
+// planStart asks the leader what a start would do. If a draft is given, it is planned instead of the stored playbook.
 func (r *startRoutes) planStart(ctx context.Context, start record.RunRequest, draft *record.Playbook) (record.Plan, error) {
 	if err := r.checkStart(ctx, &start); err != nil {
 		return record.Plan{}, err

@@ -12,7 +12,7 @@ import (
 )
 
 func TestHistoryShowsOnlyWhatTheCallerMayRead(t *testing.T) {
-	s := secure(t) // viewer reads playbook restart on cluster demo
+	s := secure(t) // the token "viewer" may read the playbook "restart" in the cluster "demo"
 	s.Nodes("vault", "node-1")
 	ok(t, s.as(t, "wide-author", "POST", "/api/v1/apply", apitest.Playbook+"---\n"+strings.Replace(apitest.Playbook, "{name: restart, version", "{name: wipe, version", 1)), 200)
 	for _, of := range [][3]string{{"restart", "demo", "open"}, {"restart", "vault", "hidden"}, {"wipe", "demo", "hidden"}} {

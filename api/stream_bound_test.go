@@ -53,7 +53,7 @@ func (s *openStream) until(seq int) {
 	}
 }
 
-// openStreamOf opens a stream; accepts may be nil.
+// openStreamOf opens a run's event stream. If a channel is given, writes block until it is closed.
 func openStreamOf(t *testing.T, h http.Handler, run string, accepts chan struct{}) *openStream {
 	return openStreamAt(t, h, "/api/v1/runs/"+run+"/events", accepts)
 }
@@ -104,7 +104,7 @@ func TestOpenStreamsAreLimited(t *testing.T) {
 	streams := []*openStream{}
 	for range 512 {
 		s := openStreamOf(t, h, id, nil)
-		<-s.begun // open one at a time, or on a busy machine a stream may time out waiting for a read slot
+		<-s.begun // open the streams one at a time, so that none times out waiting for a read slot on a busy machine
 		streams = append(streams, s)
 	}
 	path := "/api/v1/runs/" + id + "/events"
@@ -206,7 +206,7 @@ func TestStreamsWhoseClientsDoNotReadHoldNoReadSlot(t *testing.T) {
 	ok(t, call(t, h, "GET", "/api/v1/clusters/demo/nodes", ""), 200)
 	one := openStreamOf(t, h, id, nil)
 	<-one.begun
-	for range 450 { // more than is kept in memory for the streams
+	for range 450 { // more events than the streams' shared buffer holds
 		p.Move(id, apitest.Change{State: record.RunRunning, Event: record.EventNodeState})
 	}
 	p.Move(id, apitest.Change{State: record.RunDone, Event: record.EventRunFinished})

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// run stores a run of playbook restart in cluster demo.
+// run stores a run of the playbook "restart" in the cluster "demo".
 func (s *secured) run(t *testing.T, id string) {
 	t.Helper()
 	now := record.Now()
@@ -21,7 +21,7 @@ func (s *secured) run(t *testing.T, id string) {
 	}
 }
 
-// open opens a stream with the token of this id.
+// open opens a stream using the token with the given ID.
 func (s *secured) open(t *testing.T, id, path string) *openStream {
 	t.Helper()
 	stream := openStreamAt(t, s.handler, path, nil, "Authorization", "Bearer "+access.TokenPrefix+id)

@@ -133,7 +133,7 @@ func (l *leadership) problemOfWrite(ctx context.Context, err error) error {
 	return err
 }
 
-// change calls do with the controller. On success, it logs the message together with keysAndValues and the actor.
+// change calls do() with the controller. On success, it logs the message together with keysAndValues and the actor.
 func (l *leadership) change(ctx context.Context, do func(controller) error, message string, keysAndValues ...any) error {
 	c, err := l.leading()
 	if err != nil {

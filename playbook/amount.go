@@ -14,7 +14,7 @@ type Amount struct {
 	Percent int
 }
 
-// Of returns the amount as a number of nodes out of total. A percentage is rounded down.
+// Of returns the amount as a number of nodes out of the given total. A percentage is rounded down.
 func (a Amount) Of(total int) int {
 	if a.Percent == 0 {
 		return a.Count

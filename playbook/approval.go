@@ -62,8 +62,8 @@ func (a *Approval) key() string {
 	return "approval"
 }
 
-// approval parses the keys "approval" and "confirmation", and returns nil if neither asks for one. stage is the index of the stage,
-// or -1 for the run.
+// approval parses the keys "approval" and "confirmation", and returns nil if neither is required. The argument stage is the index of
+// the stage, or -1 for the run.
 func (w *walk) approval(o *object, stage int) *Approval {
 	approval, confirmation := w.question(o, "approval", stage), w.question(o, "confirmation", stage)
 	switch {

@@ -163,8 +163,8 @@ func (r *read) Iterator() traits.Iterator {
 	return r.Lister.Iterator()
 }
 
-// TestASumOfManyListsReadsEachOfThemAFewTimes guards against a concatenation whose real cost is its counted steps times the number
-// of lists.
+// TestASumOfManyListsReadsEachOfThemAFewTimes checks that concatenating many lists does not read each item once per list. The limit
+// on evaluation steps would not notice that cost.
 func TestASumOfManyListsReadsEachOfThemAFewTimes(t *testing.T) {
 	items := &read{Lister: types.NewDynamicList(types.DefaultTypeAdapter, make([]int64, 1000))}
 	for _, text := range []string{

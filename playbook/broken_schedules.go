@@ -19,7 +19,7 @@ func (s *Spec) Misfits(schedule *record.ScheduleSpec) record.Problems {
 }
 
 // BrokenSchedules warns about stored schedules that use the latest revision and are not compatible with p. Schedules with the same
-// problem share a warning. The callback before returns the latest stored revision and its number. It returns nil if there is no
+// problem share a warning. The callback before() returns the latest stored revision and its number. It returns nil if there is no
 // stored revision, or if that revision equals p.
 func (p *Playbook) BrokenSchedules(schedules []record.Schedule, before func() (*Spec, int64)) record.Problems {
 	type cause struct {

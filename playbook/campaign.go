@@ -21,7 +21,7 @@ type ChildRun struct {
 	WaitAfter time.Duration // the delay before the next stage
 
 	written any            // the decoded value of the key "run"
-	place   record.Problem // the position of Playbook in the text
+	place   record.Problem // the position of the playbook's name in the YAML text
 }
 
 // Same reports whether two stages start the same playbook with the same params.

@@ -14,7 +14,7 @@ type Names map[DocumentName]string
 // DocumentName names a document. Documents of different kinds may have the same name.
 type DocumentName struct{ Kind, Name string }
 
-// Add records that file contains document. It returns a problem if the same kind and name were added before, and nil otherwise.
+// Add records which file contains a document. It returns a problem if the same kind and name were added before, and nil otherwise.
 func (n Names) Add(file string, document DocumentName) *record.Problem {
 	if other, twice := n[document]; twice {
 		return &record.Problem{File: file, Line: 1, Column: 1, Path: "metadata.name", Code: yamltree.CodeDuplicate,

@@ -26,7 +26,7 @@ const allParams = `
     - {name: table, type: map}
 `
 
-// expr compiles an expression as if it were in a step's arguments.
+// arg compiles an expression as if it were in a step's arguments.
 func arg(t testing.TB, text string) *playbook.Template {
 	t.Helper()
 	p := parse(t, "STEP\n          args:\n            a: |-\n              ${"+text+"}\n            rest: 1\n"+
@@ -172,8 +172,8 @@ func TestMistakesAreReportedAndAreNotAbsentFacts(t *testing.T) {
 	}
 }
 
-// TestExpressionsThatNeedTooMuchTimeOrMemoryFail: each of these needs few steps by CEL's count, but without our bounds it would
-// build values that take many minutes or all memory.
+// TestExpressionsThatNeedTooMuchTimeOrMemoryFail covers expressions that CEL counts as cheap. Without our own limits, they would run
+// for many minutes or exhaust the memory.
 func TestExpressionsThatNeedTooMuchTimeOrMemoryFail(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-long runs this long test")

@@ -6,13 +6,16 @@ import (
 )
 
 type (
-	// Expr is a compiled expression. Bool and Value evaluate it, and Explain says why it has its value. It is safe for concurrent use.
+	// Expr is a compiled expression. The methods Bool and Value evaluate it, and the method Explain gives the reason for the result.
+	// It is safe for concurrent use.
 	Expr = expr.Expr
-	// Vars are the variables of an expression: params, run, cluster, node, nodes, results and, in a wait_for, before.
+	// Vars are the variables of an expression: `params`, `run`, `cluster`, `node`, `nodes` and `results`. A wait_for can also use
+	// `before`.
 	Vars = expr.Vars
-	// Template is the args of a step: a Document whose strings may contain ${expressions}. Resolve evaluates it.
+	// Template is the args of a step: a Document whose strings may contain ${expressions}. Its method Resolve evaluates the
+	// expressions.
 	Template = expr.Template
-	// Message is a text for people that may contain ${expressions} over params and run. Text evaluates it.
+	// Message is a human-readable text. It may contain ${expressions} that use `params` and `run`, which its method Text evaluates.
 	Message = expr.Message
 	// Steps is a cost budget that several evaluations share. The zero value is a full budget.
 	Steps = expr.Steps
@@ -38,13 +41,14 @@ func ClusterVar(id string, labels map[string]string) map[string]any {
 // by their first difference. Values of different kinds are an error.
 func Compare(a, b any) (int, error) { return expr.Compare(a, b) }
 
-// Where compiles a stored condition that selects the nodes of a run. The condition can use params, run, cluster, node and nodes.
+// Where compiles a stored condition that selects the nodes of a run. The condition can use the variables `params`, `run`, `cluster`,
+// `node` and `nodes`.
 func (s *Spec) Where(text string) (*Expr, record.Problems) {
 	return newScope(s.Params, nil).Where(text, true)
 }
 
-// ParseWhere compiles a newly submitted condition that selects the nodes of a run. Unlike Where, it rejects unknown statuses and
-// invisible or misleading characters.
+// ParseWhere compiles a newly submitted condition that selects the nodes of a run. Unlike Spec.Where, it rejects unknown statuses
+// and invisible or misleading characters.
 func (s *Spec) ParseWhere(text string) (*Expr, record.Problems) {
 	return newScope(s.Params, nil).Where(text, false)
 }
@@ -57,7 +61,7 @@ func newScope(params []Param, stages []expr.Stage) *expr.Scope {
 	return expr.NewScope(declared, stages)
 }
 
-// useScope sets what the expressions of the current document can refer to. Call it after advise.
+// useScope sets what the expressions of the current document can refer to. Call it after advise().
 func (w *walk) useScope(scope *expr.Scope) {
 	w.exprs = &expr.Reader{Scope: scope, YAML: w.Reader, Newer: w.Reader}
 	if w.stored { // a stored document must still load, so newer checks only warn

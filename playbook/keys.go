@@ -10,8 +10,8 @@ import (
 )
 
 // Keys returns the table of keys for a kind of document, or nil for an unknown kind. The table holds all validation rules, except
-// rules that involve expressions or several keys. The parser, the JSON Schema and docs/reference are built from it, so run make
-// generated after a change.
+// rules that involve expressions or several keys. The parser, the JSON Schema and docs/reference are built from it, so run `make
+// generated` after a change.
 func Keys(kind string) *keys.Mapping {
 	return map[string]*keys.Mapping{kindPlaybook: playbookKeys, kindSchedule: scheduleKeys, kindFreeze: freezeKeys,
 		kindCluster: clusterKeys, kindCampaign: campaignKeys}[kind]
@@ -74,7 +74,8 @@ var (
 	stepsValue       = keys.List{Of: stepKeys, Items: "steps", Most: maxSteps}
 )
 
-// document returns the top-level keys for a kind of document. specHint is shown if the spec is missing, and example is a short spec.
+// document returns the top-level keys for a kind of document. specHint is shown if the spec is missing, and the argument example is
+// a short spec.
 func document(kind, about, specHint, example string, metadata, spec *keys.Mapping) *keys.Mapping {
 	noun := strings.ToLower(kind)
 	return &keys.Mapping{Title: kind, About: about, Ignored: "x-", Example: "{apiVersion: " + apiVersion + ", kind: " + kind + ", …}", Keys: []keys.Key{
@@ -102,7 +103,7 @@ var metadataKeys = &keys.Mapping{
 			About:   "The name of the playbook: lower-case letters, digits and `-`. Applying the same name again makes a new revision.",
 			Example: "metadata: {name: rolling-restart}"},
 		{Name: "version", Type: lineValue,
-			About:   "Your own version of the playbook." + keptOnly,
+			About:   "A version label of your choice." + keptOnly,
 			Example: "metadata: {name: rolling-restart, version: 1.2.0}"},
 		{Name: "source", Type: sourceKeys,
 			About:   "Where you keep the text of the playbook." + keptOnly,
@@ -228,7 +229,7 @@ var membershipKeys = &keys.Mapping{
 	Keys: []keys.Key{
 		{Name: "added", Type: keys.Choice{"include", "ignore", "pause", "fail"}, Default: string(AddedInclude),
 			About: "What happens when a node appears during the run.\n\n" +
-				"- `include`: before the run ends, the new node goes through every stage that targets it, in order.\n" +
+				"- `include`: before the run ends, the new node goes through all matching stages in order.\n" +
 				"- `ignore`: the run leaves the node out.\n" +
 				"- `pause`: the run pauses. After a resume, it includes the node.\n" +
 				"- `fail`: the run ends `FAILED`.",
@@ -249,7 +250,7 @@ var membershipKeys = &keys.Mapping{
 var approvalValue = keys.OneOf{keys.Choice{approvalNone, approvalRequired}, approvalKeys}
 
 var confirmationKey = keys.Key{Name: "confirmation", Type: approvalValue, Default: approvalNone,
-	About: "Whether a person must confirm before the work begins. It takes the same values as `approval`, but [the requester of the run " +
+	About: "Whether a person must confirm before the work begins. This key takes the same values as `approval`. The difference is that [the requester of the run " +
 		"may answer](starts.md#confirmations).",
 	Example: "confirmation: required"}
 
@@ -267,7 +268,7 @@ var approvalKeys = &keys.Mapping{
 	},
 }
 
-// switchOnEachNode is an example of maintenance without pick.
+// switchOnEachNode is an example of maintenance without the key `pick`.
 const switchOnEachNode = `maintenance:
   enter: {steps: [{name: mute, action: mute-alerts}]}
   exit: {steps: [{name: unmute, action: unmute-alerts}]}`
@@ -291,13 +292,13 @@ var switchKeys = &keys.Mapping{
 				"- `timeout` is `1m` by default.\n" +
 				"- `always`, `sleep`, `on_unknown` and `lost_after` are not allowed.\n" +
 				"- `wait_for` must be an expression, and cannot use `before`.\n" +
-				"- `nodes` has only the nodes whose agent and datastore answer.",
+				"- `nodes` contains only the nodes whose agent and datastore answer.",
 			Example: switchOnEachNode,
 			See:     "[the keys of a step](step.md)"},
 		{Name: "pick", Type: countValue, Unset: "every node",
 			About: "How many nodes run the steps. The run prefers healthy nodes outside the current batch. If a node fails or does not answer, " +
 				"the run tries another node. " +
-				"After three failures, this round of attempts has failed.\n\n" +
+				"A round of attempts ends after three failures.\n\n" +
 				"Set `pick` in both `enter` and `exit`, or in neither. Without `pick`, `enter` runs on every node that is up, and `exit` runs " +
 				"on every node that ran `enter`.",
 			Example: `maintenance:

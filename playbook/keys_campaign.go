@@ -26,7 +26,7 @@ var clusterSpecKeys = &keys.Mapping{Keys: []keys.Key{
 		About:   "A free-form description of the cluster.",
 		Example: "description: orders of the web shop"},
 	{Name: "windows", Type: windowsValue, Unset: "always open",
-		About:   "The time windows in which batches may start. If the playbook has windows too, a batch starts only while both have an open window.",
+		About:   "The time windows in which batches may start. If the playbook has windows too, a batch starts only while a window of the cluster and a window of the playbook are both open.",
 		Example: `windows: [{cron: "0 22 * * 1-5", for: 6h, time_zone: Europe/Rome}]`},
 	{Name: "max_unavailable", Type: sizeValue, Unset: "the limit of each stage",
 		About: "How many nodes may be out of service at a time. If a stage has its own limit, the lower limit applies. For example, with `1` " +
@@ -36,7 +36,7 @@ var clusterSpecKeys = &keys.Mapping{Keys: []keys.Key{
 		About:   "A condition that must be true before each batch, in addition to the stage's own guard.",
 		Example: `guard: 'nodes.exists_one(n, n.role == "PRIMARY")'`},
 	{Name: "nodes_may_hold", Type: keys.Bool{}, Default: false,
-		About:   "Lets each node hold itself with `repliagent hold`.",
+		About:   "Whether a node may request a hold on itself with `repliagent hold`.",
 		Example: "nodes_may_hold: true"},
 }}
 
@@ -69,11 +69,11 @@ var campaignStageKeys = &keys.Mapping{Keys: []keys.Key{
 	{Name: "targets", Type: exprValue, Unset: "all clusters",
 		About: "Selects the clusters of the stage. The expression is evaluated when the stage begins, and again before each cluster's run starts.\n\n" +
 			"Once the campaign has started a run in a cluster, changing the cluster's labels can remove it from later stages, but cannot add it to any. " +
-			"If two stages have the same `run`, a cluster goes through only one of them.",
+			"If two stages start the same playbook with the same params, a cluster goes through only one of these stages.",
 		Example: `targets: 'cluster.labels.engine == "redis" && cluster.labels.env == "staging"'`},
 	{Name: "order_by", Type: exprValue, Unset: "by id",
-		About: "Sorts the clusters, smallest value first. If a cluster's run cannot begin yet, the campaign takes other clusters meanwhile. A " +
-			"cluster whose run could begin but could not start a batch goes last. Labels sort as text, so `\"10\"` comes before `\"2\"`.",
+		About: "Sorts the clusters, smallest value first. If a cluster's run cannot begin yet, the campaign takes other clusters meanwhile. " +
+			"A cluster goes last if its run could begin, but its first batch would be blocked. Labels sort as text, so `\"10\"` comes before `\"2\"`.",
 		Example: "order_by: cluster.labels.tier"},
 	{Name: "allow_empty", Type: keys.Bool{}, Default: false,
 		About:   "Whether the campaign continues if the stage selects no cluster, or only clusters without nodes. By default the campaign fails.",
@@ -86,7 +86,7 @@ var campaignStageKeys = &keys.Mapping{Keys: []keys.Key{
 		Example: `at_once: [1, 5, "10%"]`},
 	{Name: "max_failures", Type: limitValue, Default: 0,
 		About: "How many clusters may fail before `on_failure` applies.\n\n" +
-			"A child run that is paused or waits for an approval also uses up this limit, until an operator decides. Such a run keeps " +
+			"A child run that is paused or waits for an approval also counts towards this limit, until an operator decides. Such a run keeps " +
 			"further runs from starting, but does not trigger `on_failure`. " +
 			"A finished cluster counts as failed if one of its nodes becomes unhealthy and does not recover, even after the stage has ended.",
 		Example: "max_failures: 3"},

@@ -53,7 +53,7 @@ var scheduleSpecKeys = &keys.Mapping{
 		{Name: "revision", Type: keys.Int{Least: 1, Most: maxRevision}, Unset: "the latest at the due time",
 			About: "The revision to start. It must exist.\n\n" +
 				"Without this key, a new revision of the playbook can break the schedule, for example by adding a required param. " +
-				"`apply` and `validate` warn about this (`broken_schedules`). A broken schedule starts no runs until you correct it, or set " +
+				"`apply` and `validate` warn about this (`broken_schedules`). A broken schedule starts no runs until you correct the schedule, or set its " +
 				"`revision` to the previous revision.",
 			Example: "revision: 3"},
 		{Name: "cluster", Type: keys.Text{Most: maxClusterID}, Unset: "all, with `selector`",
@@ -79,7 +79,7 @@ var scheduleSpecKeys = &keys.Mapping{
 			Example: "reason: last night's data"},
 		{Name: "time_zone", Type: lineValue, Default: "UTC",
 			About: "The IANA time zone for `cron`. It also applies to `at`, unless that time has a UTC offset. " +
-				"The time zone database is built into `replicore`, so all replicas of one version agree.",
+				"The time zone database is built into `replicore`, so all replicas of the same version compute the same times.",
 			Example: "time_zone: Europe/Rome",
 			See:     "[Daylight saving time](schedule.md#daylight-saving-time)"},
 		{Name: "cron", Type: lineValue,

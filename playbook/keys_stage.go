@@ -15,7 +15,8 @@ var stageKeys = &keys.Mapping{
 			About:   "The name of the stage: lower-case letters, digits and `_`. It must be unique in the playbook.",
 			Example: "name: restart_replicas"},
 		{Name: "targets", Type: exprValue, Unset: "all nodes",
-			About: "Selects the nodes of the stage. The expression is evaluated once, when the stage starts. " +
+			About: "Selects the nodes of the stage. The expression is evaluated when the stage starts. If it uses the role, it is " +
+				"[checked again](runs.md#nodes-keep-to-their-targets) for a node whose role changes before its first action. " +
 				"If no node matches, the run ends `FAILED` (`no_targets`), unless `allow_empty` is `true`.",
 			Example: `targets: 'node.attributes.zone == "a"'`},
 		{Name: "order_by", Type: exprValue, Unset: "by id, `node-2` before `node-10`",
@@ -23,7 +24,7 @@ var stageKeys = &keys.Mapping{
 			Example: `order_by: 'node.role == "PRIMARY"'   # the primary last`,
 			See:     "[Order](functions.md#order)"},
 		{Name: "groups", Type: groupKeys, Unset: "all nodes are one group",
-			About:   "Divides the nodes into groups, such as racks or shards. A batch never has nodes of two groups.",
+			About:   "Divides the nodes into groups, such as racks or shards. A batch never mixes nodes from different groups.",
 			Example: "groups: {by: node.attributes.zone}\nbatch: [1, \"10%\", \"50%\"]",
 			See:     "[The order of groups](stage.md#the-order-of-groups)"},
 		{Name: "pick", Type: keys.OneOf{countValue, pickKeys}, Unset: "all nodes",
@@ -84,7 +85,7 @@ var stageKeys = &keys.Mapping{
 			Example: "batch_pause: 5m",
 			See:     paceFromParams},
 		{Name: "rollback", Type: stepsValue,
-			About:   "Steps that undo the stage on the nodes that it has touched. They run only if an `on_failure` asks for a rollback.",
+			About:   "Steps that undo the stage's work on the affected nodes. They run only if an `on_failure` asks for a rollback.",
 			Example: "on_failure: rollback\nrollback: [{name: restore, action: restore-config}]",
 			See:     "[Rollback](failures.md#rollback), and [the keys of a step](step.md)"},
 		{Name: "on_failure", Type: keys.Choice{"abort", "continue", "pause", "rollback", "rollback_run"}, Default: string(FailureAbort),
@@ -92,7 +93,7 @@ var stageKeys = &keys.Mapping{
 			About: "What happens when more nodes have failed than `max_failures` allows.\n\n" +
 				"- `abort`: no new action starts, and the run ends `FAILED`.\n" +
 				"- `continue`: the stage ignores `max_failures`.\n" +
-				"- `pause`: the run pauses, and an operator decides. Resuming from this pause accepts the failures so far. Resuming from any " +
+				"- `pause`: the run pauses, and an operator decides. If the operator resumes the run, the failures so far are accepted. Resuming from any " +
 				"other pause does not accept them.\n" +
 				"- `rollback`: this stage is rolled back, and the run ends `FAILED`.\n" +
 				"- `rollback_run`: this stage and the earlier ones are rolled back, and the run ends `FAILED`.",
@@ -115,7 +116,7 @@ var groupKeys = &keys.Mapping{
 				"It is evaluated when the stage starts, together with `targets`. A stage has at most 1,000 groups.",
 			Example: "groups: {by: node.attributes.rack}"},
 		{Name: "at_once", Type: sizeValue, Default: 1,
-			About: "How many groups may run a batch at the same time. A percentage refers to the number of groups, and allows at least one group. " +
+			About: "How many groups may run a batch at the same time. A percentage refers to the number of groups. The result is always at least one. " +
 				"Each group has its own batches, pauses and health checks.",
 			Example: `groups: {by: 'node.shards[0].id', at_once: "100%"}   # all shards in parallel, one node of each`},
 	},
@@ -167,7 +168,7 @@ var healthKeys = &keys.Mapping{
 			About:   "How often the run reads the facts of the nodes.",
 			Example: "health: {interval: 10s}"},
 		{Name: "settle", Type: keys.OneOf{pauseValue, keys.List{Of: pacedValue, Items: "durations", Most: maxBatch}, paramValue}, Default: 5 * time.Second, Unset: "`5s`, but at most half of `timeout`; `0s` with `defaults: 1`",
-			About: "How long the check must stay true before a node passes. The time starts over if the check turns false or the datastore " +
+			About: "How long the check must stay true before a node passes. The timer restarts if the check turns false or the datastore " +
 				"restarts. For example, with `30s`, a server that crashes 20 seconds after each start never passes. The value must be shorter " +
 				"than `timeout`. " +
 				"A node skips this wait if it ran no actions, or only `agent.replicante.io/test.…` actions.\n\n" +
@@ -186,18 +187,18 @@ var stepKeys = &keys.Mapping{
 			About:   "The name of the step: lower-case letters, digits and `_`. It must be unique in the stage.",
 			Example: "name: restart"},
 		{Name: "action", Type: keys.Text{Most: maxLine, Pattern: actionKind},
-			About: "What the agent runs: the name of a command in its configuration, or the full name of any action.\n\n" +
+			About: "What the agent runs: the name of a command in the agent's config file, or the full name of any action.\n\n" +
 				"A step without an action only waits. It needs `sleep` or an expression in `wait_for`, and cannot have `args`, `expect`, `retry`, `on_unknown` or `lost_after`.",
 			Example: "action: restart-redis",
 			See:     "[Names of actions](step.md#names-of-actions)"},
 		{Name: "args", Type: keys.Map{Of: keys.Any{}},
-			About:   "The arguments of the action. Strings may contain `${…}`, and may name secrets.",
+			About:   "The arguments of the action. Strings may contain `${…}` expressions and references to secrets.",
 			Example: `args: {peer: "${nodes[0].id}", password: "${secret('admin')}", force: true}`,
 			See:     "[Templates](functions.md#templates), and [how a command gets arguments and secrets](actions.md)"},
 		{Name: "when", Type: exprValue, Unset: "the step always runs",
-			About:   "A node skips the step if this is false.",
+			About:   "A node skips the step if this condition is false.",
 			Example: `when: 'has(node.role) && node.role == "PRIMARY"'`},
-		{Name: "expect", Type: exprValue, Unset: "the action's own verdict",
+		{Name: "expect", Type: exprValue, Unset: "the action's own result",
 			About: "A condition that decides whether a finished action has succeeded. If the condition is false, the attempt fails (`expect_false`). " +
 				"If it cannot be evaluated, the step fails without another attempt.\n\n" +
 				"The condition replaces the normal check of the exit code. If it reads neither `result.exit_code` nor `result.error`, it may " +
@@ -209,7 +210,7 @@ var stepKeys = &keys.Mapping{
 			About:   "How long one attempt may take. After that the agent stops the action, and the attempt fails.",
 			Example: "timeout: 1h"},
 		{Name: "retry", Type: retryKeys, Unset: "one attempt",
-			About:   "How often to try the step, and how long to wait between attempts.",
+			About:   "How many times to try the step, and how long to wait between attempts.",
 			Example: "retry: {attempts: 5, backoff: 10s, max_backoff: 1m}",
 			See:     "[Which attempts count](step.md#which-attempts-count)"},
 		{Name: "on_unknown", Type: keys.Choice{"fail", "retry", "health"}, Default: string(UnknownFail),
@@ -223,7 +224,7 @@ var stepKeys = &keys.Mapping{
 			About: "What must happen on the node after the action has ended, within the step's `timeout`.\n\n" +
 				"- `restart`: the datastore has restarted.\n" +
 				"- `reboot`: the machine has [rebooted](step.md#reboots).\n" +
-				"- An expression: the step waits until it is true. It can compare `node` with `before`, which holds the node's facts from " +
+				"- An expression: the step waits until the expression is true. The variable `node` holds the current facts, and `before` holds the facts from " +
 				"before the first attempt.",
 			Example: "wait_for: 'node.store_version != before.store_version'",
 			See:     "[`before`](expressions.md#before)"},
@@ -246,7 +247,7 @@ var stepKeys = &keys.Mapping{
 				"unknown (`agent_lost`). " +
 				"The limit also applies while `on_unknown: retry` waits for the agent.\n\n" +
 				"The time starts when the leader notices that the agent is not answering. That takes about 3 seconds if the agent's process has ended, " +
-				"and up to 15 seconds if it hangs or is cut off.\n\n" +
+				"and up to 15 seconds if the agent hangs or loses its network connection.\n\n" +
 				"The run waits the full time, even if the step's `timeout` expires or the node's registration in etcd disappears meanwhile.",
 			Example: "lost_after: 15m"},
 	},

@@ -12,7 +12,7 @@ import (
 const (
 	LacksLimit    = "lacks_limit"    // batches open no matter how many nodes are down
 	LacksCopies   = "lacks_copies"   // a batch may take every healthy copy of a shard
-	LacksLasting  = "lacks_lasting"  // a node that has passed may be down at the end
+	LacksLasting  = "lacks_lasting"  // a node that has passed its health check may be down when the run ends
 	LacksRecovery = "lacks_recovery" // a node that was not HEALTHY before its batch does not have to recover
 	LacksSettle   = "lacks_settle"   // a node passes after a single healthy status check
 	LacksEnd      = "lacks_end"      // a guard that is not true in time pauses the run, instead of failing it
@@ -34,8 +34,9 @@ var lacksTexts = []struct{ code, text string }{
 // In each result, Data["stages"] lists the affected stages. To adopt the current defaults, set spec.defaults and apply the playbook again.
 func (s *Spec) Lacks() []record.Error { return slices.Clone(s.lacks) }
 
-// KeepDefaults makes p inherit the earlier defaults of the stored spec that it replaces, unless p sets spec.defaults itself. The
-// author did not choose the inherited version, so p.Document then omits the key, like a spec from before the key existed.
+// KeepDefaults makes p inherit an older defaults version from the stored spec that p replaces. It does nothing if p sets
+// spec.defaults itself. An inherited version is stored by omitting the key from p.Document, as old specs do, because the author did
+// not choose that version.
 func (p *Playbook) KeepDefaults(replaced record.Document) error {
 	version, named := replaced["defaults"]
 	if p.namesDefaults || p.Spec.IsCampaign() || record.IsCampaign(replaced) || named && version != int64(defaultsFirst) {
@@ -78,7 +79,7 @@ func (w *walk) lacksOf(spec *Spec) []record.Error {
 		}
 		w.lacking(LacksLasting, i)
 		if together := spec.TogetherWith(s.Name); len(together) > 0 && together[0] != s.Name {
-			continue // limits apply only to the first of the stages that run together
+			continue // if stages run together, limits apply only to the first stage
 		}
 		if s.MaxUnavailable == nil && s.OnFailure != FailureContinue {
 			w.lacking(LacksLimit, i)

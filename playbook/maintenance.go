@@ -10,7 +10,7 @@ import (
 // switchTimeout is the default timeout of a step in maintenance. It is short, because failover may be off while the step hangs.
 const switchTimeout = time.Minute
 
-// Maintenance holds the steps that enter maintenance mode before a run works, and exit it whenever the run stops.
+// Maintenance holds the steps that switch maintenance mode on before a run starts working, and off whenever the run stops.
 type Maintenance struct{ Enter, Exit Switch }
 
 // Switch holds the steps that enter maintenance, or the steps that exit it.

@@ -81,7 +81,7 @@ func (o *object) Duration(key string) time.Duration {
 	return o.walk.duration(v, keys.As[keys.Duration](k), fallback)
 }
 
-// duration parses a duration and checks its bounds. It returns fallback if v is missing or invalid.
+// duration parses a duration and checks its bounds. It returns the fallback if v is missing or invalid.
 func (w *walk) duration(v yamltree.Value, bounds keys.Duration, fallback time.Duration) time.Duration {
 	w.noteDuration(v)
 	d, ok := w.Duration(v)
@@ -104,7 +104,7 @@ func (o *object) Amount(key string) Amount {
 	return Amount{Count: count}
 }
 
-// List calls item for each element of the list under key.
+// List calls item() for each element of the list under the given key.
 func (o *object) List(key string, item func(i int, v yamltree.Value)) {
 	o.walk.list(o.Get(key), keys.As[keys.List](o.table.Key(key)), item)
 }

@@ -13,10 +13,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The pace of a stage consists of batch, batch_pause and settle. Each of these values may refer to a param that has bounds. The
-// parser validates the bounds, so any value that BindParams accepts later is a valid pace.
+// The pace of a stage consists of the keys `batch`, `batch_pause` and `settle`. Each of these values may refer to a param that has
+// bounds. The parser validates the bounds, so any value that BindParams accepts later is a valid pace.
 //
-// A run's copy of the playbook keeps the reference to the param. Earlier versions cannot parse it, and so leave the run alone.
+// A run's copy of the playbook keeps the reference to the param. A leader of an earlier version cannot parse the reference, and so
+// does not touch the run.
 
 var (
 	paramReference = regexp.MustCompile(`^\$\{\s*params\.([a-z][a-z0-9_]*)\s*\}$`)
@@ -32,8 +33,8 @@ type pace struct {
 	param string
 }
 
-// WithParams returns the spec with the bound params substituted into batch, batch_pause and settle. It does not modify s. Before
-// this call, a spec has the slowest pace that its params allow.
+// WithParams returns the spec with the params' values substituted into `batch`, `batch_pause` and `settle`. It does not modify s.
+// Before this call, a spec has the slowest pace that its params allow.
 func (s *Spec) WithParams(params record.Document) *Spec {
 	if !slices.ContainsFunc(s.Stages, func(stage Stage) bool { return len(stage.paces) > 0 }) {
 		return s
@@ -106,7 +107,8 @@ func (w *walk) batchSize(v yamltree.Value, index int) Amount {
 	return Amount{Count: 1}
 }
 
-// pacedTime parses batch_pause or one entry of settle. If the value refers to a param, it returns the param's longest allowed time.
+// pacedTime parses `batch_pause` or one entry of `settle`. If the value refers to a param, it returns the param's longest allowed
+// time.
 func (w *walk) pacedTime(v yamltree.Value, key string, index int) (longest time.Duration) {
 	if !namesParam(v) {
 		return w.duration(v, pauseValue, 0)
@@ -123,8 +125,8 @@ func (w *walk) pacedTime(v yamltree.Value, key string, index int) (longest time.
 	return longest
 }
 
-// paceParam parses a reference to a param, which must have one of the given types, and records it for the current stage. The
-// returned extremes are the param's choices, or else its min and max.
+// paceParam parses a reference to a param, which must have one of the given types, and records the reference for the current stage.
+// The second result lists the param's choices or, if it has none, its minimum and maximum.
 func (w *walk) paceParam(v yamltree.Value, key string, index int, types ...string) (p Param, extremes []any) {
 	match := paramReference.FindStringSubmatch(v.Text())
 	if match == nil {

@@ -108,7 +108,7 @@ func (w *walk) paramBound(v yamltree.Value, p Param) any {
 	return int64(length)
 }
 
-// paramChoices reads choices, each of which must meet the other rules.
+// paramChoices parses the key `choices`. Each choice must satisfy the param's other rules.
 func (w *walk) paramChoices(o *object, p Param, others *paramRules) (choices []any) {
 	o.List("choices", func(_ int, v yamltree.Value) {
 		value := w.paramValue(v, p)
@@ -128,7 +128,7 @@ func (w *walk) paramChoices(o *object, p Param, others *paramRules) (choices []a
 	return choices
 }
 
-// check returns an error if value breaks a rule. kind is the param's type.
+// check returns an error if the value breaks a rule. The argument kind is the param's type.
 func (r *paramRules) check(kind string, value any) error {
 	if r == nil {
 		return nil

@@ -152,7 +152,7 @@ func (s *Spec) BindGiven(given record.Document) (record.Document, record.Problem
 		switch i := slices.IndexFunc(problems, func(p record.Problem) bool { return p.Path == stricter.Path }); {
 		case i < 0:
 			problems = append(problems, stricter)
-		case stricter.Code == yamltree.CodeMissing: // "is empty" is more helpful than the rule that the empty value breaks
+		case stricter.Code == yamltree.CodeMissing: // prefer the message "is empty" to a message about the rule that the empty value breaks
 			problems[i] = stricter
 		}
 	}
@@ -160,7 +160,8 @@ func (s *Spec) BindGiven(given record.Document) (record.Document, record.Problem
 }
 
 // CheckGiven runs stricter checks on newly submitted params. BindParams omits them, because it must keep accepting stored values.
-// CheckGiven rejects an empty string for a required param. It validates a list or map given as a string like the YAML of a playbook.
+// CheckGiven rejects an empty string for a required param. If a list or map is given as a string, the string must follow the same
+// YAML rules as a playbook.
 func (s *Spec) CheckGiven(given record.Document) record.Problems {
 	var problems record.Problems
 	for _, p := range s.Params {
@@ -280,10 +281,10 @@ func (p Param) read(text string) (any, error) {
 	return value, err
 }
 
-// readValue reads one YAML or JSON value. Set untyped if nothing declares the types of the values inside it.
+// readValue reads one YAML or JSON value. Pass untyped=true if the nested values have no declared types.
 func readValue(text string, untyped bool) (any, error) {
 	reader, roots := yamltree.Parse("", []byte(text), record.MaxPlaybookText)
-	reader.Newer = reader.Fresh() // ignore the newer checks, because text may be stored; CheckGiven runs them on new input
+	reader.Newer = reader.Fresh() // skip the checks that later versions added, because the text may be a stored value; CheckGiven runs them on new input
 	if len(roots) == 1 && untyped {
 		reader.CheckUntyped(roots[0])
 	}

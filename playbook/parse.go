@@ -50,8 +50,8 @@ type Documents struct {
 	Clusters  []*Cluster
 }
 
-// ParseDocuments reads every document of a YAML or JSON text. An error is record.Problems, and lists all problems of all documents. The file
-// name is only used in messages.
+// ParseDocuments reads every document of a YAML or JSON text. The error has the type record.Problems, and lists all problems of all
+// documents. The file name is only used in messages.
 func ParseDocuments(file string, data []byte) (Documents, error) {
 	reader, roots := yamltree.Parse(file, data, record.MaxPlaybookText)
 	if len(roots) == 0 && len(reader.Problems()) == 0 {
@@ -146,7 +146,7 @@ func Load(spec record.Document) (*Spec, error) {
 	return loaded, nil
 }
 
-// load calls read on a stored spec, and returns the problems that read reported.
+// load passes a stored spec to the callback read(), and returns the problems that the callback reported.
 func load(spec record.Document, read func(*walk, yamltree.Value)) error {
 	reader, root, err := yamltree.Load(map[string]any(spec))
 	if err != nil {

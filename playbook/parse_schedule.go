@@ -110,7 +110,7 @@ func (w *walk) scheduleSpec(v yamltree.Value, s *Schedule) {
 	s.KeepSuspended = !o.Given("suspended")
 }
 
-// moment parses a time, quoted or not. A time without a UTC offset is interpreted in zone. It returns nil if v is invalid.
+// moment parses a time, quoted or not. A time without a UTC offset is interpreted in the given zone. It returns nil if v is invalid.
 func (w *walk) moment(v yamltree.Value, zone *time.Location) *time.Time {
 	if !v.IsString() {
 		w.WrongType(v, "a time such as 2026-12-29T03:00:00+01:00")
@@ -132,7 +132,7 @@ func (s *Schedule) place(w *walk, path string, v yamltree.Value) {
 	}
 }
 
-// scheduleParams reads the values of params. Only the playbook knows their types, so Check checks them later.
+// scheduleParams reads the values of params. Their types are declared in the playbook, so Schedule.Check validates them later.
 func (w *walk) scheduleParams(v yamltree.Value, s *Schedule) record.Document {
 	s.place(w, "params", v)
 	o, ok := w.Reader.Object(v)
@@ -180,7 +180,7 @@ func (s *Schedule) UnknownPlaybook() record.Problem {
 }
 
 // UnknownPlaybookAmong returns the problem to report if the playbook or its revision does not exist. The message suggests a similar
-// name from known.
+// name from the list of known playbooks.
 func (s *Schedule) UnknownPlaybookAmong(known []string) record.Problem {
 	remedy := cmp.Or(spelling.Hint(s.Spec.Playbook, known), "; apply it first, or together with the schedule")
 	p := record.Problem{Path: "playbook", Code: codeUnknownPlaybook,

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// stage parses a stage. The map names holds the line number of each earlier stage.
+// stage parses a stage. The argument `names` maps the name of each earlier stage to its line number.
 func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 	s := Stage{Batch: []Amount{{Count: 1}}, OnFailure: FailureAbort}
 	o, ok := w.Object(v, stageKeys)
@@ -61,7 +61,7 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 	return s
 }
 
-// named returns the name that the stage uses for a renamed key: either key or earlier.
+// named handles a key that was renamed. It returns whichever name the stage uses: the current name or the earlier one.
 func (w *walk) named(stage *object, key, earlier string) string {
 	switch {
 	case !slices.Contains(stage.mapping.Keys(), earlier):
@@ -110,7 +110,7 @@ func (w *walk) groups(v yamltree.Value, index int) *Groups {
 	return g
 }
 
-// sizes parses a single size or a list of sizes. It calls size to parse each value.
+// sizes parses a single size or a list of sizes. It calls size() to parse each value.
 func (w *walk) sizes(stage *object, key string, size func(v yamltree.Value, index int) Amount) (sizes []Amount) {
 	switch v := stage.Get(key); {
 	case !v.Given():

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// step parses a step of a stage. The map names holds the line number of each earlier step.
+// step parses a step of a stage. The argument `names` maps the name of each earlier step to its line number.
 func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *Health) Step {
 	s := Step{}
 	o, ok := w.Object(v, stepKeys)

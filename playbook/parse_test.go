@@ -294,7 +294,7 @@ func FuzzParse(f *testing.F) {
 			if !errors.As(err, &problems) || len(problems) == 0 {
 				t.Fatalf("the error has no problems: %v", err)
 			}
-			playbooks = nil // nothing else can be done with them
+			playbooks = nil // the playbooks of an invalid text are not usable
 		}
 		for _, p := range problems {
 			if p.Line < 1 || p.Column < 1 || p.Code == "" || p.Message == "" {

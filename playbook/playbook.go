@@ -67,7 +67,7 @@ type Stage struct {
 	Guard          *Guard  // nil if the stage has no guard
 	Pick           *Pick   // nil if the stage takes all its targets
 	AllowEmpty     bool
-	Batch          []Amount // at least one; the last repeats
+	Batch          []Amount // the batch sizes; never empty, and the last size repeats
 	MaxFailures    Amount
 	MaxUnavailable *Amount // if nil, the default limit applies (no limit if Spec.Defaults is 1)
 	// MinHealthyCopies is how many healthy copies each shard must keep. If it is 0, the number reported by the probe applies.
@@ -126,8 +126,8 @@ func (s *Step) Reboots() bool { return s.WaitFor != nil && s.WaitFor.Kind == Eff
 // IsHold reports whether the step lets a holder take the node out of service.
 func (s *Step) IsHold() bool { return s.WaitFor != nil && s.WaitFor.Kind == EffectRelease }
 
-// Includes reports whether s does everything that other does. Both steps must have the same action and arguments, and s must have
-// either the same When condition or no condition.
+// Includes reports whether s does everything that the other step does. Both steps must have the same action and arguments, and s
+// must have either the same When condition or no condition.
 func (s *Step) Includes(other *Step) bool {
 	return s.Action == other.Action && expr.SameTemplate(s.Args, other.Args) && (s.When == nil || other.When != nil && s.When.String() == other.When.String())
 }
@@ -155,7 +155,7 @@ func (s *Spec) AllSteps(yield func(stage string, step *Step) bool) {
 // WaitFor is what must happen on a node after the action of a step, before the node goes on.
 type WaitFor struct {
 	Kind Effect
-	Expr *Expr // set only for EffectTrue; its variable "before" is the node before the first attempt
+	Expr *Expr // set only for EffectTrue; the variable `before` holds the node's facts from before the first attempt
 }
 
 // String returns the wait_for as it was written.
@@ -177,7 +177,7 @@ const (
 	EffectTrue    Effect = ""        // an expression is true
 )
 
-// DefaultsNow is the version of the defaults that apply writes into revisions.
+// DefaultsNow is the version of the defaults that is stored in a revision when a playbook is applied.
 const DefaultsNow = 2
 
 // defaultsFirst is the version of the defaults for revisions that predate spec.defaults.
@@ -203,7 +203,7 @@ type Health struct {
 	Check    *Check // evaluated for each node
 	Timeout  time.Duration
 	Interval time.Duration
-	Settle   time.Duration // for the first batch that runs an action
+	Settle   time.Duration // the settle time of the first batch that runs an action
 	// LaterSettles lists the settle times for the later batches that run an action. The last entry repeats.
 	LaterSettles []time.Duration
 }

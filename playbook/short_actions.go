@@ -20,7 +20,7 @@ func (s *Spec) ShortActions() []string {
 	return names
 }
 
-// WithActions returns a copy of a stored spec with its actions renamed. The map full gives the new name for each old name.
+// WithActions returns a copy of a stored spec with its actions renamed. The second argument maps old names to new names.
 func WithActions(spec record.Document, full map[string]string) (record.Document, error) {
 	normal, err := record.Normalize(spec)
 	if err != nil {
@@ -44,7 +44,7 @@ func WithActions(spec record.Document, full map[string]string) (record.Document,
 	return document, nil
 }
 
-// SetActions renames the actions of the parsed spec in place. It saves parsing the result of WithActions again.
+// SetActions renames the actions of the parsed spec in place. This avoids having to parse the result of WithActions again.
 func (s *Spec) SetActions(full map[string]string) {
 	for _, step := range s.AllSteps {
 		step.Action = cmp.Or(full[step.Action], step.Action)

@@ -2,8 +2,8 @@ package playbook
 
 import "github.com/replicante-io/playbooks/record"
 
-// The engine of runs asks for these properties instead of naming built-in actions or steps. Each property is derived from the
-// step's keys, so it also applies to the playbook copies in stored runs.
+// The run engine uses these properties, so that it does not have to refer to built-in actions or steps by name. Each property is
+// derived from the step's keys, so it also applies to the playbook copies in stored runs.
 
 // AwaitedEffect returns the effect on the node that the step's wait_for implies, or "" if it implies none.
 func (s *Step) AwaitedEffect() record.Effect {
@@ -16,7 +16,8 @@ func (s *Step) AwaitedEffect() record.Effect {
 	return record.Effect(s.WaitFor.Kind)
 }
 
-// CaveatKind returns the action kind whose caveats apply to the step. A hold step has no action, and counts as leaving service.
+// CaveatKind returns the action kind whose caveats apply to the step. A hold step has no action, so it gets the caveats for taking a
+// node out of service.
 func (s *Step) CaveatKind() string {
 	if s.IsHold() {
 		return record.ActionLeave

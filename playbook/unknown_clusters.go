@@ -24,8 +24,8 @@ type Clusters struct {
 // Near returns the known cluster whose name is most similar to name, or "" if none is close.
 func (c Clusters) Near(name string) string { return spelling.Nearest(name, c.Known) }
 
-// unknown returns a warning if a cluster has neither nodes nor a document. The warning has the position of at, and its message
-// includes consequence.
+// unknown returns a warning if a cluster has neither nodes nor a document. The argument `at` gives the warning's position, and the
+// given consequence becomes part of the message.
 func (c Clusters) unknown(name string, at record.Problem, consequence string) record.Problems {
 	if _, described := c.Labels[name]; described || slices.Contains(c.Known, name) || c.Hidden != nil && c.Hidden(name) {
 		return nil
@@ -86,7 +86,7 @@ func (c Clusters) unselected(patterns []string, selector record.Selector, at rec
 	return record.Problems{at}
 }
 
-// maxMisspelt bounds how many documents Misspelt compares with all clusters.
+// maxMisspelt limits the work of Misspelt(), which compares each document's name with all clusters.
 const maxMisspelt = 100
 
 // Misspelt finds likely typos in the names of Cluster documents, and returns warnings keyed by document name. A name is suspect if its

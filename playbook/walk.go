@@ -24,7 +24,7 @@ type walk struct {
 	durations map[string]bool // the paths of the durations in the document being read
 
 	fresh  yamltree.Reader  // a copy of the reader from before anything was read
-	advice *yamltree.Reader // collects the warnings about the current document; starts as a copy of fresh
+	advice *yamltree.Reader // collects the warnings about the current document; starts as a copy of w.fresh
 	lacks  map[string][]int // maps each Lacks code to the indexes of the affected stages
 }
 
@@ -48,7 +48,7 @@ func (w *walk) beforeLimits() bool { return w.stored && w.version == defaultsFir
 // reservedWords lists the CEL keywords that cannot be field names. For example, results.true is a syntax error.
 var reservedWords = []string{"true", "false", "null", "in"}
 
-// name parses the name of a stage, a step or a param. The map names holds the line number of each name already in use.
+// name parses the name of a stage, a step or a param. The argument `names` maps each name already in use to its line number.
 func (w *walk) name(v yamltree.Value, names map[string]int) string {
 	name, ok := w.String(v, maxName)
 	switch {

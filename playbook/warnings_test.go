@@ -23,7 +23,8 @@ func indent(keys string) string {
 	return "      " + strings.ReplaceAll(keys, "\n", "\n      ") + "\n"
 }
 
-// TestStagesThatDivideTheNodesByWhatCanChangeAreWarnedOf: the primary may move between the two stages.
+// TestStagesThatDivideTheNodesByWhatCanChangeAreWarnedOf covers stages that select nodes by a fact such as the role, which a
+// failover can change between the stages.
 func TestStagesThatDivideTheNodesByWhatCanChangeAreWarnedOf(t *testing.T) {
 	for _, c := range []struct{ first, second, fact string }{
 		{`node.role == "SECONDARY"`, `node.role == "PRIMARY"`, "node.role"},

@@ -53,8 +53,8 @@ func (w *walk) timeZone(v yamltree.Value) *time.Location {
 	return zone
 }
 
-// nearZone returns the time zone whose city is most similar to name, or "". It never suggests abbreviations or offsets, because two
-// that are spelled alike can be hours apart.
+// nearZone returns the time zone whose city is most similar to the given name, or "". It never suggests abbreviations or offsets,
+// because similar spellings can mean zones that are hours apart.
 func nearZone(name string) string {
 	var cities []string
 	zones := map[string]string{}

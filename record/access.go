@@ -27,8 +27,8 @@ type DisabledNode struct {
 // Key names the node.
 func (d *DisabledNode) Key() NodeKey { return NodeKey{Cluster: d.ClusterID, Node: d.NodeID} }
 
-// Admits reports whether enrolling with token enables the node again. A token created before the node was disabled does not enable
-// it, because that token may have been stolen along with the node.
+// Admits reports whether enrolling with the given token re-enables the node. A token created before the node was disabled does not
+// enable it, because that token may have been stolen along with the node.
 func (d *DisabledNode) Admits(token *Token) bool { return token.CreatedTS.After(d.DisabledTS) }
 
 func (d *DisabledNode) String() string {
@@ -89,7 +89,7 @@ func (t *Token) UsedUp() bool {
 	return t.Kind == TokenEnroll && t.LastUseTS != nil || t.Kind == TokenInvite && len(t.Guests) >= t.Uses
 }
 
-// Enrols reports whether node may exchange the token for a certificate at the given time.
+// Enrols reports whether the given node may exchange the token for a certificate at the given time.
 func (t *Token) Enrols(node NodeKey, at time.Time) bool {
 	return t.Kind == TokenEnroll && t.Usable(at) && t.Cluster == node.Cluster && (t.Node == "" || t.Node == node.Node)
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// This file describes the built-in action kinds, so that the engine of runs does not have to name any of them.
+// This file describes the built-in action kinds, so that the run engine does not have to refer to any of them by name.
 
 // IsTestAction reports whether kind is one of the built-in test actions, which change nothing on a node.
 func IsTestAction(kind string) bool { return strings.HasPrefix(kind, "agent.replicante.io/test.") }
@@ -19,7 +19,7 @@ func (a *Action) ResultLost(node *Node) bool {
 // AppliesTo reports whether the caveat applies to an action with the given kind and effect, on a node with the given status.
 func (c *Caveat) AppliesTo(kind string, effect Effect, status Status) bool {
 	if kind == ActionLeave && (status == StatusUnavailable || status == StatusUnreachable) {
-		return false // the caveat dates from when the node served, and the failover rule protects the node now
+		return false // the node is down, so its caveat is stale; the failover rule protects the node instead
 	}
 	if len(c.Actions) > 0 {
 		return slices.Contains(c.Actions, kind)

@@ -57,13 +57,14 @@ type Request struct {
 	RequestID string
 	Key       string // Idempotency-Key; "" for none
 	Digest    string // hash of the request
-	// Placed makes Start return only after the run has begun or has recorded what it waits for.
+	// Placed makes the controller's Start() wait until the run has either begun or recorded what it is waiting for.
 	Placed bool
 	// Draft is a playbook that has not been applied. If it is set, Plan uses it instead of a stored revision.
 	Draft *Playbook
 }
 
-// Also returns the requesters other than Actor: AlsoBy, and any program that acts on Actor's behalf.
+// Also returns the additional requesters besides r.Actor. These are the people in r.AlsoBy, and any program that acts on behalf of
+// r.Actor.
 func (r *Request) Also() []string {
 	if program := r.Caller.Program(); program != "" {
 		return append(slices.Clone(r.AlsoBy), program)

@@ -33,7 +33,7 @@ type Behind struct {
 type VersionUse struct {
 	Datastore string `json:"datastore,omitempty"` // empty if the nodes' agents have no driver
 	Version   string `json:"version"`
-	Clusters  int    `json:"clusters,omitempty"` // not set in the versions of a single cluster
+	Clusters  int    `json:"clusters,omitempty"` // the number of clusters; not set in the summary of a single cluster
 	Nodes     int    `json:"nodes"`
 	Older     int    `json:"older,omitempty"` // number of nodes that have NeedVersion
 }
@@ -70,11 +70,13 @@ type BehindNode struct {
 // Remedy proposes a run of a built-in playbook for all nodes that have the same need.
 type Remedy struct {
 	Need Need `json:"need"`
-	// Action is upgrade, restart or reboot. An upgrade takes one release series of Datastore to Version.
+	// Action is upgrade, restart or reboot. For an upgrade, Datastore and Version give the target. It covers only nodes in the same
+	// release series.
 	Action    string `json:"action"`
 	Datastore string `json:"datastore,omitempty"`
 	Version   string `json:"version,omitempty"`
-	// Start is the request that starts the run, or nil if every cluster was left out. Nodes and Clusters count what it covers.
+	// Start is the request that starts the run, or nil if every cluster was left out. Nodes and Clusters count the nodes and
+	// clusters that the request covers.
 	Start    *RunRequest `json:"start,omitempty"`
 	Nodes    int         `json:"nodes"`
 	Clusters int         `json:"clusters"`

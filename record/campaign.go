@@ -29,14 +29,14 @@ type Campaign struct {
 	Implicit bool `json:"implicit,omitempty"`
 	// StartBy is the deadline for starting child runs, or nil if there is none. A retry clears it.
 	StartBy *time.Time `json:"start_by,omitempty"`
-	// Waves maps each stage to the number of at_once entries that it had used before the last retry.
+	// Waves maps each stage to the number of waves (entries of `at_once`) that the stage had used before the last retry.
 	Waves map[string]int `json:"waves,omitempty"`
 	// StartedBy is the caller who started the campaign, or nil if a schedule did. Each child run is authorized against this caller.
 	// The API omits the field.
 	StartedBy *Caller `json:"started_by,omitempty"`
 	// Approvals lists the approvals given so far. The API omits the field.
 	Approvals []Approval `json:"approvals,omitempty"`
-	// Attention names the first clusters whose children wait for a person, and AttentionTotal counts them all.
+	// Attention lists the first few clusters whose child runs are waiting for an operator. AttentionTotal counts all such clusters.
 	Attention      []Attention `json:"attention,omitempty"`
 	AttentionTotal int         `json:"attention_total,omitempty"`
 }
@@ -47,7 +47,7 @@ type Approval struct {
 	By    Caller `json:"by"`
 }
 
-// Attention is a child that waits for a person.
+// Attention identifies a child run that is waiting for an operator.
 type Attention struct {
 	Cluster string     `json:"cluster"`
 	RunID   string     `json:"run_id"`
@@ -71,17 +71,17 @@ type Child struct {
 	Params   Document `json:"params,omitempty"`
 	// From is the ID of an earlier child run. If it is set, this run takes only the nodes that the earlier run did not finish.
 	From string `json:"from,omitempty"`
-	// Down are the nodes that were not HEALTHY before the run, sorted; nil if that is not known.
+	// Down is the sorted list of nodes that were not HEALTHY before the run. It is nil if they are unknown.
 	Down []string `json:"down,omitzero"`
 
 	// State is empty until the run exists.
 	State RunState `json:"state,omitempty"`
 	// Begun is true once the run has left the queue of its cluster.
 	Begun bool `json:"begun,omitempty"`
-	// Needs is pause or approval while the run waits for a person.
+	// Needs is WaitPause or WaitApproval while the run waits for a person.
 	Needs WaitReason `json:"needs,omitempty"`
-	// Order is the next command to send to the run, and Then is the command after it. Orders counts the commands, so that each
-	// takes effect only once.
+	// Order is the next command to send to the run, and the field Then holds the following command. The field Orders counts the
+	// commands, so that each takes effect only once.
 	Order  ChildOrder `json:"order,omitempty"`
 	Then   ChildOrder `json:"then,omitempty"`
 	Orders int        `json:"orders,omitempty"`
@@ -102,13 +102,14 @@ type Watch struct {
 	// TimeoutMS and SettleMS are the longest timeout and settle time among the child run's health checks, in milliseconds.
 	TimeoutMS int64 `json:"timeout_ms"`
 	SettleMS  int64 `json:"settle_ms,omitempty"`
-	// Stopped and Down list the nodes that the watch ignores. The child run stopped the Stopped nodes on purpose. The Down nodes
-	// were down when the child run found or passed them, and have not been HEALTHY since.
+	// Stopped and Down list the nodes that the watch ignores. Stopped lists the nodes that the child run stopped on purpose. Down
+	// lists the nodes that were already down before the child run, or when it finished with them. A node leaves that list once it is
+	// HEALTHY.
 	Stopped []string `json:"stopped,omitempty"`
 	Down    []string `json:"down,omitempty"`
 	// Lost lists all other nodes that are not HEALTHY, except nodes that went down in a batch that is still open.
 	Lost []string `json:"lost,omitempty"`
-	// SinceTS is when the cluster's recovery timeout started. WellTS is when its last lost node recovered.
+	// SinceTS is when the cluster's recovery timeout started. WellTS is when the last node in Lost recovered.
 	SinceTS *time.Time `json:"since_ts,omitempty"`
 	WellTS  *time.Time `json:"well_ts,omitempty"`
 }
@@ -126,7 +127,7 @@ const (
 	OrderKill   ChildOrder = "kill"
 )
 
-// Child returns the latest child of a cluster in a campaign, or nil.
+// Child returns the campaign's latest child run in this cluster, or nil.
 func (n *RunNode) Child() *Child {
 	if len(n.Children) == 0 {
 		return nil
@@ -179,7 +180,7 @@ type PlanCluster struct {
 	// Last is true if the cluster goes last, because a child run could begin but could not open a batch. Waiting then says what
 	// that run would wait for.
 	Last bool `json:"last,omitempty"`
-	// Selected counts the nodes that currently match the request's where expression. Nodes lists the first few.
+	// Selected counts the nodes that currently match the request's `where` expression. Nodes lists the first few.
 	Selected int      `json:"selected,omitempty"`
 	Nodes    []string `json:"nodes,omitempty"`
 	// Error says why the params for this cluster cannot be evaluated, or why its child run would be refused.
@@ -203,7 +204,8 @@ func (n *RunNode) Watched() bool {
 		slices.ContainsFunc(n.Stages, func(entry NodeStage) bool { return entry.Name == n.Watch.Stage && entry.State == NodeStageDone })
 }
 
-// Worse reports whether a watched cluster has lost a healthy node and has not settled since.
+// Worse reports whether a node of a watched cluster has become unhealthy. It stays true until the cluster has been healthy again for
+// the settle time.
 func (n *RunNode) Worse() bool {
 	return n.Watched() && (len(n.Watch.Lost) > 0 || n.Watch.SinceTS != nil)
 }
@@ -212,7 +214,8 @@ func (n *RunNode) Worse() bool {
 type CampaignCluster struct {
 	Cluster string    `json:"cluster"`
 	State   NodeState `json:"state"` // the state of the cluster's record in the campaign
-	// Activity refines State. It can also be WAITING, FAILING, or the state of a child run that is not running.
+	// Activity is a more precise form of State. Besides the values of State, it can be WAITING or FAILING. If the child run is not
+	// running, it can be that run's state.
 	Activity string `json:"activity"`
 	// Obstacle is true if the cluster delays the campaign: it has failed, is blocked, or takes much longer than the other clusters
 	// did. Waiting for its turn does not count.

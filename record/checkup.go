@@ -201,11 +201,12 @@ func (f Findings) Problems() (count int) {
 	return count
 }
 
-// ClockTolerance is how far two clocks may be apart without a finding. Certificates and signed events allow five minutes.
+// ClockTolerance is how far two clocks may be apart without a finding. Certificates and signed events tolerate a difference of five
+// minutes.
 const ClockTolerance = 30 * time.Second
 
 // ClockOffset returns the minimum offset of a remote clock from the local clock. The result is negative if the remote clock is
-// behind. The argument theirs is the remote time, read between the local times asked and answered.
+// behind. The arguments are the time that the remote side reported, and the local times of the request and of the response.
 func ClockOffset(theirs, asked, answered time.Time) time.Duration {
 	return max(theirs.Sub(answered), 0) + min(theirs.Sub(asked), 0)
 }

@@ -2,7 +2,7 @@ package record
 
 // Codes are stable, so programs may rely on them. An error from an agent keeps the agent's code.
 //
-// make generated builds docs/reference/codes.md from the comments in code*.go. The first comment line above a block becomes a
+// `make generated` builds docs/reference/codes.md from the comments in code*.go. The first comment line above a block becomes a
 // heading. Each constant's comment gives the meaning of the code, followed by "Data:" and the keys of the error's data.
 
 // Errors of actions.
@@ -33,8 +33,8 @@ const (
 	CodeBadArgs = "bad_args"
 	// The step's payload or arguments would make the node's record larger than 1 MiB. They are left out, and the step is not tried again.
 	CodeRecordTooLarge = "record_too_large"
-	// The primary store rejected a record. A node's record is then stored without payload and output. If the run's own record was
-	// rejected, the run ends, provided that its end can be stored.
+	// The primary store rejected a record. If it was a node's record, it is stored without payload and output. If it was the run's
+	// own record, the run ends, provided that the store accepts the final state.
 	CodeNotStorable = "record_not_storable"
 
 	CodeForgotten      = "forgotten"       // The agent does not know an action that it had accepted.
@@ -120,7 +120,7 @@ const (
 	// A shard needs all of its copies. The run takes its nodes out of service one at a time, and the shard is unavailable each time.
 	// Data: stage, shard (empty for the cluster), copies, needs, count (of such shards).
 	CodeNoSpareCopy = "no_spare_copy"
-	// Stopping a node will interrupt clients, however long the run waits first.
+	// Stopping a node will interrupt clients, and waiting would not avoid the interruption.
 	// Data: node, why, others (some more nodes), count.
 	CodeDowntime = "downtime"
 	// A primary with replicas cannot hand its role over, so the built-in playbooks leave it out. Data: node, why, others (some more nodes), count.
@@ -158,7 +158,7 @@ const (
 const (
 	CauseNoStage       = "no_stage"       // No stage selected the node.
 	CauseNotPicked     = "not_picked"     // The stage had picked enough other nodes. Data: stage.
-	CauseRecovered     = "recovered"      // A batch took the node while it was down. It is healthy now, and waits until the cluster can spare it.
+	CauseRecovered     = "recovered"      // The node was down when it entered its batch, and has recovered since. It now waits until the cluster can spare it.
 	CauseRoleChanged   = "role_changed"   // The node's role has changed, so it no longer matches the stage's `targets`. Data: stage, role.
 	CauseFailedBefore  = "failed_before"  // The node failed in an earlier stage, where `pick` replaced it. Data: stage.
 	CauseSubset        = "subset"         // The run was limited to other nodes. Data: where, named (how many), error.
@@ -228,7 +228,7 @@ const (
 	CodeNotHeld          = "not_held"           // There is no hold to release. Data: cluster, node.
 	CodeHoldNotAllowed   = "hold_not_allowed"   // A node asked to hold itself, but the cluster's document does not set `nodes_may_hold`. Data: cluster, node.
 	CodeNoHolder         = "no_holder"          // Only a hold can have `wait_for: release`. Data: playbook.
-	CodeNoBootID         = "no_boot_id"         // The hold should end with a reboot, which could not be detected: the node is unreachable or reports no `boot_id`. Data: node, status.
+	CodeNoBootID         = "no_boot_id"         // The hold is meant to end with a reboot, but the reboot would go undetected because the node is unreachable or reports no `boot_id`. Data: node, status.
 	CodeNotSupported     = "not_supported"      // This version does not support the request. Data: verb.
 	CodeNotLeading       = "no_leader"          // No replica is the leader at the moment. Try again. The message says why the answering replica is not ready.
 
@@ -270,8 +270,8 @@ const (
 	// A run must end before it can be retried with another revision.
 	// Data: run, state, revision.
 	CodeKeepsRevision = "keeps_revision"
-	// A later run has already been started on the node with the requested revision. This is only a warning if other nodes remain to
-	// be retried.
+	// A later run has already retried the node with the requested revision. If other nodes remain to be retried, this code is only a
+	// warning.
 	// Data: run (the later run), node, state, revision.
 	CodeAlreadyRetried = "already_retried"
 	// You cannot approve a run that you requested. Retrying the run or applying its schedule also counts as requesting it.

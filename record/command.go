@@ -52,7 +52,8 @@ type Command struct {
 	Override      []Rule `json:"override,omitempty"`
 	// Failed limits a retry to the failed nodes, leaving out nodes that the run did not reach. It cannot be combined with Nodes.
 	Failed bool `json:"failed,omitempty"`
-	// All applies to campaigns. With pause, it also pauses the open child runs. With resume, it resumes the runs paused that way.
+	// All applies to campaigns. It extends a pause command to the open child runs. It extends a resume command to the child runs
+	// that were paused with the campaign.
 	All bool `json:"all,omitempty"`
 	// Latest and Revision make a retry use another revision: a new run of that revision takes the unfinished nodes. A campaign
 	// accepts only Latest, and starts new child runs.

@@ -4,8 +4,9 @@ import "time"
 
 // Commit is an atomic change to the records of one run.
 //
-// Run.Rev and Run.CommitID hold the values after the commit. The commit expects the stored run to have revision Run.Rev-1 and
-// commit ID After. Commits are idempotent: if the stored run already has this commit's ID, repeating the commit does nothing.
+// Run.Rev and Run.CommitID hold the values after the commit. The commit expects the stored run to have revision Run.Rev-1 and the
+// commit ID in the field After. Commits are idempotent: if the stored run already has this commit's ID, repeating the commit does
+// nothing.
 type Commit struct {
 	ID    string
 	After string
@@ -18,9 +19,9 @@ type Commit struct {
 	Events []Event
 	// Requests are the records of the commands that the commit carries out.
 	Requests []RequestRecord
-	// Deliveries queue the events for notification hooks. If a delivery already exists, the commit can only increase its Until.
+	// Deliveries queue the events for notification hooks. If a delivery already exists, the commit can only increase Delivery.Until.
 	Deliveries []Delivery
-	// Fence is set if the commit admits or reopens a run. Such a commit also writes the Term record.
+	// Fence is set if the commit lets a run leave the queue, or reopens a run. Such a commit also writes the Term record.
 	Fence bool
 }
 

@@ -8,9 +8,9 @@ type Digest struct {
 	Action string `json:"action,omitempty"`
 	// Program is the hash of the files that the command runs. For a built-in action, it also covers the agent's version.
 	Program string `json:"program,omitempty"`
-	// Shape is the hash of the same things as Action, with every path in the command left out. Older agents do not report it.
+	// Shape is a hash of the command and its settings that ignores all paths in the command. Older agents do not report it.
 	Shape string `json:"shape,omitempty"`
-	// Files is the hash of the names, without folders, of the files that Program covers. Older agents do not report it.
+	// Files is a hash of the base names of the files that the command runs. Older agents do not report it.
 	Files string `json:"files,omitempty"`
 }
 
@@ -25,8 +25,9 @@ func (d Digest) Part(name string) string {
 	return d.Action
 }
 
-// Compared returns the hash by which nodes are compared in one of DigestParts, or "" if it is not known. Only hashes of the same scope may be
-// compared. Servers that share a machine need different paths, so paths are no difference, and neither are scripts with different names.
+// Compared returns the hash to use when comparing nodes, or "" if it is unknown. The argument is one of DigestParts. Two hashes are
+// comparable only if their scopes are equal. Different paths and differently named scripts do not count as a difference, because
+// servers that share a machine need them.
 func (d Digest) Compared(part string) (scope, hash string) {
 	switch {
 	case part == "program":

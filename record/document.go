@@ -94,8 +94,8 @@ func appendString(to []byte, s string) ([]byte, error) {
 	return append(to, '"'), nil
 }
 
-// Normalize returns value with every number as int64 or float64 and every list and object as []any and map[string]any.
-// It does not change value. A value that JSON cannot hold is an error.
+// Normalize converts all numbers in a value to int64 or float64, all lists to []any, and all objects to map[string]any. It does not
+// modify its argument. It fails if JSON cannot represent the value.
 func Normalize(value any) (any, error) {
 	switch v := value.(type) {
 	case nil, bool, string, int64:

@@ -7,7 +7,8 @@ import "time"
 type Enrolment struct {
 	ClusterID string `json:"cluster_id"`
 	NodeID    string `json:"node_id"`
-	// TokenID is the invitation or token that the machine has used. It is empty if an operator has named the machine's certificate.
+	// TokenID is the invitation or token that the machine has used. It is empty if an operator registered the machine's certificate
+	// directly.
 	TokenID string `json:"token_id,omitempty"`
 	// EnrolledTS is the time of enrolment. The machine's certificates contain it too.
 	EnrolledTS time.Time `json:"enrolled_ts"`
@@ -15,7 +16,7 @@ type Enrolment struct {
 	Replaces bool `json:"replaces,omitempty"`
 	// DisabledTS is the last time that a replaced machine was disabled, or nil if none was.
 	DisabledTS *time.Time `json:"disabled_ts,omitempty"`
-	// Forgotten is true if the node was forgotten afterwards, so that its name is free.
+	// Forgotten is true if the node was forgotten afterwards, so that its name can be reused.
 	Forgotten bool `json:"forgotten,omitempty"`
 }
 

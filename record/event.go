@@ -7,7 +7,7 @@ import (
 // EventType says what happened.
 type EventType string
 
-// The types of event. make generated writes the comments into docs/reference/events.md.
+// The types of event. `make generated` writes the comments into docs/reference/events.md.
 const (
 	// The run was created. Data: playbook, revision, nodes (how many), disabled and disabled_total (nodes left out: the first names,
 	// and how many), no_probe and no_probe_total (nodes without a probe).
@@ -167,6 +167,6 @@ type Event struct {
 	Actor    string     `json:"actor,omitempty"`
 	FinishTS *time.Time `json:"finish_ts,omitempty"`
 	Text     string     `json:"text,omitempty"` // a readable one-line summary; added by the API, never stored
-	// Explanation words the error or the wait that the event reports. The API adds it.
+	// Explanation explains the error or the wait that the event reports. The API adds it.
 	Explanation *Explanation `json:"explanation,omitempty"`
 }

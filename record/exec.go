@@ -26,7 +26,7 @@ type Exec struct {
 	Disabled []string `json:"disabled,omitempty"`
 }
 
-// ExecGroup is the nodes that have given the same answer.
+// ExecGroup lists the nodes that gave the same response.
 type ExecGroup struct {
 	Nodes    []string   `json:"nodes"`
 	Result   ExecResult `json:"result"`

@@ -5,7 +5,8 @@ import "strings"
 // Explanation is a message for people, in three parts. The API adds it to errors, warnings and waits; it is never stored.
 // Its wording can change between versions, so programs should read codes and data instead.
 type Explanation struct {
-	// Headline is one short clause that is true and useful on its own. It has no capital and no full stop, so it can follow a label.
+	// Headline is one short clause that is true and useful on its own. It starts in lower case and has no full stop, so it can
+	// follow a label.
 	Headline string `json:"headline"`
 	// Cause says why, in sentences. Show each item on its own line.
 	Cause []string `json:"cause,omitempty"`

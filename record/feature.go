@@ -20,7 +20,7 @@ const (
 // AptActions are the built-in actions that use apt.
 var AptActions = []string{ActionPrepareUpgrade, ActionUpgrade, ActionPreparePatch, ActionPatch}
 
-// FeatureOf returns the feature that a current agent reports if it offers the given built-in action, or "" if there is none.
+// FeatureOf returns the feature that an up-to-date agent reports together with the given built-in action, or "" if there is none.
 func FeatureOf(kind string) string {
 	if slices.Contains(AptActions, kind) {
 		return FeatureAptFailures
@@ -33,7 +33,7 @@ func (n *Node) HidesAptFailures(kind string) bool {
 	return slices.Contains(AptActions, kind) && slices.Contains(n.Kinds, kind) && !slices.Contains(n.Kinds, FeatureAptFailures)
 }
 
-// KnownArgs returns args without the arguments that the node's agent is too old to accept. It does not modify args.
+// KnownArgs filters out the arguments that the node's agent is too old to accept. It does not modify its input.
 func (n *Node) KnownArgs(kind string, args Document) Document {
 	if !n.HidesAptFailures(kind) {
 		return args
@@ -45,7 +45,7 @@ func (n *Node) KnownArgs(kind string, args Document) Document {
 
 func isFeature(kind string) bool { return strings.HasPrefix(kind, FeaturePrefix) }
 
-// ActionKinds returns kinds without the agent features. It does not modify kinds.
+// ActionKinds filters the agent features out of a list of action kinds. It does not modify its input.
 func ActionKinds(kinds []string) []string {
 	if !slices.ContainsFunc(kinds, isFeature) {
 		return kinds

@@ -23,8 +23,8 @@ type FreezeNow struct {
 	NextTS *time.Time `json:"next_ts,omitempty"`
 }
 
-// FreezeSpec says which clusters are frozen, and when. A freeze with Windows is in force during those windows. Any other freeze
-// lasts from From (default: now) until To (default: until it is deleted).
+// FreezeSpec says which clusters are frozen, and when. A freeze with Windows is in force during those windows. Otherwise the fields
+// From and To give its start and end. By default, it starts at once and lasts until it is deleted.
 type FreezeSpec struct {
 	Clusters []string   `json:"clusters"`           // patterns: * stands for any characters, ? for one
 	Selector Selector   `json:"selector,omitempty"` // limits Clusters to the clusters with these labels

@@ -34,7 +34,8 @@ func (r *Run) Summary() RunSummary {
 	}
 }
 
-// Duration returns the time from the start of the run to its end, pauses included. It returns false if the run lacks either.
+// Duration returns the time from the start of the run to its end, pauses included. It returns false if the run has not started or
+// not ended.
 func (r *RunSummary) Duration() (time.Duration, bool) {
 	if r.StartTS == nil || r.EndTS == nil {
 		return 0, false
@@ -85,7 +86,7 @@ func (n *RunNode) failedStage() string {
 	return ""
 }
 
-// stageAt returns the stage of the last action that started at or before ts. If step is set, only that step's actions count.
+// stageAt returns the stage of the last action that started at or before ts. If a step is given, only that step's actions count.
 func (n *RunNode) stageAt(ts time.Time, step string) string {
 	for i := range slices.Backward(n.Actions) {
 		if a := &n.Actions[i]; !a.StartTS.After(ts) && (step == "" || a.Step == step) {

@@ -53,8 +53,8 @@ type Hold struct {
 	// is the node's deadline to become healthy.
 	ExpiresTS *time.Time `json:"expires_ts,omitempty"`
 	Overdue   Overdue    `json:"overdue,omitempty"`
-	// Replaces is the run ID of an earlier hold that the store lost, or that ended before its last step. It is set only in a hold
-	// that the leader created as a replacement.
+	// Replaces is set if the leader created this hold as a replacement. It is the run ID of the original hold, which was either lost
+	// from the store or ended before its last step.
 	Replaces string `json:"replaces,omitempty"`
 }
 
@@ -119,7 +119,7 @@ type HoldRequest struct {
 	Reboot  bool   `json:"reboot,omitempty" doc:"The next boot of the machine releases the hold."`
 	ByNode  bool   `json:"by_node,omitempty" doc:"The node requests the hold for itself, which requires nodes_may_hold in the cluster's document. Always true if the caller uses a node certificate."`
 	Inside  string `json:"inside,omitempty" maxLength:"64" doc:"The ID of a run, if the caller is running inside that run's action or hold. If that run already has the node, no new hold is created."`
-	// OverrideFreeze and Override are as in RunRequest. A node may use neither.
+	// OverrideFreeze and Override work as in RunRequest. A node that requests its own hold may not set them.
 	OverrideFreeze bool   `json:"override_freeze,omitempty"`
 	Override       []Rule `json:"override,omitempty"`
 }
@@ -137,7 +137,8 @@ type ReleaseRequest struct {
 type HoldStatus struct {
 	RunID string   `json:"run_id"`
 	State RunState `json:"state"`
-	// Inside is true if the caller is running inside this run, which already has the node. The run is then not necessarily a hold.
+	// Inside is true if the request came from within an action or hold of a run that is already working on the node. The status then
+	// describes that run, which may not be a hold.
 	Inside   bool    `json:"inside,omitempty"`
 	Hold     *Hold   `json:"hold,omitempty"`
 	Waiting  *Wait   `json:"waiting,omitempty"`

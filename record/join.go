@@ -5,7 +5,7 @@ type Guest struct {
 	Node string `json:"node"`
 	// Machine is copied from the node's JoinRequest. The API omits it.
 	Machine string `json:"machine,omitempty"`
-	// Datastore holds the driver and the datastore marks that the node reported, if any.
+	// Datastore holds the driver and the datastore identifiers (Upkeep.Marks) that the node reported, if any.
 	Datastore *Upkeep `json:"datastore,omitempty"`
 	// Foreign is true if the node was disabled as it joined, because it belongs to another datastore.
 	Foreign bool `json:"foreign,omitempty"`
@@ -22,7 +22,7 @@ type JoinRequest struct {
 	Request []byte   `json:"request,omitempty" doc:"A certificate request (PKCS #10, DER) for an ECDSA key on P-256. It is not needed to check an invitation."`
 }
 
-// JoinAnswer tells a joining machine its cluster and node name. After a mere check, it gives the names that the machine would get.
+// JoinAnswer tells a joining machine its cluster and node name. After a dry run, it gives the names that the machine would get.
 type JoinAnswer struct {
 	Cluster      string `json:"cluster"`
 	Node         string `json:"node"`

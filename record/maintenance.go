@@ -16,7 +16,7 @@ const (
 	MaintenanceLeftOn    MaintenanceState = "LEFT_ON" // the run has given up, and an operator must switch maintenance off
 )
 
-// The stage names of actions in PassMaintenance. No stage of a playbook can have them.
+// The stage names of actions in PassMaintenance. No stage of a playbook can use these names.
 const (
 	StageEnter = "maintenance.enter"
 	StageExit  = "maintenance.exit"
@@ -26,8 +26,8 @@ const (
 type Maintenance struct {
 	State MaintenanceState `json:"state"`
 	Since time.Time        `json:"since"`
-	// AlreadyOn is true if the run found maintenance on and has not switched it since. If State is OFF, the run has left
-	// maintenance on, as it found it.
+	// AlreadyOn is true if maintenance was already on when the run checked, and the run has not switched it since. In that case
+	// maintenance stays on in the cluster, even if State is OFF.
 	AlreadyOn bool `json:"already_on,omitempty"`
 	// Rounds counts the failed rounds of the exit steps. NextTS is when the next round begins, or nil during a round.
 	Rounds int        `json:"rounds,omitempty"`
@@ -35,7 +35,8 @@ type Maintenance struct {
 	// FailedOn and Failure are the node and the error of the last failed step.
 	FailedOn string `json:"failed_on,omitempty"`
 	Failure  *Error `json:"failure,omitempty"`
-	// Error keeps the run from entering maintenance again until it is retried. Its code is CodeMaintenanceFailed or CodeMaintenanceLeftOn.
+	// Error keeps the run from entering maintenance again until the run is retried. The error's code is CodeMaintenanceFailed or
+	// CodeMaintenanceLeftOn.
 	Error *Error `json:"error,omitempty"`
 	// Lost lists up to 100 nodes that went down during maintenance, at LostTS. The run re-enters maintenance once they are back.
 	Lost   []string   `json:"lost,omitempty"`
@@ -49,7 +50,7 @@ type TaskState string
 
 // The states of a task.
 const (
-	TaskChecking TaskState = "CHECKING" // checking whether the enter steps are needed
+	TaskChecking TaskState = "CHECKING" // checking whether the `enter` steps are needed
 	TaskReady    TaskState = "READY"    // the next step may start once Until has passed
 	TaskActing   TaskState = "ACTING"
 	TaskAwaiting TaskState = "AWAITING" // waiting for the step's wait_for, with Until as the deadline
@@ -62,10 +63,11 @@ func (s TaskState) Open() bool { return s != "" && s != TaskDone && s != TaskFai
 
 // NodeMaintenance is the maintenance state of one node in a run. Treat it as immutable: to change it, replace it with a copy.
 type NodeMaintenance struct {
-	// Entered is set when an enter action is saved for the node, and cleared when the exit steps have undone it.
+	// Entered is set when an action of the `enter` steps is saved for the node, and cleared when the `exit` steps have undone that
+	// action.
 	Entered bool `json:"entered,omitempty"`
-	// On is true if the wait_for condition of the enter steps was seen to be true on this node. The run checks the condition again
-	// before it takes a node out of service.
+	// On is true if the wait_for condition of the `enter` steps has confirmed that maintenance is on for this node. The run checks
+	// the condition again before it takes a node out of service.
 	On bool `json:"on,omitempty"`
 	// WasDown is true if the node was already down when maintenance began, and has not recovered since.
 	WasDown        bool       `json:"was_down,omitempty"`

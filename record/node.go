@@ -81,7 +81,7 @@ type Node struct {
 	Kinds        []string `json:"kinds,omitempty"`         // the action kinds that the agent supports; nil when unknown
 	// Effects maps action kinds to the effects that the agent declares for them.
 	Effects map[string]Effect `json:"effects,omitempty"`
-	// UnsafeToStop is why the node must not be stopped now, as its probe says; "" if the probe does not object.
+	// UnsafeToStop is the probe's reason why the node must not be stopped now. It is empty if the probe reports no such reason.
 	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
 	// MinHealthyCopies is how many healthy nodes the cluster needs, as last reported by a probe without shards. It is 0 if the
 	// probe does not report it.
@@ -118,9 +118,10 @@ type Node struct {
 	// Replica names the replica that the agent is connected to, if the agent has no port. It is not stored. The API sets it only in
 	// the response for a single node.
 	Replica string `json:"replica,omitempty"`
-	// RenamedTo is set if this node is gone, and a present node has the same machine and journal. It names that node, and is not stored.
+	// RenamedTo is the node's new name. It is set if this node is gone, and another node is present with the same machine and
+	// journal. The field is not stored.
 	RenamedTo string `json:"renamed_to,omitempty"`
-	// Hold is the hold that currently has the node, from its grant until its run ends. It is added by the API.
+	// Hold is the node's current hold. The API sets it from the time the hold is granted until the hold's run ends.
 	Hold *Hold `json:"hold,omitempty"`
 }
 

@@ -17,7 +17,7 @@ const (
 	OutputText  OutputType = "text"  // The attempt printed Text.
 	OutputGap   OutputType = "gap"   // Output was lost here. Missing is the number of bytes.
 	OutputWait  OutputType = "wait"  // The output cannot be read now, and Note says why. If Note is nil, the output is readable again.
-	OutputEnd   OutputType = "end"   // The attempt ended. If Note is set, the output is unreadable and the stored tails replace it.
+	OutputEnd   OutputType = "end"   // The attempt ended. If Note is set, the output is unreadable and only its last lines, which the run has stored, are available.
 )
 
 // The codes of Output.Note.

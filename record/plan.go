@@ -28,8 +28,8 @@ type Plan struct {
 	Together [][]string    `json:"together,omitempty"`
 	Windows  *PlanWindows  `json:"windows,omitempty"` // nil if batches may open at any time
 	Stages   []PlanStage   `json:"stages"`
-	// Rules come from the cluster's document, and are nil if it has none. They apply on top of the playbook's own rules, in stages
-	// that have a health check.
+	// Rules come from the cluster's document, and are nil if the cluster has no rules. They apply in addition to the playbook's own
+	// rules, in stages that have a health check.
 	Rules *PlanRules `json:"cluster_rules,omitempty"`
 	// Campaign is set in the plan of a campaign. Stages is empty then.
 	Campaign *PlanCampaign `json:"campaign,omitempty"`
@@ -126,16 +126,16 @@ type PlanStage struct {
 	MaxUnavailable int `json:"max_unavailable,omitempty"`
 	// DefaultLimit is how many nodes of each group may be down if the playbook sets no max_unavailable; 0: no limit.
 	DefaultLimit int `json:"default_limit,omitempty"`
-	// KeepsCopies is true if a batch leaves every shard the healthy copies that it needs.
+	// KeepsCopies is true if each batch must leave enough healthy copies of every shard in service.
 	KeepsCopies bool   `json:"keeps_copies,omitempty"`
 	MaxFailures int    `json:"max_failures"`
 	OnFailure   string `json:"on_failure"`
-	// AtRunTime lists which of targets, groups and order_by can be evaluated only at run time. If it lists targets or groups, the
-	// plan has no batches. If it lists order_by, the batches are ordered by node ID.
+	// AtRunTime lists the stage's keys that can be evaluated only at run time. If it contains "targets" or "groups", the plan shows
+	// no batches. If it contains "order_by", the batches are ordered by node ID.
 	AtRunTime []string    `json:"at_run_time,omitempty"`
 	Batches   []PlanBatch `json:"batches"`
-	// Undecided counts the nodes for which the stage's expressions cannot be evaluated. Stops is true if failing these nodes would
-	// exceed max_failures, and no guard would make the run wait first.
+	// Undecided counts the nodes for which the stage's expressions cannot be evaluated. The field Stops is true if failing these
+	// nodes would exceed max_failures, and no guard would make the run wait first.
 	Undecided int    `json:"undecided,omitempty"`
 	Stops     bool   `json:"stops,omitempty"`
 	Error     *Error `json:"error,omitempty"`
@@ -147,8 +147,8 @@ type PlanPick struct {
 	AtLeast int `json:"at_least"`
 }
 
-// PlanGuard describes the guard of a stage. Holds says whether the guard is true now, and is nil if that is known only at run time.
-// Error says why the guard is not true.
+// PlanGuard describes the guard of a stage. The field Holds says whether the guard is true now. It is nil if that is known only at
+// run time. Error says why the guard is not true.
 type PlanGuard struct {
 	Checks    []PlanCheck `json:"checks"`
 	Timeout   string      `json:"timeout"`
@@ -163,7 +163,7 @@ type PlanHealth struct {
 	Checks  []PlanCheck `json:"checks,omitempty"`
 	Timeout string      `json:"timeout"`
 	Settle  string      `json:"settle,omitempty"`
-	// LaterSettles lists the settle times that follow the first batch with an action. The last entry repeats.
+	// LaterSettles lists the settle times for the second and later batches that run an action. The last entry repeats.
 	LaterSettles []string `json:"later_settles,omitempty"`
 	// Holds says whether the check is true now for all nodes of the stage, and is nil if that is known only at run time. Error says
 	// why the check is not true.

@@ -39,7 +39,7 @@ func newProgress(stage string, counts map[NodeState]int) *Progress {
 	return p
 }
 
-// Counted returns the progress of a stage, or nil if it has not begun. A stage with pick counts only as many nodes as it needs.
+// Counted returns the progress of a stage, or nil if it has not begun. A stage with `pick` counts only as many nodes as it needs.
 func (st *RunStage) Counted() *Progress {
 	if st.StartTS == nil && st.State != StageRunning {
 		return nil

@@ -16,13 +16,13 @@ func Time(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
 
 // Error explains a failure or a state with a stable code and its data. Message is not stored: the API builds it from Code and Data.
 //
-// For an action's error, Data contains step. If they are known, it also contains exit_code, first_stderr_line, last_stderr_line and
-// message (the agent's own text).
+// For an action's error, Data contains the key "step". It may also contain "exit_code", "first_stderr_line", "last_stderr_line" and
+// "message" (the agent's own text).
 type Error struct {
 	Code    string   `json:"code"`
 	Message string   `json:"message,omitempty"`
 	Data    Document `json:"data,omitempty"`
-	// Explanation says the same as Message, in three parts. The API adds it.
+	// Explanation is the message split into headline, cause and advice. The API adds it.
 	Explanation *Explanation `json:"explanation,omitempty"`
 }
 

@@ -5,7 +5,7 @@ import "slices"
 // Rule is a safety rule that an operator can override. A playbook's own guard, max_unavailable and windows cannot be overridden.
 type Rule string
 
-// The rules. make generated writes the comments into docs/reference/runs.md.
+// The rules. `make generated` writes the comments into docs/reference/runs.md.
 const (
 	RuleLimit         Rule = "limit"          // Limits how many nodes are down at once: the default limit, and `max_unavailable` in the cluster's document. With a limit of 1, `db-2` is not stopped while `db-1` is down.
 	RuleCopies        Rule = "copies"         // Keeps enough healthy copies of each shard. If a shard needs 2 of its 3 copies and one is down, the other two are not stopped.
@@ -39,8 +39,8 @@ func (r *Run) Overrides(rule Rule) bool {
 	return r.OverrideLimit && rule.LiftedWithLimit() || slices.Contains(r.Override, rule)
 }
 
-// HeldBy returns the rule that blocks the run or has ended it, together with the cause. The cause's code is the code of a WaitNode
-// wait, the reason of any other wait, or CodeGuardTimeout.
+// HeldBy returns the rule that blocks the run or has ended it, together with the cause. For a WaitNode wait, the cause has the code
+// from the wait's data. For other waits, the code is the WaitReason. After a guard has timed out, it is CodeGuardTimeout.
 //
 // The cause is nil if no rule blocks the run. It is also nil if the run only waits for open batches, which end by themselves.
 func (r *Run) HeldBy() (rule Rule, why *Error) {

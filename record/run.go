@@ -54,7 +54,8 @@ const (
 // PassKind says why a set of nodes goes through stages.
 type PassKind string
 
-// The kinds of pass. Action IDs distinguish only main and rollback. All other passes continue the attempt numbers of the main pass.
+// The kinds of pass. Action IDs distinguish only PassMain and PassRollback. All other passes continue the attempt numbers of the
+// main pass.
 const (
 	PassMain      PassKind = "main"
 	PassNewcomers PassKind = "newcomers" // nodes that appeared during the run
@@ -97,8 +98,8 @@ type RunStage struct {
 	HeldSince *time.Time `json:"held_since,omitempty"`
 	// Unseen counts the batches that passed without an observed restart, although the name of an action suggested a restart.
 	Unseen int `json:"unseen,omitempty"`
-	// DelayMS is the longest observed delay between an action and its node going down, among nodes that had already passed the
-	// stage. It is in milliseconds.
+	// DelayMS is the longest observed time, in milliseconds, between an action and its node going down. It counts only nodes that
+	// went down after they had passed the stage.
 	DelayMS int64 `json:"delay_ms,omitempty"`
 	// Approved is true once the approval of the stage was given.
 	Approved bool `json:"approved,omitempty"`
@@ -143,10 +144,11 @@ type StageGroup struct {
 	State GroupState `json:"state"`
 	Batch int        `json:"batch"`          // the number of the open or most recent batch, from 1
 	Size  int        `json:"size,omitempty"` // the number of nodes in the open batch
-	// LadderFrom is the number of batches before the last retry in this stage. A retry starts again at the first entry of the list
-	// of batch sizes.
+	// LadderFrom is the number of batches before the last retry in this stage. A retry starts again with the first batch size in the
+	// stage's list.
 	LadderFrom int `json:"ladder_from,omitempty"`
-	// Acted counts the batches that ran an action and passed their health check. If settle is a list, Acted selects the entry.
+	// Acted counts the batches that ran an action and passed their health check. If `health.settle` is a list, this count is the
+	// index into it.
 	Acted int `json:"acted,omitempty"`
 	// Waiting says what the group waits for: a health check, the pause between batches, facts, a node, or a blocked step.
 	Waiting *Wait `json:"waiting,omitempty"`
@@ -184,7 +186,7 @@ type Run struct {
 	EndTS    *time.Time `json:"end_ts,omitempty"`
 	FinishTS *time.Time `json:"finish_ts,omitempty"`
 
-	// Activity, Progress and NeedsPerson are not stored. The API computes them with Doing, Counted and AwaitsPerson.
+	// Activity, Progress and NeedsPerson are not stored. The API computes them with Doing(), Counted() and AwaitsPerson().
 	Activity    Activity  `json:"activity,omitempty"`
 	Progress    *Progress `json:"progress,omitempty"`
 	NeedsPerson bool      `json:"needs_person,omitempty"`
@@ -198,13 +200,14 @@ type Run struct {
 	// RestoredTS is when the run last learned that the store has been restored from a backup.
 	RestoredTS *time.Time `json:"restored_ts,omitempty"`
 
-	// Hold is set in the run of a hold.
+	// Hold is set if the run carries out a hold.
 	Hold *Hold `json:"hold,omitempty"`
 
-	// Campaign is set in the run of a campaign, and Parent in the runs that it starts.
+	// Campaign is set if the run executes a campaign. Parent is set if a campaign started the run.
 	Campaign *Campaign `json:"campaign,omitempty"`
 	Parent   *Parent   `json:"parent,omitempty"`
-	// Kept delays setting FinishTS. A child run is kept until its campaign ends. A campaign is kept until it has released its child runs.
+	// Kept is true while FinishTS must not be set yet. In a child run, it stays true until the campaign ends. In a campaign, it
+	// stays true until the campaign has released its child runs.
 	Kept bool `json:"kept,omitempty"`
 
 	// Concurrency is copied from the playbook, so that the queue does not have to load the playbook.
@@ -241,7 +244,7 @@ type Run struct {
 	// Rev increases by one with every commit, and whenever a leader claims the run. CommitID identifies the last commit.
 	Rev      int64  `json:"rev"`
 	CommitID string `json:"commit_id,omitempty"`
-	// Stamped is true once every record of a finished run has its finish_ts.
+	// Stamped is true once finish_ts has been written to every record of the finished run.
 	Stamped bool `json:"stamped,omitempty"`
 }
 

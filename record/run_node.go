@@ -28,7 +28,7 @@ const (
 	NodeRollbackFailed NodeState = "ROLLBACK_FAILED" // Final. The node could not be rolled back: see `error`.
 )
 
-// Final reports whether a node in this state is done with the run.
+// Final reports whether the run has finished with a node in this state.
 func (s NodeState) Final() bool {
 	return s != NodePending && s != NodeAdded && s != NodeRunning && s != NodeWaiting
 }
@@ -85,7 +85,7 @@ const (
 	NodeStageReady      NodeStageState = "READY"       // The node's next step may start.
 	NodeStageActing     NodeStageState = "ACTING"      // An action is in flight.
 	NodeStageBackoff    NodeStageState = "BACKOFF"     // The node waits for the next attempt of its step.
-	NodeStageSettling   NodeStageState = "SETTLING"    // The node waits until an action with an unknown outcome is known to have ended (`on_unknown: retry`).
+	NodeStageSettling   NodeStageState = "SETTLING"    // An action's outcome is unknown, and the node waits for confirmation that the action has ended (`on_unknown: retry`).
 	NodeStageVerifying  NodeStageState = "VERIFYING"   // A step's outcome is unknown, and the node's health will decide it (`on_unknown: health`).
 	NodeStageAwaiting   NodeStageState = "AWAITING"    // The node waits for the step's `wait_for` or `sleep`.
 	NodeStagePassed     NodeStageState = "PASSED"      // The node has passed all steps, and waits for the rest of its batch.
@@ -118,11 +118,11 @@ type NodeStage struct {
 	Cause      *Error         `json:"cause,omitempty"`
 	Reason     string         `json:"reason,omitempty"`
 
-	// Step is the index of the step that the node is at; len(steps) when it passed them all.
+	// Step is the index of the node's current step. It equals len(steps) once the node has passed all steps.
 	Step int `json:"step"`
-	// FailedAttempts counts the failed attempts of Step in this pass.
+	// FailedAttempts counts the failed attempts of the current step in this pass.
 	FailedAttempts int `json:"failed_attempts,omitempty"`
-	// NeverStarted counts the attempts of Step in this pass that never started because the agent restarted.
+	// NeverStarted counts the attempts that never started because the agent restarted. It covers the current step in this pass.
 	NeverStarted int `json:"never_started,omitempty"`
 	// Waiting says what the node waits for before its next step: a backoff, an unsettled action, its health, or facts.
 	Waiting *Wait `json:"waiting,omitempty"`
@@ -132,14 +132,14 @@ type NodeStage struct {
 	HealthyTS *time.Time `json:"healthy_ts,omitempty"`
 	// StartID is the datastore's start ID at HealthyTS. If it changes, the settle time starts over.
 	StartID string `json:"start_id,omitempty"`
-	// Restarted is true if the node restarted after it had passed, and has not settled again yet.
+	// Restarted is true if the node restarted after passing the stage, and has not yet stayed healthy for the settle time.
 	Restarted bool `json:"restarted,omitempty"`
-	// Rung is the index of the node's settle time, if settle is a list.
+	// Rung is the index of the node's settle time, if `health.settle` is a list.
 	Rung int `json:"rung,omitempty"`
 	// Well is true if the node was HEALTHY when it passed the stage. It must then stay HEALTHY.
 	Well bool `json:"well,omitempty"`
-	// Start identifies the last start of the datastore or machine before the batch took the node. It is set if an action's name
-	// suggests a restart or reboot, so that the run can detect the next start.
+	// Start identifies the last start of the datastore or machine before the node's batch. It is set if an action's name suggests a
+	// restart or reboot, so that the run can detect a new start.
 	Start string `json:"start,omitempty"`
 	// Role is the role with which the node matched the stage's targets.
 	Role string `json:"role,omitempty"`
@@ -148,9 +148,10 @@ type NodeStage struct {
 	// Resumed is true if the run has been paused since the batch opened. Windows and freezes then also block the step that takes
 	// the node out of service.
 	Resumed bool `json:"resumed,omitempty"`
-	// Opened holds the node's facts as the guard saw them when the batch opened. It is kept until the node has passed.
+	// Opened holds the node's facts that were used to evaluate the guard when the batch opened. They are kept until the node has
+	// passed.
 	Opened *Node `json:"opened,omitempty"`
-	// Before holds the node's facts from before the first attempt of Step. It is set if the step has a wait_for.
+	// Before holds the node's facts from before the first attempt of the current step. It is set if the step has a wait_for.
 	Before Document `json:"before,omitempty"`
 	// Interrupted records where the node stopped. It is set if the node then continued with the steps marked "always".
 	Interrupted *Interruption `json:"interrupted,omitempty"`
@@ -186,15 +187,15 @@ type RunNode struct {
 
 	// Newcomer is true if the node joined or came back during the run. Such a node takes part in PassNewcomers.
 	Newcomer bool `json:"newcomer,omitempty"`
-	// MeantFor names the stage that the node matched when the run began, unless it matched the first stage. If no stage takes the
-	// node, it goes through this stage before the run ends.
+	// MeantFor names the stage that the node matched when the run began. It is empty if that was the first stage. If no stage takes
+	// the node, the node goes through this stage before the run ends.
 	MeantFor string `json:"meant_for,omitempty"`
 	// LostTS is when the node was first seen unhealthy after it had passed its last stage as HEALTHY.
 	LostTS *time.Time `json:"lost_ts,omitempty"`
-	// DisabledDead is true if the node was disabled while it was a dead primary. That does not end the wait for its failover.
+	// DisabledDead is true if the node is a primary that was disabled while it was down. The run still waits for a failover.
 	DisabledDead bool `json:"disabled_dead,omitempty"`
-	// FailoverUntil is when the run stops waiting for this primary to fail over. It is set if the primary was already down when an
-	// operator started the run and was warned.
+	// FailoverUntil is when the run stops waiting for this primary to fail over. It is set if an operator started the run despite a
+	// warning that the primary was down.
 	FailoverUntil *time.Time `json:"failover_until,omitempty"`
 	// Absent is true if the node was known at the start of the run, but has had no live key in etcd since.
 	Absent bool `json:"absent,omitempty"`
@@ -231,7 +232,7 @@ func (n *RunNode) Unsettled() bool {
 	return len(n.Actions) > 0 && n.Actions[len(n.Actions)-1].Unsettled // only the last action can be unsettled
 }
 
-// ActionState is the state of an action as its run knows it.
+// ActionState is the state of an action as recorded by its run.
 type ActionState string
 
 // The states of an action.
@@ -294,7 +295,8 @@ type Action struct {
 	CannotStop bool `json:"cannot_stop,omitempty"`
 	// Replayed is true if the agent returned an old result, because it had already run the action before the store was restored.
 	Replayed bool `json:"replayed,omitempty"`
-	// Effect is what the agent declared for a command when the action was saved; "" if it declared none.
+	// Effect is the effect that the agent declared for the command when the action was saved. It is empty if the agent declared
+	// none.
 	Effect Effect `json:"effect,omitempty"`
 	// Warning is the agent's description of what the action skipped or could not verify.
 	Warning string `json:"warning,omitempty"`

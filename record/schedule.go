@@ -110,7 +110,7 @@ func durationOf(text string) time.Duration {
 // ScheduleWait says why a run that is due has not started yet.
 type ScheduleWait struct {
 	DueTS time.Time `json:"due_ts"`
-	// RunID is the run that is in the way.
+	// RunID identifies the blocking run.
 	RunID string `json:"run_id"`
 	// UntilTS is when start_within expires and the due time is skipped. It is computed by the API, and is not stored.
 	UntilTS *time.Time `json:"until_ts,omitempty"`
@@ -147,7 +147,7 @@ type ScheduleResult struct {
 	Untold []string `json:"untold,omitempty"`
 }
 
-// FiringState is whether a due time has started a run.
+// FiringState says whether a schedule started a run when it was due.
 type FiringState string
 
 // The states of a result.
@@ -171,7 +171,7 @@ const (
 	CodeScheduleError = "error"
 )
 
-// EventScheduleNotStarted is sent to hooks if a due time did not start a run. The event does not belong to any run.
+// EventScheduleNotStarted is sent to hooks if a schedule was due but started no run. The event does not belong to any run.
 const EventScheduleNotStarted EventType = "schedule.not_started"
 
 // ScheduleKeys is the prefix of the idempotency keys of scheduled runs. API requests never have such a key.

@@ -35,7 +35,7 @@ const BuiltinPrefix = "builtin."
 // IsBuiltin reports whether a name is reserved for a built-in playbook.
 func IsBuiltin(name string) bool { return strings.HasPrefix(name, BuiltinPrefix) }
 
-// Upkeep says what maintenance a node needs, and what stands in its way.
+// Upkeep says what maintenance a node needs, and which risks that maintenance involves.
 type Upkeep struct {
 	Driver       string     `json:"driver,omitempty"`         // the agent's driver; empty if it has none
 	StoreStartTS *time.Time `json:"store_start_ts,omitempty"` // when the datastore's process started; nil if the agent does not know that process
@@ -52,7 +52,7 @@ type Upkeep struct {
 	Marks []string `json:"marks,omitempty"`
 	// MemberID is the node's id among the members of its datastore; "" if it is not known.
 	MemberID string `json:"member_id,omitempty"`
-	// Members are a few of the other members. In a large datastore, each node lists different ones.
+	// Members lists a few of the datastore's other members. In a large datastore, each node lists a different subset.
 	Members []Member `json:"members,omitempty"`
 	// MemberCount is the number of members that the node knows, including itself. It is 0 if the node does not report it.
 	MemberCount int `json:"member_count,omitempty"`
@@ -73,8 +73,8 @@ const (
 // KnowsDatastore reports whether the node has a driver that can tell datastores apart. The receiver may be nil.
 func (u *Upkeep) KnowsDatastore() bool { return u != nil && u.Driver != "" && u.Driver != "service" }
 
-// Foreign reports whether two nodes are known to belong to different datastores, judging by their drivers and marks. Both u and
-// other may be nil.
+// Foreign reports whether two nodes are known to belong to different datastores, judging by their drivers and marks. The receiver
+// and the argument may be nil.
 func (u *Upkeep) Foreign(other *Upkeep) bool {
 	if !u.KnowsDatastore() || !other.KnowsDatastore() || slices.ContainsFunc(u.Marks, func(mark string) bool { return slices.Contains(other.Marks, mark) }) {
 		return false
@@ -104,7 +104,7 @@ func (c *Caveat) Forbids(run *Run) bool {
 	switch c.Code {
 	case CodeDataLoss, CodeSharedMachine:
 		return !run.Overrides(Rule(c.Code))
-	case CodeNoHandOver, CodeKeepsRole: // ordinary runs skip such a node, or are refused because an action is not allowed
+	case CodeNoHandOver, CodeKeepsRole: // these caveats block only holds; other runs skip the node, or are refused because an action is not allowed
 		return run.Hold != nil
 	}
 	return c.Code == CodeUnsupported

@@ -5,8 +5,8 @@ import "time"
 // WaitReason is the reason for a wait. Its values are stable.
 type WaitReason string
 
-// What a run, a stage, a group or a node can wait for. make generated writes the comments into docs/reference/states.md. Each has the form
-// "Meaning. Cure: what an operator does. Data: key, key.", and its commands are those of replictl.
+// What a run, a stage, a group or a node can wait for. `make generated` writes the comments into docs/reference/states.md. Each has
+// the form "Meaning. Cure: what an operator does. Data: key, key.". The commands in the comments are replictl subcommands.
 const (
 	// The run is outside the time windows of the playbook or the cluster.
 	// Cure: Wait for the next window, or cancel the run. `until` shows when the window opens. If that time surprises you, check the
@@ -21,7 +21,7 @@ const (
 	// Cure: `node get` shows what the node reports. Repair the probe or the datastore. The run waits 2 minutes, or for
 	// `membership.grace` if the node is down or unreachable.
 	WaitFacts WaitReason = "facts"
-	// An agent does not answer, and it is running an action or its node is next.
+	// An agent does not answer while it is running an action, or when its node is next in turn.
 	// Cure: Start the agent. The run waits for `membership.grace`, or for the step's `lost_after` if an action is running.
 	WaitAgent WaitReason = "agent"
 	// A batch has not passed its health check.
@@ -130,7 +130,7 @@ type Wait struct {
 	Message string     `json:"message,omitempty"`
 	// Brief is Message without the suggested commands. It is set only if Message suggests any.
 	Brief string `json:"brief,omitempty"`
-	// Explanation says the same as Message, in three parts. The API adds it.
+	// Explanation is the message split into headline, cause and advice. The API adds it.
 	Explanation *Explanation `json:"explanation,omitempty"`
 }
 

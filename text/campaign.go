@@ -4,8 +4,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A campaign's run records clusters in place of nodes. Codes that both kinds of run use have campaign: true in their data if they
-// come from a campaign.
+// A campaign's run records clusters in place of nodes. Some codes occur in both campaigns and ordinary runs. In a campaign, their
+// data contains `campaign: true`.
 
 // noun returns "cluster" if the data is about a campaign, and "node" otherwise.
 func (v values) noun() string {
@@ -96,7 +96,7 @@ func notForCampaignText(v values) string {
 	return v.text("what") + " is only for the run of a campaign, and this is the run of a playbook"
 }
 
-// obstacleText says why a cluster cannot begin its run. reason and about are the reason and the data of the wait. about may be nil.
+// obstacleText says why a cluster cannot begin its run. The arguments are the wait's reason and its data. The data may be nil.
 func obstacleText(reason string, about values) string {
 	switch record.WaitReason(reason) {
 	case record.WaitQueue:
@@ -165,7 +165,7 @@ func childWaitText(w *record.Wait, v values) string {
 	}
 }
 
-// forCampaignPlan returns a copy of a campaign's plan with its messages filled in. plan may be nil.
+// forCampaignPlan returns a copy of a campaign's plan with its messages filled in. The plan may be nil.
 func forCampaignPlan(plan *record.PlanCampaign) *record.PlanCampaign {
 	if plan == nil {
 		return nil

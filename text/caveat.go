@@ -7,7 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// caveatText returns the message function for a caveat. The message names the affected nodes between the strings before and after.
+// caveatText returns the message function for a caveat. The two arguments are the texts that precede and follow the names of the
+// affected nodes.
 func caveatText(before, after string) func(values) string {
 	return func(v values) string {
 		nodes := "node " + v.or("node", v.text("next"))
@@ -27,8 +28,8 @@ func caveatRejection(e *record.RejectedError) string {
 	return text + ", unless the rule " + e.Code + " is overridden"
 }
 
-// notAllowed returns the first unknown action, and the entries to add to datastore.allow to enable all unknown actions. It returns
-// nil if any of the actions is not built in.
+// notAllowed returns the first unknown action. It also returns the entries of datastore.allow that would enable all unknown actions.
+// It returns nil if any of the actions is not built in.
 func notAllowed(v values) (first values, words []string) {
 	unknown := v.objects("unknown")
 	for _, item := range unknown {

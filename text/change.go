@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// forChanges returns a copy of changes with the messages filled in. changes may be nil.
+// forChanges returns a copy of the changes with their messages filled in. The argument may be nil.
 func forChanges(changes *record.Changes) *record.Changes {
 	if changes == nil {
 		return nil

@@ -94,7 +94,7 @@ func leftText(run command.Run) string {
 	return ", with " + Plural(progress.Left, noun) + " left"
 }
 
-// overrides has, for each rule, the label of the command that overrides it and a description of the consequence.
+// overrides maps each rule to two texts: the label of its override command, and the consequence of the override.
 var overrides = map[record.Rule]struct{ name, does string }{
 	record.RuleLimit:         {"Ignore the limit", "takes nodes out of service however many are down, which can stop the datastore"},
 	record.RuleCopies:        {"Ignore missing copies", "takes nodes out of service although their shards lack copies, which can lose writes"},

@@ -127,8 +127,8 @@ func exitText(v values) string {
 
 func fixed(text string) func(values) string { return func(values) string { return text } }
 
-// errorTexts has the text of each code. init sets it to avoid an initialization cycle, because the texts of nested errors refer back
-// to this map.
+// errorTexts maps each code to its message function. It is set in init() to avoid an initialization cycle, because the texts of
+// nested errors refer back to this map.
 var errorTexts map[string]func(values) string
 
 func init() {
@@ -382,7 +382,7 @@ func onResume(v values, text string) string {
 	return ""
 }
 
-// endedText returns the message function for a node that the run left unfinished. how says how the run ended.
+// endedText returns the message function for a node that the run left unfinished. The argument describes how the run ended.
 func endedText(how string) func(values) string {
 	return func(v values) string {
 		if v.text("after") != "" {
@@ -450,7 +450,7 @@ func pickFailuresText(v values) string {
 func failuresText(v values) string {
 	failed, nodes := v.number("failed"), v.number("nodes")
 	text := fmt.Sprintf("%d of %s failed", failed, Plural(nodes, "node"))
-	if failed > nodes { // after a partial retry, failed also counts nodes that were not retried
+	if failed > nodes { // after a partial retry, the failure count includes nodes that were not retried
 		text = Plural(failed, "node") + " failed, including those that were not retried"
 	}
 	if named, _ := v["named"].([]any); len(named) == 0 {

@@ -136,7 +136,7 @@ func EventParts(listed record.Event, campaign bool) (line string, details []stri
 	if listed.Explanation != nil {
 		details = listed.Explanation.Details()
 		listed.Data = record.Document(values(listed.Data).with("message", listed.Explanation.Headline))
-		delete(listed.Data, "until") // the advice has the deadline
+		delete(listed.Data, "until") // the advice already mentions the deadline
 	}
 	return EventLine(&listed, campaign), details
 }

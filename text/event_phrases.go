@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// eventPhrases has the computed placeholders of templates. Any other placeholder is a key of the event's data.
+// eventPhrases defines the template placeholders whose values are computed. Any other placeholder is a key of the event's data.
 var eventPhrases = map[string]func(event) string{
 	"node":          func(e event) string { return e.Node },
 	"stage":         func(e event) string { return e.Stage },
@@ -105,8 +105,8 @@ func (e event) waiting() string {
 	return Waiting(e.text("message"), e.time("until"))
 }
 
-// Waiting returns the event line for a waiting run. It appends the deadline until, unless until is nil or the message already has
-// it. An empty message means that the run continues.
+// Waiting returns the event line for a waiting run. If a deadline is given, it is appended unless the message already contains it.
+// An empty message means that the run continues.
 func Waiting(message string, until *time.Time) string {
 	if message == "" {
 		return "run continues"

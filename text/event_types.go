@@ -4,8 +4,8 @@ import "github.com/replicante-io/playbooks/record"
 
 // wording holds the texts of one event type. A new type needs only a summary.
 //
-// summary and line are templates. A name in braces refers to a field of the event, a key of its data, or an entry of eventPhrases.
-// Never change a released template, because users' alerts and scripts match its text.
+// The fields summary and line are templates. A name in braces refers to a field of the event, a key of its data, or an entry of
+// eventPhrases. Never change a released template, because users' alerts and scripts match its text.
 type wording struct {
 	summary string             // the sentence for hooks; a placeholder for a list expands to the list's length
 	line    string             // the line in a run's event list; defaults to the summary

@@ -14,24 +14,26 @@ import (
 
 // draft builds a record.Explanation from templates.
 //
-// In a template, {key} stands for a value of the data. A sentence is left out if one of its values is missing, so optional data needs no
-// condition. Computed values are added by values.with, under capitalized keys. Never concatenate data into a template: it may contain braces.
+// In a template, {key} stands for the value of that key in the data. A sentence is left out if one of its values is missing, so
+// optional data needs no condition. Computed values are added by values.with, under capitalized keys. Never concatenate data into a
+// template, because the data may contain braces.
 //
-// A headline begins with a word of ours, not with a name, because causedBy capitalizes it.
+// A headline must not begin with a name, such as a node ID, because causedBy() capitalizes its first letter.
 type draft struct {
 	record.Explanation
 	data values
 }
 
-// explainer words one code.
+// explainer builds the explanation for one code from the code's data.
 type explainer func(values) draft
 
-// parts returns the explainer of a code that needs only one template for each part.
+// parts returns a simple explainer with one template each for the headline, the cause and the advice.
 func parts(headline, cause, advice string) explainer {
 	return func(v values) draft { return v.headline(headline).cause(cause).advice(advice) }
 }
 
-// headline starts a draft with the first template whose values are all present, or else with the last template.
+// headline starts a draft. The headline comes from the first template whose placeholders all have values. The last template is the
+// fallback.
 func (v values) headline(templates ...string) draft {
 	d := draft{data: v}
 	for _, template := range templates {
@@ -44,29 +46,29 @@ func (v values) headline(templates ...string) draft {
 	return d
 }
 
-// cause adds a line for each template.
+// cause fills in each template, and appends it to the cause as a separate line.
 func (d draft) cause(templates ...string) draft {
 	return d.causeLines(d.data.sentences(templates...)...)
 }
 
-// causeLines adds finished sentences.
+// causeLines appends lines to the cause verbatim, without treating them as templates.
 func (d draft) causeLines(lines ...string) draft {
 	d.Cause = slices.Concat(d.Cause, lines)
 	return d
 }
 
-// advice adds sentences to the advice.
+// advice fills in the templates, and appends them to the advice.
 func (d draft) advice(templates ...string) draft {
 	return d.adviceText(strings.Join(d.data.sentences(templates...), " "))
 }
 
-// adviceText adds finished sentences to the advice.
+// adviceText appends text to the advice verbatim, without treating it as a template.
 func (d draft) adviceText(text string) draft {
 	d.Advice = strings.TrimSpace(d.Advice + " " + text)
 	return d
 }
 
-// defaultAdvice adds advice only if no cause has brought its own.
+// defaultAdvice sets the advice only if the draft has no advice yet.
 func (d draft) defaultAdvice(templates ...string) draft {
 	if d.Advice != "" {
 		return d
@@ -79,13 +81,13 @@ func (d draft) command(template string) draft {
 	return d
 }
 
-// causedBy adds another message as the cause, and takes over its advice.
+// causedBy appends the inner explanation to the cause. It also copies the inner explanation's advice and command.
 func (d draft) causedBy(inner draft) draft {
 	d.Command = cmp.Or(inner.Command, d.Command)
 	return d.causeLines(inner.lines("")...).adviceText(inner.Advice)
 }
 
-// lines returns the headline and the cause as sentences. If label is not empty, it stands before the headline, as in "Node db-1: …".
+// lines returns the headline and the cause as sentences. A non-empty label precedes the headline, as in "Node db-1: …".
 func (d draft) lines(label string) []string {
 	if d.Headline == "" {
 		return nil
@@ -96,7 +98,8 @@ func (d draft) lines(label string) []string {
 	return append([]string{sentence(label + d.Headline)}, d.Cause...)
 }
 
-// reported adds the words of an agent, which are under key, as the cause. An instruction at their end becomes the advice.
+// reported appends an agent's message, d.data[key], to the cause. If the message ends with an instruction, that instruction becomes
+// the advice.
 func (d draft) reported(key string) draft {
 	report := ExplainLine(d.data.text(key))
 	return d.causeLines(values{"Report": report.Headline}.sentences("The agent reports: {Report}.")...).adviceText(report.Advice)
@@ -110,7 +113,8 @@ func (d draft) done() *record.Explanation {
 	return new(d.Explanation)
 }
 
-// oneLine joins the parts. It is the message of a code that has no released one-line text.
+// oneLine joins the headline, the cause and the advice into one line. The result is the message for codes that define no one-line
+// text of their own.
 func (d draft) oneLine() string {
 	if details := d.Details(); len(details) > 0 {
 		return d.Headline + ". " + strings.Join(details, " ")
@@ -134,7 +138,7 @@ func (v values) with(key string, value any) values {
 	return more
 }
 
-// fill replaces each {key} in a template. It reports whether the template is not empty and all its values are present.
+// fill replaces each {key} in a template. It returns false if the template is empty or a value is missing.
 func (v values) fill(template string) (text string, complete bool) {
 	var filled strings.Builder
 	complete = template != ""
@@ -155,7 +159,7 @@ func (v values) fill(template string) (text string, complete bool) {
 	}
 }
 
-// sentences fills the templates whose values are all present.
+// sentences fills in the templates, and drops any template for which a value is missing.
 func (v values) sentences(templates ...string) (filled []string) {
 	for _, template := range templates {
 		if text, complete := v.fill(template); complete {
@@ -165,7 +169,7 @@ func (v values) sentences(templates ...string) (filled []string) {
 	return filled
 }
 
-// eachLine returns lines for each object under key. If total is larger than their number, a last line counts the rest.
+// eachLine formats each object in the list v[key]. If the list is shorter than the given total, it appends the line "… and N more."
 func (v values) eachLine(key string, total int64, lines func(item values) []string) (all []string) {
 	items := v.objects(key)
 	for _, item := range items {
@@ -196,14 +200,15 @@ func sentence(clause string) string {
 }
 
 var (
-	// instruction matches the place at which a one-line error turns from the problem to the advice.
+	// instruction matches the start of the advice in a one-line error, such as "; restart ".
 	instruction = regexp.MustCompile(`; (add|allow|apply|check|choose|correct|give|grant|install|list|make|name|put|raise|remove|repair|restart|run|see|set|start|stop|try|upgrade|use|write) `)
-	// endsInCode matches advice whose end may be copied to a shell or a file, so that a full stop would do harm.
+	// endsInCode matches advice that ends with a command, a path or a setting. Such advice gets no full stop, because users may copy
+	// it.
 	endsInCode = regexp.MustCompile(`repli(ctl|agent|core) |[-/=:]\S*( \S+)?$`)
 )
 
-// ExplainLine splits an error that exists only as text. Our programs word such errors as "problem; instruction".
-// Any other text becomes the headline as it is.
+// ExplainLine splits a plain-text error of the form "problem; instruction" into a headline and advice. Text in any other form
+// becomes the headline unchanged.
 func ExplainLine(line string) *record.Explanation {
 	for _, at := range instruction.FindAllStringIndex(line, -1) {
 		problem, advice := line[:at[0]], line[at[0]+len("; "):]
@@ -219,7 +224,8 @@ func ExplainLine(line string) *record.Explanation {
 	return &record.Explanation{Headline: line}
 }
 
-// explainers has the wording of each error, warning and cause. It is set by init because an explainer may explain a nested error.
+// explainers maps the code of each error, warning and cause to its explainer. It is filled in init(), because explainers refer back
+// to this map for nested errors.
 var explainers = map[string]explainer{}
 
 func init() {
@@ -230,12 +236,12 @@ func init() {
 	}
 }
 
-// explainError words an error, a warning or a cause.
+// explainError explains an error, a warning or a cause.
 func explainError(e *record.Error) draft {
 	v := values(e.Data)
 	explain := explainers[e.Code]
 	switch {
-	case e.Message != "": // the first released version stored texts
+	case e.Message != "": // the first release stored the message itself
 		return draft{Explanation: *ExplainLine(e.Message)}
 	case explain == nil && v.text("message") != "": // an agent's own code
 		explain = explainers[record.CodeFailed]
@@ -245,7 +251,7 @@ func explainError(e *record.Error) draft {
 	return explain(v).causeLines(actionDetails(v)...)
 }
 
-// inner words the error that is nested under key. The draft is empty if there is none.
+// inner explains the nested error in v[key]. The draft is empty if there is none.
 func (v values) inner(key string) draft {
 	if v.object(key) == nil {
 		return draft{}

@@ -13,7 +13,7 @@ const (
 	checkAgent      = "Check that repliagent is running on the node and can reach the control plane."
 )
 
-// actionExplainers word the ways in which an action fails.
+// actionExplainers returns the explainers for failed actions.
 func actionExplainers() map[string]explainer {
 	return map[string]explainer{
 		record.CodeExit:        explainExit,
@@ -89,7 +89,7 @@ func explainExit(v values) draft {
 	if v.text("exit_code") == "" {
 		return explainFailed(v)
 	}
-	_, hint, _ := strings.Cut(v.text("message"), "; ") // the agent may know more than the exit code
+	_, hint, _ := strings.Cut(v.text("message"), "; ") // the agent may have added a reason after the exit code
 	v = v.with("Exit", exitText(values{"exit_code": v["exit_code"]})).with("Hint", hint)
 	return v.headline("step {step} failed with {Exit}", "the command failed with {Exit}").reported("Hint").defaultAdvice(readOutput)
 }
@@ -103,7 +103,7 @@ func explainUnreachable(v values) draft {
 		cause("Last error: {Error}.", "The run waited {waited} for the agent.").advice(checkAgent)
 }
 
-// lastError returns why an agent does not answer, or "" if only its address is known.
+// lastError returns why an agent does not answer, or "" if the reason is unknown.
 func lastError(v values) string {
 	return when(v.or("error", v.text("status_reason")) != "", v.agentCause())
 }
@@ -124,7 +124,8 @@ func whetherSent(v values) string {
 	return "Step {step} was not started."
 }
 
-// actionDetails returns what any error of an action may add: its stderr, a late report of its outcome, and steps that still have to run.
+// actionDetails returns the details that can accompany any action error: the action's stderr, a late report of its outcome, and
+// steps that still have to run.
 func actionDetails(v values) []string {
 	lines := values{"Stderr": strings.TrimPrefix(stderrText(v), ": ")}.sentences("The command printed {Stderr}.")
 	switch later := v.object("later"); {

@@ -2,7 +2,7 @@ package text
 
 import "github.com/replicante-io/playbooks/record"
 
-// campaignExplainers word the codes that only campaigns have.
+// campaignExplainers returns the explainers for campaign-specific codes.
 func campaignExplainers() map[string]explainer {
 	return map[string]explainer{
 		record.CodeChildFailed: func(v values) draft { return v.headline("run {run} ended {state}").causedBy(v.inner("error")) },

@@ -7,7 +7,8 @@ import (
 
 const repairAndRetry = "Check the datastore's log on the node, fix the cause, and retry."
 
-// healthExplainers word health checks, guards and other expressions. They show the values that an expression read, but not its source.
+// healthExplainers returns the explainers for health checks, guards and other expressions. They show the values that an expression
+// read, but not the expression itself.
 func healthExplainers() map[string]explainer {
 	return map[string]explainer{
 		record.CodeHealthTimeout: explainHealthTimeout,
@@ -102,7 +103,7 @@ func explainEffectWait(v values) draft {
 		causeLines(v.inner("error").lines("")...).advice("The step times out at {Until}.")
 }
 
-// explainGate words the wait for the health check of a batch.
+// explainGate explains the wait for the health check of a batch.
 func explainGate(v values) draft {
 	const deadline = "The health check times out at {Until}."
 	named := v.objects("named")
@@ -129,7 +130,7 @@ func explainGate(v values) draft {
 	})...).advice(deadline)
 }
 
-// nodeErrorLines words an item that has a node and its error.
+// nodeErrorLines formats a list item that contains a node's name and its error.
 func nodeErrorLines(item values) []string {
 	if item.object("error") == nil {
 		return item.sentences("Node {node} failed.")
@@ -137,7 +138,7 @@ func nodeErrorLines(item values) []string {
 	return item.inner("error").lines(optional("Node ", item.text("node")))
 }
 
-// explainRelapse words the wait for nodes that passed a stage and are no longer healthy.
+// explainRelapse explains the wait for nodes that passed a stage and are no longer healthy.
 func explainRelapse(v values) draft {
 	switch {
 	case v["campaign"] == true:

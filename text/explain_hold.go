@@ -39,14 +39,15 @@ func explainHold(h values) draft {
 	return d.advice(checkAndRelease).command(releaseCommand)
 }
 
-// adviseResolve replaces the advice by how to write off an unsettled action. Action has its run and its node.
+// adviseResolve replaces the advice with instructions for resolving an action that may still be running. The second argument must
+// contain the keys "run" and "node".
 func adviseResolve(d draft, action values) draft {
 	d.Advice = "Make sure that the action has ended, then resolve the node as FAILED."
 	d.Command, _ = action.fill("replictl run resolve {run} {node} FAILED --reason WHY")
 	return d
 }
 
-// onlyHoldBlocks reports whether the hold in the data of a wait is all that is in the way.
+// onlyHoldBlocks reports whether a hold is the only reason for a wait.
 func onlyHoldBlocks(w *record.Wait) bool {
 	v := values(w.Data)
 	if v.text("code") == record.CauseMaxUnavailable {
@@ -61,7 +62,7 @@ func explainHoldInTheWay(v values) draft {
 		cause(when(released, "If the node stays unhealthy, another hold may take it 30s after the release."))
 }
 
-// explainOwnHold words the wait of a hold's own run.
+// explainOwnHold explains what a hold's own run is waiting for.
 func explainOwnHold(v values) draft {
 	h := v.hold()
 	switch {

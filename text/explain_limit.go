@@ -7,7 +7,7 @@ import (
 
 const blockedStep = "Step {step} on node {next} is blocked."
 
-// limitExplainers word why the cluster cannot spare a node.
+// limitExplainers returns the explainers that say why the cluster cannot spare a node.
 func limitExplainers() map[string]explainer {
 	return map[string]explainer{
 		record.CauseMaxUnavailable: explainUnavailable,
@@ -84,7 +84,7 @@ func explainFailover(v values) draft {
 		advice("Promote another node if the datastore does not fail over by itself.", "Without a failover, the run goes on at {GoesOn}.")
 }
 
-// explainNodeWait words the wait for a node that is locked or gone, or that the cluster cannot spare.
+// explainNodeWait explains the wait for a node that is locked or gone, or that the cluster cannot spare.
 func explainNodeWait(v values) draft {
 	switch v.text("code") {
 	case record.CauseLocked:
@@ -111,7 +111,7 @@ func atDeadline(v values) string {
 	return "If nothing changes, the run " + onTimeoutText(v) + " at {Until}."
 }
 
-// afterTimeout says how to go on after a wait has timed out.
+// afterTimeout says how to continue after a wait has timed out.
 func afterTimeout(v values) string {
 	if v.text("on_timeout") == string(playbook.TimeoutPause) {
 		return "After a resume, the run waits again."

@@ -2,7 +2,7 @@ package text
 
 import "github.com/replicante-io/playbooks/record"
 
-// nodeExplainers word why a node is in its state.
+// nodeExplainers returns the explainers that say why a node is in its state.
 func nodeExplainers() map[string]explainer {
 	return map[string]explainer{
 		record.CodeRollbackFailed: func(v values) draft {
@@ -57,7 +57,7 @@ func nodeExplainers() map[string]explainer {
 	}
 }
 
-// unfinished words why a run did not finish a node, and lists the work that was done there.
+// unfinished returns an explainer that says why a run did not finish a node, and lists the work completed on that node.
 func unfinished(headlines ...string) explainer {
 	return func(v values) draft {
 		done := v.list("done", "and")

@@ -19,7 +19,8 @@ func explainRejection(e *record.RejectedError) draft {
 	return draft{}
 }
 
-// rejectionExplainers word the codes that only rejections have, and the codes that read differently in a rejection.
+// rejectionExplainers holds the explainers for rejected requests. It covers codes that occur only in rejections, and codes that need
+// different wording there.
 var rejectionExplainers = map[string]explainer{
 	record.CodeWrongState:     explainWrongState,
 	record.CodeNothingToRetry: explainNothingToRetry,
@@ -102,12 +103,13 @@ var rejectionExplainers = map[string]explainer{
 	},
 }
 
-// refusedStart words a code that refuses a start, and that can also occur during a run.
+// refusedStart adapts the explainer of a run-time error for a refused start. It adds that nothing was started, and how to override
+// the refusal.
 func refusedStart(code, override string) explainer {
 	return func(v values) draft { return explainers[code](v).cause(nothingStarted).advice(override) }
 }
 
-// explainWrongState says why a run, or a node of it, does not take a command in its state.
+// explainWrongState says why a run or node does not accept a command in its current state.
 func explainWrongState(v values) draft {
 	verb := record.Verb(v.text("verb"))
 	v = v.with("State", v.text("state")+ending(v)).with("Allowed", v.list("allowed", "or"))

@@ -5,7 +5,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// runExplainers word why a stage or a run has failed or paused.
+// runExplainers returns the explainers that say why a stage or a run has failed or paused.
 func runExplainers() map[string]explainer {
 	return map[string]explainer{
 		record.CodeCancelled: func(v values) draft {
@@ -66,7 +66,8 @@ func runExplainers() map[string]explainer {
 	}
 }
 
-// failedCount returns "1 of 3 nodes". After a retry of some nodes, earlier failures count too, so there is no total to compare with.
+// failedCount returns a phrase such as "1 of 3 nodes". It omits the total if the failures exceed it. That can happen after a partial
+// retry, because earlier failures still count.
 func failedCount(v values) string {
 	if v.number("failed") > v.number("nodes") {
 		return Plural(v.number("failed"), "node")

@@ -4,7 +4,7 @@ import "github.com/replicante-io/playbooks/record"
 
 const continuesAfterwards = "This run continues by itself afterwards."
 
-// waitExplainers has the wording of each wait. Besides the wait's data, an explainer gets the values that waitValues adds.
+// waitExplainers maps each wait reason to its explainer. Besides the wait's data, an explainer gets the values that waitValues adds.
 var waitExplainers = map[record.WaitReason]explainer{
 	record.WaitQueue:       explainQueue,
 	record.WaitPause:       explainPause,
@@ -59,7 +59,8 @@ var waitExplainers = map[record.WaitReason]explainer{
 	},
 }
 
-// waitValues returns the data of a wait together with its fields. Nodes is a phrase such as "node db-1 and 2 more nodes".
+// waitValues returns the data of a wait together with its fields. The key "Nodes" holds a phrase such as "node db-1 and 2 more
+// nodes".
 func waitValues(w *record.Wait) values {
 	v := values(w.Data).with("Node", w.Node)
 	v["Nodes"] = "node " + w.Node + others(v)
@@ -71,7 +72,7 @@ func waitValues(w *record.Wait) values {
 	return v
 }
 
-// explainWait words a wait. The draft is empty for a reason that this version does not know.
+// explainWait builds the explanation of a wait. The draft is empty for a reason that this version does not know.
 func explainWait(w *record.Wait) draft {
 	explain, v := waitExplainers[w.For], waitValues(w)
 	switch {
@@ -91,7 +92,7 @@ func explainQueue(v values) draft {
 			when(v.text("needs") != "", "That run {Needs}.")).advice(decideAbout(v)).defaultAdvice(continuesAfterwards)
 }
 
-// decideAbout says what a person has to do about another run that is in the way.
+// decideAbout tells the operator what to do about another run that blocks this run.
 func decideAbout(v values) string {
 	switch record.WaitReason(v.text("needs")) {
 	case record.WaitPause:
@@ -136,7 +137,7 @@ func explainUnsettled(v values) draft {
 	return v.headline("step {step} may still be running on {Nodes}").cause("The agent has not reported the end of the step.").advice(advice, atDeadline(v))
 }
 
-// explainActions words the wait for actions in flight, before a run pauses or ends.
+// explainActions explains the wait for actions in flight, before a run pauses or ends.
 func explainActions(v values) draft {
 	then := record.RunState(v.text("then"))
 	d := v.with("Unstoppable", v.list("cannot_stop", "and")).headline(

@@ -6,7 +6,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// warningExplainers word the warnings of plans, starts and runs, and the plans that are not complete.
+// warningExplainers returns the explainers for warnings and for incomplete plans.
 func warningExplainers() map[string]explainer {
 	const quietHour = "Choose a time at which clients can tolerate that."
 	return map[string]explainer{
@@ -72,7 +72,8 @@ func warningExplainers() map[string]explainer {
 	}
 }
 
-// caveat words what the agents of some nodes say about an action. Advice is used unless the agent gives its own.
+// caveat returns the explainer for a risk that agents report about an action. The given advice is a fallback, in case the agent's
+// report contains no advice.
 func caveat(headline, advice string) explainer {
 	return func(v values) draft {
 		reason := ExplainLine(v.text("why"))

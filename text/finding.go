@@ -10,9 +10,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// finding holds the texts for one kind of finding. The field one is the singular message. The field many is the plural message, with
-// %d for the count, and defaults to the singular. If a finding has a single case, its names replace CLUSTER, NODE and NAME in
-// advice.
+// finding holds the texts for one kind of finding. The field `one` is the singular message. The field `many` is the plural message,
+// with %d for the count, and defaults to the singular. If a finding has a single case, the placeholders CLUSTER, NODE and NAME in
+// the advice are filled in from that case.
 type finding struct {
 	severity          record.Severity
 	one, many, advice string
@@ -137,7 +137,7 @@ func ExpiredNode(n *record.Node) string {
 	return "its certificate expired at " + Time(n.Certificate.NotAfter) + "; " + strings.NewReplacer("CLUSTER", n.ClusterID, "NODE", n.NodeID).Replace(replaceCertificate)
 }
 
-// ClockOffset says how far a clock is ahead of or behind the clock of the machine named other.
+// ClockOffset says how far a clock is ahead of or behind another machine's clock. The second argument names that machine.
 func ClockOffset(offset time.Duration, other string) string {
 	if offset < 0 {
 		return "its clock is " + offset.Abs().Round(time.Second).String() + " behind that of " + other

@@ -7,8 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// ForHold returns the part of a hold's run that the holder may see, with its messages filled in. If the node has failed, the status
-// carries the node's error.
+// ForHold converts a hold's run to the status that the holder may see, with its messages filled in. If the node has failed, the
+// status carries the node's error.
 func ForHold(run record.Run) record.HoldStatus {
 	shown := ForRun(record.Run{Waiting: run.Waiting, Warnings: run.Warnings})
 	failure, wait := holdFailure(run.Error), shown.Waiting
@@ -57,8 +57,8 @@ func unsettledInTheWay(w *record.Wait) values {
 	return nil
 }
 
-// resolveText tells the operator how to write off an unsettled action. It suggests FAILED, so that an unfinished run repeats the
-// step.
+// resolveText tells the operator how to resolve an action that may still be running. It suggests FAILED, so that an unfinished run
+// repeats the step.
 func resolveText(v values) string {
 	return "make sure that the action has ended, then " +
 		v.typed("run: replictl run resolve "+v.text("run")+" "+v.text("node")+" FAILED --reason WHY", "resolve the node as FAILED")
@@ -107,8 +107,8 @@ func holdText(h values) string {
 	return text + h.typed("; if the holder is gone, "+release+" --force --reason WHY", "")
 }
 
-// typed chooses between two wordings of advice. It returns line, which contains a command to type, unless a brief text is being
-// built.
+// typed chooses between two wordings of advice. It normally returns the first, which contains a command to type. It returns the
+// second when Wait.Brief is being built.
 func (v values) typed(line, brief string) string {
 	if v["brief"] == true {
 		return brief
@@ -132,7 +132,7 @@ func briefText(w *record.Wait) string {
 	return ""
 }
 
-// ownHoldText describes what the run of a hold is itself waiting for.
+// ownHoldText describes what a hold's own run is waiting for.
 func ownHoldText(w *record.Wait, v values) string {
 	switch h := v.hold(); {
 	case h.text("overdue") != "":

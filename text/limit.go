@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// limitText says which nodes use up the limit on nodes that are out of service.
+// limitText lists the nodes that count towards the limit on unavailable nodes.
 func limitText(v values) string {
 	named, _ := v["named"].([]any)
 	how := "down"

@@ -285,7 +285,7 @@ func unknownActionText(v values) string {
 	return text + optional("; known: ", values{"known": shortest(v["known"])}.list("known", "and"))
 }
 
-// shortest returns the shortest name that a playbook can use for each action. It drops the prefix of a command, unless the result is
+// shortest returns the shortest name that a playbook can use for each action. It drops record.CommandPrefix, unless the result is
 // the name of another action.
 func shortest(known any) []any {
 	actions, _ := known.([]any)

@@ -32,7 +32,7 @@ func Worse(w *record.Watch) string {
 	return "it got worse after stage " + w.Stage + "; no longer healthy: " + List(w.Lost)
 }
 
-// InFlight describes the action that a node is running. nodes is the total number of nodes that the run is working on.
+// InFlight describes the action that a node is running. The last argument is the total number of nodes that the run is working on.
 func InFlight(node string, a *record.Action, nodes int) string {
 	text := "step " + a.Step + " has been running on node " + node + " since " + Time(a.StartTS) + ", and times out at " + Time(a.DeadlineTS)
 	if nodes > 1 {

@@ -26,7 +26,8 @@ const maxListed = 10
 // List joins the first ten names, and says how many more there are.
 func List(names []string) string { return listOf(names, len(names)) }
 
-// listOf joins the first ten names, and says how many more there are. total is the full count, since names may already be truncated.
+// listOf joins the first ten names, and says how many more there are. The argument total is the full count, because the list may
+// already be truncated.
 func listOf(names []string, total int) string {
 	names = names[:min(len(names), maxListed)]
 	if more := total - len(names); more > 0 && len(names) > 0 {
@@ -48,7 +49,7 @@ func Shorten(text string) string {
 	return text
 }
 
-// DidYouMean returns the suffix "; did you mean NEAR?", or "" if near is empty.
+// DidYouMean returns the suffix "; did you mean NEAR?", or "" if there is no suggestion.
 func DidYouMean(near string) string {
 	if near == "" {
 		return ""
@@ -56,7 +57,7 @@ func DidYouMean(near string) string {
 	return "; did you mean " + near + "?"
 }
 
-// optional returns before+text, or "" if text is blank.
+// optional returns the text with the given prefix, or "" if the text is blank.
 func optional(before, text string) string {
 	if strings.TrimSpace(text) == "" {
 		return ""

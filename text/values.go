@@ -18,13 +18,13 @@ func (v values) text(key string) string {
 	return ""
 }
 
-// object returns the object under key, or nil.
+// object returns the object in v[key], or nil.
 func (v values) object(key string) values {
 	object, _ := v[key].(map[string]any)
 	return object
 }
 
-// objects returns the objects in the list under key.
+// objects returns the objects in the list v[key].
 func (v values) objects(key string) []values {
 	items, _ := v[key].([]any)
 	objects := make([]values, len(items))
@@ -34,7 +34,7 @@ func (v values) objects(key string) []values {
 	return objects
 }
 
-// nested returns the text of the error under key.
+// nested returns the text of the error in v[key].
 func (v values) nested(key string) string {
 	data, ok := v[key].(map[string]any)
 	if !ok {
@@ -61,7 +61,7 @@ func (v values) agentCause() string {
 	return strings.TrimSpace(Shorten(why) + " (" + at + ")")
 }
 
-// or returns the text under key, or the given fallback if that text is empty.
+// or returns the text in v[key], or the given fallback if that text is empty.
 func (v values) or(key, otherwise string) string {
 	if text := v.text(key); text != "" {
 		return text
@@ -69,7 +69,7 @@ func (v values) or(key, otherwise string) string {
 	return otherwise
 }
 
-// list joins the texts under key, as "a, b or c".
+// list joins the texts in v[key], as "a, b or c".
 func (v values) list(key, last string) string { return joinWith(v.strings(key), last) }
 
 // joinWith joins words with commas, and the last two with a conjunction.
@@ -80,13 +80,13 @@ func joinWith(all []string, last string) string {
 	return strings.Join(all[:len(all)-1], ", ") + " " + last + " " + all[len(all)-1]
 }
 
-// strings returns the items of the list under key.
+// strings returns the items of the list v[key].
 func (v values) strings(key string) []string {
 	items, _ := v[key].([]any)
 	return texts(items)
 }
 
-// time returns the time under key, or nil.
+// time returns the time in v[key], or nil.
 func (v values) time(key string) *time.Time {
 	if t, err := time.Parse(time.RFC3339Nano, v.text(key)); err == nil {
 		return &t
@@ -94,7 +94,7 @@ func (v values) time(key string) *time.Time {
 	return nil
 }
 
-// names lists the names under key. If there are fewer than total, it appends "and N more".
+// names lists the names in v[key]. If the list is shorter than the given total, it appends "and N more".
 func (v values) names(key string, total int64) string {
 	items, _ := v[key].([]any)
 	if more := total - int64(len(items)); more > 0 {
@@ -103,7 +103,7 @@ func (v values) names(key string, total int64) string {
 	return v.list(key, "and")
 }
 
-// first formats each item under key and joins the results. If there are fewer than total, it appends "and N more".
+// first formats each item in v[key] and joins the results. If the list is shorter than the given total, it appends "and N more".
 func (v values) first(key string, total int64, separator string, text func(item values) string) string {
 	items, _ := v[key].([]any)
 	texts := make([]string, len(items))
@@ -117,7 +117,7 @@ func (v values) first(key string, total int64, separator string, text func(item 
 	return strings.Join(texts, separator)
 }
 
-// number returns the count under key, or 0.
+// number returns the count in v[key], or 0.
 func (v values) number(key string) int64 {
 	switch n := v[key].(type) {
 	case int:
@@ -130,7 +130,7 @@ func (v values) number(key string) int64 {
 	return 0
 }
 
-// errorOf returns the error that data holds.
+// errorOf decodes an error from its map form.
 func errorOf(data map[string]any) *record.Error {
 	v := values(data)
 	e := &record.Error{Code: v.text("code"), Message: v.text("message")}

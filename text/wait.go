@@ -123,7 +123,7 @@ func heldAlwaysText(v values) string {
 	return "; steps with always are outstanding on " + strings.Join(nodes, ", ") + ": a resume, or a cancel without kill, runs them"
 }
 
-// queueText names the run that has to end first, and says if that run needs an operator.
+// queueText names the run that has to end first, and says whether that run needs an operator.
 func queueText(v values) string {
 	if v["unbroken"] == true {
 		return "run " + v.text("run") + " has the cluster in maintenance, or is in stages that run together"

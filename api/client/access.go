@@ -22,7 +22,7 @@ func (c *Client) WhoAmI(ctx context.Context) (WhoAmI, error) {
 	return get[WhoAmI](ctx, c, "/whoami", nil, "name", "kind", "bindings")
 }
 
-// Permitted says whether the client has a permission, and which roles have it.
+// Permitted says whether the client has a permission, and which roles grant that permission.
 type Permitted struct {
 	Allowed bool          `json:"allowed"`
 	Roles   []record.Role `json:"roles"`
@@ -157,8 +157,8 @@ func (c *Client) CreateEnrollToken(ctx context.Context, text, cluster, node stri
 	}{node, access.HashToken(text), expires.UTC()})
 }
 
-// Invite registers a token that lets nodes join a cluster. If node is not empty, the token admits only that node, even if it already
-// exists, and uses must be 1.
+// Invite registers a token that lets nodes join a cluster. If a node is named, only that node may join, even if its name is already
+// taken. The argument uses must then be 1.
 func (c *Client) Invite(ctx context.Context, text, cluster, node string, uses int, expires time.Time) (EnrollToken, error) {
 	return post[EnrollToken](ctx, c, request{want: []string{"id", "pin", "expire_ts"}}, join("clusters", cluster, "invitations"), struct {
 		Node     string    `json:"node,omitempty"`

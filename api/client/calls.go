@@ -37,7 +37,7 @@ type Applied struct {
 	TextChanged bool `json:"text_changed,omitempty"`
 	// Warnings lists probable mistakes in a playbook that was accepted.
 	Warnings []Problem `json:"warnings,omitempty"`
-	// Gained lists the current defaults that this revision has and the previous revision lacked.
+	// Gained lists the protections that this revision gains by moving from older defaults to the current defaults.
 	Gained []record.Error `json:"gained,omitempty"`
 }
 
@@ -170,7 +170,8 @@ func (c *Client) Start(ctx context.Context, start record.RunRequest) (record.Run
 	return c.write(ctx, "/runs", start, "")
 }
 
-// StartPlaced starts a run, and waits up to a second so that the result shows whether the run has begun or what it is waiting for.
+// StartPlaced starts a run, and waits up to a second before returning. The result then shows either that the run has begun, or what
+// it is waiting for.
 func (c *Client) StartPlaced(ctx context.Context, start record.RunRequest) (record.Run, error) {
 	return c.write(ctx, "/runs", start, "wait=1")
 }
@@ -248,7 +249,7 @@ func (c *Client) RunNode(ctx context.Context, runID, node string) (record.RunNod
 	return get[record.RunNode](ctx, c, join("runs", runID, "nodes", node), nil, "node", "state")
 }
 
-// Events lists the events of a run whose seq is greater than after.
+// Events lists a run's events with seq > after.
 func (c *Client) Events(ctx context.Context, runID string, after int64) ([]record.Event, error) {
 	query := url.Values{"after": {strconv.FormatInt(after, 10)}}
 	return all[record.Event](ctx, c, join("runs", runID, "events"), query, 0)
@@ -339,8 +340,8 @@ func (c *Client) Schedule(ctx context.Context, name string) (record.Schedule, er
 	return get[record.Schedule](ctx, c, join("schedules", name), nil, wantDocument...)
 }
 
-// StartLater creates a schedule that starts a run once, at the given time. The schedule's name contains that time, in the time zone
-// given by at.
+// StartLater creates a schedule that starts a run once, at the given time. The schedule's name contains that time, formatted in
+// at.Location().
 func (c *Client) StartLater(ctx context.Context, start record.RunRequest, at time.Time) (WarnedSchedule, error) {
 	return post[WarnedSchedule](ctx, c, request{want: wantDocument, timeout: planTimeout}, "/schedules", struct {
 		record.RunRequest
@@ -400,7 +401,7 @@ const maxPage = 500
 // maxItems is the maximum length of a list. Reading a longer list fails.
 const maxItems = 100_000
 
-// all reads every page of a list. If limit is not 0, it stops after limit items.
+// all reads every page of a list. The argument limit caps the number of items, and 0 means no limit.
 func all[T any](ctx context.Context, c *Client, path string, query url.Values, limit int) ([]T, error) {
 	items := []T{}
 	full := url.Values{}
@@ -443,7 +444,7 @@ func join(names ...string) string {
 }
 
 // PlanDraft plans a run of a playbook or campaign from a file that has not been applied. It uses only the Playbook, Cluster, Params,
-// Where and Nodes fields of start. The plan has revision 0.
+// Where and Nodes fields of the request. The plan has revision 0.
 func (c *Client) PlanDraft(ctx context.Context, file File, start record.RunRequest) (record.Plan, error) {
 	if !utf8.Valid(file.Data) { // JSON encoding would silently replace the invalid bytes
 		return record.Plan{}, fmt.Errorf("%s is not valid UTF-8; save the text as UTF-8", file.Name)

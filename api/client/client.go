@@ -39,7 +39,7 @@ type Error struct {
 	Message  string    `json:"detail"`
 	Problems []Problem `json:"problems"`
 	TooOld   bool      `json:"-"` // the replica's version does not support this call
-	// Explanation says the same as Message, in three parts. Only rejected starts and commands have it.
+	// Explanation is the message split into headline, cause and advice. It is set only for rejected starts and commands.
 	Explanation *record.Explanation `json:"explanation,omitempty"`
 }
 
@@ -142,12 +142,12 @@ type request struct {
 	key          string
 	prefer       string
 	timeout      time.Duration // the timeout of each attempt, or 0 for the default
-	// want lists the JSON keys that the response must have. If want is empty, the response must be 204 No Content.
+	// want lists the JSON keys that the response must have. If the list is empty, the response must be 204 No Content.
 	want    []string
 	outside bool // the path is outside /api/v1, and needs no token
 }
 
-// get reads one object. want lists the JSON keys that the response must have.
+// get reads one object. The argument want lists the JSON keys that the response must have.
 func get[T any](ctx context.Context, c *Client, path string, query url.Values, want ...string) (answer T, err error) {
 	err = c.call(ctx, request{method: http.MethodGet, path: path, query: query, want: want}, &answer)
 	return answer, err
@@ -159,7 +159,7 @@ func post[T any](ctx context.Context, c *Client, r request, path string, body an
 	return ask[T](ctx, c, r, path, body)
 }
 
-// ask sends a POST request with body encoded as JSON, or without a body if body is nil. r holds the other options.
+// ask sends a POST request with the options in r. The body is encoded as JSON, and may be nil.
 func ask[T any](ctx context.Context, c *Client, r request, path string, body any) (answer T, err error) {
 	r.method, r.path = http.MethodPost, path
 	if body != nil {
@@ -306,8 +306,8 @@ func errorOf(answer *http.Response, body []byte) error {
 	return e
 }
 
-// lacksCall reports whether an error means that the server is too old to know a call or one of its fields. That includes "log in
-// first" in response to a join, because versions that support joins need no login for them.
+// lacksCall reports whether an error means that the server is too old to know a call or one of its fields. A server that demands a
+// login for a join is also too old, because newer versions let nodes join without a login.
 func lacksCall(path string, e *Error) bool {
 	return strings.HasPrefix(path, basePath+"/") && (e.Code == "no_such_path" || e.Code == "method_not_allowed" ||
 		strings.HasSuffix(e.Message, ": unknown query parameter") || strings.HasSuffix(e.Message, ": unexpected property") ||

@@ -34,9 +34,9 @@ type deliverError struct{ error }
 // errBusy means that every server has reached its limit of streams.
 var errBusy = errors.New("no server opens a stream")
 
-// Follow calls deliver for each event of a run whose seq is greater than after, in order and exactly once. It returns nil when the
-// run has finished, or an error if deliver fails or ctx ends. It resumes an interrupted stream at any server. While all servers are
-// too busy to open a stream, it polls instead.
+// Follow calls deliver() for each of a run's events with seq > after, in order and exactly once. It returns nil when the run has
+// finished, or an error if deliver() fails or ctx ends. It resumes an interrupted stream at any server. While all servers are too
+// busy to open a stream, it polls instead.
 func (c *Client) Follow(ctx context.Context, runID string, after int64, deliver func(record.Event) error) error {
 	backoff := newBackoff()
 	for {
@@ -53,7 +53,7 @@ func (c *Client) Follow(ctx context.Context, runID string, after int64, deliver 
 		})
 		if errors.Is(err, errBusy) {
 			if err = c.poll(ctx, runID, &after, deliver); errors.Is(err, ErrNoServer) {
-				err = nil // try a stream again, which fails if the servers stay unreachable
+				err = nil // try to stream again; that attempt reports the error if the servers stay unreachable
 			}
 		}
 		var failed deliverError
@@ -79,7 +79,7 @@ func isBusy(err error) bool {
 	return errors.As(err, &answer) && answer.Code == "busy"
 }
 
-// poll delivers the stored events whose seq is greater than after. It returns errFinished after the last event of a finished run.
+// poll delivers the stored events with seq > after. It returns errFinished after the last event of a finished run.
 func (c *Client) poll(ctx context.Context, runID string, after *int64, deliver func(record.Event) error) error {
 	run, err := c.Run(ctx, runID)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 
 var holdKeys = request{want: []string{"run_id", "state"}}
 
-// Hold requests a hold on a node. The hold is granted only during a renewal, so call RenewHold every second until it is. Work on the
-// node only while the hold is GRANTED.
+// Hold requests a hold on a node. The hold is granted only during a renewal, so call RenewHold every second until the state is
+// GRANTED. Work on the node only while the hold is GRANTED.
 func (c *Client) Hold(ctx context.Context, cluster, node string, hold record.HoldRequest) (record.HoldStatus, error) {
 	return post[record.HoldStatus](ctx, c, holdKeys, join("clusters", cluster, "nodes", node, "hold"), hold)
 }

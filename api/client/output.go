@@ -32,12 +32,12 @@ const (
 // OutputRequest selects the output to read.
 type OutputRequest struct {
 	Nodes []string // at most 16
-	// Follow continues with later output, steps and attempts, until the run is done with the nodes.
+	// Follow keeps the stream open for new output, including later steps and attempts, until the run has finished with the nodes.
 	Follow bool
 }
 
-// Output calls deliver with the output of a run's actions on the selected nodes. Each node's output arrives in order and without
-// duplicates. Output returns nil at the end of the output, or an error if deliver fails or ctx ends. It resumes an interrupted
+// Output calls deliver() with the output of a run's actions on the selected nodes. Each node's output arrives in order and without
+// duplicates. Output returns nil at the end of the output, or an error if deliver() fails or ctx ends. It resumes an interrupted
 // stream at any server.
 func (c *Client) Output(ctx context.Context, runID string, asked OutputRequest, deliver func(record.Output) error) error {
 	cursors := map[string]string{} // by node

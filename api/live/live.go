@@ -34,8 +34,8 @@ var ErrTooMany = errors.New("the runs that are shown live have too many nodes")
 
 // Config holds the functions that read runs.
 type Config struct {
-	// Load reads a run and the heads of its nodes (see store.Store.RunNodeHeads) when the first reader joins. The nodes must reflect
-	// all events with seq <= after, and the run must be at least as recent as the nodes.
+	// Load reads a run and a short form of its node records (see store.Store.RunNodeHeads) when the first reader joins. The nodes
+	// must reflect all events with seq <= after, and the run must be at least as recent as the nodes.
 	Load func(ctx context.Context, id string) (run record.Run, nodes []record.RunNode, after int64, err error)
 	// Run reads a run again.
 	Run func(ctx context.Context, id string) (record.Run, error)

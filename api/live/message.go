@@ -16,14 +16,14 @@ var legend = func() []byte {
 	return text
 }()
 
-// snapshotMessage returns a server-sent event with the run and the states of all its nodes. head is the run as JSON.
+// snapshotMessage returns a server-sent event with the run and the states of all its nodes. The argument head is the run as JSON.
 func snapshotMessage(head []byte, revision string, states []byte) []byte {
 	return fmt.Appendf(nil, "event: snapshot\ndata: {\"run\":%s,\"grid\":%q,\"legend\":%s,\"states\":%q}\n\n",
 		head, revision, legend, base64.StdEncoding.EncodeToString(states))
 }
 
-// deltaMessage returns a server-sent event with the states of the nodes whose indexes are in changes. It includes the run if head is
-// not nil.
+// deltaMessage returns a server-sent event with the states of the changed nodes, which are given by index. The argument head is the
+// run as JSON, or nil to omit the run.
 func deltaMessage(head []byte, changes []int, states []byte) []byte {
 	text := make([]byte, 0, 64+len(head)+len(changes)*12)
 	text = append(text, "event: delta\ndata: {"...)

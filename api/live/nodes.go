@@ -74,11 +74,11 @@ type node struct {
 // nodes holds the states of a run's nodes after the events applied so far.
 type nodes struct {
 	grid    *Grid
-	all     []node          // in the order of grid
-	changed []int           // indexes into all that changed since the last take; may have duplicates
+	all     []node          // in the order of the grid
+	changed []int           // the indexes (into n.all) of the nodes that changed since the last call of take(); may contain duplicates
 	added   map[string]node // nodes that are not in the grid yet
 	batches []Batch         // append-only
-	places  map[Batch]int   // the index of each batch in batches
+	places  map[Batch]int   // maps each batch to its index in n.batches
 }
 
 func newNodes(heads []record.RunNode) *nodes {
@@ -155,7 +155,7 @@ func (n *nodes) set(name string, now node) {
 }
 
 // take returns the indexes of the nodes that may have changed since the last call. If nodes were added, it rebuilds the grid instead
-// and returns renewed as true.
+// and returns true.
 func (n *nodes) take() (changes []int, renewed bool) {
 	changes = n.changed
 	n.changed = nil

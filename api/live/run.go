@@ -27,8 +27,8 @@ type Run struct {
 	updates  [][]byte      // the most recent updates, oldest first
 	snapshot []byte        // the cached snapshot message; nil until a reader needs it
 	grid     *Grid
-	states   []byte // one byte per node, in the order of grid
-	batch    []int  // each node's last batch as an index into batches, or noBatch
+	states   []byte // one byte per node, in the order of r.grid
+	batch    []int  // each node's last batch as an index into r.batches, or noBatch
 	batches  []Batch
 	head     []byte    // the run as JSON
 	complete time.Time // all changes up to this time have been published
@@ -39,7 +39,7 @@ type Run struct {
 // Next holds the messages that a reader has not received yet.
 type Next struct {
 	Text    []byte // encoded messages, or empty if nothing is new; read-only
-	Number  int64  // the number of the last update in Text; pass it to After
+	Number  int64  // the number of the last update in Text; pass it to Run.After
 	Changed <-chan struct{}
 	// Over is true if the run has finished and no messages follow Text. Err is set if the updates stopped because of an error.
 	Over bool
@@ -73,7 +73,8 @@ func (r *Run) whole() []byte {
 	return r.snapshot
 }
 
-// Grid returns the run's nodes and its batches so far. The third result has each node's last batch as an index into batches, or -1.
+// Grid returns the run's nodes and its batches so far. The third result gives each node's last batch as an index into the second
+// result, or -1.
 func (r *Run) Grid() (grid *Grid, batches []Batch, of []int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -100,7 +101,7 @@ func (r *Run) signal() {
 	r.changed = make(chan struct{})
 }
 
-// update publishes the changed node states. It also publishes the run if head is not nil.
+// update publishes the changed node states. It also publishes the run if the argument head (the run as JSON) is not nil.
 func (r *Run) update(n *nodes, head []byte, complete time.Time) {
 	changes, renewed := n.take()
 	r.mu.Lock()

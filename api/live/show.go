@@ -22,15 +22,15 @@ type show struct {
 	first int64 // nothing is published before this seq, because the loaded nodes may be inconsistent until then
 
 	latest record.Run // the result of the last read
-	head   []byte     // the head of latest, as JSON
-	shown  []byte     // the head that was published last
-	at     time.Time  // when shown was published
-	stale  bool       // events have arrived since latest was read
-	behind bool       // the read failed or lagged behind the events, or the head was delayed; retry soon
+	head   []byte     // s.latest as JSON, in the form that readers get
+	shown  []byte     // the last value of s.head that was published
+	at     time.Time  // when s.shown was published
+	stale  bool       // events have arrived since s.latest was read
+	behind bool       // retry soon, because the last read failed or was stale, or publishing s.head was postponed
 	gone   bool       // the run has expired from the store
 
-	// mark is the time of a read of the run, and markSeq is the run's seq in that read. Once all events up to markSeq have been
-	// applied, the nodes are known to be up to date as of mark.
+	// mark and markSeq record when the run was read, and its seq at that time. Once all events up to s.markSeq have been applied,
+	// the node states are known to be current as of s.mark.
 	mark     time.Time
 	markSeq  int64
 	complete time.Time
@@ -131,7 +131,7 @@ func (s *show) update(ctx context.Context) error {
 	return nil
 }
 
-// take records the result of reading the run. read is the time at which the read began.
+// take records the result of reading the run. The second argument is the time at which the read began.
 func (s *show) take(run record.Run, read time.Time) (err error) {
 	s.latest = run
 	if s.mark.IsZero() {

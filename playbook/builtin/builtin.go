@@ -1,4 +1,4 @@
-// Package builtin has the playbooks that are part of the program.
+// Package builtin contains the playbooks that are embedded in the program.
 package builtin
 
 import (

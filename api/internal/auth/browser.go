@@ -116,7 +116,8 @@ func (b *Browser) beginLogin(w http.ResponseWriter, r *http.Request) *problem.Fa
 	return nil
 }
 
-// ownPath returns text if it is a path on this server, and "/" otherwise. This keeps a login from redirecting to another site.
+// ownPath returns its argument if it is a path on this server, and "/" otherwise. This keeps a login from redirecting to another
+// site.
 func ownPath(text string) string {
 	to, err := url.Parse(text)
 	if err != nil || to.Scheme != "" || to.Host != "" || !strings.HasPrefix(to.Path, "/") || strings.HasPrefix(to.Path, "//") || strings.Contains(text, "\\") {
@@ -133,7 +134,7 @@ func (b *Browser) endLogin(w http.ResponseWriter, r *http.Request) *problem.Fail
 	attempt := openid.Attempt{}
 	if cookie, err := r.Cookie(attemptCookie); err == nil {
 		if kept, err := base64.RawURLEncoding.DecodeString(cookie.Value); err == nil {
-			_ = json.Unmarshal(kept, &attempt) // End refuses an incomplete attempt
+			_ = json.Unmarshal(kept, &attempt) // an incomplete attempt is refused later, by End()
 		}
 	}
 	setCookie(w, attemptCookie, "", 0)
@@ -162,7 +163,7 @@ func (b *Browser) endLogin(w http.ResponseWriter, r *http.Request) *problem.Fail
 	return nil
 }
 
-// checkUser rejects a user whose name is not safe to display. It also drops the groups whose names are not.
+// checkUser rejects a user whose name is not safe to display. It also drops any group with an unsafe name.
 func checkUser(user *openid.User) error {
 	if err := access.CheckName(user.Name); err != nil {
 		return err
@@ -273,8 +274,8 @@ func (b *Browser) askLeader(ctx context.Context, method, hash string, kind recor
 	return failure
 }
 
-// setCookie sets a cookie that scripts cannot read. Browsers send it on a cross-site request only if the user follows a link. A life
-// of 0 deletes the cookie.
+// setCookie sets a cookie that scripts cannot read. Browsers send it on a cross-site request only if the user follows a link. A
+// lifetime of 0 deletes the cookie.
 func setCookie(w http.ResponseWriter, name, value string, life time.Duration) {
 	cookie := &http.Cookie{Name: name, Value: value, Path: "/", MaxAge: int(life.Seconds()), Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode}
 	if life == 0 {

@@ -65,8 +65,8 @@ func UnquotedRun(run record.Run) record.Run {
 	return run
 }
 
-// VisibleNode removes the quoted errors from a campaign's record of a cluster, unless the caller may read all its child runs. It
-// returns the record of an ordinary node unchanged.
+// VisibleNode removes the quoted errors from a campaign's record of a cluster, unless the caller may read all child runs in that
+// cluster. It returns the record of an ordinary node unchanged.
 func (r *Rights) VisibleNode(ctx context.Context, n record.RunNode) record.RunNode {
 	if len(n.Children) == 0 {
 		return n
@@ -102,7 +102,7 @@ func (r *Rights) VisibleError(ctx context.Context, err *record.Error) *record.Er
 }
 
 // VisiblePlan hides why a campaign puts a cluster last, unless the caller may read the child's playbook in that cluster. The reason
-// quotes the playbook's guard.
+// is confidential because it quotes the playbook's guard.
 func (r *Rights) VisiblePlan(ctx context.Context, plan record.Plan) record.Plan {
 	sees := r.Sees(ctx)
 	if plan.Campaign == nil {

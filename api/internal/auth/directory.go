@@ -48,7 +48,7 @@ type Directory struct {
 	readAt, failedAt time.Time  // when the last successful read began, and when the last read failed
 
 	mu        sync.Mutex
-	used      map[string]time.Time     // last uses that are not stored yet, by token id
+	used      map[string]time.Time     // the last-used times that have not been stored yet, by token ID
 	connected map[io.Closer]nodeCaller // the long-lived connections of agents
 }
 
@@ -63,7 +63,8 @@ type accessList struct {
 	others chan struct{}
 }
 
-// NewDirectory creates a directory. It starts with the tokens and bindings in own, and Run adds those from the store.
+// NewDirectory creates a directory. The argument own provides its initial tokens and bindings. The Run method later adds the stored
+// ones.
 func NewDirectory(s store.Store, own record.Access, log hclog.Logger) *Directory {
 	d := &Directory{store: s, log: log, own: own, changed: make(chan struct{}, 1), refusals: make(chan record.AuditEntry, maxWaitingAudit), used: map[string]time.Time{},
 		connected: map[io.Closer]nodeCaller{}}
@@ -148,7 +149,7 @@ func (d *Directory) Disabled() (nodes map[record.NodeKey]*record.DisabledNode, o
 	return list.disabled, list.others
 }
 
-// Replaced returns when a node was last replaced, or the zero time if it never was. It uses cached data.
+// Replaced returns the time at which a node was last replaced, or the zero time if it never was. It uses cached data.
 func (d *Directory) Replaced(cluster, node string) time.Time {
 	return d.current.Load().replaced[record.NodeKey{Cluster: cluster, Node: node}]
 }
@@ -194,7 +195,7 @@ func (d *Directory) known(hash string, kinds ...record.TokenKind) *record.Token 
 	return nil
 }
 
-// mayEnrol reports whether a token can enrol a node now. It returns true if the store is unavailable. Unlike find, it does not
+// mayEnrol reports whether a token can enrol a node now. It returns true if the store is unavailable. Unlike find(), it does not
 // record a use, because that would consume a single-use token.
 func (d *Directory) mayEnrol(ctx context.Context, text string) bool {
 	hash := access.HashToken(text)

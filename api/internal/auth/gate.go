@@ -37,8 +37,8 @@ const (
 )
 
 const (
-	// maxRefused is the number of failed logins per address and minute that get their own response and audit entry. Further failures
-	// are rate-limited.
+	// maxRefused limits the failed logins per address and minute. Each failure within the limit gets its own response and audit
+	// entry. Further failures are rate-limited.
 	maxRefused = 30
 	// maxAddresses is the maximum number of addresses whose failed logins are counted separately.
 	maxAddresses = 10000
@@ -121,7 +121,7 @@ func (g *Gate) Admit(r *http.Request) (*http.Request, *problem.Failure) {
 	}
 	tooMany := g.CountRefusal(r.Context())
 	if tooMany {
-		if r.Header.Get("Authorization") == "" { // a browser that shares its address with a faulty program must still reach the login
+		if r.Header.Get("Authorization") == "" { // do not lock out a browser just because a faulty program uses the same address
 			return r, failure
 		}
 		return r, ErrManyLogins
@@ -137,7 +137,7 @@ func (g *Gate) identify(r *http.Request) (record.Caller, *problem.Failure) {
 	if g.Login == LoginNone {
 		if text := r.Header.Get(headerCaller); text != "" && r.Header.Get(HeaderForwarded) != "" {
 			if passedOn, failure := decodeCaller(text); failure == nil {
-				address = passedOn.Address // unverified, but a forged address gains nothing if there are no logins
+				address = passedOn.Address // not verified, but forging an address is pointless while logins are off
 			}
 		}
 		return record.Caller{Name: address, Kind: record.CallerAnonymous, Address: address}, nil
@@ -226,8 +226,8 @@ const (
 	howProvider = "provider" // the browser has just come back from the provider
 )
 
-// session returns the session or the token in a browser's cookie, or nil. It fails if the token is not cached and the store is
-// unavailable.
+// session returns the session or API token that a browser's cookie refers to, or nil. It fails if the token is not cached and the
+// store is unavailable.
 func (g *Gate) session(r *http.Request) (*record.Token, *problem.Failure) {
 	cookie, err := r.Cookie(sessionCookie)
 	if err != nil {
@@ -297,5 +297,5 @@ func (c *refusalCount) count(address string) int {
 // EnrollPaths are called by nodes that have no certificate yet. The token in the body says which node they may enrol as.
 var EnrollPaths = map[string]bool{"/api/v1/enroll": true, "/api/v1/join": true, "/api/v1/join/check": true}
 
-// enrolling is the name of the unauthenticated caller of EnrollPaths.
+// enrolling is the caller name for unauthenticated requests to EnrollPaths.
 const enrolling = "a node that enrols"

@@ -63,7 +63,7 @@ func (g *Gate) RefusesNode(ctx context.Context) *problem.Failure {
 }
 
 // WatchNode returns a function that watches a long-lived connection opened by this request. The watch closes conn as soon as the
-// node is disabled or replaced, and ends when stop is called. It does nothing if the caller is not a node.
+// node is disabled or replaced, and ends when stop() is called. It does nothing if the caller is not a node.
 func (g *Gate) WatchNode(ctx context.Context) func(conn io.Closer) (stop func()) {
 	node, ok := g.nodeOf(ctx)
 	if !ok {
@@ -86,7 +86,7 @@ func (d *Directory) closeWhenRefused(node nodeCaller, conn io.Closer) (stop func
 	}
 }
 
-// disconnect closes the connections of nodes that are disabled or replaced according to list.
+// disconnect closes the connections of nodes that are disabled or replaced according to the given access list.
 func (d *Directory) disconnect(list *accessList) {
 	var closing sync.WaitGroup
 	defer closing.Wait()

@@ -28,8 +28,8 @@ func (r *Rights) KnownBindings() []record.Binding { return r.Directory.bindings(
 // Changed makes the directory read the store again soon. Call it after a write to tokens, bindings or disabled nodes.
 func (r *Rights) Changed() { r.Directory.reread() }
 
-// Check fails if the caller lacks the permission on the target that lookup returns. If lookup is nil, the permission on any target
-// is enough. The same applies if lookup returns store.ErrNotFound, so that the handler can report the missing object.
+// Check fails if the caller lacks the permission on the target returned by lookup(). If that callback is nil, the permission on any
+// target is enough. It is also enough if lookup() returns store.ErrNotFound, so that the handler can report the missing object.
 func (r *Rights) Check(ctx context.Context, permission access.Permission, lookup func() (access.Target, error)) error {
 	if CallerOf(ctx).Kind == record.CallerAnonymous {
 		return nil
@@ -73,12 +73,13 @@ func (r *Rights) Allow(ctx context.Context, permission access.Permission, target
 	return r.forbidden(ctx, permission, &target)
 }
 
-// granted evaluates a permission check against the bindings. The cache may be stale, so granted refreshes it before denying access.
+// granted evaluates a permission check against the bindings. The cache may be stale, so it is refreshed before access is denied.
 func (r *Rights) granted(ctx context.Context, by func([]record.Binding) bool) bool {
 	return by(r.Directory.bindings()) || by(r.Directory.readBindings(ctx))
 }
 
-// forbidden returns a failure that names the missing role and its target. target is nil if the role on any target would be enough.
+// forbidden returns a failure that names the missing role and its target. Pass a nil target if the role on any target would be
+// enough.
 func (r *Rights) forbidden(ctx context.Context, permission access.Permission, target *access.Target) error {
 	caller, hint, who := CallerOf(ctx), "", CallerOf(ctx).Actor()
 	if caller.Kind == record.CallerUser && (caller.How == howSession || caller.How == record.HowLogin) && len(caller.Groups) == 0 {
@@ -138,7 +139,7 @@ func (r *Rights) Reader(ctx context.Context) store.Reader {
 		return store.Reader{}
 	}
 	reader := store.Reader{Sees: r.Sees(ctx), For: access.Reading(CallerOf(ctx), r.Directory.bindings())}
-	for i := range reader.For { // the pattern ? matches the cluster name *, so the store also finds campaigns
+	for i := range reader.For { // add the pattern "?" so that the store also finds campaigns, whose cluster is the single character "*"
 		reader.For[i].Clusters = append(slices.Clip(reader.For[i].Clusters), "?")
 	}
 	return reader
@@ -197,8 +198,8 @@ func (r *Rights) ToDeleteSchedule(ctx context.Context, name string) (access.Targ
 	return target, err
 }
 
-// OnFreeze requires a permission on every cluster of a freeze, except that read access to one cluster is enough to read the freeze.
-// A caller who may not read the freeze gets a 404.
+// OnFreeze requires a permission on every cluster of a freeze. For reading the freeze, access to one of its clusters is enough. A
+// caller who may not read the freeze gets a 404.
 func (r *Rights) OnFreeze(ctx context.Context, name string, permission access.Permission) (target access.Target, err error) {
 	freeze, err := store.Freeze(ctx, r.Store, name)
 	if err != nil {

@@ -54,7 +54,7 @@ type answer struct {
 }
 
 // Examine checks the parts of the installation that the caller may read, and stops early if ctx ends. replicas[0] must be this
-// replica. leader is the leader's name, or "" if there is no leader.
+// replica. The last argument is the leader's name, or "" if there is no leader.
 func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader string) record.Checkup {
 	x := &exam{e, record.Checkup{TS: record.Now(), Replica: replicas[0].Name, Store: &record.StoreState{Kind: e.StoreKind}}}
 	answers := make([]answer, len(replicas))
@@ -132,8 +132,8 @@ func (x *exam) judgeStore(ctx context.Context, problems []string, err error) {
 func (x *exam) judgeEtcd() {
 	const (
 		defaultQuota = 2 << 30
-		// manyRevisions is the threshold for reporting that etcd is never compacted. An installation stays below it until the first
-		// compaction, unless thousands of nodes join at once.
+		// manyRevisions is the number of revisions above which the checkup reports that etcd is never compacted. Normally the first
+		// compaction happens earlier, unless thousands of nodes join at once.
 		manyRevisions = 10_000
 	)
 	for _, m := range x.Etcd.Members {
@@ -211,8 +211,8 @@ func (x *exam) isKnown(reason string) bool {
 }
 
 // judgeCertificate adds a finding if a certificate has expired or expires soon, and reports whether it has expired. The warning
-// starts in the last quarter of the lifetime, because renewal is due when a third is left. It starts at most 30 days before expiry,
-// or 180 days for an authority, which takes longer to replace.
+// starts in the last quarter of the lifetime, because renewal is due when a third is left. However, there is no warning until the
+// last 30 days. For a certificate authority, which takes longer to replace, that limit is 180 days.
 func (x *exam) judgeCertificate(c *record.Certificate, about record.Case, ends, ended record.FindingCode) bool {
 	soon := 30 * 24 * time.Hour
 	if c.Authority {

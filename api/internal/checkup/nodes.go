@@ -31,7 +31,7 @@ func ExplainExpiry(n *record.Node, tls *transport.Credentials) {
 // member holds the few fields of a node that the cluster-wide checks need.
 type member struct {
 	node string
-	// upkeep may be nil. It is current only if live is true.
+	// upkeep may be nil. It is current only if the field live is true.
 	upkeep *record.Upkeep
 	live   bool
 }
@@ -73,7 +73,8 @@ func (x *exam) judgeNodes(ctx context.Context) error {
 	}
 }
 
-// holds returns the hold of each held node. That includes holds that keep their node only because an action is unsettled.
+// holds returns the hold of each held node. It includes holds that still block their node only because an action may still be
+// running.
 func (x *exam) holds(ctx context.Context) (map[record.NodeKey]*record.Hold, error) {
 	holds, err := store.Holds(ctx, x.with.Store, "")
 	if err != nil {
@@ -151,7 +152,7 @@ func (x *exam) judgeCluster(cluster string, members []member) {
 	for _, datastore := range datastores {
 		switch first := datastore[0]; {
 		case first.node == largest[0].node:
-		case len(datastore) > 1 || len(largest) == 1: // a single stray node is probably a mistake, a group is deliberate
+		case len(datastore) > 1 || len(largest) == 1: // a single node of another datastore is probably a mistake, but several are deliberate
 			several = true
 		default:
 			x.foreign(cluster, first, largest[0])
@@ -178,8 +179,8 @@ func (x *exam) foreign(cluster string, m, other member) {
 	x.Findings.Add(record.FindingNodeForeign, record.Case{Cluster: cluster, Name: m.node, Detail: detail})
 }
 
-// byDatastore groups nodes by datastore, with the largest group first. Two nodes are in the same group if they share a mark,
-// directly or through other nodes. Nodes without current marks are returned in unknown.
+// byDatastore groups nodes by datastore, with the largest group first. Two nodes are in the same group if they share an entry of
+// Upkeep.Marks, directly or through other nodes. Nodes without current marks are returned separately, as the second result.
 func byDatastore(members []member) (datastores [][]member, unknown []member) {
 	byMark, placed := map[string][]int{}, make([]bool, len(members))
 	for i, m := range members {
@@ -210,9 +211,9 @@ func byDatastore(members []member) (datastores [][]member, unknown []member) {
 	return datastores, unknown
 }
 
-// judgeMembers adds a finding if a datastore has more members than there are nodes for it. The nodes in maybe have an unknown
-// datastore, and are counted as possible members. Only the counts decide, because a node may not know its own member ID. The IDs are
-// used only to name the missing members.
+// judgeMembers adds a finding if a datastore has more members than registered nodes. The argument maybe lists the nodes whose
+// datastore is unknown, which count as possible members. The check compares only counts, because a node may not know its own member
+// ID. The IDs are used only to name the missing members.
 func (x *exam) judgeMembers(cluster string, nodes, maybe []member) {
 	count := 0
 	for _, m := range nodes {

@@ -41,7 +41,7 @@ func (p Slots) TryTake() bool {
 	}
 }
 
-// Leave frees a slot.
+// Leave releases a slot.
 func (p Slots) Leave() { <-p }
 
 // Reads limits concurrent read requests. A client that does not read its response loses its slot to a waiting request.
@@ -61,8 +61,8 @@ type Answer struct {
 	control *http.ResponseController
 }
 
-// Take waits for a slot, and returns nil if ctx ends first. control is used to abort a blocked write of the response. Pass nil if
-// nothing is written while the slot is held.
+// Take waits for a slot, and returns nil if ctx ends first. The ResponseController is used to abort a blocked write of the response.
+// Pass nil if nothing is written while the slot is held.
 func (b *Reads) Take(ctx context.Context, control *http.ResponseController) *Answer {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, unreadTimeout)
@@ -105,7 +105,7 @@ func (b *Reads) Leave(answer *Answer) {
 	b.slots.Leave()
 }
 
-// Do waits for a slot, and calls read with a context that ends after ReadTimeout.
+// Do waits for a slot, and calls read() with a context that ends after ReadTimeout.
 func (b *Reads) Do(ctx context.Context, read func(context.Context) error) error {
 	answer := b.Take(ctx, nil)
 	if answer == nil {

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// The axis may compress a period without events if it lasts at least minIdleCut while the run is waiting, or minBusyCut
-	// otherwise.
+	// The minimum length of a period without events that the axis may compress. minIdleCut applies while the run is waiting, and
+	// minBusyCut at other times.
 	minIdleCut = 10 * time.Second
 	minBusyCut = time.Hour
 	maxCuts    = 15
@@ -27,13 +27,13 @@ type axis struct {
 	rest     time.Duration // the total time outside the cuts
 }
 
-// newAxis returns the axis for a period. edges are the start and end times of the spans to be drawn.
+// newAxis returns the axis for a period. The argument edges lists the start and end times of the spans to be drawn.
 func newAxis(whole period, lulls []lull, edges []time.Time) *axis {
 	slices.SortFunc(edges, time.Time.Compare)
 	var long []period
 	for _, l := range lulls {
 		least := minIdleCut
-		if !l.idle { // successful steps emit no events, so avoid cutting across them
+		if !l.idle { // steps may have run here, because successful steps emit no events; do not compress those steps
 			l.period, least = longestBetween(l.period, edges), minBusyCut
 		}
 		if l.length() >= least {
@@ -72,7 +72,7 @@ func longestBetween(p period, edges []time.Time) period {
 	return longest
 }
 
-// linearWidth is the share of the axis that is not cut.
+// linearWidth is the share of the axis that is not compressed.
 func (a *axis) linearWidth() float64 { return 100 - a.cutWidth*float64(len(a.cuts)) }
 
 // at returns the position of a time on the axis.

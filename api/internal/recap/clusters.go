@@ -31,12 +31,13 @@ type Reader struct {
 }
 
 const (
-	// A node or cluster counts as slow if it takes more than slowFactor times the usual time, and more than slowBy longer.
+	// A node or cluster counts as slow if its duration exceeds both usual*slowFactor and usual+slowBy.
 	slowFactor = 3
 	slowBy     = 2 * time.Second
-	// maxLookups limits, per page, the number of child runs whose current action is read from the store.
+	// maxLookups is the maximum number of child runs per page whose current action is read from the store.
 	maxLookups = 50
-	// If sorting a campaign's clusters took longer than cheapSort, the result is cached for sortReuse times that duration.
+	// If sorting a campaign's clusters took longer than cheapSort, the result is cached. Its lifetime is the sorting time multiplied
+	// by sortReuse.
 	cheapSort = 200 * time.Millisecond
 	sortReuse = 5
 	maxSorted = 8
@@ -103,12 +104,12 @@ func (q *ClusterQuery) selects(s *standing) bool {
 	return (q.Cluster == "" || q.Cluster == s.Cluster) && has(s.Cluster, q.Find) && (len(q.States) == 0 || slices.Contains(q.States, state))
 }
 
-// has reports whether name contains part, ignoring case.
+// has is a case-insensitive strings.Contains.
 func has(name, part string) bool {
 	return part == "" || strings.Contains(strings.ToLower(name), strings.ToLower(part))
 }
 
-// page returns at most limit items, starting at offset.
+// page returns the items that the given offset and limit select.
 func page[T any](items []T, offset, limit int) []T {
 	items = items[min(offset, len(items)):]
 	return items[:min(limit, len(items))]
@@ -156,8 +157,8 @@ func (r *Reader) Clusters(ctx context.Context, run *record.Run, query ClusterQue
 	return rows, len(selected), nil
 }
 
-// reason explains the status of a cluster. n is the cluster's record, with its messages filled in. child is nil if the caller may
-// not read the child run.
+// reason explains the status of a cluster. n is the cluster's record, with its messages filled in. The argument child is nil if the
+// caller may not read the child run.
 func (s *standing) reason(campaign *record.Run, n record.RunNode, child *record.Run) string {
 	switch {
 	case n.Worse():
@@ -266,13 +267,13 @@ func (r *Reader) readStandings(ctx context.Context, run *record.Run) ([]standing
 	return rankClusters(nodes, open, turns, record.Now()), nil
 }
 
-// rankClusters sorts the clusters of a campaign by rank. open holds the unfinished child runs by ID.
+// rankClusters sorts the clusters of a campaign by rank. The map open holds the unfinished child runs by ID.
 func rankClusters(nodes []record.RunNode, open map[string]*record.Run, turns map[string]record.Turn, now time.Time) []standing {
 	all, took := make([]standing, len(nodes)), map[string][]time.Duration{}
 	for i := range nodes {
 		n, s := &nodes[i], &all[i]
 		s.node, s.Cluster, s.State, s.Activity = n, n.Node, n.State, string(n.State)
-		if !n.State.Final() && !n.Followed() { // turns may be newer or older than the record
+		if !n.State.Final() && !n.Followed() { // the map turns was read separately, so it may be newer or older than this record
 			s.turn = turns[n.Node]
 		}
 		if entry := n.LastEntry(); entry != nil {
@@ -351,7 +352,7 @@ func (s *standing) judge(open map[string]*record.Run) rank {
 	return skipped
 }
 
-// turn is a period in which a node was in a batch, or a cluster had a child run. end is nil while the turn is in progress.
+// turn is a period in which a node was in a batch, or a cluster had a child run. The field end is nil while the turn is in progress.
 type turn struct {
 	start time.Time
 	end   *record.NodeChange

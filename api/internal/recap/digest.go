@@ -41,7 +41,7 @@ type digest struct {
 type effort struct {
 	name       string
 	state      record.NodeState
-	first      time.Time     // when work first began; valid if begun is true
+	first      time.Time     // when work first began; valid if the field begun is true
 	since      time.Time     // when the node entered its current state
 	busy       time.Duration // the working time before the current state
 	begun      bool
@@ -66,7 +66,7 @@ type wait struct {
 	event record.Event
 }
 
-// lull is a period without events. idle is true if the run was waiting or had ended.
+// lull is a period without events. The field idle is true if the run was waiting or had ended.
 type lull struct {
 	period
 	idle bool
@@ -76,7 +76,7 @@ func longestFirst[T interface{ length() time.Duration }](a, b T) int {
 	return cmp.Compare(b.length(), a.length())
 }
 
-// keepLongest appends an item. Once the list has 2*keep items, it drops the shorter half.
+// keepLongest appends an item. Once the list has 2*keep items, it drops the half with the shortest durations.
 func keepLongest[T interface{ length() time.Duration }](items []T, item T, keep int) []T {
 	items = append(items, item)
 	if len(items) < 2*keep {
@@ -175,8 +175,8 @@ func (all *digests) of(run *record.Run) *keptDigest {
 	return kept
 }
 
-// withDigest brings the digest of a run up to date and passes it to use, which must not retain it. If ctx expires first, the next
-// call continues from the last event that was read.
+// withDigest brings the digest of a run up to date and calls use() with it. The callback must not retain the digest. If ctx expires
+// first, the next call continues from the last event that was read.
 func (r *Reader) withDigest(ctx context.Context, run *record.Run, use func(*digest)) error {
 	kept := r.digests.of(run)
 	if !kept.turn.Take(ctx) {

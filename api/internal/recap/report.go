@@ -68,7 +68,7 @@ func words[S ~string](state S) string {
 	return strings.ReplaceAll(strings.ToLower(string(state)), "_", " ")
 }
 
-// moment and between return "" for a time that is nil.
+// moment formats a time, or returns "" for nil. The function between() treats nil in the same way.
 func moment(t *time.Time) string {
 	if t == nil {
 		return ""

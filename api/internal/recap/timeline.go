@@ -113,7 +113,7 @@ func (r *Reader) shownEvent(ctx context.Context, run *record.Run, e record.Event
 	return text.ForListedEvent(r.Rights.VisibleEvent(ctx, e), run.Campaign != nil)
 }
 
-// commandText describes a command and its reason. The reason for a start comes from the run, because the event does not have it.
+// commandText describes a command and its reason. The reason for a start comes from the run, because the event does not contain it.
 func (r *Reader) commandText(ctx context.Context, run *record.Run, e record.Event) string {
 	said := r.shownEvent(ctx, run, e).Text
 	if e.Type == record.EventRunCreated && run.Reason != "" && e.Data["reason"] == nil {

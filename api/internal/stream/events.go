@@ -39,12 +39,12 @@ type eventStream struct {
 
 	seq      int64            // the seq of the last event that was sent
 	last     record.EventType // the type of the last event that was sent
-	finished bool             // the run may have finished, so reread it when seq reaches end
+	finished bool             // the run may have finished, so reread it when e.seq reaches e.end
 	end      int64            // the run's seq at the last read
 	waiting  *record.Wait     // the last wait that was sent to the client
 }
 
-// Events opens a stream of the run's events with seq > after. run must be freshly read.
+// Events opens a stream of the run's events with seq > after. The caller must have just read the run.
 func (s *Streams) Events(ctx context.Context, run *record.Run, after int64) Serve {
 	stream := &eventStream{streams: s, id: run.ID, campaign: run.Campaign != nil, reader: readerOf(ctx, view.TargetOf(run)),
 		seq: after, finished: run.State.Final() || run.Seq < after, end: run.Seq}
@@ -177,7 +177,8 @@ func (e *eventStream) sendEvents(ctx context.Context, events []record.Event) err
 	return e.send(messages.String())
 }
 
-// sendWaiting tells the client when the stream starts or stops waiting for the store. wait is nil while the store is available.
+// sendWaiting tells the client when the stream starts or stops waiting for the store. The argument is nil while the store is
+// available.
 func (e *eventStream) sendWaiting(wait *record.Wait) error {
 	if (wait == nil) == (e.waiting == nil) {
 		return nil
@@ -286,14 +287,14 @@ type follower struct {
 	ended   chan struct{}
 
 	mu      sync.Mutex
-	from    int64          // recent begins after this seq
+	from    int64          // the buffer f.recent begins after this seq
 	recent  []record.Event // in order, without a gap; its items are never changed
-	changed chan struct{}  // closed, and replaced, when recent or err changes
+	changed chan struct{}  // closed, and replaced, when f.recent or f.err changes
 	err     error          // if set, nothing more arrives
 }
 
-// join returns the follower of a run, and starts one for the events with seq > after if necessary. The follower outlives ctx, so the
-// caller must call leave once.
+// join returns the follower of a run. If there is none, it starts a follower for the events with seq > after. The follower outlives
+// ctx, so the caller must call leave() once.
 func (f *followers) join(ctx context.Context, s store.Store, id string, after int64) *follower {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -329,7 +330,7 @@ func (f *followers) leave(id string, shared *follower) {
 	}
 }
 
-// followStored passes a run's events to add as they are stored, until ctx ends. It retries while the store is unavailable.
+// followStored calls add() with a run's events as they are stored, until ctx ends. It retries while the store is unavailable.
 func followStored(ctx context.Context, s store.Store, id string, after int64, add func([]record.Event)) error {
 	for {
 		err := s.Follow(ctx, id, after, func(arrived []record.Event) error {
@@ -373,8 +374,8 @@ func (f *follower) signal() {
 	f.changed = make(chan struct{})
 }
 
-// after returns the buffered events after seq, and a channel that is closed when more arrive. kept is false if the buffer no longer
-// reaches back to seq, in which case the caller must read the store.
+// after returns the buffered events after seq, and a channel that is closed when more arrive. The result kept is false if the buffer
+// no longer reaches back to seq, in which case the caller must read the store.
 func (f *follower) after(seq int64) (events []record.Event, kept bool, changed <-chan struct{}, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -116,7 +116,7 @@ func (s *Streams) Output(ctx context.Context, in *OutputRequest) (Serve, error) 
 	}), nil
 }
 
-// Download serves a node's output so far as plain text. If action is not empty, it serves only the attempt with that ID.
+// Download serves a node's output so far as plain text. If an action ID is given, it serves only that attempt.
 func (s *Streams) Download(ctx context.Context, id, node, action string) (Serve, error) {
 	stream, err := s.newOutputStream(ctx, &OutputRequest{ID: id, Nodes: []string{node}, Action: action})
 	if err != nil {
@@ -140,7 +140,8 @@ func (s *Streams) Download(ctx context.Context, id, node, action string) (Serve,
 	}), nil
 }
 
-// response wraps serve so that it first takes an output slot for each node, and responds with 503 if there are not enough.
+// response returns a handler that takes an output slot for each node, and then calls serve(). The handler responds with 503 if too
+// few slots are available.
 func (o *outputStream) response(serve Serve) Serve {
 	return func(ctx context.Context, w http.ResponseWriter) {
 		if !o.streams.outputs.take(o.reader.slot.caller, len(o.nodes)) {
@@ -152,7 +153,7 @@ func (o *outputStream) response(serve Serve) Serve {
 	}
 }
 
-// run sends the messages of all nodes, and calls beat periodically. It returns nil once all messages are sent.
+// run sends the messages of all nodes, and calls beat() periodically. It returns nil once all messages are sent.
 func (o *outputStream) run(ctx context.Context, beat func() error, send func(record.Output) error) error {
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -233,7 +234,7 @@ type outputSlots struct {
 	byCaller map[string]int
 }
 
-// take takes one slot per node. If it returns true, the caller must call leave once.
+// take takes one slot per node. If it returns true, the caller must call leave() once.
 func (p *outputSlots) take(caller string, nodes int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -17,7 +17,8 @@ const (
 	// The first and the longest delay before rereading a node's record or calling its agent again.
 	outputFirstPause   = 100 * time.Millisecond
 	outputLongestPause = time.Second
-	// Unless the stream follows a running attempt, it gives up on an agent after outputCalls calls or after outputTimeout.
+	// A stream gives up on an agent after this many calls, or after outputTimeout. These limits do not apply while the stream
+	// follows a running attempt.
 	outputCalls   = 4
 	outputTimeout = 4 * time.Second
 	// maxOutputError is the maximum length of an agent's error in a note.
@@ -35,8 +36,8 @@ type nodeOutput struct {
 	node   record.RunNode      // the result of the last read
 	index  int                 // the index of the current or next action; Actions is append-only
 	cursor record.OutputCursor // the cursor of the last message
-	// unreachable is set if the agent did not respond for the previous attempt. Later attempts that have already ended reuse this
-	// error instead of calling the agent.
+	// unreachable is set if the agent did not respond when asked for the previous attempt's output. For later attempts that have
+	// already ended, the stream reports the same error instead of calling the agent again.
 	unreachable *record.Error
 }
 
@@ -44,7 +45,7 @@ func indexOfAction(actions []record.Action, id string) int {
 	return slices.IndexFunc(actions, func(a record.Action) bool { return a.ID == id })
 }
 
-// begin finds the first action to read. cursors is keyed by action ID.
+// begin finds the first action to read. The map of cursors is keyed by action ID.
 func (n *nodeOutput) begin(cursors map[string]record.OutputCursor) {
 	actions := n.node.Actions
 	switch {
@@ -183,7 +184,7 @@ func attemptOf(a *record.Action) *record.OutputAttempt {
 	return &record.OutputAttempt{Stage: a.Stage, Pass: a.Pass, Step: a.Step, Attempt: a.Attempt, State: a.State, ExitCode: a.ExitCode, Error: a.Error}
 }
 
-// sendPrinted sends the output that the agent has for the current action. If the output is incomplete, note says why.
+// sendPrinted sends the output that the agent has for the current action. If the output is incomplete, the returned note says why.
 func (n *nodeOutput) sendPrinted(ctx context.Context) (note *record.Error, err error) {
 	if n.unreachable != nil && !n.action().State.InFlight() {
 		return n.unreachable, nil
@@ -227,8 +228,8 @@ func (n *nodeOutput) sendPrinted(ctx context.Context) (note *record.Error, err e
 	}
 }
 
-// explainNotFound returns the note for an action that the agent does not know. known is false if the action may not have reached the
-// agent yet, in which case the caller retries.
+// explainNotFound returns the note for an action that the agent does not know. It returns false if the action may not have reached
+// the agent yet, in which case the caller retries.
 func (n *nodeOutput) explainNotFound() (note *record.Error, known bool) {
 	switch action := n.action(); {
 	case action.State == record.ActionSaved:
@@ -245,8 +246,8 @@ func unreachableNote(err error) *record.Error {
 	return &record.Error{Code: record.OutputUnreachable, Data: record.Document{"error": record.CleanText(err.Error(), maxOutputError)}}
 }
 
-// callAgent sends the output of the current action, starting at the cursor. complete is false if the end of the output is missing.
-// If *waiting is true, callAgent tells the client as soon as the agent responds again.
+// callAgent sends the output of the current action, starting at the cursor. It returns false if the end of the output is missing. If
+// *waiting is true, callAgent tells the client as soon as the agent responds again.
 func (n *nodeOutput) callAgent(ctx context.Context, follow bool, waiting *bool) (complete bool, err error) {
 	if n.streams.Agents == nil {
 		return false, wire.ErrNoOutput

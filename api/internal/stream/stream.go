@@ -58,7 +58,7 @@ type Streams struct {
 	live      live.Runs
 }
 
-// New creates the Streams of a replica. head converts a run to the form that live streams send.
+// New creates the Streams of a replica. The callback head converts a run to the form that live streams send.
 func New(config Config, head func(record.Run) any) *Streams {
 	s := &Streams{Config: config, replays: make(limit.Slots, maxReplays)}
 	s.live.Config = live.Config{Load: s.Runs.Heads, Run: s.readAgain, Head: head,
@@ -71,7 +71,7 @@ func New(config Config, head func(record.Run) any) *Streams {
 // Serve writes a stream until the stream is complete, the client loses read access, or ctx ends. Call it exactly once.
 type Serve func(ctx context.Context, w http.ResponseWriter)
 
-// Enter takes a stream slot for the caller. Open the stream with the returned context, and call leave when the stream ends.
+// Enter takes a stream slot for the caller. Open the stream with the returned context, and call leave() when the stream ends.
 func (s *Streams) Enter(ctx context.Context) (_ context.Context, leave func(), _ *problem.Failure) {
 	caller := auth.CallerOf(ctx)
 	slot := s.slots.take(string(caller.Kind) + " " + caller.Name)
@@ -89,13 +89,14 @@ type streamSlots struct {
 	of    map[string][]*streamSlot // by caller, the oldest first
 }
 
-// streamSlot is the slot of one stream. The stream ends soon after lost is set.
+// streamSlot is the slot of one stream. The stream ends soon after the field lost is set.
 type streamSlot struct {
 	caller string
 	lost   atomic.Bool
 }
 
-// take returns a slot, which the caller must release with leave. It returns nil if all slots are taken and no stream can be evicted.
+// take returns a slot, which the caller must release with leave(). It returns nil if all slots are taken and no stream can be
+// evicted.
 func (s *streamSlots) take(caller string) *streamSlot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,7 +139,7 @@ func (s *streamSlots) leave(slot *streamSlot) {
 	}
 }
 
-// remove frees a slot. The lock must be held.
+// remove releases a slot. s.mu must be held.
 func (s *streamSlots) remove(slot *streamSlot) {
 	s.taken--
 	s.of[slot.caller] = slices.DeleteFunc(s.of[slot.caller], func(p *streamSlot) bool { return p == slot })
@@ -186,7 +187,8 @@ func newSender(w http.ResponseWriter) sender {
 // send writes a string and flushes it.
 func (s sender) send(text string) error { return s.write([]byte(text)) }
 
-// sendJSON sends one message with value as its data. fields holds the lines that precede the data, such as "event: beat\n".
+// sendJSON sends one message whose data is the given value. The argument fields holds the lines that precede the data, such as
+// "event: beat\n".
 func (s sender) sendJSON(fields string, value any) error {
 	data, err := json.Marshal(value)
 	if err != nil {

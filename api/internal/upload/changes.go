@@ -26,7 +26,7 @@ type Applied struct {
 	TextChanged bool `json:"text_changed,omitempty"`
 	// Warnings name probable mistakes in an accepted document, or in stored documents that it affects.
 	Warnings []record.Problem `json:"warnings,omitempty"`
-	// Gained lists the current defaults that this revision has and the previous revision lacked.
+	// Gained lists the protections that this revision gains by moving from older defaults to the current defaults.
 	Gained []record.Error `json:"gained,omitempty"`
 }
 
@@ -95,7 +95,8 @@ func (c *Checker) Before(ctx context.Context, up *Upload) (map[playbook.Document
 	return before, nil
 }
 
-// Applied returns a result for each document, in the order of the upload. stored is what the controller has stored.
+// Applied returns a result for each document, in the order of the upload. The argument stored holds the documents that the
+// controller has stored.
 func (up *Upload) Applied(stored record.Documents, before map[playbook.DocumentName]Stored) []Applied {
 	of := map[playbook.DocumentName]Applied{}
 	for _, p := range stored.Playbooks {

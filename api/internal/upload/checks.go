@@ -22,8 +22,8 @@ func KindOf(spec record.Document) string {
 	return KindPlaybook
 }
 
-// StoredKind returns whether a name belongs to a stored Playbook or Campaign. It returns "" if the name is unknown or hidden from
-// the caller.
+// StoredKind returns the kind of the stored document with this name: Playbook or Campaign. It returns "" if the name is unknown or
+// hidden from the caller.
 func (c *Checker) StoredKind(ctx context.Context, name string) (string, error) {
 	if !c.rights.Sees(ctx)("", name) {
 		return "", nil

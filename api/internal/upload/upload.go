@@ -52,8 +52,8 @@ type file struct {
 	data []byte
 }
 
-// Upload has the documents of a request, file by file. Within a file, playbooks and campaigns come first, then schedules, freezes and
-// clusters.
+// Upload holds the documents of a request, file by file. Within a file, playbooks and campaigns come first, then schedules, freezes
+// and clusters.
 type Upload struct {
 	record.Documents
 	Order           []playbook.DocumentName // campaigns have the kind Playbook here, because the two kinds share a namespace
@@ -74,7 +74,7 @@ const (
 	KindCluster  = "Cluster"
 )
 
-// Kind returns the kind that a document declares. Unlike name.Kind, it tells campaigns from playbooks.
+// Kind returns the kind that a document declares. Unlike name.Kind, it distinguishes campaigns from playbooks.
 func (up *Upload) Kind(name playbook.DocumentName) string {
 	if name.Kind == KindPlaybook {
 		return KindOf(up.Parsed[name.Name].Document)
@@ -129,8 +129,8 @@ func (c *Checker) Read(ctx context.Context, in *Input) (*Upload, error) {
 	return up, err
 }
 
-// keepDefaults carries the defaults of each playbook's latest revision over to the uploaded playbook. It skips playbooks that the
-// caller may not read, so that nothing about them leaks.
+// keepDefaults makes each uploaded playbook inherit the defaults version from its latest stored revision. It skips playbooks that
+// the caller may not read, so that nothing about them leaks.
 func (c *Checker) keepDefaults(ctx context.Context, up *Upload) error {
 	for i := range up.Playbooks {
 		p := up.Parsed[up.Playbooks[i].Name]

@@ -76,7 +76,7 @@ func (c *Checker) brokenSchedules(ctx context.Context, up *Upload, warnings map[
 	for name, p := range up.Parsed {
 		broken := p.BrokenSchedules(starts[name], func() (*playbook.Spec, int64) {
 			latest, err := c.Store.Playbook(ctx, name, 0)
-			if err != nil || latest.Digest == RevisionOf(p).Digest { // warn without suggesting the stored revision
+			if err != nil || latest.Digest == RevisionOf(p).Digest { // still warn, but do not suggest that the schedule use the stored revision
 				return nil, 0
 			}
 			spec, _ := playbook.Load(latest.Spec)
@@ -145,7 +145,8 @@ func AsWarnings(problems record.Problems) (warnings []record.Error) {
 	return warnings
 }
 
-// oldDefaults returns a warning about the defaults that a revision lacks, if any. pinned means that a schedule names this revision.
+// oldDefaults returns a warning about the defaults that a revision lacks, if any. The argument pinned is true if a schedule names
+// this revision.
 func oldDefaults(p *record.Playbook, lacks []record.Error, pinned bool) []record.Error {
 	if len(lacks) == 0 {
 		return nil
@@ -161,7 +162,8 @@ func oldDefaults(p *record.Playbook, lacks []record.Error, pinned bool) []record
 	return []record.Error{*text.ForError(&record.Error{Code: record.CodeOldDefaults, Data: data})}
 }
 
-// WarnedSchedules adds to each schedule the warnings about its cron expression, and about the revision that it starts.
+// WarnedSchedules returns the schedules with their warnings. The warnings concern a schedule's cron expression, and the playbook
+// revision that the schedule starts.
 func (c *Checker) WarnedSchedules(ctx context.Context, schedules []record.Schedule) ([]WarnedSchedule, error) {
 	type start struct {
 		playbook string

@@ -43,13 +43,13 @@ func NewForecasts(s store.Store, rights *auth.Rights) *Forecasts {
 	return &Forecasts{store: s, rights: rights, slots: make(limit.Slots, maxForecasts)}
 }
 
-// Agenda returns the agenda from now until a time.
+// Agenda returns the agenda from now until the given time.
 func (f *Forecasts) Agenda(ctx context.Context, until time.Time, zone *time.Location) (a agenda.Agenda, err error) {
 	err = f.with(ctx, record.Documents{}, func(ctx context.Context, w *agenda.World) { a = agenda.Foresee(ctx, w, until, zone) })
 	return a, err
 }
 
-// Next returns the collisions of the next start of each schedule, as if the documents of a draft had been applied.
+// Next predicts the collisions for each schedule's next start, assuming that the draft documents have been applied.
 func (f *Forecasts) Next(ctx context.Context, draft record.Documents) (next map[string][]agenda.Collision, err error) {
 	err = f.with(ctx, draft, func(ctx context.Context, w *agenda.World) { next = agenda.Next(ctx, w) })
 	return next, err

@@ -10,11 +10,11 @@ import (
 
 // Question is a query for nodes that are outdated, lagging, or due for a restart or reboot.
 type Question struct {
-	// Sees matches the clusters that the caller may see, and versions are compared across all of them. Asks narrows down the
-	// clusters in the result. If Asks is nil, the result covers all visible clusters.
+	// Sees and Asks are filters for clusters. Sees() matches the clusters that the caller may see, and versions are compared across
+	// all of them. Asks() selects the clusters to include in the result. If Asks is nil, the result covers all visible clusters.
 	Sees, Asks func(cluster string) bool
-	// Need selects the nodes with that need. Datastore and Version select the nodes that run that version. If neither is set, all
-	// nodes with any need are listed.
+	// Need filters the nodes by what they need, such as a restart. Datastore and Version filter them by the version that they run.
+	// Without any filter, the result lists every node that needs something.
 	Need               record.Need
 	Datastore, Version string
 	Limit              int

@@ -6,7 +6,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// farBehind has, for each unit, the threshold at which replication lag is highlighted. Other units, such as messages, use
+// farBehind maps each unit of replication lag to the threshold at which the lag is highlighted. Other units, such as messages, use
 // farBehindCount.
 var farBehind = map[string]float64{"seconds": 10, "milliseconds": 10_000, "bytes": 16 << 20}
 

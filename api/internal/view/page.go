@@ -15,7 +15,7 @@ const (
 	hiddenItems = 50      // the size of a read if all items so far were hidden from the caller
 )
 
-// ReadPage reads a page from the store, and ends it after about maxPage bytes. keep filters the items; it may be nil.
+// ReadPage reads a page from the store, and ends it after about maxPage bytes. The optional callback keep filters the items.
 func ReadPage[T any](page store.Page, keep func(*T) bool, read func(store.Page) (items []T, next string, err error)) ([]T, string, error) {
 	all, leftOut := []T{}, 0
 	var size byteCount

@@ -92,8 +92,9 @@ type PictureCopy struct {
 	Source string      `json:"source,omitempty" doc:"The node that this copy replicates from, if known."`
 }
 
-// Draw builds the picture of a cluster. silent has the errors of the agents that did not respond. newest has the newest versions in
-// other clusters, and Draw adds this cluster's versions to it. The node named wanted is always listed.
+// Draw builds the picture of a cluster. The map silent contains the errors of the agents that did not respond. The map newest
+// contains the newest versions in other clusters, and Draw adds this cluster's versions to that map. The argument wanted names a
+// node that must be listed, however large the cluster is.
 func Draw(nodes []record.Node, silent map[string]string, newest Newest, wanted string, now time.Time) Picture {
 	p := Picture{Total: len(nodes), Nodes: []PictureNode{}, Needs: map[string]int{}}
 	for i := range nodes {
@@ -202,7 +203,7 @@ func withException(worst []PictureNode, n PictureNode) []PictureNode {
 	return slices.Insert(worst[:min(len(worst), maxExceptions-1)], at, n)
 }
 
-// tallies returns the counts of the values that are not empty, the most frequent first.
+// tallies returns a count for each non-empty value, with the most frequent value first.
 func tallies(counts map[string]int, older map[string]bool) (all []Tally) {
 	delete(counts, "")
 	for i, value := range slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(counts[b]-counts[a], record.CompareIDs(a, b)) }) {

@@ -31,8 +31,8 @@ type remedyNodes struct {
 
 type remedies map[remedyKey]*remedyNodes
 
-// add counts a node for each remedy that applies to it. If the node's agent does not allow the remedy's action, add records that in
-// n.NotAllowed. upgrade is the newest version in the node's release series, or "" if the node is up to date.
+// add counts a node for each remedy that applies to it. If the node's agent does not allow the remedy's action, the action is listed
+// in n.NotAllowed. The argument upgrade is the newest version in the node's release series, or "" if the node is up to date.
 func (all remedies) add(q *Question, n *surveyedNode, needs []record.Need, upgrade string) {
 	for _, need := range needs {
 		c, action := remedyKey{need: need}, remedyActions[need]
@@ -54,7 +54,8 @@ func (all remedies) add(q *Question, n *surveyedNode, needs []record.Need, upgra
 	}
 }
 
-// list returns the remedies, with upgrades first. whole is true if they cover all clusters that the caller may see.
+// list returns the remedies, with upgrades first. The argument whole is true if the remedies cover all clusters that the caller may
+// see.
 func (all remedies) list(whole bool) []record.Remedy {
 	list := []record.Remedy{}
 	for c, p := range all {
@@ -66,8 +67,8 @@ func (all remedies) list(whole bool) []record.Remedy {
 	return list
 }
 
-// remedy builds a remedy with its run request. The request selects nodes with a where expression. It also lists the clusters if the
-// expression alone could match nodes in other clusters.
+// remedy builds a remedy with its run request. The request selects nodes with a `where` expression. It also lists the clusters if
+// the expression alone could match nodes in other clusters.
 func (p *remedyNodes) remedy(c remedyKey, whole bool) record.Remedy {
 	r := record.Remedy{Need: c.need, Action: record.AllowedBy[remedyActions[c.need]], Datastore: c.target.datastore, Version: c.target.version, NotAllowed: len(p.refusing)}
 	clusters := slices.DeleteFunc(slices.Sorted(maps.Keys(p.nodes)), func(cluster string) bool { return p.refusing[cluster] })

@@ -27,8 +27,8 @@ const DegradedAfter = 3 * time.Second
 
 // Memory gives access to the unfinished runs that the leader holds in memory.
 type Memory interface {
-	// CommittedRun returns an unfinished run as of its last commit. delayed is true while the next commit is waiting for the store,
-	// and run.Waiting then reports that wait.
+	// CommittedRun returns an unfinished run as of its last commit. The result delayed is true while the next commit is waiting for
+	// the store, and run.Waiting then reports that wait.
 	CommittedRun(runID string) (run record.Run, delayed, ok bool)
 	// CommittedNodes returns the records of a run's nodes, sorted by name.
 	CommittedNodes(runID string) ([]record.RunNode, bool)
@@ -41,7 +41,7 @@ type Runs struct {
 	Store store.Store
 	// Memory returns nil while this replica does not lead.
 	Memory func() Memory
-	// StoreUnavailable returns when the store became unavailable, or the zero time. See api.Config.
+	// StoreUnavailable returns the time at which the store became unavailable, or the zero time. See api.Config.
 	StoreUnavailable func() (since time.Time, reason error)
 
 	targets runTargets
@@ -95,7 +95,7 @@ func (r *Runs) committedRun(id string) *committed {
 }
 
 // read calls fromStore, and reports whether the caller must fall back to memory because the store did not respond in time. The
-// fallback is possible only if inMemory is true. If unavailable is also true, read falls back without trying the store.
+// fallback is possible only if inMemory is true. In that case, a store that is known to be unavailable is not tried at all.
 func (r *Runs) read(ctx context.Context, inMemory, unavailable bool, fromStore func(ctx context.Context) error) (degraded bool, err error) {
 	if !inMemory {
 		return false, fromStore(ctx)
@@ -188,7 +188,8 @@ func (r *Runs) Node(ctx context.Context, id, name string) (node record.RunNode, 
 // searchReads is the maximum number of store queries for one page of a text search.
 const searchReads = 3
 
-// List reads a page of runs, filtered by keep. If partial is true, the page comes from memory and has only unfinished runs.
+// List reads a page of runs, filtered by keep(). If the result partial is true, the page comes from memory and contains only
+// unfinished runs.
 func (r *Runs) List(ctx context.Context, filter store.RunFilter, keep func(*record.Run) bool, page store.Page) (items []record.Run, next string, partial bool, err error) {
 	reads := 0
 	c := r.Memory()
@@ -219,8 +220,8 @@ func (r *Runs) Wait(id string) *record.Wait {
 	return r.StoreWait()
 }
 
-// Heads reads a run and the heads of its nodes. The leader serves an unfinished run from memory. Heads takes no read slot, because
-// the calling request already holds one.
+// Heads reads a run and a short form of its node records (see store.Store.RunNodeHeads). The leader serves an unfinished run from
+// memory. Heads takes no read slot, because the calling request already holds one.
 func (r *Runs) Heads(ctx context.Context, id string) (run record.Run, nodes []record.RunNode, after int64, err error) {
 	if c := r.Memory(); c != nil {
 		run, delayed, known := c.CommittedRun(id)

@@ -15,8 +15,8 @@ import (
 const (
 	// SurveyTimeout is the timeout for reading all nodes.
 	SurveyTimeout = 25 * time.Second
-	// A survey is cached for surveyRest times its own duration, and at least for minSurveyLife. A replica therefore spends at most
-	// 2% of a CPU on surveys, regardless of the number of users.
+	// A survey is cached for the time that it took multiplied by surveyRest, but at least for minSurveyLife. A replica therefore
+	// spends at most 2% of a CPU on surveys, regardless of the number of users.
 	surveyRest    = 50
 	minSurveyLife = 2 * time.Second
 	maxSurveyLife = 5 * time.Minute
@@ -43,8 +43,8 @@ type surveyedNode struct {
 // release is a version of a datastore.
 type release struct{ datastore, version string }
 
-// comparedIn returns a key that comparable releases share. Nodes without a driver are compared only within their cluster, because
-// another cluster may run a different datastore.
+// comparedIn returns a key that is equal for releases whose versions can be compared. Nodes without a driver are compared only
+// within their cluster, because another cluster may run a different datastore.
 func (r release) comparedIn(cluster string) string {
 	if r.datastore == "" {
 		return "/" + cluster
@@ -82,7 +82,7 @@ func (s *Surveyor) Survey(ctx context.Context) (*Survey, error) {
 	if last := s.last.Load(); last != nil && time.Now().Before(last.until) {
 		return last, nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), SurveyTimeout) // finish even if the caller gives up, for its next try
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), SurveyTimeout) // finish even if the caller gives up, so that a retry finds the result
 	defer cancel()
 	survey, began := &Survey{readTS: record.Now()}, time.Now()
 	for page := (store.Page{Limit: 1000}); ; {

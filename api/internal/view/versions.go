@@ -33,7 +33,7 @@ func Older(version, than string) bool {
 	return own != "" && !strings.HasPrefix(other+".", own+".") && record.CompareIDs(own, other) < 0
 }
 
-// Newest has the newest version of each datastore among the nodes that were added.
+// Newest maps each datastore to the newest version seen so far.
 type Newest map[string]string
 
 // Add records a version if it is the newest so far for its datastore.
