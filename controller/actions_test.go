@@ -228,8 +228,8 @@ func TestANodeWhoseAgentIsTooOldForSecretsGetsNoActionWithThem(t *testing.T) {
 func TestACommandHasOneNameInARun(t *testing.T) {
 	const command = record.CommandPrefix + "restart"
 	for name, c := range map[string]struct {
-		keys, answers []string // what keys say, and what agents answer
-		want          string   // what is sent for the action restart
+		keys, answers []string // the actions listed in the etcd keys, and in the agents' responses
+		want          string   // the name that is sent for the action "restart"
 	}{
 		"a command of agents that say so in their keys": {keys: []string{command}, answers: []string{command}, want: command},
 		"a command of agents that were restarted since": {keys: []string{record.CommandPrefix + "old"}, answers: []string{command}, want: command},

@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// foresee returns the lines of the starts in the next hours, as "01:00 name: outcome until 02:00 clusters".
+// foresee returns the agenda's scheduled starts for the next hours, formatted as "01:00 name: outcome until 02:00 clusters".
 func (h *campaigns) foresee(hours time.Duration, clusters int) (lines []string) {
 	ctx := h.t.Context()
 	w := &agenda.World{Now: record.Now(), SeesFreeze: func(*record.Freeze) bool { return true }}

@@ -26,7 +26,7 @@ func TestARunThatWaitsForItsApprovalHoldsNoPlaceInTheQueue(t *testing.T) {
 		if waiting.State != record.RunPendingApprove || waiting.QueuedTS != nil || waiting.Waiting == nil || waiting.Waiting.For != record.WaitApproval {
 			t.Fatalf("it is %s, queued %v, waiting %+v", waiting.State, waiting.QueuedTS, waiting.Waiting)
 		}
-		h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunDone) // though it was requested later
+		h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunDone) // this later run overtakes the run that waits for approval
 		h.kill()
 		time.Sleep(2 * time.Hour) // without a leader, nobody can approve
 		h.lead()

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// audit lists the audit, the oldest entry first: "alice pause-run c test RUN".
+// audit returns the audit entries, oldest first, formatted as "alice pause-run c test RUN".
 func (h *installation) audit(runs ...string) []string {
 	h.t.Helper()
 	entries, _, err := h.store.AuditEntries(h.t.Context(), store.AuditFilter{}, store.Page{})
@@ -59,7 +59,7 @@ func TestWhatARequestDoesIsInTheAuditOnce(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(time.Millisecond) // entries are in the order of their times
+			time.Sleep(time.Millisecond) // audit entries are sorted by timestamp
 		}
 		apply := by("alice", "apply")
 		_, err := h.current.Apply(ctx, record.Documents{Schedules: []record.Schedule{hourly()}, Freezes: frozen("sales", time.Hour, 2*time.Hour, "x").Freezes},

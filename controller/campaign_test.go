@@ -21,7 +21,7 @@ import (
 
 var campaignSeeds = flag.Uint("campaigns", 12, "how many random histories of campaigns to judge")
 
-// upgrade takes a minute on each node.
+// upgrade is a playbook that takes a minute on each node.
 const upgrade = "  stages: [{name: s, health: none, steps: [{name: t, action: x/t, args: {delay: 1m}}]}]\n"
 
 // campaigns is an installation with clusters k1, k2… of two nodes each, and a leader.
@@ -107,7 +107,7 @@ func (h *campaigns) read(id string) record.Run {
 	return run
 }
 
-// want lets time pass, and compares the state of the campaign, what it waits for, and the states of its clusters.
+// want advances the clock. It then checks the campaign's state, its wait reason and the states of its clusters.
 func (h *campaigns) want(d time.Duration, want string) {
 	h.t.Helper()
 	run := h.after(d)
@@ -147,7 +147,7 @@ func (h *campaigns) children() []record.Run {
 	return children
 }
 
-// broken makes the actions of these nodes fail, and of no others.
+// broken makes actions fail on exactly the given nodes.
 func (h *campaigns) broken(nodes ...string) {
 	h.fleet.mu.Lock()
 	defer h.fleet.mu.Unlock()
@@ -182,7 +182,7 @@ func TestAfterTheFirstSizesTheNextClusterStartsWhenAnyHasEnded(t *testing.T) {
 		h.begin(`stages: [{name: a, at_once: [1, 2, 2], run: {playbook: timed, params: {delay: '${cluster.labels.slow == "" ? "1m" : cluster.labels.slow}'}}}]`)
 		h.want(moment, "RUNNING: RUNNING PENDING PENDING PENDING PENDING PENDING PENDING")
 		h.want(2*time.Minute, "RUNNING: DONE RUNNING DONE PENDING PENDING PENDING PENDING") // the second wave waits for k2
-		h.want(5*time.Minute, "RUNNING: DONE DONE DONE RUNNING DONE RUNNING PENDING")       // the last does not wait for k4
+		h.want(5*time.Minute, "RUNNING: DONE DONE DONE RUNNING DONE RUNNING PENDING")       // the last wave does not wait for k4
 		if child := h.read(h.cluster("k1").Child().RunID); child.State != record.RunDone || child.FinishTS != nil {
 			t.Errorf("a child is %s and has finish_ts %v while its campaign runs", child.State, child.FinishTS)
 		}
@@ -367,7 +367,7 @@ func TestStagesFollowLabelsAndNoClusterIsLeftOutSilently(t *testing.T) {
 			t.Errorf("the plan is %+v, %v", c, err)
 		}
 		h.want(time.Hour, "RUNNING for wait_after: DONE PENDING PENDING SKIPPED SKIPPED PENDING")
-		h.label("k1", "env: production") // it is finished
+		h.label("k1", "env: production") // k1 has already finished
 		h.label("k3", "env: staging")
 		h.label("k4", "env: production")
 		h.kill()
@@ -476,7 +476,7 @@ func disturbCampaign(h *campaigns, random *rand.Rand) {
 	h.broken("k2.1", "k3.2", "k5.2")
 	h.begin(`stages: [{name: a, targets: 'cluster.id < "k3"', max_failures: 1, run: {playbook: test}, wait_after: 5s},
 		{name: b, at_once: [1, 2], max_failures: ` + oneOf("0", "1") + `, on_failure: ` + oneOf("abort", "pause", "continue") + `, run: {playbook: test}}]`)
-	try := func(run string, command record.Command) { // it may be refused
+	try := func(run string, command record.Command) { // the command may be refused
 		_, _ = h.current.Command(h.t.Context(), record.Request{}, run, command)
 	}
 	commands := []record.Command{{Verb: record.VerbPause}, {Verb: record.VerbPause, All: true}, {Verb: record.VerbResume, All: true},
@@ -484,7 +484,7 @@ func disturbCampaign(h *campaigns, random *rand.Rand) {
 	for i := range 40 {
 		time.Sleep(time.Duration(random.IntN(3)*random.IntN(8000)) * time.Millisecond)
 		switch children := h.children(); random.IntN(9) {
-		case 0, 1: // the leader dies just after a write, or cannot tell whether that was stored
+		case 0, 1: // the leader dies just after a write, or cannot tell whether the write was stored
 			writes := random.IntN(4)
 			lost := make(chan struct{}, writes+1)
 			h.memory.Intercept(func(method string, do func() error) error {

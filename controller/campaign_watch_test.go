@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	// watched takes a little over a minute on each node. Its clusters have 10 minutes to recover.
+	// watched is a playbook that takes a little over a minute on each node. Its clusters have 10 minutes to recover.
 	watched = `stages: [{name: s, health: {timeout: 10m, settle: 10s}, steps: [{name: t, action: x/t, args: {delay: 1m}}]}]`
 	// soak is a campaign that runs in k1, waits for an hour, and then runs in the other clusters. Its placeholder takes extra keys
 	// for the first stage.
 	soak = `stages: [{name: a, targets: 'cluster.id == "k1"', run: {playbook: test}, wait_after: 1h %s}, {name: b, run: {playbook: test}}]`
 )
 
-// report changes the status of a node, in its key and at its agent.
+// report changes a node's status, both in its etcd key and in its agent's responses.
 func (h *campaigns) report(node string, status record.Status) {
 	h.fleet.mu.Lock()
 	h.fleet.down["http://"+node] = status != record.StatusHealthy
@@ -35,7 +35,7 @@ func (h *campaigns) report(node string, status record.Status) {
 	synctest.Wait()
 }
 
-// soaking starts soak, and lets k1 finish. 55 minutes of wait_after are left, and a little more.
+// soaking starts the soak campaign, and lets k1 finish. Afterwards, just over 55 minutes of wait_after remain.
 func (h *campaigns) soaking(keys string) {
 	h.t.Helper()
 	h.document("Playbook", "test", watched)
@@ -43,7 +43,7 @@ func (h *campaigns) soaking(keys string) {
 	h.want(7*time.Minute, "RUNNING for wait_after: DONE PENDING")
 }
 
-// startIn starts a playbook in a cluster, beside the campaign.
+// startIn starts a playbook in a cluster while the campaign is running.
 func (h *campaigns) startIn(cluster, name, spec string) record.Run {
 	h.t.Helper()
 	h.document("Playbook", name, spec)
@@ -155,7 +155,7 @@ func TestAClusterThatFailsBeforeItsNextStageStillGetsThatStage(t *testing.T) {
 	})
 }
 
-// slowLog takes a moment to log the end of the first run that ends. That delays the runner between its last commit and the effects.
+// slowLog is a logger that blocks briefly the first time a run ends. This delays the runner between its last commit and the effects.
 type slowLog struct {
 	hclog.Logger
 	delayed *atomic.Bool
@@ -189,12 +189,12 @@ func TestOnlyWhatGoesDownOutsideTheBatchesOfOtherRunsHoldsACampaign(t *testing.T
 		h.after(moment)
 		h.report("k1.1", record.StatusUnavailable)
 		h.fleet.mu.Lock()
-		clear(h.fleet.down) // the agent stays
+		clear(h.fleet.down) // the agent stays reachable
 		h.fleet.mu.Unlock()
 		h.want(15*time.Minute, "RUNNING for wait_after: DONE PENDING")
-		h.want(6*time.Minute, "RUNNING for health: DONE PENDING") // the other run has left it down
+		h.want(6*time.Minute, "RUNNING for health: DONE PENDING") // the other run has left the node down
 		h.startIn("k1", "repair", slow)
-		h.want(time.Minute, "RUNNING for health: DONE PENDING") // a repair that has only begun has not helped
+		h.want(time.Minute, "RUNNING for health: DONE PENDING") // starting a repair is not enough to end the wait
 	})
 }
 
@@ -293,7 +293,7 @@ func TestAClusterThatCouldNotOpenABatchGoesLast(t *testing.T) {
 				if last := plan.Campaign.Stages[0].Clusters[2]; last.Cluster != "k1" || last.Waiting == nil {
 					t.Errorf("want k1 last in the plan, with a reason; got %+v", last)
 				}
-				h.want(59*time.Minute, "RUNNING for cluster: PENDING DONE PENDING") // it would keep k3 from its window
+				h.want(59*time.Minute, "RUNNING for cluster: PENDING DONE PENDING") // starting k1 could make k3 miss its window
 				h.want(10*time.Minute, "RUNNING: RUNNING DONE DONE")
 				h.want(2*time.Hour, "FAILED: FAILED DONE DONE")
 			})
@@ -338,7 +338,7 @@ func TestChildrenExpireNoSoonerThanTheLastEndOfTheirCampaign(t *testing.T) {
 		h.begin(`stages: [{name: a, run: {playbook: test}}]`)
 		h.want(time.Hour, "FAILED: DONE FAILED")
 		h.tell(h.run, record.Command{Verb: record.VerbResolve, Node: "k2", State: record.NodeDone, Reason: "by hand"})
-		h.tell(h.run, record.Command{Verb: record.VerbRetry}) // it ends in the same commit
+		h.tell(h.run, record.Command{Verb: record.VerbRetry}) // the retried campaign ends again in the same commit
 		run := h.after(moment)
 		for _, child := range h.children() {
 			nodes, _, err := h.store.RunNodes(t.Context(), child.ID, nil, store.Page{})

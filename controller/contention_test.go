@@ -13,8 +13,8 @@ import (
 
 // This file has regression tests for runs and commands that compete with each other.
 
-// TestRunAfterOneThatWasCancelledBetweenTwoWaves: a batch of 1,500 nodes is entered in waves of 1,024; the run is cancelled while the
-// first wave is stored. The next run of the cluster must find all nodes free.
+// The 1,500 nodes of a batch enter it in waves of up to 1,024. The run is cancelled while the first wave is being stored. The next
+// run in the cluster must find all nodes unlocked.
 func TestRunAfterOneThatWasCancelledBetweenTwoWaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 1500, "  stages: [{name: s, batch: \"100%\", health: none, steps: [{name: a, action: x/a, args: {delay: 200ms}}]}]\n")
@@ -47,8 +47,7 @@ func TestRunAfterOneThatWasCancelledBetweenTwoWaves(t *testing.T) {
 	})
 }
 
-// TestRunAfterOneWithAnUnsettledAction: a run ends with an action that may still be running. The next run waits for it two minutes,
-// then the node counts as failed and the run ends.
+// A run ends with an action that may still be running. The next run waits two minutes for that action, then fails the node and ends.
 func TestRunAfterOneWithAnUnsettledAction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 2, "  stages: [{name: s, max_failures: 1, health: none, steps: [{name: a, action: x/a, timeout: 10s, args: {delay: 1h}}]}]\n")
@@ -97,7 +96,7 @@ func TestSharedRunsThatWaitForEachOthersUnsettledActions(t *testing.T) {
 	})
 }
 
-// TestTwoCommandsAtOnceToARunThatHasEnded: both nodes of an ended run are resolved at the same time; both commands must be carried out.
+// Both nodes of an ended run are resolved at the same time. Both commands must be carried out.
 func TestTwoCommandsAtOnceToARunThatHasEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 2, "  stages: [{name: s, batch: 2, max_failures: 2, health: none, steps: [{name: a, action: x/a, timeout: 10s, args: {delay: 1h}}]}]\n")

@@ -1,8 +1,9 @@
 // Package controller does the work of the leader. For each term it takes over the open runs, starts new runs, and passes
 // operators' commands to them.
 //
-// This package has the leader's API, and connects the parts that do the work. Package policy decides what a run does, package run
-// carries out those decisions, and package cluster has the state that runs share. Each other job has a package under internal.
+// This package provides the leader's API, and connects the parts that do the work. Package policy decides what a run does, package
+// run carries out those decisions, and package cluster holds the state that runs share. The remaining parts are in the internal
+// directory.
 package controller
 
 import (
@@ -59,7 +60,7 @@ type Witness interface {
 	Write(ctx context.Context, note []byte) error
 }
 
-// Config has the dependencies and settings of a Controller.
+// Config holds the dependencies and settings of a Controller.
 type Config struct {
 	Store  store.Store
 	Agents agents
@@ -70,8 +71,8 @@ type Config struct {
 	ForgetAfter time.Duration // how long a node stays known after its key in etcd is gone
 	// Ready is called once the controller accepts commands, with the number of runs that it has taken over. It may be nil.
 	Ready func(openRuns int)
-	// StoreUnavailable returns when and why the store stopped responding. The time is zero while the store responds. The function may
-	// be nil.
+	// StoreUnavailable returns the time at which the store stopped responding, and the reason. The time is zero while the store
+	// responds. The function may be nil.
 	StoreUnavailable func() (since time.Time, reason error)
 	// Wall returns the wall-clock time. Schedules follow this clock even if it jumps. If Wall is nil, they use the term's clock.
 	Wall func() time.Time
@@ -99,7 +100,7 @@ type Controller struct {
 	config Config
 
 	mu   sync.RWMutex
-	term *term // nil while it does not lead
+	term *term // nil while this replica is not the leader
 }
 
 // New returns a Controller. It does nothing until Run is called.
@@ -154,7 +155,7 @@ func (c *Controller) write(ctx context.Context, request record.Request,
 	})
 }
 
-// inTerm calls do with the context of the term, and waits for the result until ctx ends. Every run must be created this way: if a
+// inTerm calls do() with the context of the term, and waits for the result until ctx ends. Every run must be created this way: if a
 // disconnect could interrupt the write, a run might be stored and get no runner.
 func (c *Controller) inTerm(ctx context.Context, do func(ctx context.Context, t *term) (record.Run, error)) (record.Run, error) {
 	t, err := c.current()
@@ -184,7 +185,7 @@ func (c *Controller) inTerm(ctx context.Context, do func(ctx context.Context, t 
 	}
 }
 
-// once calls do, unless a request with the same idempotency key has already been carried out.
+// once calls do(), unless a request with the same idempotency key has already been carried out.
 func (t *term) once(ctx context.Context, request record.Request,
 	do func(ctx context.Context, written *record.RequestRecord) (record.Run, error)) (record.Run, error) {
 	return store.DoOnce(ctx, &t.keys, store.Once[record.Run]{
@@ -207,7 +208,7 @@ func (t *term) replay(ctx context.Context, done record.IdempotencyRecord) (recor
 	return run, nil
 }
 
-// inTerm calls do in the current term. The context of do ends with the term, or with ctx.
+// inTerm calls do() with a context that is cancelled when the current term or ctx ends.
 func inTerm[T any](ctx context.Context, c *Controller, do func(context.Context, *term) (T, error)) (none T, _ error) {
 	t, err := c.current()
 	if err != nil {

@@ -100,7 +100,7 @@ func TestCommitInDoubtLandsOnce(t *testing.T) {
 	}
 }
 
-// Each commit takes a while, so an action that did not wait for it would reach its agent first.
+// Commits are slow in this test. An action that was sent too early would therefore reach its agent before it is stored.
 func TestEveryActionIsStoredBeforeItIsSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 3, slow)
@@ -383,7 +383,7 @@ func TestSharedRunsNeverActOnOneNodeAtTheSameTime(t *testing.T) {
 	})
 }
 
-// The test tries every order of the stored queue positions of a running run and a queued run.
+// One run is running and another is queued. The test tries their stored queue positions in every order.
 func TestNoTakeoverRunsTwoExclusiveRuns(t *testing.T) {
 	for _, places := range [][2]int{{0, 1}, {1, 1}, {1, 0}} {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 
 // The methods in this file read from memory, so they also work while the store is unavailable.
 
-// CommittedRun returns the last committed state of a run that this leader is advancing. If the store delays the run, waiting is
-// true and r.Waiting has the reason.
+// CommittedRun returns the last committed state of a run that this leader is advancing. If the run is waiting for the store, the
+// second result is true and r.Waiting contains the reason.
 func (c *Controller) CommittedRun(runID string) (r record.Run, waiting, ok bool) {
 	owner := c.owner(runID)
 	if owner == nil {

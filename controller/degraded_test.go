@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// away makes every write fail until it is called with false.
+// away simulates a store outage. After away(true), every write fails until away(false).
 func (h *installation) away(away bool) {
 	if !away {
 		h.memory.Intercept(nil)

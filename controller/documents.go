@@ -165,8 +165,8 @@ func (c *Controller) DeleteCluster(ctx context.Context, request record.Request, 
 	return err
 }
 
-// Save carries out a write that no run depends on, once per idempotency key. It calls save with the term and the request's
-// record, which save must store together with its own data.
+// Save carries out a write that no run depends on, once per idempotency key. It passes the term and the request's record to save().
+// The callback must store that record together with its own data.
 func (c *Controller) Save(ctx context.Context, request record.Request, about record.AuditTarget,
 	save func(ctx context.Context, term int64, written *record.RequestRecord) error) error {
 	_, err := c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {

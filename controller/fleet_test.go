@@ -38,12 +38,12 @@ type fleet struct {
 
 	kinds      map[string][]string      // the actions that each agent reports, if any
 	hangs      map[string]bool          // agents that hang when asked for their actions
-	reports    map[string]wire.NodeInfo // in place of the usual answer
+	reports    map[string]wire.NodeInfo // overrides the usual status response, by node
 	kindsAsked int
 	infosAsked int
 	maxAge     time.Duration // the highest wire.MaxAge of all status requests
 
-	downtime   time.Duration        // how long a node is UNHEALTHY after an action on it has ended; 0: it never is
+	downtime   time.Duration        // how long a node stays UNHEALTHY after an action, or 0 if it stays healthy
 	latency    func() time.Duration // the delay of status responses; may be nil
 	outAtOnce  int                  // the peak number of nodes that ran an action or were UNHEALTHY
 	startOrder []string             // the nodes on which actions started, in order
@@ -67,7 +67,7 @@ func (f *fleet) outNow() map[string]bool {
 
 type fakeAgent struct {
 	actions map[string]*fakeAction
-	starts  []string // "step", in order
+	starts  []string // the IDs of the actions that have started, in order
 }
 
 type fakeAction struct {
@@ -270,20 +270,20 @@ func (f *fleet) starts() (byID map[string]int, byNode map[string]int) {
 	return byID, byNode
 }
 
-// installation is a store, agents, members, and the controllers that lead one after the other.
+// installation is a test setup with a store, agents, nodes and a succession of leaders.
 type installation struct {
 	t       testing.TB
 	store   store.Store
 	memory  *storetest.Memory // the store, if the test uses the in-memory store
 	fleet   *fleet
 	nodes   []string
-	keys    map[string][]string // the kinds that keys report
+	keys    map[string][]string // the action kinds that each node's etcd key lists
 	join    chan membership.Update
 	current *controller.Controller
-	aside   []record.NodeKey // set aside by the next leader
+	aside   []record.NodeKey // the next leader's Config.SetAside
 	wall    func() time.Time // the next leader's Config.Wall
 	wrap    func(store.Store) store.Store
-	log     hclog.Logger // of the next leader
+	log     hclog.Logger // the next leader's logger
 	hooks   *notify.Hooks
 	witness controller.Witness
 	// scheduleResult is the next leader's Config.ScheduleResult.

@@ -47,7 +47,7 @@ func TestNoRunStartsInAFrozenCluster(t *testing.T) {
 		time.Sleep(time.Hour)
 		h.wantFrozen("later")
 		h.applyLive(frozen("longer", 0, 4*time.Hour, "?"))
-		h.wantFrozen("longer") // it ends later
+		h.wantFrozen("longer") // this freeze is reported because it ends later
 		h.kill()
 		h.lead() // the new leader reads the freezes from the store
 		h.wantFrozen("longer")
@@ -162,7 +162,7 @@ func TestARunWaitsForTheEndOfAFreezeAlsoUnderTheNextLeader(t *testing.T) {
 			t.Fatalf("it has not gone on: %v", run.Counts)
 		}
 		ends := *run.Waiting.Until
-		time.Sleep(time.Until(ends)) // it goes on by itself
+		time.Sleep(time.Until(ends)) // the run continues without a command
 		run = h.await(id, record.RunDone)
 		if late := run.EndTS.Sub(ends); late < 90*time.Second || late > 95*time.Second {
 			t.Errorf("it ends %s after the freeze", late)

@@ -158,7 +158,7 @@ func (h *holds) granted(name, node string, ask ...record.HoldRequest) *holding {
 	return one
 }
 
-// report changes what a node's agent and its key say.
+// report changes a node's facts, both in its agent's responses and in its etcd key.
 func (h *holds) report(node, status, role, boot string) {
 	h.fleet.mu.Lock()
 	h.fleet.reports["http://"+node] = wire.NodeInfo{NodeID: node, NodeStatus: wire.FormatStatus(status, ""), Role: role, BootID: boot}
@@ -509,7 +509,7 @@ func TestAHoldEndsIfItsAgentReturnsWithoutJournalAndWithoutRejoin(t *testing.T) 
 		h.lead()
 		held := h.granted("ann", "node-1")
 		h.free(held)
-		h.pass(3 * time.Second) // rejoin is done, and the node has not settled
+		h.pass(3 * time.Second) // the rejoin step is done, but the node's settle time has not passed
 		h.want(held, record.HoldReleased)
 
 		reinstalled := h.key("node-1")
@@ -687,7 +687,7 @@ func TestAHoldThatStaysBlockedDoesNotStopARun(t *testing.T) {
 	})
 }
 
-// Holders come, work, die and give up at random, beside runs and takeovers.
+// Holders request holds, work, die and give up at random. Meanwhile, runs start and the leader changes.
 func TestNeverTwoNodesAreOutWhateverHoldersAndLeadersDo(t *testing.T) {
 	for seed := range uint64(8) {
 		if testing.Short() && seed > 0 {

@@ -31,7 +31,7 @@ func (w *weighed) Commit(ctx context.Context, term int64, commit record.Commit) 
 	return w.Store.Commit(ctx, term, commit)
 }
 
-// largeArguments runs one batch of nodes with 900 KB of arguments each to its end.
+// largeArguments completes a run with a single batch, in which each node gets 900 KB of arguments.
 func largeArguments(t *testing.T, primary store.Store, nodes int) {
 	w := &weighed{Store: primary}
 	h := newInstallationOn(t, w, nodes, `  params: [{name: text, type: string}]

@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// shownNodes returns the node states of a run that its readers see.
+// shownNodes returns a run's node states as clients see them.
 func shownNodes(t *testing.T, run *live.Run) map[string]record.NodeState {
 	t.Helper()
 	_, data, _ := strings.Cut(string(run.After(0).Text), "data: ")
@@ -59,7 +59,7 @@ func TestWhoFollowsARunIsShownTheRightNodesAcrossLeaders(t *testing.T) {
 			defer runs.Leave(shown)
 			compare := func() {
 				t.Helper()
-				time.Sleep(time.Second) // for the last update
+				time.Sleep(time.Second) // wait for the last update
 				nodes, err := h.store.RunNodeHeads(t.Context(), id)
 				if err != nil {
 					t.Fatal(err)

@@ -50,8 +50,8 @@ func badPayload(commit *record.Commit) string {
 	return ""
 }
 
-// If the store cannot name the node, the whole run ends. Other runs of the cluster continue, and the store is not reported as
-// unavailable.
+// If the store does not say which node's record it refused, the whole run ends. Other runs of the cluster continue, and the store is
+// not reported as unavailable.
 func TestARecordThatCannotBeStoredEndsItsOwnNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		err   func(node string) error
@@ -79,7 +79,7 @@ func TestARecordThatCannotBeStoredEndsItsOwnNode(t *testing.T) {
 						return nil
 					}}
 				}
-				if c.err == nil { // its record is refused without the payload too
+				if c.err == nil { // the node's record is refused even without the payload
 					h.wrap = func(s store.Store) store.Store {
 						return refusingStore{Store: s, commit: func(commit *record.Commit) error {
 							for _, n := range commit.Nodes {

@@ -45,7 +45,7 @@ func TestAHookIsToldOfAStartThatWasSkippedAlsoByTheNextLeader(t *testing.T) {
 	}
 	h.lead()
 	defer func() { h.kill() }()
-	h.applySchedule(hourly(func(s *record.Schedule) { // it is due once, and too late
+	h.applySchedule(hourly(func(s *record.Schedule) { // the schedule has a single due time, which it misses
 		s.Spec.StartWithin, s.CreatedTS, s.Spec.Cron = "1s", record.Now().Add(-time.Hour), ""
 		at := record.Now().Add(-30 * time.Minute)
 		s.Spec.At = &at

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// hourly is a schedule of the test's playbook at every full hour.
+// hourly returns a schedule that runs the test's playbook every hour, on the hour.
 func hourly(change ...func(*record.Schedule)) record.Schedule {
 	s := record.Schedule{Name: "s", CreatedTS: record.Now(), Spec: record.ScheduleSpec{Playbook: "test", Cluster: "c", Cron: "0 * * * *",
 		TimeZone: "UTC", StartWithin: "30m", IfRunning: record.IfRunningSkip}}
@@ -278,7 +278,7 @@ func TestAScheduleSkipsOrQueuesWhileARunIsInTheWay(t *testing.T) {
 	}
 }
 
-// named returns a schedule of the test's playbook with its own name.
+// named returns a schedule for the test's playbook, with the given name and cron expression.
 func named(name, cron string) record.Schedule {
 	return hourly(func(s *record.Schedule) { s.Name, s.Spec.Cron = name, cron })
 }

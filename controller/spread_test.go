@@ -65,8 +65,8 @@ func TestAPatternAndAWhereRunAPlaybookOnThoseNodesOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.want(moment, "RUNNING: RUNNING PENDING PENDING")
-		h.atVersion("2", "k3.1", "k3.2") // somebody else was faster
-		h.atVersion("1", "k5.1")         // it was not in the plan
+		h.atVersion("2", "k3.1", "k3.2") // somebody else has upgraded these nodes first
+		h.atVersion("1", "k5.1")         // this node was not in the plan
 		h.kill()
 		h.lead()
 		h.want(10*time.Minute, "DONE: DONE SKIPPED DONE")

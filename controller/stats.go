@@ -16,7 +16,7 @@ type Stats struct {
 	// for a person.
 	Campaigns       map[record.RunState]int
 	WaitingChildren int
-	// Waiting has the start of the longest current wait, for each wait reason.
+	// Waiting holds the start time of the longest current wait, for each wait reason.
 	Waiting  map[record.WaitReason]time.Time
 	Clusters map[string]cluster.Stats // node counts, by cluster
 	// Unsettled counts the actions of all runs whose outcome is unknown and that may still be running.

@@ -47,7 +47,7 @@ type term struct {
 	// changing is a lock that serializes writes of documents, so that the caches change in the same order as the store.
 	changing chan struct{}
 
-	work chan func(ctx context.Context) error // passes functions from spawn to run, which starts them and waits for them
+	work chan func(ctx context.Context) error // passes functions from spawn() to run(), which starts them and waits for them
 	over chan struct{}                        // closed when the term accepts no more work
 	fail context.CancelCauseFunc              // ends the term with an error
 
@@ -125,13 +125,13 @@ func (t *term) addServices(config Config) {
 	})
 }
 
-// nodesChanged passes a change of the inventory to the holds and the runs.
+// nodesChanged forwards an inventory change to the holds and the runs.
 func (t *term) nodesChanged(cluster string, complete bool, present []record.Node, gone []string) {
 	t.holds.NodesChanged(present)
 	t.runners.Members(cluster, complete, present, gone)
 }
 
-// takeOver loads the documents, continues the open runs, and then calls ready.
+// takeOver loads the documents, continues the open runs, and then calls ready().
 func (t *term) takeOver(ctx context.Context, ready func(open int)) error {
 	if err := t.loadDocuments(ctx); err != nil {
 		return err
@@ -149,7 +149,7 @@ func (t *term) startOnce(ctx context.Context, req start.Request) (record.Run, er
 	})
 }
 
-// run leads until ctx ends or the term fails. Once the term accepts commands, run calls ready with the number of open runs.
+// run does the leader's work until ctx ends or the term fails. Once commands are accepted, it calls ready() with the number of open runs.
 func (t *term) run(ctx context.Context, ready func(open int)) error {
 	ctx, t.fail = context.WithCancelCause(ctx)
 	defer t.fail(nil)
@@ -205,9 +205,9 @@ func (t *term) reason(ctx context.Context, err error) error {
 // higherTerm handles an agent that reports a later term. Normally it ends this term and returns true, so that the next term can
 // start above the reported one.
 //
-// It returns false if no election can have reached the reported term, or if the node has ended a term before. This leader then
-// cannot use the agent. The exceptions keep a single agent from raising terms without limit, or from making one leader after
-// another step down.
+// It returns false if the reported term is too high to come from a real election, or if this node has already made a leader step
+// down. This leader then cannot use the agent. The exceptions keep a single agent from raising terms without limit, or from making
+// one leader after another step down.
 func (t *term) higherTerm(node record.NodeKey, reported int64) bool {
 	t.setAsideMu.Lock()
 	defer t.setAsideMu.Unlock()
@@ -224,7 +224,7 @@ func (t *term) higherTerm(node record.NodeKey, reported int64) bool {
 	return false
 }
 
-// spawn runs work in a goroutine of the term. It returns false if the term is over. If work returns an error, the term ends.
+// spawn runs work() in a goroutine of the term. It returns false if the term is over. If work() returns an error, the term ends.
 func (t *term) spawn(work func(ctx context.Context) error) bool {
 	select {
 	case t.work <- work:

@@ -37,7 +37,7 @@ func (h *installation) setDown(node string, down bool) {
 	h.fleet.down["http://"+node] = down
 }
 
-// awaitFinished waits until the run and all its records are stamped.
+// awaitFinished waits until the run and all its records have a finish_ts.
 func (h *installation) awaitFinished(id string) record.Run {
 	h.t.Helper()
 	for range 10_000 {
@@ -82,7 +82,7 @@ func TestARunIsFinishedOnceNothingOfItIsUnsettled(t *testing.T) {
 		h.lead()
 		defer h.kill()
 		next := h.start(record.Request{}, record.RunRequest{Playbook: "next"}).ID
-		run := h.await(next, record.RunRunning) // it need not wait for its turn
+		run := h.await(next, record.RunRunning) // the next run is not queued behind the ended run
 		time.Sleep(time.Second)
 		if run, _ = h.store.Run(t.Context(), next); run.Waiting == nil || run.Waiting.For != record.WaitUnsettled || run.Waiting.Node != "node-1" {
 			t.Errorf("the next run is %s and waits for %+v", run.State, run.Waiting)

@@ -158,7 +158,7 @@ func (b *builder) number(at time.Time) int {
 	return int((at.Unix() + int64(offset)) / secondsOfDay)
 }
 
-// dayOf returns the index of the day that contains at. Past times count as today.
+// dayOf returns the index of the day that contains the given time. Past times count as today.
 func (b *builder) dayOf(at time.Time) int { return max(0, b.number(at)-b.today()) }
 
 func (b *builder) addStart(s *schedule, at time.Time, collisions []Collision) {
@@ -175,7 +175,7 @@ func (b *builder) addPeriod(p period, index int, until time.Time) {
 	for at != nil && at.Before(until) {
 		line := p.line
 		line.TS, line.Ongoing, line.EndTS = *at, at.Equal(b.now), p.Ends(*at)
-		for line.EndTS != nil && p.Holds(*line.EndTS) { // Ends gave up in a chain of gapless windows, so continue the search
+		for line.EndTS != nil && p.Holds(*line.EndTS) { // Ends() stops early in a long series of adjacent windows, so continue the search
 			if line.EndTS.After(until) {
 				line.EndTS = nil
 			} else {
@@ -196,7 +196,7 @@ func (b *builder) addPeriod(p period, index int, until time.Time) {
 	}
 }
 
-// add adds a line, or merges it with those of the same source.
+// add adds a line, or merges it with the earlier lines from the same source.
 func (b *builder) add(line AgendaLine, index int) {
 	from := source{b.dayOf(line.TS), line.Kind, line.Name, index}
 	lines := append(b.lines[from], line)

@@ -18,7 +18,7 @@ const (
 	CauseSchedule = "schedule"
 )
 
-// The outcomes for a start that collides.
+// The possible outcomes of a scheduled start that is blocked.
 const (
 	Skipped = "skipped"
 	Waits   = "waits"
@@ -47,9 +47,9 @@ type finding struct {
 	window               string // the owner of the closed window: cluster, playbook or campaign
 	either               bool   // either of the two runs may come first
 
-	shares   string    // a schedule whose run waits for the same opening
+	shares   string    // another schedule whose run waits for the same window or freeze
 	until    time.Time // zero if the wait lasts until another run ends
-	varies   bool      // until is earlier in some of the clusters
+	varies   bool      // the wait ends earlier in some of the clusters
 	clusters names
 }
 

@@ -13,16 +13,17 @@ import (
 )
 
 const (
-	// maxSteps bounds a forecast. A step is one due time in one class of clusters.
+	// maxSteps limits the work of a forecast. One step evaluates one due time for one group of equivalent clusters.
 	maxSteps = 200_000
 	// maxWaits limits how many consecutive freezes and closed windows the forecast follows for one start.
 	maxWaits = 30
 )
 
-// never stands for an end that is not known.
+// never is a placeholder for an unknown end time.
 var never = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// advance evaluates all due times before until, in order. If it has to stop early, it returns the first due time that it did not evaluate.
+// advance evaluates all due times in order, up to the argument until. If it has to stop early, it returns the first due time that it
+// did not evaluate.
 func (f *forecast) advance(ctx context.Context, until time.Time, decided func(*schedule, time.Time, []Collision)) (stopped *time.Time) {
 	for len(f.due) > 0 && f.due[0].next.Before(until) {
 		at := f.due[0].next
@@ -43,14 +44,14 @@ func (f *forecast) advance(ctx context.Context, until time.Time, decided func(*s
 	return nil
 }
 
-// skipTo skips all due times that are earlier than at.
+// skipTo skips all due times that are earlier than the given time.
 func (f *forecast) skipTo(at time.Time) {
 	for len(f.due) > 0 && f.due[0].next.Before(at) {
 		f.moveFirst(at.Add(-time.Nanosecond))
 	}
 }
 
-// moveFirst advances the earliest schedule to its first due time that is later than after.
+// moveFirst takes the schedule that is due first, and advances it to its next due time after the given time.
 func (f *forecast) moveFirst(after time.Time) {
 	f.steps++
 	if next, comes := f.due[0].times.Next(after); comes {
@@ -79,14 +80,14 @@ func (r *rules) frozen(at time.Time) (*choose.Freeze, time.Time) {
 	return r.held, r.heldTo
 }
 
-// opening is when a run can open its first batch, and what it waits for until then.
+// opening holds the time at which a run can open its first batch, and what the run waits for until then.
 type opening struct {
 	at     time.Time
 	window string // the owner of the first closed window: "cluster", "playbook" or "campaign"
 	freeze string // the first freeze that blocks the run
 }
 
-// opening computes when all freezes and windows first allow a run that is due at the given time. campaign may be nil.
+// opening computes the earliest time at which freezes and windows let a due run begin. The argument campaign may be nil.
 func (r *rules) opening(campaign, spec *playbook.Spec, due time.Time) opening {
 	key := [2]*playbook.Spec{campaign, spec}
 	if known := r.openings[key]; due.Before(known.at) {
@@ -121,7 +122,7 @@ func (r *rules) opening(campaign, spec *playbook.Spec, due time.Time) opening {
 	return o
 }
 
-// place is a scheduled run's entry in the queue of a class of clusters.
+// place is the queue entry of a scheduled run. Equivalent clusters (see the type class) share one queue.
 type place struct {
 	*start
 	target *target
@@ -135,7 +136,7 @@ type start struct {
 	found []finding
 }
 
-// recall adds the schedule's last run to the forecast if that run is waiting for a window or a freeze. wait may be nil.
+// recall adds the schedule's last run to the forecast if that run is waiting for a window or a freeze. The argument wait may be nil.
 func (s *schedule) recall(wait *record.Wait) {
 	if wait == nil || wait.For != record.WaitWindow && wait.For != record.WaitFreeze && (wait.For != record.WaitCluster || wait.Until == nil) {
 		return
@@ -150,7 +151,7 @@ func (s *schedule) recall(wait *record.Wait) {
 // skips reports whether the schedule skips a blocked start rather than queueing it.
 func (s *schedule) skips() bool { return s.Spec.IfRunning == record.IfRunningSkip }
 
-// decide makes the scheduler's checks for a due time, and then the run's own checks in each cluster.
+// decide simulates the scheduler's checks for a due time, and then the run's own checks in each cluster.
 func (s *start) decide() {
 	if s.skips() && s.mode != spreads && !s.waitsUntil.Before(s.at) {
 		s.note(finding{cause: CauseSchedule, outcome: Skipped, with: s.Name, until: s.waitsUntil}, s.clusters)
@@ -236,7 +237,7 @@ func (p place) meetOthers(closed *finding, deadline time.Time) bool {
 	return true
 }
 
-// behind returns the finding for a run that is blocked by other.
+// behind returns the finding for a run that is blocked by the other run.
 func (p place) behind(other place) finding {
 	f := finding{cause: CauseSchedule, outcome: Queued, with: other.Name}
 	if other.begins.After(p.at) {

@@ -60,10 +60,10 @@ type sharedWindows struct {
 type class struct {
 	rules    *rules
 	clusters names
-	queue    []place // the runs that have not begun before the current time
+	queue    []place // the runs that are still waiting at the forecast's current time
 }
 
-// target is a playbook that a schedule starts in a class of clusters.
+// target is a playbook that a schedule starts in a group of equivalent clusters.
 type target struct {
 	class    *class
 	playbook string
@@ -99,7 +99,7 @@ type forecast struct {
 	schedules []*schedule
 	due       dueFirst
 	windows   map[string]*sharedWindows
-	frozen    []names // the clusters of each freeze
+	frozen    []names // for each freeze, the clusters to which it applies
 	steps     int
 }
 
@@ -187,7 +187,7 @@ func (f *forecast) playbook(name string, revision int64) *playbook.Spec {
 	return &playbook.Spec{}
 }
 
-// eachTarget calls found for each cluster in which a schedule starts a playbook.
+// eachTarget calls found() for each cluster in which a schedule starts a playbook.
 func (f *forecast) eachTarget(s *schedule, all *fleet, found func(cluster string, t target)) {
 	if s.mode == single {
 		found(s.Spec.Cluster, target{playbook: s.Spec.Playbook, spec: s.spec})
@@ -213,8 +213,8 @@ func (f *forecast) eachTarget(s *schedule, all *fleet, found func(cluster string
 	}
 }
 
-// rulesOf returns a cluster's rules, and adds the cluster to the lists for its windows and freezes. Clusters with equal rules get
-// the same object.
+// rulesOf returns a cluster's rules, and records which windows and freezes apply to the cluster. Clusters with equal rules get the
+// same object.
 func (f *forecast) rulesOf(c *Cluster, known map[string]*rules) *rules {
 	var of choose.Rules
 	key := ""

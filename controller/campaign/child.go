@@ -17,12 +17,13 @@ func works(n *ledger.Node) bool {
 	return n.Followed() && !n.NeedsPerson()
 }
 
-// hadChild reports whether a child of the cluster has ever been created.
+// hadChild reports whether the campaign has ever created a child run in the cluster.
 func hadChild(n *ledger.Node) bool {
 	return len(n.Children) > 1 || n.Child() != nil && n.Child().State != ""
 }
 
-// startChild retries a cluster's child run, or creates a new child. It returns false if it fails the cluster instead.
+// startChild retries a cluster's child run, or creates a new child. If that is not possible, it marks the cluster as failed and
+// returns false.
 func (e *Engine) startChild(stage *playbook.Stage, n *ledger.Node, wave int) bool {
 	revision, last := e.ledger.Run.Campaign.Revisions[stage.Run.Playbook], n.Child()
 	if last != nil && last.Stage != stage.Name {
@@ -63,7 +64,7 @@ func (e *Engine) startChild(stage *playbook.Stage, n *ledger.Node, wave int) boo
 	return true
 }
 
-// follow makes the campaign wait for the end of a cluster's child.
+// follow makes the campaign wait until the child run in a cluster has ended.
 func (e *Engine) follow(n *ledger.Node) {
 	e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageActing, nil)
 	e.ledger.SetNodeError(n, nil)
@@ -95,7 +96,7 @@ func (e *Engine) giveOrders() {
 	}
 }
 
-// stillWanted reports whether the start or retry of a cluster's child may go ahead. An earlier leader may have decided it long ago.
+// stillWanted reports whether the start or retry of a cluster's child may go ahead. An earlier leader may have issued the order long ago.
 func (e *Engine) stillWanted(n *ledger.Node) bool {
 	return e.ledger.Running() && e.worse == nil && e.relabelled(&e.ledger.Spec.Stages[e.ledger.SpecIndex(n.Child().Stage)], n) == nil
 }
@@ -154,7 +155,7 @@ func (e *Engine) onResult(result Result) {
 	e.sync(n)
 }
 
-// repaired reports whether operators have resolved all nodes that a run left unfinished, and nothing else went wrong. run may be nil.
+// repaired reports whether operators have resolved all nodes that a run left unfinished, and nothing else went wrong. The run may be nil.
 func repaired(run *record.Run) bool {
 	if run == nil {
 		return false
@@ -168,7 +169,7 @@ func repaired(run *record.Run) bool {
 	return run.State.Final() && run.Counts[record.NodeDone] > 0 && run.Unsettled == 0 && (run.Error == nil || slices.Contains(forNodes, run.Error.Code))
 }
 
-// remember caches the latest state of a child. run may be nil.
+// remember caches the latest state of a child run, which may be nil.
 func (e *Engine) remember(run *record.Run) {
 	if run != nil && (e.children[run.ID] == nil || e.children[run.ID].Rev < run.Rev) {
 		e.children[run.ID] = run

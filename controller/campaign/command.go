@@ -145,8 +145,8 @@ func (e *Engine) retry(c policy.Command) {
 	}
 }
 
-// resolve marks a failed or pending cluster as done with its stage, on an operator's word. If the cluster became unhealthy after its
-// child ended, resolve only accepts the cluster's current health.
+// resolve marks a failed or pending cluster as done with its stage, at an operator's request. If the cluster became unhealthy after
+// its child ended, resolve only accepts the cluster's current health.
 func (e *Engine) resolve(c policy.Command) {
 	n := e.ledger.Node(c.Node)
 	c.Report(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
@@ -169,7 +169,8 @@ func (e *Engine) askApproval(stage *playbook.Stage) {
 	e.ledger.SetStageWait(choose.ApprovalWait(e.view, stage.Approval, stage.Name, e.ledger.Now, until))
 }
 
-// awaitApproval waits for an approval, and applies on_timeout once the deadline has passed. It returns true in that case.
+// awaitApproval waits for an approval, and applies on_timeout once the deadline has passed. It returns true if the approval has
+// timed out.
 func (e *Engine) awaitApproval(approval *playbook.Approval, stage string, until *time.Time) bool {
 	if !e.ledger.Due(until) {
 		e.wait = choose.ApprovalWait(e.view, approval, stage, e.ledger.Now, until)

@@ -1,7 +1,7 @@
 // Package campaign is the engine of a campaign: a run whose nodes are clusters, and whose work is to start a child run in each.
 //
-// Like package policy it uses no clock, network, log or store, and it changes its records through a ledger. Apply returns one commit, and
-// the orders to carry out once that is stored. Orders follow from the records, so a new leader repeats them.
+// Like package policy it uses no clock, network, log or store, and it changes its records through a ledger. Apply returns one
+// commit, and the orders to carry out once the commit is stored. Orders are derived from the records, so a new leader repeats them.
 //
 // These rules hold for any order of inputs:
 //

@@ -79,7 +79,7 @@ type Engine struct {
 
 	// The following fields are not stored. A new leader rebuilds them.
 	children  map[string]*record.Run // the latest known state of each child, by run id
-	sent      map[string]int         // the number of each child's order in flight
+	sent      map[string]int         // for each child, the sequence number of the order in flight
 	holds     map[*ledger.Node]*record.Wait
 	degraded  map[*ledger.Node]time.Time // when a cluster was last found unable to open a batch
 	reviewing map[*ledger.Node]bool
@@ -155,8 +155,8 @@ func Gone(child record.Run) record.Run {
 		Error: &record.Error{Code: record.CodeNoSuchNode, Data: record.Document{"run": child.ID}}}
 }
 
-// Apply processes inputs. It returns one commit, the effects to carry out once that commit is stored, and the refusals by index in
-// in.Commands.
+// Apply processes inputs. It returns one commit, the effects to carry out once that commit is stored, and the errors of refused
+// commands. The errors are keyed by the command's index in in.Commands.
 func (e *Engine) Apply(now time.Time, in Inputs) (record.Commit, Effects, map[int]*record.RejectedError) {
 	e.ledger.SetNow(now)
 	e.effects, e.wait = Effects{}, nil
@@ -251,14 +251,14 @@ func (e *Engine) finish() {
 	e.wakeAt(e.ledger.NextHeartbeat())
 }
 
-// wakeAt requests an Apply no later than at, which is a time on the ledger's clock. It ignores nil.
+// wakeAt requests an Apply no later than the given time on the ledger's clock. It does nothing if the time is nil.
 func (e *Engine) wakeAt(at *time.Time) {
 	if at != nil && (e.effects.WakeAt == nil || at.Add(-e.ledger.Offset).Before(*e.effects.WakeAt)) {
 		e.effects.WakeAt = new(at.Add(-e.ledger.Offset))
 	}
 }
 
-// changeCampaign updates a copy of Run.Campaign and stores it. change must replace maps and slices rather than modify them.
+// changeCampaign updates a copy of Run.Campaign and stores it. The callback must replace maps and slices rather than modify them.
 func (e *Engine) changeCampaign(change func(*record.Campaign)) {
 	campaign := *e.ledger.Run.Campaign
 	change(&campaign)
@@ -275,7 +275,7 @@ func (e *Engine) end() {
 	left := e.ledger.Filter(func(n *ledger.Node) bool { return n.State.Retried() })
 	switch {
 	case outcome == record.RunCancelled, outcome == record.RunFailed && why.Code != record.CodeClustersFailed:
-	case outcome == record.RunFailed && e.overspent() >= 0: // more clusters may have failed since
+	case outcome == record.RunFailed && e.overspent() >= 0: // more clusters may have failed in the meantime
 		why = e.budgetError(e.overspent())
 	case len(failed) > 0:
 		outcome, why = record.RunFailed, &record.Error{Code: record.CodeClustersFailed, Data: failures(failed)}
@@ -330,7 +330,7 @@ func failures(failed []*ledger.Node) record.Document {
 	return record.Document{"failed": int64(len(failed)), "named": choose.NameFailed(failed)}
 }
 
-// withText adds a text to data, unless it is empty.
+// withText sets data[key] to the text, unless the text is empty.
 func withText(data record.Document, key, text string) record.Document {
 	if text != "" {
 		data[key] = text

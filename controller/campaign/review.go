@@ -25,7 +25,7 @@ type Findings struct {
 	watch   *record.Watch // nil if the playbook has no health check
 }
 
-// Find performs a review. spec and nodes belong to the child. known is the current state of the cluster's nodes.
+// Find performs a review, given the child run's spec and node records. The argument known is the current state of the cluster's nodes.
 func (r Review) Find(spec *playbook.Spec, nodes []record.RunNode, known []record.Node) Findings {
 	f, w := Findings{Review: r}, record.Watch{Stage: r.Child.Stage}
 	effects, touched, healthy := map[string]map[string]record.Effect{}, map[string]bool{}, map[string]bool{}
@@ -51,7 +51,8 @@ func (r Review) Find(spec *playbook.Spec, nodes []record.RunNode, known []record
 			w.Stopped = append(w.Stopped, n.ID())
 		}
 	}
-	// Record the nodes that are expected to be down. A node that died after its health check, or independently of the run, is not.
+	// Record the nodes that are expected to be down. This excludes a node that died after its health check, or for reasons unrelated to
+	// the run.
 	for i := range known {
 		id := known[i].NodeID
 		if known[i].Status != record.StatusHealthy && !healthy[id] && (touched[id] || r.Child.Down == nil || has(r.Child.Down, id)) {
@@ -95,7 +96,8 @@ func (e *Engine) askReviews() {
 	}
 }
 
-// onFindings handles the result of a review. If the child changed nothing, the cluster keeps the watch from its previous child.
+// onFindings handles the result of a review. If the child changed nothing, the campaign keeps watching the cluster's health as it
+// did after the previous child.
 func (e *Engine) onFindings(f Findings) {
 	n := e.ledger.Node(f.Cluster)
 	delete(e.reviewing, n)
@@ -113,7 +115,7 @@ func (e *Engine) onFindings(f Findings) {
 	}
 }
 
-// isCanary reports whether a cluster's child counts towards the size of an initial wave of at_once.
+// isCanary reports whether a cluster's child run counts as a canary. Only canaries fill the initial waves that at_once defines.
 func isCanary(n *ledger.Node) bool {
 	child := n.Child()
 	return n.Followed() || child != nil && child.Canary != nil && *child.Canary

@@ -17,8 +17,8 @@ func Covers(run *record.Run, fleet Fleet, cluster string) bool {
 		run.Campaign.Selector.Selects(fleet.Labels(cluster))
 }
 
-// labels returns the labels by which stages select a cluster. They are frozen once the cluster has had a child, so that a label
-// change cannot cause an extra child.
+// labels returns the labels by which stages select a cluster. The labels are frozen once the cluster has had a child, so that a
+// label change cannot cause an extra child.
 func (e *Engine) labels(n *ledger.Node) map[string]string {
 	if hadChild(n) {
 		return n.Labels
@@ -79,8 +79,8 @@ func (e *Engine) isFor(stage *playbook.Stage, n *ledger.Node) (bool, *record.Err
 	return e.targets(stage, n.ID(), e.labels(n))
 }
 
-// nextStage returns the index of the first stage, starting at from, that selects the cluster or fails to evaluate its targets. It
-// returns -1 if there is no such stage.
+// nextStage returns the index of the first stage, starting at index `from`, that selects the cluster or fails to evaluate its
+// targets. It returns -1 if there is no such stage.
 func (e *Engine) nextStage(n *ledger.Node, from int) int {
 	for i := from; i < len(e.ledger.Spec.Stages); i++ {
 		if selected, err := e.isFor(&e.ledger.Spec.Stages[i], n); selected || err != nil {

@@ -13,7 +13,7 @@ import (
 const (
 	// maxStarts bounds how many children one commit starts.
 	maxStarts = 256
-	// recheck is how often blocked clusters are checked again. A single timer would be wrong if the system clock is changed.
+	// recheck is how often blocked clusters are checked again. One long timer would fire at the wrong time if the system clock is changed.
 	recheck = time.Minute
 )
 
@@ -82,7 +82,7 @@ func (e *Engine) startChildren() (moved bool) {
 			return true
 		}
 	}
-	// Degraded clusters get only the room that the blocked clusters will not need.
+	// Start degraded clusters last, and keep a free at_once slot for each blocked cluster.
 	for ; len(last) > 0 && started < min(room-len(held), maxStarts); started, last = started+1, last[1:] {
 		if !e.startChild(stage, last[0], wave) {
 			return true
@@ -182,7 +182,7 @@ func (e *Engine) hold(stage *playbook.Stage, n *ledger.Node) *record.Wait {
 	return e.holds[n]
 }
 
-// waitForClusters sets the campaign's wait to the blocked cluster that is expected to become ready first.
+// waitForClusters makes the campaign wait for blocked clusters. The wait names the cluster that is expected to become ready first.
 func (e *Engine) waitForClusters(held []*ledger.Node) {
 	if len(held) == 0 {
 		return

@@ -61,7 +61,8 @@ func (e *Engine) watch() *record.Wait {
 	return &first
 }
 
-// checkCluster returns a cluster's updated watch, and message data about its first lost node.
+// checkCluster returns a cluster's updated health watch. It also returns the data for a message about the first node that became
+// unhealthy.
 func (e *Engine) checkCluster(n *ledger.Node) (record.Watch, record.Document) {
 	w := *n.Watch
 	w.Down, w.Lost = nil, nil
@@ -123,7 +124,8 @@ func (e *Engine) takeBack(n *ledger.Node, cause *record.Error) {
 	}
 }
 
-// changeWatch updates a copy of the cluster's watch, if there is one, and stores it. change must replace slices rather than modify them.
+// changeWatch updates a copy of the cluster's watch, if there is one, and stores it. The callback must replace slices rather than
+// modify them.
 func (e *Engine) changeWatch(n *ledger.Node, change func(*record.Watch)) {
 	if n.Watch != nil {
 		w := *n.Watch
@@ -132,7 +134,7 @@ func (e *Engine) changeWatch(n *ledger.Node, change func(*record.Watch)) {
 	}
 }
 
-// acceptAsItIs makes the cluster's current health the baseline of its watch.
+// acceptAsItIs accepts the cluster's current health as the baseline for later comparisons.
 func (e *Engine) acceptAsItIs(n *ledger.Node) {
 	e.changeWatch(n, func(w *record.Watch) {
 		w.Down, w.Lost, w.SinceTS, w.WellTS = e.unhealthyIDs(n), nil, nil, nil

@@ -34,7 +34,7 @@ func (v *Inventory) AskArguments(ctx context.Context, nodes []record.Node, kinds
 func (v *Inventory) AskDigests(ctx context.Context, nodes []record.Node, kinds []string) map[string]map[string]wire.Digest {
 	return askEach(ctx, v, nodes, func(agent wire.Agent) (map[string]wire.Digest, bool) {
 		info, err := v.Agents.DigestsInfo(ctx, agent, kinds)
-		digests := map[string]wire.Digest{} // an agent may answer more than it was asked
+		digests := map[string]wire.Digest{} // an agent may return digests that were not requested
 		for _, kind := range kinds {
 			digests[kind] = wire.Digest(record.Digest(info.Digests[kind]).Storable())
 		}

@@ -7,12 +7,12 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Capacity has the run queue and the node locks of each cluster. Its state follows from the records of the open runs, so a new
+// Capacity holds the run queue and the node locks of each cluster. Its state is derived from the records of the open runs, so a new
 // leader rebuilds it before any run continues. It is safe for concurrent use.
 type Capacity struct {
-	clock record.Clock // of the term
-	// Left is called when a run leaves a cluster's queue, or begins to let other runs pass. Set it before any run is queued. It may
-	// be nil, and must not block.
+	clock record.Clock // the clock of the leader's term
+	// Left is called when a run leaves a cluster's queue, or begins to let other runs overtake it. Set it before any run is queued. It
+	// may be nil, and must not block.
 	Left func(cluster string)
 
 	// mu is taken before the locks of runs' mailboxes. The mailboxes never call back.
@@ -21,7 +21,7 @@ type Capacity struct {
 	queued   time.Time // the timestamp of the latest queue position
 }
 
-// clusterState has the queue and the locks of one cluster.
+// clusterState holds the queue and the locks of one cluster.
 type clusterState struct {
 	places     []*place // by queued_ts and id
 	locks      map[string]*lock

@@ -58,7 +58,7 @@ func TestAQueuedRunIsToldWhereAnOperatorHasToActOnTheOneBeforeIt(t *testing.T) {
 	}
 }
 
-// TestNoTakeoverAdmitsRunsThatConflict restores runs under every order of stored times, equal ones included.
+// TestNoTakeoverAdmitsRunsThatConflict restores runs with their queue timestamps in every possible order, including ties.
 func TestNoTakeoverAdmitsRunsThatConflict(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		base := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -175,7 +175,7 @@ func TestNodesAreLockedAllOrNone(t *testing.T) {
 		t.Fatalf("a run that waits for an unsettled action keeps others: %v", held)
 	}
 	c.Unlock("c", "three", []string{"b", "y"})
-	c.RestoreLocks("c", "one", []string{"z"}, nil) // nothing may run on a any longer
+	c.RestoreLocks("c", "one", []string{"z"}, nil) // the run no longer has an action on node "a"
 	if held := lockNodes(c, "two", []string{"a", "b"}, two); held != nil {
 		t.Fatalf("held: %v", held)
 	}
@@ -201,7 +201,7 @@ func TestARunThatWantsOtherNodesKeepsNoOther(t *testing.T) {
 	}
 	c, one, two := NewCapacity(record.StartClock()), &fakeRun{}, &fakeRun{}
 	lockNodes(c, "one", []string{"a"}, one)
-	c.Ended("c", "one") // with an unsettled action
+	c.Ended("c", "one") // the run ends with an unsettled action
 	lockNodes(c, "two", []string{"a", "x"}, two)
 	lockNodes(c, "two", []string{"x"}, two)
 	c.Unlock("c", "one", []string{"a"})

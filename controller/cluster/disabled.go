@@ -7,8 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Disabled returns the nodes of a cluster that an operator has disabled. Runs skip these nodes, and never wait for them. The
-// result also includes each node in others that has been forgotten.
+// Disabled returns the nodes of a cluster that an operator has disabled. Runs skip these nodes, and never wait for them. The result
+// also includes any forgotten nodes that the argument others lists.
 func (v *Inventory) Disabled(cluster string, others ...string) map[string]bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()

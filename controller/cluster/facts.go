@@ -30,8 +30,8 @@ const (
 	keepEvery = 30 * time.Second
 )
 
-// askNode queries a node's agent, and updates n with the response. Facts that the agent does not report are cleared. The time of
-// the call is stored in called, which is nil while this process cannot call any agent.
+// askNode queries a node's agent, and updates n with the response. Facts that the agent does not report are cleared. It stores the
+// time of the call in the argument called. That value is nil while this process cannot call any agent.
 func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.Pointer[time.Time]) {
 	timeout, now := timeoutOf(n), v.Clock.Now() // the facts are dated at the start of the query
 	info, err := v.nodeInfo(ctx, agentOf(n), timeout, called)
@@ -76,7 +76,7 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	}
 }
 
-// upkeepOf reads the upkeep of an agent's answer. It returns nil if there is none that this version can read.
+// upkeepOf parses the upkeep field of an agent's response. It returns nil if the field is missing or this version cannot parse it.
 func upkeepOf(raw json.RawMessage) *record.Upkeep {
 	var upkeep *record.Upkeep
 	if len(raw) == 0 || json.Unmarshal(raw, &upkeep) != nil {
@@ -85,7 +85,7 @@ func upkeepOf(raw json.RawMessage) *record.Upkeep {
 	return upkeep.Storable()
 }
 
-// theAgent names the agent of a node in a reason.
+// theAgent returns the phrase by which a status reason refers to a node's agent.
 func theAgent(n *record.Node) string {
 	if address := record.AgentAddress(n.AgentURL); address != "" {
 		return "the agent at " + address
@@ -93,7 +93,7 @@ func theAgent(n *record.Node) string {
 	return "the agent"
 }
 
-// itsAgent names the agent of a node at the beginning of a reason.
+// itsAgent returns the phrase for a node's agent that is used at the start of a status reason.
 func itsAgent(n *record.Node) string {
 	return "its agent (" + cmp.Or(record.AgentAddress(n.AgentURL), "which dials out") + ")"
 }
@@ -202,7 +202,7 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 			continue
 		}
 		if known == nil || known.ObservedTS != nil && n.ObservedTS.Before(*known.ObservedTS) {
-			delete(v.took, n.Key()) // the next answer is worth waiting for
+			delete(v.took, n.Key()) // later status checks should wait for this agent again
 			continue
 		}
 		fresh := *known

@@ -19,7 +19,7 @@ func FuzzFactsOfNodes(f *testing.F) {
 		n.NodeID, n.ClusterID = "n", "c"
 		node := nodeOf(&n)
 		if checkAddress(&node) != nil {
-			return // it counts as absent
+			return // the node counts as absent
 		}
 		if err := node.CheckFacts(); err != nil {
 			t.Fatalf("%+v: %v", node, err)

@@ -17,7 +17,7 @@ import (
 // the next turn.
 const turnLasts = 5 * time.Second
 
-// precedes reports whether the rules for holds make p wait for other before it locks nodes.
+// precedes reports whether the rules for holds make p wait for the other run before locking nodes.
 func (state *clusterState) precedes(other, p *place) bool {
 	if p.hold != nil {
 		return other.unbroken && !p.hold.IsReplacement()
@@ -74,7 +74,7 @@ func wantsTurn(r *record.Run) bool {
 	return r.Hold.Is(record.HoldWaiting) && r.Running() && (w == nil || w.For == record.WaitNode || w.For == record.WaitQueue || w.For == record.WaitGuard)
 }
 
-// wake notifies each run if the holds with locks have changed, or if no other run is ahead of it any more.
+// wake notifies a run if the set of holds that own locks has changed, or if the run is no longer blocked. It checks every queued run.
 func (state *clusterState) wake() {
 	var holds []*record.Hold
 	for _, p := range state.places {

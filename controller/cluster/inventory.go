@@ -1,4 +1,4 @@
-// Package cluster has the state that the runs of a leader share. The Inventory knows the nodes, and asks their agents for facts.
+// Package cluster holds the state that the runs of a leader share. The Inventory knows the nodes, and asks their agents for facts.
 // The Capacity decides which run may begin, and which run may act on a node.
 package cluster
 
@@ -30,12 +30,12 @@ type agents interface {
 	DigestsInfo(ctx context.Context, agent wire.Agent, kinds []string) (wire.DigestsInfo, error)
 }
 
-// InventoryConfig has the dependencies and settings of an Inventory.
+// InventoryConfig holds the dependencies and settings of an Inventory.
 type InventoryConfig struct {
 	Store       store.Store
 	Agents      agents
 	Term        int64
-	Clock       record.Clock  // of the term
+	Clock       record.Clock  // the clock of the leader's term
 	ForgetAfter time.Duration // how long a node stays known after its key in etcd is gone
 	Concurrency int           // limits the concurrent queries to agents
 	Log         hclog.Logger
@@ -54,8 +54,8 @@ type Inventory struct {
 	mu         sync.Mutex
 	nodes      map[string]map[string]*record.Node // by cluster, by node
 	unreadable map[record.NodeKey]string          // the reason why a node's key is unreadable or ignored
-	kinds      []string                           // the actions of the latest node, which most nodes can share
-	effects    map[string]record.Effect           // the effects of the latest node, shared in the same way
+	kinds      []string                           // the most recently seen list of actions; nodes with an equal list share it to save memory
+	effects    map[string]record.Effect           // the most recently seen effects of actions, also shared between nodes
 	took       map[record.NodeKey]time.Duration   // how long a status check waits for a slow or unresponsive agent
 	due        map[record.NodeKey]time.Time       // when Refresh polls an agent next; zero during the query
 	dirty      map[record.NodeKey]struct{}
@@ -140,8 +140,8 @@ func (v *Inventory) unsorted(cluster string) []record.Node {
 	return known
 }
 
-// WithPresent calls do with the nodes of a cluster that have a live key. Changed is not called until do returns, so the caller
-// misses no change.
+// WithPresent calls do() with the nodes of a cluster that have a live key. The Changed callback is delayed until do() returns, so
+// the caller misses no change.
 func (v *Inventory) WithPresent(cluster string, do func(present []record.Node)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -216,13 +216,13 @@ func (v *Inventory) Deliver(update membership.Update) error {
 	return nil
 }
 
-// Forget removes a node from the store and from the inventory, and disables it if disabled is not nil. A node that has regained
-// its key in the meantime stays known, and is saved again. The request may be nil.
+// Forget removes a node from the store and from the inventory. If the argument disabled is not nil, it also disables the node. A
+// node that has regained its key in the meantime stays known, and is saved again. The request may be nil.
 //
 // Forget returns the store's errors. After store.ErrNotFound, it still removes the node from the inventory.
 func (v *Inventory) Forget(ctx context.Context, key record.NodeKey, disabled *record.DisabledNode, request *record.RequestRecord) error {
 	select {
-	case v.writing <- struct{}{}: // a save that began before would bring the node back
+	case v.writing <- struct{}{}: // wait for any save in progress, which could otherwise store the node again
 		defer func() { <-v.writing }()
 	case <-ctx.Done():
 		return fmt.Errorf("wait until known nodes are saved: %w", ctx.Err())

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// forgettingStore calls back while a node is being forgotten.
+// forgettingStore runs a callback while a node is being forgotten.
 type forgettingStore struct {
 	store.Store
 	forgetting func()
@@ -27,7 +27,7 @@ func (s forgettingStore) Write(ctx context.Context, write store.Write) error {
 	return err
 }
 
-// TestALiveNodeIsNeverForgotten: a node comes back in the moment in which it is forgotten.
+// A node comes back just as the inventory is removing it.
 func TestALiveNodeIsNeverForgotten(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -80,7 +80,7 @@ func TestALiveNodeIsNeverForgotten(t *testing.T) {
 	}
 }
 
-// slowStore holds a save until it is told to go on.
+// slowStore blocks a save until the test releases it.
 type slowStore struct {
 	store.Store
 	saving, goOn chan struct{}

@@ -144,7 +144,7 @@ func (v *Inventory) appear(fresh record.Node, now time.Time) *record.Node {
 	v.followKey(fresh.Key(), fresh.Status != "" && !fresh.NoLease, fresh.AgentURL != known.AgentURL)
 	fresh.Present, fresh.ObservedTS, fresh.Kinds = true, known.ObservedTS, v.sharedKinds(fresh.Kinds)
 	fresh.Refused, fresh.Effects = known.Refused, v.sharedEffects(fresh.Effects)
-	remember(&fresh, known) // call this before the old status is copied, so that a key without a status clears nothing
+	remember(&fresh, known) // must precede the copy of the old status, so that a key without a status does not clear remembered facts
 	switch {
 	case fresh.Status != "":
 		fresh.ObservedTS = &now
@@ -162,7 +162,7 @@ func (v *Inventory) appear(fresh record.Node, now time.Time) *record.Node {
 	return known
 }
 
-// ByMachine returns all known nodes by their record.Node.MachineKey, sorted.
+// ByMachine returns all known nodes in sorted lists, grouped by record.Node.MachineKey.
 func (v *Inventory) ByMachine() map[string][]record.NodeKey {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -211,8 +211,8 @@ func (v *Inventory) vanish(key record.NodeKey, now time.Time) {
 	v.unreachable(known, reason, now)
 }
 
-// disable marks a node as disabled. It ignores an unknown node without a key. From the key, it uses only the role, the shards,
-// the required copies, and whether the node has ever been HEALTHY. The caller holds mu.
+// disable marks a node as disabled. It ignores an unknown node without a key. If the node has a key in etcd, disable copies only the
+// role, the shards, the required copies, and whether the node has ever been HEALTHY. The caller holds mu.
 func (v *Inventory) disable(fresh *record.Node, reason string, gone bool, now time.Time) {
 	key := fresh.Key()
 	if gone && v.nodes[key.Cluster][key.Node] == nil {

@@ -102,7 +102,7 @@ func TestABadKeyOfANodeIsNamedAndStopsNoOther(t *testing.T) {
 				}
 			}
 			check()
-			check() // as after the loss of a connection
+			check() // deliver the keys again, as after a lost connection
 			for _, id := range []string{"a", "z"} {
 				n, err := memory.Node(t.Context(), record.NodeKey{Cluster: "c", Node: id})
 				if err != nil || n.Status != record.StatusHealthy || n.Attributes["zone"] != "a" {
@@ -121,7 +121,7 @@ func TestABadKeyOfANodeIsNamedAndStopsNoOther(t *testing.T) {
 	}
 }
 
-// The reason stays even if the node's agent still responds.
+// The node keeps its status reason even if the node's agent still responds.
 func TestANodeWhoseKeyCannotBeReadSaysSoUntilItIsCorrected(t *testing.T) {
 	v, _ := inventoryOn(t, func(s store.Store) store.Store { return s })
 	v.Agents = &answers{node: wire.NodeInfo{NodeStatus: json.RawMessage(`"HEALTHY"`), OneProbe: true}}
@@ -186,7 +186,7 @@ func TestABadAnswerOfAnAgentIsNamed(t *testing.T) {
 	}
 }
 
-// All other nodes are saved too, and it takes only a few writes.
+// The other nodes must still be saved, using only a few writes.
 func TestANodeThatTheStoreRefusesIsSavedWithoutItsFacts(t *testing.T) {
 	writes := 0
 	refused := map[string]bool{"n-17": true, "n-400": true}

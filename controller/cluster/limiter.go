@@ -8,9 +8,8 @@ import (
 )
 
 const (
-	// A cluster may have share times as many calls in flight as there are free slots. So a single cluster gets three quarters of the
-	// limit, and each cluster gets less as more become busy. This is the dynamic threshold rule for shared memory switches (Choudhury
-	// and Hahne, 1998).
+	// A cluster's calls in flight are limited to (share * free slots). So a single cluster gets three quarters of the limit, and each
+	// cluster gets less as more become busy. This is the dynamic threshold rule for shared memory switches (Choudhury and Hahne, 1998).
 	share = 3
 	// Each cluster is guaranteed limit/floors calls in flight, however busy the others are. The guarantee ends when the total reaches
 	// mostLimits times the limit.
@@ -39,7 +38,7 @@ type calls struct {
 	waiting []func()
 }
 
-// NewLimiter returns a Limiter for limit concurrent calls. It allows a few more for clusters that would otherwise starve.
+// NewLimiter returns a Limiter for the given number of concurrent calls. It allows a few more for clusters that would otherwise starve.
 func NewLimiter(limit int) *Limiter {
 	return &Limiter{limit: limit, floor: max(1, limit/floors), clusters: map[string]*calls{}}
 }
@@ -55,7 +54,7 @@ func (l *Limiter) Len() int {
 	return count
 }
 
-// Do queues call, and returns at once. If ctx ends before a slot is free, the limiter runs cancelled instead of call.
+// Do queues call(), and returns at once. If ctx ends before a slot is free, the limiter runs cancelled() instead.
 func (l *Limiter) Do(ctx context.Context, cluster string, call, cancelled func()) {
 	var taken atomic.Bool
 	stop := context.AfterFunc(ctx, func() {
@@ -86,7 +85,7 @@ func (l *Limiter) add(cluster string, call func()) {
 	l.start()
 }
 
-// Wait queues call, and blocks until it has finished. Wait returns early if ctx ends before the call starts.
+// Wait queues call(), and blocks until it has finished. Wait returns early if ctx ends before the call starts.
 func (l *Limiter) Wait(ctx context.Context, cluster string, call func()) {
 	over := make(chan struct{})
 	l.Do(ctx, cluster, func() {
@@ -110,7 +109,7 @@ func (l *Limiter) start() {
 	}
 }
 
-// work runs call, and then continues with queued calls of any cluster.
+// work runs call(), and then continues with queued calls of any cluster.
 func (l *Limiter) work(c *calls, call func()) {
 	for call != nil {
 		call()
@@ -156,7 +155,8 @@ func (l *Limiter) next() (*calls, func()) {
 	return c, call
 }
 
-// room reports whether a cluster may start another call. If not, no busier cluster may either.
+// room reports whether a cluster may start another call. If the result is false, it is also false for every cluster with more calls
+// in flight.
 func (l *Limiter) room(c *calls) bool {
 	if c.busy < l.floor {
 		return l.busy < mostLimits*l.limit

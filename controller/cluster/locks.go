@@ -28,7 +28,7 @@ type waiter struct {
 	unsettled []string
 }
 
-// Lock locks nodes for a run. If that is not possible now, the run gets a call of Unlocked when it should try again.
+// Lock locks nodes for a run. If that is not possible now, the run's Unlocked method is called when the run should try again.
 //
 // A run gets all nodes of a batch or none, because two runs that each had some and waited for more would deadlock. The run keeps
 // the locks for the whole batch. With a lock per action, a shared run could stop a node between another run's stop and start.
@@ -118,12 +118,12 @@ func (state *clusterState) waiting(runID string) int {
 	return slices.IndexFunc(state.waiters, func(w *waiter) bool { return w.runID == runID })
 }
 
-// without returns the nodes that are not in others.
+// without returns the nodes that are not in the second list.
 func without(nodes, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return slices.Contains(others, node) })
 }
 
-// holders returns, by node, the other run that has locked the node or has waited longer for it.
+// holders maps each contested node to the competing run, which has either locked the node or waited longer for it.
 func (state *clusterState) holders(runID string, nodes []string) map[string]reservation.Holder {
 	holders := map[string]reservation.Holder{}
 	for _, w := range state.waiters {
@@ -229,8 +229,8 @@ func (state *clusterState) withdraw(runID string) {
 	tell(state.waiters[at:], nodes)
 }
 
-// RestoreLocks sets the locks of a claimed run to exactly the nodes in busy. Unsettled lists the busy nodes that are locked only
-// because an action may still be running. Any lock request of the run's previous runner is cancelled.
+// RestoreLocks sets the locks of a claimed run to exactly the nodes in the argument busy. The argument unsettled lists the busy
+// nodes that are locked only because an action may still be running. Any lock request of the run's previous runner is cancelled.
 func (c *Capacity) RestoreLocks(cluster, runID string, busy, unsettled []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,15 +14,15 @@ type place struct {
 	queued      time.Time
 	concurrency record.Concurrency
 	admitted    bool
-	run         run // nil until it is attached
+	run         run // nil until the runner is attached
 	needs       record.WaitReason
 	playbook    string
 	// yields is true while the run has touched no node and waits for a window or the end of a freeze. Runs of other playbooks may
-	// pass it.
+	// overtake this run.
 	yields bool
 	// touched is true once the run has locked nodes. If two admitted runs conflict, the first to lock nodes goes ahead.
 	touched bool
-	wants   []string // nodes that it could not lock because another run is ahead
+	wants   []string // the nodes that this run could not lock because another run is ahead
 
 	// See holds.go.
 	request         struct{ Yields, Unbroken bool } // copied from the run's last reservation.Request
@@ -89,8 +89,8 @@ func (c *Capacity) Admit(r *record.Run) bool {
 	return true
 }
 
-// Reenter gives an approved or retried run the last place in the queue, and returns its QueuedTS. The run holds the place while the commit
-// that records it is under way, so no later run can pass it.
+// Reenter gives an approved or retried run the last place in the queue, and returns its QueuedTS. The run gets this position before
+// the commit is stored, so no later run can overtake it.
 func (c *Capacity) Reenter(r *record.Run, tell run) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -124,7 +124,7 @@ func (c *Capacity) restore(r *record.Run) {
 	state := c.of(r.Cluster)
 	p := newPlace(r, r.CreatedTS)
 	p.admitted, p.needs, p.yields, p.touched = r.State != record.RunPending, r.NeedsOperator(), yields(r), r.Touched()
-	p.unbroken = p.admitted && p.hold == nil // until its runner says otherwise
+	p.unbroken = p.admitted && p.hold == nil // block holds until the runner reports otherwise
 	if r.QueuedTS != nil {
 		p.queued = *r.QueuedTS
 	}
@@ -176,7 +176,7 @@ func (state *clusterState) blocking(p *place) (by *place) {
 	return by
 }
 
-// yielding reports whether a run yields, or is queued behind a yielding run of the same playbook.
+// yielding reports whether a run lets other runs overtake it, or is queued behind such a run with the same playbook.
 func (state *clusterState) yielding(p *place) bool {
 	return p.yields || !p.admitted && slices.ContainsFunc(state.places, func(other *place) bool { return other.yields && other.playbook == p.playbook })
 }
@@ -189,7 +189,7 @@ func (state *clusterState) place(id string) *place {
 	return nil
 }
 
-// ahead returns the run that the admitted run p must wait for before its next batch. That run has either passed p and locked
+// ahead returns the run that the admitted run p must wait for before its next batch. That run has either overtaken p and locked
 // nodes first, or has priority by the rules for holds. The result is nil if there is no such run, or if p is nil.
 func (state *clusterState) ahead(p *place) *place {
 	for _, other := range state.places {
@@ -245,15 +245,15 @@ func (state *clusterState) admit() {
 	state.wake()
 }
 
-// Committed updates the queue after a commit of r. It tells the runs behind r whether r waits for an operator, and admits the
-// runs that may now pass r.
+// Committed updates the queue after a commit of r. It tells the runs behind r whether r waits for an operator, and admits the runs
+// that may now overtake r.
 func (c *Capacity) Committed(r *record.Run) {
 	if c.committed(r) && c.Left != nil {
 		c.Left(r.Cluster)
 	}
 }
 
-// committed reports whether the run has just begun to yield.
+// committed reports whether the run has just begun to let other runs overtake it.
 func (c *Capacity) committed(r *record.Run) (yielded bool) {
 	needs, yields := r.NeedsOperator(), yields(r)
 	c.mu.Lock()

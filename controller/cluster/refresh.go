@@ -43,7 +43,8 @@ func (v *Inventory) Refresh(ctx context.Context) error {
 	}
 }
 
-// followKey records whether Refresh has to poll a node. Follows is true if the node's key tracks its status. The caller holds mu.
+// followKey records whether Refresh has to poll a node. The argument follows is true if the node's key tracks its status. The caller
+// holds mu.
 func (v *Inventory) followKey(key record.NodeKey, follows, moved bool) {
 	if follows {
 		delete(v.due, key)
@@ -52,7 +53,7 @@ func (v *Inventory) followKey(key record.NodeKey, follows, moved bool) {
 	}
 }
 
-// takeDue returns the nodes whose agents are due. They are not due again before askLater.
+// takeDue returns the nodes that must be polled now. A node is not returned again until askLater() has rescheduled it.
 func (v *Inventory) takeDue() []record.Node {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -73,7 +74,7 @@ func (v *Inventory) takeDue() []record.Node {
 func (v *Inventory) askLater(key record.NodeKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if at, known := v.due[key]; known && at.IsZero() { // else the agent has moved meanwhile
+	if at, known := v.due[key]; known && at.IsZero() { // otherwise the agent's address has changed meanwhile
 		v.due[key] = time.Now().Add(refreshEvery)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// endingAgent answers until it ends.
+// endingAgent is a fake agent that responds until the test stops it.
 type endingAgent struct {
 	slowAgents
 	ended atomic.Bool

@@ -25,7 +25,8 @@ func remember(now, before *record.Node) {
 	now.LastRole, now.MinHealthyCopies = lastRole(now, before), clusterNeed(now, before)
 }
 
-// neverHealthy reports whether neither the control plane nor the agent has seen a node HEALTHY. Either may have lost its data.
+// neverHealthy reports whether neither the control plane nor the agent has seen a node HEALTHY. It checks both, because either side
+// may have lost its records.
 func neverHealthy(now, before *record.Node) bool {
 	return before.NeverHealthy && now.NeverHealthy && now.Status != record.StatusHealthy
 }

@@ -36,14 +36,14 @@ func (answersOf) ActionsInfo(context.Context, wire.Agent) (wire.ActionsInfo, err
 	panic("not asked")
 }
 
-// keyOf is the key of node n with a status, and shards if it holds any.
+// keyOf returns an etcd key for node "n" with the given status and shards.
 func keyOf(status string, shards ...membership.Shard) membership.Change {
 	return membership.Change{Node: membership.Node{NodeID: "n", ClusterID: "c", AgentURL: "http://n", Status: status, Shards: shards}}
 }
 
 var goneKey = membership.Change{Node: membership.Node{NodeID: "n", ClusterID: "c"}, Gone: true}
 
-// deliver gives an inventory a change, and returns what it knows of the node then.
+// deliver applies a change to an inventory, and returns the node's updated record.
 func deliver(t *testing.T, v *Inventory, change membership.Change) record.Node {
 	t.Helper()
 	if err := v.Deliver(membership.Update{Changes: []membership.Change{change}}); err != nil {
@@ -131,7 +131,7 @@ func TestANodeWasNeverHealthyUntilItsKeyOrItsAgentSaysSo(t *testing.T) {
 			down := keyOf("UNAVAILABLE")
 			down.Node.WasHealthy = true
 			deliver(t, v, down)
-			return deliver(t, v, keyOf("UNAVAILABLE")) // its agent has lost its data since
+			return deliver(t, v, keyOf("UNAVAILABLE")) // the agent has lost its data in the meantime
 		}, false},
 		"by its agent's memory, disabled": {func(v *Inventory) record.Node {
 			down := keyOf("UNAVAILABLE")
@@ -247,7 +247,7 @@ func TestRunsLearnWhatAnAnswerChanges(t *testing.T) {
 	}
 }
 
-// TestAnAnswerFromBeforeTheKeyIsNotKept: the key came while the agent was asked, and is newer.
+// The etcd key is updated while the query to the agent is in flight, so the key is newer than the response.
 func TestAnAnswerFromBeforeTheKeyIsNotKept(t *testing.T) {
 	v, _ := inventoryOn(t, func(s store.Store) store.Store { return s })
 	v.Clock = record.StartClock()

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// saveEvery is the minimum interval between saves. One write has at most saveMax nodes, and about saveBytes bytes at most.
+	// saveEvery is the minimum interval between saves. Each write is limited to saveMax nodes and roughly saveBytes bytes.
 	saveEvery = 100 * time.Millisecond
 	saveMax   = 1000
 	saveBytes = 4 << 20
@@ -103,7 +103,7 @@ func (v *Inventory) saveBatch(ctx context.Context, batch []record.Node) error {
 	if err := v.Store.SaveNodes(ctx, v.Term, []record.Node{bare}); !errors.Is(err, store.ErrNotStorable) {
 		return err
 	}
-	return nil // it is known in memory only
+	return nil // the node stays in memory without being stored
 }
 
 func (v *Inventory) takeDirty() []record.Node {

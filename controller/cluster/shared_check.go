@@ -20,7 +20,7 @@ type CheckResult struct {
 	Stalled time.Duration
 }
 
-// sharedChecks has the shared status checks that are in use.
+// sharedChecks holds the shared status checks that are in use.
 type sharedChecks struct {
 	mu        sync.Mutex
 	byCluster map[string]*sharedCheck

@@ -90,7 +90,7 @@ func TestNobodyWaitsForAStatusCheckThatItNoLongerNeeds(t *testing.T) {
 		if seen := share.Round(ctx); seen.Nodes != nil {
 			t.Errorf("want no nodes; got %+v", seen)
 		}
-		share.Leave() // ends the query, or the test would not end
+		share.Leave() // cancels the query, which would otherwise hang the test
 		if took := time.Since(began); took != time.Second {
 			t.Errorf("it took %s", took)
 		}

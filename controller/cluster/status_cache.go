@@ -46,7 +46,7 @@ type cachedCluster struct {
 	nodes map[string]*cachedNode
 }
 
-// cachedNode has the result of the latest queries to one agent.
+// cachedNode holds the result of the latest queries to one agent.
 type cachedNode struct {
 	asked  time.Time
 	open   bool
@@ -59,9 +59,9 @@ func NewStatusCache(inventory *Inventory, spawn func(work func(context.Context) 
 	return &StatusCache{inventory: inventory, limiter: NewLimiter(maxViewCalls), spawn: spawn, clusters: map[string]*cachedCluster{}}
 }
 
-// Nodes returns the known nodes of a cluster with their newest facts, in any order. If an agent does not respond, its node keeps
-// the previous facts and ObservedTS, and silent has the reason. The argument first names a node that has priority in a large
-// cluster.
+// Nodes returns the known nodes of a cluster with their newest facts, in any order. If an agent does not respond, its node keeps the
+// previous facts and ObservedTS, and the returned map `silent` contains the reason. The argument `first` names a node that has
+// priority in a large cluster.
 func (c *StatusCache) Nodes(ctx context.Context, cluster, first string) (nodes []record.Node, silent map[string]string) {
 	nodes = c.inventory.unsorted(cluster)
 	if len(nodes) == 0 {
@@ -99,7 +99,7 @@ func observedAfter(n *record.Node, at time.Time) bool {
 	return n.ObservedTS != nil && n.ObservedTS.After(at)
 }
 
-// join returns the latest round of a cluster. If join begins a new round, the caller has to query the nodes in due.
+// join returns the latest round of status queries for a cluster. If it begins a new round, the caller must query the returned due nodes.
 func (c *StatusCache) join(cluster, first string, nodes []record.Node) (cached *cachedCluster, done chan struct{}, begun time.Time, due []record.Node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +127,7 @@ func (cached *cachedCluster) takeDue(first string, nodes []record.Node, now time
 			seen := cmp.Or(cached.nodes[n.NodeID], &cachedNode{})
 			present[n.NodeID] = seen
 			if n.NodeID == first {
-				seen.asked = time.Time{}.Add(-1) // even before those that were never asked
+				seen.asked = time.Time{}.Add(-1) // sorts first, even before nodes that were never queried
 			}
 			if !seen.open {
 				turns = append(turns, turn{n, seen})
@@ -145,7 +145,7 @@ func (cached *cachedCluster) takeDue(first string, nodes []record.Node, now time
 	return due
 }
 
-// ask sends the queries of a round, and closes done when all have finished or timed out.
+// ask sends the queries of a round, and closes the done channel when all queries have finished or timed out.
 func (c *StatusCache) ask(ctx context.Context, cached *cachedCluster, due []record.Node, done chan struct{}) {
 	defer close(done)
 	var round sync.WaitGroup

@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// viewedAgents count their queries. While broken is set, they fail.
+// viewedAgents are fake agents that count their queries. All queries fail while the field broken is set.
 type viewedAgents struct {
 	slowAgents
 	asked  atomic.Int64

@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// defaultWait is the time after which a response counts as late. A slow agent gets slowFactor times the duration of its last
-	// response instead, if that is longer.
+	// defaultWait is the time after which a response counts as late. For a slow agent, the limit is its last response time multiplied by
+	// slowFactor, if that is longer.
 	defaultWait = 3 * time.Second
 	slowFactor  = 2
-	// tunnelWait is added for an agent without a port. The replica that the agent is connected to may be down, and the tunnel takes 5
-	// s to detect that.
+	// tunnelWait is added for an agent without a port. The replica that the agent is connected to may be down, and the tunnel takes five
+	// seconds to detect that.
 	tunnelWait = 3 * time.Second
 	// silentWait replaces defaultWait for an agent whose last query has failed.
 	silentWait = 500 * time.Millisecond
@@ -106,7 +106,7 @@ func (c *StatusCheck) Within(ctx context.Context, names []string, limit time.Dur
 	return nodes
 }
 
-// round runs one round. A response does not count if its query was created before since.
+// round runs one round of queries. It ignores responses to queries that are older than the argument since.
 func (c *StatusCheck) round(ctx context.Context, names []string, since time.Time) CheckResult {
 	seen, late := c.askAll(ctx, names, since)
 	if late && len(names) > 1 { // the other responses have become stale meanwhile
@@ -149,7 +149,7 @@ func (c *StatusCheck) send(ctx context.Context, names []string) (nodes []record.
 	return nodes, queries
 }
 
-// askAll queries each agent once, and returns the responses. Late is true if a response was unexpectedly late.
+// askAll queries each agent once, and returns the responses. The result `late` is true if a response was unexpectedly late.
 func (c *StatusCheck) askAll(ctx context.Context, names []string, since time.Time) (seen CheckResult, late bool) {
 	v := c.inventory
 	nodes, queries := c.send(ctx, names)

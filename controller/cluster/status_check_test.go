@@ -101,7 +101,7 @@ func TestAnAgentIsNotWaitedForOnceItsKeyIsGone(t *testing.T) {
 	})
 }
 
-// busyAgents cannot be called for a while, as from a process without a free file descriptor.
+// busyAgents simulates a leader that cannot make calls for a while, as if it had run out of file descriptors.
 type busyAgents struct {
 	slowAgents
 	until time.Time

@@ -7,7 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// outNodes has the nodes that count as out of service. A run can act on the nodes in free without making more nodes unavailable.
+// outNodes holds the nodes that count as out of service. A run can act on the nodes in the field `free` without making more nodes
+// unavailable.
 type outNodes struct {
 	all  map[string]bool
 	free map[string]bool
@@ -38,8 +39,8 @@ func (state *clusterState) out(limit *reservation.Limit) outNodes {
 	return out
 }
 
-// fit returns the length of the longest prefix of nodes that can be locked within the limit. If that is 0, outdated reports
-// whether a fresh status check might allow more.
+// fit returns how many nodes from the start of the list can be locked within the limit. If none can, the second result reports
+// whether a fresh status check might change that.
 func (state *clusterState) fit(nodes []string, limit *reservation.Limit) (fit int, outdated bool) {
 	out := state.out(limit)
 	for i, node := range nodes {

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// seenNow returns freshly observed nodes. They are HEALTHY unless they are listed in down.
+// seenNow returns freshly observed nodes. They are HEALTHY unless they are listed in the argument down.
 func seenNow(c *Capacity, most int, down map[string]record.Status, nodes ...string) *reservation.Limit {
 	now := c.clock.Now()
 	limit := &reservation.Limit{Most: most, Known: map[string]*record.Node{}}
@@ -64,7 +64,7 @@ func TestALimitCountsEveryRunAndWhatIsDown(t *testing.T) {
 func TestARunThatWaitsForFewerNodesToBeOutKeepsNoNodeFromOthers(t *testing.T) {
 	c, one, two, three := NewCapacity(record.StartClock()), &fakeRun{}, &fakeRun{}, &fakeRun{}
 	lockNodes(c, "one", []string{"a"}, one)
-	lockNodes(c, "two", []string{"a", "b"}, two) // waits for a, and wants b
+	lockNodes(c, "two", []string{"a", "b"}, two) // waits for node "a", and also wants node "b"
 	if held := lockNodes(c, "three", []string{"b"}, three); held["b"].RunID != "two" {
 		t.Fatalf("holders %v", held)
 	}
@@ -77,7 +77,7 @@ func TestARunThatWaitsForFewerNodesToBeOutKeepsNoNodeFromOthers(t *testing.T) {
 	}
 }
 
-// The run may have left the node down after it was last observed HEALTHY.
+// A run may have stopped the node since the last status check found the node HEALTHY.
 func TestANodeThatWasGivenBackIsOutUntilItIsObservedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, one, two := NewCapacity(record.StartClock()), &fakeRun{}, &fakeRun{}
@@ -119,7 +119,7 @@ func TestRunsNeverTakeMoreNodesOutTogetherThanTheLimit(t *testing.T) {
 				switch rapid.IntRange(0, 2).Draw(rt, "what") {
 				case 0: // the run checks the status of the nodes
 					limits[i] = seenNow(c, most, down, all...)
-				case 1: // its batch ends
+				case 1: // the run's batch ends
 					for node, by := range locked {
 						if by == i+1 {
 							delete(locked, node)

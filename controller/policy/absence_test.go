@@ -70,7 +70,7 @@ func TestTheNextLeaderAsksOnceMoreBeforeAGateFails(t *testing.T) {
 	w.pass(9 * time.Second)
 	w.observe()
 	w.absent(time.Second / 2)
-	w.pass(5 * time.Second) // until its agent answers
+	w.pass(5 * time.Second) // wait until the agent answers
 	w.report("node-1", record.StatusHealthy)
 	w.observe()
 	w.ended(record.RunDone)
@@ -98,7 +98,7 @@ func TestTheNextLeaderAsksForAnEndBeforeItStopsAnAction(t *testing.T) {
 	w.observe()
 	w.pass(9 * time.Second)
 	w.absent(time.Second / 2)
-	w.pass(5 * time.Second) // until its agent answers
+	w.pass(5 * time.Second) // wait until the agent answers
 	if w.orders["node-1"].Stop != "" {
 		t.Error("it was stopped before its agent could say that it has ended")
 	}
@@ -136,7 +136,7 @@ func TestClockOfTheNextLeaderDecidesNothing(t *testing.T) {
 func TestTimeWithoutALeaderDoesNotFailANodeWhoseFactsDecideTheTargets(t *testing.T) {
 	w := newWorld(t, 2, strings.Replace(oneStep, "      steps", "      targets: 'node.role != \"PRIMARY\"'\n      health: none\n      steps", 1))
 	w.apply(policy.Admit{})
-	w.observe() // nobody reports a role
+	w.observe() // no node reports a role
 	w.absent(10 * time.Minute)
 	w.observe()
 	for name := range w.nodes {

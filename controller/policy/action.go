@@ -14,7 +14,8 @@ import (
 const (
 	// maxNeverStarted limits how often a step is resent because the agent restarted before it could start the action.
 	maxNeverStarted = 10
-	// unknownAttempts is the number of attempts for a step that has `on_unknown: retry` but only one attempt. Such a step would never retry.
+	// unknownAttempts is the number of attempts for a step that has `on_unknown: retry` but only one attempt. Without this default, such
+	// a step would never retry.
 	unknownAttempts = 3
 )
 
@@ -100,7 +101,7 @@ func (e *stepper) giveUp(n *ledger.Node, code string, data record.Document) {
 	e.endAction(n, Ended{State: record.ActionUnknown, Unsettled: true, Error: &record.Error{Code: code, Data: data}})
 }
 
-// endAction records the end of an action in flight, and moves its node on.
+// endAction records the end of an action in flight, and advances the action's node.
 func (e *stepper) endAction(n *ledger.Node, end Ended) {
 	a := n.LastAction()
 	if a.CancelCode == record.CodeTimeout && end.State == record.ActionFailed {
@@ -188,7 +189,7 @@ func ranToItsEnd(a *record.Action, end Ended) bool {
 	return end.State == record.ActionDone || end.State == record.ActionFailed && a.CancelCode == "" && byItself
 }
 
-// actionUnknown does what on_unknown says.
+// actionUnknown applies the step's on_unknown setting to an action whose result is unknown.
 func (e *stepper) actionUnknown(n *ledger.Node) {
 	e.ledger.AddEvent(failureEvent(n, record.EventActionUnknown, record.Document{}))
 	switch step := e.ledger.Step(n); {
@@ -312,7 +313,7 @@ func (e *stepper) afterSettled(n *ledger.Node, cause *record.Error, actor string
 	}
 }
 
-// addLater adds the late result of an action to the error of its UNKNOWN node.
+// addLater updates the error of an UNKNOWN node with an action result that arrived late.
 func (e *stepper) addLater(n *ledger.Node, later map[string]any, cause *record.Error) {
 	if n.State == record.NodeUnknown && n.Error != nil && !n.Switched() {
 		e.ledger.SetNodeError(n, withLater(n.Error, later, cause))

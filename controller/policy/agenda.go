@@ -15,7 +15,7 @@ type agenda struct {
 	ready     []*ledger.Node       // nodes that may have a step to start
 	postponed []*ledger.Node       // nodes left for the next Apply
 	visited   []*ledger.Node       // nodes visited in this Apply, whose timers may have changed
-	listed    ledger.PerNode[bool] // true if the node is in due
+	listed    ledger.PerNode[bool] // true if the node is in agenda.due
 	starting  ledger.PerNode[bool] // true if the node starts a step at the end of this Apply
 }
 
@@ -63,7 +63,7 @@ type timer struct {
 	node *ledger.Node
 }
 
-// timerMode is the part of the run's state that determines which node waits need a timer.
+// timerMode is the part of the run's state that determines which waiting nodes need a timer.
 type timerMode struct {
 	mayStart, mayAct bool
 	state            record.RunState
@@ -90,7 +90,7 @@ func (t *timers) Pop() any {
 	return last
 }
 
-// set moves the timer of a node; nil removes it.
+// set changes the deadline of a node's timer. A nil deadline removes the timer.
 func (t *timers) set(n *ledger.Node, at *time.Time) {
 	switch i := *t.place.At(n) - 1; {
 	case at == nil && i >= 0:
@@ -145,7 +145,7 @@ func (a *alarm) add(deadline *time.Time) {
 	}
 }
 
-// nodeDeadline returns when a node needs attention, or nil.
+// nodeDeadline returns the time at which a node needs attention, or nil.
 func (e *Engine) nodeDeadline(n *ledger.Node) *time.Time {
 	next := alarm{now: e.ledger.Now}
 	if n.Acts() {
@@ -167,7 +167,7 @@ func (e *Engine) nodeDeadline(n *ledger.Node) *time.Time {
 	return next.at
 }
 
-// matters reports whether anything happens when a node's wait in this state ends.
+// matters reports whether a node that waits in the given state needs a timer.
 func (m timerMode) matters(state record.NodeStageState) bool {
 	switch state {
 	case record.NodeStageBackoff, record.NodeStageReady:
@@ -180,8 +180,8 @@ func (m timerMode) matters(state record.NodeStageState) bool {
 	return false
 }
 
-// nextWake returns the earliest of the extra deadlines and the deadlines of the nodes, the groups, the stage and the run, or nil.
-// The time is on the leader's wall clock.
+// nextWake returns the earliest deadline on the leader's wall clock, or nil. It considers the nodes, the groups, the stage, the run
+// and the given extra deadlines.
 func (e *Engine) nextWake(extra []*time.Time) *time.Time {
 	next := alarm{now: e.ledger.Now}
 	if e.timers.Len() > 0 {

@@ -13,7 +13,7 @@ import (
 // An `always` step runs regardless of what happened before it. When a node fails or its run ends early, the node unwinds: it skips ahead
 // to its `always` steps and runs them. Only then does the node get its final state.
 
-// nextAlways returns the index of the first `always` step at or after from, or -1.
+// nextAlways returns the index of the first `always` step at or after the given index, or -1.
 func (e *core) nextAlways(from int) int {
 	for at := from; at < len(e.ledger.StageSpec().Steps); at++ {
 		if e.ledger.StageSpec().Steps[at].Always {
@@ -41,7 +41,8 @@ func (e *core) unwindAfter(n *ledger.Node, state record.NodeState, err *record.E
 	return true
 }
 
-// unwindForEnd begins to unwind a node because its run is ending. It skips a node that has run no step. A kill aborts the unwinding.
+// unwindForEnd sends a node to its `always` steps because the run is ending. It skips a node that has run no step. A kill aborts
+// these steps too.
 func (e *core) unwindForEnd(n *ledger.Node) {
 	switch entry := n.LastEntry(); {
 	case n.Unwinding() && e.ledger.Run.Kill && n.AwaitsEnd():
@@ -61,7 +62,7 @@ func (e *core) unwindForEnd(n *ledger.Node) {
 	}
 }
 
-// unwound ends the unwinding of a node. Complete is true if the last `always` step has passed.
+// unwound is called when a node is done with its `always` steps. The argument complete is true if the last of them has passed.
 func (e *core) unwound(n *ledger.Node, complete bool) {
 	stop := *n.LastEntry().Interrupted
 	skipped := slices.ContainsFunc(e.ledger.StageSpec().Steps[stop.Step:], func(s playbook.Step) bool { return !s.Always })
@@ -74,7 +75,7 @@ func (e *core) unwound(n *ledger.Node, complete bool) {
 	}
 }
 
-// withAlwaysLeft returns a copy of why that lists the `always` steps which the node still needs, starting at index from.
+// withAlwaysLeft copies an error, and adds the `always` steps that the node has yet to run, starting at the given index.
 func (e *core) withAlwaysLeft(n *ledger.Node, entry *record.NodeStage, from int, why *record.Error) *record.Error {
 	left := e.ledger.AlwaysLeft(n, entry, from)
 	if why == nil || len(left) == 0 {

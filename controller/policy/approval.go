@@ -27,7 +27,7 @@ func (e *Engine) awaitApproval() bool {
 	return false
 }
 
-// expireApproval does what on_timeout says if nobody has answered in time, and reports whether it did.
+// expireApproval applies on_timeout if nobody has answered in time, and reports whether it did.
 func (e *Engine) expireApproval(approval *playbook.Approval, until *time.Time, stage string) bool {
 	if !e.ledger.Due(until) {
 		return false

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Foreseen are the arguments that a step of a new run would give a node.
+// Foreseen holds the predicted arguments of one step on one node.
 type Foreseen struct {
 	Node, Stage string
 	Step        *playbook.Step
@@ -18,8 +18,9 @@ type Foreseen struct {
 	Later       []string // the paths in Args whose values are known only at run time
 }
 
-// ForeseeArgs predicts the arguments of a new run from the current facts, for each step and each node that the step may reach.
-// It includes rollback and maintenance steps. It skips a step if wanted returns false, or if a needed fact is missing. Cluster may be nil.
+// ForeseeArgs predicts the arguments of a new run from the current facts, for each step and each node that the step may reach. It
+// includes rollback and maintenance steps. It skips a step if wanted() returns false, or if a needed fact is missing. The cluster
+// may be nil.
 func ForeseeArgs(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, known []record.Node,
 	wanted func(node, action string) bool) func(yield func(Foreseen) bool) {
 	return func(yield func(Foreseen) bool) {

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// batches is what the engine knows in memory about the batches of the open stage.
+// batches holds the in-memory state of the open stage's batches.
 type batches struct {
 	groups    []*group // in the same order as ledger.Groups
 	selecting bool     // a group needs facts for its next batch
@@ -86,7 +86,7 @@ func (e *stager) tryBatch(g *group) bool {
 		e.batches.selecting = true // a wait for the guard keeps its deadline
 		e.facts.cancel(key)
 	case choose.StatusChecked:
-		e.batches.selecting = e.batches.selecting || e.ledger.StageWait(record.WaitGuard) != nil // keeps the guard's deadline, even after a takeover
+		e.batches.selecting = e.batches.selecting || e.ledger.StageWait(record.WaitGuard) != nil // keeps the deadline of the guard's wait, even after a leader change
 		e.checkStatuses()
 	case choose.StillHealthy:
 		moved := e.awaitRecovery(b.Lasting)
@@ -115,7 +115,7 @@ func (e *stager) tryBatch(g *group) bool {
 	return false
 }
 
-// noteMet ends the waits for conditions that are met, and keeps asking for the facts that the decision reads.
+// noteMet ends the waits for conditions that are met, and keeps asking for the facts that choose.Batch needs.
 func (e *stager) noteMet(g *group, key FactKey, b *choose.BatchVerdict) {
 	if b.Met(choose.PauseOver) && choose.BatchPause(e.Records(), g.Group) != nil {
 		e.ledger.SetGroupWait(g.Group, nil)
@@ -208,7 +208,7 @@ func (e *stager) dropLimitWaits(groups ...*group) {
 	}
 }
 
-// lock asks the cluster for the nodes of a batch, or opens the batch if the run already has them.
+// lock requests the locks for a batch's nodes. If the run already owns those locks, it opens the batch.
 func (e *stager) lock(g *group, b *choose.BatchVerdict) bool {
 	if e.view.AllLocked(b.Nodes) {
 		e.openBatch(g, ledger.IDs(b.Nodes))

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// replicated returns a run that has not begun, over nodes of which node-1 is the primary.
+// replicated returns a run that has not begun, in a cluster whose primary is node-1.
 func replicated(t *testing.T, nodes int, spec string) *world {
 	w := newWorld(t, nodes, spec)
 	for name := range w.known {
@@ -263,7 +263,7 @@ func TestANodeThatStillServesIsNotTakenAsDown(t *testing.T) {
 	w.admit()
 	w.does("-")
 
-	w = replicated(t, 2, today+upgrade("")) // it still counts: the primary is unhealthy because its replica's machine is dead
+	w = replicated(t, 2, today+upgrade("")) // the primary still counts as serving, although its dead replica makes it unhealthy
 	w.status("node-1", record.StatusUnhealthy)
 	w.tellStatus("node-2", record.StatusUnreachable)
 	w.admit()

@@ -137,9 +137,9 @@ func TestTheStateOfANodeSaysWhatWasDoneOnIt(t *testing.T) {
 		t.Errorf("node-1 is WAITING for %s", last("node-1"))
 	}
 	w.end("node-2", record.ActionDone, "")
-	w.end("node-1", record.ActionDone, "") // its stop
+	w.end("node-1", record.ActionDone, "") // the stop step
 	w.end("node-2", record.ActionFailed, "exit")
-	w.end("node-1", record.ActionDone, "") // its start
+	w.end("node-1", record.ActionDone, "") // the start step
 	w.ended(record.RunFailed)
 	w.want("node-1", record.NodeIncomplete)
 	if want := `{"code":"run_failed","data":{"after":"restart","done":["drain","restart"]}}`; last("node-1") != want {

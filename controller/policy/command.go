@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// commands has a handler for each verb. A handler gets only commands that Refusal has accepted.
+// commands has a handler for each verb. A handler gets only commands for which Refusal() has returned nil.
 var commands = map[record.Verb]func(*Engine, Command){
 	record.VerbPause:   (*Engine).pause,
 	record.VerbResume:  (*Engine).resume,
@@ -32,7 +32,7 @@ func (e *Engine) onCommand(c Command) *record.RejectedError {
 
 // The campaign engine also uses the exported methods of Command.
 
-// Audit puts the record of the command's request into the next commit.
+// Audit adds the command's audit record to the next commit.
 func (c Command) Audit(l *ledger.Ledger) {
 	if run := &l.Run; c.Request != nil {
 		l.AddRequest(*c.Request.About(record.AuditTarget{Cluster: run.Cluster, Playbook: run.Playbook.Name, RunID: run.ID, Stage: c.Stage, Node: c.Node,
@@ -57,7 +57,7 @@ func commandNode(n *ledger.Node) command.Node {
 	return command.Node{RunNode: &n.RunNode, Present: n.Fact.Present}
 }
 
-// Retried returns the nodes that a retry takes.
+// Retried returns the nodes that a retry command applies to.
 func (c Command) Retried(l *ledger.Ledger) []*ledger.Node {
 	chosen := c.Chooses()
 	return l.Filter(func(n *ledger.Node) bool { return chosen(n) && command.With(&l.Run).WhyNoRetry(commandNode(n)) == "" })
@@ -211,7 +211,7 @@ func (e *Engine) cancelData(c Command) record.Document {
 	return withText(data, "reason", c.Reason)
 }
 
-// resolve applies an operator's statement of how an UNKNOWN action ended, or that a FAILED node is fixed.
+// resolve carries out the resolve command. With it, an operator states how an UNKNOWN action ended, or that a FAILED node is fixed.
 func (e *Engine) resolve(c Command) {
 	n := e.ledger.Node(c.Node)
 	c.Report(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})

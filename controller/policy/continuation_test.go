@@ -40,7 +40,8 @@ func (w *world) continued() record.Plan {
 	return plan
 }
 
-// checkContinued compares each plan with the batches that the run took afterwards. The key is the number of batches before the plan.
+// checkContinued compares each plan with the batches that the run took afterwards. Each plan is keyed by the number of batches that
+// had opened when it was made.
 func (w *world) checkContinued(plans map[int]record.Plan) {
 	w.t.Helper()
 	taken := w.takenBatches()

@@ -13,7 +13,7 @@ func copied[T any](v T) T {
 
 var timeType = reflect.TypeFor[time.Time]()
 
-// unshare replaces what v refers to by copies.
+// unshare recursively replaces everything that v points to with a copy.
 func unshare(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:

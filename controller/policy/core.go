@@ -18,12 +18,12 @@ type core struct {
 	agenda   agenda
 	facts    factRequests
 	refusals refusals
-	refused  map[*ledger.Node]string // see refusal
+	refused  map[*ledger.Node]string // see refusal()
 }
 
 // refusals tracks when to retry a batch that a limit has refused.
 type refusals struct {
-	changes   int   // grows with each change of the cluster that may end a refusal
+	changes   int   // counts the changes in the cluster after which a refused batch may be allowed
 	refusedOn int64 // the ID of the FactRequest whose answer led to the last refusal
 }
 
@@ -32,7 +32,7 @@ type cycle struct {
 	effects        Effects
 	entries        int // nodes that entered a batch, plus steps that start
 	starts         []*start
-	reserved       int            // bytes that starts will add to the commit
+	reserved       int            // the bytes that the prepared actions will add to the commit
 	steps          playbook.Steps // the cost budget for evaluating `when` and `args`
 	awaitsStatuses bool           // a decision waits for a status check of all nodes
 }

@@ -12,7 +12,7 @@ import (
 // costly is a true expression that takes about 4,000,000 steps, which is just below the limit.
 var costly = `[` + strings.Repeat("1, ", 59) + `1].all(i, !params.text.contains("b" + node.id))`
 
-// withText gives the run the parameter that the expression costly reads.
+// withText sets params.text, which the costly expression reads.
 func (w *world) withText() *world {
 	w.run.Params = record.Document{"text": strings.Repeat("a", 1<<20)}
 	w.load(false)

@@ -17,9 +17,8 @@ import (
 // NewStages returns the stage records of a new run.
 func NewStages(spec *playbook.Spec) []record.RunStage { return ledger.MainPass(spec).NewRecords() }
 
-// AwaitApproval makes a new run wait for its approval if the playbook wants one, and reports whether it does.
-// Such a run has no place in the queue of its cluster until it is approved.
-// Cluster is the document of that cluster, or nil.
+// AwaitApproval makes a new run wait for its approval if the playbook requires one, and reports whether the run waits. Such a run
+// has no place in the queue of its cluster until it is approved. The cluster document may be nil.
 func AwaitApproval(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster) bool {
 	if spec.Approval == nil {
 		return false
@@ -54,7 +53,8 @@ func Preapprove(create *record.Commit, spec *playbook.Spec, approver string) {
 	l.Amend(create)
 }
 
-// StartAtCreation starts a new run in the commit that creates it. The caller has found its cluster free, and not frozen.
+// StartAtCreation starts a new run in the commit that creates it. The caller must have checked that the cluster is neither busy nor
+// frozen.
 func StartAtCreation(create *record.Commit, spec *playbook.Spec, now time.Time) {
 	l := ledger.New(create.Run, spec)
 	l.SetNow(now)
@@ -80,8 +80,8 @@ type Undecided struct {
 	Err  error
 }
 
-// SelectNodes returns the known nodes that match a run's node list and its `where` expression. Where and cluster may be nil.
-// A missing fact makes a node undecided. Any other evaluation error is returned.
+// SelectNodes returns the known nodes that match a run's node list and its `where` expression. The expression and the cluster
+// document may be nil. A missing fact makes a node undecided. Any other evaluation error is returned.
 func SelectNodes(run record.Run, cluster *playbook.Cluster, where *playbook.Expr, known []record.Node) (selected map[string]bool, undecided []Undecided, err error) {
 	view, seen := choose.NewView(&ledger.New(run, &playbook.Spec{}).Records), choose.NewFacts(0, known)
 	view.SetCluster(cluster)
@@ -120,7 +120,7 @@ func OutsideSubset(run *record.Run) *record.Error {
 	return &record.Error{Code: record.CauseSubset, Data: data}
 }
 
-// Disabled returns the cause for a disabled node that a run leaves out. Reason and by may be empty.
+// Disabled returns the cause for a disabled node that a run leaves out. Both arguments may be empty.
 func Disabled(reason, by string) *record.Error {
 	return &record.Error{Code: record.CauseDisabled, Data: withText(withText(record.Document{}, "reason", reason), "by", by)}
 }

@@ -84,14 +84,14 @@ func TestABatchOpensOnceTheNodeIsBack(t *testing.T) {
 
 func TestTheDefaultLimitFollowsTheBatchesAndTheirBudget(t *testing.T) {
 	for spec, want := range map[string]int{
-		"      batch: 4\n":                                           2, // two are down
+		"      batch: 4\n":                                           2, // two nodes are down
 		"      batch: [1, 4]\n":                                      1,
 		"      batch: 4\n      max_failures: 1\n":                    3,
 		"      batch: 4\n      max_unavailable: \"100%\"\n":          4,
 		"      batch: 4\n      on_failure: continue\n":               4,
 		"      batch: 4\n      health: none\n":                       4,
 		"      batch: 2\n      max_unavailable: 3\n":                 1,
-		"      batch: 3\n      groups: {by: node.attributes.zone}\n": 1, // two of its group are down
+		"      batch: 3\n      groups: {by: node.attributes.zone}\n": 1, // two nodes of the group are down
 	} {
 		w := newWorld(t, 10, strings.Replace(hasty, "      steps", "      targets: 'node.attributes.up == true'\n"+spec+"      steps", 1))
 		for _, name := range sorted(w.known) {
@@ -179,7 +179,7 @@ func TestARunDoesNotEndDoneWhileWhatItHasDoneIsDown(t *testing.T) {
 	}
 	w.end("node-1", record.ActionDone, "")
 	w.end("node-2", record.ActionDone, "")
-	w.ended(record.RunDone) // another stage has taken them
+	w.ended(record.RunDone) // another stage has processed the nodes
 
 	w = newWorld(t, 2, hasty)
 	w.apply(policy.Admit{})
@@ -280,7 +280,7 @@ func TestNoShardLosesACopyThatItNeeds(t *testing.T) {
 		{everything, 2, []string{"r", "r", "r"}, "node-2", []string{"node-2"}},
 		{strings.Replace(hasty, "      steps", "      batch: \"100%\"\n      min_healthy_copies: 2\n      steps", 1), 0, []string{"a", "a", "a"}, "", []string{"node-1"}},
 		{strings.Replace(hasty, "      steps", "      groups: {by: 'node.shards[0].id', at_once: \"100%\"}\n      steps", 1), 0, []string{"ab", "bc", "ca"}, "", []string{"node-1"}},
-		// Zone a takes node-3. Zone b chooses node-1 at the same moment, is refused, and takes its other node.
+		// Zone "a" takes node-3. At the same moment, zone "b" is refused node-1, and takes its other node instead.
 		{strings.Replace(hasty, "      steps", "      groups: {by: node.attributes.zone, at_once: 2}\n      health: {check: 'true'}\n      steps", 1), 0, []string{"a", "b", "a", "b"}, "", []string{"node-3", "node-4"}},
 	} {
 		w := newWorld(t, len(test.held), test.spec)
@@ -306,7 +306,7 @@ func TestNoShardLosesACopyThatItNeeds(t *testing.T) {
 
 func TestAHundredBrokersAreRestartedInTheFewestBatches(t *testing.T) {
 	w := newWorld(t, 100, strings.Replace(hasty, "      steps", "      batch: \"100%\"\n      steps", 1))
-	for i := range 100 { // three racks: each partition has a copy in each
+	for i := range 100 { // each partition has one copy in each of three racks
 		n := w.known[fmt.Sprintf("node-%d", i+1)]
 		n.Shards = []record.Shard{}
 		w.known[n.NodeID] = n
@@ -414,7 +414,7 @@ func TestAHealthCheckWaitsForARestartThatTakesEffectLater(t *testing.T) {
 	w.apply(policy.Admit{})
 	w.observe()
 	w.end("node-1", record.ActionDone, "")
-	for range 10 { // 20 s, much longer than settle
+	for range 10 { // 20 s, much longer than the settle time
 		w.observe()
 		w.pass(2 * time.Second)
 	}
@@ -531,7 +531,7 @@ func TestNodesAreWatchedForLongerOnceOneWentDownLate(t *testing.T) {
 	if wait == nil || wait.Until == nil {
 		t.Fatalf("node-3 is not checked\n%s", w.story())
 	}
-	w.pass(wait.Until.Sub(w.now) - 10*time.Second) // healthy for longer than settle, but not for as long as node-2 was watched
+	w.pass(wait.Until.Sub(w.now) - 10*time.Second) // healthy for longer than the settle time, but not for as long as node-2 was watched
 	w.observe()
 	w.tellStatus("node-3", record.StatusHealthy)
 	for range 10 {
@@ -613,7 +613,7 @@ func TestANodeThatKeepsCrashingDoesNotPassAtTheTimeout(t *testing.T) {
 	w.tellStatus("node-1", record.StatusUnavailable)
 	w.tellStatus("node-1", record.StatusHealthy)
 	w.end("node-2", record.ActionDone, "")
-	for range 9 { // at the timeout, it has been up for longer than settle
+	for range 9 { // at the timeout, the node has been up for longer than the settle time
 		w.tellStatus("node-2", record.StatusHealthy)
 		w.watch(10 * time.Second)
 		w.tellStatus("node-2", record.StatusUnavailable)

@@ -1,7 +1,8 @@
 // Package policy is the engine of a run. It is pure: it uses no clock, network, log or store.
 //
-// Apply takes inputs, asks package choose what to do, and has package ledger change the records. It returns one commit, and the effects
-// to carry out once that commit is stored. Effects follow from the records alone, so Resume can compute them all for a new leader.
+// Apply takes inputs, asks package choose what to do, and changes the records through package ledger. It returns one commit, and the
+// effects to carry out once that commit is stored. Effects are derived from the records alone, so Resume can compute them all for a
+// new leader.
 //
 // These rules hold for any order of inputs:
 //
@@ -85,7 +86,8 @@ type stager struct {
 	batches batches
 }
 
-// Load builds an engine from stored records, and takes ownership of them. Spec is the run's playbook, and known lists the cluster's nodes.
+// Load builds an engine from stored records, and takes ownership of them. The argument spec is the run's playbook. The argument
+// known lists the cluster's nodes.
 func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []record.Node) (*Engine, error) {
 	spec = spec.WithParams(run.Params)
 	where, err := Where(spec, run.Where)
@@ -117,8 +119,8 @@ func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.Run
 // Run returns the run as of the last Apply. The caller must not change what it points to.
 func (e *Engine) Run() record.Run { return e.ledger.Run }
 
-// Resume returns every effect that the records call for, and decides what can be decided now. Call it once, before Apply.
-// A takeover needs nothing more, because open batches, actions and health checks continue from their records.
+// Resume returns every effect that the stored records require, and makes any decisions that are due. Call it once, before Apply. A
+// takeover needs nothing more, because open batches, actions and health checks continue from their records.
 func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 	e.ledger.AlignClock(now)
 	e.begin(now)
@@ -151,14 +153,14 @@ func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 	return e.finish()
 }
 
-// Apply takes inputs in order. It returns one commit, and the effects to carry out once it is stored.
-// The map has the rejected commands, by their index in inputs. Rejected commands do not affect the commit.
+// Apply takes inputs in order. It returns one commit, and the effects to carry out once it is stored. The map contains the rejected
+// commands, by their index in inputs. Rejected commands do not affect the commit.
 func (e *Engine) Apply(now time.Time, inputs []Input) (record.Commit, Effects, map[int]*record.RejectedError) {
 	e.begin(now)
 	for _, input := range inputs {
 		if stall, is := input.(Stalled); is && !e.ledger.Ended() {
 			e.onStalled(stall.For)
-			e.holder.heard = e.ledger.Now // the holder could not reach this leader either
+			e.holder.heard = e.ledger.Now // the holder could not reach this leader during the stall, so restart its timeout
 		}
 	}
 	var rejected map[int]*record.RejectedError

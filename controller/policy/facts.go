@@ -88,7 +88,7 @@ type factRequests struct {
 	roundFacts   *choose.Facts
 }
 
-// begin drops the answers of the last Apply, except those for steps that did not fit into its commit.
+// begin discards the facts received in the previous Apply. It keeps the facts for steps that were postponed because the commit was full.
 func (f *factRequests) begin(postponed []*ledger.Node) {
 	kept := map[FactKey]*choose.Facts{}
 	for _, n := range postponed {
@@ -97,7 +97,7 @@ func (f *factRequests) begin(postponed []*ledger.Node) {
 	f.answers, f.round, f.roundFacts = kept, 0, nil
 }
 
-// ask returns the answer for a key if this Apply has one. Otherwise it opens a request, unless one is open, and returns nil.
+// ask returns the facts for a key if they arrived in this Apply. Otherwise it makes sure that they are requested, and returns nil.
 func (f *factRequests) ask(key FactKey, every time.Duration, all bool, nodes ...string) *choose.Facts {
 	return f.askBy(false, key, every, all, nodes...)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// freeze creates or replaces a freeze of the cluster. From and until are relative to now.
+// freeze creates or replaces a freeze of the cluster. Both times are relative to now.
 func (w *world) freeze(name string, from, until time.Duration) {
 	w.t.Helper()
 	begins, ends := w.now.Add(from), w.now.Add(until)

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// batchesOf are the nodes of each batch of the run so far, in order.
+// batchesOf lists the nodes in each batch so far, in batch order.
 func (w *world) batchesOf() []string {
 	var batches []string
 	for _, e := range w.events {
@@ -137,7 +137,7 @@ func TestANodeWhoseGroupWasNotKnownIsRetriedOnlyAfterTheRun(t *testing.T) {
 
 func TestAGroupWhoseNodeIsGoneDoesNotKeepTheOthersFromBeingAsked(t *testing.T) {
 	w := zoned(t, 2, 2, "  stages:\n    - name: s\n      order_by: 'node.role == \"PRIMARY\"'\n      groups: {by: node.attributes.zone}\n"+groupStep)
-	w.observe() // the groups
+	w.observe() // supply the facts for grouping
 	w.status("node-2", record.StatusUnreachable)
 	n := w.known["node-2"]
 	n.Role = ""

@@ -184,7 +184,7 @@ func TestTimeInWhichNobodyLedDoesNotCountForAGuard(t *testing.T) {
 
 func TestTheGuardOfEachGroupIsDecidedOnFactsThatWereReadAfterTheBatchBefore(t *testing.T) {
 	w := zoned(t, 4, 2, "  stages:\n    - name: s\n      groups: {by: node.attributes.zone, at_once: \"100%\"}\n"+strictGuard+groupStep)
-	w.observe() // the targets
+	w.observe() // supply the facts for `targets`
 	w.observe()
 	if len(w.orders) != 1 {
 		t.Fatalf("%d nodes act", len(w.orders))
@@ -210,7 +210,7 @@ func TestTheGuardOfEachGroupIsDecidedOnFactsThatWereReadAfterTheBatchBefore(t *t
 
 func TestGroupsOpenOnOneStatusCheckWhileTheGuardWouldHoldWithTheirNodesDown(t *testing.T) {
 	w := zoned(t, 6, 3, "  stages:\n    - name: s\n      groups: {by: node.attributes.zone, at_once: \"100%\"}\n"+aGuard+groupStep)
-	w.observe() // the targets
+	w.observe() // supply the facts for `targets`
 	w.observe()
 	if len(w.orders) != 2 { // a third batch would open with two nodes down
 		t.Fatalf("%d nodes act", len(w.orders))
@@ -243,7 +243,7 @@ func TestAStageWhoseLastNodesAreRemovedWhileItsGuardIsWaitedForAsksNothing(t *te
 	w.status("node-2", record.StatusUnhealthy)
 	w.status("node-3", record.StatusUnhealthy)
 	w.admit()
-	w.observe() // the targets
+	w.observe() // supply the facts for `targets`
 	w.observe()
 	if wait := w.run.Waiting; wait == nil || wait.For != record.WaitGuard {
 		t.Fatalf("waits for %+v", wait)

@@ -27,7 +27,7 @@ const (
 
 var siteEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// site plays a scenario second by second: its datastore, the agents, an operator, and the leader around one engine. It knows only the
+// site simulates a scenario second by second, including the datastore, the agents, an operator and the leader. It uses only the
 // engine's inputs and effects.
 type site struct {
 	scenario
@@ -53,9 +53,9 @@ type site struct {
 	away     mishap                  // the last outage or takeover
 }
 
-// siteCommand is an action at its agent.
+// siteCommand is the agent's side of an action.
 type siteCommand struct {
-	ordered, ends   time.Duration // ends is 0 until it starts
+	ordered, ends   time.Duration // the end time is 0 until the command starts
 	failure         string
 	silenceReported bool
 }
@@ -264,7 +264,7 @@ func (s *site) switchOf(node string) string {
 	return harm.Failover
 }
 
-// readKeys reports expired and renewed etcd keys to the run. If probed is true, it also reports changed keys.
+// readKeys reports expired and renewed etcd keys to the run. If the argument probed is true, it also reports changed keys.
 func (s *site) readKeys(probed bool) {
 	for _, id := range sorted(s.known) {
 		switch known := s.known[id]; {

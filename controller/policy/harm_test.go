@@ -41,12 +41,12 @@ func TestARunDoesNoHarmToADatastore(t *testing.T) {
 // scenario is a datastore, a playbook that restarts it, and what goes wrong meanwhile.
 type scenario struct {
 	layout      harm.Layout
-	shardless   bool // its probes report a role, and no shards
-	declares    bool // its agents declare the effects of their actions
+	shardless   bool // the probes report a role, but no shards
+	declares    bool // the agents declare the effects of their actions
 	spec        string
 	maintenance string // the switch that the playbook sets: harm.Failover, alerts or none
 	mishaps     []mishap
-	// Durations. Late is the delay between a restart command and the restart.
+	// Durations. The field late is the delay between a restart command and the restart.
 	restart, late, download time.Duration
 }
 
@@ -73,7 +73,7 @@ func newScenario(r *rand.Rand) scenario {
 		r.Shuffle(len(s.Nodes), func(i, j int) { s.Nodes[i], s.Nodes[j] = s.Nodes[j], s.Nodes[i] })
 		return s
 	}
-	// Each shard has a copy to spare. Otherwise the plan says that it will be unavailable.
+	// Each shard has a copy to spare. Otherwise the plan says that the shard will be unavailable.
 	shards := anyOf(r,
 		[]harm.Shard{shard("a", 1, "n1 n2")},
 		[]harm.Shard{shard("a", 1, "n1 n2 n3")},

@@ -129,7 +129,7 @@ func (e *stager) awaitRecovery(lasting choose.LastingVerdict) bool {
 	return true
 }
 
-// statusChanged updates what depends on the status, role, shards or presence of a node.
+// statusChanged updates derived state after a node's status, role, shards or presence has changed.
 func (e *stager) statusChanged(n *ledger.Node) {
 	if n.FailoverUntil != nil && n.Healthy() {
 		e.ledger.EndFailoverWait(n)

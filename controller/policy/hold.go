@@ -9,13 +9,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The hold step has no action. It passes the same safety checks as any step that takes a node out of service, which gives it a
-// clearance. After the grant, the step waits for the release.
+// The hold step has no action. It passes the same safety checks as any step that takes a node out of service. Passing these checks
+// is called a clearance. Once the hold is granted, the step waits for the release.
 //
 // A hold is granted only in response to a request from its holder, and only with a recent clearance that an earlier request triggered.
 // So a holder that died while waiting never gets a grant. A holder that missed a response gets the same result from its next request.
 
-// clearanceLasts is how long a clearance stays valid for a grant.
+// clearanceLasts is how long after a successful safety check a hold may still be granted.
 const clearanceLasts = 3 * time.Second
 
 // holder is the engine's in-memory state about the holder. A new leader measures the holder's silence from the takeover.
@@ -63,7 +63,7 @@ func (e *Engine) audit(request *record.RequestRecord) {
 	}
 }
 
-// handOverDue reports whether a hold has to go back to its hand-over before the grant, and returns the index of that step.
+// handOverDue reports whether a hold has to repeat its hand-over step before it is granted, and returns the index of that step.
 func (e *stepper) handOverDue(n *ledger.Node, seen *choose.Facts) (step int, due bool) {
 	if !choose.MayLeaveAgain(e.Records(), n) {
 		return 0, false
@@ -73,14 +73,14 @@ func (e *stepper) handOverDue(n *ledger.Node, seen *choose.Facts) (step int, due
 	return step, err == nil && due
 }
 
-// clearHold notes that the node of a hold may leave service. Fact is the node's state in the status check that cleared it.
+// clearHold notes that the node of a hold may leave service. The argument fact is the node's state at the time of the safety check.
 func (e *stepper) clearHold(n *ledger.Node, fact *record.Node) {
 	e.facts.cancel(nodeKey(ForStep, n))
 	delete(e.stops.cleared, n)
 	switch {
 	case e.view.Simulated:
 		e.passStep(n)
-	case e.ledger.Run.Hold.IsReplacement(): // a replacement starts out granted or released
+	case e.ledger.Run.Hold.IsReplacement(): // a replacement hold is created as already granted or released
 		e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageAwaiting, nil)
 		e.agenda.add(n)
 	case fact.Status == record.StatusUnreachable && !choose.NeedsNoAgent(e.Records(), n):
@@ -126,7 +126,7 @@ func (e *core) withdraw(why, actor string) {
 	e.ledger.AddEvent(record.Event{Type: record.EventRunCancelling, Actor: actor, Data: ledger.WithCause(record.Document{}, err)})
 }
 
-// releaseHold ends a grant. The node stays locked until it has passed its health check.
+// releaseHold releases a granted hold. The node stays locked until it has passed its health check.
 func (e *core) releaseHold(event record.Event) {
 	h := *e.ledger.Run.Hold
 	h.State, h.Overdue, h.ExpiresTS = record.HoldReleased, "", e.ledger.After(choose.ReturnTimeout)

@@ -288,7 +288,7 @@ func TestWaitNamesANodeOfTheBatch(t *testing.T) {
 	w.apply(policy.Admit{})
 	w.others["node-1"] = reservation.Holder{RunID: "run-9"}
 	w.first(policy.Unlocked{Nodes: []string{"node-1"}})
-	w.first(policy.Unlocked{Nodes: []string{"node-2"}}) // asked again: both are held
+	w.first(policy.Unlocked{Nodes: []string{"node-2"}}) // the run retries, and finds both nodes locked
 	gone := w.known["node-2"]
 	gone.Present = false
 	w.known["node-2"] = gone
@@ -353,7 +353,7 @@ func TestTimeWithoutALeaderCountsAgainstNothing(t *testing.T) {
 		w.known["node-1"] = n
 		w.observe()
 		w.now = w.now.Add(time.Minute)
-		n.Status = record.StatusHealthy // long ago
+		n.Status = record.StatusHealthy // the node recovered long ago
 		w.known["node-1"] = n
 		w.crash()
 		for range 10 {
@@ -366,7 +366,7 @@ func TestTimeWithoutALeaderCountsAgainstNothing(t *testing.T) {
 		w := newWorld(t, 1, strings.Replace(oneStep, "timeout: 1m", "timeout: 1m, on_unknown: retry", 1))
 		w.apply(policy.Admit{})
 		w.observe()
-		w.pass(81 * time.Second) // stopped without an answer
+		w.pass(81 * time.Second) // the action is stopped, and the agent does not answer
 		w.now = w.now.Add(2 * time.Minute)
 		w.crash()
 		if w.nodes["node-1"].State != record.NodeRunning {
@@ -375,7 +375,7 @@ func TestTimeWithoutALeaderCountsAgainstNothing(t *testing.T) {
 	})
 }
 
-// Facts are useless until the lock is free, and the cluster reports when it is. Without this rule, the run would poll the whole batch
+// A run needs no facts until the cluster reports that the lock is released. Without this rule, the run would poll the whole batch
 // every two seconds for as long as the other run keeps the lock, even if that run is paused.
 func TestAgentsAreNotAskedWhileARunWaitsForALock(t *testing.T) {
 	w := newWorld(t, 100, strings.Replace(oneStep, "      steps", "      batch: \"100%\"\n      steps", 1))

@@ -9,7 +9,8 @@ import (
 
 // This file handles two failures of the control plane itself: the leader stalls, or the store is restored from a backup.
 
-// staleAfter is the shortest stall that invalidates earlier answers. With a lower value, a consistently slow store would invalidate them all.
+// staleAfter is how long the leader must stall before earlier agent responses count as stale. With a lower value, a consistently
+// slow store would make every response stale.
 const staleAfter = 8 * time.Second
 
 func (e *Engine) onStalled(length time.Duration) {
@@ -40,7 +41,8 @@ func (e *stepper) restored() {
 	e.doubtMaintenance()
 }
 
-// doubtMaintenance records that the run may have left maintenance on, on any node. A resume or a retry makes the run responsible for it again.
+// doubtMaintenance records that the run may have left maintenance on, on any node. A resume or a retry makes the run responsible for
+// turning maintenance off again.
 func (e *stepper) doubtMaintenance() {
 	if e.ledger.Spec.Maintenance == nil {
 		return

@@ -29,7 +29,7 @@ var exitBackoff = playbook.Retry{Backoff: 5 * time.Second, MaxBackoff: 5 * time.
 // advanceMaintenance acts on choose.Maintenance. It runs after the stages have advanced, so that it sees what they wait for.
 func (e *stepper) advanceMaintenance() bool {
 	if e.ledger.Spec.Maintenance == nil || !e.ledger.Begun() || e.cycle.effects.Continue || len(e.cycle.effects.LockNodes) > 0 {
-		return false // with Continue and LockNodes, another Apply follows at once
+		return false // if Continue or LockNodes is set, another Apply follows at once
 	}
 	if e.releaseDisabled() || e.trackLost() || e.dropSilentTasks() {
 		return true
@@ -103,7 +103,7 @@ func (e *stepper) trackLost() bool {
 func (e *stepper) enter() {
 	e.setMaintenance(record.MaintenanceEntering)
 	for _, n := range e.ledger.Nodes {
-		mayEnter := n.Unsettled() && n.LastAction().Stage == record.StageEnter // a late `enter` is still this run's to undo
+		mayEnter := n.Unsettled() && n.LastAction().Stage == record.StageEnter // if the `enter` action takes effect late, this run must still undo it
 		e.ledger.SetPart(n, record.NodeMaintenance{Entered: n.Part().Entered || mayEnter && !n.Fact.Disabled, WasDown: choose.DownInMaintenance(e.view, n)})
 	}
 	e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceEntering})
@@ -215,7 +215,7 @@ func (e *stepper) failMaintenance(code string) *record.Error {
 }
 
 // taskSettled handles an `enter` or `exit` action that ended late. Even if it failed, a late `enter` may have taken effect after the
-// `exit`, or the other way round. WrittenOff is true if an operator has confirmed that this did not happen.
+// `exit`, or the other way round. The argument writtenOff is true if an operator has confirmed that this did not happen.
 func (e *stepper) taskSettled(n *ledger.Node, writtenOff bool) {
 	if entry := n.BatchEntry(); entry != nil && entry.State == record.NodeStageReady {
 		e.ledger.SetNodeWait(n, nil)

@@ -20,7 +20,7 @@ const inMaintenance = today + `  maintenance:
 // seenToExit is a playbook with maintenance whose exit step has a wait_for.
 var seenToExit = strings.Replace(inMaintenance, "x/exit", "x/exit, wait_for: 'nodes.all(n, !n.attributes.paused)'", 1)
 
-// twoSteps returns a stage with the steps a and b, and more keys.
+// twoSteps returns a stage with the steps "a" and "b", plus the given YAML keys.
 func twoSteps(keys string) string {
 	return "  stages:\n    - {name: s, steps: [{name: a, action: x/a}, {name: b, action: x/b}], " + keys + "}\n"
 }
@@ -77,7 +77,8 @@ func (w *world) checkMaintenance(commit record.Commit) {
 	}
 }
 
-// checkMaintenanceAtRest checks that a run in maintenance expects an answer or a timer, and that any other run says what else it waits for.
+// checkMaintenanceAtRest checks an idle run. In maintenance, the run must be expecting an answer or a timer. Otherwise it must
+// report what it waits for.
 func (w *world) checkMaintenanceAtRest() {
 	m := w.run.Maintenance
 	if w.wake != nil || len(w.asked)+len(w.orders) > 0 {
@@ -345,7 +346,7 @@ const muting = today + `  maintenance:
 
 func TestExitIsOwedToEachNodeUntilItSucceeds(t *testing.T) {
 	w := maintained(t, 2, muting+twoSteps("pick: 1"))
-	w.fails("enter enter a b exit exit") // the other node has made the wait_for of enter false
+	w.fails("enter enter a b exit exit") // the other node has made the wait_for of the `enter` step false
 	w.does("exit -")
 	w.ended(record.RunDone)
 }

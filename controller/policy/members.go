@@ -10,7 +10,7 @@ import (
 )
 
 func (e *Engine) onMembers(in Members) {
-	if e.ledger.Ended() { // only the addresses of unsettled actions still matter
+	if e.ledger.Ended() { // after the run has ended, only the agent addresses for unsettled actions matter
 		e.updateFacts(in.Present)
 		return
 	}
@@ -94,14 +94,14 @@ func (e *Engine) appeared(fact *record.Node) {
 	}
 }
 
-// joined gives a new node its first state. Once the run has begun, membership.added decides.
+// joined gives a new node its first state. Once the run has begun, membership.added determines that state.
 func (e *Engine) joined(n *ledger.Node) {
 	switch {
 	case !e.mayJoin(n):
 		e.leaveOut(n, nil)
 	case e.ledger.AwaitsRetry():
 		e.ledger.SetNode(n, record.NodeSkipped, &record.Error{Code: record.CauseJoined, Data: record.Document{"policy": "retry"}})
-	case !e.ledger.Begun() && e.where == nil: // as if it had been known from the start
+	case !e.ledger.Begun() && e.where == nil: // treat the node as if it had been known from the start
 		e.ledger.SetMember(n, false)
 		e.ledger.SetNode(n, record.NodePending, nil)
 	default:
@@ -125,8 +125,8 @@ func (e *Engine) added(n *ledger.Node) {
 	}
 }
 
-// mayJoin reports whether a new node may belong to the run. The facts in its etcd key can only exclude the node.
-// admitNewcomers makes the final decision on fresh facts.
+// mayJoin reports whether a new node may belong to the run. The facts in its etcd key are enough to exclude the node, but not to
+// admit it. admitNewcomers makes the final decision on fresh facts.
 func (e *Engine) mayJoin(n *ledger.Node) bool {
 	if listed := inNodeList(&e.ledger.Run, n.ID()); !listed || e.where == nil || e.where.NeedsAllNodes() {
 		return listed
@@ -165,7 +165,7 @@ func (e *Engine) admitNewcomers(added []*ledger.Node) bool {
 	return true
 }
 
-// leaveOut skips a node that does not belong to the run. Err is the error from evaluating `where`, or nil.
+// leaveOut skips a node that does not belong to the run. The argument err is the error from evaluating `where`, or nil.
 func (e *Engine) leaveOut(n *ledger.Node, err error) {
 	cause := OutsideSubset(&e.ledger.Run)
 	if err != nil {
@@ -221,8 +221,8 @@ func (e *Engine) missedStage(n *ledger.Node) bool {
 	})
 }
 
-// vanished starts the grace period of a node whose etcd key is gone. If restart is true, a running grace period starts over, because
-// the leader was not watching the keys.
+// vanished starts the grace period of a node whose etcd key is gone. If the argument restart is true, a running grace period starts
+// over, because the leader was not watching the keys.
 func (e *Engine) vanished(n *ledger.Node, disabled, restart bool) {
 	if disabled {
 		e.disable(n)
@@ -246,7 +246,7 @@ func (e *Engine) disable(n *ledger.Node) {
 	}
 }
 
-// endGrace decides what happens to a node whose grace period is over. Seen is the answer to the request of checkGone.
+// endGrace decides what happens to a node whose grace period is over. It uses the facts that checkGone() has requested.
 func (e *Engine) endGrace(n *ledger.Node, seen *choose.Facts) {
 	fact, end, acts := seen.Node(n.ID()), choose.GraceEnd(e.view, n), choose.MayBeLost(e.Records(), n)
 	answers := fact != nil && fact.Status != record.StatusUnreachable
@@ -266,7 +266,7 @@ func (e *Engine) endGrace(n *ledger.Node, seen *choose.Facts) {
 	}
 }
 
-// remove takes a node out of the run, and does what membership.removed says.
+// remove takes a node out of the run, and applies the membership.removed setting.
 func (e *Engine) remove(n *ledger.Node) {
 	e.ledger.SetRemoved(n)
 	e.statusChanged(n)

@@ -118,7 +118,7 @@ func TestASilentAgentGetsItsLostAfterWhateverEndsMeanwhile(t *testing.T) {
 	w.apply(policy.AgentSilent{Node: "node-1", Reason: "no route"})
 	w.says("node-1", func(n *record.Node) { n.Present, n.Status = false, record.StatusUnreachable })
 	w.members(true)
-	w.watch(4 * time.Minute) // past the grace, and the timeout of the step
+	w.watch(4 * time.Minute) // longer than both the grace period and the step's timeout
 	w.end("node-1", record.ActionDone, "")
 	w.ended(record.RunDone)
 }

@@ -74,7 +74,7 @@ func (e *core) ensurePendingEntry(n *ledger.Node) {
 	}
 }
 
-// failPassed fails a node in the last stage that it had passed.
+// failPassed fails a node that had already passed. The failure counts in the last stage that the node passed.
 func (e *core) failPassed(n *ledger.Node, err *record.Error) {
 	e.ensurePendingEntry(n)
 	if next := n.LastEntry(); next.State == record.NodeStagePending {
@@ -228,7 +228,7 @@ func (e *core) acceptNode(n *ledger.Node, cause *record.Error) {
 	e.ledger.RecountPicked()
 }
 
-// endReopened finishes a rollback or cleanup stage for a node. Err is nil on success.
+// endReopened finishes a rollback or cleanup stage for a node. The argument err is nil on success.
 func (e *core) endReopened(n *ledger.Node, err *record.Error) {
 	if e.ledger.Pass.Kind == record.PassRollback {
 		e.rolledBack(n, err)
@@ -281,7 +281,7 @@ func (e *core) skipReopened(n *ledger.Node, state record.NodeStageState, cause *
 	}
 }
 
-// await makes a node wait at its step, in a new state.
+// await sets a node's state in the stage, and makes the node wait at its current step.
 func (e *core) await(n *ledger.Node, state record.NodeStageState, reason record.WaitReason, timeout time.Duration, data record.Document) {
 	data["step"] = e.ledger.Step(n).Name
 	e.ledger.SetEntry(n, n.LastEntry(), state, nil)

@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// offered reports whether the API would offer a command, based on the stored records. Comparable is false for commands that the API
-// never offers: a command for several nodes, a variant that may change nothing, or an invalid value.
+// offered reports whether the API would offer a command, based on the stored records. The second result is false for commands that
+// the API never offers: a command for several nodes, a variant that may change nothing, or an invalid value.
 func (w *world) offered(c policy.Command) (offered, comparable bool) {
 	name := c.Node
 	if len(c.Nodes) == 1 {

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// selectionKey identifies the stage and group whose next batch some facts are for.
+// selectionKey identifies the stage and group that requested facts to select a batch.
 type selectionKey struct{ stage, group string }
 
 // noteOrder saves the facts that were reported for the next batch.
@@ -81,7 +81,7 @@ func (w *world) couldEnter(n record.RunNode, e record.Event) bool {
 	return spec.Targets == nil && spec.Groups == nil && w.run.Pass != record.PassRetry
 }
 
-// checkWaits checks that a run which neither acts nor has anything to ask says what it waits for.
+// checkWaits checks that a run reports a wait reason if it has no actions and no requests for facts.
 func (w *world) checkWaits(moves bool) {
 	w.t.Helper()
 	if !moves && len(w.orders) == 0 && !w.more && !w.run.State.Final() && w.run.State != record.RunPending && w.run.Waiting == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// lastIn returns the node's last entry in a stage in which it took part or is pending, or nil.
+// lastIn returns the node's last entry for a stage, or nil. An entry counts only if the node took part or is pending.
 func lastIn(n record.RunNode, stage string) *record.NodeStage {
 	for i := len(n.Stages) - 1; i >= 0; i-- {
 		if e := &n.Stages[i]; e.Name == stage && e.State != record.NodeStageSkipped && e.State != record.NodeStageNotReached {
@@ -237,7 +237,7 @@ func TestAPickThatFailsIsReplacedAndTheOthersAreLeftToLaterStages(t *testing.T) 
 	w.apply(policy.Admit{})
 	w.observe()
 	w.observe()
-	w.observe() // its role
+	w.observe() // report the node's role
 	w.end("node-3", record.ActionFailed, "exit")
 	w.lags(map[string]int{"node-2": 2, "node-3": 1, "node-4": 3})
 	w.observe()
@@ -422,7 +422,7 @@ func TestANodeThatAPickLeftOutSaysSoWhateverStagesFollow(t *testing.T) {
 				t.Errorf("a%s: %s is SKIPPED: %s, not %s", pick, name, last.Code, want)
 			}
 		}
-		if w.run.Counts[record.NodeSkipped] < 2 { // the last stage may be for the node that was picked, or for another
+		if w.run.Counts[record.NodeSkipped] < 2 { // the last stage may target the picked node or a different node
 			t.Errorf("want at least two SKIPPED nodes; got %v", w.run.Counts)
 		}
 	}

@@ -631,7 +631,7 @@ func TestNodeThatDiesInItsOwnStepIsUnknownAfterItsGrace(t *testing.T) {
 	w.observe()
 	w.members(false, "node-1")
 	w.pass(12 * time.Second)
-	w.observe() // its agent answers: the step still has its time
+	w.observe() // the agent answers, so the step keeps its full timeout
 	w.want("node-1", record.NodeRunning)
 	delete(w.known, "node-1")
 	w.crash()
@@ -700,7 +700,7 @@ func TestNodeThatReturnsDuringItsStageHasItsTurnInIt(t *testing.T) {
 		w.observe()
 		w.want("node-3", record.NodeRemoved)
 		w.end("node-1", record.ActionDone, "")
-		w.observe() // the next batch opens without it
+		w.observe() // the next batch opens without that node
 		w.known["node-3"] = there
 		w.apply(policy.Members{Present: []record.Node{there}})
 		w.want("node-3", record.NodePending)
@@ -1022,7 +1022,7 @@ func TestARetrySaysWhichAttemptOfHowMany(t *testing.T) {
 			}
 		}
 	}
-	w.end("node-1", record.ActionFailed, record.CodeNeverStarted) // does not count
+	w.end("node-1", record.ActionFailed, record.CodeNeverStarted) // does not count as an attempt
 	check(1, 4)
 	w.pass(11 * time.Second)
 	w.end("node-1", record.ActionFailed, record.CodeExit)
@@ -1045,7 +1045,7 @@ func TestWhatWaitsForANodeSaysItsStatusAndTheReasonForIt(t *testing.T) {
 		w.members(true)
 		w.apply(policy.Admit{})
 		w.observe()
-		w.observe() // at its step
+		w.observe() // supply the facts for the node's step
 		if data := w.run.Waiting; data == nil || data.Data["status"] != string(c.status) || data.Data["status_reason"] != "no answer from redis" {
 			t.Errorf("%s: the run waits for %+v", c.spec, data)
 		}
@@ -1069,7 +1069,7 @@ func TestEachWaitHasAnEventWithItsEnd(t *testing.T) {
 		spec string
 		do   func(w *world)
 		want record.WaitReason
-		ends time.Duration // after start; 0 for a wait that has no end
+		ends time.Duration // measured from the start; 0 if the wait has no deadline
 	}{
 		"a silent agent": {oneStep, func(w *world) { w.first(policy.AgentSilent{Node: "node-1", Reason: "refused"}) }, record.WaitAgent, 80 * time.Second},
 		"a silent agent that is told to stop": {oneStep, func(w *world) {

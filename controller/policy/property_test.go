@@ -155,7 +155,7 @@ func healthy(w *world, name string) record.Node {
 	return n
 }
 
-// free ends another run's lock of a node.
+// free releases another run's lock on a node.
 func (w *world) free(node string) {
 	if _, locked := w.others[node]; locked && w.peer == nil {
 		delete(w.others, node)
@@ -168,7 +168,7 @@ func happen(t *rapid.T, w *world) {
 	some := func() string { return rapid.SampledFrom(names).Draw(t, "node") }
 	busy := sorted(w.orders)
 	switch rapid.IntRange(0, 25).Draw(t, "happening") {
-	case 25: // the leader was busy: much is due at once
+	case 25: // the leader was busy, so several deadlines expire at once
 		w.now = w.now.Add(time.Duration(rapid.IntRange(1, 90).Draw(t, "late")) * time.Second)
 		w.apply(policy.Tick{})
 	case 23:

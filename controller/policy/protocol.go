@@ -27,7 +27,7 @@ type Stalled struct{ For time.Duration }
 // Admit lets a queued run begin.
 type Admit struct{}
 
-// Queue tells a queued run which run is before it.
+// Queue tells a queued run which run is ahead of it in the queue.
 type Queue choose.Queue
 
 // Freezes replace the freezes of the cluster.
@@ -54,7 +54,7 @@ type Facts struct {
 	Nodes []record.Node
 	// Round identifies answers that share the same Nodes, so that the engine processes them only once. It is 0 if Nodes is not shared.
 	Round int64
-	// Locked are the nodes that runs take out of service. Only an answer for ForStop has them.
+	// Locked lists the nodes that runs take out of service. It is set only in the answer to a ForStop request.
 	Locked map[string]reservation.Holder
 }
 
@@ -208,12 +208,12 @@ type Effects struct {
 	StopActions  []StopOrder
 	// AbandonActions names the nodes whose actions the runner should stop following.
 	AbandonActions []string
-	// RequestFacts are repeated until CancelFacts names them.
+	// RequestFacts lists the polls to start. The runner repeats each poll until its key appears in CancelFacts.
 	RequestFacts []FactRequest
 	CancelFacts  []FactKey
 	// LockNodes are lock requests. The runner answers each at once with a LockAnswer.
 	LockNodes []LockRequest
-	// WithdrawLocks takes back the refused lock requests, because the run pauses or ends.
+	// WithdrawLocks cancels the refused lock requests, because the run pauses or ends.
 	WithdrawLocks bool
 	// UnsettledNodes stay locked only for actions that may still be running.
 	UnsettledNodes []string
@@ -254,7 +254,7 @@ type LockRequest struct {
 type orders struct {
 	effects *Effects
 	apply   int                 // counts calls of Apply
-	given   ledger.PerNode[int] // the value of apply when the node got its last order
+	given   ledger.PerNode[int] // the value of orders.apply when the node got its last order
 }
 
 func (o *orders) begin() { o.apply++ }
@@ -272,7 +272,7 @@ func (o *orders) send(n *ledger.Node) {
 	}
 }
 
-// withdraw takes back the order that this Apply has given for a node.
+// withdraw cancels the order that this Apply has given for a node.
 func (o *orders) withdraw(n *ledger.Node) {
 	if *o.given.At(n) == o.apply {
 		o.effects.StartActions = slices.DeleteFunc(o.effects.StartActions, func(order ActionOrder) bool { return order.Node == n.ID() })

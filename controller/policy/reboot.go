@@ -36,7 +36,7 @@ func bootBefore(entry *record.NodeStage) string {
 	return id
 }
 
-// rebooted marks an action in doubt as DONE, because the machine has rebooted.
+// rebooted marks a reboot action with an uncertain result as DONE, because the machine has rebooted.
 func (e *stepper) rebooted(n *ledger.Node, a *record.Action) {
 	if a.Unsettled {
 		e.writeOff(n)
@@ -56,8 +56,8 @@ func (e *stepper) notRebooted(n *ledger.Node) {
 	}
 }
 
-// lateReboot returns the last attempt of a reboot step if the attempt was in doubt and the machine has rebooted since. The step then needs
-// no further attempt. lateReboot returns nil if an operator has resolved the attempt, or if the attempt was rolled back.
+// lateReboot returns the last attempt of a reboot step if its result was uncertain and the machine has rebooted since. The step then
+// needs no further attempt. lateReboot returns nil if an operator has resolved the attempt, or if the attempt was rolled back.
 func (e *stepper) lateReboot(n *ledger.Node, seen *choose.Facts) *record.Action {
 	entry, step, fact := n.LastEntry(), e.ledger.Step(n), seen.Node(n.ID())
 	if !step.Reboots() || fact == nil || fact.BootID == "" {

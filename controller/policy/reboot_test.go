@@ -10,7 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// rebooting returns a world whose only node has been stopped on purpose, and has been sent its reboot. Keys are added to that step.
+// rebooting returns a world whose only node has been stopped on purpose, and has been sent its reboot. The given YAML keys are added
+// to the reboot step.
 func rebooting(t *testing.T, keys string) *world {
 	w := newWorld(t, 1, today+`  stages:
     - name: a
@@ -139,7 +140,7 @@ func TestTheSameBootIDSettlesNothing(t *testing.T) {
 func TestEachAttemptOfARebootWaitsForABootOfItsOwn(t *testing.T) {
 	w := rebooting(t, ", retry: {attempts: 2}")
 	w.cutOff(policy.Ended{State: record.ActionFailed, ExitCode: new(1), Error: &record.Error{Code: record.CodeExit}})
-	w.boots("second", record.StatusUnavailable) // for another reason
+	w.boots("second", record.StatusUnavailable) // the machine reboots for an unrelated reason
 	w.watchFor(12 * time.Second)
 	w.end("node-1", record.ActionDone, "")
 	w.watchFor(time.Minute)

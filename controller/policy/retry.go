@@ -44,7 +44,7 @@ func (e *Engine) stagesToRetry(nodes []*ledger.Node) []string {
 	return names
 }
 
-// putBack takes the nodes of a retry out of their final states. It returns false if the commit fills up before it is done.
+// putBack requeues the finished nodes that a retry has selected. It returns false if the commit fills up before it is done.
 func (e *Engine) putBack() bool {
 	if e.ledger.Ending() {
 		e.ledger.SetPutBack(nil)
@@ -56,7 +56,7 @@ func (e *Engine) putBack() bool {
 		}
 		n := e.ledger.Node(e.ledger.Run.PutBack[0])
 		e.ledger.SetPutBack(e.ledger.Run.PutBack[1:])
-		if n != nil && (n.State == record.NodeRemoved || command.With(&e.ledger.Run).WhyNoRetry(commandNode(n)) == "") { // an operator may have resolved it meanwhile
+		if n != nil && (n.State == record.NodeRemoved || command.With(&e.ledger.Run).WhyNoRetry(commandNode(n)) == "") { // an operator may have resolved the node meanwhile
 			e.putNodeBack(n)
 		}
 	}

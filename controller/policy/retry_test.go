@@ -69,7 +69,7 @@ func retriedHistory(t *rapid.T) {
 		case w.run.State == record.RunPaused:
 			w.apply(command(record.VerbResume))
 		case w.cannotPick() && i > 20:
-			return // no retry can change that
+			return // no retry can fix this failure
 		case w.run.State == record.RunFailed || w.run.State == record.RunCancelled:
 			for _, name := range sorted(w.orders) { // end the unsettled actions
 				w.end(name, record.ActionDone, "")

@@ -76,7 +76,7 @@ func (e *stager) openRollback() {
 	}
 }
 
-// stagesLeft returns the remaining stages of the pass. Skip is 0 to include the current stage, and 1 to start after it.
+// stagesLeft returns the remaining stages of the pass. Pass skip = 0 to include the current stage, and skip = 1 to start after it.
 func (e *core) stagesLeft(skip int) []*playbook.Stage {
 	return e.ledger.Pass.Stages[min(e.ledger.Run.StageIndex+skip, len(e.ledger.Pass.Stages)):]
 }

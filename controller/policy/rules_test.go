@@ -54,7 +54,8 @@ func (w *world) heldByCluster(reason record.WaitReason) {
 	}
 }
 
-// heldWorlds calls test once for each cluster rule, with a run whose first batch that rule blocks. The playbook has the old defaults.
+// heldWorlds calls test() once for each cluster rule. In each call, the rule blocks the run's first batch. The playbook has the old
+// defaults.
 func heldWorlds(t *testing.T, test func(w *world, keys string)) {
 	for keys, reason := range map[string]record.WaitReason{atTenPM: record.WaitWindow, allUp: record.WaitGuard, "max_unavailable: 1": record.WaitNode} {
 		t.Run(string(reason), func(t *testing.T) {

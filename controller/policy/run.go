@@ -117,7 +117,7 @@ func (e *Engine) endRun(outcome record.RunState) {
 	e.stopAsking()
 }
 
-// queuePlace is what the engine knows of the run's place in the queue of its cluster.
+// queuePlace is the engine's view of the run's position in the cluster's queue.
 type queuePlace struct {
 	entered, left bool // whether EnterQueue or LeaveQueue was sent last; both false unless the run is PENDING
 	needed        bool // see NeedsPlace
@@ -140,7 +140,8 @@ func (e *Engine) lastPlace() time.Time {
 	return e.ledger.Now
 }
 
-// updateQueue keeps a PENDING run in the queue. During a freeze the run leaves the queue, so that runs which override the freeze can pass.
+// updateQueue keeps a PENDING run in the queue. During a freeze the run leaves the queue, so that runs which override the freeze can
+// overtake it.
 func (e *Engine) updateQueue() {
 	pending := e.ledger.Run.State == record.RunPending
 	leave := pending && choose.Frozen(e.view)

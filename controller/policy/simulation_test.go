@@ -36,7 +36,7 @@ func (w *world) planned() record.Plan {
 	return plan
 }
 
-// plannedBatches are the batches of a plan, as stage/group: nodes, in order.
+// plannedBatches returns a plan's batches in order, each formatted as "stage/group: nodes".
 func plannedBatches(plan record.Plan) []string {
 	var batches []string
 	for _, st := range plan.Stages {
@@ -268,7 +268,7 @@ func TestAPlanDoesNotTakeNodesThatDoNotAnswerForFailedOnes(t *testing.T) {
 	const step = "steps: [{name: t, action: x/t}]"
 	for name, test := range map[string]struct {
 		stages string
-		want   *record.Error // with an unreachable node-2 and node-3 of three
+		want   *record.Error // the expected error if node-2 and node-3 of three nodes are unreachable
 	}{
 		"enough may answer": {"{name: s, max_failures: 2, pick: 2, " + step + "}", &record.Error{Code: record.CodePlanUndecided,
 			Data: record.Document{"stage": "s", "at_least": int64(2), "picked": int64(1), "undecided": int64(2)}}},
@@ -390,6 +390,6 @@ func TestAPlanSaysWhichRolesItsNodesHaveNow(t *testing.T) {
 		t.Errorf("want node-2 as SECONDARY, then node-1 as PRIMARY; got %q", roles)
 	}
 	if len(plan.Undecided) != 1 || plan.Undecided[0].Error.Code != record.CodeFactsAbsent || plan.Undecided[0].Error.Data["waited"] != nil {
-		t.Errorf("want one node undecided for absent facts, without a wait; got %+v", plan.Undecided) // a plan has waited for nothing
+		t.Errorf("want one node undecided for absent facts, without a wait; got %+v", plan.Undecided) // a plan must not report simulated waiting time
 	}
 }

@@ -175,7 +175,7 @@ func TestANodeThatJoinsAfterTheStoreRefusedTheRunIsNotBlamed(t *testing.T) {
 	w.refused = policy.Refused{Run: "malformed"}
 	w.crash()
 	w.ended(record.RunFailed)
-	w.refused = policy.Refused{} // only this leader knows
+	w.refused = policy.Refused{} // the next leader does not know about the refusal
 	w.retry()
 	w.apply(policy.Admit{})
 	w.known["new"] = w.alive("new")

@@ -19,7 +19,7 @@ func (w *world) isOut(name string) bool {
 	return fact.Status != record.StatusHealthy || n.GoneTS != nil
 }
 
-// checkSpared checks, when a batch opens, that the cluster can spare it.
+// checkSpared checks that the cluster can spare the nodes of a batch that has just opened.
 func (w *world) checkSpared(e record.Event) {
 	w.t.Helper()
 	if e.Type != record.EventBatchStarted || w.spec.Defaults < 2 || w.run.OverrideLimit || w.afterOutcome(e) {

@@ -102,7 +102,7 @@ func (e *stager) onFailure(err *record.Error) {
 	}
 }
 
-// onTimeout does what on_timeout says after the stage has waited too long for its guard or a limit.
+// onTimeout applies on_timeout after the stage has waited too long for its guard or a limit.
 func (e *stager) onTimeout(err *record.Error) {
 	if err.Data["on_timeout"] == string(playbook.TimeoutFail) {
 		e.failStage(err)

@@ -32,7 +32,7 @@ func TestAGateThatTimesOutIsDecidedBeforeAnotherGroupRetriesAStep(t *testing.T) 
 	w.end("node-1", record.ActionDone, "")
 	w.observe()
 	w.end("node-2", record.ActionFailed, record.CodeExit)
-	w.now = w.now.Add(time.Minute) // the leader was busy: both are due at once
+	w.now = w.now.Add(time.Minute) // the leader was busy, so both deadlines expire at once
 	w.answerAll()
 	w.want("node-1", record.NodeFailed)
 	if attempts := len(w.nodes["node-2"].Actions); attempts != 1 {

@@ -38,7 +38,7 @@ func (w *world) checkStates(commit record.Commit) {
 			w.t.Fatalf("%s is %s; for who follows the events it is %q", n.Node, n.State, state)
 		}
 		if old := w.nodes[n.Node].Stages; len(old) > 0 && len(old) <= len(n.Stages) && old[len(old)-1].Batch > 0 && n.Stages[len(old)-1].Batch == 0 && n.LastEntry().Batch == 0 {
-			continue // a retry or a new role took the node out of its batch; it has entered none
+			continue // a retry or a new role took the node out of its batch, and the node has not entered another
 		}
 		if batch := lastBatch(n); batch != lastBatch(w.nodes[n.Node]) && batch != "" && batch != batches[n.Node] {
 			w.t.Fatalf("%s is in batch %q; for who follows the events it is in %q", n.Node, batch, batches[n.Node])

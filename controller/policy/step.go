@@ -16,7 +16,7 @@ import (
 // maxExplainSteps limits the evaluation steps spent on explaining a false `expect` or `wait_for`.
 const maxExplainSteps = 100_000
 
-// attend handles what a node waits for. It returns false if the node waits for nothing, so that its next step may start.
+// attend processes a node's current wait. It returns false if the node waits for nothing, so that its next step may start.
 func (e *stepper) attend(n *ledger.Node) bool {
 	if e.ledger.Ending() && n.BatchEntry() != nil && !n.Acts() {
 		e.unwindForEnd(n)
@@ -46,7 +46,7 @@ func (e *stepper) attend(n *ledger.Node) bool {
 
 func (e *stepper) mayStart(n *ledger.Node) bool { return n.Unwinding() || choose.MayStart(e.Records()) }
 
-// runSteps takes a member of a batch through its steps, as far as it can go now.
+// runSteps advances a node in an open batch through its steps until the node has to wait or is done.
 func (e *stepper) runSteps(n *ledger.Node) {
 	entry := n.LastEntry()
 	for step := e.ledger.Step(n); step != nil; step = e.ledger.Step(n) {
@@ -87,7 +87,7 @@ func (e *stepper) awaitSettled(n *ledger.Node) {
 	}
 }
 
-// tryStep prepares the start of a node's step. It returns true if the node has passed the step instead.
+// tryStep prepares the start of a node's step. It returns true if the step needs no action and the node has moved past it.
 func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 	key := nodeKey(ForStep, n)
 	seen, known := e.stepFacts(n, step)
@@ -145,11 +145,12 @@ func (e *stepper) reportSkip(n *ledger.Node, step *playbook.Step, seen *choose.F
 	e.ledger.AddEvent(event)
 }
 
-// stepFacts returns the fresh facts that a node's step needs, or nil if the step needs none. Known is false until the facts have arrived.
+// stepFacts returns the fresh facts that a node's step needs, or nil if the step needs none. The second result is false until the
+// facts have arrived.
 func (e *stepper) stepFacts(n *ledger.Node, step *playbook.Step) (seen *choose.Facts, known bool) {
 	switch all := e.stepNeedsAll(n); {
 	case choose.AtStop(e.view, n):
-		// While the node waits for a missing fact, it requests a new clearance only after each answer to its own poll.
+		// While the node waits for a missing fact, repeat the safety check only when a poll for that fact has returned.
 		due := e.stops.cleared[n] != nil || n.LastEntry().Waiting == nil || e.facts.ask(nodeKey(ForStep, n), factsEvery, false, n.ID()) != nil
 		if due {
 			seen = e.stops.clearance(n)
@@ -209,7 +210,7 @@ func (e *stepper) placeInStep(n *ledger.Node, key string) choose.Place {
 	return choose.Place{Key: key, Stage: e.ledger.StageSpec().Name, Step: e.ledger.Step(n).Name}
 }
 
-// start is an action that is saved at the end of this Apply, unless a later decision stops it.
+// start is an action that is saved at the end of this Apply, unless a later decision cancels it.
 type start struct {
 	node   *ledger.Node
 	step   *playbook.Step
@@ -317,7 +318,7 @@ func (e *stepper) passStep(n *ledger.Node) {
 	e.agenda.add(n)
 }
 
-// verify lets a node past its UNKNOWN step once it is healthy and its agent has reported the end of the action.
+// verify treats a node's UNKNOWN step as passed once the node is healthy and its agent has reported the end of the action.
 func (e *stepper) verify(n *ledger.Node) {
 	health, key := e.ledger.StageSpec().Health, nodeKey(ForVerifying, n)
 	due := e.ledger.Due(n.LastEntry().Waiting.Until)

@@ -22,12 +22,12 @@ type stops struct {
 	asked    map[*ledger.Node]bool // the waiting nodes; false if the open request does not cover the node
 	answered bool                  // the open request has been answered at least once
 	locked   map[string]reservation.Holder
-	cleared  map[*ledger.Node]*choose.Facts // the nodes cleared in this Apply, with the facts that cleared them
+	cleared  map[*ledger.Node]*choose.Facts // the nodes that passed the safety checks in this Apply, with the facts that were checked
 	// lifted is a wait that ended when the run exited maintenance. If the same wait recurs, it keeps its deadline.
 	lifted *record.Wait
 }
 
-// begin keeps only the clearances of steps that did not fit into the last commit.
+// begin discards the previous safety check results, except for steps that were postponed because the commit was full.
 func (s *stops) begin(postponed []*ledger.Node) {
 	cleared := s.cleared
 	s.cleared = map[*ledger.Node]*choose.Facts{}
@@ -44,7 +44,7 @@ func (s *stops) clearance(n *ledger.Node) *choose.Facts {
 	return s.cleared[n]
 }
 
-// advanceStops clears or blocks the nodes that wait for a clearance, and keeps polling for them. It reports whether anything changed.
+// advanceStops decides which waiting nodes may leave service, and keeps polling facts for the rest. It reports whether anything changed.
 func (e *stepper) advanceStops() (moved bool) {
 	s := &e.stops
 	if len(s.asked) == 0 {
@@ -97,8 +97,8 @@ func (e *stepper) advanceStops() (moved bool) {
 	return e.setStopWaits(waits) || moved
 }
 
-// decideStop returns why a node's stop step is blocked. If it returns nil, it has cleared the node, moved the node to a later batch, or
-// sent the node back to an earlier step.
+// decideStop returns why a node's stop step is blocked. If it returns nil, it has allowed the step, moved the node to a later batch,
+// or sent the node back to an earlier step.
 func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
 	if verdicts.Recovered(n) {
 		e.endClearanceWait(n)
@@ -144,7 +144,7 @@ func (e *stepper) skippedAndDue(n *ledger.Node, seen *choose.Facts) (step int, d
 	return 0, false
 }
 
-// endClearanceWait ends a node's wait for a clearance.
+// endClearanceWait ends a node's wait for permission to leave service.
 func (e *stepper) endClearanceWait(n *ledger.Node) {
 	delete(e.stops.asked, n)
 	e.ledger.SetHeld(n, false)

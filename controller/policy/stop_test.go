@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// upgrade returns a stage that prepares a node, restarts it and finishes, with more keys.
+// upgrade returns a stage with a restart step between a preparing and a finishing step. The given YAML keys are added to the stage.
 func upgrade(keys string) string {
 	return "  stages:\n    - {name: s, steps: [{name: get, action: x/get, timeout: 9h}, {name: restart, action: x/restart}, {name: undrain, action: x/undrain}], " + keys + "}\n"
 }
@@ -23,8 +23,8 @@ func (w *world) says(name string, change func(*record.Node)) {
 	w.known[name] = n
 }
 
-// heldBy checks that no action runs, and that the run reports why the restart step is blocked. Why is the wait's code, or its reason
-// if it has no code.
+// heldBy checks that no action runs, and that the run reports why the restart step is blocked. The argument why is the wait's code,
+// or its reason if it has no code.
 func (w *world) heldBy(why string) {
 	w.t.Helper()
 	wait := w.run.Waiting
@@ -232,7 +232,8 @@ func TestTheRestartsOfABatchShareOneStatusCheck(t *testing.T) {
 	}
 }
 
-// The answer that ends the refusal also closes its own request. The engine must still drop that answer, or it would read it for ever.
+// Processing the facts that unblock the batch also closes the request for those facts. The engine must still discard the facts, or
+// it would process them in an endless loop.
 func TestTheTurnPassesOnWhenAnAnswerShowsThatTheDeadPrimaryIsBack(t *testing.T) {
 	w := newWorld(t, 3, today+"  stages: [{name: s, health: {settle: 0s}, steps: [{name: restart, action: x/restart}]}]")
 	primary, replica := []record.Shard{{ID: "a", Role: "PRIMARY"}}, []record.Shard{{ID: "a", Role: "SECONDARY"}}

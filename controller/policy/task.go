@@ -17,7 +17,7 @@ const taskFactsEvery = time.Second
 
 var taskKey = FactKey{Purpose: ForMaintenance}
 
-// advanceTasks gives tasks to the next nodes, and makes one move of each open task.
+// advanceTasks assigns maintenance tasks to the given nodes, and advances each open task by one transition.
 func (e *stepper) advanceTasks(next []*ledger.Node) (moved bool) {
 	first := record.TaskReady
 	if e.ledger.Spec.Maintenance.IsOn() != nil && e.ledger.MaintenanceIs(record.MaintenanceEntering) {
@@ -40,7 +40,7 @@ func (e *stepper) advanceTasks(next []*ledger.Node) (moved bool) {
 	return moved
 }
 
-// advanceTask returns Open if it has made a move.
+// advanceTask advances a node's maintenance task. It returns choose.Open if the task has made progress.
 func (e *stepper) advanceTask(n *ledger.Node, seen *choose.Facts) choose.Outcome {
 	switch err := choose.CannotSwitch(e.view, n); {
 	case err != nil:
@@ -62,7 +62,7 @@ func (e *stepper) advanceTask(n *ledger.Node, seen *choose.Facts) choose.Outcome
 	return choose.Open
 }
 
-// isOn asks the playbook's expression whether maintenance is on.
+// isOn evaluates the playbook's expression that shows whether maintenance is on.
 func (e *stepper) isOn(n *ledger.Node, seen *choose.Facts) (on, known bool) {
 	on, err := e.view.Matches(e.ledger.Spec.Maintenance.IsOn(), n, seen)
 	return on, err == nil && len(seen.Nodes) > 0
@@ -132,7 +132,7 @@ func (e *stepper) startTaskAction(n *ledger.Node, step *playbook.Step, seen *cho
 	return failure
 }
 
-// taskActionEnded moves a task on after the end of its action.
+// taskActionEnded advances a maintenance task after its action has ended.
 func (e *stepper) taskActionEnded(n *ledger.Node) {
 	delete(e.view.Silent, n)
 	e.unlock(n)

@@ -22,7 +22,7 @@ func TestARunThatTakesTooLongPauses(t *testing.T) {
 	w.now = w.now.Add(5 * time.Hour) // nobody leads
 	w.crash()
 	w.end("node-1", record.ActionDone, "")
-	w.pass(6 * time.Hour) // it waits for an approval
+	w.pass(6 * time.Hour) // the run waits for an approval
 	w.apply(command(record.VerbApprove))
 	w.pass(5 * time.Minute)
 	w.ended(record.RunRunning)

@@ -22,22 +22,23 @@ import (
 )
 
 const (
-	// historiesPerSpec is how many traced histories share a playbook. Parsing one takes about as long as playing it.
+	// historiesPerSpec is how many traced histories share a playbook. Parsing a playbook takes about as long as playing a history.
 	historiesPerSpec = 4
-	// maxTraceLines ends the history of a run that does not end.
+	// maxTraceLines cuts off the trace of a run that never ends.
 	maxTraceLines = 20_000
 	// hangTimeout ends the process if a call of the engine never returns.
 	hangTimeout = 5 * time.Minute
 )
 
-// tracedWorlds take turns by seed.
+// tracedWorlds lists the history generators. The seed selects one of them, round-robin.
 var tracedWorlds = []func(*rapid.T){
 	anyHistory, retriedHistory, twoRunsHistory, previewedHistory, batchHistory,
 	wideHistory, wideHistory, wideHistory, wideHistory, wideHistory,
 }
 
-// TestTraceHistories records the histories of HISTORY_SEEDS (7, or 0-999) for tools/same-histories. It writes a line with seed and hash
-// for each to the file HISTORY_HASHES, and their full text to the file HISTORY_TEXT. With HISTORY_CHECKS=1 the worlds also judge them.
+// TestTraceHistories records the histories of HISTORY_SEEDS (7, or 0-999) for tools/same-histories. It writes a line with seed and
+// hash for each history to the file HISTORY_HASHES, and their full text to the file HISTORY_TEXT. With HISTORY_CHECKS=1 the worlds
+// also check their invariants.
 func TestTraceHistories(t *testing.T) {
 	seeds := os.Getenv("HISTORY_SEEDS")
 	if seeds == "" {
@@ -63,7 +64,7 @@ func TestTraceHistories(t *testing.T) {
 	}
 }
 
-// traceFile returns a function that prints to the file which an environment variable names, if it is set.
+// traceFile returns a function that prints to the file named by an environment variable, if that variable is set.
 func traceFile(t *testing.T, variable string) func(format string, args ...any) {
 	if os.Getenv(variable) == "" {
 		return func(string, ...any) {}
@@ -85,7 +86,7 @@ type trace struct {
 	checks   checkLevel
 	text     []byte
 	lines    int
-	specSeed int                           // of the next playbook
+	specSeed int                           // the seed of the next playbook
 	parsed   map[string]*playbook.Playbook // by text
 }
 
@@ -100,7 +101,7 @@ func (tr *trace) play(seed int) (failure string) {
 	if tr.parsed == nil || seed%block == 0 {
 		tr.parsed = map[string]*playbook.Playbook{}
 	}
-	tr.text, tr.lines, tr.specSeed = tr.text[:0], 0, -1-2*(seed-seed%block+world) // a world draws at most two
+	tr.text, tr.lines, tr.specSeed = tr.text[:0], 0, -1-2*(seed-seed%block+world) // a world draws at most two playbooks
 	tracing = tr
 	defer func() { tracing = nil }()
 	defer time.AfterFunc(hangTimeout, func() {
@@ -160,7 +161,7 @@ func (tr *trace) add(label string, value any) {
 	tr.text = append(appendAny(tr.text, value), '\n')
 }
 
-// addSorted adds a line for each value, in the order of the lines.
+// addSorted adds a line for each value, and sorts these lines.
 func addSorted[T any](tr *trace, label string, values []T) {
 	from := len(tr.text)
 	for i := range values {
@@ -226,7 +227,7 @@ type watchedEngine struct {
 	checksSharing bool
 }
 
-// sharedRecord is a record as a reader holds it, with its text when it was committed.
+// sharedRecord is a reader's copy of a record, together with the record's text at the time of the commit.
 type sharedRecord struct {
 	record any
 	text   []byte

@@ -12,8 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The text of a value is one line. It is much cheaper than JSON, and does not change when a type moves, is renamed or has its fields reordered.
-// Times are durations since the beginning of the world.
+// A trace prints each value on one line. This format is much cheaper than JSON, and does not change when a type moves, is renamed or
+// has its fields reordered. Times are durations since the beginning of the world.
 
 var beginning = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -114,7 +114,8 @@ type textField struct {
 
 var textFieldCache = map[reflect.Type][]textField{}
 
-// textFields returns the exported fields of a struct and of those that it embeds, by name. A run's playbook never changes and is left out.
+// textFields returns a struct's exported fields, including embedded fields, sorted by name. A run's playbook never changes and is
+// left out.
 func textFields(t reflect.Type) []textField {
 	fields, cached := textFieldCache[t]
 	if cached {

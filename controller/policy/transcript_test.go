@@ -55,7 +55,7 @@ type story struct {
 	orders  map[string]string
 }
 
-// play plays the inputs of a story and returns its text with what happened.
+// play plays the inputs of a story and returns the story's text with the results filled in.
 func play(t *testing.T, text string) string {
 	head, inputs, _ := strings.Cut(text, "\n> ")
 	preamble, rest, _ := strings.Cut(head, "\nnodes: ")
@@ -134,7 +134,7 @@ func (s *story) input(words []string) {
 		s.apply(policy.Members{Present: []record.Node{n}})
 	case "takeover":
 		s.crash()
-	case "locked": // by another run
+	case "locked": // another run locks a node
 		s.others[args[0]] = reservation.Holder{RunID: "run-2"}
 	case "unlocked":
 		s.free(args[0])
@@ -235,7 +235,7 @@ func (s *story) changes(before, after map[string]string, mark string) {
 	}
 }
 
-// eventLine is an event in one line. Times are since the beginning.
+// eventLine formats an event as one line. Times are relative to the start of the story.
 func eventLine(e record.Event, at func(time.Time) string) string {
 	line := string(e.Type)
 	for _, word := range []string{e.Node, e.Stage, e.Step} {

@@ -23,7 +23,7 @@ func pair(a, b *world) {
 	b.load(false)
 }
 
-// held are the nodes that the run has locked, as another run sees it.
+// held returns this run's node locks, as another run sees them.
 func (w *world) held() map[string]reservation.Holder {
 	unsettled := policy.Unsettled(slices.Collect(maps.Values(w.nodes)))
 	held := map[string]reservation.Holder{}

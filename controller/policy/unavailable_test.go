@@ -193,8 +193,8 @@ func TestWhereOutdatedFactsDoNotAllowABatchNewerOnesAreAskedFor(t *testing.T) {
 	}
 }
 
-// Nodes that are down use up the limit. The run may still work on them, because it may be the repair. They must not overtake a node
-// that comes earlier by order_by.
+// Nodes that are down use up the limit. The run may still work on them, because its steps may repair them. These nodes must not
+// overtake a node that comes earlier by order_by.
 func TestToActOnWhatIsOutAlreadyIsFree(t *testing.T) {
 	w := newWorld(t, 4, limitedSpec("1", ""))
 	w.status("node-3", record.StatusUnhealthy)
@@ -235,7 +235,7 @@ func limitOverGroups(t *testing.T, orderBy string) {
 	}
 	w.members(true)
 	w.apply(policy.Admit{})
-	w.observe() // the groups
+	w.observe() // supply the facts for grouping
 	w.observe()
 	if len(w.orders) != 2 || w.run.Waiting != nil {
 		t.Fatalf("orders %v, waiting %+v", w.orders, w.run.Waiting)

@@ -18,7 +18,8 @@ func (e *stepper) actionDone(n *ledger.Node) {
 	}
 }
 
-// awaitEffect starts the wait for a step's wait_for, with the step's full timeout. Doubt is true if a reboot action is in doubt: see reboot.go.
+// awaitEffect starts the wait for a step's wait_for, with the step's full timeout. The argument doubt is true if the result of a
+// reboot action is uncertain (see reboot.go).
 func (e *stepper) awaitEffect(n *ledger.Node, doubt bool) {
 	step := e.ledger.Step(n)
 	e.await(n, record.NodeStageAwaiting, record.WaitEffect, step.Timeout, effectData(step, doubt))

@@ -9,10 +9,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Warnings returns the harm that a new run may cause despite the safety rules. Known lists all nodes of the cluster.
+// Warnings returns the harm that a new run may cause despite the safety rules. The argument known lists all nodes of the cluster.
 //
-// ByPerson is true if an operator will read the warnings now. In that case, dead lists the primaries that are already down, sorted by ID.
-// The run waits for their failover for at most choose.FailoverTimeout.
+// The argument byPerson is true if an operator will read the warnings now. In that case, the second result lists the primaries that
+// are already down, sorted by ID. The run waits for their failover for at most choose.FailoverTimeout.
 func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, byPerson bool) (warnings []record.Error, dead []string) {
 	l, err := ledger.Load(create.Run, spec, create.Nodes, known)
 	if err != nil {

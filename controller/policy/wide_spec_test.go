@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// dice draw evenly. Rapid prefers the first choices, which would leave most combinations of a long list untried.
+// dice makes uniformly random choices. Rapid prefers the first choices, which would leave most combinations of a long list untried.
 type dice struct{ *rand.Rand }
 
 func newDice(t *rapid.T) dice {
@@ -110,7 +110,7 @@ func (d dice) health() string {
 		d.expression(35, "check", `node.shards.all(s, s.lag.value <= params.lag)`, `nodes.all(n, n.status == "HEALTHY")`, `node.status != "UNHEALTHY"`, `node.role != "x"`) + "}"
 }
 
-// batching draws the targets and batches of a stage. If results is true, expressions may read the results of the first step.
+// batching draws the targets and batches of a stage. If the argument results is true, expressions may read the results of the first step.
 func (d dice) batching(results bool) string {
 	targets := []string{`node.role == "PRIMARY"`, `node.role != "PRIMARY"`, `node.role == "SECONDARY"`, `node.status == "HEALTHY"`, `node.id != "node-2"`,
 		`nodes.exists(n, n.id != node.id && n.status == "HEALTHY")`}

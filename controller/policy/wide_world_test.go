@@ -35,7 +35,7 @@ type wideWorld struct {
 
 func wideHistory(t *rapid.T) { wideHistoryWith(t, func(*wideWorld) {}) }
 
-// wideHistoryWith plays a random history, and calls inspect before each move.
+// wideHistoryWith plays a random history, and calls inspect() before each move.
 func wideHistoryWith(t *rapid.T, inspect func(*wideWorld)) {
 	d, spec := newDice(t), drawSpec(t, wideSpec)
 	w := &wideWorld{world: newWorld(t, oneOf(d, 1, 2, 3, 3, 3, 4, 4, 5, 6, 1+d.IntN(14)), spec), dice: d,
@@ -180,7 +180,7 @@ func (w *wideWorld) disable(name string) {
 	w.known[name], w.disabled[name] = n, true
 }
 
-// change replaces what a node reports. Its key does not always show that at once.
+// change replaces what a node reports. The node's etcd key is not always updated at once.
 func (w *wideWorld) change(n record.Node) policy.Input {
 	appears := !w.known[n.NodeID].Present
 	if w.known[n.NodeID] = n; !n.Present || !appears && w.chance(30) {
@@ -190,7 +190,7 @@ func (w *wideWorld) change(n record.Node) policy.Input {
 	return policy.Members{Present: []record.Node{n}}
 }
 
-// proceed does what the run waits for.
+// proceed supplies whatever the run is waiting for.
 func (w *wideWorld) proceed() {
 	before := w.run.Rev
 	switch {

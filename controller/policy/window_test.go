@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// checkWindow checks that a batch opens in a window only.
+// checkWindow checks that a batch opens only while a window is open.
 func (w *world) checkWindow(e record.Event) {
 	w.t.Helper()
 	if e.Type == record.EventBatchStarted && len(w.spec.Windows) > 0 && !w.afterOutcome(e) && !w.spec.Windows.Open(w.now) && !w.goesOnTogether(e) {

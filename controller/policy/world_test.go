@@ -53,7 +53,7 @@ type world struct {
 	shown    map[string]reservation.Holder // this run's locks, as last reported to the peer
 	paused   bool                          // the cluster is in maintenance
 	restored bool                          // the next leader finds the store restored
-	approves bool                          // the method work grants every approval
+	approves bool                          // if true, work() grants every approval
 	refused  policy.Refused
 	outdated func() bool                      // says whether a refusal by a limit is marked Outdated; may be nil
 	guarded  map[policy.FactKey][]record.Node // the latest answers that no batch has used yet
@@ -62,8 +62,8 @@ type world struct {
 	// unsettled lists the nodes that have ever had an unsettled action.
 	unsettled  map[string]bool
 	frozen     []record.Freeze                // the freezes of the cluster
-	cluster    *playbook.Cluster              // its document; nil for none
-	disabled   map[string]bool                // nodes that an operator keeps out
+	cluster    *playbook.Cluster              // the cluster document, or nil
+	disabled   map[string]bool                // nodes that an operator has disabled
 	limits     map[string][]record.Node       // the facts of all nodes that were reported for the next batches, by stage
 	guardedIn  int64                          // the revision in which the guard's facts allowed a batch, or 0 if they are unused
 	selections map[selectionKey][]record.Node // what was reported for the next batch
@@ -78,7 +78,7 @@ const (
 	noChecks               // the history is only traced
 )
 
-// outstanding is what the effects so far have asked for and not taken back.
+// outstanding tracks the work that the engine's effects have requested and not cancelled.
 type outstanding struct {
 	orders map[string]order // by node
 	asked  map[policy.FactKey]policy.FactRequest
@@ -175,7 +175,7 @@ func parse(t tb, text string) *playbook.Playbook {
 // today selects the current defaults for a test playbook. Without it, the playbook gets the defaults of the oldest revisions.
 const today = "  defaults: 2\n"
 
-// newWorld returns a world with a queued run over the HEALTHY nodes node-1 to node-n. Spec is YAML, indented by two spaces.
+// newWorld returns a world with a queued run over the HEALTHY nodes node-1 to node-n. The spec is YAML, indented by two spaces.
 func newWorld(t tb, n int, spec string) *world {
 	t.Helper()
 	if !strings.Contains(spec, "defaults:") {
@@ -300,7 +300,7 @@ func (w *world) crash() {
 	}
 }
 
-// resumed checks that a new leader which reads what is committed would do exactly what this one is doing.
+// resumed checks that a new leader would derive exactly the current leader's work from the committed records.
 func (w *world) resumed() {
 	w.t.Helper()
 	if w.more || w.run.State == record.RunPending || w.behind > 0 && len(w.spec.Windows)+len(w.frozen) > 0 { // windows and freezes depend on each leader's clock
@@ -350,11 +350,11 @@ func (w *world) resumed() {
 	for _, o := range []*outstanding{&mine, &other} {
 		o.asked, o.orders = maps.Clone(o.asked), maps.Clone(o.orders)
 		for node, order := range o.orders {
-			order.Action = record.Action{ID: order.Action.ID} // its agent may have accepted it meanwhile
+			order.Action = record.Action{ID: order.Action.ID} // the agent may have accepted the action meanwhile
 			o.orders[node] = order
 		}
 		for key, request := range o.asked {
-			request.ID, request.Nodes, request.Last = 0, nil, false // a node that came after the others were asked has its turn later
+			request.ID, request.Nodes, request.Last = 0, nil, false // a node that arrived after the request was made is polled later
 			o.asked[key] = request
 		}
 	}
@@ -568,7 +568,7 @@ func (w *world) store(commit record.Commit) {
 	}
 }
 
-// saved checks that an action is committed before anything is done about it.
+// saved checks that an action is committed before it is sent or stopped.
 func (w *world) saved(o policy.ActionOrder) {
 	w.t.Helper()
 	saved := w.nodes[o.Node]
@@ -577,7 +577,7 @@ func (w *world) saved(o policy.ActionOrder) {
 	}
 }
 
-// moved checks one record's change.
+// moved validates a change to one node record.
 func (w *world) moved(before record.Run, old, n record.RunNode) {
 	// A removed node that is back begins as a newcomer.
 	lost := old.State == record.NodeDone && n.Error != nil && n.Error.Code == record.CodeHealthLost
@@ -602,7 +602,7 @@ func (w *world) moved(before record.Run, old, n record.RunNode) {
 				w.t.Fatalf("%s starts %s beside %s, which is %s", n.Node, a.Step, last.Step, last.State)
 			}
 		}
-		if a.Pass == record.PassMaintenance || n.Stages[len(n.Stages)-1].Interrupted != nil { // these run whatever happened
+		if a.Pass == record.PassMaintenance || n.Stages[len(n.Stages)-1].Interrupted != nil { // maintenance steps and `always` steps run even after a failure
 			continue
 		}
 		if afterOutcome(w.run) {
@@ -721,7 +721,7 @@ func (w *world) check() {
 	}
 }
 
-// checkBatches checks that no more nodes are at work than the open batches may hold, and no more batches are open than at_once says.
+// checkBatches checks that the working nodes fit into the open batches, and that the number of open batches is within at_once.
 func (w *world) checkBatches() {
 	w.t.Helper()
 	type place struct{ stage, group string }
@@ -908,7 +908,7 @@ func (w *world) endAll(states map[string]record.ActionState) {
 	w.apply(inputs...)
 }
 
-// work ends every action DONE and answers every request for facts until the run ends or nothing moves.
+// work completes every action successfully and answers every request for facts, until the run ends or makes no more progress.
 func (w *world) work() {
 	for i := 0; !w.run.State.Final() && w.step(); i++ {
 		if i > 5000 {

@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Changes lists what has changed since a run was requested: the nodes of its cluster, and the latest revision of its playbook. known
-// must include disabled nodes.
+// Changes lists what has changed since a run was requested: the nodes of its cluster, and the latest revision of its playbook. The
+// argument known must include disabled nodes.
 func Changes(run *record.Run, nodes []record.RunNode, known []record.Node, latest int64) *record.Changes {
 	changes := &record.Changes{Items: []record.Change{}, NodesCompared: slices.ContainsFunc(nodes, func(n record.RunNode) bool { return n.Baseline != nil })}
 	if changes.NodesCompared {

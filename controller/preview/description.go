@@ -138,7 +138,7 @@ func describeWindows(windows calendar.Windows, now time.Time) *record.PlanWindow
 	return d
 }
 
-// describeCheck lists the parts of a check, which may be nil. known is false if a part can be evaluated only at run time.
+// describeCheck lists the parts of a check, which may be nil. The second result is false if a part can be evaluated only at run time.
 func describeCheck(check *playbook.Check) (parts []record.PlanCheck, known bool) {
 	if check == nil {
 		return nil, true

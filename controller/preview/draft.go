@@ -15,7 +15,7 @@ import (
 // maxArgs bounds the arguments that a plan holds, in bytes.
 const maxArgs = 16 << 20
 
-// draft is a plan that the commits of a simulation fill in.
+// draft is a plan under construction. Each commit of the simulation adds to it.
 type draft struct {
 	record.Plan
 	spec      *playbook.Spec

@@ -7,7 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// horizon says which expressions a preview can evaluate. The zero value is for a run that does not exist yet: it has no id and no results.
+// horizon says which expressions a preview can evaluate. The zero value describes a run that does not exist yet, and so has no id
+// and no results.
 type horizon struct {
 	exists bool
 	ahead  []string // the stages that may still produce results
@@ -35,7 +36,7 @@ func horizonOf(run *record.Run, spec *playbook.Spec, pass record.PassKind, numbe
 	return h
 }
 
-// hides reports whether an expression cannot be evaluated yet. expr may be nil.
+// hides reports whether an expression cannot be evaluated yet. The expression may be nil.
 func (h horizon) hides(expr *playbook.Expr) bool {
 	if !h.exists {
 		return expr.KnownAtRunTime()
@@ -51,7 +52,8 @@ func (h horizon) known(expr *playbook.Expr) *playbook.Expr {
 	return expr
 }
 
-// args returns a step's arguments, leaving expressions that cannot be evaluated yet as literal text. It also returns their paths.
+// args returns a step's arguments, leaving expressions that cannot be evaluated yet as literal text. It also returns the paths of
+// those expressions.
 func (h horizon) args(args *playbook.Template) (*playbook.Template, []string) {
 	if h.exists && !args.AwaitsResults(h.ahead) {
 		return args, nil
@@ -60,7 +62,7 @@ func (h horizon) args(args *playbook.Template) (*playbook.Template, []string) {
 }
 
 // hiddenTargets returns which of a stage's keys "targets" and "groups" cannot be evaluated yet. The stage's own results do not
-// matter, because it selects its nodes before it has any.
+// matter, because a stage selects its nodes before it produces results.
 func (h horizon) hiddenTargets(stage *playbook.Stage) []string {
 	if stage.Name == h.opened {
 		return nil

@@ -40,8 +40,8 @@ type Simulation struct {
 	idle    int // steps since the last change
 }
 
-// New starts a preview of the run that a commit would create. known holds the current facts of the nodes. cluster is the cluster's
-// document, or nil. New does not modify spec.
+// New starts a preview of the run that a commit would create. The argument known holds the current facts of the nodes. The cluster
+// document may be nil. New does not modify spec.
 func New(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, known []record.Node, grace time.Duration) (*Simulation, error) {
 	run, config := create.Run, policy.Config{Grace: grace, Simulated: true, Cluster: assumedCluster(cluster)}
 	assumed := assumedSpec(spec, limits(cluster, &run))
@@ -79,8 +79,8 @@ func assumedCluster(cluster *playbook.Cluster) *playbook.Cluster {
 	return assumed
 }
 
-// assumedSpec returns the playbook for a simulation. It omits the stages whose targets are known only at run time. limited is true
-// if the cluster's max_unavailable applies to the run.
+// assumedSpec returns the playbook for a simulation. It omits the stages whose targets are known only at run time. The argument
+// limited is true if the cluster's max_unavailable applies to the run.
 func assumedSpec(spec *playbook.Spec, limited bool) *playbook.Spec {
 	assumed := &playbook.Spec{Defaults: spec.Defaults, Membership: spec.Membership, Together: spec.Together}
 	for i := range spec.Stages {
@@ -142,7 +142,7 @@ func (s *Simulation) Step() bool {
 	return !r.Ended()
 }
 
-// Plan returns the result so far. stopped is the reason why the caller ended the simulation early, or nil.
+// Plan returns the result so far. The argument stopped is the reason why the caller ended the simulation early, or nil.
 func (s *Simulation) Plan(stopped *record.Error) record.Plan {
 	return s.draft.finish(s.engine.Records(), s.facts, stopped)
 }

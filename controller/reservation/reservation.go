@@ -29,8 +29,8 @@ type Limit struct {
 	Known map[string]*record.Node // the facts of all known nodes, from one status check
 }
 
-// Exceeded returns the nodes that are out if there are more than the limit allows, and otherwise nil. The locked nodes come last.
-// A HEALTHY node also counts as out if steady returns false for it.
+// Exceeded returns the nodes that are out if there are more than the limit allows, and otherwise nil. The locked nodes come last. A
+// HEALTHY node also counts as out if steady() returns false for it.
 func (l *Limit) Exceeded(locked map[string]Holder, steady func(node string) bool) []Out {
 	var down, taken []Out
 	for id, seen := range l.Known {

@@ -114,7 +114,7 @@ func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []rec
 	}
 }
 
-// report runs work in a goroutine, and posts the result to the mailbox.
+// report runs work() in a goroutine, and posts the result to the mailbox.
 func (r *Runner) report(ctx context.Context, work func() news) {
 	r.work.Go(func() {
 		if result := work(); ctx.Err() == nil {

@@ -85,7 +85,8 @@ func (r *Runner) Unsettled(node string) bool {
 	return found && r.committed.nodes[at].Unsettled()
 }
 
-// Delayed returns when and why the run's next commit began to wait for the store. The time is zero if no commit waits.
+// Delayed returns the time at which the run's next commit began to wait for the store, and the reason. The time is zero if no commit
+// waits.
 func (r *Runner) Delayed() (since time.Time, reason error) {
 	r.committed.mu.Lock()
 	defer r.committed.mu.Unlock()

@@ -72,10 +72,10 @@ type dispatcher struct {
 	installation string
 	// connectTimeout is how long to retry an unreachable agent while the action has certainly never been sent.
 	connectTimeout time.Duration
-	// sent is true once the agent may have the action.
+	// sent is true once the agent may have received the action.
 	sent       bool
 	accepted   bool
-	existed    bool                    // the agent had an action with this ID before it was first sent
+	existed    bool                    // the agent already had an action with this ID before the first request
 	identified bool                    // the agent has confirmed that it belongs to the node
 	report     func(policy.Input) bool // sends an input to the run; returns false if the dispatcher should stop
 	higherTerm func(term int64) bool   // reports that the agent has seen a higher term; returns false if the leader ignores it
@@ -85,12 +85,12 @@ type dispatcher struct {
 	failing time.Time     // when the agent stopped responding
 	silent  bool
 	waiting string // what the action waits for, as last reported
-	// replaces is true if an earlier dispatcher of this action may have reported the agent as silent. The first response clears it.
+	// replaces is true if an earlier dispatcher of this action may have reported the agent as silent. The first response clears that report.
 	replaces bool
 	backoff  *retry.Backoff
 }
 
-// Start works in the background until the action's outcome is reported or ctx ends, and then calls done.
+// Start works in the background until the action's outcome is reported or ctx ends, and then calls done().
 //
 // The first request waits in the limiter without a goroutine. An action that ends within that request never needs its own
 // goroutine.
@@ -131,7 +131,7 @@ func (d *dispatcher) metadata() map[string]string {
 	return metadata
 }
 
-// deliver retries until the agent has the action. It returns false if there is no running action to follow.
+// deliver retries until the agent has accepted the action. It returns false if there is no running action to follow.
 func (d *dispatcher) deliver(ctx context.Context) bool {
 	for d.backoff.Wait(ctx) {
 		var done, follow bool
@@ -143,8 +143,8 @@ func (d *dispatcher) deliver(ctx context.Context) bool {
 	return false
 }
 
-// tryDeliver makes one try to send the action. Done means that no further try is needed. Follow means that the agent has the
-// action and has not finished it.
+// tryDeliver makes one attempt to send the action. The first result is true if no retry is needed. The second is true if the agent
+// has accepted the action but not finished it.
 func (d *dispatcher) tryDeliver(ctx context.Context) (done, follow bool) {
 	if d.sent {
 		switch action, err := d.get(ctx, 0); {
@@ -211,7 +211,7 @@ func (d *dispatcher) tryDeliver(ctx context.Context) (done, follow bool) {
 	return false, false
 }
 
-// reportAccepted tells the run, once, that the agent has the action. It returns false if the dispatcher should stop.
+// reportAccepted tells the run, once, that the agent has accepted the action. It returns false if the dispatcher should stop.
 func (d *dispatcher) reportAccepted() bool {
 	if d.accepted {
 		return true
@@ -325,8 +325,8 @@ func (d *dispatcher) follow(ctx context.Context) {
 	}
 }
 
-// stop asks the agent to stop the action, or never to start it, until the agent reports that the action has ended. A response
-// does not reset the backoff, because an agent that cannot stop actions always responds at once.
+// stop repeats a cancel request until the agent reports that the action has ended. The request also prevents a late start of the
+// action. A response does not reset the backoff, because an agent that cannot stop actions always responds at once.
 func (d *dispatcher) stop(ctx context.Context) {
 	tries := retry.New(firstPoll, maxBackoff)
 	for !d.tryStop(ctx) && tries.Wait(ctx) {
@@ -379,14 +379,15 @@ func cannotStop(err error) bool {
 	return errors.Is(err, wire.ErrCannotStop) || errors.Is(err, wire.ErrNotFound) || errors.Is(err, wire.ErrRejected)
 }
 
-// stopRefused handles a cancel request that the agent has fenced off. It returns true if there is nothing more to do.
+// stopRefused handles a cancel request that the agent has rejected because of its term or journal ID. It returns true if there is
+// nothing more to do.
 func (d *dispatcher) stopRefused(ctx context.Context, fenced *wire.Fenced) bool {
 	if fenced.Reason == wire.FencedTerm || fenced.Reason == wire.FencedTermJump {
 		if action, err := d.get(ctx, 0); err == nil && d.reportEnd(action) {
 			return true
 		}
 	}
-	if !d.Action.State.InFlight() { // it was written off as unknown; the agent may report its end later
+	if !d.Action.State.InFlight() { // the action is already recorded as UNKNOWN; the agent may report its end later
 		if fenced.Reason == wire.FencedTerm && fenced.Term > d.term && d.higherTerm(fenced.Term) {
 			return true
 		}
@@ -503,7 +504,7 @@ func agentWords(text string) record.Document {
 	return record.Document{"message": record.CleanText(text, maxMessage)}
 }
 
-// failed notes that the agent did not answer, and reports it after a while.
+// failed records a request that the agent did not answer. If the failures persist, it reports the agent as silent.
 func (d *dispatcher) failed(err error) {
 	if errors.Is(err, wire.ErrCannotCall) {
 		d.failing = time.Time{} // the fault is in the control plane, not in the agent

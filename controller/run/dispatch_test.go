@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// oneAgent is the agent of one action.
+// oneAgent is a fake agent that handles a single action.
 type oneAgent struct {
 	post   func(wait time.Duration) wire.Action // nil if the agent does not support long polls on POST
 	refuse func() error                         // the error for a POST; nil to accept it
@@ -299,7 +299,7 @@ func TestAQuickActionIsOneRequest(t *testing.T) {
 	}
 }
 
-// No leader can have sent the action, so any try to send or stop it ends it at once.
+// No leader can have sent the action, so any attempt to send or stop it must end the action at once.
 func TestAnActionWhoseURLIsNotValidIsNeverUnknown(t *testing.T) {
 	cause := fmt.Errorf("%w: %w", wire.ErrNotSent, wire.ErrBadURL)
 	for name, d := range map[string]dispatcher{"sent": {}, "sent by an earlier leader": {sent: true}, "stopped": {stopCode: record.CodeTimeout, sent: true}} {

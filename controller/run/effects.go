@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// execute starts the effects without blocking, and returns the results of lock requests. Resumed means that an earlier leader may
+// execute starts the effects without blocking, and returns the results of lock requests. If resumed is true, an earlier leader may
 // already have sent the actions.
 func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bool) (answers []policy.Input) {
 	r.Capacity.Decided(r.cluster, r.id, effects.Unbroken)
@@ -102,7 +102,7 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 // askForFacts polls the status of nodes until the engine cancels the request.
 func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
 	round, every := r.Inventory.NewStatusCheck(r.cluster).Poll, max(request.Every, 100*time.Millisecond)
-	ctx = wire.WithMaxAge(ctx, every) // else a short interval would get the same cached facts several times
+	ctx = wire.WithMaxAge(ctx, every) // otherwise a short interval would get the same cached facts several times
 	check := func() cluster.CheckResult { return round(ctx, request.Nodes) }
 	if request.All {
 		share := r.Inventory.Share(r.cluster)
@@ -136,7 +136,8 @@ func (r *Runner) Members(complete bool, present []record.Node, gone []string) {
 func (r *Runner) Rules(rules choose.Rules) { r.mailbox.merge(func(w *merged) { w.rules = &rules }) }
 
 // Post sends an input to the run, and returns a function that waits for the resulting commit. It may be called before Run. The
-// function returns a *record.RejectedError if the run's state does not allow a command, and ErrClosed if the runner ended first.
+// returned function fails with a *record.RejectedError if the run's state does not allow a command, and with ErrClosed if the runner
+// ended first.
 func (r *Runner) Post(ctx context.Context, input policy.Input) (wait func(ctx context.Context) (record.Run, error)) {
 	p := post{input: input, answer: make(chan answer, 1)}
 	err := r.mailbox.Put(ctx, p)
@@ -154,8 +155,8 @@ func (r *Runner) AwaitEffects(ctx context.Context) {
 	_, _ = r.Post(ctx, policy.Tick{})(ctx) // an error means that the runner or ctx has ended
 }
 
-// Forget tells the run that an operator forgets a node, and returns once that is committed. ErrClosed
-// means that the runner has ended first.
+// Forget tells the run that an operator has removed a node, and blocks until the change is committed. ErrClosed means that the
+// runner has ended first.
 func (r *Runner) Forget(ctx context.Context, node, actor string) error {
 	_, err := r.Post(ctx, policy.Forgotten{Node: node, Actor: actor})(ctx)
 	return err

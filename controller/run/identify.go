@@ -10,8 +10,8 @@ import (
 // identifyTimeout limits the request for an agent's node ID.
 const identifyTimeout = 5 * time.Second
 
-// identify verifies the agent's node ID before the action is sent, because a key in etcd may have the URL of another node's
-// agent. The check is not needed if the action has a journal ID. It returns true if it has ended the action.
+// identify verifies the agent's node ID before the action is sent, because a key in etcd may contain the URL of another node's
+// agent. The check is not needed if the action has a journal ID. The result is true if the check failed and ended the action.
 func (d *dispatcher) identify(ctx context.Context) (ended bool) {
 	if d.Action.JournalID != "" || d.identified {
 		return false
@@ -31,5 +31,5 @@ func (d *dispatcher) identify(ctx context.Context) (ended bool) {
 		d.unreachable(err)
 		return true
 	}
-	return false // it may still be the right agent, and the POST will show whether it is reachable
+	return false // the agent may still be the right one; the POST will show whether it is reachable
 }

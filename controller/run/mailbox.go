@@ -49,7 +49,7 @@ type merged struct {
 	unlocked map[string]struct{}
 	rules    *choose.Rules
 	holds    *policy.Holds
-	children map[string]record.Run // of a campaign
+	children map[string]record.Run // updates of a campaign's child runs
 	wake     bool
 	admit    bool
 	behind   cluster.Before
@@ -91,7 +91,7 @@ func (m *mailbox) signal() {
 	}
 }
 
-// merge changes the merged inputs.
+// merge applies an update to the inputs that are merged rather than queued.
 func (m *mailbox) merge(change func(*merged)) {
 	m.mu.Lock()
 	m.merged.any = true
@@ -100,7 +100,7 @@ func (m *mailbox) merge(change func(*merged)) {
 	m.signal()
 }
 
-// Members reports which nodes have a live key. The caller must not change present afterwards.
+// Members reports which nodes have a live key. The caller must not modify the slice `present` afterwards.
 func (m *mailbox) Members(complete bool, present []record.Node, gone []string) {
 	m.merge(func(w *merged) {
 		if complete || w.present == nil {
@@ -138,7 +138,7 @@ func (m *mailbox) Holds(holds []*record.Hold) {
 	m.merge(func(w *merged) { w.holds = new(policy.Holds(holds)) })
 }
 
-// take returns the merged inputs and forgets them. The caller holds mu.
+// take returns the merged inputs and clears them. The caller holds mu.
 func (w *merged) take() []post {
 	if !w.any {
 		return nil
@@ -180,11 +180,11 @@ func (w *merged) take() []post {
 	return posts
 }
 
-// Drain waits for an input, and then returns the inputs for one commit. These are the merged inputs and up to maxDrain others.
-// Weight estimates the bytes that an input adds to the commit.
+// Drain waits for an input, and then returns the inputs for one commit. These are the merged inputs and up to maxDrain others. The
+// callback weight estimates the bytes that an input adds to the commit.
 //
-// If there is no input, Drain returns a Tick at the time wake, or at once if now is set. Wake may be nil. Drain returns false
-// when ctx ends.
+// If no input arrives, Drain returns a Tick at the wake time, which may be nil. If the argument now is true, Drain does not wait at
+// all. It returns false when ctx ends.
 func (m *mailbox) Drain(ctx context.Context, clock record.Clock, wake *time.Time, now bool, weight func(policy.Input) int) ([]post, bool) {
 	var due <-chan time.Time
 	if wake != nil {
@@ -248,7 +248,7 @@ func (m *mailbox) Close() {
 	m.close()
 }
 
-// CloseIfEmpty closes the mailbox only if nothing waits in it, and reports whether it did.
+// CloseIfEmpty closes the mailbox only if it is empty, and reports whether it did.
 func (m *mailbox) CloseIfEmpty() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

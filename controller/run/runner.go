@@ -4,9 +4,9 @@
 // A crash can therefore repeat a request to an agent, but never lose or invent one. A Runner is the only writer of its run's
 // records. Other goroutines send inputs to its mailbox, and read the committed state.
 //
-// Effects follow from the records alone, never from the input that changed them, so a takeover needs no second code path. Under load, many
-// inputs share one commit. The price is that nothing starts while the store is unavailable: a late restart does less damage than one that
-// happens twice.
+// Effects are derived from the records alone, never from the input that changed them, so a takeover needs no second code path. Under
+// load, many inputs share one commit. The price is that nothing starts while the store is unavailable: a late restart does less
+// damage than one that happens twice.
 package run
 
 import (
@@ -34,7 +34,7 @@ const maxDrain = 1024
 // CommitTimeout limits one try of a commit. A try whose outcome is unknown is repeated.
 const CommitTimeout = 10 * time.Second
 
-// Shared has the dependencies that all runners of a term share.
+// Shared holds the dependencies that all runners of a term share.
 type Shared struct {
 	Store     store.Store
 	Agents    agents
@@ -57,7 +57,7 @@ type Shared struct {
 	HigherTerm func(node record.NodeKey, term int64) bool
 }
 
-// Config has the dependencies of a Runner, and the records of its run.
+// Config holds the dependencies of a Runner, and the records of its run.
 type Config struct {
 	Shared
 	Policy policy.Config
@@ -84,7 +84,7 @@ type Runner struct {
 
 	// Only the goroutine of Run uses the following fields.
 	engine   *policy.Engine
-	ended    bool // the cluster's capacity knows that the run has ended
+	ended    bool // the run's end has been reported to cluster.Capacity
 	stamped  bool
 	dispatch map[string]dispatched // by node
 	asking   map[policy.FactKey]context.CancelFunc
@@ -210,8 +210,8 @@ func (r *Runner) apply(inputs []policy.Input) (record.Commit, policy.Effects, ma
 	return r.engine.Apply(r.Clock.Now(), inputs)
 }
 
-// stampIfFinished removes an ended run from the queue, and stamps the records of a finished run so that they can expire. It
-// reports whether the runner can exit.
+// stampIfFinished removes an ended run from the queue, and sets finish_ts on the records of a finished run so that they can expire.
+// It reports whether the runner can exit.
 func (r *Runner) stampIfFinished(ctx context.Context, run *record.Run) (bool, error) {
 	if run.State.Final() && !r.ended && !r.isCampaign {
 		r.ended = true
@@ -247,7 +247,7 @@ func (r *Runner) commit(ctx context.Context, commit record.Commit) error {
 	r.engine.SetPlace(&commit, r.Capacity.Reenter(&commit.Run, r.mailbox))
 	err := r.commitWithRetry(ctx, commit)
 	if err != nil {
-		r.Capacity.Leave(r.cluster, r.id) // if the commit was stored after all, the next runner enters again
+		r.Capacity.Leave(r.cluster, r.id) // if the commit was stored after all, the next runner queues the run again
 	}
 	return err
 }
@@ -293,7 +293,7 @@ func (r *Runner) commitWithRetry(ctx context.Context, commit record.Commit) erro
 	return nil
 }
 
-// answerEach replies to each post with the run, or with the rejection that has the post's index.
+// answerEach replies to each posted input. The reply is rejected[i] if input i was rejected, and otherwise the run.
 func answerEach(posts []post, run record.Run, rejected map[int]*record.RejectedError) {
 	for i, p := range posts {
 		if p.answer == nil {

@@ -18,7 +18,7 @@ const (
 // nil Pulse detects nothing.
 type Pulse struct {
 	mu    sync.Mutex
-	last  time.Time // zero until Run
+	last  time.Time // zero until Run() is called
 	stood time.Duration
 }
 
@@ -61,8 +61,8 @@ func (p *Pulse) total() time.Duration {
 type stalls struct {
 	mu      sync.Mutex
 	longest time.Duration
-	pulse   time.Duration // the total of the Pulse at the last take
-	taken   time.Time     // when take last returned a stall
+	pulse   time.Duration // the value of Pulse.total() at the last call to take()
+	taken   time.Time     // when take() last returned a stall
 }
 
 func (s *stalls) add(length time.Duration) {

@@ -28,7 +28,7 @@ const (
 	readChildren = 500
 )
 
-// Config has the dependencies of a Manager.
+// Config holds the dependencies of a Manager.
 type Config struct {
 	*start.Fleet
 	Store    store.Store
@@ -38,13 +38,13 @@ type Config struct {
 	Log      hclog.Logger
 	// Spawn runs work in a goroutine of the term. It returns false if the term is over.
 	Spawn func(work func(context.Context) error) bool
-	// Once calls do, unless a request with the same idempotency key has already been carried out.
+	// Once calls do(), unless a request with the same idempotency key has already been carried out.
 	Once func(ctx context.Context, request record.Request, do func(context.Context, *record.RequestRecord) (record.Run, error)) (record.Run, error)
 	// Command passes a command to a run, in the same way as an operator's command.
 	Command func(ctx context.Context, request record.Request, runID string, command record.Command, written *record.RequestRecord) (record.Run, error)
 }
 
-// Manager serves the runners of campaigns as run.Shared.Children. It is safe for concurrent use.
+// Manager operates on child runs for the runners of campaigns, which reach it through run.Shared.Children. It is safe for concurrent use.
 type Manager struct {
 	Config
 	calls chan struct{} // a semaphore for maxChildCalls
@@ -103,7 +103,7 @@ func (m *Manager) Read(ctx context.Context, ids []string) ([]record.Run, error) 
 	return found, nil
 }
 
-// inTerm runs work to completion even if the caller's context ends first, because a half-created child must still get its runner.
+// inTerm runs work() to completion even if the caller's context ends first, because a half-created child must still get its runner.
 func (m *Manager) inTerm(ctx context.Context, work func(ctx context.Context) error) error {
 	select {
 	case m.calls <- struct{}{}:
@@ -129,8 +129,8 @@ func (m *Manager) inTerm(ctx context.Context, work func(ctx context.Context) err
 
 // Keep protects child runs from expiring, or lets them expire if kept is false.
 //
-// In the second case their retention period starts now, even if the campaign has already released them once. That happens if a
-// retried campaign ends before it has protected its children again.
+// If kept is false, the children's retention period starts now, even if the campaign has already released them once. That happens if
+// a retried campaign ends before it has protected its children again.
 func (m *Manager) Keep(ctx context.Context, ids []string, kept bool) error {
 	runs, err := m.Read(ctx, ids)
 	group, ctx := errgroup.WithContext(ctx)
@@ -274,7 +274,7 @@ func (m *Manager) start(ctx context.Context, parent *record.Run, order campaign.
 	return run, err
 }
 
-// unfinished returns the nodes that a run has not finished, and that its cluster still has.
+// unfinished returns the nodes that a run has not finished, and that still belong to the cluster.
 func (m *Manager) unfinished(ctx context.Context, runID, cluster string) ([]string, error) {
 	records, err := m.Store.RunNodeHeads(ctx, runID)
 	if err != nil {

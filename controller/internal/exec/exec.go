@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// execTime bounds an exec as a whole. It is shorter than the time that the API gives a request.
+	// execTime is the timeout for a whole exec request. It is shorter than the API's request timeout.
 	execTime = 27 * time.Second
-	// execSlack is how much longer than its command an agent may take to answer.
+	// execSlack is the extra time that an agent gets to respond, in addition to the command's timeout.
 	execSlack = 2 * time.Second
 	// execAtOnce limits the concurrent requests of one exec. These requests are long, so they do not count against the limiter that
 	// runs use.
@@ -75,7 +75,7 @@ func (e *Executor) Run(ctx context.Context, request record.Request, exec record.
 	return result, nil
 }
 
-// execTarget names the action for the audit, and as many of the nodes as fit.
+// execTarget returns the audit target, which names the action and as many nodes as fit.
 func execTarget(exec record.ExecRequest, nodes []record.Node) record.AuditTarget {
 	target := record.AuditTarget{Cluster: exec.Cluster, Objects: []string{"action/" + exec.Action}}
 	for i := range nodes[:min(len(nodes), record.MaxAuditObjects-1)] {
@@ -84,7 +84,7 @@ func execTarget(exec record.ExecRequest, nodes []record.Node) record.AuditTarget
 	return target
 }
 
-// execOn runs the action on one node. It shortens the timeout if necessary, so that the whole exec finishes by end.
+// execOn runs the action on one node. It shortens the timeout if necessary, so that the whole exec finishes by the given end time.
 func (e *Executor) execOn(ctx context.Context, n *record.Node, exec record.ExecRequest, end time.Time) record.ExecGroup {
 	timeout := min(exec.Timeout, (time.Until(end) - execSlack).Truncate(time.Second))
 	switch {
@@ -141,7 +141,7 @@ type execAnswers struct {
 	output int // bytes in all groups
 }
 
-// execKey has the fields by which responses are grouped.
+// execKey holds the fields by which responses are grouped.
 type execKey struct {
 	result                 record.ExecResult
 	exitCode               int

@@ -26,11 +26,12 @@ import (
 const (
 	// maxHolds bounds the open holds of one node.
 	maxHolds = 8
-	// supersedeAfter is how long a node has to recover after a release, before the next holder may take it as it is.
+	// supersedeAfter is how long a node has to recover after a release, before the next holder may acquire the node even though it is
+	// unhealthy.
 	supersedeAfter = 30 * time.Second
 )
 
-// Config has the dependencies of a Manager.
+// Config holds the dependencies of a Manager.
 type Config struct {
 	Store     store.Store
 	Inventory *cluster.Inventory
@@ -66,7 +67,7 @@ func (m *Manager) Acquire(ctx context.Context, request record.Request, node reco
 	}
 	defer done()
 	if outer, inside := m.encloses(node, ask.Inside); inside {
-		if !ask.Reboot || outer.Hold == nil || !outer.Hold.Command { // a reboot must not free a hold that outlasts the command
+		if !ask.Reboot || outer.Hold == nil || !outer.Hold.Command { // only a hold that wraps a single command may be released by the reboot
 			return outer, nil
 		}
 		return m.askAgain(ctx, outer.Hold, outer.Hold.HoldTerms, true, written)
@@ -97,7 +98,7 @@ func (m *Manager) Acquire(ctx context.Context, request record.Request, node reco
 	}}, written)
 }
 
-// encloses returns a run, and reports whether the run's actions or its holder may work on a node now.
+// encloses looks up a run, and reports whether that run's actions or holder may currently work on the node.
 func (m *Manager) encloses(node record.NodeKey, runID string) (record.Run, bool) {
 	r, _ := m.Runners.Get(runID)
 	if r == nil || m.Capacity.LockedBy(node) != runID {
@@ -119,7 +120,7 @@ func (m *Manager) askAgain(ctx context.Context, h *record.Hold, terms record.Hol
 	return m.Runners.Tell(ctx, h.RunID, policy.Asked{Terms: &terms, Request: written})
 }
 
-// bootBefore returns the present boot id of a node's machine. It refuses a machine that builtin.reboot would refuse.
+// bootBefore returns the present boot id of a node's machine. It returns an error if builtin.reboot would refuse to reboot the machine.
 func (m *Manager) bootBefore(ctx context.Context, node record.NodeKey) (string, error) {
 	known := slices.DeleteFunc(m.Inventory.EnabledNodes(node.Cluster), func(n record.Node) bool { return n.NodeID != node.Node })
 	if len(known) == 0 {

@@ -117,7 +117,7 @@ func (m *Manager) replaceLost(ctx context.Context, node record.NodeKey, lost, re
 		State: record.HoldGranted, GrantedTS: &now, ExpiresTS: &now, Overdue: record.OverdueExpired})
 }
 
-// strandedFor returns a hold that a release request may refer to but must not end, or nil. Open lists the node's open holds.
+// strandedFor returns a hold that a release request may refer to but must not end, or nil. The argument open lists the node's open holds.
 //
 // There are two cases. The owner of a lost hold is unknown, so a caller that releases only its own hold must not end the
 // replacement. A hold with an unsettled action must be resolved instead of released.

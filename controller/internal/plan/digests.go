@@ -51,7 +51,8 @@ func (p *Planner) differences(ctx context.Context, plan *record.Plan, spec *play
 	return warnings
 }
 
-// differingGroups finds a scope in which nodes have different hashes, and returns its nodes by hash. It returns nil if there is no such scope.
+// differingGroups finds a scope in which nodes have different hashes, and returns those nodes grouped by hash. It returns nil if
+// there is no such scope.
 func differingGroups(nodes []record.Node, compared func(node string) (scope, hash string)) (differing map[string][]any) {
 	scopes := map[string]map[string][]any{}
 	for i := range nodes {

@@ -1,5 +1,5 @@
-// Package plan reports what a requested or an open run would do. It collects the current state of the cluster, has package preview
-// simulate the run, and adds warnings.
+// Package plan reports what a requested or an open run would do. It collects the current state of the cluster, simulates the run
+// with package preview, and adds warnings.
 package plan
 
 import (

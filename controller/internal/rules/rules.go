@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Cache has the stored freezes and cluster documents. It is safe for concurrent use.
+// Cache holds the stored freezes and cluster documents. It is safe for concurrent use.
 type Cache struct {
 	wall    func() time.Time
 	log     hclog.Logger
@@ -25,7 +25,7 @@ type Cache struct {
 	clusters map[string]*playbook.Cluster
 }
 
-// New returns an empty Cache. The cache calls changed after each change, without holding its lock.
+// New returns an empty Cache. The cache calls changed() after each change, without holding its lock.
 func New(wall func() time.Time, log hclog.Logger, changed func()) *Cache {
 	return &Cache{wall: wall, log: log, changed: changed}
 }
@@ -64,7 +64,7 @@ func (r *Cache) change(apply func()) {
 	r.changed()
 }
 
-// ActiveFreeze returns the freeze that applies to a cluster now, or nil. Until is nil if the freeze has no end.
+// ActiveFreeze returns the freeze that applies to a cluster now, or nil. The returned end time is nil if the freeze has no end.
 func (r *Cache) ActiveFreeze(cluster string) (freeze *choose.Freeze, until *time.Time) {
 	return r.For(cluster).Freezes.Holding(r.wall())
 }

@@ -58,7 +58,7 @@ func (p *Pool) ownPlaced(ctx context.Context, r *run.Runner) record.Run {
 	if placed, err := decided(ctx); err == nil {
 		return placed
 	}
-	return r.Committed() // the run exists, so its start has not failed
+	return r.Committed() // the run is already stored, so report the start as successful
 }
 
 // enter adds a new run to the queue, unless the run needs an approval first. If ifFree is set and another run is in the way,

@@ -16,7 +16,7 @@ import (
 const (
 	// maxRefusals is the number of tries after which an unexplained store error counts as a refusal.
 	maxRefusals = 5
-	// refusalMemory is the time without such an error after which the count starts again.
+	// refusalMemory is how long after the last unexplained store error the error count is reset.
 	refusalMemory = time.Minute
 )
 
@@ -116,7 +116,7 @@ func (p *Pool) leaveUnknown(ctx context.Context, id string) (bool, error) {
 		return false, fmt.Errorf("read run %s: %w", id, err)
 	}
 	if err != nil {
-		return false, nil // the claim reports it
+		return false, nil // claiming the run will report this error
 	}
 	_, unknown := playbook.Load(run.Playbook.Spec)
 	rejected := UnknownFeature(unknown, record.Document{"run": id})
@@ -140,7 +140,7 @@ func (p *Pool) leaveUnknown(ctx context.Context, id string) (bool, error) {
 	p.mu.Unlock()
 	p.config.Log.Error("this version does not know all that a run needs, and leaves it alone; upgrade this replica, or let another lead",
 		"run", id, "cluster", run.Cluster, "error", unknown)
-	if w := run.Waiting; w == nil || w.For != record.WaitLeader || w.Data["code"] != record.CodeUnknownFeature { // unless an earlier leader has recorded it
+	if w := run.Waiting; w == nil || w.For != record.WaitLeader || w.Data["code"] != record.CodeUnknownFeature { // skip the write if an earlier leader has already recorded this reason
 		p.recordLeft(ctx, id, record.CodeUnknownFeature, unknown)
 	}
 	return true, nil

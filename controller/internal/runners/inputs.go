@@ -61,7 +61,7 @@ func (p *Pool) revive(ctx context.Context, runID string, input policy.Input) (wa
 	if err != nil {
 		return nil, fmt.Errorf("read run %s: %w", runID, err)
 	}
-	if ended.FinishTS == nil && !ended.Rests() { // it has a runner, or is about to have one
+	if ended.FinishTS == nil && !ended.Rests() { // the run has a runner, or is about to get one
 		return nil, fmt.Errorf("run %s is being taken over: %w", runID, store.ErrUnavailable)
 	}
 	c, err := p.claim(ctx, runID)

@@ -24,7 +24,7 @@ import (
 // ErrNotLeading means that the term is over, or has not begun.
 var ErrNotLeading error = &record.RejectedError{Code: record.CodeNotLeading}
 
-// Config has the dependencies of a Pool.
+// Config holds the dependencies of a Pool.
 type Config struct {
 	Shared  *run.Shared // passed to each runner; must be complete before TakeOver
 	Rules   *rules.Cache
@@ -37,12 +37,12 @@ type Config struct {
 	Fail func(error)
 }
 
-// Pool has the runners of one term. It is safe for concurrent use.
+// Pool holds the runners of one term. It is safe for concurrent use.
 type Pool struct {
 	config Config
 	shared *run.Shared
 
-	// mu is taken after the inventory's lock, under which Members is called, and before the locks of mailboxes.
+	// Lock order: first the inventory's lock (held during calls to Members), then mu, then the mailbox locks.
 	mu        sync.Mutex
 	runners   map[string]*run.Runner
 	campaigns map[string]bool  // the IDs of the runs that are campaigns
@@ -78,7 +78,7 @@ func (p *Pool) All() []*run.Runner {
 	return slices.Clip(runners)
 }
 
-// claimed has the records of a run that this leader has just claimed or created.
+// claimed holds the records of a run that this leader has just claimed or created.
 type claimed struct {
 	run   record.Run
 	nodes []record.RunNode // sorted by name
@@ -180,7 +180,7 @@ func (p *Pool) claim(ctx context.Context, id string) (claimed, error) {
 	return c, nil
 }
 
-// newRunner creates the runner of a claimed run. Refused names the records that the store has refused to write.
+// newRunner creates the runner of a claimed run. The argument refused lists the records that the store has refused to write.
 func (p *Pool) newRunner(c claimed, refused policy.Refused) *run.Runner {
 	return run.New(run.Config{
 		Shared: *p.shared, Run: c.run, Nodes: c.nodes, Spec: c.spec, Log: p.config.Log,

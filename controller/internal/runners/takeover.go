@@ -19,7 +19,7 @@ import (
 // maxClaims limits the concurrent claims. Claims run in parallel so that a slow claim does not delay the others.
 const maxClaims = 16
 
-// TakeOver claims and continues the open runs. It then calls ready with those runs, and with the number of runners started.
+// TakeOver claims and continues the open runs. It then calls ready() with those runs, and with the number of runners started.
 //
 // No run continues until all are claimed, because an action in flight must keep other runs off its node. The runs also wait until
 // the inventory knows which nodes have a live key.

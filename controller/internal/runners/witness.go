@@ -131,7 +131,7 @@ func (w *Witness) Run(ctx context.Context) {
 	if due || len(w.changed) > 0 {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWriteTimeout)
 		defer cancel()
-		_ = w.write(last) // the next leader finds an earlier note
+		_ = w.write(last) // if this write fails, the next leader uses the previous note
 	}
 }
 

@@ -12,10 +12,10 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// maxSpan bounds the search for the last due times.
+// maxSpan limits how far back the scheduler searches for missed due times.
 const maxSpan = 20 * 365 * 24 * time.Hour
 
-// dueTimes returns the due times after since and up to now, oldest first. If there are too many, it returns the latest ones.
+// dueTimes returns the due times in the interval (since, now], oldest first. If there are too many, it returns the latest ones.
 func dueTimes(times calendar.Times, since, now time.Time, most int) []time.Time {
 	for span := time.Hour; ; span *= 2 {
 		from := now.Add(-span)
@@ -35,8 +35,8 @@ func dueTimes(times calendar.Times, since, now time.Time, most int) []time.Time 
 
 // decide starts the run for a due time, or returns a result that says why not. The run starts once even if the leader changes.
 //
-// Later is the following due time if that has passed too. Only the latest missed due time starts a run. The result is nil if the
-// due time has to wait. Then inTheWay is the blocking run, or "" after an error.
+// If the next due time has also passed, the argument later contains it. Only the latest missed due time starts a run. The result is
+// nil if the due time has to wait. Then inTheWay is the blocking run, or "" after an error.
 func (s *Scheduler) decide(ctx context.Context, schedule *record.Schedule, at time.Time, later *time.Time) (result *record.ScheduleResult, inTheWay string, err error) {
 	caller := record.Caller{Name: "schedule/" + schedule.Name, Kind: record.CallerSchedule}
 	request := record.Request{Actor: caller.Actor(), AlsoBy: schedule.RequestedBy(), Caller: caller, Operation: "start-run",
@@ -140,14 +140,14 @@ func (s *Scheduler) isRunning(ctx context.Context, runID string) (bool, error) {
 		return false, nil
 	}
 	run, err := s.Store.Run(ctx, runID)
-	if errors.Is(err, store.ErrNotFound) { // it has expired
+	if errors.Is(err, store.ErrNotFound) { // the run has expired
 		return false, nil
 	}
 	return err == nil && !run.State.Final() && (run.Campaign == nil || !run.Campaign.Implicit), err
 }
 
-// late returns the result for a due time that is skipped because it is too late. Key and value give the reason. The result also
-// names the run that was in the way, if any.
+// late returns the result for a due time that is skipped because it is too late. The arguments key and value give the reason. The
+// result also names the run that was in the way, if any.
 func late(schedule *record.Schedule, at time.Time, key, value string) record.ScheduleResult {
 	data := record.Document{key: value}
 	if by := schedule.InTheWay(at); by != "" {

@@ -58,7 +58,7 @@ func (s *Scheduler) notifyHooks(ctx context.Context, entry *scheduled) error {
 		}
 		if len(sent) > 0 {
 			switch err := s.saveSent(ctx, schedule, sent); {
-			case errors.Is(err, store.ErrNotFound): // it was deleted
+			case errors.Is(err, store.ErrNotFound): // the schedule was deleted
 				return nil
 			case err != nil:
 				return s.endedBy(ctx, err)

@@ -25,7 +25,7 @@ import (
 // jumps.
 const clockCheck = time.Minute
 
-// Config has the dependencies of a Scheduler.
+// Config holds the dependencies of a Scheduler.
 type Config struct {
 	Store    store.Store
 	Term     record.Term
@@ -33,11 +33,11 @@ type Config struct {
 	Notifier *notify.Notifier
 	Wall     func() time.Time
 	Log      hclog.Logger
-	// Spawn runs work in a goroutine of the term. An error from work ends the term.
+	// Spawn runs work() in a goroutine that belongs to the term. If work() returns an error, the term ends.
 	Spawn func(work func(context.Context) error) bool
 	// Start starts a run once per idempotency key.
 	Start func(context.Context, start.Request) (record.Run, error)
-	// Change calls write while no operator can change a document.
+	// Change calls write(), and blocks operators from changing documents meanwhile.
 	Change func(ctx context.Context, write func() error) error
 	// OnResult is called with the outcome and the reason code of each due time. It may be nil.
 	OnResult func(state record.FiringState, code string)
@@ -68,7 +68,7 @@ type scheduled struct {
 	later     *waiting // nil unless the next try is postponed
 }
 
-// waiting postpones an undecided due time until a deadline, or until a run leaves the cluster's queue.
+// waiting describes when to retry a due time that could not be handled: at a deadline, or when a run leaves the cluster's queue.
 type waiting struct {
 	until time.Time
 	left  int // the cluster's count in Scheduler.left before the last try
@@ -222,11 +222,11 @@ func (s *Scheduler) fireDue() time.Duration {
 	return wait
 }
 
-// overCheck is the interval between checks whether the run of a finished one-time schedule has expired.
+// overCheck is how often a finished one-time schedule checks whether its run has expired.
 const overCheck = time.Hour
 
-// ends returns when a one-time schedule may expire, or nil if it may not. The schedule is kept for ttl after it has started or
-// skipped its run.
+// ends returns the time at which a one-time schedule may expire, or nil if it may not. The schedule is kept for ttl after it has
+// started or skipped its run.
 func (entry *scheduled) ends(ttl time.Duration) *time.Time {
 	schedule := &entry.record
 	if schedule.Spec.At == nil || ttl == 0 || schedule.SinceTS.Before(*schedule.Spec.At) && !schedule.Spec.Suspended {
@@ -322,7 +322,7 @@ func (s *Scheduler) fire(ctx context.Context, entry *scheduled) error {
 	current := s.schedules[schedule.Name] == entry && !schedule.Spec.Suspended
 	s.mu.Unlock()
 	due := dueTimes(times, schedule.SinceTS, s.Wall(), record.MaxScheduleResults)
-	if !current || len(due) == 0 { // it was deleted or suspended meanwhile, or the clock was put back
+	if !current || len(due) == 0 { // the schedule was deleted or suspended meanwhile, or the clock was set back
 		return nil
 	}
 	decided := schedule
@@ -356,8 +356,8 @@ func (s *Scheduler) fire(ctx context.Context, entry *scheduled) error {
 	return s.save(ctx, decided, due)
 }
 
-// tryAgain returns when to retry an undecided due time. If a run is in the way, that is the end of start_within or the next due
-// time, whichever comes first. After an error, the delay is clockCheck.
+// tryAgain returns the time at which to retry an undecided due time. If a run is in the way, that is the end of start_within or the
+// next due time, whichever comes first. After an error, the delay is clockCheck.
 func tryAgain(spec *record.ScheduleSpec, times calendar.Times, due, now time.Time, inTheWay string) time.Time {
 	until := due.Add(spec.Within() + time.Millisecond)
 	if inTheWay == "" {

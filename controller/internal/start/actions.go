@@ -22,15 +22,15 @@ const (
 	MaxListed = 20
 )
 
-// actionUse is a step's need for an action or an agent feature. Everywhere is true if every node runs the step, because neither
-// `targets` nor `when` restricts it.
+// actionUse records that a step needs an action or an agent feature. The field everywhere is true if every node runs the step,
+// because neither `targets` nor `when` restricts it.
 type actionUse struct {
 	action, stage, step string
 	everywhere          bool
 }
 
-// actionUses returns one use for each action and feature that a playbook needs. It prefers a step that every node runs. Full maps
-// short action names to full names.
+// actionUses returns one use for each action and feature that a playbook needs. It prefers a step that every node runs. The argument
+// full maps short action names to full names.
 func actionUses(spec *playbook.Spec, full map[string]string) []actionUse {
 	var uses []actionUse
 	stages := spec.Stages
@@ -72,7 +72,7 @@ func fullActions(names []string, nodes ...[]record.Node) map[string]string {
 // resolveActions returns a copy of a playbook's document in which every command has its full name, and sets the same names in
 // spec. From then on, all agents and replicas see only the full names.
 //
-// It refuses the run if no node knows an action, or if a node that is certain to get an action does not know it. Nodes list their
+// It refuses the run if no node knows an action, or if any node lacks an action that it is certain to receive. Nodes list their
 // actions in their etcd keys. An agent is asked directly before a refusal, or if its key has no list. A third-party agent that
 // cannot list its actions never causes a refusal.
 func (s *Starter) resolveActions(ctx context.Context, document record.Document, spec *playbook.Spec, known []record.Node) (record.Document, error) {
@@ -92,7 +92,8 @@ func (s *Starter) resolveActions(ctx context.Context, document record.Document, 
 	return playbook.WithActions(document, full)
 }
 
-// askActions asks the agents of doubtful nodes for their actions. It returns an updated copy of known, and the responses by node.
+// askActions asks the agents of doubtful nodes for their actions. It returns an updated copy of the known nodes, and the responses
+// by node.
 func (s *Starter) askActions(ctx context.Context, known, doubtful []record.Node) (latest []record.Node, answers map[string][]string) {
 	asking, cancel := context.WithTimeout(ctx, actionsTimeout)
 	defer cancel()

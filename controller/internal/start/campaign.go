@@ -122,8 +122,8 @@ func (s *Starter) checkChildParams(ctx context.Context, d *Draft) error {
 	return nil
 }
 
-// OpenCampaigns returns a warning for each other open campaign that will reach a cluster of r. Plan is nil unless r is itself a
-// campaign.
+// OpenCampaigns returns a warning for each other open campaign that will reach a cluster of r. The argument plan is nil unless r is
+// itself a campaign.
 func (s *Starter) OpenCampaigns(r *record.Run, plan *record.PlanCampaign) (warnings []record.Error) {
 	own := map[string]bool{r.Cluster: true}
 	if plan != nil {
@@ -152,7 +152,7 @@ func (s *Starter) comesTo(other *run.Runner, clusters map[string]bool) record.Do
 	head, records := other.Records()
 	spec, err := playbook.Load(head.Playbook.Spec)
 	if err != nil {
-		return nil // its runner cannot advance it either
+		return nil // the other campaign cannot advance, because its runner gets the same error
 	}
 	engine, err := campaign.Load(head, spec, slices.DeleteFunc(records, func(n record.RunNode) bool { return !clusters[n.Node] }), s.fleet)
 	if err != nil {

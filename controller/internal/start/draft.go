@@ -139,8 +139,8 @@ func leaveDisabled(create *record.Commit, disabled []record.DisabledNode) {
 	slices.SortFunc(create.Nodes, func(a, b record.RunNode) int { return record.CompareIDs(a.Node, b.Node) })
 }
 
-// nameWithoutProbe lists the selected nodes that have no probe in the run's first event. Their status shows only that the agent
-// is alive.
+// nameWithoutProbe adds a list to the run's first event: the selected nodes that have no probe. The status of such a node shows only
+// that its agent is alive.
 func nameWithoutProbe(create *record.Commit, selected map[string]bool, known []record.Node) {
 	var named []any
 	count := 0

@@ -28,7 +28,7 @@ func warnOfPrimary(run *record.Run, known []record.Node) {
 	}
 }
 
-// afterGrant returns the playbook of holds without the steps that come before the grant.
+// afterGrant returns a hold's playbook without the steps that run before the hold is granted.
 func afterGrant(applied record.Playbook, spec *playbook.Spec) (record.Playbook, *playbook.Spec, error) {
 	stage := maps.Clone(applied.Spec["stages"].([]any)[0].(map[string]any))
 	stage["steps"] = stage["steps"].([]any)[slices.IndexFunc(spec.Stages[0].Steps, func(s playbook.Step) bool { return s.IsHold() }):]

@@ -12,7 +12,7 @@ import (
 // Request is a request to start a run. Operators, schedules, holds, campaigns and retries all start runs with it.
 type Request struct {
 	record.RunRequest
-	// Origin identifies the caller, and has the idempotency key.
+	// Origin identifies the caller, and contains the idempotency key.
 	Origin record.Request
 	// RunID is the ID of the new run. If it is empty, an ID is generated.
 	RunID string
@@ -27,7 +27,7 @@ type Request struct {
 	Parent     *record.Parent
 	ApprovedBy string
 
-	warnings []record.Error // name the nodes that a retry has left out
+	warnings []record.Error // warnings about the nodes that a retry has left out
 	dryRun   bool
 }
 
@@ -54,7 +54,7 @@ func (r *Request) spreads() bool {
 	return record.IsPattern(r.Cluster) && r.Where != "" && r.Origin.Draft == nil
 }
 
-// RejectionData returns the data of a rejected start in a form that can be stored, with its problems as one text.
+// RejectionData returns the data of a rejected start in a form that can be stored. The list of problems is joined into one string.
 func RejectionData(rejected *record.RejectedError) record.Document {
 	data := record.Document{}
 	for key, value := range rejected.Data {

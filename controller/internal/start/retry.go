@@ -71,7 +71,7 @@ func (s *Starter) startLeft(ctx context.Context, request record.Request, old *re
 	return started, err
 }
 
-// takenSince finds the runs of a revision that were started after old, and indexes them by node. The key "" means all nodes.
+// takenSince finds the runs of a revision that were started after the old run, and indexes them by node. The key "" means all nodes.
 func (s *Starter) takenSince(ctx context.Context, old *record.Run, revision int64) (map[string]*record.Run, error) {
 	recent, _, err := s.store.Runs(ctx, store.RunFilter{Cluster: old.Cluster, Playbook: old.Playbook.Name, Since: old.CreatedTS}, store.Page{Limit: recentRuns})
 	taken := map[string]*record.Run{}

@@ -14,21 +14,21 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// NodeSelector decides which nodes of a cluster a request is for.
+// NodeSelector decides which nodes of a cluster a request applies to.
 type NodeSelector struct {
 	Store     store.Store
 	Inventory *cluster.Inventory
 	Rules     *rules.Cache
 }
 
-// Select returns the nodes that a request without a playbook selects, and the disabled nodes of the cluster.
+// Select returns the selected nodes and the cluster's disabled nodes, for a request that has no playbook.
 func (s *NodeSelector) Select(ctx context.Context, req Request) ([]record.Node, []record.DisabledNode, error) {
 	selected, known, disabled, err := s.chooseNodes(ctx, &Draft{req: req, Spec: &playbook.Spec{}}, func([]record.Node) bool { return false })
 	return selectedOf(known, selected), disabled, err
 }
 
-// chooseNodes validates and applies the node selection of a draft's request. It also returns all enabled nodes of the cluster, as
-// known. If needsStatus returns true, the status of the nodes is checked even if `where` needs no fresh facts.
+// chooseNodes validates and applies the node selection of a draft's request. It also returns all enabled nodes of the cluster. If
+// needsStatus returns true, the status of the nodes is checked even if `where` needs no fresh facts.
 func (s *NodeSelector) chooseNodes(ctx context.Context, d *Draft,
 	needsStatus func(known []record.Node) bool) (selected map[string]bool, known []record.Node, disabled []record.DisabledNode, err error) {
 	req, spec := d.req.RunRequest, d.Spec

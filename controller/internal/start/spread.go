@@ -18,7 +18,8 @@ func canaryFirst(name string) record.Document {
 	}}}
 }
 
-// share has the nodes that a request's `where` selects in one cluster. Refusal is set if a run in that cluster would be refused.
+// share holds the nodes that a request's `where` selects in one cluster. The field refusal is set if a run in that cluster would be
+// refused.
 type share struct {
 	nodes   []string
 	refusal *record.RejectedError
@@ -58,7 +59,7 @@ func (s *Starter) shares(req record.RunRequest, spec *playbook.Spec, params reco
 	return shares, nil
 }
 
-// addShares names the nodes of each cluster in the plan of a campaign.
+// addShares adds each cluster's selected nodes to a campaign's plan.
 func addShares(plan *record.PlanCampaign, shares map[string]share) {
 	for _, stage := range plan.Stages {
 		for i := range stage.Clusters {

@@ -26,8 +26,8 @@ func New(s store.Store, fleet *Fleet, selector *NodeSelector, pool *runners.Pool
 	return &Starter{store: s, fleet: fleet, selector: selector, runners: pool, retrying: make(chan struct{}, 1)}
 }
 
-// Start validates a request, and creates and queues its run. Written is the request's audit and idempotency record, which is
-// stored together with the run.
+// Start validates a request, and creates and queues its run. The argument written is the request's audit and idempotency record,
+// which is stored together with the run.
 func (s *Starter) Start(ctx context.Context, req Request, written *record.RequestRecord) (record.Run, error) {
 	d, err := s.prepare(ctx, req)
 	if err != nil {
@@ -59,7 +59,7 @@ func (s *Starter) prepare(ctx context.Context, req Request) (*Draft, error) {
 	}
 	isCampaign := d.Spec.IsCampaign() || req.spreads()
 	d.freezeOverridden, err = s.checkFreeze(req.RunRequest)
-	if err != nil && !req.dryRun && !isCampaign && req.Hold == nil { // a campaign passes over frozen clusters, and a hold waits
+	if err != nil && !req.dryRun && !isCampaign && req.Hold == nil { // a campaign skips frozen clusters, and a hold waits
 		return nil, err
 	}
 	var problems record.Problems

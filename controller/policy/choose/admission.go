@@ -47,7 +47,7 @@ type admission struct {
 	perCluster int
 	out        map[string]bool // nodes that are down, locked or admitted
 	outInGroup int
-	stopped    map[string]bool // the nodes in out that do not serve clients, or are about to stop
+	stopped    map[string]bool // the nodes in admission.out that do not serve clients, or are about to stop
 	copies     copies
 }
 
@@ -106,7 +106,8 @@ func (a *admission) add(id string, n *ledger.Node, stops bool) {
 //   - A node that is down, or was never HEALTHY, always fits.
 func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	v := a.view
-	// No action reaches a node whose agent is silent, but an outside tool can still stop a datastore that serves there.
+	// A run cannot send actions to an unresponsive agent. An external tool can still stop that node's datastore, which may be serving
+	// clients.
 	stoppable := serves(n) || TraitsOf(v.Records).ExternalWork && !knownNotServing(n)
 	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !stoppable || !stopsNode(v.StageSpec().Steps, &n.Fact))
 	if why := v.awaitsFailover(n); why != nil || !protects(v.Records) || free {

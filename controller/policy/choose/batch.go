@@ -61,7 +61,7 @@ func Batch(v *View, g *ledger.Group, try Try) BatchVerdict {
 	return b.BatchVerdict
 }
 
-// Try is what the engine knows in memory about a group's next batch.
+// Try holds the engine's in-memory state for a group's next batch.
 type Try struct {
 	Wanted   int    // LeftToPick, minus the nodes that other groups are about to take
 	Locking  bool   // a lock request is under way
@@ -83,7 +83,7 @@ type BatchVerdict struct {
 	Need      *Need          // the facts that the selection needs, or nil if it needs none
 	Seen      *Facts         // the facts that the selection used
 	Held      []*ledger.Node // nodes that are next in line, but blocked
-	TurnWaits []NodeWait     // node waits to start or clear
+	TurnWaits []NodeWait     // the changes to make to the nodes' waits
 }
 
 // NodeWait is a change to the wait of a node. A nil Wait clears the current wait.
@@ -227,8 +227,8 @@ func worksOn(holders map[string]reservation.Holder, id string) bool {
 	return locked && !holder.Unsettled
 }
 
-// HeldWait returns a group's wait for nodes that other runs have locked, or nil if there are no such nodes.
-// The wait keeps naming the same node while that node stays locked.
+// HeldWait returns a wait if other runs have locked nodes that the group needs, and otherwise nil. The wait keeps naming the same
+// node while that node stays locked.
 func HeldWait(r *ledger.Records, g *ledger.Group, ids []string, holders map[string]reservation.Holder) *record.Wait {
 	w := r.GroupRecord(g).Waiting
 	if w != nil && w.For == record.WaitNode && worksOn(holders, w.Node) && w.Data["run"] == holders[w.Node].RunID && slices.Contains(ids, w.Node) {

@@ -25,7 +25,7 @@ func NewFreeze(stored record.Freeze) Freeze {
 	return Freeze{stored, period}
 }
 
-// Period returns when the freeze is in effect.
+// Period returns the period in which the freeze is in effect.
 func (f *Freeze) Period() calendar.Period { return f.period }
 
 // IsFor reports whether the freeze applies to a cluster with these labels.
@@ -36,8 +36,8 @@ func (f *Freeze) IsFor(cluster string, labels map[string]string) bool {
 // Freezes are all freezes of a cluster.
 type Freezes []Freeze
 
-// Holding returns the freeze that is in effect at a given time, or nil. If several are, it returns the freeze that ends last.
-// Until is nil if that freeze never ends.
+// Holding returns the freeze that is in effect at a given time, or nil. If several are, it returns the freeze that ends last. The
+// returned end time is nil if that freeze never ends.
 func (fs Freezes) Holding(at time.Time) (held *Freeze, until *time.Time) {
 	for i := range fs {
 		f := &fs[i]
@@ -54,7 +54,7 @@ func (fs Freezes) Holding(at time.Time) (held *Freeze, until *time.Time) {
 	return held, until
 }
 
-// next returns when the next freeze begins, or nil.
+// next returns the time at which the next freeze begins, or nil.
 func (fs Freezes) next(after time.Time) *time.Time {
 	var first *time.Time
 	for i := range fs {
@@ -71,7 +71,7 @@ const maxOpenings = 200
 type calendarMemo struct {
 	known, ruled bool
 	wait         *record.Wait
-	searched     *time.Time // where the search for a common opening stopped, if it gave up
+	searched     *time.Time // the time at which the search for overlapping windows gave up, if it did
 }
 
 // closed returns the wait for the end of a freeze, or for the next window. It returns nil if neither blocks the run.
@@ -79,7 +79,7 @@ func (v *View) closed() *record.Wait {
 	return v.closedWith(len(v.document.Windows) > 0 && v.ruled(record.RuleWindow))
 }
 
-// closedWith returns the wait for a freeze or a window, or nil. It considers the cluster's windows only if ruled is true.
+// closedWith returns the wait for a freeze or a window, or nil. It considers the cluster's windows only if the argument ruled is true.
 func (v *View) closedWith(ruled bool) *record.Wait {
 	if v.calendar.known && v.calendar.ruled == ruled {
 		return v.calendar.wait
@@ -108,7 +108,7 @@ func isOpen(windows calendar.Windows, at time.Time) bool {
 	return len(windows) == 0 || windows.Open(at)
 }
 
-// nextOpen returns the earliest time at or after from when a window is open, or nil if no window ever opens.
+// nextOpen returns the earliest time at which a window is open, searching from the given time. It returns nil if no window ever opens.
 func nextOpen(windows calendar.Windows, from time.Time) *time.Time {
 	if isOpen(windows, from) {
 		return &from
@@ -119,7 +119,8 @@ func nextOpen(windows calendar.Windows, from time.Time) *time.Time {
 	return nil
 }
 
-// bothOpen returns the earliest time at or after from when a and b are both open. If the search gives up, searched is where it stopped.
+// bothOpen returns the earliest time at which both sets of windows are open, searching from the given time. If the search gives up,
+// the second result is the time that it has reached.
 func bothOpen(a, b calendar.Windows, from time.Time) (opens, searched *time.Time) {
 	at := &from
 	for range maxOpenings {
@@ -132,8 +133,8 @@ func bothOpen(a, b calendar.Windows, from time.Time) (opens, searched *time.Time
 	return nil, at
 }
 
-// NextSearch returns when to resume a search for a common opening of the playbook's and the cluster's windows.
-// The time is on the leader's wall clock. It is nil unless the last search gave up.
+// NextSearch returns the time at which to resume the search for an overlap between the playbook's and the cluster's windows. The
+// time is on the leader's wall clock. It is nil unless the last search gave up.
 func NextSearch(v *View) *time.Time {
 	if !v.Progresses() || v.closed() == nil {
 		return nil

@@ -21,7 +21,7 @@ func forbidding(run *record.Run, step *playbook.Step, fact *record.Node) *record
 	return nil
 }
 
-// addUpkeep adds needs_restart, needs_reboot and caveats to the expression variable `node`, if they are known. U may be nil.
+// addUpkeep adds needs_restart, needs_reboot and caveats to the expression variable `node`, if they are known. The argument u may be nil.
 func addUpkeep(node map[string]any, u *record.Upkeep) {
 	if u == nil {
 		return

@@ -21,8 +21,8 @@ type GuardVerdict struct {
 	Err     *record.Error // set if Outcome is Fail
 }
 
-// Guard evaluates the guards of the open stage and of the cluster. Seen must cover all nodes, and be newer than the start of the last
-// batch. It is nil if no facts have arrived yet.
+// Guard evaluates the guards of the open stage and of the cluster. The facts must cover all nodes, and be newer than the start of
+// the last batch. Pass nil if no facts have arrived yet.
 func Guard(v *View, seen *Facts) GuardVerdict {
 	for _, guard := range v.guards() {
 		if seen == nil {
@@ -88,7 +88,7 @@ func GuardHoldsWithout(v *View, down map[string]bool, seen *Facts) bool {
 	return true
 }
 
-// Deadline returns when the wait for a guard times out. A leader that has not received any facts yet waits a little longer.
+// Deadline returns the time at which the wait for a guard times out. A leader that has not received any facts yet waits a little longer.
 func Deadline(wait *record.Wait, answered bool) *time.Time {
 	if answered {
 		return wait.Until
@@ -101,13 +101,13 @@ func Check(v *View, check *playbook.Check, n *ledger.Node, seen *Facts) *record.
 	return evaluate(v, check, n, seen).explain(v, n, seen, new(maxExplainSteps))
 }
 
-// unmet records why a check fails. The full explanation is expensive, so explain builds it only on demand.
+// unmet records why a check fails. The full explanation is expensive, so explain() builds it only on demand.
 type unmet struct {
 	cause *record.Error // set if the reason is not an expression, such as an agent that did not answer
 
 	part *playbook.CheckPart // the first false part, or else the first part that cannot be evaluated
 	also []string            // the names of the other false parts
-	err  error               // why part cannot be evaluated, or nil if part is false
+	err  error               // the evaluation error of that part, or nil if the part is simply false
 }
 
 // ofCluster reports whether the reason is the same for every node.
@@ -158,8 +158,8 @@ type explanationKey struct {
 	also string
 }
 
-// explain returns the reason as an error, or nil if u is nil. Nodes that share a reason get the same pointer.
-// The cost of the explanation is subtracted from steps.
+// explain returns the reason as an error, or nil if u is nil. Nodes that share a reason get the same pointer. The cost of the
+// explanation is subtracted from the budget *steps.
 func (u *unmet) explain(v *View, n *ledger.Node, seen *Facts, steps *int) *record.Error {
 	switch {
 	case u == nil:
@@ -179,7 +179,7 @@ func (u *unmet) explain(v *View, n *ledger.Node, seen *Facts, steps *int) *recor
 	return seen.explained[key]
 }
 
-// explainPart returns an error that names the nodes which make the part false. Node n need not be among them.
+// explainPart returns an error that names the nodes which make this part of the check false. They may be other nodes than n.
 func (u *unmet) explainPart(v *View, n *ledger.Node, seen *Facts, steps *int) *record.Error {
 	why := u.part.Explain(v.Vars(n, seen), steps)
 	data := WithValues(record.Document{"check": u.part.String()}, why.Readings)
@@ -210,7 +210,7 @@ func (u *unmet) explainPart(v *View, n *ledger.Node, seen *Facts, steps *int) *r
 	return &record.Error{Code: code, Data: data}
 }
 
-// WithValues adds the values that an expression has read to data, in place, and returns data.
+// WithValues records in data which values an expression has read. It modifies data in place, and returns it.
 func WithValues(data record.Document, readings []playbook.Reading) record.Document {
 	if len(readings) > 0 {
 		data["values"] = valuesData(readings)

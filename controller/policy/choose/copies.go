@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// wholeCluster is the ID of an implicit shard. Each node that reports no shards counts as a copy of it.
+// wholeCluster is the ID of an implicit shard. Each node that reports no shards counts as a copy of this shard.
 const wholeCluster = ""
 
 var wholeClusterCopy = []record.Shard{{ID: wholeCluster}}
@@ -20,7 +20,7 @@ type shard struct {
 	copies  int
 	healthy int
 	serving int // includes the healthy copies
-	needs   int // the minimum of healthy copies that probes report, or 0 if they report none
+	needs   int // the required number of healthy copies according to the probes, or 0 if they report none
 }
 
 func countCopies(v *View) map[string]*shard {
@@ -43,7 +43,7 @@ func countCopies(v *View) map[string]*shard {
 	return shards
 }
 
-// add adds the copy on a node to the counts if by is +1, and removes the copy if by is -1.
+// add updates the counts for one node's copy. Pass +1 to add the copy, and -1 to remove it.
 func (s *shard) add(v *View, n *ledger.Node, by int) {
 	if v.Simulated || n.Steady() && !n.Fact.Disabled {
 		s.healthy += by
@@ -109,7 +109,7 @@ func TightShards(v *View, stage *playbook.Stage, nodes []*ledger.Node) (tight []
 // copies tracks the copies that are left while nodes are taken out.
 type copies struct {
 	view *View
-	left map[string]*shard // only the shards from which a copy was taken
+	left map[string]*shard // contains only the shards that have lost a copy
 }
 
 func newCopies(v *View, locked map[string]reservation.Holder) copies {
@@ -139,8 +139,9 @@ func (c copies) needed(id string) int {
 	return min(c.view.needs(c.view.StageSpec(), id), c.shard(id).copies-1)
 }
 
-// lacking returns the first shard that would have too few copies without a node. If the node is healthy, lacking counts healthy copies.
-// Otherwise it counts all copies that serve. Pass more = 1 for a new node, and 0 for a node that is already taken.
+// lacking returns the first shard that would have too few copies without a node. If the node is healthy, lacking() counts healthy
+// copies. Otherwise it counts all copies that serve. Pass more = 1 for a new node, and 0 for a node that is already counted as out
+// of service.
 func (c copies) lacking(n *ledger.Node, healthy bool, more int) (id string, lacks bool) {
 	for _, held := range copiesOn(n) {
 		left := c.shard(held.ID).serving

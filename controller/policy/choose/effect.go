@@ -68,8 +68,8 @@ func LacksAction(r *ledger.Records, n *ledger.Node, step *playbook.Step) bool {
 	return TraitsOf(r).OptionalActions && step.Action != "" && !slices.Contains(n.Fact.Kinds, step.Action)
 }
 
-// LostStep returns the index of a step that a node has to repeat because its agent has lost the step's result, or -1.
-// A step that the agent no longer offers is not repeated: the run would skip it, and come back to it for ever.
+// LostStep returns the index of a step that a node has to repeat because its agent has lost the step's result, or -1. A step that
+// the agent no longer offers is not repeated, because the run would skip the step and return to it in an endless loop.
 func LostStep(r *ledger.Records, n *ledger.Node) int {
 	a := n.LastAction()
 	if !TraitsOf(r).RepeatsLostSteps || a == nil || !a.ResultLost(&n.Fact) {

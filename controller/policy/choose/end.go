@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxDone limits the list of completed stages and steps in the cause of a node's state.
+// maxDone limits how many completed stages and steps are listed in the explanation of a node's state.
 const maxDone = 20
 
 // Ending is the final state that a node gets when its pass ends.
@@ -73,7 +73,7 @@ func memberEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Endin
 	return end
 }
 
-// Position says how far a member of a batch had come when it was stopped.
+// Position describes how far a node in a batch had progressed when its work was interrupted.
 func Position(r *ledger.Records, n *ledger.Node) *record.Error {
 	entry := n.LastEntry()
 	if step := r.Step(n); step != nil && r.IsCurrent(entry) {
@@ -130,8 +130,8 @@ func WhyUntouched(r *ledger.Records, n *ledger.Node) *record.Error {
 	return &record.Error{Code: record.CauseNoStage}
 }
 
-// GraceEnd returns the end of the grace period of a node whose etcd key is gone, or nil if no grace period applies.
-// A node in an open batch has none until it leaves the batch, unless MayBeLost is true.
+// GraceEnd returns the deadline for a node's missing etcd key to reappear, or nil if there is no deadline. A node in an open batch
+// has no deadline unless MayBeLost is true.
 func GraceEnd(v *View, n *ledger.Node) *time.Time {
 	if n.GoneTS == nil || n.Removed() || v.Ended() || !v.Begun() || n.BatchEntry() != nil && !MayBeLost(v.Records, n) {
 		return nil
@@ -157,7 +157,8 @@ func lostAfter(r *ledger.Records, n *ledger.Node) time.Duration {
 	return defaultLostAfter
 }
 
-// SilenceEnd returns when the run gives up on the silent agent of a node in a batch. It is nil if the agent answers, or if lostAfter is 0.
+// SilenceEnd returns the time at which the run gives up on the silent agent of a node in a batch. It is nil if the agent answers, or
+// if lostAfter is 0.
 func SilenceEnd(v *View, n *ledger.Node) *time.Time {
 	silence, silent := v.Silent[n]
 	if !silent || n.Switched() || !n.Acts() && n.LastEntry().State != record.NodeStageSettling || lostAfter(v.Records, n) == 0 {

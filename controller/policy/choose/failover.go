@@ -38,7 +38,7 @@ func LedShards(fact *record.Node) (ids []string) {
 	return ids
 }
 
-// eligibleFor returns the shards of which a node can be the primary.
+// eligibleFor returns the shards for which a node is eligible to become primary.
 func eligibleFor(n *ledger.Node) (ids []string) {
 	for _, held := range copiesOn(n) {
 		if held.Role != "" {
@@ -66,7 +66,7 @@ func findFailovers(v *View) (f failovers) {
 	if len(dead) == 0 {
 		return f
 	}
-	led, live := map[string]bool{}, map[string]int{} // led has a key for each shard with a known primary, dead or alive
+	led, live := map[string]bool{}, map[string]int{} // the map led has a key for each shard with a known primary, dead or alive
 	for _, n := range v.Nodes {
 		for _, id := range eligibleFor(n) {
 			if mayBeLive(n) {

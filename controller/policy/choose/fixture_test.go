@@ -16,7 +16,8 @@ import (
 
 var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
-// fixture is the ledger of a running run over four HEALTHY nodes: a and b in zone x, c and d in zone y. Node a is the primary. It has no engine.
+// fixture is the ledger of a running run over four HEALTHY nodes: a and b in zone x, c and d in zone y. Node a is the primary. The
+// fixture has no engine.
 type fixture struct {
 	*ledger.Ledger
 	view  *choose.View
@@ -58,7 +59,7 @@ func newFixture(t *testing.T, keys string, laterStages ...string) *fixture {
 // change is something that has happened before a decision.
 type change func(*fixture)
 
-// row is one case of a table: the keys of a stage, what has happened, and the decision in words.
+// row is one test case: the stage's YAML keys, the preceding events, and the expected decision as text.
 type row struct {
 	name, keys string
 	given      []change
@@ -147,7 +148,7 @@ func reports(ids string, edit func(*record.Node)) change {
 	}
 }
 
-// status gives nodes a status. Those that are not HEALTHY have no role.
+// status sets the status of nodes, and clears their role.
 func status(ids string, s record.Status) change {
 	return reports(ids, func(n *record.Node) { n.Status, n.Role = s, "" })
 }

@@ -13,7 +13,8 @@ import (
 
 // HealthVerdict is the result of one poll of the health check. It covers the nodes of a batch that have passed all steps.
 type HealthVerdict struct {
-	// Wait is the wait of the group while the check continues. It is nil once the check is over, and Failures then lists the results.
+	// Wait describes what the group waits for while the check continues. It is nil once the check is over, and Failures then lists the
+	// results.
 	Wait *record.Wait
 	// Relapse is true if all nodes were healthy at the previous poll, and some are not now.
 	Relapse bool
@@ -49,7 +50,8 @@ func Health(v *View, g *ledger.Group, members []*ledger.Node, seen *Facts) *Heal
 	return h
 }
 
-// Late reports whether the check timed out although all nodes are healthy. After a late first poll, they have had no time to settle.
+// Late reports whether the check timed out although all nodes are healthy. This can happen if the first poll was so late that the
+// nodes had no time to settle.
 func (h *HealthVerdict) Late() bool { return h.Wait == nil && len(h.unhealthy) == 0 && !h.settled }
 
 // Failures yields each node of a finished check with its error. The error is nil if the node passes.
@@ -164,8 +166,8 @@ func gateData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, 
 	return data
 }
 
-// passedAndDown names a few nodes that passed earlier and are down now. It omits UNHEALTHY nodes, because replicas are UNHEALTHY while
-// their primary restarts.
+// passedAndDown names a few nodes that passed their stage earlier and are down now. It omits UNHEALTHY nodes, because replicas are
+// UNHEALTHY while their primary restarts.
 func passedAndDown(r *ledger.Records) (named []any) {
 	for _, n := range r.Lost() {
 		if isDown(n) && len(named) < MaxNamed {
@@ -175,8 +177,8 @@ func passedAndDown(r *ledger.Records) (named []any) {
 	return named
 }
 
-// fewNodes is the largest cluster in which the run polls all agents before it applies Lasting and the default limit.
-// In larger clusters the run uses the statuses in the nodes' etcd keys, which can be one probe interval old.
+// fewNodes is a cluster size. Up to this size, the run polls all agents before it calls Lasting or applies the default limit. In
+// larger clusters the run uses the statuses in the nodes' etcd keys, which can be one probe interval old.
 const fewNodes = 100
 
 // NotChecked is the value of View.LookedAfter if the run has not polled all agents yet, or if the last poll is stale.
@@ -222,7 +224,7 @@ func Lasting(r *ledger.Records) LastingVerdict {
 	return LastingVerdict{Outcome: Wait, Recovering: lost}
 }
 
-// lostData adds the reason why a node is not Steady to data, in place.
+// lostData records in data why a node is not Steady(). It modifies data in place.
 func lostData(n *ledger.Node, data map[string]any) map[string]any {
 	if n.Restarted() {
 		data["restarted"] = true

@@ -11,8 +11,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A hold is a run that lets an outside tool, the holder, take one node out of service. This file has the decisions that are specific to
-// holds: how a hold differs from other runs, and how it affects the other runs of its cluster.
+// A hold is a run that lets an outside tool, the holder, take one node out of service. This file contains the decisions that are
+// specific to holds: how a hold differs from other runs, and how it affects the other runs of its cluster.
 
 // Traits are the ways in which a run departs from the usual rules. The zero value describes an ordinary run.
 // Other files read these traits, and never ask whether the run is a hold.
@@ -24,7 +24,7 @@ type Traits struct {
 	OptionalActions bool
 	// RepeatsLostSteps is true if the run repeats a step after the agent has lost the step's result.
 	RepeatsLostSteps bool
-	// AgentOptionalOn is the ID of a node that the run takes even if its agent is silent, or "".
+	// AgentOptionalOn is the ID of a node that the run works on even if its agent is silent, or "".
 	AgentOptionalOn string
 
 	// These traits exempt the run from rules that protect the cluster.
@@ -54,15 +54,16 @@ func TraitsOf(r *ledger.Records) Traits {
 
 // How long a holder may be silent before it counts as dead.
 const (
-	waitingSilence = 15 * time.Second // before the grant
+	waitingSilence = 15 * time.Second // before the hold is granted
 	commandSilence = 30 * time.Second // while the holder's command runs
-	rebootSilence  = 15 * time.Minute // after that command has ordered a reboot
+	rebootSilence  = 15 * time.Minute // after the holder's command has requested a reboot
 )
 
 // ReturnTimeout is how long a node may take to become healthy after its release. After that, the hold is overdue.
 const ReturnTimeout = 30 * time.Minute
 
-// HolderDeadline returns when the holder counts as dead, given the time of its last request. It returns nil if the holder need not send requests.
+// HolderDeadline returns the time at which the holder counts as dead, given the time of its last request. It returns nil if the
+// holder need not send requests.
 func HolderDeadline(r *ledger.Records, heard time.Time) *time.Time {
 	switch h := r.Run.Hold; {
 	case h == nil || r.Ending() || r.Ended():
@@ -102,8 +103,9 @@ func ranHandOver(r *ledger.Records, n *ledger.Node) bool {
 	return slices.ContainsFunc(stepsRun(n, n.LastEntry(), r.StageSpec().Steps), func(step playbook.Step) bool { return step.HandsOver() })
 }
 
-// MayLeaveAgain reports whether a hold may have to go back to its hand-over before the grant. The node may have become the primary since it
-// left service. The result is false right after a hand-over, because a primary that stops in place keeps its role.
+// MayLeaveAgain reports whether a hold may have to repeat its hand-over step before it is granted, because the node may have become
+// the primary since it left service. The result is false right after a hand-over, because a primary that stops without a switchover
+// keeps its role.
 func MayLeaveAgain(r *ledger.Records, n *ledger.Node) bool {
 	return r.Run.Hold != nil && r.Step(n).IsHold() && HandOverStep(r) >= 0 && (n.LastEntry().Held || !ranHandOver(r, n))
 }
@@ -117,8 +119,8 @@ func HandedOver(r *ledger.Records) bool {
 // anyHold reports whether the run is a hold, or another hold has locked a node of the cluster.
 func anyHold(r *ledger.Records) bool { return r.Run.Hold != nil || len(r.Holds) > 0 }
 
-// WaitsWithoutTimeout reports whether waits for guards and limits never time out. A hold needs no timeout, because its holder decides how
-// long to wait. Other runs wait as long as a node is held, because a hold that takes too long alerts an operator itself.
+// WaitsWithoutTimeout reports whether waits for guards and limits never time out. A hold needs no timeout, because its holder
+// decides how long to wait. Other runs wait as long as a node is held, because an overdue hold already alerts an operator.
 func WaitsWithoutTimeout(r *ledger.Records) bool { return anyHold(r) }
 
 // Unbroken reports whether the run is in maintenance, is about to enter it, or is in stages that run together. No hold is granted then.
@@ -158,8 +160,8 @@ func awaits(n *ledger.Node) bool {
 	return n != nil && n.BatchEntry() != nil && n.LastEntry().State == record.NodeStageAwaiting
 }
 
-// besideHolds adjusts a wait for display while the run waits without a timeout. It removes the deadline, which does not apply, and adds
-// the hold that is in the way. W may be nil.
+// besideHolds adjusts a wait for display while the run waits without a timeout. It removes the deadline, which does not apply, and
+// adds the hold that is in the way. The wait may be nil.
 func besideHolds(r *ledger.Records, w *record.Wait) *record.Wait {
 	if w == nil || !WaitsWithoutTimeout(r) {
 		return w
@@ -178,7 +180,7 @@ func besideHolds(r *ledger.Records, w *record.Wait) *record.Wait {
 	return &shown
 }
 
-// aheadWait returns the wait for a run that has priority. If either run is a hold, the wait says so.
+// aheadWait returns a wait that names another run with priority over this run. The wait also shows if either run is a hold.
 func aheadWait(r *ledger.Records, holder reservation.Holder) *record.Wait {
 	data := record.Document{"run": holder.RunID}
 	if holder.Hold != nil {

@@ -22,7 +22,7 @@ const defaultWaitTimeout = time.Hour
 func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) reservation.Request {
 	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen), Idle: !TakesOut(v.StageSpec())}
 	request.Yields = mayBlock(v.Records) && !request.Idle
-	request.Unbroken = mayBlock(v.Records) && v.Spec.Maintenance != nil || v.Together() != nil // the first of the stages that run together may have had no batch
+	request.Unbroken = mayBlock(v.Records) && v.Spec.Maintenance != nil || v.Together() != nil // applies to all stages that run together, since the first may have had no batch
 	if admits(v) {
 		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {
 			fit, _ := admitted(v, g, v.Named(ids), locked)
@@ -99,8 +99,9 @@ func DefaultLimit(stage *playbook.Stage, b ledger.Budget) int {
 	return largest + max(b.Allowed, b.Accepted)
 }
 
-// Spare returns the longest prefix of nodes that the cluster can spare in addition to the locked nodes. If it can spare no node, Spare
-// returns a wait for the group. The wait has no deadline if only open batches are in the way, because batches end by themselves.
+// Spare returns as many nodes from the start of the list as the cluster can spare, in addition to the locked nodes. If it can spare
+// no node, Spare returns a wait for the group. The wait has no deadline if only open batches are in the way, because batches end by
+// themselves.
 func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]reservation.Holder) ([]*ledger.Node, *record.Wait) {
 	fit, why := admitted(v, g, nodes, locked)
 	if fit > 0 || why == nil {
@@ -123,7 +124,7 @@ func SparedBesideOwn(v *View, g *ledger.Group, nodes []*ledger.Node) bool {
 	return wait == nil
 }
 
-// wait returns the wait of a group for a shortage, without a deadline.
+// wait converts a shortage to a group's wait record, without a deadline.
 func (why *shortage) wait(v *View, g *ledger.Group, locked map[string]reservation.Holder) record.Wait {
 	wait := newLimitWait(v.Records, g)
 	wait.Node = why.node.ID()
@@ -195,8 +196,8 @@ func WaitTimeout(r *ledger.Records) (time.Duration, playbook.OnTimeout) {
 	return defaultWaitTimeout, playbook.TimeoutFail
 }
 
-// Overdue returns the error of a stage that has waited too long for its guard or a limit, or nil.
-// GuardSeen is false until this leader has evaluated the guard itself. Until then, the guard's deadline is extended a little.
+// Overdue returns the error of a stage that has waited too long for its guard or a limit, or nil. The argument guardSeen is false
+// until this leader has evaluated the guard itself. Until then, the guard's deadline is extended a little.
 func Overdue(r *ledger.Records, guardSeen bool) *record.Error {
 	if w := r.StageWait(record.WaitGuard); w != nil && r.Due(Deadline(w, guardSeen)) {
 		return guardTimeout(r, w)

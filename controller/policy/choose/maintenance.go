@@ -77,8 +77,9 @@ func maintenanceAllows(r *ledger.Records) bool {
 	return r.Pass.AfterOutcome() && !r.InMaintenance() && (r.Pass.Kind == record.PassCleanup || m.Error != nil || len(m.Lost) > 0)
 }
 
-// maintenanceBlocksBatches reports whether new batches have to wait for a maintenance switch or a pending stop.
-// During a switch, the cluster would wrongly count a node that is locked for a task as already out of service.
+// maintenanceBlocksBatches reports whether new batches have to wait because the run is entering or exiting maintenance, or is about
+// to stop. While maintenance is being switched, the cluster would wrongly count a node that is locked for a maintenance step as
+// already out of service.
 func maintenanceBlocksBatches(r *ledger.Records) bool {
 	return r.Switch() != nil || r.MaintenanceIs(record.MaintenanceUnsure) || r.Run.AfterTogether && r.Together() == nil
 }
@@ -109,7 +110,7 @@ func LostInMaintenance(v *View) []*ledger.Node {
 	return lost[:min(len(lost), ledger.MaxEventNames)]
 }
 
-// LostDeadline returns when an open batch stops waiting for nodes that went down during maintenance, or nil.
+// LostDeadline returns the time at which an open batch stops waiting for nodes that went down during maintenance, or nil.
 func LostDeadline(r *ledger.Records) *time.Time {
 	m := r.Maintenance()
 	if m.LostTS == nil || r.Pass.AfterOutcome() || !stepsDue(r) {
@@ -119,7 +120,7 @@ func LostDeadline(r *ledger.Records) *time.Time {
 	return new(m.LostTS.Add(timeout))
 }
 
-// LostError returns the error of a run whose LostDeadline has come.
+// LostError returns the error of a run whose LostDeadline has passed.
 func LostError(r *ledger.Records) *record.Error {
 	n := r.Node(r.Maintenance().Lost[0])
 	err := overdue(r, record.CodeMaintenanceTimeout, ledger.ErrorData(StatusCause(currentStatus(n))))
@@ -178,7 +179,8 @@ func Entered(r *ledger.Records) bool {
 	return slices.ContainsFunc(r.Nodes, func(n *ledger.Node) bool { return n.Part().Entered })
 }
 
-// Attempted reports whether the current exit has already tried a node's step. With `pick`, an attempt on any node counts.
+// Attempted reports whether the run has already tried a node's step during the current exit from maintenance. With `pick`, an
+// attempt on any node counts.
 func Attempted(r *ledger.Records, n *ledger.Node) bool {
 	step := r.Switch().Steps[n.Part().Step].Name
 	tried := func(n *ledger.Node) bool {
@@ -217,8 +219,8 @@ func taskCandidates(v *View) []*ledger.Node {
 	return nodes
 }
 
-// Answering returns only the facts of the nodes that answer, or nil if seen is nil. Maintenance expressions see only these nodes,
-// because exiting maintenance has to work while a node is down.
+// Answering returns only the facts of the nodes that answer, or nil if it is given no facts. Maintenance expressions see only these
+// nodes, because exiting maintenance has to work while a node is down.
 func Answering(v *View, seen *Facts) *Facts {
 	if seen == nil {
 		return nil

@@ -35,12 +35,12 @@ type TurnVerdict struct {
 	Need    *Need         // the facts that the decision needs, or nil if it needs none
 	Err     *record.Error // set if Outcome is Fail
 	Groups  []*ledger.Group
-	// NotAfter is the highest order_by value that the first group may take before the second group has its turn. Nil means no bound.
+	// NotAfter is an upper bound on order_by for the first group's nodes. Above this value, the second group goes next. Nil means no bound.
 	NotAfter *any
 }
 
-// Turn sorts idle groups by the order_by value of their first nodes. Ties go to a group that has already begun, then to the smaller key.
-// Seen is the answer to an earlier Ask, or nil.
+// Turn sorts idle groups by the order_by value of their first nodes. Ties go to a group that has already begun, then to the smaller
+// key. The argument seen contains the facts that an earlier call requested, or is nil.
 func Turn(v *View, idle []*ledger.Group, seen *Facts) TurnVerdict {
 	t := TurnVerdict{Groups: slices.Clone(idle)}
 	if len(v.Groups) == 1 {
@@ -176,7 +176,7 @@ type batchID struct {
 	number int
 	group  string
 	batch  int
-	node   string // only if the node's batch is not known
+	node   string // set only if the node's original batch is unknown
 }
 
 func forwardBatch(n *ledger.Node, stage string) batchID {
@@ -211,8 +211,8 @@ func newestBatch(r *ledger.Records, nodes []*ledger.Node) []*ledger.Node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *ledger.Node) bool { return forwardBatch(n, stage) != newest })
 }
 
-// batchesBegan returns when each batch of a stage started its first action. A node that moved to a later batch brings its old actions
-// along. So the times are adjusted: within a group, a batch is never older than a batch with a lower number.
+// batchesBegan returns the time at which each batch of a stage started its first action. A node that moved to a later batch brings
+// its old actions along. So the times are adjusted: within a group, a batch is never older than a batch with a lower number.
 func batchesBegan(r *ledger.Records, stage string) map[batchID]time.Time {
 	began := map[batchID]time.Time{}
 	for _, n := range r.Nodes {

@@ -16,9 +16,9 @@ type RunMove int
 // The moves of a run.
 const (
 	Rest    RunMove = iota // do nothing until the next input
-	PutBack                // take the nodes of a retry out of their final states
+	PutBack                // requeue the nodes that a retry has selected
 	AwaitRunApproval
-	TimeOut     // spec.timeout is over
+	TimeOut     // spec.timeout has expired
 	StopNow     // apply a pause or cancel that was waiting for stages that run together
 	Pause       // become PAUSED, because no action is in flight any more
 	WorkOnStage // see Stage
@@ -57,14 +57,14 @@ const (
 	NextPass StageMove = iota // the pass has no stage left
 	AwaitStageApproval
 	OpenStage    // see Targets
-	OnFailure    // do what on_failure says
+	OnFailure    // apply on_failure
 	FailStage    // fail the stage, regardless of on_failure
 	ClosePick    // enough nodes are done
 	WorkOnGroups // see Turn and Batch
 )
 
-// Stage returns the next move of the current stage, with the error for OnFailure and FailStage. Locking is true while a group waits for
-// the answer to a lock request.
+// Stage returns the next move of the current stage, with the error for OnFailure and FailStage. The argument locking is true while a
+// group waits for the answer to a lock request.
 //
 // The first case that applies wins, and the order matters. OnFailure comes before FailStage, so that a pause or a rollback is not skipped.
 // Both come before ClosePick and WorkOnGroups, so that a failed stage neither succeeds nor opens a batch.
@@ -161,7 +161,7 @@ func NameFailed(nodes []*ledger.Node) []any {
 	return named
 }
 
-// AnyPending reports whether a batch of the open stage may still take a node.
+// AnyPending reports whether any node of the open stage is still waiting for a batch.
 func AnyPending(r *ledger.Records) bool {
 	return !pickedAll(r) && slices.ContainsFunc(r.Groups, func(g *ledger.Group) bool { return len(r.Pending(g)) > 0 })
 }
@@ -196,7 +196,7 @@ func pickError(r *ledger.Records) *record.Error {
 	return &record.Error{Code: record.CodePickTooFew, Data: data}
 }
 
-// NotPicked returns the cause for a node that a stage did not need.
+// NotPicked returns the reason to record for a node that a stage did not pick.
 func NotPicked(stage string) *record.Error {
 	return &record.Error{Code: record.CauseNotPicked, Data: record.Document{"stage": stage}}
 }

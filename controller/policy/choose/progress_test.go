@@ -66,7 +66,7 @@ func TestTargetsDivideTheNodes(t *testing.T) {
 }
 
 func TestANodeEndsWithItsRun(t *testing.T) {
-	// Each row has the states for a run that fails, and for one that is cancelled.
+	// Each row lists the expected states for a failed run and for a cancelled run.
 	table(t, []row{
 		{"untouched", "", nil, "NOT_REACHED NOT_REACHED"},
 		{"between stages", "", given(ended("a", record.NodeWaiting)), "INCOMPLETE INCOMPLETE"},

@@ -20,12 +20,12 @@ import (
 const (
 	// restartTimeout is how long the first health check of a stage waits to see a restart.
 	restartTimeout = time.Minute
-	// maxDelay is the longest time between an action and an outage for which the action is blamed.
+	// maxDelay is how long after an action an outage is still attributed to that action.
 	maxDelay = 2 * time.Minute
 )
 
-// impliedEffect returns the restart or reboot that the steps cause on a node. It returns "" if they cause none, or if a step waits for its
-// effect itself.
+// impliedEffect returns the restart or reboot that the steps cause on a node. It returns "" if they cause none, or if a step already
+// waits for the effect with wait_for.
 func impliedEffect(steps []playbook.Step, fact *record.Node) (implied record.Effect) {
 	for i := range steps {
 		if waitFor := steps[i].WaitFor; waitFor != nil && (waitFor.Kind != playbook.EffectTrue || waitFor.Expr.MentionsBefore()) {
@@ -52,8 +52,8 @@ func StartID(r *ledger.Records, fact *record.Node) string {
 	return ""
 }
 
-// RestartsAgain reports whether a node's next step is a restart, and an earlier step may have restarted it too, as an upgrade often does.
-// The health check then compares with the StartID from just before this step.
+// RestartsAgain reports whether a node's next step is a restart, and an earlier step may have restarted the node too, as an upgrade
+// often does. The health check then compares with the StartID from just before this step.
 func RestartsAgain(r *ledger.Records, n *ledger.Node) bool {
 	entry := n.LastEntry()
 	if entry.Start == "" || entry.FailedAttempts > 0 {
@@ -90,8 +90,8 @@ func PassedWithoutRestart(r *ledger.Records, members []*ledger.Node) bool {
 	})
 }
 
-// LateEffect reports whether a node that passed the open stage has just gone down because of its action.
-// Delay is the time since the action ended.
+// LateEffect reports whether a node that passed the open stage has just gone down because of its action. It also returns the time
+// since the action ended.
 func LateEffect(r *ledger.Records, n *ledger.Node) (delay time.Duration, late bool) {
 	if n.Healthy() || n.Fact.Status == record.StatusUnhealthy || r.IsLost(n) || !r.MustStayHealthy(n) {
 		return 0, false
@@ -115,7 +115,7 @@ func Changed(n *ledger.Node) bool {
 	})
 }
 
-// Settle returns the settle time of a member of a batch.
+// Settle returns the settle time of a node in an open batch.
 func Settle(r *ledger.Records, n *ledger.Node) time.Duration {
 	return r.StageSpec().Health.SettleAt(n.LastEntry().Rung)
 }
@@ -130,8 +130,9 @@ func watchTime(r *ledger.Records, n *ledger.Node) time.Duration {
 	return max(Settle(r, n), min(learned, r.StageSpec().Health.Timeout*3/4))
 }
 
-// leastWatchTime returns how long a node must have been healthy to pass when the health check times out. A node with at most one relapse
-// may just be slow to start, and needs only the settle time. After more relapses, it also needs 1.5 times its longest healthy period.
+// leastWatchTime returns how long a node must have been healthy to pass when the health check times out. A node with at most one
+// relapse (healthy, then unhealthy again) may just be slow to start, and needs only the settle time. After more relapses, it also
+// needs 1.5 times its longest healthy period.
 func leastWatchTime(r *ledger.Records, n *ledger.Node) time.Duration {
 	if n.Relapses > 1 {
 		return min(max(Settle(r, n), n.LongestWell*3/2), watchTime(r, n))

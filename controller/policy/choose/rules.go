@@ -14,7 +14,7 @@ import (
 // clusterRule is the data key that marks a wait or an error as caused by the cluster document.
 const clusterRule = "cluster_rule"
 
-// ByClusterRule reports whether the cluster document caused a wait. W may be nil.
+// ByClusterRule reports whether the cluster document caused a wait. The wait may be nil.
 func ByClusterRule(w *record.Wait) bool { return w != nil && w.Data[clusterRule] == true }
 
 // Ruled reports whether cluster rules apply to a stage. They do if the stage takes nodes out of service and is not a cleanup.
@@ -25,7 +25,7 @@ func (v *View) ruled(rule record.Rule) bool {
 	return !v.Run.Overrides(rule) && mayBlock(v.Records) && v.Stage() != nil && Ruled(v.StageSpec())
 }
 
-// Describes reports whether the view already has an equal cluster document. Document may be nil.
+// Describes reports whether the view already has an equal cluster document. The document may be nil.
 func (v *View) Describes(document *playbook.Cluster) bool {
 	if document == nil {
 		document = &playbook.Cluster{}

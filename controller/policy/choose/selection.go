@@ -24,14 +24,14 @@ type selection struct {
 	notAfter  *any         // see TurnVerdict
 	byFacts   bool         // order_by reads facts, so all candidates are polled
 	seen      *Facts
-	rank      func(*ledger.Node) int // breaks ties of order_by; if nil, the ID does
+	rank      func(*ledger.Node) int // breaks ties in order_by; if nil, ties are broken by node ID
 }
 
 // candidate is a pending node that has a live etcd key and no hold. Other pending nodes wait for their grace period or their hold to end.
 type candidate struct {
 	node    *ledger.Node
 	expired record.WaitReason // the reason of the node's wait if that wait has timed out, or ""
-	order   any               // the node's order_by value, set by sort
+	order   any               // the node's order_by value, set by sort()
 }
 
 // blockedNode is a candidate that is next in line, but cannot enter the batch yet.
@@ -71,7 +71,7 @@ func newSelection(v *View, g *ledger.Group, try Try) selection {
 	return s
 }
 
-// NeedsNoAgent reports whether the run takes a node even if its agent is silent.
+// NeedsNoAgent reports whether the run works on a node even if its agent is silent.
 func NeedsNoAgent(r *ledger.Records, n *ledger.Node) bool {
 	return TraitsOf(r).AgentOptionalOn == n.ID()
 }
@@ -245,7 +245,7 @@ func (s *selection) ranked(candidates []candidate) []candidate {
 	return candidates
 }
 
-// take returns the first candidates that the cluster can spare together. If the cluster can spare none, take returns the first
+// take returns the first candidates that the cluster can spare together. If the cluster can spare none, take() returns the first
 // candidate, and the batch waits for that node.
 func (s *selection) take(ordered []candidate) []candidate {
 	if !admits(s.view) || len(ordered) == 0 {

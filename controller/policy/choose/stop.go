@@ -26,12 +26,13 @@ func AtStop(v *View, n *ledger.Node) bool {
 	if step == nil || step.Always {
 		return false
 	}
-	if step.IsHold() { // the grant may come long after the previous step
+	if step.IsHold() { // a hold may be granted long after its previous step
 		return true
 	}
 	effect, guessed := EffectOf(step, &n.Fact)
 	return effect.TakesOut() && !slices.ContainsFunc(stepsRun(n, entry, v.StageSpec().Steps[:entry.Step]), func(before playbook.Step) bool {
-		// An earlier guessed stop is ignored if the current step declares its effect, or if the datastore has not restarted.
+		// An earlier step may only be guessed to have stopped the node. Ignore that guess if the current step declares its effect, or if the
+		// datastore has not restarted.
 		effect, unsure := EffectOf(&before, &n.Fact)
 		return effect.TakesOut() && (!unsure || guessed && !sameStart(v.Records, n, &n.Fact))
 	})
@@ -97,14 +98,14 @@ type Stops struct {
 	admissions  map[*ledger.Group]*admission
 	downOutside bool              // limits block a step only if there is a hold, or an unhealthy node outside all batches
 	out         []reservation.Out // the nodes that are out, if they exceed an explicit max_unavailable
-	guard       *playbook.Guard   // the first false guard; why explains it
+	guard       *playbook.Guard   // the first guard that is false; the field why gives the reason
 	why         *record.Error
 }
 
-// NewStops prepares the decisions for one status check. Others lists the nodes that any run has locked.
+// NewStops prepares the decisions for one status check. The argument others lists the nodes that any run has locked.
 //
-// Lifted is a wait that ended when the run exited maintenance, or nil. If that wait was for a guard, the guard is skipped during
-// maintenance. Maintenance itself makes such a guard false, so the guard would block the run forever.
+// The argument lifted is a wait that ended when the run exited maintenance, or nil. If that wait was for a guard, the guard is
+// skipped during maintenance. Maintenance itself makes such a guard false, so the guard would block the run forever.
 func NewStops(v *View, seen *Facts, others map[string]reservation.Holder, lifted *record.Wait) *Stops {
 	s := &Stops{view: v, seen: seen, locked: v.ownLocks(), admissions: map[*ledger.Group]*admission{}}
 	for id, holder := range others {
@@ -132,7 +133,8 @@ func NewStops(v *View, seen *Facts, others map[string]reservation.Holder, lifted
 	return s
 }
 
-// asOpened returns a copy of seen in which each node of an open batch has the facts from when its batch opened. Changed roles stay current.
+// asOpened copies the given facts, and resets each node of an open batch to its facts from when the batch opened. If a node's role
+// has changed, the new role is kept.
 func asOpened(v *View, seen *Facts) *Facts {
 	nodes := maps.Clone(seen.Nodes)
 	for _, n := range v.Members() {
@@ -167,8 +169,8 @@ func (s *Stops) Recovered(n *ledger.Node) bool {
 	return was != nil && !*was && n.Healthy() && (len(s.out) > 0 || s.lacks(n, true) != nil)
 }
 
-// BlockedBy returns why a node may not start its stop step now, or nil. Since is the previous wait, or nil.
-// If the reason is unchanged, the new wait keeps the previous deadline.
+// BlockedBy returns why a node may not start its stop step now, or nil. The argument since is the previous wait, or nil. If the
+// reason is unchanged, the new wait keeps the previous deadline.
 func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	v, g := s.view, s.view.Group(n.LastEntry().Group)
 	was := n.LastEntry().WasHealthy

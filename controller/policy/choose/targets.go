@@ -18,7 +18,7 @@ const (
 	maxGroupKey = 256
 )
 
-// TargetsVerdict divides the nodes of a pass when a stage opens.
+// TargetsVerdict says which nodes a stage targets when it opens, and what happens to the other nodes.
 type TargetsVerdict struct {
 	Outcome Outcome
 	Need    Need          // set if Outcome is Ask
@@ -31,9 +31,9 @@ type TargetsVerdict struct {
 	Undecided []Failure               // nodes that lacked a fact for too long
 	// Missed are nodes that this stage would target, but that failed and were replaced in an earlier `pick` stage.
 	Missed []Failure
-	// Down and Later make sure that a role change does not leave a node out. Each assigns nodes a fallback stage, whose steps they get at
-	// the end of the run if no stage has taken them. Down lists nodes that cannot be matched because they are down, and their fallback is
-	// the current stage. Later lists nodes that currently match a later stage.
+	// Down and Later make sure that a role change does not leave a node out. Both fields give nodes a fallback stage. If no stage has
+	// processed such a node by the end of the run, the node goes through its fallback stage. Down lists nodes that cannot be matched
+	// because they are down, and their fallback is the current stage. Later lists nodes that currently match a later stage.
 	Down  []*ledger.Node
 	Later []Meant
 }
@@ -44,7 +44,8 @@ type Meant struct {
 	Stage string
 }
 
-// Targets decides which nodes the current stage targets, and groups them. Seen is the answer to an earlier Ask, or nil.
+// Targets decides which nodes the current stage targets, and groups them. The argument seen contains the facts that an earlier call
+// requested, or is nil.
 func Targets(v *View, seen *Facts) TargetsVerdict {
 	stage, nodes := v.StageSpec(), v.Filter(v.TakesPart)
 	var by *playbook.Expr
@@ -128,7 +129,8 @@ func (t *TargetsVerdict) awaitFact(v *View, n *ledger.Node, place Place, err err
 	return true
 }
 
-// dueInStage reports whether a node still has to go through the current stage. Chosen is true if an earlier pass already made the node a target.
+// dueInStage reports whether a node still has to go through the current stage. The second result is true if an earlier pass already
+// made the node a target.
 func dueInStage(r *ledger.Records, n *ledger.Node) (due, chosen bool) {
 	switch stage := r.StageSpec(); {
 	case r.Entry(n) != nil:
@@ -150,7 +152,8 @@ func UndecidedTarget(cause *record.Error) bool {
 	return cause.AboutTargets()
 }
 
-// match evaluates `targets` and then `groups` for a node. It skips `targets` if chosen is true. Key names the last expression evaluated.
+// match evaluates `targets` and then `groups` for a node. It skips `targets` if the node is already chosen. The returned key names
+// the last expression evaluated.
 func match(v *View, n *ledger.Node, chosen bool, seen *Facts) (key string, matches bool, group string, err error) {
 	if !chosen {
 		if matches, err = v.Matches(v.StageSpec().Targets, n, seen); err != nil || !matches {
@@ -240,8 +243,8 @@ func NoTargets(r *ledger.Records, t *TargetsVerdict) *record.Error {
 	return &record.Error{Code: record.CodeNoTargets, Data: data}
 }
 
-// wasDue reports whether a stage may stand in for a node's fallback stage. It may if the fallback stage includes all its actions, with
-// the same arguments.
+// wasDue reports whether a stage can replace a node's fallback stage. This requires that every action of the stage also appears in
+// the fallback stage, with the same arguments.
 func wasDue(r *ledger.Records, n *ledger.Node, stage *playbook.Stage) bool {
 	meant := r.SpecOf(n.MeantFor)
 	return stage.Name == meant.Name || !stage.Always && stage.Pick == nil && !slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool {

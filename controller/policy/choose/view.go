@@ -32,7 +32,7 @@ import (
 const (
 	// FactsTimeout is how long a node waits for an absent fact, or for another run's unsettled action.
 	FactsTimeout = 2 * time.Minute
-	// FirstAnswerTimeout extends the timeout of a guard if the leader has received no facts at all, for example right after a takeover.
+	// FirstAnswerTimeout extends the timeout of a guard if the leader has received no facts at all, for example right after a leader change.
 	FirstAnswerTimeout = 10 * time.Second
 	// MaxNamed is how many nodes an error or a wait names.
 	MaxNamed = 3
@@ -53,7 +53,7 @@ const (
 
 // Need names the agents whose facts a decision needs.
 type Need struct {
-	All   bool // every known node, instead of Nodes
+	All   bool // ask every known node, and ignore Nodes
 	Nodes []string
 }
 
@@ -63,7 +63,7 @@ type Failure struct {
 	Err  *record.Error
 }
 
-// View is what decisions read: the records, and what the leader knows only in memory. The engine keeps the exported fields current.
+// View is the input of all decisions: the stored records and the leader's in-memory state. The engine keeps the exported fields current.
 type View struct {
 	*ledger.Records
 	// Grace is how long a node's etcd key may be gone. It is also how long a batch waits for the silent agent of its next node.
@@ -140,7 +140,8 @@ type Facts struct {
 	down      *int
 }
 
-// NewFacts returns the result of a status check. Number is a cache key, and must be unique among the Facts used with one View.
+// NewFacts returns the result of a status check. The argument number is a cache key, and must be unique among the Facts used with
+// one View.
 func NewFacts(number int, nodes []record.Node) *Facts {
 	f := &Facts{number: number, Nodes: make(map[string]*record.Node, len(nodes))}
 	for i := range nodes {
@@ -149,7 +150,7 @@ func NewFacts(number int, nodes []record.Node) *Facts {
 	return f
 }
 
-// Node returns what was observed of a node, or nil.
+// Node returns the observed facts of a node, or nil.
 func (f *Facts) Node(id string) *record.Node {
 	if f == nil {
 		return nil
@@ -283,7 +284,8 @@ func (p Place) Failure(err error) *record.Error {
 	return &record.Error{Code: record.CodeExpression, Data: p.Data(err)}
 }
 
-// undecidable returns the error for a node that lacks a fact. Key names the expression that needs the fact, such as "order_by".
+// undecidable returns the error for a node that lacks a fact. The argument key names the expression that needs the fact, such as
+// "order_by".
 func undecidable(key string, n *ledger.Node, err error) *record.Error {
 	code := record.CodeFactsAbsent
 	if !n.Answers() {

@@ -122,7 +122,7 @@ func queueWait(v *View, queue Queue) *record.Wait {
 	return &record.Wait{For: record.WaitQueue, Since: v.Now, Data: data}
 }
 
-// unsettledWait names an action that keeps an ended run from being finished.
+// unsettledWait returns the wait of an ended run that cannot be marked as finished, because an action may still be running.
 func unsettledWait(r *ledger.Records) *record.Wait {
 	if r.Run.Unsettled == 0 {
 		return nil
@@ -205,7 +205,7 @@ func actionsWait(v *View) *record.Wait {
 	return &record.Wait{For: record.WaitAction, Since: v.Now, Until: until, Data: data}
 }
 
-// givenUpAt returns when the run stops waiting for a node's action at the latest.
+// givenUpAt returns the latest time until which the run waits for a node's action.
 func givenUpAt(n *ledger.Node) time.Time {
 	if a := n.LastAction(); a.CancelUntil != nil {
 		return *a.CancelUntil
@@ -213,7 +213,7 @@ func givenUpAt(n *ledger.Node) time.Time {
 	return n.LastAction().DeadlineTS.Add(ledger.StopTimeout)
 }
 
-// namedNodes returns the nodes that the data of a wait names.
+// namedNodes returns the nodes that are listed in a wait's data.
 func namedNodes(data record.Document) []string {
 	items, _ := data["named"].([]any)
 	ids := make([]string, len(items))
@@ -224,7 +224,7 @@ func namedNodes(data record.Document) []string {
 	return ids
 }
 
-// stageWait returns the wait of the current stage, or else of its first group that waits.
+// stageWait returns the current stage's wait. If there is none, it returns the wait of the first waiting group.
 func stageWait(r *ledger.Records) *record.Wait {
 	st := r.Stage()
 	if st == nil || r.Ending() && r.Run.Outcome != record.RunFailed {
@@ -266,7 +266,8 @@ func nodeWait(r *ledger.Records) *record.Wait {
 	return nil
 }
 
-// nodeToName returns the node that the run already names for this reason, or else the first by ID.
+// nodeToName chooses the node to mention in the run's wait. It keeps the node that is already mentioned for this reason, and
+// otherwise picks the lowest ID.
 func nodeToName(r *ledger.Records, reason record.WaitReason, nodes iter.Seq[*ledger.Node]) *ledger.Node {
 	var first *ledger.Node
 	old := runWait(r, reason)

@@ -90,7 +90,7 @@ func (a absence) giveBackTo(n *Node) {
 	}
 }
 
-// wait returns a wait with its deadline adjusted for the outage. Shared is true if the wait belongs to a stage or a group.
+// wait returns a wait with its deadline adjusted for the outage. The argument shared is true if the wait belongs to a stage or a group.
 func (a absence) wait(wait *record.Wait, shared bool) *record.Wait {
 	if wait == nil || wait.Until == nil || wait.For == record.WaitRetry || wait.For == record.WaitSleep || wait.For == record.WaitPause || ByCalendar(wait) {
 		return wait
@@ -115,9 +115,9 @@ func (a absence) wait(wait *record.Wait, shared bool) *record.Wait {
 	return &next
 }
 
-// deadline extends a deadline by the length of the outage. Unless always is true, it does so only if less than takeoverMargin + settle
-// remains. This avoids rewriting every node's record, and is fair because datastores and actions kept running during the outage.
-// After a takeover, at least takeoverMargin + settle remains.
+// deadline extends a deadline by the length of the outage. Unless the argument `always` is true, it does so only if less than
+// takeoverMargin + settle remains. This avoids rewriting every node's record, and is fair because datastores and actions kept
+// running during the outage. After a takeover, at least takeoverMargin + settle remains.
 func (a absence) deadline(deadline time.Time, settle time.Duration, always bool) time.Time {
 	least, moved := a.Now.Add(takeoverMargin+settle), deadline.Add(a.length)
 	switch {

@@ -62,7 +62,7 @@ func (n *Node) LastActionOf(entry *record.NodeStage) *record.Action {
 	return nil
 }
 
-// BelongsTo reports whether an action was started in an entry of its node.
+// BelongsTo reports whether an action was started in the stage and pass of the given entry.
 func BelongsTo(a *record.Action, entry *record.NodeStage) bool {
 	return a.Stage == entry.Name && a.Pass == entry.Pass && a.PassNumber == entry.PassNumber
 }
@@ -185,7 +185,7 @@ func (n *Node) ActionEvent(kind record.EventType, data record.Document) record.E
 	return record.Event{Type: kind, Node: n.ID(), Stage: a.Stage, Step: a.Step, Data: data}
 }
 
-// EndAction records how the node's action ended. Refused is why the store has refused the node's record, or "".
+// EndAction records how the node's action ended. If the store has rejected the node's record, the argument refused gives the reason.
 func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 	a := n.LastAction()
 	if a.State.InFlight() {

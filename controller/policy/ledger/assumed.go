@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// This file makes the copies of records from which a preview simulates the rest of a run. The copies are never stored.
+// This file copies records so that a preview can simulate the rest of a run. The copies are never stored.
 
 // Unhindered returns a copy of a run that is approved, not paused, and waits for nothing.
 func Unhindered(run record.Run) record.Run {

@@ -12,7 +12,8 @@ import (
 // This file changes the records of a campaign. A campaign is stored as a run in which each node record stands for a cluster.
 // It has only the main pass, which a retry rewinds.
 
-// CreateCampaign gives a new campaign its stages, and a record for each cluster. MeantFor returns the first stage for a cluster, or "".
+// CreateCampaign gives a new campaign its stages, and a record for each cluster. The callback meantFor returns the first stage for a
+// cluster, or "".
 func CreateCampaign(create *record.Commit, spec *playbook.Spec, clusters []string, meantFor func(cluster string) string) {
 	run := &create.Run
 	run.Stages, run.Kept, run.Counts = MainPass(spec).NewRecords(), true, map[record.NodeState]int{}
@@ -42,7 +43,7 @@ func (l *runWriter) SetCampaign(campaign record.Campaign) {
 	}
 }
 
-// Keep sets whether the run is kept. A kept run gets no finish_ts, even after it has ended.
+// Keep sets whether the run is protected from expiry. A protected run gets no finish_ts, even after it has ended.
 func (l *runWriter) Keep(kept bool) {
 	if l.Run.Kept != kept {
 		l.change().Kept = kept
@@ -62,7 +63,7 @@ func (l *Ledger) SelectCluster(n *Node, labels map[string]string) {
 	l.mark(n)
 }
 
-// OpenClusterStage opens the current stage, for the first time or after a retry. Its clusters must be selected.
+// OpenClusterStage opens the current stage, for the first time or after a retry. Its clusters must already have been selected.
 func (l *runWriter) OpenClusterStage() {
 	st := l.changeStage()
 	st.State, st.Waiting, st.EndTS, st.Error = record.StageRunning, nil, nil, nil
@@ -121,7 +122,7 @@ func (l *nodeWriter) SetChild(n *Node, child record.Child) {
 	}
 }
 
-// SetWatch replaces the campaign's health watch on a cluster, if it has changed. Watch may be nil.
+// SetWatch replaces the campaign's health watch on a cluster, if it has changed. The watch may be nil.
 func (l *nodeWriter) SetWatch(n *Node, watch *record.Watch) {
 	if !reflect.DeepEqual(n.Watch, watch) {
 		n.Watch = watch
@@ -134,7 +135,7 @@ func (l *runWriter) CommitEvery(d time.Duration) {
 	l.runChanged = l.runChanged || l.Due(new(l.Run.UpdateTS.Add(d)))
 }
 
-// Rewind makes a campaign run again from its first stage. With unapprove, its stages need their approvals again.
+// Rewind makes a campaign run again from its first stage. If unapprove is true, its stages need their approvals again.
 func (l *runWriter) Rewind(unapprove bool) {
 	run := l.change()
 	l.fence = l.fence || l.Ended()

@@ -16,7 +16,7 @@ func (l *runWriter) AlignClock(now time.Time) {
 	l.Offset = max(0, l.Run.UpdateTS.Sub(record.Time(now)))
 }
 
-// SetNow sets the time of the next changes from the leader's clock.
+// SetNow sets the timestamp for subsequent changes, given the time on the leader's clock.
 func (l *runWriter) SetNow(now time.Time) { l.Now = record.Time(now.Add(l.Offset)) }
 
 // WallClock returns the time on the leader's own clock, without Offset. Windows and freezes use this time.
@@ -60,7 +60,7 @@ func (r *Records) working() bool {
 	return r.Running() && (w == nil || w.For != record.WaitApproval && w.For != record.WaitQueue && !ByCalendar(w) || r.BatchWorks())
 }
 
-// Deadline returns when a stopwatch reaches its limit, or nil while the stopwatch is stopped.
+// Deadline returns the time at which a stopwatch reaches its limit, or nil while the stopwatch is stopped.
 func (r *Records) Deadline(s Stopwatch) *time.Time {
 	if s.limit == 0 || *s.since == nil || !r.working() {
 		return nil
@@ -114,7 +114,8 @@ func (l *runWriter) resetStopwatches() {
 	}
 }
 
-// NextHeartbeat returns when the run has to commit again. It returns nil if no stopwatch, approval timeout or guard timeout is running.
+// NextHeartbeat returns the time at which the run has to commit again. It returns nil if no stopwatch, approval timeout or guard
+// timeout is running.
 func (r *Records) NextHeartbeat() *time.Time {
 	switch approval := r.StageWait(record.WaitApproval); {
 	case slices.ContainsFunc(r.Stopwatches(), func(s Stopwatch) bool { return *s.since != nil }),
@@ -126,7 +127,8 @@ func (r *Records) NextHeartbeat() *time.Time {
 	return nil
 }
 
-// ActionDeadline returns when the run stops an action in flight. If the action is already being stopped, it returns when the run gives up on it.
+// ActionDeadline returns the time at which an action in flight times out. If the action is already being stopped, it returns the
+// time at which the run stops waiting for the action.
 func ActionDeadline(a *record.Action) time.Time {
 	if a.State == record.ActionCancelling {
 		return *a.CancelUntil

@@ -10,7 +10,7 @@ import (
 
 // An agent's commands and scripts may change during a run. This file records what each action really ran, and warns about differences.
 
-// maxDifferences bounds the warnings of a run about steps whose digests differ.
+// maxDifferences limits how many warnings about differing step digests a run can have.
 const maxDifferences = 10
 
 // digestKey identifies the digests of a step that may be compared with each other. See record.Digest.Compared.

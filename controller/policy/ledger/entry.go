@@ -100,8 +100,8 @@ func (n *Node) LastWork() *record.NodeStage {
 	return nil
 }
 
-// ForwardEntry returns the node's last entry in a stage that has an action, ignoring rollbacks.
-// If no entry has an action, it returns the last entry that was in a batch, or nil.
+// ForwardEntry returns the node's last entry for a stage, ignoring rollbacks. It prefers an entry with an action, and falls back to
+// an entry that was in a batch. It returns nil if there is neither.
 func (n *Node) ForwardEntry(stage string) *record.NodeStage {
 	var taken *record.NodeStage
 	for i := len(n.Stages) - 1; i >= 0; i-- {
@@ -116,7 +116,7 @@ func (n *Node) ForwardEntry(stage string) *record.NodeStage {
 	return taken
 }
 
-// DoneWith reports whether the node passed a stage the last time it took part in it.
+// DoneWith reports whether the node's latest attempt at a stage was successful.
 func (n *Node) DoneWith(stage string) bool {
 	for i := len(n.Stages) - 1; i >= 0; i-- {
 		entry := &n.Stages[i]
@@ -218,7 +218,7 @@ func (l *nodeWriter) DropEntry(n *Node) {
 	l.mark(n)
 }
 
-// Requeue makes the node's last entry PENDING again. A later batch continues it at step.
+// Requeue makes the node's last entry PENDING again. A later batch resumes the node at the given step.
 func (l *Ledger) Requeue(n *Node, step int, cause *record.Error) {
 	entry := n.LastEntry()
 	entry.Step, entry.FailedAttempts, entry.NeverStarted, entry.HealthyTS, entry.Batch, entry.Interrupted = step, 0, 0, nil, 0, nil
@@ -233,7 +233,7 @@ func (l *Ledger) PutOff(n *Node, cause *record.Error) {
 	l.TrackHealth(n)
 }
 
-// Dismiss takes a member out of its batch before its first step, as if no batch had taken it.
+// Dismiss removes a node from its batch before its first step, as if the node had never been in a batch.
 func (l *Ledger) Dismiss(n *Node, cause *record.Error) {
 	l.SetEntry(n, n.LastEntry(), record.NodeStageSkipped, cause)
 	n.LastEntry().Batch = 0
@@ -266,7 +266,8 @@ type waitKey struct {
 	inBatch bool
 }
 
-// Waiting returns the nodes that wait for the given reason. InBatch selects nodes in an open batch, or else nodes that wait to enter one.
+// Waiting returns the nodes that wait for the given reason. If inBatch is true, it considers the nodes in open batches. Otherwise it
+// considers the nodes that wait to enter a batch.
 func (r *Records) Waiting(reason record.WaitReason, inBatch bool) map[*Node]struct{} {
 	return r.waits[waitKey{reason, inBatch}]
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// MaxEventNames is how many nodes the event of a batch or a retry names.
+// MaxEventNames limits how many nodes are listed in a batch event or a retry event.
 const MaxEventNames = 100
 
 // Group is a group of the open stage. It has at most one open batch. A stage without `groups` has a single group with an empty key.
 type Group struct {
 	Key     string
-	Index   int      // in Records.Groups
+	Index   int      // the group's index in Records.Groups
 	Chosen  []string // nodes of the open batch that have not entered it yet
 	Working int      // members of the open batch that still have steps to do
 	Passed  int      // members that have passed all steps and wait for the health check
@@ -98,7 +98,7 @@ func (r *Records) BatchOpen() bool {
 	return r.StageOpen() && slices.ContainsFunc(r.Stage().Groups, func(g record.StageGroup) bool { return g.State != record.GroupIdle })
 }
 
-// BatchWorks reports whether any group has an open batch that does not wait for the calendar.
+// BatchWorks reports whether any group has an open batch that does not wait for a window or a freeze.
 func (r *Records) BatchWorks() bool {
 	return r.StageOpen() && slices.ContainsFunc(r.Stage().Groups, func(g record.StageGroup) bool { return g.State != record.GroupIdle && !ByCalendar(g.Waiting) })
 }
@@ -187,7 +187,7 @@ func (l *Ledger) restoreGroups() {
 	}
 }
 
-// AddPending lets batches take a node again. It does nothing if g is nil.
+// AddPending makes a node eligible for the group's batches again. It does nothing if g is nil.
 func (l *nodeWriter) AddPending(g *Group, n *Node) {
 	if g == nil {
 		return
@@ -220,7 +220,7 @@ func (l *nodeWriter) NextChosen(g *Group) *Node {
 	return n
 }
 
-// DropChosen shrinks the open batches to the nodes that have entered them. It returns the others, which stay pending.
+// DropChosen shrinks the open batches to the nodes that have entered them. It returns the other nodes, which stay pending.
 func (l *runWriter) DropChosen() (dropped []string) {
 	for _, g := range l.Groups {
 		if len(g.Chosen) > 0 {
@@ -237,7 +237,8 @@ func (l *nodeWriter) SetOpened(n *Node, facts *record.Node) {
 	l.mark(n)
 }
 
-// EnterBatch adds a node to the open batch. WasHealthy and start are the baseline for the health check: see record.NodeStage.
+// EnterBatch adds a node to the open batch. The arguments wasHealthy and start are the baseline for the health check: see
+// record.NodeStage.
 func (l *Ledger) EnterBatch(g *Group, n *Node, wasHealthy *bool, start string) {
 	entry := l.EnsureEntry(n)
 	entry.Batch, entry.WasHealthy, entry.Start = l.GroupRecord(g).Batch, cmp.Or(entry.WasHealthy, wasHealthy), start
@@ -261,7 +262,8 @@ func (l *Ledger) OpenGate(g *Group, members []*Node) {
 	}
 }
 
-// ReportUnhealthy adds the event that a batch was healthy and has become unhealthy again. Why is the data of the batch's wait.
+// ReportUnhealthy adds the event that a batch was healthy and has become unhealthy again. The argument why is the data of the
+// batch's wait.
 func (l *runWriter) ReportUnhealthy(g *Group, why record.Document) {
 	l.batchEvent(record.EventBatchUnhealthy, l.StageSpec().Name, l.GroupRecord(g), record.Document{"about": map[string]any(why)})
 }

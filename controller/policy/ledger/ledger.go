@@ -80,12 +80,13 @@ func New(run record.Run, spec *playbook.Spec) *Ledger {
 	return l
 }
 
-// startCommit begins an empty commit. It reuses the memory of marked.
+// startCommit begins an empty commit. It reuses the given slice's memory.
 func (l *Ledger) startCommit(marked []*Node) {
 	l.runWriter, l.nodeWriter = runWriter{Records: &l.Records}, nodeWriter{Records: &l.Records, marked: marked[:0]}
 }
 
-// Load builds a ledger from stored records, and takes ownership of them. Known has the latest facts of the cluster's nodes.
+// Load builds a ledger from stored records, and takes ownership of them. The argument known contains the latest facts of the
+// cluster's nodes.
 func Load(run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []record.Node) (*Ledger, error) {
 	l := New(run, spec)
 	for _, stage := range l.Pass.Stages {

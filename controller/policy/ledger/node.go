@@ -66,7 +66,7 @@ func (r *Records) Named(ids []string) []*Node {
 	return nodes
 }
 
-// Filter returns the nodes for which keep is true, sorted by ID.
+// Filter returns the nodes for which keep() returns true, sorted by ID.
 func (r *Records) Filter(keep func(*Node) bool) []*Node {
 	var nodes []*Node
 	for _, n := range r.Nodes {
@@ -199,7 +199,7 @@ func (l *nodeWriter) SetMeantFor(n *Node, stage string) {
 	}
 }
 
-// ReopenNode takes a node that has ended into the current stage of a rollback or a cleanup. It remembers how the node had ended.
+// ReopenNode adds a finished node to the current rollback or cleanup stage. It saves the node's previous final state.
 func (l *Ledger) ReopenNode(n *Node) {
 	if n.Before == nil {
 		n.Before = &record.NodeChange{State: n.State, TS: l.Now}
@@ -253,13 +253,14 @@ func (l *nodeWriter) SetDisabledDead(n *Node, dead bool) {
 	}
 }
 
-// EndFailoverWait clears the failover deadline of a primary that has recovered. The operator's warning does not cover a later outage.
+// EndFailoverWait clears the failover deadline of a primary that has recovered. The operator was warned only about the original
+// outage, so the deadline must not apply to a later one.
 func (l *nodeWriter) EndFailoverWait(n *Node) {
 	n.FailoverUntil = nil
 	l.mark(n)
 }
 
-// SetMember records that a node belongs to the run. Newcomer is true if the node joined after the run began.
+// SetMember records that a node belongs to the run. The argument newcomer is true if the node joined after the run began.
 func (l *nodeWriter) SetMember(n *Node, newcomer bool) {
 	n.Newcomer, n.Membership = newcomer, record.MemberKnown
 	if newcomer {
@@ -274,7 +275,7 @@ func (l *nodeWriter) SetGone(n *Node) {
 	l.mark(n)
 }
 
-// ClearGone ends the grace period of a node that stays in the run. Absent is true if the node still has no etcd key.
+// ClearGone ends the grace period of a node that stays in the run. The argument absent is true if the node still has no etcd key.
 func (l *nodeWriter) ClearGone(n *Node, absent bool) {
 	n.GoneTS, n.Absent = nil, absent
 	l.mark(n)

@@ -13,10 +13,10 @@ import (
 type Pass struct {
 	Kind   record.PassKind
 	Number int               // counts the passes of this kind, starting at 1
-	Stages []*playbook.Stage // as this pass runs them
+	Stages []*playbook.Stage // the stages, adapted to this kind of pass
 }
 
-// newPass builds a pass. For a retry, a rollback or a pass for remaining nodes, names selects the stages.
+// newPass builds a pass. For a retry, a rollback or a pass for remaining nodes, it includes only the named stages.
 func newPass(spec *playbook.Spec, kind record.PassKind, number int, names []string) Pass {
 	p := Pass{Kind: kind, Number: number}
 	for i := range spec.Stages {
@@ -25,7 +25,7 @@ func newPass(spec *playbook.Spec, kind record.PassKind, number int, names []stri
 		case stage.Always && kind == record.PassCleanup:
 			p.Stages = append(p.Stages, cleanupStage(stage))
 		case stage.Always:
-		case kind == record.PassRollback && named: // the last stage first
+		case kind == record.PassRollback && named: // a rollback undoes the stages in reverse order
 			p.Stages = slices.Insert(p.Stages, 0, rollbackStage(stage))
 		case kind == record.PassMain, kind == record.PassNewcomers && stage.Pick == nil, named:
 			p.Stages = append(p.Stages, stage)
@@ -132,7 +132,7 @@ func (r *Records) Passes(kind record.PassKind) int {
 	return passes
 }
 
-// SinceRetry returns the stage records from the beginning of the last retry, or all if there was none.
+// SinceRetry returns the stage records from the beginning of the last retry, or all stage records if the run was never retried.
 func (r *Records) SinceRetry() []record.RunStage {
 	stages := r.Run.Stages
 	for i := len(stages) - 1; i >= 0; i-- {
@@ -147,7 +147,7 @@ func (r *Records) SinceRetry() []record.RunStage {
 	return stages
 }
 
-// BeginPass begins the next pass of a kind. For a retry, a rollback or a pass for remaining nodes, stages names the stages to run.
+// BeginPass begins the next pass of a kind. For a retry, a rollback or a pass for remaining nodes, it runs only the given stages.
 func (l *runWriter) BeginPass(kind record.PassKind, stages []string) {
 	l.Pass = newPass(l.Spec, kind, l.Passes(kind)+1, stages)
 	l.foldEnded(kind)
@@ -177,9 +177,9 @@ func (l *runWriter) EndPass(outcome record.RunState) {
 	l.Groups, l.byKey = nil, nil
 }
 
-// foldEnded merges ended passes of the same kind into one record per stage, which keeps the latest pass number. This limits the size of
-// the run's record, however often the run is retried and however many nodes join. Before a retry, all passes are merged. Before any
-// other pass, only the passes for newcomers are.
+// foldEnded merges ended passes of the same kind into one record per stage, which keeps the latest pass number. This limits the size
+// of the run's record, however often the run is retried and however many nodes join. Before a retry, all passes are merged. Before
+// any other pass, only the passes for newly joined nodes are merged.
 func (l *runWriter) foldEnded(next record.PassKind) {
 	type stageInPass struct {
 		name string
@@ -202,7 +202,7 @@ func (l *runWriter) foldEnded(next record.PassKind) {
 	l.Run.Stages = kept
 }
 
-// fold adds a later pass of a stage to an earlier one.
+// fold merges a stage's record from a later pass into its record from an earlier pass.
 func fold(st *record.RunStage, later record.RunStage) {
 	st.PassNumber, st.State, st.EndTS, st.Error = later.PassNumber, later.State, later.EndTS, later.Error
 	st.StartTS = cmp.Or(st.StartTS, later.StartTS)

@@ -46,10 +46,10 @@ func (r *Records) AwaitsRetry() bool {
 	return r.Run.State == record.RunPending && r.Pass.Kind == record.PassRetry
 }
 
-// SafeDefaults reports whether the run's revision has the defaults that protect a cluster.
+// SafeDefaults reports whether the run's playbook revision uses the safe defaults (`defaults` version 2 or later).
 func (r *Records) SafeDefaults() bool { return r.Spec.Defaults >= 2 }
 
-// change returns the run's record to be changed, and puts it into the next commit.
+// change marks the run's record for the next commit, and returns the record for the caller to modify.
 func (l *runWriter) change() *record.Run {
 	l.runChanged = true
 	return &l.Run
@@ -67,7 +67,7 @@ func (l *runWriter) SetOutcome(outcome record.RunState, err *record.Error) {
 	run.Outcome, run.Error = outcome, err
 }
 
-// RequireApproval makes a new run wait for its approval. A timeout of 0 never ends.
+// RequireApproval makes a new run wait for its approval. A timeout of 0 means no timeout.
 func (l *runWriter) RequireApproval(timeout time.Duration) {
 	l.SetState(record.RunPendingApprove)
 	if timeout > 0 {
@@ -141,7 +141,7 @@ func (l *Ledger) End(state record.RunState, err *record.Error) {
 	run := l.change()
 	run.State, run.Error, run.AfterTogether, run.EndTS = state, err, false, new(l.Now)
 	l.SetRunWait(nil)
-	l.ReportStates() // the end is the last event
+	l.ReportStates() // report the nodes first, because the run's end must be the last event
 	l.AddEvent(record.Event{Type: record.EventRunFinished, Data: WithCause(record.Document{"state": string(state)}, err)})
 }
 
@@ -165,7 +165,7 @@ func (l *runWriter) Reopen(place time.Time, stages []string) {
 	l.fence = true
 }
 
-// SetPutBack records the nodes that a retry still has to take out of their final states.
+// SetPutBack records the finished nodes that a retry has yet to requeue.
 func (l *runWriter) SetPutBack(nodes []string) { l.change().PutBack = nodes }
 
 // SetRollback replaces the record of the run's rollback.
@@ -242,7 +242,7 @@ func (r *Records) worthAnEvent(w *record.Wait) *record.Wait {
 	return w
 }
 
-// replaceWait replaces a wait in the run's record if the next one differs.
+// replaceWait replaces a wait in the run's record if the new wait differs.
 func (l *runWriter) replaceWait(wait **record.Wait, next *record.Wait) {
 	if !(*wait).Same(next) || next != nil && !sameData((*wait).Data, next.Data) {
 		*wait, l.runChanged = next, true

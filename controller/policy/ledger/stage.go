@@ -12,7 +12,7 @@ import (
 // noStage stands in for the current stage when the pass has none left.
 var noStage playbook.Stage
 
-// StageSpec returns the current stage as its pass runs it. It is empty if the pass has no stage left.
+// StageSpec returns the current stage as adapted for the current pass. The result is empty if the pass has no stage left.
 func (r *Records) StageSpec() *playbook.Stage {
 	if r.Run.StageIndex >= len(r.Pass.Stages) {
 		return &noStage
@@ -71,7 +71,8 @@ func (r *Records) StageWait(reason record.WaitReason) *record.Wait {
 	return nil
 }
 
-// sharing yields the records of a stage that share their budget with the current pass. A retry, a rollback and a cleanup each begin a new budget.
+// sharing yields the records of a stage that share their failure budget with the current pass. A retry, a rollback and a cleanup
+// each begin a new budget.
 func (r *Records) sharing(stage string) iter.Seq[*record.RunStage] {
 	return func(yield func(*record.RunStage) bool) {
 		stages := r.SinceRetry()
@@ -92,8 +93,8 @@ func (r *Records) sharing(stage string) iter.Seq[*record.RunStage] {
 type Budget struct {
 	Total    int
 	Failed   int // FAILED or UNKNOWN
-	Allowed  int // by max_failures
-	Accepted int // by an operator
+	Allowed  int // the failures that max_failures allows
+	Accepted int // the failures that an operator has accepted
 }
 
 // Budget returns the failure budget of a stage.
@@ -124,14 +125,14 @@ func (l *nodeWriter) RecountPicked() {
 	}
 }
 
-// changeStage returns the record of the current stage to be changed, and puts it into the next commit.
+// changeStage marks the current stage's record for the next commit, and returns the record for the caller to modify.
 func (l *runWriter) changeStage() *record.RunStage {
 	l.runChanged = true
 	return l.Stage()
 }
 
-// OpenStage opens the current stage. Targets are the nodes that batches will take, and keys gives the group of each target.
-// Total also counts the nodes that fail or miss the stage without entering a batch.
+// OpenStage opens the current stage for the target nodes. The map keys gives each target's group. The argument total also counts the
+// nodes that fail or miss the stage without entering a batch.
 func (l *Ledger) OpenStage(total int, targets []*Node, keys map[*Node]string) {
 	st := l.changeStage()
 	st.State, st.StartTS, st.Waiting, st.Total = record.StageRunning, new(l.Now), nil, total
@@ -197,7 +198,7 @@ func (l *runWriter) AcceptFailures() {
 	l.changeStage().AcceptedFailures = l.Budget(l.StageSpec()).Failed
 }
 
-// RestartLadder returns the open stage to its first batch size and first settle time. The failures that remain count as accepted.
+// RestartLadder resets the open stage to its first batch size and first settle time. The failures that remain count as accepted.
 func (l *runWriter) RestartLadder() {
 	for st := range l.sharing(l.StageSpec().Name) {
 		st.AcceptedFailures = 0
@@ -214,14 +215,14 @@ func (l *runWriter) RestartLadder() {
 // CountUnseenRestart records that a batch has passed although the expected restart was not observed.
 func (l *runWriter) CountUnseenRestart() { l.changeStage().Unseen++ }
 
-// RaiseDelay records how long after its action a node went down, if that is the longest delay so far.
+// RaiseDelay tracks the longest delay between an action and its node going down.
 func (l *runWriter) RaiseDelay(delay time.Duration) {
 	if delay.Milliseconds() > l.Stage().DelayMS {
 		l.changeStage().DelayMS = delay.Milliseconds()
 	}
 }
 
-// UncountPending takes the nodes that were not picked out of the counts of the open stage.
+// UncountPending updates the open stage's counts to exclude the nodes that were not picked.
 func (l *runWriter) UncountPending() {
 	st := l.changeStage()
 	st.Total -= st.Counts[record.NodePending]

@@ -32,7 +32,7 @@ func (r *Records) StepToRetry(n *Node, entry *record.NodeStage) int {
 	return entry.Step
 }
 
-// CountAttempt counts a failed attempt of the node's step. Attempts that its agent never started have a count of their own.
+// CountAttempt counts a failed attempt of the node's step. Attempts that the agent never started are counted separately.
 func (l *nodeWriter) CountAttempt(n *Node, neverStarted bool) {
 	entry := n.LastEntry()
 	entry.HealthyTS = nil
@@ -47,24 +47,25 @@ func (l *nodeWriter) CountAttempt(n *Node, neverStarted bool) {
 // NoteBefore saves the baseline for wait_for. The baseline is stored with the node's next change, at the latest with its action.
 func (l *nodeWriter) NoteBefore(n *Node, before record.Document) { n.LastEntry().Before = before }
 
-// ConfirmAction makes an ended action of the node DONE, because its effect has been seen.
+// ConfirmAction marks an ended action as DONE, because its effect has been observed.
 func (l *nodeWriter) ConfirmAction(n *Node, a *record.Action) {
 	a.State, a.Error = record.ActionDone, nil
 	l.mark(n)
 	l.addResult(n, a)
 }
 
-// PassStep moves a member of a batch to its next step.
+// PassStep moves a node in an open batch to its next step.
 func (l *Ledger) PassStep(n *Node) { l.SkipTo(n, n.LastEntry().Step+1) }
 
-// SkipTo moves a member of a batch to any step.
+// SkipTo moves a node in an open batch to the given step.
 func (l *Ledger) SkipTo(n *Node, step int) {
 	entry := n.LastEntry()
 	entry.Step, entry.FailedAttempts, entry.NeverStarted, entry.HealthyTS, entry.Before = step, 0, 0, nil, nil
 	l.SetEntry(n, entry, record.NodeStageReady, nil)
 }
 
-// AcceptEntry records that an operator has resolved a failed entry, and moves the entry to step. The node has passed the stage if no step is left.
+// AcceptEntry records that an operator has resolved a failed entry, and moves the entry to the given step. The node has passed the
+// stage if no step is left.
 func (l *Ledger) AcceptEntry(n *Node, entry *record.NodeStage, step int, cause *record.Error) {
 	state := record.NodeStageDone
 	if step < len(l.SpecOf(entry.Name).Steps) {
@@ -77,9 +78,9 @@ func (l *Ledger) AcceptEntry(n *Node, entry *record.NodeStage, step int, cause *
 	l.SetEntry(n, entry, state, cause)
 }
 
-// AlwaysLeft returns the names of the `always` steps that a node still needs, starting at index from. If the node has already unwound,
-// these are the steps that did not succeed. The result is empty if no action has run in the entry. It is also empty for rollbacks and
-// cleanups, because no retry continues them.
+// AlwaysLeft returns the names of the `always` steps that a node still needs, starting at the given index. If the node has already
+// tried its `always` steps, these are the steps that did not succeed. The result is empty if no action has run in the entry. It is
+// also empty for rollbacks and cleanups, because no retry continues them.
 func (r *Records) AlwaysLeft(n *Node, entry *record.NodeStage, from int) []string {
 	if entry.Pass.AfterOutcome() || n.LastActionOf(entry) == nil {
 		return nil
@@ -109,10 +110,11 @@ func (n *Node) Unwinding() bool {
 	return entry != nil && entry.Interrupted != nil && !entry.Interrupted.Done
 }
 
-// AnyUnwinding reports whether any node is unwinding.
+// AnyUnwinding reports whether any node was interrupted and now runs only its `always` steps.
 func (r *Records) AnyUnwinding() bool { return slices.ContainsFunc(r.Members(), (*Node).Unwinding) }
 
-// Interrupt begins to unwind a node at its current step. Later calls change neither the recorded step nor the first error.
+// Interrupt records that a node stopped at its current step, so that only its `always` steps remain. Later calls change neither the
+// recorded step nor the first error.
 func (l *nodeWriter) Interrupt(n *Node, state record.NodeState, err *record.Error) {
 	entry := n.LastEntry()
 	stop := *cmp.Or(entry.Interrupted, &record.Interruption{Step: entry.Step})
@@ -123,7 +125,8 @@ func (l *nodeWriter) Interrupt(n *Node, state record.NodeState, err *record.Erro
 	l.mark(n)
 }
 
-// EndUnwinding puts a node back at the step where it was interrupted. If passed is true, the node moves past the last step instead.
+// EndUnwinding puts a node back at the step where it was interrupted. If the argument passed is true, the node moves past the last
+// step instead.
 func (l *Ledger) EndUnwinding(n *Node, passed bool) {
 	entry := n.LastEntry()
 	stop := *entry.Interrupted

@@ -14,7 +14,7 @@ const (
 	maxWarned = 4
 )
 
-// setWarning records the warning of a node's latest action. The run has each warning once, with the nodes that have reported it.
+// setWarning records the warning of a node's latest action. The run lists each warning once, with the nodes that have reported it.
 func (l *Ledger) setWarning(n *Node, why string) {
 	if why == "" {
 		return
@@ -41,7 +41,7 @@ func (l *Ledger) setWarning(n *Node, why string) {
 	}
 }
 
-// withOneMore returns a copy of a warning's data that counts another node.
+// withOneMore returns a copy of a warning's data with one more node added.
 func withOneMore(data record.Document, node string) record.Document {
 	count, _ := data["count"].(int64)
 	others, _ := data["others"].([]any)
