@@ -26,7 +26,7 @@ other nodes, and print the minimum privileges for the driver's user. If it has a
 Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.NoArgs,
 		Example: "  repliagent check --config /etc/replicante/repliagent.yaml"}
 	file := cmd.Flags().String("config", "", "configuration `file` (repliagent.yaml)")
-	offline := cmd.Flags().Bool("offline", false, "check only the file, and do not ask the datastore")
+	offline := cmd.Flags().Bool("offline", false, "check only the file, and do not connect to the datastore")
 	config.AgentFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := config.CheckAgent(*file, cmd.Flags()); err != nil {

@@ -34,7 +34,7 @@ const (
 	exitInterrupted = 130
 )
 
-// exitError ends the program with a code. Without err, nothing is printed.
+// exitError makes the program exit with a specific code. If err is nil, nothing is printed.
 type exitError struct {
 	code int
 	err  error
@@ -70,7 +70,7 @@ func (f *holdFlags) add(cmd *cobra.Command, waitsFor string) {
 	cmd.Flags().StringVar(&f.file, "config", cmp.Or(os.Getenv(held.EnvConfig), "/etc/replicante/repliagent.yaml"), "the agent's configuration `file`")
 	cmd.Flags().StringVar(&f.holder, "holder", "", "the holder's `name` (default: your user name, or a name for this process if it runs a command)")
 	cmd.Flags().StringVar(&f.reason, "reason", "", "the reason, shown to waiting holders and in the audit log")
-	cmd.Flags().DurationVar(&f.timeout, "timeout", time.Hour, "the `duration` to wait for "+waitsFor+"; 0: no limit")
+	cmd.Flags().DurationVar(&f.timeout, "timeout", time.Hour, "the `duration` to wait for "+waitsFor+"; 0 means no limit")
 	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait for "+waitsFor)
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return withExitCode(err) })
 }
@@ -132,7 +132,7 @@ func holdCommand() *cobra.Command {
 	var f holdFlags
 	var lasts time.Duration
 	var reboot bool
-	cmd := &cobra.Command{Use: "hold [flags] [-- COMMAND [ARG...]]", Short: "Wait until this node may leave service, then run a command",
+	cmd := &cobra.Command{Use: "hold [flags] [-- COMMAND [ARG...]]", Short: "Wait until this node can be taken out of service, then run a command",
 		Long: `Wait until the cluster can spare this node, and hand over its role if it is a primary. Then run the command, and release
 the node.
 
@@ -142,7 +142,7 @@ on this node, it runs the command immediately.
 Exit: the command's own code. If it was not run: 69 no control plane, 75 --no-wait, 124 --timeout, 125 refused, 127 no such command.`,
 		Example: `  repliagent hold -- apt-get -y dist-upgrade
   repliagent hold --reboot -- systemctl reboot`}
-	f.add(cmd, "the grant")
+	f.add(cmd, "the hold to be granted")
 	cmd.Flags().DurationVar(&lasts, "for", record.DefaultHoldFor, "the `duration` after which the hold is reported as overdue; the node stays held")
 	cmd.Flags().BoolVar(&reboot, "reboot", false, "keep the hold until the machine has rebooted")
 	cmd.Flags().SetInterspersed(false)
@@ -181,7 +181,7 @@ func releaseCommand() *cobra.Command {
 
 Exit: 0 done, 69 no control plane, 124 --timeout, 125 refused.`,
 		Args: func(cmd *cobra.Command, args []string) error { return withExitCode(cobra.NoArgs(cmd, args)) }}
-	f.add(cmd, "the node's health")
+	f.add(cmd, "the node to become healthy")
 	cmd.Flags().BoolVar(&force, "force", false, "release somebody else's hold even if it is not overdue; requires --reason")
 	flags.AcceptDays(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

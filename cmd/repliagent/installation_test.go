@@ -82,7 +82,7 @@ type nodes struct {
 	started string      // the file to which the action "act" appends its node's name
 }
 
-// startNodes starts n agents, and waits until they are registered. yaml returns the extra configuration for agent i.
+// startNodes starts n agents, and waits until they are registered. yaml(i) returns the extra configuration for agent i.
 func (p *plane) startNodes(t *testing.T, cluster string, n int, lease time.Duration, yaml func(i int) string) *nodes {
 	t.Helper()
 	c := &nodes{plane: p, t: t, cluster: cluster, dir: t.TempDir(), agents: make([]*exec.Cmd, n+1)}
@@ -153,7 +153,7 @@ func (c *nodes) read(id string) record.Run {
 	return run
 }
 
-// awaitRun waits until the run has a state, and checks the states of its nodes: n1=DONE n2=FAILED.
+// awaitRun waits until the run reaches the given state. It then checks the node states against a string such as "n1=DONE n2=FAILED".
 func (c *nodes) awaitRun(id string, state record.RunState, want string) {
 	c.t.Helper()
 	var run record.Run
@@ -288,11 +288,12 @@ func undecidable(t *testing.T, p *plane) {
 		return err == nil && node.Status == record.StatusUnavailable
 	})
 	c.awaitRun(c.run(fmt.Sprintf(spec, `order_by: 'node.role == "PRIMARY"'`)).ID, record.RunFailed, "n1=DONE n2=DONE n3=FAILED")
-	c.kill(3) // its key stays
+	c.kill(3) // the node's etcd key remains
 	c.awaitRun(c.run(fmt.Sprintf(spec, `targets: 'node.role != "PRIMARY"'`)).ID, record.RunFailed, "n1=SKIPPED n2=DONE n3=FAILED")
 }
 
-// returns kills an agent before its node's stage, waits for the run to pause, and restarts the agent.
+// returns tests an agent that comes back. It kills the agent before its node's stage, waits for the run to pause, and restarts the
+// agent.
 func returns(t *testing.T, p *plane) {
 	c := p.startNodes(t, "returns", 3, lease, func(int) string { return "" })
 	run := c.run(`  membership: {removed: pause, grace: 1s}

@@ -22,7 +22,7 @@ For root, the files go to /etc/replicante and /var/lib/replicante-agent. For oth
 ~/.local/share/replicante/NODE, and join prints the command that starts the agent.
 
 Repeating the command is safe, and does not count as another use of the invitation. If a config file exists, join keeps the
-file and gets a certificate for the node in it.`,
+file and gets a certificate for the node that the file names.`,
 		Example: `  repliagent join https://core.example:16016 --token rpl_…
   repliagent join https://core.example:16016 --token-file token --user replicante --password-file pw --allow restart,patch`,
 		Args: cobra.ArbitraryArgs,
@@ -43,17 +43,17 @@ file and gets a certificate for the node in it.`,
 	flags.StringVar(&o.TLS.CAFile, "tls-ca-file", "", "the `file` with the datastore's root certificates")
 	flags.StringVar(&o.TLS.CertFile, "tls-cert-file", "", "the `file` with the driver's certificate")
 	flags.StringVar(&o.TLS.KeyFile, "tls-key-file", "", "the `file` with the key for --tls-cert-file")
-	flags.StringVar(&o.TLS.Verify, "tls-verify", "", "`ca` accepts a certificate that lacks the server's address")
+	flags.StringVar(&o.TLS.Verify, "tls-verify", "", "set to `ca` to accept a certificate that does not name the server's address")
 	flags.StringArrayVar(&o.DriverOptions, "option", nil, "an option of the driver, as `NAME=VALUE`; may be repeated")
 	flags.StringVar(&o.Sentinel.Address, "sentinel", "", "the `address` of a Redis Sentinel (default: detected)")
 	flags.StringVar(&o.Sentinel.Name, "sentinel-name", "", "the `name` under which Sentinel monitors the primary")
 	flags.StringVar(&o.Sentinel.User, "sentinel-user", "", "the driver's `user` in Sentinel")
 	flags.StringVar(&o.SentinelPasswordFile, "sentinel-password-file", "", "the `file` with the password for --sentinel-user; join keeps a copy")
 	flags.StringVar(&o.Unit, "unit", "", "the systemd `unit` of the server (default: detected)")
-	flags.StringVar(&o.RestartCommand, "restart-command", "", "the shell `command` that restarts a server without a unit")
+	flags.StringVar(&o.RestartCommand, "restart-command", "", "the shell `command` that restarts the server if it has no systemd unit")
 	flags.StringSliceVar(&o.Packages, "packages", nil, "the datastore's `packages`, or none (default: detected)")
-	flags.StringVar(&o.Primary, "primary", "", "for a primary that cannot hand its role over: `in_place` stops it, skip leaves it out")
-	flags.StringVar(&o.Dir, "dir", "", "keep all files in this `directory`, and use no service")
+	flags.StringVar(&o.Primary, "primary", "", "what to do with a primary that cannot hand over its role: `in_place` stops it, skip leaves it out")
+	flags.StringVar(&o.Dir, "dir", "", "keep all files in this `directory`, and do not use a systemd service")
 	flags.BoolVar(&o.NoStart, "no-start", false, "do not start the service")
 	return cmd
 }

@@ -183,7 +183,7 @@ func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan 
 	return work.Wait()
 }
 
-// advertised is the URL of the agent. If api.listen has port 0, the URL has the port that the system chose.
+// advertised returns the agent's URL. If api.listen uses port 0, the URL contains the port that the system chose.
 func advertised(c config.Agent, listener net.Listener) string {
 	if c.API.Advertise == c.TLS.Scheme()+c.API.Listen {
 		return c.TLS.Scheme() + listener.Addr().String()

@@ -65,7 +65,7 @@ func prepareProcess(c config.Agent, log hclog.Logger) {
 	}
 }
 
-// setupOf returns the actions, secrets and probe of a configuration, without regard to its datastore.
+// setupOf returns the actions, secrets and probe of a configuration, ignoring its datastore.
 func setupOf(c config.Agent, reaper *agent.Reaper) agent.Setup {
 	var secrets readers
 	defer secrets.hide()
@@ -85,7 +85,7 @@ func setupOf(c config.Agent, reaper *agent.Reaper) agent.Setup {
 	return setup
 }
 
-// withDatastore makes the datastore the source of the node's facts. If store is nil, it returns setup unchanged.
+// withDatastore makes the datastore the source of the node's facts. If store is nil, it returns the setup unchanged.
 func withDatastore(setup agent.Setup, file *config.Datastore, store *datastore.Datastore) agent.Setup {
 	if store != nil {
 		setup.Probe, setup.ProbeInterval, setup.ProbeTimeout = store.Probe, cmp.Or(setup.ProbeInterval, file.Interval), setup.ProbeTimeout+store.ProbeTimeout()
@@ -93,8 +93,8 @@ func withDatastore(setup agent.Setup, file *config.Datastore, store *datastore.D
 	return setup
 }
 
-// withReadings adds the health readings to the facts from the driver or probe. It returns setup unchanged if there are no
-// readings, or if they already are the source of the facts.
+// withReadings adds the health readings to the facts from the driver or probe. It changes nothing if there are no readings, or if
+// the readings are already the source of the facts.
 func withReadings(setup agent.Setup, c config.Agent, reaper *agent.Reaper) agent.Setup {
 	if c.Health != nil && !c.ReadingsReport() {
 		setup.Probe, setup.ProbeTimeout = healthOf(c, reaper).Beside(setup.Probe), setup.ProbeTimeout+c.Health.Timeout

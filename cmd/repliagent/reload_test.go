@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// save writes an executable file into a node's own folder of actions.
+// save writes an executable file into a node's actions directory.
 func (c *nodes) save(i int, name, text string) {
 	c.t.Helper()
 	dir := filepath.Join(c.dir, fmt.Sprint("actions-", i))
@@ -23,7 +23,7 @@ func (c *nodes) save(i int, name, text string) {
 	}
 }
 
-// reload gives a node's file another end, signals its agent, and waits until the control plane knows what the test expects.
+// reload replaces the last part of a node's config file, signals the agent, and waits until done() accepts the node's record.
 func (c *nodes) reload(i int, end, what string, done func(record.Node) bool) {
 	c.t.Helper()
 	text, _ := os.ReadFile(c.file(i))

@@ -55,7 +55,7 @@ func (r *readers) of(secret *config.Secret) func() (string, error) {
 	return func() (string, error) { return readSecret(secret.File) }
 }
 
-// all returns the readers of secrets by name.
+// all returns a reader function for each secret, keyed by name.
 func (r *readers) all(secrets map[string]config.Secret) map[string]func() (string, error) {
 	all := map[string]func() (string, error){}
 	for name, secret := range secrets {

@@ -29,20 +29,20 @@ func runCommand(log *config.Log) *cobra.Command {
     HTTP interface reports it DONE;
   - with --clusters, a run for each cluster, all at the same time, until all are DONE;
   - the bare fan-out: one POST and one GET per node, with the controller's HTTP client and concurrency but without a store.
-    The result is the median of five (--fan-outs), before and after the run. The ratio is the run's time divided by it;
+    The result is the median of five (--fan-outs), before and after the run. The ratio is the run's time divided by this median;
   - a bare fan-out with only one POST per node, which the agent answers when the action ends (POST /action?wait=20ms).
 
 With --pairs, measure that many runs, each after a fan-out of one POST. This fan-out is the floor, the least work that
 any tool must do. The result shows the median times and the median ratio. --log-level info shows the progress.
 
 With --ansible, also measure how long Ansible takes to run the same command on as many hosts. All hosts are this machine,
-without SSH (connection local). Ansible runs once with its module command, and once with raw, which needs no Python.
+without SSH (connection local). Ansible runs once with the "command" module, and once with "raw", which needs no Python.
 
 With --limits, run the same step again in about 100 batches with groups, order_by, guard and max_unavailable. Compare the
 control plane's processor time per node with that of the first run. All agents are asked for facts before each batch;
 the cost of that without a control plane is measured too.
 
-With --replicas, start that many replicas in processes of their own. The agents have no port and dial them. The bare
+With --replicas, start that many replicas in processes of their own. The agents dial the replicas. The bare
 fan-out then goes through the replicas too, and the memory is that of all replicas together.
 
 The memory figures are the control plane's peak memory, and its growth per node since startup.`,

@@ -31,9 +31,9 @@ func authCommand() *cobra.Command {
 
 func authBootstrapCommand() *cobra.Command {
 	var ttl time.Duration
-	cmd := &cobra.Command{Use: "bootstrap", Short: "Create a token that may do everything, and print it",
-		Long: `Create a token that may do everything, and print it. Use it as the first administrator, or when all tokens are lost:
-create tokens and bindings for people and programs (replictl auth), then revoke it.
+	cmd := &cobra.Command{Use: "bootstrap", Short: "Create a token with all permissions, and print it",
+		Long: `Create a token with all permissions, and print it. Use it for the initial setup, or when all tokens are lost:
+create tokens and bindings for people and programs (replictl auth), then revoke this token.
 
 The token is written straight into the primary store. Anybody who can read the configuration of a replica can do this.`}
 	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "the `duration` after which the token expires")
@@ -51,8 +51,8 @@ The token is written straight into the primary store. Anybody who can read the c
 	})
 }
 
-// saveAdministrator stores a new token with an admin binding, and returns the token's secret text. The caller sets the token
-// name or user in both token and binding.
+// saveAdministrator stores a new token with an admin binding, and returns the token's secret text. The caller must set the same
+// token name or user in both records.
 func saveAdministrator(ctx context.Context, s store.Store, token record.Token, binding record.Binding, life time.Duration) (string, record.Token, error) {
 	text := access.NewTokenText()
 	token.Kind, token.Hash, token.CreatedTS = record.TokenAPI, access.HashToken(text), record.Now()
@@ -79,7 +79,7 @@ func existing(load func(string, *pflag.FlagSet) (config.Core, error)) func(strin
 	}
 }
 
-// inTerm calls write with the store's current term. It retries if a new term begins meanwhile.
+// inTerm calls write() with the store's current term. It retries if a new term begins meanwhile.
 func inTerm(ctx context.Context, s store.Store, write func(term int64) error) error {
 	for {
 		term, err := s.Term(ctx)

@@ -54,7 +54,7 @@ func TestBootstrapWorksWhileAReplicaUsesTheEmbeddedStore(t *testing.T) {
 		t.Errorf("want one token and one binding; got %+v, %v", stored, err)
 	}
 	files, err := os.ReadDir(dir)
-	if err != nil || len(files) < 4 { // the store, its lock, and what SQLite makes beside it
+	if err != nil || len(files) < 4 { // the database, its lock file, and SQLite's auxiliary files
 		t.Errorf("want at least four files; got %v, %v", files, err)
 	}
 	for _, file := range files {

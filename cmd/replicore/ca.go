@@ -60,7 +60,7 @@ func newAuthority(dir, installation string) error {
 func caInitCommand() *cobra.Command {
 	var dir, installation string
 	var newIssuingKey bool
-	cmd := &cobra.Command{Use: "init [--installation NAME]", Short: "Create a root and an issuing key", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "init [--installation NAME]", Short: "Create a root CA and an issuing CA", Args: cobra.NoArgs,
 		Example: "  replicore ca init --installation orders --dir /etc/replicante/ca",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if newIssuingKey {
@@ -122,7 +122,7 @@ func caIssueCommand() *cobra.Command {
 		Long: `Create a key and a certificate for a replica: NAME.key and NAME.crt, with the root's certificate as ca.crt.
 
 With --node, they are for the agent of a node, and NAME is CLUSTER/NODE. Prefer repliagent join for agents: it creates
-the key on the node, and the key never leaves it.`,
+the key on the node, and the key stays there.`,
 		Example: "  replicore ca issue core-1 --host core-1.example --host 10.0.0.1 --out /var/lib/replicante/tls",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -21,7 +21,7 @@ func devCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "dev", Short: "Run everything in one process, to try it out", Args: cobra.NoArgs,
 		Long: `Run everything in one process, to try it out on this machine: an embedded etcd, the control plane with an embedded store,
-and agents of demo nodes (node-1, node-2 … of cluster demo, in zones a, b and c; node-1 is the primary). The agents know
+and agents of demo nodes (node-1, node-2 … of cluster demo, in zones a, b and c; node-1 is the primary). The agents support
 the actions agent.replicante.io/test.success, test.fail and test.loop.
 
 --fleet adds six clusters on which the built-in playbooks run. Their datastores and machines are simulated in memory.
@@ -40,7 +40,7 @@ you have chosen another context.`,
 	flags.StringVar(&c.Data, "data", "", "`directory` for all data; without it nothing is kept")
 	flags.StringVar(&c.Listen, "listen", devListen, "`address` to serve on; port 0 chooses a free one")
 	flags.StringVar(&c.Store, "store", "", "`URL` of a primary store to use instead of the embedded one, such as mongodb://…; it must be new or created by replicore dev")
-	flags.StringVar(&c.Etcd, "etcd-listen", "", "`address` of the embedded etcd, for agents of your own; they need no certificates")
+	flags.StringVar(&c.Etcd, "etcd-listen", "", "`address` of the embedded etcd, where your own agents can register without certificates")
 	flags.StringVar(&log.Level, "log-level", "warn", "trace, debug, info, warn or error")
 	flags.StringVar(&log.Format, "log-format", "text", "text or json")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -95,7 +95,7 @@ func replictl(others contexts.File) string {
 	return "replictl"
 }
 
-// printReady prints where everything is, and which commands to try next.
+// printReady prints the installation's addresses, and the commands to try next.
 func printReady(w io.Writer, c dev.Config, url, page, replictl string) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "replicore dev is ready at %s\n", url)

@@ -46,7 +46,7 @@ func etcdInitAuthCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "init-auth [--cluster ID]… [--enable]", Short: "Create users and roles in etcd, for replicas and for the agents of each cluster",
 		Long: `Create users and roles in etcd. All replicas share one user, which may read and write the keys of the installation. The
 agents of each cluster share one user, which may read and write only the keys of that cluster's nodes. You can repeat
-the command, also with other clusters.
+the command, for example to add clusters.
 
 Each user has a password file. An existing file is read; a missing file is created with a new password.
 etcd asks for passwords only after --enable: give every program its password first.`,
@@ -54,7 +54,7 @@ etcd asks for passwords only after --enable: give every program its password fir
 		Args:    cobra.NoArgs}
 	file := cmd.Flags().String("config", "", "configuration `file` (replicore.yaml)")
 	config.CoreFlags(cmd.Flags())
-	cmd.Flags().StringVar(&users.dir, "passwords", "/etc/replicante/etcd", "the `directory` of the files with passwords")
+	cmd.Flags().StringVar(&users.dir, "passwords", "/etc/replicante/etcd", "the `directory` that contains the password files")
 	cmd.Flags().StringSliceVar(&users.clusters, "cluster", nil, "create a user for the agents of the cluster with this `ID`; may be repeated")
 	cmd.Flags().StringSliceVar(&users.certificates, "certificate", nil, "create a user without a password for the certificate with this common `NAME` (for an agent, write CLUSTER/NAME); may be repeated")
 	cmd.Flags().BoolVar(&users.enable, "enable", false, "turn on authentication: etcd then refuses all other clients")

@@ -56,7 +56,7 @@ Repeating the command is safe. It keeps existing files, creates missing files, a
 		}}
 	cmd.Flags().StringSliceVar(&i.hosts, "host", nil, "the `name` or address by which nodes reach this machine; may be repeated")
 	cmd.Flags().IntVar(&i.port, "port", 16016, "the `port` to listen on")
-	cmd.Flags().StringVar(&i.dir, "dir", "", "keep all files in this `directory`, and use no service")
+	cmd.Flags().StringVar(&i.dir, "dir", "", "keep all files in this `directory`, and do not use a systemd service")
 	cmd.Flags().StringVar(&i.installation, "installation", "replicante", "the `name` of the installation, in all its certificates")
 	cmd.Flags().StringVar(&i.user, "user", "", "the `name` of the first administrator (default: yours)")
 	cmd.Flags().BoolVar(&i.noStart, "no-start", false, "do not start the service")
@@ -279,7 +279,7 @@ func (i *initialiser) authority(dir string) (*ca.Authority, error) {
 }
 
 // certificate creates the replica's certificate and key, and returns their path without the extension. It adds a number to the
-// file name if the name is taken.
+// file name if that name is already in use.
 func (i *initialiser) certificate(authority *ca.Authority, dir, name string) (string, error) {
 	base := filepath.Join(dir, name)
 	for n := 2; exists(base + ".crt"); n++ {

@@ -46,7 +46,7 @@ func contextFiles() ([]string, error) {
 	return slices.Compact(files), nil
 }
 
-// logIn gives replictl a context with an administrator's token, unless it has one that works.
+// logIn creates a replictl context with an admin token, unless a working context already exists.
 func (i *initialiser) logIn(ctx context.Context, core *config.Core, s store.Store) error {
 	files, err := contextFiles()
 	if err != nil {

@@ -41,7 +41,7 @@ func main() {
 	}
 }
 
-// command is the root command. Entered becomes true when arguments and flags are valid and a subcommand starts.
+// command returns the root command. *entered becomes true once the arguments and flags are validated and a subcommand starts.
 func command(hangups <-chan os.Signal) (root *cobra.Command, entered *bool) {
 	entered = new(bool)
 	root = &cobra.Command{

@@ -39,7 +39,7 @@ func TestAHangupEndsNothing(t *testing.T) {
 	}
 }
 
-// launch runs replicore until the test ends. await blocks until replicore is ready at url.
+// launch runs replicore until the test ends. The returned await() blocks until replicore is ready at url.
 func launch(t *testing.T, url string, args ...string) (process *os.Process, await func(what string)) {
 	t.Helper()
 	command := exec.Command(os.Args[0], args...)
@@ -78,7 +78,7 @@ func launch(t *testing.T, url string, args ...string) (process *os.Process, awai
 
 func TestResultsAndErrorsEscapeWhatCouldControlATerminal(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "ca\x1b[2J")
-	for _, what := range []string{"result", "error"} { // the second time, the authority exists
+	for _, what := range []string{"result", "error"} { // the second call fails, because the CA already exists
 		command := exec.Command(os.Args[0], "ca", "init", "--dir", dir)
 		command.Env = append(os.Environ(), asProgram+"=1")
 		if printed, _ := command.CombinedOutput(); !bytes.Contains(printed, []byte(`ca\x1b[2J`)) || bytes.ContainsRune(printed, '\x1b') {

@@ -29,7 +29,7 @@ func storeCommand() *cobra.Command {
 	return cmd
 }
 
-// onStore sets up cmd to open the configured primary store, call do, and close the store.
+// onStore sets up cmd to open the configured primary store, call do(), and close the store.
 func onStore(cmd *cobra.Command, load func(string, *pflag.FlagSet) (config.Core, error), options *store.Config,
 	do func(ctx context.Context, core config.Core, s store.Store) error) *cobra.Command {
 	cmd.Args = cobra.NoArgs

@@ -13,11 +13,11 @@ import (
 )
 
 func storeAdoptCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "adopt-etcd", Short: "Record in etcd that it belongs to this primary store",
-		Long: `Record in etcd that it belongs to this primary store, and replace any earlier record. Use this after etcd was set up
+	cmd := &cobra.Command{Use: "adopt-etcd", Short: "Bind etcd to this primary store",
+		Long: `Bind etcd to this primary store, and replace any earlier binding. Use this after etcd was set up
 again, or after the store was replaced on purpose. Do not use it while replicas run with this etcd and another store.
 
-Replicas refuse to lead while etcd belongs to no store or to another one, because terms of different stores cannot be
+Replicas refuse to lead while etcd is unbound or bound to another store, because terms of different stores cannot be
 compared.`}
 	return onStore(cmd, existing(config.LoadCore), &store.Config{Shared: true}, func(ctx context.Context, core config.Core, s store.Store) error {
 		term, err := s.Term(ctx)

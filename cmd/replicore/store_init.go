@@ -19,7 +19,7 @@ to see errors earlier. Unlike a leader, this command also creates an empty store
 The store records how long finished runs are kept. It takes runs.finished_ttl from the configuration when it is created,
 and again with --set-finished-ttl.`}
 	options := &store.Config{Afresh: true}
-	cmd.Flags().BoolVar(&options.SetFinishedTTL, "set-finished-ttl", false, "store runs.finished_ttl of the configuration as the time to keep finished runs")
+	cmd.Flags().BoolVar(&options.SetFinishedTTL, "set-finished-ttl", false, "set the store's retention time for finished runs to the configured runs.finished_ttl")
 	return onStore(cmd, config.LoadStore, options, func(ctx context.Context, core config.Core, s store.Store) error {
 		if err := s.Init(ctx); err != nil {
 			return err

@@ -110,8 +110,8 @@ func (a *applied) result() string {
 	return "unchanged"
 }
 
-// printWarnings prints the warnings about accepted documents, and the protections that a playbook gains from the current defaults.
-// It prints nothing with -o json or -o yaml, because that output already contains both.
+// printWarnings prints the warnings about accepted documents, and the safeguards that the current defaults add to a playbook. It
+// prints nothing with -o json or -o yaml, because that output already contains both.
 func (t *tool) printWarnings(items []client.Applied) {
 	if !t.ForPeople() {
 		return

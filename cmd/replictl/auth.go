@@ -161,7 +161,8 @@ func (t *tool) removeByID(use, short, done string, source lookup.Source, remove 
 	return t.complete.Args(cmd, source)
 }
 
-// byTokenName improves the error for an unknown token id. If valid tokens have that name, it suggests their ids.
+// byTokenName improves the error for an unknown token id. If the user gave a token's name instead, it suggests the ids of the
+// valid tokens with that name.
 func (t *tool) byTokenName(ctx context.Context, c *client.Client, name string, err error) error {
 	if refused := new(client.Error); !errors.As(err, &refused) || refused.Code != render.NotFound {
 		return err

@@ -62,7 +62,7 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 		return exit.Error
 	}
 	for _, p := range answer.Problems {
-		if p.Line > 0 { // problems without a line are part of the message
+		if p.Line > 0 { // problems without a line number are already in the message
 			t.NoteWrapped(fmt.Sprintf("%s:%d:%d: %s", cmp.Or(p.File, "playbook"), p.Line, p.Column, p.Message))
 		}
 	}
@@ -72,7 +72,7 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 	} else { // the server sent no explanation, or replictl has added details that the explanation lacks
 		t.NoteWrapped(errorText(flagWords(message)))
 	}
-	if answer.Code == "" { // errors of the API have a code, so a proxy may have answered
+	if answer.Code == "" { // API errors always have a code, so this response may come from a proxy
 		t.conn.NoteProxy()
 	}
 	if corrected.Next == nil {

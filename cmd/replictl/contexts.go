@@ -50,7 +50,7 @@ func (t *tool) contextList() *cobra.Command {
 }
 
 func (t *tool) contextUse() *cobra.Command {
-	cmd := &cobra.Command{Use: "use NAME", Short: "Use a context from now on", Args: usage.Needs("NAME"),
+	cmd := &cobra.Command{Use: "use NAME", Short: "Set the current context", Args: usage.Needs("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := contexts.Read(t.settings.ContextsFile)
 			if err != nil {

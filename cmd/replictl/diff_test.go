@@ -24,7 +24,7 @@ func TestDiffShowsWhatApplyWouldChange(t *testing.T) {
 		}
 	}
 	d.ok("apply", "-f", d.file)
-	d.ok("schedule", "suspend", "nightly") // apply would keep the schedule suspended, so this is no difference
+	d.ok("schedule", "suspend", "nightly") // apply would keep the schedule suspended, so diff reports no change
 	if got := d.ok("diff", "-f", d.file); got != "" {
 		t.Errorf("want no differences; got %s", got)
 	}

@@ -23,7 +23,7 @@ import (
 
 func doctor(t *tool) *cobra.Command {
 	return &cobra.Command{Use: "doctor", Short: "Check the installation, and say what to do about each problem", Args: usage.Needs(),
-		Long: `Check replicas, etcd, the store, clocks, certificates, and the nodes and schedules that you may read. It changes nothing.
+		Long: `Check replicas, etcd, the store, clocks, certificates, and the nodes and schedules that you may read. Nothing is changed.
 
 The exit code is 1 if doctor reports an error or a warning, or if no server answers. The output of -o json contains no
 secrets, so you can attach it to a bug report.`,

@@ -52,7 +52,7 @@ func (p *installation) replica(version string, handler http.Handler) *httptest.S
 	return server
 }
 
-// nodes stores one healthy node per change in the cluster orders, as db-1, db-2 and so on. Each change modifies its own node.
+// nodes stores nodes db-1, db-2 and so on in the cluster "orders". Each function modifies one initially healthy node.
 func (p *installation) nodes(changes ...func(*record.Node)) {
 	nodes := make([]record.Node, len(changes))
 	for i, change := range changes {
@@ -65,7 +65,7 @@ func (p *installation) nodes(changes ...func(*record.Node)) {
 	}
 }
 
-// schedule stores a schedule that works, unless change breaks it.
+// schedule stores a valid schedule after applying change() to it.
 func (p *installation) schedule(change func(*record.Schedule)) {
 	p.ok("apply", "-f", p.file)
 	p.write(p.file, "apiVersion: replicante.io/v1\nkind: Schedule\nmetadata: {name: nightly}\nspec: {playbook: restart, cluster: demo, cron: 0 3 * * *}\n")
@@ -84,7 +84,7 @@ func lasting(life, left time.Duration) *record.Certificate {
 	return &record.Certificate{Name: "a.crt", Authority: life > 365*day, NotBefore: record.Now().Add(left - life), NotAfter: record.Now().Add(left)}
 }
 
-// memberOf makes a node report id as its own member id, and others as the remaining members of its datastore.
+// memberOf makes a node report its own datastore member id, and the ids of the other members.
 func memberOf(mark, id string, others ...string) func(*record.Node) {
 	return func(n *record.Node) {
 		n.Upkeep = &record.Upkeep{Driver: "redis", Marks: strings.Fields(mark), MemberID: id, MemberCount: len(others) + 1}

@@ -197,7 +197,7 @@ func (t *tool) cluster() *cobra.Command {
 }
 
 // confirmClusterDelete prints the consequences of deleting a cluster's document. On a terminal, it then asks for confirmation,
-// unless yes is true.
+// unless --yes was given.
 func confirmClusterDelete(ctx context.Context, t *tool, c *client.Client, name string, yes bool) error {
 	if consequence, err := c.IfClusterDeleted(ctx, name); err == nil {
 		t.NoteWrapped("without the document of cluster " + name + ", " + consequence)
@@ -210,7 +210,7 @@ func confirmClusterDelete(ctx context.Context, t *tool, c *client.Client, name s
 	return t.Ask(ctx, "Delete the document? [y/N] ", "nothing was deleted")
 }
 
-// clusterTable has columns for labels and descriptions only if a cluster has a document.
+// clusterTable lists clusters. It includes the label and description columns only if at least one cluster has a document.
 func clusterTable(items []client.Cluster) layout.Listing {
 	as, columns := layout.Table{Columns: "CLUSTER\tNODES\tPRESENT"}, 3
 	if slices.ContainsFunc(items, func(c client.Cluster) bool { return c.Revision > 0 }) {

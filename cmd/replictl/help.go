@@ -29,7 +29,7 @@ func commandsFirst(root *cobra.Command) {
 	})
 }
 
-// addExamples gives cmd and the commands below it their examples. They appear in the help and in the man pages.
+// addExamples adds the examples to cmd and its subcommands, for the help and the man pages.
 func addExamples(cmd *cobra.Command) {
 	path := cmd.CommandPath()
 	for _, rest := range examples[strings.TrimPrefix(path, "replictl ")] {

@@ -45,7 +45,7 @@ as __meta_replicante_role.`,
 	flags := cmd.Flags()
 	flags.StringP("cluster", "c", "", "only the nodes of this `cluster`")
 	flags.StringVar(&format, "for", "ansible", "the tool that reads the output: ansible or prometheus")
-	flags.IntVar(&port, "port", 0, "the `port` of the targets for Prometheus")
+	flags.IntVar(&port, "port", 0, "the `port` that Prometheus scrapes on each node")
 	allClustersFlag(cmd)
 	t.complete.Cluster(cmd)
 	return cmd

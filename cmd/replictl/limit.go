@@ -18,7 +18,7 @@ func (t *tool) limitOf(cmd *cobra.Command, limit int) int {
 	return limit
 }
 
-// oneMore returns the limit to ask the server for: one extra item shows whether there are more. 0 stays 0, which is no limit.
+// oneMore returns limit+1, so that the extra item reveals whether the list is truncated. A limit of 0 means no limit, and stays 0.
 func oneMore(limit int) int {
 	if limit == 0 {
 		return 0
@@ -26,7 +26,7 @@ func oneMore(limit int) int {
 	return limit + 1
 }
 
-// cutList returns the first limit items. If there are more, it prints a note.
+// cutList truncates the list to the limit, and prints a note if it drops any items.
 func cutList[T any](t *tool, items []T, limit int, what string) []T {
 	if limit == 0 || len(items) <= limit {
 		return items

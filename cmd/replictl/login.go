@@ -38,7 +38,7 @@ The login lasts 12 hours and is saved in the context. If there is no context, re
 			if err != nil {
 				return err
 			}
-			t.settings.Token = access.NewTokenText() // the control plane gets only its hash
+			t.settings.Token = access.NewTokenText() // the control plane gets only the token's hash
 			c, err := t.conn.Client()
 			if err != nil {
 				return err
@@ -145,7 +145,7 @@ func (t *tool) logout() *cobra.Command {
 		}}
 }
 
-// endLogin revokes the client's token if replictl login made it.
+// endLogin revokes the client's token if "replictl login" created it.
 func endLogin(ctx context.Context, c *client.Client) error {
 	who, err := c.WhoAmI(ctx)
 	if err == nil && who.How == record.HowLogin {
@@ -158,7 +158,7 @@ func endLogin(ctx context.Context, c *client.Client) error {
 }
 
 func (t *tool) page() *cobra.Command {
-	return &cobra.Command{Use: "page", Short: "Print a link that logs a browser in to the web page", Args: usage.Needs(),
+	return &cobra.Command{Use: "page", Short: "Print a login link for the web page", Args: usage.Needs(),
 		Long: `Print a link to the web page. The link logs one browser in with the token that replictl uses. It works once, within
 10 minutes. The browser stays logged in for 12 hours, or until the token expires if that is earlier.`,
 		RunE: t.calling(func(ctx context.Context, c *client.Client, _ []string) error {

@@ -28,7 +28,7 @@ func main() {
 	os.Exit(code)
 }
 
-// sizeOf returns the size of the first terminal among files whose size is known. The default is 80 by 24.
+// sizeOf returns the terminal size of the first file that reports one. The default is 80 by 24.
 func sizeOf(files ...*os.File) (width, height int) {
 	for _, file := range files {
 		if width, height, err := term.GetSize(int(file.Fd())); err == nil && width > 0 && height > 0 { // 0 means unknown

@@ -116,7 +116,7 @@ is not renewed. Runs leave the node out: no guard, health check or limit counts 
 
 A running action on the node is not stopped, and the control plane does not learn how it ends.
 
-The node comes back after replictl node enable, or when it enrols with a token that was created later.`,
+The node comes back after replictl node enable, or when it enrols with a token created after it was disabled.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return t.changeNode(cmd.Context(), args[0], "disabled", func(c *client.Client, cluster string) error {
 				return c.Disable(cmd.Context(), cluster, args[0], reason)
@@ -145,7 +145,7 @@ func (t *tool) nodeEnable() *cobra.Command {
 	return t.complete.Args(cmd, lookup.Nodes)
 }
 
-// readCertificate returns only the first certificate of a PEM file, because the file may also have a key.
+// readCertificate returns only the first certificate of a PEM file, because the file may also contain a private key.
 func readCertificate(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {

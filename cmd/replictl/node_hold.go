@@ -95,7 +95,7 @@ func nodeRelease(t *tool) *cobra.Command {
 			}
 			h, err := f.connect(cmd.Context(), t, args[0])
 			if err == nil {
-				_, err = h.Client.Node(cmd.Context(), h.Cluster, h.Node) // check that the node exists, or releasing a misspelt name would succeed
+				_, err = h.Client.Node(cmd.Context(), h.Cluster, h.Node) // without this check, releasing a misspelt node name would succeed
 			}
 			if err != nil {
 				return err

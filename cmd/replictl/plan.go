@@ -106,7 +106,7 @@ func (t *tool) readDraft(ctx context.Context, given string, flags startFlags) (d
 	switch {
 	case isCampaign && !t.settings.ClusterGiven:
 		return draft, name, record.AllClusters, nil
-	case unread != nil: // the server reports any problems, and may know newer keys
+	case unread != nil: // leave the problems to the server, which may support newer keys
 		return draft, name, t.settings.Cluster, nil
 	}
 	cluster, err = t.find.ClusterFor(ctx, "")
@@ -132,7 +132,7 @@ func (t *tool) runPlan() *cobra.Command {
 	var fresh bool
 	cmd := &cobra.Command{Use: "plan RUN", Short: "Show a run's remaining work, and what has changed since the run was requested", Args: usage.Needs("RUN"),
 		Long: `Show the batches that a run has not opened yet, with their steps, and what has changed in the cluster since the run was
-requested. The plan assumes that the run goes on now, and that nothing fails. Whoever may read a run may see its plan.`,
+requested. The plan assumes that the run goes on now, and that nothing fails. Anyone who may read the run can see its plan.`,
 		RunE: t.onRun(func(ctx context.Context, c *client.Client, runID string) error {
 			plan, err := c.PlanRun(ctx, runID, fresh)
 			if err != nil {

@@ -37,7 +37,7 @@ one line per playbook. Only runs that have ended count.`,
 			}
 			stats, err := c.PlaybookStats(cmd.Context(), args[0], options)
 			if err == nil && len(stats.Runs) == 0 && options.Cluster != "" && !record.IsPattern(options.Cluster) {
-				_, err = c.Nodes(cmd.Context(), options.Cluster) // an unknown cluster is an error, as for run list
+				_, err = c.Nodes(cmd.Context(), options.Cluster) // an unknown cluster is an error, as for "run list"
 			}
 			if err != nil {
 				return err

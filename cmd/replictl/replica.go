@@ -20,7 +20,7 @@ func (t *tool) replicaList() *cobra.Command {
 	return &cobra.Command{Use: "list", Short: "List the running replicas, the leader first", Args: usage.Needs(),
 		Long: `List the running replicas, the leader first. During an upgrade, the list shows which replicas still have the old version.
 
-TERM is the leader's term. SCHEMA is the latest schema of the primary store that the replica knows.`,
+TERM is the leader's term. SCHEMA is the latest schema of the primary store that the replica supports.`,
 		RunE: listing(t, (*client.Client).Replicas, replicaTable)}
 }
 

@@ -108,7 +108,7 @@ Exit codes:
 	f.StringSliceP("server", "s", []string{"http://127.0.0.1:16016"}, "`URL`s of the control plane's replicas, separated by commas")
 	f.String("ca-file", "", "the `file` with the root certificates that verify the servers (default: those of the system)")
 	f.String("context", "", "the `name` of the context to use")
-	f.String("config", "", "the `file` with contexts (default: replictl/config.yaml in the user's configuration directory)")
+	f.String("config", "", "the `file` that contains the contexts (default: replictl/config.yaml in the user's configuration directory)")
 	f.StringP("output", "o", "table", "the output format: table, wide (all columns), name (only names or ids), json or yaml")
 	f.BoolVar(&t.NoHeaders, "no-headers", false, "print lists without their headers")
 	f.String("log-level", "warn", "trace, debug, info, warn, error or off")
@@ -154,7 +154,7 @@ func allClustersFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolP("all-clusters", "A", false, "for all clusters")
 }
 
-// calling returns a RunE function that creates the API client and passes it to run.
+// calling returns a RunE function that creates the API client and passes it to the callback.
 func (t *tool) calling(run func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		c, err := t.conn.Client()

@@ -40,7 +40,8 @@ If the newest run is a child, "last" means its campaign, unless you give --clust
 	return cmd
 }
 
-// clusterOnlyWithLast rejects --cluster with the id of a run. The flag would seem to limit the command to that cluster, but it does not.
+// clusterOnlyWithLast rejects --cluster if the run is given by id instead of as "last". The flag would have no effect, although
+// the user might expect it to restrict the command.
 func clusterOnlyWithLast(cmd *cobra.Command, args []string) error {
 	if cmd.Flags().Changed("cluster") && args[0] != lookup.LastRun {
 		return errors.New("--cluster cannot be used with a run id; remove the flag, or write \"last\" instead of the id")

@@ -32,7 +32,7 @@ A paused campaign starts no new child runs. Its existing child runs continue, un
 
 func (t *tool) runResume() *cobra.Command {
 	command := record.Command{Verb: record.VerbResume}
-	cmd := &cobra.Command{Use: "resume RUN", Short: "Continue a paused run, or one that waits because nodes are down", Args: usage.Needs("RUN"),
+	cmd := &cobra.Command{Use: "resume RUN", Short: "Continue a run that is paused, or is waiting because nodes are down", Args: usage.Needs("RUN"),
 		Long: `Continue a paused run.
 
 --override lets the run ignore the named rule. --override-limit overrides four rules at once: limit, copies, guard and
@@ -49,7 +49,7 @@ window. Both flags also work on a run that is blocked by a rule but not paused.`
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
-// overrideFlags adds the flags that lift rules.
+// overrideFlags adds the flags that override safety rules.
 func overrideFlags(cmd *cobra.Command, limit *bool, rules *[]record.Rule) {
 	cmd.Flags().BoolVar(limit, "override-limit", false, "do not wait for nodes that are down, for missing copies, or for the rules of the cluster; --reason is required")
 	rulesFlag(cmd, rules)
@@ -116,9 +116,9 @@ func (t *tool) approvalCommand(verb record.Verb, short, long string) *cobra.Comm
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
-// decide sends an approval, a rejection or a confirmation. Without --stage, it puts the currently waiting stage into the command,
-// so that the server refuses the command if the run has moved on. It also prints that stage, so that an operator who repeats the
-// command by mistake notices that a different stage is waiting now.
+// decide sends an approval, a rejection or a confirmation. Without --stage, it names the currently waiting stage in the request,
+// so that the server refuses the command if the run has moved on. It also prints that stage, in case the operator has repeated the
+// command by mistake and a different stage is now waiting.
 func (t *tool) decide(ctx context.Context, name string, command record.Command, yes bool) error {
 	return t.withRun(ctx, name, func(c *client.Client, runID string) error {
 		if command.Stage != "" {

@@ -42,7 +42,7 @@ func (t *tool) runList() *cobra.Command {
 			filter.States, filter.Limit = upper(filter.States), oneMore(limit)
 			items, err := t.find.RunsInSettings(cmd.Context(), c, filter)
 			if err == nil && len(items) == 0 && filter.Cluster != "" && !record.IsPattern(filter.Cluster) {
-				_, err = c.Nodes(cmd.Context(), filter.Cluster) // an unknown cluster is an error, as for node list
+				_, err = c.Nodes(cmd.Context(), filter.Cluster) // an unknown cluster is an error, as for "node list"
 			}
 			if err != nil {
 				return err
@@ -76,7 +76,7 @@ func (t *tool) runList() *cobra.Command {
 	return t.complete.Args(cmd)
 }
 
-// setPeriod reads --since and --until, in the time zone of now.
+// setPeriod parses --since and --until in the time zone now.Location().
 func setPeriod(filter *client.RunFilter, since, until string, now time.Time) (err error) {
 	if since != "" {
 		if filter.Since, err = calendar.ParsePast(since, now); err != nil {

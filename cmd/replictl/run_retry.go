@@ -62,7 +62,7 @@ playbooks from then on.`,
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
-// readRevision parses the value of --revision into command.
+// readRevision parses the value of --revision and stores it in the command.
 func readRevision(text string, command *record.Command) (err error) {
 	command.Latest = text == "latest"
 	if text == "" || command.Latest {
@@ -107,7 +107,7 @@ func (t *tool) showRetried(ctx context.Context, c *client.Client, old string, ru
 	return t.Show(run, "run "+old+" is unchanged; a new run retries its unfinished nodes from their first step\n"+render.Started(run, render.MaxSuggestion))
 }
 
-// noteNewerRevisions names the playbooks that have a newer revision than the run or campaign uses.
+// noteNewerRevisions prints a note if a playbook of the run or campaign has a newer revision.
 func (t *tool) noteNewerRevisions(ctx context.Context, c *client.Client, run *record.Run) {
 	revisions := map[string]int64{run.Playbook.Name: run.Playbook.Revision}
 	subject, purpose := "run", "retry with revision %d after the run has ended"

@@ -28,7 +28,7 @@ type startFlags struct {
 	overrideLimit  bool
 	overrideRules  []record.Rule
 	at             string
-	file           string // only for plan
+	file           string // used only by "replictl plan"
 	yes, wait      bool
 	waitTimeout    time.Duration
 }
@@ -143,12 +143,12 @@ func readParams(given []string) (map[string]any, error) {
 func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Playbook, start *render.Start) error {
 	plan, err := c.Plan(ctx, start.RunRequest)
 	if record.IsCampaign(applied.Spec) || record.IsPattern(start.Cluster) && start.Where != "" && start.At.IsZero() {
-		if err != nil || plan.Campaign == nil || plan.Error != nil { // the start is refused with the plan's error
+		if err != nil || plan.Campaign == nil || plan.Error != nil { // the start request will report the plan's error
 			return err
 		}
 		t.NoteLines(start.OfCampaign(&plan))
 	} else {
-		if err == nil { // otherwise the start reports the error or the warnings
+		if err == nil { // otherwise the start request reports the error or the warnings
 			t.Warn(plan.Warnings)
 		}
 		nodes, err := c.Nodes(ctx, start.Cluster)
@@ -167,7 +167,7 @@ func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Pl
 	return t.Ask(ctx, "Schedule it? [y/N] ", "not scheduled")
 }
 
-// noNodes converts a "not found" error from listing a cluster's nodes to CodeNoNodes. Otherwise run start would print the
+// noNodes converts a "not found" error from listing a cluster's nodes to CodeNoNodes. Otherwise "run start" would print the
 // suggestions for a missing playbook.
 func noNodes(err error) error {
 	var answer *client.Error

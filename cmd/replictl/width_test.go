@@ -18,7 +18,7 @@ func at(columns int) console.Terminal {
 	return console.Terminal{Draws: true, Size: func() (int, int) { return columns, 40 }}
 }
 
-// busyCluster has a node that is gone, one that does not answer, and a run in which two nodes have failed.
+// busyCluster sets up a cluster with one gone node, one unresponsive node, and a run in which two nodes have failed.
 func busyCluster(t *testing.T) *operator {
 	d := newOperator(t)
 	seen := time.Date(2026, 12, 21, 13, 21, 26, 0, time.UTC)

@@ -117,7 +117,7 @@ func TestTimeZonesAreThoseOfTheProgram(t *testing.T) {
 	}
 }
 
-// utcPlus9 is the file of a zone that is always 9 hours ahead of UTC.
+// utcPlus9 is the TZif file for a time zone that is always 9 hours ahead of UTC.
 const utcPlus9 = "TZif\x00" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" +
 	"\x00\x00\x00\x00" + "\x00\x00\x00\x00" + "\x00\x00\x00\x00" + "\x00\x00\x00\x00" + "\x00\x00\x00\x01" + "\x00\x00\x00\x04" +
 	"\x00\x00\x7e\x90\x00\x00" + "JST\x00"

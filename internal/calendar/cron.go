@@ -93,8 +93,8 @@ var cronFields = [...]struct{ name, values string }{
 	{"minute", "0 to 59"}, {"hour", "0 to 23"}, {"day of month", "1 to 31 or L"}, {"month", "1 to 12 or JAN to DEC"}, {"day of week", "0 to 7 or SUN to SAT"},
 }
 
-// wrongField explains why the parser rejected an expression. written holds the original fields, and parsed holds the rewritten
-// fields that were passed to the parser.
+// wrongField explains why the parser rejected an expression. It takes the fields both as the user wrote them and as they were
+// rewritten for the parser.
 func wrongField(written, parsed []string) string {
 	const form = "write minute, hour, day of month, month and day of week, or one of @hourly, @daily, @weekly, @monthly and @yearly"
 	if len(written) != len(cronFields) {
@@ -113,7 +113,7 @@ func wrongField(written, parsed []string) string {
 // Next returns the first matching time after the given time. It returns false if there is none within searchDays.
 func (c *Cron) Next(after time.Time) (time.Time, bool) {
 	local := after.In(c.zone)
-	// Start a day early, because a time that daylight saving skipped on that day may fire after midnight.
+	// Start a day early, because daylight saving time can push a match from the previous day past midnight.
 	first := time.Date(local.Year(), local.Month(), local.Day()-1, 0, 0, 0, 0, time.UTC)
 	for i := range searchDays {
 		day := first.AddDate(0, 0, i)
@@ -141,7 +141,7 @@ func (c *Cron) matchesDay(day time.Time) bool {
 	return ofMonth || ofWeek
 }
 
-// nextOn returns the first matching time on day that is later than after. day is a date, given as midnight UTC.
+// nextOn returns the first match on the given day that is later than the argument "after". The day is given as midnight UTC.
 func (c *Cron) nextOn(day, after time.Time) (time.Time, bool) {
 	if c.spec.Hour&starBit != 0 {
 		return c.nextMinute(day, after)
@@ -166,7 +166,7 @@ func (c *Cron) nextOn(day, after time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// nextMinute returns the next matching minute on day, for expressions that match every hour.
+// nextMinute returns the next matching minute on the given day, for expressions that match every hour.
 func (c *Cron) nextMinute(day, after time.Time) (time.Time, bool) {
 	t, end := instant(day, c.zone), instant(day.AddDate(0, 0, 1), c.zone)
 	if next := after.Truncate(time.Minute).Add(time.Minute); next.After(t) {
@@ -180,14 +180,14 @@ func (c *Cron) nextMinute(day, after time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// instant converts a wall-clock time in zone to an absolute time. shown holds the wall-clock time as if it were UTC. For a repeated
-// time, instant returns the first occurrence. For a skipped time, it returns the end of the gap.
+// instant converts a wall-clock time in the given zone to an absolute time. The argument "shown" holds the wall-clock time as if
+// it were UTC. For a repeated time, instant returns the first occurrence. For a skipped time, it returns the end of the gap.
 func instant(shown time.Time, zone *time.Location) time.Time {
 	const most = 26 * time.Hour // no zone is that far from UTC
 	t := shown.Add(-most).In(zone)
 	for {
 		start, end := t.ZoneBounds()
-		if !end.IsZero() && !end.After(t) { // ZoneBounds assumes 365 days per year, so end is a day early on the last day of a leap year
+		if !end.IsZero() && !end.After(t) { // ZoneBounds assumes 365 days per year, so "end" is a day early on the last day of a leap year
 			end = end.Add(24 * time.Hour)
 		}
 		_, offset := t.Zone()

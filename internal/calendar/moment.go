@@ -15,8 +15,8 @@ var ErrMoment = errors.New("is not a valid time; write for example 2026-12-29T03
 // ParseMoment parses a date and a time of day, separated by T or a space. The seconds and the UTC offset are optional. The result
 // keeps the written offset.
 //
-// A time without an offset is interpreted in zone. If daylight saving time skips it, the result is the end of the gap. If it occurs
-// twice, the result is the first occurrence.
+// A time without an offset is interpreted in the given zone. If daylight saving time skips that time, the result is the end of the
+// gap. If it occurs twice, the result is the first occurrence.
 func ParseMoment(text string, zone *time.Location) (time.Time, error) {
 	part := moment.FindStringSubmatch(strings.TrimSpace(text))
 	if part == nil {

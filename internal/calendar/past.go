@@ -12,7 +12,7 @@ import (
 var ErrPast = errors.New("is not a valid time; write for example 7d, 12h, today, yesterday, 2026-12-24, \"2026-12-24 03:00\" or 2026-12-24T03:00:00+01:00")
 
 // ParsePast parses a time in the past. It accepts an age (2w, 7d, 1d12h), "today", "yesterday", a date, or any format of
-// ParseMoment. A date means the start of that day in now's time zone. In an age, a day is always 24 hours.
+// ParseMoment. A date means the start of that day in now.Location(). In an age, a day is always 24 hours.
 func ParsePast(text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	switch strings.ToLower(text) {

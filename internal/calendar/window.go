@@ -11,7 +11,7 @@ type Window struct {
 // Windows is a set of windows, which may overlap. The set is open while any of its windows is open.
 type Windows []Window
 
-// maxSteps bounds the search for the end of windows that follow each other without a gap.
+// maxSteps limits how many back-to-back windows Closes() examines.
 const maxSteps = 1000
 
 // Open reports whether any window is open at the given time. A window includes its start and excludes its end.
@@ -24,7 +24,7 @@ func (ws Windows) Open(at time.Time) bool {
 	return false
 }
 
-// Opens returns when the next window opens. No window may be open at the given time.
+// Opens returns the time at which the next window opens. Call it only if all windows are closed at the given time.
 func (ws Windows) Opens(after time.Time) (opens time.Time, found bool) {
 	for _, w := range ws {
 		if next, ok := w.Cron.Next(after); ok && (!found || next.Before(opens)) {
@@ -34,8 +34,8 @@ func (ws Windows) Opens(after time.Time) (opens time.Time, found bool) {
 	return opens, found
 }
 
-// Closes returns the next time at which all windows are closed. A window must be open at from. If the search exceeds maxSteps,
-// Closes returns the time that it has reached, which is too early.
+// Closes returns the next time at which all windows are closed. A window must be open at the given time. If the search exceeds
+// maxSteps, Closes returns the time reached so far, which is earlier than the true closing time.
 func (ws Windows) Closes(from time.Time) time.Time {
 	end := from
 	for range maxSteps {
@@ -52,7 +52,7 @@ func (ws Windows) Closes(from time.Time) time.Time {
 	return end
 }
 
-// lastOpening returns when the window last opened. It returns false if the window is not open at the given time.
+// lastOpening returns the time at which the window last opened. It returns false if the window is not open at the given time.
 func (w Window) lastOpening(at time.Time) (opened time.Time, found bool) {
 	low, high := at.Add(-w.For), at
 	opened, found = w.Cron.Next(low)
@@ -73,8 +73,8 @@ func (w Window) lastOpening(at time.Time) (opened time.Time, found bool) {
 	return opened, true
 }
 
-// Period is either a set of recurring Windows or, if there are none, the single range between From and To. A nil From or To leaves
-// that end of the range open.
+// Period is a set of recurring Windows. If Windows is empty, it is instead the single range between the fields From and To. A nil
+// From or To leaves that end of the range unbounded.
 type Period struct {
 	From, To *time.Time
 	Windows  Windows
@@ -88,7 +88,7 @@ func (p Period) Holds(at time.Time) bool {
 	return p.Windows.Open(at)
 }
 
-// Ends returns when a currently active period ends, or nil if it never ends.
+// Ends returns the end time of a currently active period, or nil if the period never ends.
 func (p Period) Ends(at time.Time) *time.Time {
 	if len(p.Windows) == 0 {
 		return p.To
@@ -97,7 +97,7 @@ func (p Period) Ends(at time.Time) *time.Time {
 	return &end
 }
 
-// Begins returns when a currently inactive period next begins, or nil if it never does.
+// Begins returns the next start time of a currently inactive period, or nil if there is none.
 func (p Period) Begins(after time.Time) *time.Time {
 	if len(p.Windows) == 0 {
 		if p.From != nil && p.From.After(after) {

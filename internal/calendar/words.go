@@ -66,7 +66,8 @@ func (c *Cron) daysInWords() string {
 	return days
 }
 
-// timesInWords describes the matching times of day. repeats is true if the description is an interval, such as "every hour".
+// timesInWords describes the matching times of day. The result "repeats" is true if the description is an interval, such as "every
+// hour".
 func (c *Cron) timesInWords() (words string, repeats bool) {
 	minutes, hours := members(c.spec.Minute, 0, 59), members(c.spec.Hour, 0, 23)
 	clock := func(hour, minute int) string { return fmt.Sprintf("%02d:%02d", hour, minute) }
@@ -106,7 +107,7 @@ func (c *Cron) timesInWords() (words string, repeats bool) {
 	return words, true
 }
 
-// members returns the values of a field, in rising order.
+// members returns the values that a cron field matches, in ascending order.
 func members(field uint64, least, most int) (set []int) {
 	for value := least; value <= most; value++ {
 		if field&(1<<value) != 0 {

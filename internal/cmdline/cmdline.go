@@ -17,7 +17,7 @@ const (
 	// maxValue and maxPattern are the maximum lengths of a value and a pattern, in bytes.
 	maxValue   = 4096
 	maxPattern = 1024
-	// maxListed is how many choices an error names.
+	// maxListed is the maximum number of choices listed in an error message.
 	maxListed = 10
 )
 
@@ -27,7 +27,7 @@ var (
 	placeholder = regexp.MustCompile(`\$\{args\.([^}]*)\}`)
 )
 
-// Argument declares the values that an argument may have. Its tags are for package config.
+// Argument declares the values that an argument may have. Package config reads its struct tags.
 type Argument struct {
 	Choices []string `key:"choices" usage:"the allowed values"`
 	Pattern string   `key:"pattern" usage:"a regular expression that the whole value must match; use it instead of choices"`
@@ -36,7 +36,7 @@ type Argument struct {
 // Arguments holds the argument declarations of one command, by name. If a command declares none, nothing is substituted in it.
 type Arguments map[string]Argument
 
-// Check validates the declarations, and the positions of their placeholders in command.
+// Check validates the declarations, and the positions of their placeholders in the command line.
 func (declared Arguments) Check(command []string) error {
 	if len(declared) == 0 {
 		return nil
@@ -108,8 +108,8 @@ func checkWord(value string) error {
 	return nil
 }
 
-// Value validates an argument's value and returns it as a string. given is the value as JSON, or nil if it is missing. secret is
-// true if the value refers to a secret.
+// Value validates an argument's value and returns it as a string. The parameter "given" is the value as JSON, or nil if it is
+// missing. The parameter "secret" is true if the value refers to a secret.
 func (a Argument) Value(name string, given json.RawMessage, secret bool) (string, error) {
 	value := string(given) // numbers and booleans keep their JSON form
 	switch {
@@ -151,8 +151,8 @@ func (a Argument) rule() string {
 	return "must be one of " + strings.Join(a.Choices, ", ")
 }
 
-// Fill returns command with its placeholders replaced by the values in args, a JSON object. Placeholders inside a value are not
-// expanded. secrets lists the JSON Pointers of the strings in args that refer to a secret.
+// Fill returns the command line with its placeholders replaced by the values in args, a JSON object. Placeholders inside a value
+// are not expanded. The parameter "secrets" holds a JSON Pointer to each string in args that refers to a secret.
 func (declared Arguments) Fill(command []string, args json.RawMessage, secrets []string) ([]string, error) {
 	if len(declared) == 0 {
 		return command, nil

@@ -54,8 +54,8 @@ func checkPlace(command []string, at int) error {
 	return nil
 }
 
-// endOfCode returns the index of the last argument that may determine what program executes. It returns -1 if program does not
-// execute its arguments. It does not know the program's options, so it assumes that every option takes a value.
+// endOfCode returns the index of the last argument that can affect which code the program executes, or -1 if the program does not
+// execute its arguments. The program's options are unknown, so every option is assumed to take a value.
 func endOfCode(program string, words []string) int {
 	operands := 1
 	switch {

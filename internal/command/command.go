@@ -13,7 +13,7 @@ import (
 // Node is a node of a run, or a cluster of a campaign.
 type Node struct {
 	*record.RunNode
-	// Present is true if the node has a live key. It matters only for a node that is REMOVED.
+	// Present is true if the node is currently registered in etcd. It matters only for a node that is REMOVED.
 	Present bool
 }
 
@@ -69,7 +69,7 @@ func (r Run) Rejection(code string, data record.Document) *record.RejectedError 
 	return &record.RejectedError{Code: code, Data: data}
 }
 
-// WrongState returns the refusal of a verb that the run's state does not allow.
+// WrongState returns the error for a command that is not allowed in the run's current state.
 func (r Run) WrongState(verb record.Verb, allowed ...record.RunState) *record.RejectedError {
 	names := make([]any, len(allowed))
 	for i, state := range allowed {
@@ -104,8 +104,8 @@ func (r Run) pause(c record.Command) *record.RejectedError {
 	return r.WrongState(c.Verb, record.RunRunning)
 }
 
-// resume checks a resume command. A run that is not paused also accepts it, either to override a blocking rule or to resume a
-// campaign's paused child runs.
+// resume checks a resume command. A run that is not paused also accepts the command, either to override a blocking rule or to
+// resume a campaign's paused child runs.
 func (r Run) resume(c record.Command) *record.RejectedError {
 	_, why := r.HeldBy()
 	overrides := r.State == record.RunRunning && (c.OverrideLimit && r.HeldByLimit() != nil || len(c.Override) > 0 && why != nil)
@@ -146,7 +146,7 @@ func (r Run) NeedsConfirmation() bool {
 }
 
 // answer checks an approve, reject or confirm command. Approvals and confirmations need different permissions, so the verb must
-// match what the run waits for. If the command names a stage, it must be the waiting stage.
+// match what the run waits for. If the command names a stage, that stage must be the one waiting.
 func (r Run) answer(c record.Command) *record.RejectedError {
 	if stage, waits := r.Approval(); waits && cmp.Or(c.Stage, stage) == stage {
 		if r.NeedsConfirmation() == (c.Verb == record.VerbConfirm) {
@@ -179,8 +179,9 @@ func (r Run) answer(c record.Command) *record.RejectedError {
 	return &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "stage", "allowed": names}}
 }
 
-// resolve checks a resolve command. With it, an operator states how an UNKNOWN action ended, or that a FAILED node is healthy. In a
-// campaign, a cluster can only be resolved as DONE. The cluster must have failed, have become unhealthy, or still be waiting for its turn.
+// resolve checks a resolve command, in which an operator states how an UNKNOWN action ended, or that a FAILED node is healthy. In
+// a campaign, a cluster can only be resolved as DONE. The cluster must have failed, have become unhealthy, or still be waiting for
+// its turn.
 func (r Run) resolve(c record.Command) *record.RejectedError {
 	n := r.node(c.Node)
 	if n == nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Offers returns the commands that the run accepts now. The commands that it is waiting for come first, and cancel comes last.
-// Variants that would have the same effect as the plain command are left out.
+// Offers returns the commands that the run accepts now. The commands that the run is waiting for come first, and cancel comes
+// last. Variants that would have the same effect as the plain command are left out.
 func (r Run) Offers() (offers []record.Command) {
 	add := func(differs bool, c record.Command) {
 		if differs && r.Takes(c) {
@@ -58,7 +58,7 @@ func (r Run) OffersFor(node string) []record.Command {
 	return offers
 }
 
-// Children counts the open children of a campaign.
+// Children counts the unfinished child runs of a campaign.
 type Children struct {
 	Moving     int // runs that "pause --all" would pause
 	PausedWith int // runs that "resume --all" would resume

@@ -10,13 +10,13 @@ import (
 // Why a node cannot be retried.
 const (
 	WhyState     = "state"     // nodes in this state are not retried
-	WhyUnsettled = "unsettled" // an action may still be running on it
-	WhyRemoved   = "removed"   // it was removed, and has not returned
-	WhyStage     = "stage"     // it did not fail in the open stage of the paused run
+	WhyUnsettled = "unsettled" // an action may still be running on the node
+	WhyRemoved   = "removed"   // the node was removed, and has not returned
+	WhyStage     = "stage"     // the node did not fail in the paused run's current stage
 )
 
-// Doubtful returns the node states for which the run's counts are not enough. Callers must load the nodes in these states to get
-// exact results.
+// Doubtful returns the node states whose records callers must load. For nodes in these states, the run's counts alone cannot tell
+// which commands are accepted.
 func Doubtful(run *record.Run) []record.NodeState {
 	return slices.DeleteFunc(slices.Clone(record.NodeStates), func(state record.NodeState) bool {
 		switch {
@@ -65,7 +65,7 @@ func Chooses(c record.Command) func(*record.RunNode) bool {
 	}
 }
 
-// Retries counts the nodes that a retry takes, by their states.
+// Retries counts, by state, the nodes that a retry command would retry.
 func (r Run) Retries(c record.Command) (counts map[record.NodeState]int, total int) {
 	counts = map[record.NodeState]int{}
 	if len(c.Nodes) == 0 {
@@ -84,7 +84,7 @@ func (r Run) Retries(c record.Command) (counts map[record.NodeState]int, total i
 	return counts, total
 }
 
-// unread estimates, by state, how many nodes a retry would take among the nodes that were not loaded. A count may be negative.
+// unread estimates how many of the unloaded nodes would be retried, by state. A count may be negative.
 func (r Run) unread() map[record.NodeState]int {
 	counts := map[record.NodeState]int{}
 	switch st := r.OpenStage(); {

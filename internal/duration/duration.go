@@ -22,7 +22,7 @@ var (
 	Long  = regexp.MustCompile(`^([-+]?)(?:([0-9]{1,5})w(?:([0-9]{1,6})d)?|([0-9]{1,6})d)(` + units + `*)$`)
 )
 
-// ErrInvalid is the error for an invalid duration. Callers put the invalid text before its message.
+// ErrInvalid is the error for an invalid duration. Callers prefix the message with the invalid text.
 var ErrInvalid = errors.New("is not a valid duration; write for example 500ms, 30s, 1h30m or 7d")
 
 // Parse reads a duration such as 90s, 1h30m, 1d12h or 2w.

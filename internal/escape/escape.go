@@ -9,7 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// Text escapes the characters that could move a terminal's cursor, or hide or reverse its text. It writes them as Go does, such as \x1b.
+// Text escapes the characters that could move a terminal's cursor, or hide or reverse its text. It uses Go escape sequences, such
+// as \x1b.
 func Text(text string) string {
 	if !strings.ContainsFunc(text, Needed) && utf8.ValidString(text) {
 		return text
@@ -48,7 +49,8 @@ func between(text, separator string, escape func(string) string) string {
 	return strings.Join(parts, separator)
 }
 
-// Writer escapes what is written to out. It keeps line breaks and tabs. A character that is split over two writes is escaped byte by byte.
+// Writer wraps a writer, and escapes everything written to it. It keeps line breaks and tabs. A character that is split over two
+// writes is escaped byte by byte.
 func Writer(out io.Writer) io.Writer { return writer{out} }
 
 type writer struct{ out io.Writer }

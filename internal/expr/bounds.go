@@ -25,8 +25,8 @@ import (
 //   - A call that may be very slow or return a huge result is checked in advance (bounded_functions.go).
 //   - Every call is charged for the amount of data that it processes (cost.go).
 const (
-	maxHeld = 2_000_000 // size of one value that an expression builds, as counted by work; 10,000 nodes are a few hundred thousand
-	maxText = 1 << 20   // bytes of a string that an expression builds
+	maxHeld = 2_000_000 // maximum size of a computed value, as counted by work(); 10,000 nodes count as a few hundred thousand
+	maxText = 1 << 20   // maximum length of a computed string, in bytes
 )
 
 var (
@@ -63,8 +63,8 @@ func bounds(checked *ast.AST) ([]cel.ProgramOption, error) {
 // opaque hides a call of matches() from CEL's optimizer, which would replace the bounded function with its own.
 type opaque struct{ interpreter.InterpretableV2 }
 
-// plain reports whether an expression only selects, compares and calculates, so that its length bounds its cost. Counting
-// the steps of such an expression would take longer than evaluating it.
+// plain reports whether an expression only selects, compares and calculates. The cost of such an expression is limited by its
+// length, and tracking the cost would take longer than evaluating it.
 func plain(checked *ast.AST) bool {
 	return !slices.ContainsFunc(parts(checked.Expr()), func(x ast.Expr) bool {
 		return x.Kind() == ast.ComprehensionKind || x.Kind() == ast.CallKind && !plainCall(checked, x)
@@ -110,7 +110,7 @@ func makers(checked *ast.AST) map[int64]bool {
 			accumulators[x.AsComprehension().AccuVar()] = true
 		}
 	}))
-	growing := map[int64]bool{} // appends to a macro's result; skipped because the finished result is measured
+	growing := map[int64]bool{} // the operations that append to a macro's result; skipped, because the final result is measured
 	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		if x.Kind() == ast.CallKind && x.AsCall().FunctionName() == operators.Add {
 			args := x.AsCall().Args()
@@ -215,7 +215,7 @@ func weigh(v any, left *int, depth int) {
 			weigh(v.Get(key), left, depth+1)
 		}
 	case traits.Lister:
-		// Iterate, because Value may copy: a list that occurs many times would be copied each time.
+		// Iterate instead of calling Value(), which may copy a list once for every place where the list occurs.
 		for it := v.Iterator(); *left >= 0 && it.HasNext() == types.True; {
 			weigh(it.Next(), left, depth+1)
 		}

@@ -96,7 +96,7 @@ func (c *comparer) visit(x ast.Expr, vars map[string]source) {
 	}
 }
 
-// compare records the string literals that a call compares with a fact. They can be a single string, list items or map keys.
+// compare records the string literals that a call compares with a fact. A literal can stand alone, or be a list item or a map key.
 func (c *comparer) compare(call ast.CallExpr, vars map[string]source) {
 	function, args := call.FunctionName(), call.Args()
 	switch function {
@@ -164,7 +164,7 @@ func (c *comparer) source(x ast.Expr, vars map[string]source) source {
 	return source{}
 }
 
-// either returns the fact that a conditional with the branches a and b yields.
+// either returns the fact that a conditional evaluates to, given its two branches.
 func (c *comparer) either(a, b ast.Expr, vars map[string]source) source {
 	first, second := c.source(a, vars), c.source(b, vars)
 	if text, ok := literalText(a); ok {
@@ -179,7 +179,7 @@ func (c *comparer) either(a, b ast.Expr, vars map[string]source) source {
 	return source{first.fact, slices.Concat(first.also, second.also)}
 }
 
-// items returns the fact that the items of a list stand for, such as the status in nodes.map(n, n.status).
+// items returns the fact that a list's items contain, such as the status in nodes.map(n, n.status).
 func (c *comparer) items(x ast.Expr, vars map[string]source) source {
 	switch x.Kind() {
 	case ast.CallKind:
@@ -206,7 +206,7 @@ func (c *comparer) items(x ast.Expr, vars map[string]source) source {
 	return source{}
 }
 
-// whyImpossible explains why no node can have the compared status. It returns "" if a node can.
+// whyImpossible explains why no node can have the compared status. It returns "" if the status is possible.
 func (c comparison) whyImpossible() string {
 	if c.fact != "status" || slices.Contains(statuses, c.with) {
 		return ""

@@ -88,7 +88,7 @@ func plan(env *cel.Env, checked *ast.AST) (cel.Program, error) {
 	return env.PlanProgram(checked, append(options, cel.EvalOptions(cel.OptOptimize))...)
 }
 
-// refuse calls why on every subexpression, and returns an issue for each non-empty message.
+// refuse calls why() on every subexpression, and returns an issue for each non-empty message.
 func refuse(text string, tree *ast.AST, why func(ast.Expr) string) (issues []issue) {
 	for _, x := range parts(tree.Expr()) {
 		if message := why(x); message != "" {
@@ -106,7 +106,7 @@ func (s *Scope) usesHidden(x ast.Expr) string {
 	return ""
 }
 
-// tooEarly refuses the results of a stage that runs after this one.
+// tooEarly rejects a reference to the results of a later stage.
 func (s *Scope) tooEarly(x ast.Expr, stage int) string {
 	if name := fieldOf(x, "results"); name != "" && slices.IndexFunc(s.stages, func(n Stage) bool { return n.Name == name }) > stage {
 		return "stage " + name + " runs after this one, so it has no results yet"
@@ -114,7 +114,7 @@ func (s *Scope) tooEarly(x ast.Expr, stage int) string {
 	return ""
 }
 
-// character converts a location of CEL to the index of a character in text.
+// character converts a CEL source location to a character index in the text.
 func character(text string, place common.Location) int {
 	line, before := 1, 0
 	for _, r := range text {
@@ -129,7 +129,8 @@ func character(text string, place common.Location) int {
 	return before + max(0, place.Column())
 }
 
-// beyondMessage rejects the variables "nodes" and "results" in a message. Their values would be stale by the time a person reads it.
+// beyondMessage rejects the variables "nodes" and "results" in a message. Their values would be stale by the time a person reads
+// the message.
 func beyondMessage(x ast.Expr) string {
 	if name := x.AsIdent(); name == "nodes" || name == "results" {
 		return "the message of an approval sees params and run only, not " + name
@@ -148,7 +149,8 @@ func (e *Expr) newlyWrong() []issue {
 // quotedTwice matches a string literal with typographic quotes just inside its own quotes.
 var quotedTwice = regexp.MustCompile(`"[“”„‘’‚«»][^"]*[“”„‘’‚«»]"|'[“”„‘’‚«»][^']*[“”„‘’‚«»]'`)
 
-// misleading finds characters that are invisible or look like others. They can only be in string literals: elsewhere they do not compile.
+// misleading finds invisible and confusable characters. These can occur only in string literals, because anywhere else they cause
+// a compile error.
 func misleading(text string) []issue {
 	if at, problem := yamltree.Invisible(text); at >= 0 {
 		return []issue{{at, yamltree.CodeEncoding, problem}}
@@ -159,17 +161,17 @@ func misleading(text string) []issue {
 	return nil
 }
 
-// Kind says what an expression is for. That decides which variables it sees, and which type it must have.
+// Kind is the purpose of an expression. It determines the available variables and the required result type.
 type Kind int
 
 const (
 	ForNode    Kind = iota // a condition about a node
-	ForGuard               // a condition about the cluster: it does not see node
+	ForGuard               // a condition about the cluster; it cannot use the variable "node"
 	ForOrder               // for order_by
 	ForGroup               // for groups.by
 	forArgs                // for the args of a step
-	ForExpect              // a condition about an ended action: it sees result, node.id and node.cluster
-	forMessage             // for messages, which see only params and run
+	ForExpect              // a condition about a finished action; it can use "result", node.id and node.cluster
+	forMessage             // for messages, which can use only the variables "params" and "run"
 	ForEffect              // a condition about a node after an action; it can also use the variable "before"
 
 	// These kinds are for the health expressions in an agent's config file. They need a scope from NewReadingScope.

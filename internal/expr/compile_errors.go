@@ -26,7 +26,7 @@ func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 	var issues []issue
 	for _, e := range errors {
 		at := min(character(text, e.Location), utf8.RuneCountInString(text))
-		if mistake, found := dashedKey(text, at); found { // other errors only follow from this one
+		if mistake, found := dashedKey(text, at); found { // the other errors are consequences of this one
 			return []issue{mistake}
 		}
 		code, message := CodeBadExpression, e.Message
@@ -46,7 +46,7 @@ func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 			message = fmt.Sprintf("the operator or function %s cannot be applied to %s", strings.Trim(m[1], "_"), m[2])
 		} else if syntax, ok := strings.CutPrefix(message, "Syntax error: "); ok {
 			syntax, _, _ = strings.Cut(syntax, " expecting {")
-			if mistake := syntaxMistake(text, at); mistake != "" { // later errors only follow from this one
+			if mistake := syntaxMistake(text, at); mistake != "" { // later errors are consequences of this one
 				return append(issues, issue{at, code, "syntax error: " + mistake})
 			}
 			message = "syntax error: " + strings.ReplaceAll(syntax, "<EOF>", "the end of the expression")
@@ -59,7 +59,7 @@ func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 	return issues
 }
 
-// keyAfterDot matches a key of a map that has a dash. CEL reads the dash as a minus.
+// keyAfterDot matches a map key that contains a dash. CEL reads the dash as a minus.
 var keyAfterDot = regexp.MustCompile(`(has\(\s*)?((?:\w+\.)+(?:labels|attributes|payload))\.(\w+(?:-\w+)+)([.(]?)`)
 
 // dashedKey explains an error inside a key that contains a dash, such as cluster.labels.cost-center. It returns false if the error
@@ -80,7 +80,8 @@ func dashedKey(text string, at int) (mistake issue, found bool) {
 	return mistake, false
 }
 
-// syntaxMistake explains a common mistake at a character: an operator or a quote from another language. It returns "" for other mistakes.
+// syntaxMistake explains a common mistake at the given position, such as an operator or a quote from another language. It returns
+// "" for other mistakes.
 func syntaxMistake(text string, at int) string {
 	before, rest := string([]rune(text)[:at]), string([]rune(text)[at:])
 	word := regexp.MustCompile(`^\w*`).FindString(rest)

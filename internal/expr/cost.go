@@ -40,7 +40,7 @@ func costs(checked *ast.AST, p *patterns) []cel.ProgramOption {
 
 type costModel struct{ patterns *patterns }
 
-// CallCost returns the steps that a finished call took.
+// CallCost returns the cost of a finished call, in steps.
 func (p costModel) CallCost(function, _ string, args []ref.Val, result ref.Val) *uint64 {
 	steps := uint64(max(1, p.steps(function, args, result)))
 	return &steps
@@ -53,7 +53,7 @@ func (p costModel) steps(function string, args []ref.Val, result ref.Val) int {
 		return 1
 	case operators.Add:
 		if _, list := args[0].(traits.Lister); list {
-			return 1 // its items count when the result is measured
+			return 1 // the items are charged later, when the result is measured
 		}
 	case operators.Equals, operators.NotEquals:
 		return min(work(args[0], maxCost), work(args[1], maxCost))

@@ -26,7 +26,7 @@ type test struct {
 	part   string
 	values []string
 	not    bool
-	fact   string // the first changeable fact in part, such as node.role; empty if there is none
+	fact   string // the first changeable fact in the subexpression, such as node.role; empty if there is none
 }
 
 // isAbsent represents the value of an absent subexpression. Neither == nor != is true for it.
@@ -90,7 +90,7 @@ type caseFinder struct {
 	left int
 }
 
-// cases returns all ways in which a condition can evaluate to want.
+// cases returns all ways in which a condition can evaluate to the wanted value.
 func (c *caseFinder) cases(x ast.Expr, want bool) []Case {
 	c.left--
 	if c.left < 0 || x.Kind() == ast.LiteralKind && x.AsLiteral() == types.Bool(!want) {
@@ -114,7 +114,7 @@ func (c *caseFinder) cases(x ast.Expr, want bool) []Case {
 	return []Case{{c.test(x, want)}}
 }
 
-// both combines each case of first with each case of second.
+// both returns the logical AND of two lists of cases, by combining every pair.
 func (c *caseFinder) both(first, second []Case) []Case {
 	var all []Case
 	for _, x := range first {
@@ -129,7 +129,7 @@ func (c *caseFinder) both(first, second []Case) []Case {
 	return all
 }
 
-// test converts a simple condition, without && or ||, to the test under which it evaluates to want.
+// test converts a simple condition, without && or ||, to a test. The test holds if the condition has the wanted value.
 func (e *Expr) test(x ast.Expr, want bool) test {
 	t := test{part: e.unparse(x), values: []string{"true"}, not: !want, fact: e.changingFact(x)}
 	switch x.Kind() {

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	maxReadings    = 8   // values per explanation, and per node in it
-	maxNodes       = 3   // nodes that an explanation names
-	maxReadingText = 200 // bytes of a value, and of its name
-	maxShownItems  = 5   // items of a list
+	maxReadings    = 8   // maximum number of values per explanation, and per node
+	maxNodes       = 3   // maximum number of nodes in an explanation
+	maxReadingText = 200 // maximum length of a value or its name, in bytes
+	maxShownItems  = 5   // maximum number of list items shown
 )
 
 // Explanation lists the values that decided a condition.
@@ -42,8 +42,8 @@ type NodeReadings struct {
 	Readings []Reading
 }
 
-// Reading is a value that an expression read, named as in the expression. Value is nil if it is absent. Any other value becomes a bool, an
-// int64, a float64 or a string.
+// Reading is a value that an expression read, named as in the expression. The field Value is nil for an absent value. Any other
+// value becomes a bool, an int64, a float64 or a string.
 type Reading struct {
 	Name  string
 	Value any
@@ -65,7 +65,7 @@ type outcome int
 const (
 	isFalse outcome = iota
 	isTrue
-	isNeither // it depends on an absent fact, or fails
+	isNeither // the condition depends on an absent fact, or its evaluation fails
 )
 
 func (o outcome) not() outcome {
@@ -144,7 +144,7 @@ func (x *explainer) outcome(condition ast.Expr, vars cel.Activation) outcome {
 	return isNeither
 }
 
-// explainOutcome records the values that gave a condition its outcome.
+// explainOutcome records the values that determined a condition's outcome.
 func (x *explainer) explainOutcome(condition ast.Expr, vars cel.Activation, what outcome) {
 	switch condition.Kind() {
 	case ast.CallKind:
@@ -284,7 +284,7 @@ func (x *explainer) items(macro, test ast.Expr, vars cel.Activation, what outcom
 	}
 }
 
-// node records the values that gave the test its outcome for one node.
+// node records the values that determined the test's outcome for one node.
 func (x *explainer) node(test ast.Expr, b bound, what outcome) {
 	of := NodeReadings{Node: itemName(b.value, 0)}
 	x.into = &of.Readings

@@ -27,13 +27,13 @@ import (
 )
 
 const (
-	MaxLength          = 4096   // characters of an expression
-	maxExpressions     = 20_000 // expressions in a playbook
-	maxUnknownStatuses = 20     // impossible comparisons that are reported for one expression
-	maxErrorText       = 1024   // bytes of an error from CEL, which may quote values
-	// maxCost bounds one evaluation, in steps. A filter over 10,000 nodes costs a few hundred thousand.
+	MaxLength          = 4096   // maximum length of an expression, in characters
+	maxExpressions     = 20_000 // maximum number of expressions in a playbook
+	maxUnknownStatuses = 20     // maximum number of unknown statuses reported per expression
+	maxErrorText       = 1024   // maximum length of a CEL error in bytes; such errors may quote values
+	// maxCost limits the cost of one evaluation, in steps. A filter over 10,000 nodes costs a few hundred thousand.
 	maxCost = 5_000_000
-	// maxValue bounds the result of an expression. Each value and each byte of a string counts as one.
+	// maxValue limits the size of an expression's result. Each value and each byte of a string counts as one.
 	maxValue = 1 << 20
 )
 
@@ -46,8 +46,8 @@ type absent struct{ fact string }
 func (a *absent) Error() string        { return a.fact + " is absent" }
 func (a *absent) Is(target error) bool { return target == ErrAbsent }
 
-// Vars are the variables of an expression: params, run, cluster, node, nodes, results and, in a wait_for, before. They hold the values of a
-// Document; a param may also be a time.Duration.
+// Vars are the variables of an expression: "params", "run", "cluster", "node", "nodes" and "results". A wait_for expression also
+// has "before". The values have the same types as in a Document, except that a param may also be a time.Duration.
 //
 // A fact that is missing, nil or "" is absent. A missing variable is empty. A variable may be a func() any, which is called only if the
 // expression mentions it.
@@ -88,8 +88,8 @@ func (e *Expr) truth(v Vars, within *Steps) (bool, error) {
 	return bool(truth), nil
 }
 
-// Value evaluates an expression. The result is a Document's value, a uint64, a time.Duration or a time.Time. The error is ErrAbsent if the
-// result depends on an absent fact.
+// Value evaluates an expression. The result is a value that a Document can hold, a uint64, a time.Duration or a time.Time. The
+// error is ErrAbsent if the result depends on an absent fact.
 func (e *Expr) Value(v Vars) (any, error) { return e.value(v, new(maxValue), nil) }
 
 func (e *Expr) value(v Vars, left *int, within *Steps) (any, error) {
@@ -193,7 +193,7 @@ func (v variables) ResolveName(name string) (any, bool) {
 func (v variables) Parent() cel.Activation { return nil }
 
 // missingFact returns the absent fact that made an evaluation fail, or "" if it failed for another reason. A missing key or index
-// in node, nodes or results counts as an absent fact, because it may appear later. A missing key in params is a real error.
+// in "node", "nodes" or "results" counts as an absent fact, because it may appear later. A missing key in params is a real error.
 func (e *Expr) missingFact(failure *types.Err) string {
 	// CEL does not export the types of these errors.
 	text := failure.Error()
@@ -210,7 +210,7 @@ func (e *Expr) missingFact(failure *types.Err) string {
 	return written + " (" + text + ")"
 }
 
-// aboutFacts reports whether x comes from node, nodes or results, directly or through the variables of macros.
+// aboutFacts reports whether x comes from "node", "nodes" or "results", directly or through the variables of macros.
 func (e *Expr) aboutFacts(x ast.Expr, depth int) bool {
 	if depth > 10 || e.readings {
 		return true

@@ -21,7 +21,7 @@ func (t *Template) AwaitsResults(stages []string) bool {
 // MentionsNode reports whether the expression uses the variable "node", so that its value may differ between nodes.
 func (e *Expr) MentionsNode() bool { return e != nil && e.node }
 
-// NeedsFacts reports whether the expression reads more than node.id and node.cluster from node.
+// NeedsFacts reports whether the expression reads any node field other than node.id and node.cluster.
 func (e *Expr) NeedsFacts() bool { return e != nil && e.facts }
 
 // NeedsAllNodes reports whether the expression uses the variable "nodes".
@@ -35,12 +35,12 @@ func (e *Expr) MentionsRole() bool {
 // MentionsBefore reports whether the expression uses the variable "before", which holds the node's facts from before the step.
 func (e *Expr) MentionsBefore() bool { return e != nil && e.before }
 
-// KnownAtRunTime reports whether the expression mentions results or the id of the run. Neither exists before the run starts.
+// KnownAtRunTime reports whether the expression uses the variable "results" or the run's id. Neither exists before the run starts.
 func (e *Expr) KnownAtRunTime() bool { return e != nil && e.runtime }
 
 // mentions records which variables the expression needs.
 func (e *Expr) mentions() {
-	uses, cheap := map[string]int{}, 0 // cheap counts node.id and node.cluster, which need no facts
+	uses, cheap := map[string]int{}, 0 // "cheap" counts the uses of node.id and node.cluster, which need no facts
 	for _, x := range parts(e.ast.Expr()) {
 		uses[x.AsIdent()]++
 		if field := fieldOf(x, "node"); field == "id" || field == "cluster" {

@@ -13,7 +13,8 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 )
 
-// maxPattern limits the instructions in a compiled regular expression. A match costs up to the instructions times the length of the text.
+// maxPattern limits the instructions in a compiled regular expression. In the worst case, a match runs every instruction for every
+// byte of the text.
 const maxPattern = 5_000
 
 // ErrLongPattern is the error of a pattern that would take too long to match.
@@ -22,7 +23,7 @@ var ErrLongPattern = errors.New("has a pattern that is too large (more than 5,00
 // Pattern is a compiled regular expression.
 type Pattern struct {
 	text string
-	size int // instructions
+	size int // number of instructions in the compiled pattern
 	*regexp.Regexp
 }
 

@@ -11,8 +11,8 @@ import (
 // Reader compiles the expressions and templates in the YAML of one document.
 type Reader struct {
 	Scope *Scope
-	// YAML collects the problems. Newer collects the problems that earlier versions did not detect, which are only warnings in a
-	// stored document.
+	// The YAML reader collects ordinary problems. The Newer reader collects problems that earlier versions did not detect, which
+	// are only warnings in a stored document.
 	YAML, Newer *yamltree.Reader
 	Roles       []ComparedRole // collected from all expressions read so far
 }
@@ -20,7 +20,7 @@ type Reader struct {
 // ComparedRole is a string that an expression compares with the role of a node.
 type ComparedRole struct {
 	Role string
-	Path string // of the expression, such as spec.stages[0].targets
+	Path string // the expression's path, such as spec.stages[0].targets
 }
 
 // Expr reads an expression of the stage with this index. It returns nil if v is missing or invalid.

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Origin says where a reading of an agent comes from. That decides which fields it has.
+// Origin is the source of an agent's health reading. It determines the reading's fields.
 type Origin int
 
 const (
@@ -63,7 +63,7 @@ func readingShape(name string, origin Origin) *shape {
 // ReadingName matches the names of readings.
 var ReadingName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
 
-// CanNameReading reports whether a name matches ReadingName, and has no meaning in CEL yet.
+// CanNameReading reports whether a name matches ReadingName, and is not reserved or predefined in CEL.
 func CanNameReading(name string) bool {
 	if !ReadingName.MatchString(name) || slices.Contains([]string{"math", "sets", "lists", "strings"}, name) {
 		return false
@@ -84,7 +84,8 @@ func Mentions(e *Expr, reading string) bool {
 	return slices.ContainsFunc(parts(e.ast.Expr()), func(x ast.Expr) bool { return x.AsIdent() == reading })
 }
 
-// Fact reads an expression over readings. A count may be written as a number. It returns nil if v is missing or invalid.
+// Fact compiles an expression that uses an agent's health readings. A count may be written as a number. It returns nil if v is
+// missing or invalid.
 func (r *Reader) Fact(v yamltree.Value, k Kind) *Expr {
 	if k == ForCount && v.IsInt() {
 		return r.compile(v, fmt.Sprint(v.Decode()), 0, k, 0)

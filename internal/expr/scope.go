@@ -42,19 +42,19 @@ type Scope struct {
 	shapes  map[string]*shape
 	stages  []Stage
 	node    *cel.Env // for expressions that are evaluated for one node
-	ended   *cel.Env // for expect
+	ended   *cel.Env // for a step's "expect" key
 	changed *cel.Env // for wait_for
 	cluster *cel.Env // for expressions that are evaluated for the cluster
 	left    int      // how many more expressions are allowed
 	bytes   int      // how many more bytes of expressions are allowed
 	// missed maps an unknown field to the type in which it was last looked up.
 	missed map[string]string
-	// hidden has the variables that expressions must not use, each with the reason.
+	// hidden maps each forbidden variable to the reason why expressions must not use it.
 	hidden   map[string]string
-	readings []string // the variables of a NewReadingScope
+	readings []string // the variable names, if NewReadingScope created this scope
 }
 
-// Hide forbids these variables in all expressions of the scope. The error message includes why.
+// Hide forbids these variables in all expressions of the scope. The error message includes the given reason.
 func (s *Scope) Hide(why string, variables ...string) {
 	s.hidden = map[string]string{}
 	for _, name := range variables {
@@ -118,7 +118,7 @@ func (s *Scope) extended(env **cel.Env, variable, of string) *cel.Env {
 	return *env
 }
 
-// must panics if the language cannot be declared. No input can cause that.
+// must panics if setting up the CEL environment has failed. User input cannot cause such a failure.
 func must[T any](declared T, err error) T {
 	if err != nil {
 		panic(fmt.Sprintf("declare the language of expressions: %v", err))
@@ -148,7 +148,7 @@ var language = sync.OnceValue(func() *cel.Env {
 	))
 })
 
-// provider makes the shapes of a scope known to CEL.
+// provider supplies a scope's object types to CEL.
 type provider struct {
 	types.Provider
 	scope *Scope

@@ -35,8 +35,8 @@ type shape struct {
 	fields map[string]*types.FieldType
 }
 
-// add adds a field. The optional function plain converts the field's value. If isSet returns false for the value, reading the field
-// returns the result of missing.
+// add adds a field. The optional callback plain() converts the field's value. If isSet() returns false for the value, reading the
+// field calls missing() instead.
 func (s *shape) add(name string, t *types.Type, plain func(any) any, isSet func(any) bool, missing func(object map[string]any) (any, error)) {
 	if s.fields == nil {
 		s.fields = map[string]*types.FieldType{}
@@ -180,7 +180,7 @@ func ClusterVar(id string, labels map[string]string) map[string]any {
 	return map[string]any{"id": id, "labels": newLabels(labels)}
 }
 
-// labels is a map in which a missing key reads as "". It has no Find method, because CEL would use that for has() too.
+// labels is a map in which a missing key reads as "". It has no Find method, because CEL would use Find for has() too.
 type labels struct{ labelsMap }
 
 type labelsMap interface {

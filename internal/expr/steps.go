@@ -35,7 +35,7 @@ func (s *Steps) Many() bool { return s.taken >= maxCost }
 // Spent reports whether no steps are left.
 func (s *Steps) Spent() bool { return s != nil && s.taken >= maxStepsInAll }
 
-// spend counts an evaluation. A plain expression does not track its cost, and counts as one step.
+// spend charges an evaluation to the budget. A simple expression (see plain()) does not track its cost, and counts as one step.
 func (s *Steps) spend(details *cel.EvalDetails) {
 	if s == nil {
 		return

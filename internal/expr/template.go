@@ -26,11 +26,11 @@ type Template struct {
 	root    part
 	exprs   []*Expr
 	secrets int  // the number of references to secrets
-	kind    Kind // of the expressions
+	kind    Kind // the kind of the template's expressions
 	written any
 }
 
-// NeedsFacts reports whether an expression reads more than node.id and node.cluster from node.
+// NeedsFacts reports whether an expression reads any node field other than node.id and node.cluster.
 func (t *Template) NeedsFacts() bool {
 	return t.any((*Expr).NeedsFacts)
 }
@@ -43,7 +43,7 @@ func (t *Template) NeedsAllNodes() bool {
 // NamesSecrets reports whether the agent has to resolve secrets.
 func (t *Template) NamesSecrets() bool { return t != nil && t.secrets > 0 }
 
-// SameTemplate reports whether two templates, which may be nil, were written alike.
+// SameTemplate reports whether two templates were written identically. Either may be nil.
 func SameTemplate(a, b *Template) bool {
 	return a == b || a != nil && b != nil && reflect.DeepEqual(a.written, b.written)
 }
@@ -52,8 +52,8 @@ func (t *Template) any(is func(*Expr) bool) bool { return t != nil && slices.Con
 
 // Resolve evaluates the expressions. A nil template gives an empty Document. The error is ErrAbsent if the result depends on an absent fact.
 //
-// secrets lists the positions at which args refers to a secret. At any other position, ${secret('name')} is plain text. Callers
-// must not modify args, because its constant parts are shared between calls.
+// The result "secrets" lists the positions at which args refers to a secret. At any other position, ${secret('name')} is plain
+// text. Callers must not modify args, because its constant parts are shared between calls.
 func (t *Template) Resolve(v Vars) (args record.Document, secrets []record.SecretRef, err error) {
 	return t.resolve(v, nil)
 }
@@ -201,8 +201,8 @@ func asText(v any) (string, error) {
 	return strings.TrimSuffix(b.String(), "\n"), nil
 }
 
-// Known returns a version of the template that a plan can evaluate. Values that depend on a started run are left unevaluated.
-// places lists their paths, such as peers[0].url.
+// Known returns a version of the template that a plan can evaluate. Values that depend on a started run are left unevaluated. The
+// result "places" lists their paths, such as peers[0].url.
 func (t *Template) Known() (known *Template, places []string) {
 	if t == nil || !t.any((*Expr).KnownAtRunTime) {
 		return t, nil
@@ -261,11 +261,11 @@ func (p textPart) written() string {
 	return b.String()
 }
 
-// Message is a text for people that may contain ${expressions} over params and run.
+// Message is a human-readable text that may contain ${expressions}. These can use only the variables "params" and "run".
 type Message struct {
 	source string
 	parts  part
-	most   int // characters
+	most   int // maximum length in characters
 }
 
 // Text evaluates the message. If that fails, it returns the message as it was written.

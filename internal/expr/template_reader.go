@@ -63,7 +63,7 @@ var otherTemplate = regexp.MustCompile(`\{\{-?\s*(params|node|nodes|run|results)
 func (r *Reader) textPart(v yamltree.Value, stage int, pointer string, t *Template) part {
 	var pieces textPart
 	var text strings.Builder
-	rest, at := v.Text(), 0 // at is the character index where rest begins
+	rest, at := v.Text(), 0 // "at" is the character index at which "rest" begins
 	skip := func(size int) {
 		at += utf8.RuneCountInString(rest[:size])
 		rest = rest[size:]
@@ -175,13 +175,13 @@ func stringEnd(s string, raw bool) int {
 	return -1
 }
 
-// maxSecrets is how often the args of a step may name a secret.
+// maxSecrets is the maximum number of secret references in a step's args.
 const maxSecrets = 100
 
 // secret is a ${secret('name')} in args. Only the agent knows its value, so the text stays as it was written.
 type secret struct {
 	text string
-	ref  record.SecretRef // At is set when the template is resolved
+	ref  record.SecretRef // ref.At is set when the template is resolved
 }
 
 // pointerEscapes escapes a key for a JSON Pointer.
@@ -218,7 +218,7 @@ func misusedSecret(k Kind) string {
 	return "secret can only be used in the args of a step, as ${secret('admin')}: the agent puts the value there, and no expression sees it"
 }
 
-// Message compiles a message. The limit on its characters applies both to the source and to the evaluated text.
+// Message compiles a message. The length limit applies both to the source and to the evaluated text.
 func (r *Reader) Message(v yamltree.Value, most, stage int) *Message {
 	text, ok := r.YAML.String(v, most)
 	if !ok {

@@ -38,7 +38,7 @@ func (l *link) set(down bool) {
 	l.down = down
 }
 
-// wait returns a channel to wait on while the link is down, else nil.
+// wait returns a channel that is closed when the link is restored, or nil if the link is up.
 func (l *link) wait() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

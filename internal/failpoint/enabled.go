@@ -22,7 +22,7 @@ var armed = struct {
 	points map[string]*action
 }{points: map[string]*action{}}
 
-// action sends a signal to this process when its point is passed the nth time.
+// action sends a signal to this process when execution reaches its failpoint for the nth time.
 type action struct {
 	nth    int
 	signal syscall.Signal

@@ -12,24 +12,24 @@
 // Such a build also disables the guarantees that REPLICANTE_BREAK lists, separated by commas.
 package failpoint
 
-// Points, in the order in which a decision passes them.
+// These are the failpoints of a replica, in the order in which a decision reaches them.
 const (
 	Elected   = "elected"   // a term has begun; no run is claimed
 	Claimed   = "claimed"   // all open runs are claimed; none has been advanced
-	Decided   = "decided"   // a decision was made; it is not in the store
-	Committed = "committed" // the decision is in the store; no effect of it has begun
-	Sending   = "sending"   // the request of an action is about to leave
+	Decided   = "decided"   // a decision was made, but is not stored yet
+	Committed = "committed" // the decision is stored, but none of its effects has started
+	Sending   = "sending"   // an action is about to be sent to an agent
 	Sent      = "sent"      // the agent has accepted the action
-	Answered  = "answered"  // the agent has reported the end of the action; the run does not know it
+	Answered  = "answered"  // the agent has reported the action's result, but the run has not processed it yet
 	Creating  = "creating"  // a run is about to be created
-	Created   = "created"   // the run is in the store; nothing advances it
-	Stamping  = "stamping"  // a run has ended; its records are about to be stamped
+	Created   = "created"   // the run is stored, but is not being advanced yet
+	Stamping  = "stamping"  // a run has ended; its records are about to be marked as finished
 )
 
-// Points of an agent.
+// These are the failpoints of an agent.
 const (
 	HandingOver = "handing over" // a driver is in the middle of a hand-over; one hand-over may pass this point several times
-	Restarted   = "restarted"    // an action has seen its datastore start again; the action has not ended
+	Restarted   = "restarted"    // the datastore has restarted, but the action has not ended yet
 )
 
 // Peers that a process can be cut off from.
@@ -40,7 +40,7 @@ const (
 	Replica = "replica" // the other replicas
 )
 
-// Values that a build with the tag may replace.
+// These name the values that a build with the failpoints tag may replace.
 const (
 	EtcdOptions   = "etcd options"   // the options of the etcd client
 	StoreOptions  = "store options"  // the options of the MongoDB client

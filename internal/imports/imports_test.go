@@ -13,10 +13,10 @@ import (
 
 const module = "github.com/replicante-io/playbooks/"
 
-// ctl is the folder of the packages of replictl.
+// ctl is the folder that contains replictl's packages.
 const ctl = "cmd/replictl/internal/"
 
-// drivers is the folder of the drivers of datastores.
+// drivers is the folder that contains the datastore drivers.
 const drivers = "agent/internal/driver/"
 
 // allowed lists the packages of this module that each package may import. An unlisted package uses the entry of its nearest listed
@@ -131,7 +131,7 @@ var allowed = map[string][]string{
 	"web": {},
 
 	"tests/storetest":           {"record", "store", "tests/wait"},
-	"tests/apitest":             {"api", "election", "internal/transport", "playbook", "record", "store", "tests/storetest"}, // for tests of its clients
+	"tests/apitest":             {"api", "election", "internal/transport", "playbook", "record", "store", "tests/storetest"}, // used by the tests of API clients
 	"tests/openapi":             {"api", "tests/apitest"},
 	"tests/testenv":             {"api/client", "internal/transport", "record", "tests/robustness/cluster", "tests/wait"},
 	"tests/example":             {"api/client", "record", "tests/testenv", "tests/wait"},
@@ -158,7 +158,7 @@ var allowed = map[string][]string{
 
 var everything = []string{"*"}
 
-// only restricts third-party imports. It maps an import path prefix to the packages of this module that may use it.
+// only is the allowlist for third-party imports. It maps an import path prefix to the packages of this module that may use it.
 var only = map[string][]string{
 	"go.etcd.io/etcd/client/":               {"election", "membership", "internal/etcd", "cmd/internal", "tests/etcdtest", drivers + "etcd"},
 	"go.etcd.io/etcd/server/":               {"internal/etcd", "tests/robustness"},
@@ -193,7 +193,7 @@ type pkg struct {
 	Dir            string
 }
 
-// listings caches the results of list by their patterns. The tests do not run in parallel.
+// listings caches the results of list(), keyed by pattern. It needs no lock, because the tests do not run in parallel.
 var listings = map[string][]pkg{}
 
 func list(t *testing.T, patterns ...string) []pkg {
@@ -230,7 +230,7 @@ func goList(t *testing.T, patterns []string) []pkg {
 	}
 }
 
-// under reports whether path is one of places or below one of them.
+// under reports whether a path equals one of the given folders, or is inside one.
 func under(path string, places []string) bool {
 	return slices.ContainsFunc(places, func(place string) bool {
 		return place == "*" || path == place || strings.HasPrefix(path, strings.TrimSuffix(place, "/")+"/")
@@ -315,7 +315,7 @@ func TestNoImportRunsUpward(t *testing.T) {
 }
 
 func TestWhatOnlyTestsUseStandsUnderTests(t *testing.T) {
-	const statustest, recorded = drivers + "statustest", drivers + "recorded" // Go does not let a package under tests import a driver
+	const statustest, recorded = drivers + "statustest", drivers + "recorded" // Go does not let a package under tests/ import a driver, which is internal
 	for _, p := range list(t, "./...") {
 		path := strings.TrimPrefix(p.ImportPath, module)
 		for _, imported := range p.Imports {
@@ -352,7 +352,7 @@ func TestWhatRendersForATerminalKnowsNeitherFlagsNorAClient(t *testing.T) {
 	}
 }
 
-// Without the build tag, package failpoint must import too little to have any effect.
+// Without the build tag, package failpoint must not import anything that would let it inject a fault.
 func TestFailpointsDoNothingWithoutTheirTag(t *testing.T) {
 	for _, p := range list(t, "./internal/failpoint") {
 		if !slices.Equal(p.Imports, []string{"context", "net", "time"}) {

@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// owned are the types whose fields only the ledger assigns.
+// owned lists the types whose fields only the ledger may modify.
 var owned = []string{
 	"record.Run", "record.RunStage", "record.StageGroup", "record.RunRollback", "record.RunNode", "record.NodeStage", "record.NodeChange",
 	"record.Action", "record.Wait", "ledger.Ledger", "ledger.Records", "ledger.Node", "ledger.Group",
@@ -68,7 +68,8 @@ func newChecker(t *testing.T) checker {
 	return checker{set, importer.ForCompiler(set, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })}
 }
 
-// changes returns the positions at which a package modifies a record. sources is keyed by file name. A nil source is read from disk.
+// changes returns the positions at which a package modifies a record. The sources are keyed by file name. A nil source is read
+// from disk.
 func (c checker) changes(t *testing.T, sources map[string]any) (found []token.Position) {
 	var files []*ast.File
 	for name, source := range sources {

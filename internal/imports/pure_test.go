@@ -129,7 +129,8 @@ func TestALeaderReadsTheTimeFromTheClockOfItsTerm(t *testing.T) {
 	}
 }
 
-// function describes one declaration. uses has the names that it mentions, and clock has the clock functions that it uses.
+// function describes one declaration. The field "uses" lists the names that it mentions, and the field "clock" lists the clock
+// functions that it uses.
 type function struct {
 	name, where string
 	uses, clock []string
@@ -171,7 +172,8 @@ func parse(t *testing.T, pkg, path string) []function {
 			if call, ok := n.(*ast.CallExpr); ok && strings.HasSuffix(types.ExprString(call.Fun), ".Now") {
 				f.uses = append(f.uses, "Now")
 			}
-			// In the engine, Now is a field of the ledger unless it is called. No package of the controller may even mention record.Now.
+			// In the engine, only a call of Now() counts, because the ledger also has a field named Now. Any reference to
+			// record.Now is forbidden in the controller's packages.
 			if name, ok := n.(*ast.Ident); ok && (name.Name != "Now" || !strings.HasPrefix(pkg, "controller/")) {
 				f.uses = append(f.uses, name.Name)
 			}

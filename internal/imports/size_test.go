@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// maxFunctionLines bounds the functions of the engine.
+// maxFunctionLines is the maximum length of a function in the engine.
 const maxFunctionLines = 60
 
 func TestThePolicyHasSmallFunctions(t *testing.T) {

@@ -14,7 +14,7 @@ type Authority struct {
 	programs string
 }
 
-// NewAuthority creates the certificate authority of an installation. programs is the directory that contains replicore.
+// NewAuthority creates the certificate authority of an installation. The argument "programs" is the directory that contains replicore.
 func NewAuthority(ctx context.Context, programs, dir, installation string) (*Authority, error) {
 	a := &Authority{Dir: dir, programs: programs}
 	_, err := a.run(ctx, "init", "--installation", installation)
@@ -38,7 +38,7 @@ func (a *Authority) run(ctx context.Context, args ...string) (string, error) {
 // Roots returns the file with the certificates to trust.
 func (a *Authority) Roots() string { return filepath.Join(a.Dir, "ca.crt") }
 
-// Pair returns the files that were issued for a name.
+// Pair returns the paths of the certificate and key that were issued for a name.
 func (a *Authority) Pair(name string) (certificate, key string) {
 	base := filepath.Join(a.Dir, strings.ReplaceAll(name, "/", "-"))
 	return base + ".crt", base + ".key"

@@ -21,11 +21,11 @@ import (
 // Config describes the replicas of an installation.
 type Config struct {
 	Dir      string // directory for all files that the replicas write
-	Programs string // directory of replicore
+	Programs string // the directory that contains the replicore binary
 	Replicas int
 
 	Store, Database string   // URL of the primary store, and the database in it
-	Endpoints       []string // of etcd
+	Endpoints       []string // etcd endpoints
 	LeaseTTL        time.Duration
 	// EtcdYAML holds extra entries for the etcd mapping, and must start with a comma. ReplicaYAML is appended to the config file.
 	EtcdYAML, ReplicaYAML string
@@ -43,7 +43,7 @@ type Installation struct {
 	Token string     // the admin token from LogIn; empty if no login is required
 }
 
-// Tester names a replica certificate that is issued for the program that started the installation.
+// Tester is the name in the replica certificate that the calling test or benchmark uses.
 const Tester = "tester"
 
 // Start starts the replicas and waits until all are serving. If it fails, it stops them all.
@@ -71,7 +71,7 @@ func (in *Installation) start(ctx context.Context) error {
 	return in.LogIn(ctx)
 }
 
-// makeAuthority sets Peers, and returns the credentials of a client that trusts it. Without TLS it does nothing.
+// makeAuthority creates the CA in the field Peers, and returns client credentials that trust this CA. Without TLS it does nothing.
 func (in *Installation) makeAuthority(ctx context.Context) (_ *transport.Credentials, err error) {
 	if !in.TLS {
 		return nil, nil
@@ -102,7 +102,7 @@ func (in *Installation) Servers() (urls []string) {
 	return urls
 }
 
-// URL returns the address of a server of the installation.
+// URL returns the base URL for the server on the given port.
 func (c *Config) URL(port int) string {
 	if c.TLS {
 		return fmt.Sprintf("https://127.0.0.1:%d", port)
@@ -110,7 +110,8 @@ func (c *Config) URL(port int) string {
 	return fmt.Sprintf("http://127.0.0.1:%d", port)
 }
 
-// NewMember describes a program whose output goes to <dir>/<name>.log. The program counts as serving once a GET of probe returns 200.
+// NewMember describes a program whose output goes to <dir>/<name>.log. The program counts as serving once a GET of the probe path
+// returns 200.
 func (in *Installation) NewMember(name, program, probe string, port int, args ...string) *Member {
 	m := &Member{Name: name, Port: port, URL: in.URL(port), Client: in.Client,
 		Program: filepath.Join(in.Programs, program), Args: args, Env: in.Env, Log: filepath.Join(in.Dir, name+".log")}
@@ -127,7 +128,7 @@ func (in *Installation) Configured(name, program, probe string, port int, yaml s
 	return in.NewMember(name, program, probe, port, append(args, "--config", file)...), os.WriteFile(file, []byte(yaml), 0o600)
 }
 
-// StartReplicas starts the replicas and waits until all are serving. It calls prepare on each replica before starting it.
+// StartReplicas starts the replicas and waits until all are serving. It calls prepare() on each replica before starting it.
 func (in *Installation) StartReplicas(ctx context.Context, prepare func(*Member)) error {
 	for i := range in.Config.Replicas {
 		m, err := in.newReplica(ctx, fmt.Sprintf("core-%d", i+1))
@@ -171,7 +172,7 @@ log: {level: debug, format: json}
 `, name, port, strings.Join(in.Endpoints, ", "), in.LeaseTTL, in.EtcdYAML, in.Store, in.Database, in.ReplicaYAML), "server")
 }
 
-// LogIn makes the first token of an administrator, and waits until every replica accepts it.
+// LogIn creates the first admin token, and waits until every replica accepts it.
 func (in *Installation) LogIn(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()

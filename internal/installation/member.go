@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// StartTimeout bounds the start of a server on a busy machine.
+// StartTimeout is how long a server may take to start, even on a busy machine.
 const StartTimeout = 90 * time.Second
 
 // Member is one program of an installation. It can be restarted after it exits. It is not safe for concurrent use.
@@ -16,7 +16,7 @@ type Member struct {
 	*Process // the most recently started process
 	Name     string
 	Port     int
-	URL      string // of its HTTP interface
+	URL      string // the base URL of the program's HTTP server
 	Client   *http.Client
 	// Serves returns nil once the program serves.
 	Serves func(context.Context) error
@@ -26,7 +26,7 @@ type Member struct {
 	Log       string // the file for its output
 }
 
-// Launch starts the program without waiting until it serves. It must not be running.
+// Launch starts the program without waiting until it serves. The program must not already be running.
 func (m *Member) Launch() error {
 	if m.Running() {
 		return fmt.Errorf("%s is running already", m.Name)

@@ -16,13 +16,14 @@ import (
 // port free.
 const firstPort, lastPort = 17000, 31999
 
-// reserved holds a locked file for each port of this process, so that other processes take other ports.
+// reserved holds a file lock for each port that this process has reserved, so that other processes avoid those ports.
 var reserved struct {
 	sync.Mutex
 	files []*os.File
 }
 
-// FreePort returns an unused TCP port on loopback. It reserves the port against all other calls on this machine until this process exits.
+// FreePort returns an unused TCP port on loopback. Until this process exits, no other call of FreePort on this machine returns the
+// same port.
 func FreePort() (int, error) {
 	folder := filepath.Join(os.TempDir(), fmt.Sprintf("replicante-test-ports-%d", os.Getuid()))
 	if err := os.MkdirAll(folder, 0o700); err != nil {

@@ -19,11 +19,12 @@ import (
 type Process struct {
 	Cmd  *exec.Cmd
 	log  string
-	from int64 // where its output begins in log
+	from int64 // the offset in the log file at which this process's output begins
 	done chan struct{}
 }
 
-// StartProcess runs a program that appends its output to the file log, with env added to this process's environment.
+// StartProcess starts a program, and appends its output to the given log file. The program inherits this process's environment,
+// plus env.
 func StartProcess(log string, env []string, program string, args ...string) (*Process, error) {
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -40,8 +41,8 @@ func StartProcess(log string, env []string, program string, args ...string) (*Pr
 	p.Cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	started := make(chan error, 1)
 	go func() {
-		// The kernel sends Pdeathsig when the thread that started the child ends, so that thread stays until the
-		// child has ended (golang.org/issue/27505).
+		// The kernel sends Pdeathsig as soon as the parent thread exits. Keep this thread alive until the child has exited
+		// (golang.org/issue/27505).
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := p.Cmd.Start()
@@ -85,7 +86,7 @@ func (p *Process) LogTail() string {
 	return strings.Join(lines[max(0, len(lines)-20):], "\n")
 }
 
-// Running reports whether the program has started and not ended. A frozen program still runs. The receiver may be nil.
+// Running reports whether the program has started and not ended. A frozen program counts as running. The receiver may be nil.
 func (p *Process) Running() bool {
 	if p == nil {
 		return false
@@ -98,7 +99,7 @@ func (p *Process) Running() bool {
 	}
 }
 
-// Until calls try, with a pause between calls, until it succeeds, ctx ends, or the program ends.
+// Until calls try() repeatedly, with a pause between calls, until try() succeeds, ctx ends, or the program ends.
 func (p *Process) Until(ctx context.Context, pause time.Duration, try func() error) error {
 	for {
 		switch err := try(); {

@@ -12,7 +12,7 @@ import (
 const (
 	// maxName is the maximum length, in bytes, of the key path in an error.
 	maxName = 120
-	// fewKeys is the number of keys up to which a linear search is used instead of a map.
+	// fewKeys is the threshold above which an object's keys are looked up in a map instead of by linear search.
 	fewKeys = 16
 )
 

@@ -139,7 +139,7 @@ func (Any) jsonSchema() map[string]any { return map[string]any{} }
 func (t OneOf) jsonSchema() map[string]any {
 	var alternatives, days []any
 	for _, one := range t {
-		if _, isDuration := one.(Duration); isDuration { // flatten its two patterns into the list; the form with days goes last, so released positions stay the same
+		if _, isDuration := one.(Duration); isDuration { // add both duration patterns; the one with days goes last, to keep the positions in released schemas
 			one, days = Text{Pattern: duration.Plain}, []any{Text{Pattern: duration.Long}.jsonSchema()}
 		}
 		alternatives = append(alternatives, one.jsonSchema())

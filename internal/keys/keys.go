@@ -28,7 +28,7 @@ type Key struct {
 	Default  any    // in the form that the parser returns; nil if there is no fixed default
 	Of       string // if this key is an alias, the name of the main key
 	Unset    string // describes the default in words, such as "all nodes", if Default is not enough
-	Example  string // for the reference: YAML that uses the key, relative to the mapping that the page describes
+	Example  string // example YAML for the reference page, relative to the mapping that the page describes
 	See      string // for the reference: Markdown links to longer explanations
 }
 
@@ -71,7 +71,7 @@ type List struct {
 	Empty bool // an empty list is allowed too
 }
 
-// Map is a mapping whose keys the author of the document chooses.
+// Map is a mapping with user-defined keys.
 type Map struct {
 	Of          Type
 	Names       *regexp.Regexp // the pattern for keys; nil if any key is allowed

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra/doc"
 )
 
-// Main writes the files below the share directory that the first argument names, and exits.
+// Main writes the man pages and completions, and exits. The first command-line argument is the target "share" directory.
 func Main(root *cobra.Command) {
 	err := errors.New("give one argument, a directory such as /usr/share")
 	if len(os.Args) == 2 {

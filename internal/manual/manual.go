@@ -1,4 +1,4 @@
-// Package manual shows the documents of this version as web pages, with a search. The pages work without scripts.
+// Package manual serves this version's documentation as searchable web pages. The pages work without scripts.
 package manual
 
 import (
@@ -48,7 +48,7 @@ type Manual struct {
 	sections func() []section
 }
 
-// New returns a Manual that serves documents, which must have the same layout as the repository.
+// New returns a Manual that serves the given file system, which must have the same layout as the repository.
 func New(documents fs.FS, version string) *Manual {
 	m := &Manual{documents: documents, version: version}
 	m.sections = sync.OnceValue(m.allSections)
@@ -62,7 +62,7 @@ type view struct {
 	Query          string
 	Found          []found       // the search results
 	Searched       bool          // the page shows search results
-	Outline        []heading     // of the document
+	Outline        []heading     // the document's headings
 	Moved          []moved       // headings that have moved to other pages
 	Body           template.HTML // safe, because goldmark does not pass raw HTML through
 }

@@ -15,7 +15,7 @@ var movedText string
 // moved is a heading that has moved to URL. An empty ID means the whole page.
 type moved struct{ ID, URL string }
 
-// moves has the moved headings of each file.
+// moves maps each file to the headings that have moved out of it.
 var moves = sync.OnceValue(func() map[string][]moved {
 	all := map[string][]moved{}
 	for line := range strings.Lines(movedText) {

@@ -18,16 +18,16 @@ func New(first, most time.Duration) *Backoff {
 	return &Backoff{policy}
 }
 
-// Next returns the delay before the next attempt. Use it instead of Wait to wait for other events at the same time.
+// Next returns the delay before the next attempt. Use it instead of Wait() if you need to select on other events too.
 func (b *Backoff) Next() time.Duration { return b.policy.NextBackOff() }
 
-// Wait waits before the next try. It returns false when ctx ended first.
+// Wait sleeps until the next attempt is due. It returns false if ctx ends first.
 func (b *Backoff) Wait(ctx context.Context) bool { return Sleep(ctx, b.Next()) }
 
 // Reset makes the next wait short again, after a success.
 func (b *Backoff) Reset() { b.policy.Reset() }
 
-// Sleep waits for d. It returns false when ctx ended first.
+// Sleep waits for d. It returns false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -13,7 +13,7 @@ import (
 // Kinds are the kinds of files, in the order in which they are listed.
 var Kinds = []string{"playbook", "schedule", "freeze", "cluster", "campaign", "replicore", "repliagent"}
 
-// Table returns the table of keys for a kind, or nil if the kind is unknown. Pass playbook.Keys as documents.
+// Table returns the table of keys for a kind, or nil if the kind is unknown. Pass playbook.Keys as the second argument.
 func Table(kind string, documents func(kind string) *keys.Mapping) *keys.Mapping {
 	switch {
 	case kind == "replicore":

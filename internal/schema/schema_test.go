@@ -150,7 +150,7 @@ func TestTheParserAndTheSchemaAgreeOnRandomDocuments(t *testing.T) {
 	}
 }
 
-// A template that has no value for a key often writes "".
+// Templating tools often write "" for a key that has no value.
 func TestTheSchemaAcceptsEveryEmptyStringThatTheParserAccepts(t *testing.T) {
 	for _, kind := range []string{"replicore", "repliagent"} {
 		compiled := compile(t, kind)
@@ -168,7 +168,7 @@ func TestTheSchemaAcceptsEveryEmptyStringThatTheParserAccepts(t *testing.T) {
 	}
 }
 
-// emptyEachString calls check once for each string in the mappings of a document, while that string is empty.
+// emptyEachString sets each string in a document's mappings to "" in turn, and calls check() each time.
 func emptyEachString(document any, check func()) {
 	switch document := document.(type) {
 	case []any:
@@ -296,7 +296,7 @@ func changedAnywhere(t *rapid.T, document any) any {
 	return replaced(t, document, &at)
 }
 
-// places counts value and all values nested in it.
+// places counts the given value and all values nested in it.
 func places(value any) int {
 	count := 1
 	switch value := value.(type) {

@@ -9,8 +9,8 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 )
 
-// Notify tells systemd that the daemon is ready, and then feeds the watchdog whenever alive returns true. When ctx ends, it tells
-// systemd that the daemon is stopping, and returns.
+// Notify tells systemd that the daemon is ready, and then feeds the watchdog whenever alive() returns true. When ctx ends, it
+// tells systemd that the daemon is stopping, and returns.
 func Notify(ctx context.Context, alive func(context.Context) bool) {
 	_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // if this fails, the unit fails to start and systemd logs that
 	defer func() { _, _ = daemon.SdNotify(false, daemon.SdNotifyStopping) }()

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/systemd"
 )
 
-// listen listens as systemd does for a unit with a watchdog, and returns what it receives.
+// listen simulates systemd's notification socket for a unit with a watchdog. It returns a channel of the received messages.
 func listen(t *testing.T, watchdog time.Duration) <-chan string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "notify")

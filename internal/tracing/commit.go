@@ -81,7 +81,7 @@ func (t *Tracer) batch(spans *runSpans, run string, event *record.Event, about [
 		spans.batches[key] = event.TS
 	case record.EventBatchFinished:
 		start, seen := spans.batches[key]
-		if !seen { // an earlier leader opened it
+		if !seen { // an earlier leader opened the batch
 			start = spans.since
 		}
 		delete(spans.batches, key)

@@ -3,8 +3,8 @@
 // Each operator command, batch and step attempt has a root span with the attribute run.id. Spans are built from commits, so no
 // tracing state has to be passed to the next leader.
 //
-// Trace and span IDs are derived from the traced object, so every replica computes the same IDs. An action's command receives them
-// in TRACEPARENT, and can continue the trace before the span is sent.
+// Trace and span IDs are derived from the traced object, so every replica computes the same IDs. An action's command receives the
+// IDs in TRACEPARENT, and can continue the trace before the span is sent.
 package tracing
 
 import (
@@ -30,7 +30,7 @@ import (
 // errorLogInterval is the minimum time between two log lines about export errors.
 const errorLogInterval = 10 * time.Minute
 
-// Tracer makes spans. A nil Tracer makes none.
+// Tracer creates spans. A nil Tracer does nothing.
 type Tracer struct {
 	provider *sdk.TracerProvider
 	tracer   trace.Tracer
@@ -40,8 +40,9 @@ type Tracer struct {
 	runs map[string]*runSpans
 }
 
-// FromEnvironment returns nil if neither OTEL_EXPORTER_OTLP_ENDPOINT nor OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is set, or if traces are switched off.
-// The SDK reads its other settings from the environment itself.
+// FromEnvironment creates a Tracer from the environment. It returns nil if neither OTEL_EXPORTER_OTLP_ENDPOINT nor
+// OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is set, or if traces are switched off. The SDK reads its other settings from the environment
+// itself.
 func FromEnvironment(ctx context.Context, name, version string, log hclog.Logger) (*Tracer, error) {
 	if os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") == "" && os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") == "" {
 		return nil, nil

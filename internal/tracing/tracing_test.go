@@ -140,7 +140,7 @@ func TestASamplerTakesItsShareOfTheTraces(t *testing.T) {
 	}
 }
 
-// TestABatchThatFailedHasASpanThatSaysSo holds regardless of which leader sends the span.
+// TestABatchThatFailedHasASpanThatSaysSo checks that the span reports the failure, whichever leader sends it.
 func TestABatchThatFailedHasASpanThatSaysSo(t *testing.T) {
 	got := make(chan []byte, 1)
 	traces := tracer(t, func(_ http.ResponseWriter, r *http.Request) {

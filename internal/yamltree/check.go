@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	maxNodes    = 100_000 // values of a document, with every alias expanded
-	maxExpanded = 4 << 20 // bytes of a document's values, with every alias expanded
+	maxNodes    = 100_000 // maximum number of values in a document, after expanding aliases
+	maxExpanded = 4 << 20 // maximum total size of the values in bytes, after expanding aliases
 
 	// MaxDepth is how deep lists and mappings may be nested.
 	MaxDepth = 64
 )
 
-// check runs the checks that apply to all documents, and reports whether the document is safe to walk. It is not safe if its
+// check runs the checks that apply to all documents, and reports whether the document is safe to walk. A document is unsafe if its
 // aliases form a cycle or expand to too much data.
 func (r *Reader) check(root *yaml.Node) bool {
 	c := &treeCheck{Reader: r, sizes: map[*yaml.Node]treeSize{}}
@@ -212,8 +212,8 @@ func (r *Reader) plain(v Value) bool { return v.node.Style == 0 && r.text != nil
 
 // checkAmbiguous reports an unquoted string that some YAML parsers read as another type. It returns true if v has no problem.
 //
-// hint suggests an alternative to quoting. An empty hint means that a string is expected. In that case "y" and "n" are accepted,
-// because they are booleans only in the YAML 1.1 specification, not in practice.
+// The hint suggests an alternative to quoting. An empty hint means that a string is expected. In that case "y" and "n" are
+// accepted, because they are booleans only in the YAML 1.1 specification, not in practice.
 func (r *Reader) checkAmbiguous(v Value, hint string) bool {
 	if !r.plain(v) {
 		return !r.Reported(v)

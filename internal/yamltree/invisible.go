@@ -77,7 +77,7 @@ func (r *Reader) notVisible(v Value) (at int, found rune) {
 	if at, _ := Invisible(text); at < 0 {
 		return -1, 0
 	}
-	var source *scalarReader // nil if the string has no escapes, or its source cannot be followed
+	var source *scalarReader // nil if the string has no escapes, or its source text cannot be located
 	if r.text != nil && v.node.Style&yaml.DoubleQuotedStyle != 0 {
 		r.followed++
 		if r.followed > 2*maxProblems { // limit the work, because each call scans the whole line
@@ -118,8 +118,8 @@ func invisibleProblem(c rune) string {
 	return fmt.Sprintf(`has a %s here: replace it with a space, or remove it; if it is meant, write "\u%04x" in double quotes`, nameInvisible(c), c)
 }
 
-// hides reports whether rest begins with an invisible character or an unusual space. Joiners, variation selectors, fillers and wide
-// spaces are allowed after a non-ASCII character, because many scripts and emoji need them.
+// hides reports whether the remaining text begins with an invisible character or an unusual space. Joiners, variation selectors,
+// fillers and wide spaces are allowed after a non-ASCII character, because many scripts and emoji need them.
 func hides(before rune, rest string) bool {
 	const keycap, blankBraille = "\ufe0f\u20e3", 0x2800
 	switch c, _ := utf8.DecodeRuneInString(rest); {

@@ -11,8 +11,8 @@ import (
 
 const byteOrderMark = '\ufeff'
 
-// maxUTF16 is the size of the longest UTF-16 text that is decoded. A longer text may have been truncated by the caller, and
-// decoding could shrink it enough to pass the caller's size check.
+// maxUTF16 is the size limit for decoding UTF-16. Longer input is left as it is, because the caller may have truncated it.
+// Decoding could shrink such input enough to pass the caller's size check.
 const maxUTF16 = 32 << 10
 
 // Trim removes byte-order marks and whitespace around a value. If the value has a UTF-16 byte-order mark, as Windows PowerShell

@@ -36,7 +36,7 @@ func invisibleRemedy(r rune) string {
 	return "replace it with a space, or remove it"
 }
 
-// innerMark is a byte order mark at the start of a later document, before or after its ---.
+// innerMark matches a byte order mark directly before or after the "---" that starts another document.
 var innerMark = regexp.MustCompile(`(?m)^(---(?:[ \t].*)?\r?\n(?:[ \t]*(?:#.*)?\r?\n)*)\x{feff}|^\x{feff}(---|#|%YAML)`)
 
 // withoutInnerMarks removes the byte order marks left by concatenating files. YAML allows a mark before each document, but the
@@ -85,7 +85,7 @@ func (c *treeCheck) checkVisible(n *yaml.Node, key bool) {
 		place.Column, nameInvisible(r), invisibleRemedy(r))
 }
 
-// checkSpaceAfterColon reports {a:1}, which is a key without a value.
+// checkSpaceAfterColon reports {a:1}, which YAML parses as the key "a:1" without a value.
 func (c *treeCheck) checkSpaceAfterColon(key, value *yaml.Node) {
 	colon := strings.IndexByte(key.Value, ':')
 	if c.text == nil || c.reported[key] || key.Style != 0 || colon < 1 || !isNull(value) || value.Value != "" {
@@ -187,7 +187,7 @@ func (t *text) mistake(line int) (at, column int, hint string) {
 	return line, 0, ""
 }
 
-// unquoted returns line with its quoted text blanked out and its comment removed. It assumes that quotes do not span lines.
+// unquoted returns the line with its quoted text blanked out and its comment removed. It assumes that quotes do not span lines.
 func unquoted(line string) string {
 	out, quote := []byte(line), byte(0)
 	for i := 0; i < len(out); i++ {

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Object is a mapping whose keys are read one by one. End reports the keys that were not read.
+// Object is a mapping whose keys are read one by one. End() reports the keys that were not read.
 type Object struct {
 	reader  *Reader
 	mapping Value
@@ -17,7 +17,7 @@ type Object struct {
 	keys    map[string]*yaml.Node
 	values  map[string]*yaml.Node
 	asked   []string
-	ignored string // End accepts all keys with this prefix
+	ignored string // End() accepts all keys with this prefix
 }
 
 // Object starts reading a mapping. If v is not a mapping, it reports a problem and returns an empty object and false.
@@ -56,7 +56,7 @@ func (o *Object) Get(key string) Value {
 // Untyped returns the value of a key without any checks. The value may be null.
 func (o *Object) Untyped(key string) Value { return Value{o.values[key], join(o.mapping.path, key)} }
 
-// Need returns the value of a required key. If the key is missing, it reports a problem that includes hint.
+// Need returns the value of a required key. If the key is missing, it reports a problem that includes the hint.
 func (o *Object) Need(key, hint string) Value {
 	if o.values[key] == nil && o.mapping.IsMapping() {
 		o.reader.Add(o.Key(key), CodeMissing, "is missing; %s", hint)
@@ -73,7 +73,7 @@ func (o *Object) Key(name string) Value {
 	return Value{place, join(o.mapping.path, name)}
 }
 
-// Expect makes End accept these keys even if they are never read. End's error message lists the keys in this order.
+// Expect makes End() accept these keys even if they are never read. The error for an unknown key lists them in this order.
 func (o *Object) Expect(keys ...string) {
 	for _, key := range keys {
 		if !slices.Contains(o.asked, key) {
@@ -101,11 +101,11 @@ func (o *Object) TrueAsText() {
 	}
 }
 
-// Ignore makes End accept all keys that begin with prefix.
+// Ignore makes End() accept all keys with the given prefix.
 func (o *Object) Ignore(prefix string) { o.ignored = prefix }
 
-// End reports the keys that were neither expected nor read. The message suggests known keys, unless hint returns better advice for
-// the key. hint may be nil.
+// End reports the keys that were neither expected nor read. The message suggests known keys, unless the optional callback hint()
+// returns better advice for the key.
 func (o *Object) End(hint func(key string) string) {
 	for _, key := range o.names {
 		if slices.Contains(o.asked, key) || o.ignored != "" && strings.HasPrefix(key, o.ignored) {

@@ -15,8 +15,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Parse parses a YAML or JSON text of at most limit bytes, and returns the roots of its documents. It skips documents that are
-// empty or unsafe to walk. Problems are collected in the returned Reader. The file name is used only in messages.
+// Parse parses a YAML or JSON text up to the given size limit in bytes, and returns the roots of its documents. It skips documents
+// that are empty or unsafe to walk. Problems are collected in the returned Reader. The file name is used only in messages.
 func Parse(file string, data []byte, limit int) (*Reader, []Value) {
 	r := &Reader{file: file}
 	content, problem := decode(data, limit)
@@ -54,7 +54,7 @@ func Load(value any) (*Reader, Value, error) {
 	return r, Value{node: root}, nil
 }
 
-// decode returns data as a string, or the reason why it is not text.
+// decode converts the data to a string. It returns a problem if the data is not valid text.
 func decode(data []byte, limit int) (string, *record.Problem) {
 	if len(data) > limit {
 		return "", &record.Problem{Line: 1, Column: 1, Code: CodeTooLarge,
@@ -142,10 +142,10 @@ func (t *text) syntaxError(failure string) *record.Problem {
 // the start of the enclosing list or mapping.
 var linePrefix = regexp.MustCompile(`^(?:line \d+: )?`)
 
-// scan calls found with the root of each document. It returns the parser's error message, or "" on success.
+// scan calls found() with the root of each document. It returns the parser's error message, or "" on success.
 func scan(content string, found func(root *yaml.Node)) (failure string) {
 	defer func() {
-		// The parser panics on a few texts with comments in odd places. Such a text must not end the program.
+		// The parser panics on a few texts with comments in odd places. Such input must not crash the program.
 		if panicked := recover(); panicked != nil {
 			failure = fmt.Sprint(panicked)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
-// String reads a string of at most limit characters. It rejects values that some YAML parsers read as another type. If v is
-// missing, it returns "" and reports no problem.
+// String reads a string up to the given length limit in characters. It rejects values that some YAML parsers read as another type.
+// If v is missing, it returns "" and reports no problem.
 func (r *Reader) String(v Value, limit int) (s string, ok bool) {
 	if !v.Given() {
 		return "", false
@@ -94,7 +94,7 @@ func (r *Reader) Duration(v Value) (d time.Duration, ok bool) {
 	return d, true
 }
 
-// ParseDuration reads a duration such as 30s. The error says how to write one.
+// ParseDuration reads a duration such as 30s. The error says how to write a valid duration.
 func ParseDuration(s string) (time.Duration, error) {
 	d, err := duration.Parse(s)
 	if err != nil {
@@ -148,8 +148,8 @@ func Choice[T ~string](r *Reader, v Value, choices ...T) (choice T, ok bool) {
 	return T(v.Text()), true
 }
 
-// List calls item for each element of a list. It reports a problem if the list is empty or longer than limit. If v is missing, it
-// does nothing.
+// List calls item() for each element of a list. It reports a problem if the list is empty or longer than the limit. If v is
+// missing, it does nothing.
 func (r *Reader) List(v Value, limit int, items string, item func(i int, v Value)) {
 	if !v.Given() {
 		return

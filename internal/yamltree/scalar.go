@@ -12,7 +12,7 @@ type scalarReader struct {
 	content string
 	at      int
 	style   yaml.Style
-	indent  int // of a block scalar
+	indent  int // the indentation of a block scalar
 	breaks  int // folded line breaks that the value still has to match
 }
 
@@ -109,7 +109,7 @@ func (r *scalarReader) fold(c rune) bool {
 	return c == '\n'
 }
 
-// escape moves past an escape of a double-quoted scalar.
+// escape advances past an escape sequence in a double-quoted scalar.
 func (r *scalarReader) escape(c rune) bool {
 	rest := r.rest()
 	if len(rest) < 2 {

@@ -41,7 +41,7 @@ func beginsDocument(line string) bool {
 	return found && (rest == "" || rest[0] == ' ' || rest[0] == '\t')
 }
 
-// meansAlone reports whether source, parsed on its own, is a single document equal to root.
+// meansAlone reports whether the source text parses on its own to a single document that equals the given root.
 func meansAlone(source string, root Value) bool {
 	reader, alone := Parse("", []byte(source), len(source))
 	return len(reader.problems) == 0 && len(alone) == 1 && reflect.DeepEqual(alone[0].Decode(), root.Decode())

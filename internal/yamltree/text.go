@@ -45,7 +45,7 @@ func lineBreak(s string) int {
 	return 0
 }
 
-// line is the text of a line without its break.
+// line returns the text of a line, without the line break.
 func (t *text) line(number int) string {
 	if number < 1 || number > len(t.starts) {
 		return ""
@@ -88,8 +88,8 @@ func (t *text) reader(n *yaml.Node) *scalarReader {
 	return reader
 }
 
-// inside returns the position in the file of one character of a scalar's value. It steps through the source and the value together.
-// If they do not match, it returns the position of the scalar.
+// inside maps a character index in a scalar's value to a line and column in the file. It steps through the source and the value
+// together. If they do not match, it returns the position of the scalar.
 func (t *text) inside(n *yaml.Node, character int) (line, column int) {
 	reader := t.reader(n)
 	if reader == nil {

@@ -43,11 +43,11 @@ type Reader struct {
 	FullPaths bool
 
 	// Newer, if set, collects the problems that earlier versions did not detect. Callers that must still accept old documents set
-	// it, and treat those problems as warnings. If it is nil, they are ordinary problems.
+	// this field, and treat those problems as warnings. If Newer is nil, they are reported like any other problem.
 	Newer *Reader
 
 	file     string
-	source   string              // as it was written
+	source   string              // the original text
 	text     *text               // nil for a tree that was not read from text
 	reported map[*yaml.Node]bool // nodes that already have a problem, and get no additional type error
 	followed int                 // the number of strings whose source notVisible has scanned

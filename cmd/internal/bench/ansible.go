@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Ansible is the time that Ansible takes to run a command on one host per node of the fleet. Every host is a local connection to
-// this machine, without SSH.
+// Ansible holds the times that Ansible takes to run a command on as many hosts as the fleet has nodes. Every host is a local
+// connection to this machine, without SSH.
 type Ansible struct {
 	Forks int `json:"forks"`
 	// CommandS is measured with the "command" module. RawS is measured with the "raw" module, which needs no Python on the host.

@@ -28,8 +28,8 @@ type Certificates struct {
 	CAFile   string `json:"ca_file"`
 }
 
-// newCertificates issues certificates from a temporary authority. It returns the files for a control plane, and the configuration of one
-// server for all agents. The server picks an agent's certificate by the name that the client asks for.
+// newCertificates issues certificates from a temporary authority. It returns the control plane's files, and the TLS config of the
+// server that all agents share. The server picks an agent's certificate by the name that the client asks for.
 func newCertificates(dir string, fleet Fleet) (Certificates, *tls.Config, error) {
 	files := Certificates{CertFile: filepath.Join(dir, "core.crt"), KeyFile: filepath.Join(dir, "core.key"), CAFile: filepath.Join(dir, "ca.crt")}
 	now := time.Now()

@@ -30,8 +30,8 @@ import (
 // agents share their CPUs with the replicas.
 const dialingAtOnce = 8
 
-// Part is a subset of a fleet whose agents have no port. Each part runs in its own process, because every agent uses a file
-// descriptor.
+// Part is a subset of a fleet whose agents dial the replicas instead of listening on a port. Each part runs in its own process,
+// because every agent uses a file descriptor.
 type Part struct {
 	First, Nodes int // the index of the first node, and the number of nodes
 	Clusters     int
@@ -42,7 +42,7 @@ type Part struct {
 	Version      string
 }
 
-// RunPart keeps the agents of a part connected until ctx ends, and then returns nil. It calls ready with the base URL of the
+// RunPart keeps the agents of a part connected until ctx ends, and then returns nil. It calls ready() with the base URL of the
 // /starts endpoint, which counts the started actions.
 func RunPart(ctx context.Context, p Part, log hclog.Logger, ready func(url string)) error {
 	f, err := newFleet(ctx, FleetConfig{first: p.First, Nodes: p.Nodes, Cluster: "bench", Clusters: p.Clusters, Command: p.Command,
@@ -99,7 +99,7 @@ func (p Part) issuer() (func(i int) (*transport.Credentials, error), error) {
 	}, nil
 }
 
-// dialOut starts the agents without a port, and keeps them all connected until ctx ends.
+// dialOut starts agents that dial the replicas, and keeps them connected until ctx ends.
 func (f *fleet) dialOut(ctx context.Context, credentials func(i int) (*transport.Credentials, error)) error {
 	mux := http.NewServeMux() // shared, because a mux per agent would use more memory than the agent's connection
 	agent.Mount(mux, "", func(r *http.Request) *agent.Agent { return f.agent(r, r.Host) })

@@ -17,12 +17,12 @@ import (
 type FailoverConfig struct {
 	Fleet    Fleet
 	Store    string // URL of a primary store that several replicas can use
-	Programs string // directory of replicore
+	Programs string // the directory that contains the replicore binary
 	Replicas int
 	Kills    int
 	LeaseTTL time.Duration
 	Version  string
-	// Killed is called after each kill with the time until the next dispatch. It may be nil.
+	// Killed is an optional callback. After each kill, it receives the time from the kill to the next dispatched action.
 	Killed func(name string, took time.Duration)
 }
 
@@ -84,7 +84,7 @@ func Failover(ctx context.Context, c FailoverConfig) (FailoverResult, error) {
 			if err != nil || run.State.Final() {
 				return true, err
 			}
-			// Kill only while the next leader would still have actions to send.
+			// Kill the leader only if the run has actions left for the next leader to send.
 			if len(took) < c.Kills && run.State == record.RunRunning && run.Counts[record.NodePending] > c.Fleet.Nodes/2 {
 				dispatch, err := c.kill(ctx, in)
 				if err != nil {
@@ -141,7 +141,8 @@ func (c FailoverConfig) kill(ctx context.Context, in *installation.Installation)
 	return took, leader.Start(ctx)
 }
 
-// awaitDispatch waits until the fleet has started an action of a later term. It returns the latest term, and when its first action started.
+// awaitDispatch waits until the fleet has started an action in a term later than the given term. It returns the latest term, and
+// the start time of that term's first action.
 func (c FailoverConfig) awaitDispatch(ctx context.Context, after int64) (term int64, at time.Time, err error) {
 	err = await(ctx, 2*time.Millisecond, "the next dispatch", func(ctx context.Context) (bool, error) {
 		starts, err := c.Fleet.count(ctx)

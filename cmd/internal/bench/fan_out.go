@@ -33,8 +33,8 @@ func fanOut(ctx context.Context, fleet Fleet, width int, call func(ctx context.C
 	return time.Since(begin), err
 }
 
-// act sends one action to an agent, and waits for the action to end. If wait is 0, this takes a POST and a GET. Otherwise the
-// agent delays its response to the POST for up to wait, so that the GET is usually unnecessary.
+// act sends one action to an agent, and waits for the action to end. If the wait duration is 0, this takes a POST and a GET.
+// Otherwise the agent delays its response to the POST for up to that duration, so that the GET is usually unnecessary.
 func act(ctx context.Context, agents *agentclient.Client, kind string, agent wire.Agent, wait time.Duration) error {
 	id := uuid.NewString()
 	action, err := agents.Post(ctx, agent, wire.ActionRequest{

@@ -47,7 +47,7 @@ type FleetConfig struct {
 	// Replicas are the URLs of the replicas through which the nodes register. If it is empty, the fleet writes the nodes' keys
 	// directly to etcd.
 	Replicas []string
-	// NoPort makes the agents receive their requests over their own connections to the replicas.
+	// NoPort makes the agents dial the replicas and receive requests over those connections, instead of listening on a port.
 	NoPort bool
 	Log    hclog.Logger
 	// Ready is called once all agents are serving. If Replicas is empty, all nodes are also registered by then.
@@ -71,7 +71,7 @@ type Fleet struct {
 	// Certificates are for the control plane that uses the fleet. They are nil without TLS.
 	Certificates *Certificates `json:"certificates,omitempty"`
 
-	parts []string // the URLs of the fleet's processes, used instead of URL if the agents have no port
+	parts []string // the URLs of the fleet's processes; they replace the URL field if the agents have no port
 }
 
 // Starts counts the actions that a fleet's agents have started.
@@ -79,7 +79,7 @@ type Starts struct {
 	Starts   int `json:"starts"`
 	Distinct int `json:"distinct"` // number of distinct action IDs
 	Asked    int `json:"asked"`    // how often agents were asked for the facts of their nodes
-	// FirstTS is when the first action of each term was started.
+	// FirstTS maps each term to the start time of its first action.
 	FirstTS map[int64]time.Time `json:"first_ts"`
 }
 
@@ -94,7 +94,7 @@ func clusterOf(i int, cluster string, clusters int) string {
 	return fmt.Sprintf("%s-%05d", cluster, i%clusters+1)
 }
 
-// action returns the kind of action that runs and fan-outs send to each node.
+// action returns the kind of action that the benchmark sends to each node.
 func (f Fleet) action() string {
 	if f.Command != "" {
 		return wire.KindExternalPrefix + "command"
@@ -245,7 +245,7 @@ func (f *fleet) handler() http.Handler {
 	return mux
 }
 
-// register keeps the keys of all nodes on one lease, and writes them again whenever the lease is lost.
+// register writes the etcd keys of all nodes under one lease, and rewrites the keys whenever the lease is lost.
 func (f *fleet) register(ctx context.Context, client *clientv3.Client, at Fleet) error {
 	ready := sync.OnceFunc(func() {
 		if f.config.Ready != nil {
@@ -281,7 +281,7 @@ func (f *fleet) node(i int, url string) membership.Node {
 	}
 }
 
-// registerThrough registers each node through the replicas, over a connection of its own.
+// registerThrough registers each node through the replicas, with a separate connection per node.
 func (f *fleet) registerThrough(ctx context.Context, at Fleet) error {
 	if f.config.Ready != nil {
 		f.config.Ready(at)

@@ -22,10 +22,10 @@ type IdleConfig struct {
 	Replicas int
 	Time     time.Duration // how long to measure
 	Store    string        // URL of the primary store; if empty, a single replica uses SQLite
-	Programs string        // directory of replicore
+	Programs string        // the directory that contains the replicore binary
 	// Direct registers the nodes in etcd without the replicas, as agents with access to etcd do.
 	Direct bool
-	// NoPort makes the replicas reach the agents through the agents' own connections.
+	// NoPort makes the agents dial the replicas instead of listening on a port.
 	NoPort  bool
 	Version string
 	Log     hclog.Logger
@@ -35,7 +35,7 @@ type IdleConfig struct {
 type IdleResult struct {
 	Nodes int     `json:"nodes"`
 	TimeS float64 `json:"time_s"`
-	// Writes is how much the revision of etcd has grown.
+	// Writes is the number of etcd writes during the measurement, taken from etcd's revision.
 	Writes int64 `json:"etcd_writes"`
 	// Replicas lists all replicas, the leader first.
 	Replicas []IdleReplica `json:"replicas"`
@@ -50,7 +50,7 @@ type IdleReplica struct {
 	RSSMB   int     `json:"rss_mb"`
 }
 
-// idleAfter is how long etcd must have had no write before the installation counts as idle.
+// idleAfter is how long etcd must go without a write before the installation counts as idle.
 const idleAfter = 5 * time.Second
 
 // Idle measures what replicas do while there is no run. Each replica has a process of its own. Etcd and the agents run in this process.
@@ -142,7 +142,7 @@ func (c IdleConfig) measure(ctx context.Context, in *installation.Installation) 
 	return result, err
 }
 
-// revision returns the revision of etcd. Each write adds one.
+// revision returns etcd's current revision, which every write increments.
 func revision(ctx context.Context, client *clientv3.Client) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

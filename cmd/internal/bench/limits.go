@@ -18,7 +18,7 @@ type Limits struct {
 	LimitsMS float64 `json:"limits_ms"`
 	// Asked is how often each agent was asked for the facts of its node.
 	Asked float64 `json:"asked"`
-	// AskingMS is the CPU time that the HTTP client alone needs for Asked requests for facts.
+	// AskingMS is the CPU time that the HTTP client alone needs for the requests that Asked counts.
 	AskingMS float64 `json:"asking_ms"`
 	// Ratio is LimitsMS divided by PlainMS.
 	Ratio float64 `json:"ratio"`
@@ -42,7 +42,7 @@ const checkedBatches = `      batch: "1%"
       health: {settle: 0s}
 `
 
-// measureLimits runs the same step on all nodes again, with limits. PlainS is the processor time of the run without limits.
+// measureLimits runs the same step on all nodes again, with limits. plainS is the CPU time of the run without limits.
 func (c Config) measureLimits(ctx context.Context, api *client.Client, plainS float64) (*Limits, error) {
 	before, err := c.Fleet.count(ctx)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// measure benchmarks a running control plane. initial is the control plane's memory usage at startup, in KiB.
+// measure benchmarks a running control plane. The argument "initial" is the control plane's memory usage at startup, in KiB.
 func (c Config) measure(ctx context.Context, api *client.Client, initial int) (result Result, err error) {
 	if err := c.Fleet.awaitKnown(ctx, api, c.Log); err != nil {
 		return result, err
@@ -98,7 +98,7 @@ func (c Config) measurePairs(ctx context.Context, api *client.Client) (result Re
 	return result, nil
 }
 
-// floor returns how long a bare fan-out takes, which is the lower bound for a run. It passes wait on to act.
+// floor returns how long a bare fan-out takes, which is the lower bound for a run. For the meaning of "wait", see act().
 func (c Config) floor(ctx context.Context, wait time.Duration) (time.Duration, error) {
 	used := c.plane.processorTime()
 	took, err := fanOut(ctx, c.Fleet, controller.Concurrency, func(ctx context.Context, agent wire.Agent) error {
@@ -128,9 +128,9 @@ func (c Config) plainRun(ctx context.Context, api *client.Client, profiled bool)
 // spent is the wall-clock time and the CPU time of a measurement.
 type spent struct{ time, processor time.Duration }
 
-// run runs a one-stage playbook in all clusters concurrently, and measures the time until all runs are DONE. keys is extra YAML
-// for the stage. Before returning, run waits until the store has stamped the records as finished, so that this background work
-// does not slow the next measurement.
+// run runs a one-stage playbook in all clusters concurrently, and measures the time until all runs are DONE. The argument "keys"
+// is extra YAML for the stage. Before returning, it waits until the store has marked the records as finished, so that this
+// background work does not slow the next measurement.
 func (c Config) run(ctx context.Context, api *client.Client, name, keys string, profiled bool) (spent, error) {
 	text := fmt.Sprintf(playbookText, name, c.Fleet.action(), keys)
 	if _, err := api.Apply(ctx, []client.File{{Name: name, Data: []byte(text)}}); err != nil {
@@ -178,7 +178,7 @@ func (f Fleet) start(ctx context.Context, api *client.Client, playbook string) (
 	return ids, starting.Wait()
 }
 
-// awaitRuns waits until over returns true for every run. It fails if a run ends in a state other than DONE.
+// awaitRuns waits until over() returns true for every run. It fails if a run ends in a state other than DONE.
 func awaitRuns(ctx context.Context, api *client.Client, ids []string, begin time.Time, over func(*record.Run) bool) error {
 	var polled time.Time
 	return await(ctx, pollInterval, "the runs to end", func(ctx context.Context) (bool, error) {
@@ -199,7 +199,7 @@ func awaitRuns(ctx context.Context, api *client.Client, ids []string, begin time
 	})
 }
 
-// awaitIdle waits until the control plane uses only the little CPU time that it needs to answer the agents' pings.
+// awaitIdle waits until the control plane's CPU usage drops to the level needed to answer the agents' pings.
 func (c Config) awaitIdle(ctx context.Context) error {
 	used, first := c.plane.processorTime(), true
 	idle := 20*time.Millisecond + time.Duration(c.Fleet.Nodes*len(c.Fleet.parts))*time.Microsecond/2

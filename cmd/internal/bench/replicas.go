@@ -27,11 +27,12 @@ import (
 // ReplicasConfig describes an installation in which each replica has its own process, and the agents have no port.
 type ReplicasConfig struct {
 	Replicas int
-	Programs string // directory of replicore
+	Programs string // the directory that contains the replicore binary
 	TLS      bool
-	// Kill kills a follower at the end.
+	// Kill makes the benchmark kill a follower replica after the run.
 	Kill bool
-	// StartPart starts a process that calls RunPart. The process is killed when ctx ends, and wait blocks until it has exited.
+	// StartPart starts a process that calls RunPart. The process is killed when ctx ends, and the returned wait() blocks until the
+	// process has exited.
 	StartPart func(ctx context.Context, part Part) (url string, pid int, wait func(), err error)
 }
 
@@ -55,8 +56,8 @@ const garbageKept = 15 * time.Second
 // prefix is the default prefix of an installation's keys in etcd.
 const prefix = "/replicante"
 
-// startReplicas starts replicas with a temporary directory and a new database. The store defaults to SQLite, and etcd to an
-// embedded server in this process. The returned function stops everything, and removes the directory.
+// startReplicas starts replicas with a temporary directory and a new database. The store defaults to SQLite, and etcd defaults to
+// an embedded server in this process. The returned function stops everything, and removes the directory.
 func startReplicas(ctx context.Context, config installation.Config) (in *installation.Installation, end func() error, err error) {
 	dir, err := os.MkdirTemp("", "replibench-")
 	if err != nil {

@@ -27,16 +27,17 @@ type Config struct {
 	Store   string // URL of the primary store; defaults to SQLite in a temporary directory
 	Version string
 	Log     hclog.Logger
-	// FanOuts is how often each kind of bare fan-out is measured, and must be at least 1. Half are measured after the run.
+	// FanOuts is the number of measurements for each kind of bare fan-out, and must be at least 1. Half of the measurements are
+	// taken after the run.
 	FanOuts int
 	// Pairs is the number of runs to measure, each preceded by a fan-out of one POST per node. If it is set, FanOuts is ignored.
 	Pairs int
-	// Ansible also measures Ansible, with the same command and one host per node.
+	// Ansible adds a comparison with Ansible, with the same command and one host per node.
 	Ansible bool
 	// Limits adds a second run, under every kind of limit.
 	Limits bool
-	// Measuring is an optional hook that is called before the measured run. The function that it returns is called after the
-	// run. If Limits is set, the hook surrounds the run with limits.
+	// Measuring is an optional hook that is called before the measured run. The function that it returns is called after the run.
+	// If Limits is set, the hook applies to the run that uses limits.
 	Measuring func() (measured func())
 
 	agents *agentclient.Client // shared by the control plane and the bare fan-out, so that both use the same connections
@@ -61,17 +62,17 @@ type Result struct {
 	ProcessorS float64 `json:"processor_s"`
 	// Starts is how many actions the agents started for the run.
 	Starts int `json:"starts"`
-	// RSSMB is the peak memory of the control plane's process until the run was over, in MiB.
+	// RSSMB is the control plane's peak memory usage up to the end of the run, in MiB.
 	RSSMB int `json:"rss_mb"`
 	// NodeKiB is the growth of the control plane's memory since startup, in KiB per node.
 	NodeKiB float64 `json:"node_kib"`
-	// Pairs has the times of each pair, if pairs were asked for.
+	// Pairs holds the times of each run and its fan-out, if Config.Pairs is set.
 	Pairs []Pair `json:"pairs,omitempty"`
-	// Ansible has the times of Ansible, if they were asked for.
+	// Ansible holds Ansible's times, if Config.Ansible is set.
 	Ansible *Ansible `json:"ansible,omitempty"`
-	// Limits has the figures of the second run, if it was asked for.
+	// Limits holds the results of the second run, if Config.Limits is set.
 	Limits *Limits `json:"limits,omitempty"`
-	// Replicas is set if the control plane had processes of its own.
+	// Replicas is set if the replicas ran as separate processes.
 	Replicas *Replicas `json:"replicas,omitempty"`
 }
 
@@ -83,7 +84,7 @@ type Pair struct {
 }
 
 const (
-	// awaitTimeout bounds waiting for the control plane.
+	// awaitTimeout is the longest time to wait for the control plane.
 	awaitTimeout = 20 * time.Minute
 	// actionTimeout bounds one action of the bare fan-out.
 	actionTimeout = time.Minute
@@ -101,7 +102,7 @@ const (
 	warmUpNodes = 512
 )
 
-// playbookText is the format of a playbook with one stage. It takes the name, the action and further keys of the stage.
+// playbookText is the format string for a one-stage playbook. Its arguments are the name, the action and extra stage keys.
 const playbookText = `apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: %s}
@@ -176,7 +177,7 @@ func Run(ctx context.Context, c Config) (result Result, err error) {
 // awaitKnown waits until the control plane has a leader that knows all nodes of the fleet.
 func (f Fleet) awaitKnown(ctx context.Context, api *client.Client, log hclog.Logger) error {
 	shown := time.Now()
-	every := 50*time.Millisecond + time.Duration(f.Nodes)*40*time.Microsecond // the store counts all nodes each time
+	every := 50*time.Millisecond + time.Duration(f.Nodes)*40*time.Microsecond // poll less often in a large fleet, because each poll counts all nodes
 	return await(ctx, every, "the control plane to know all nodes", func(ctx context.Context) (bool, error) {
 		clusters, err := api.Clusters(ctx)
 		present := 0

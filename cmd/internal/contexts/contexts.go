@@ -23,7 +23,7 @@ const Dev = "replicore-dev"
 // variable is the environment variable that overrides the path of the file.
 const variable = "RCTL_CONFIG"
 
-// File is the content of the file.
+// File is the content of replictl's config file.
 type File struct {
 	Current  string             `yaml:"current,omitempty"`
 	Contexts map[string]Context `yaml:"contexts,omitempty"`
@@ -88,7 +88,7 @@ func (f File) Write(path string) (err error) {
 	return atomicfile.Write(path, text, 0o600)
 }
 
-// Set makes or changes a context.
+// Set creates or replaces a context.
 func (f *File) Set(name string, context Context) {
 	if f.Contexts == nil {
 		f.Contexts = map[string]Context{}

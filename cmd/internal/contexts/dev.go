@@ -26,8 +26,8 @@ func devName(context Context) string {
 	return Dev + "-" + parsed.Port()
 }
 
-// ReadAll returns the user's contexts together with the contexts of "replicore dev". Do not write the result back to the file.
-// If a dev instance was killed, its context is included for as long as its CA file exists.
+// ReadAll returns the user's contexts merged with those of "replicore dev". Do not write the result back to the config file. The
+// context of a killed dev instance is included as long as its CA file exists.
 func ReadAll(path string) (File, error) {
 	file, err := Read(path)
 	if err != nil || path == "" {

@@ -23,7 +23,7 @@ const (
 	tokenFile = "token"
 )
 
-// life is how long certificates and the token are valid. Each start makes new certificates, and extends the token.
+// life is the lifetime of the certificates and the token. Each startup issues new certificates, and extends the token's expiry.
 const life = 365 * 24 * time.Hour
 
 // Access tells clients how to reach the installation. It stays valid for as long as the data directory is kept.
@@ -42,7 +42,7 @@ func AccessTo(data, url string) (Access, error) {
 	return Access{URL: url, CAFile: filepath.Join(data, rootFile), Token: strings.TrimSpace(string(token))}, nil
 }
 
-// Client makes a client.
+// Client creates an API client for the installation.
 func (a Access) Client() (*client.Client, error) {
 	roots, err := transport.NewCredentials(transport.TLSFiles{CAFile: a.CAFile}, nil)
 	if err != nil {
@@ -51,7 +51,7 @@ func (a Access) Client() (*client.Client, error) {
 	return client.New(client.Config{Servers: []string{a.URL}, TLS: roots, Token: a.Token})
 }
 
-// tokenIn returns the record of the token in a data directory. It makes the token at the first start.
+// tokenIn reads the admin token from a data directory, and returns its record. It creates the token on first startup.
 func tokenIn(data string) (record.Token, error) {
 	file := filepath.Join(data, tokenFile)
 	text, err := os.ReadFile(file)
@@ -94,7 +94,8 @@ func openAuthority(data string) (authority, error) {
 	return authority{issuing, root}, nil
 }
 
-// issue writes a certificate for the replica or an agent of this process into dir. Hosts are added to the usual host names.
+// issue writes a certificate into dir, for the replica or for an in-process agent. The certificate covers the given hosts in
+// addition to the default host names.
 func (a authority) issue(peer transport.Peer, dir string, hosts ...string) (config.TLS, error) {
 	files := config.TLS{CertFile: filepath.Join(dir, "tls.crt"), KeyFile: filepath.Join(dir, "tls.key"), CAFile: a.rootFile, Mode: config.TLSRequired}
 	certificate, key, err := a.IssuePair(ca.Subject{Path: peer.URI().Path, Hosts: append(hosts, "127.0.0.1", "::1", "localhost")}, life, time.Now())

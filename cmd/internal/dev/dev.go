@@ -28,7 +28,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Cluster is the cluster of the made-up nodes.
+// Cluster is the name of the cluster of demo nodes.
 const Cluster = "demo"
 
 const (
@@ -54,11 +54,11 @@ type Config struct {
 	Etcd    string
 	Version string
 	Log     hclog.Logger
-	// Ready is called once, when the control plane leads and knows all agents. If it fails, Run ends.
+	// Ready is called once, after the replica has become leader and all agents have registered. If Ready fails, Run returns.
 	Ready func(Access) error
 }
 
-// Run works until ctx ends, and then returns nil.
+// Run runs the installation until ctx ends, and then returns nil.
 func Run(ctx context.Context, c Config) (err error) {
 	if !config.Loopback(c.Listen) {
 		return fmt.Errorf("cannot listen on %s\n  replicore dev serves one machine alone.\n  Use a loopback address, such as 127.0.0.1:16016", c.Listen)
@@ -116,7 +116,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		defer agents.Close()
 	}
 
-	// The replica ends first, while everything that it needs is still there.
+	// Stop the replica first, while its dependencies are still running.
 	work, working := errgroup.WithContext(context.WithoutCancel(ctx))
 	working, stop := context.WithCancel(working)
 	defer stop()
@@ -155,7 +155,7 @@ func (c Config) startEtcd(ctx context.Context, tls config.TLS) (*embedded.Etcd, 
 	return embedded.StartTLS(ctx, dir, "127.0.0.1:0", tls.CertFile, tls.KeyFile, tls.CAFile)
 }
 
-// agentClient returns the client for agents. Agents of other processes that register in etcd may lack certificates.
+// agentClient returns the client for agents. External agents that register directly in etcd may have no certificates.
 func (c Config) agentClient(core config.Core) (*agentclient.Client, error) {
 	core.TLS.Mode = config.TLSOptional
 	credentials, err := replica.NewCredentials(core, c.Log)

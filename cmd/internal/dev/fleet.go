@@ -160,8 +160,8 @@ func (f *fleet) Close() {
 // The agents' ports are below the ephemeral port range, so that no outgoing connection takes one by accident.
 const firstPort, lastPort = 16100, 16999
 
-// listenAsBefore listens on the port that is saved in file. If the file does not exist, it picks a free port and saves that.
-// The port must survive a restart, because stored actions contain their agent's URL.
+// listenAsBefore listens on the port that is saved in the given file. If the file does not exist, it picks a free port and saves
+// that. The port must survive a restart, because stored actions contain their agent's URL.
 func listenAsBefore(file string) (net.Listener, error) {
 	text, err := os.ReadFile(file)
 	if err == nil {

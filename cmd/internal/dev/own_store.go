@@ -44,7 +44,7 @@ func (o *ownStore) accept(term record.Term) error {
 	return nil
 }
 
-// madeByFirstVersion reports whether the first released version made the data directory. Only that version gave all agents one port.
+// madeByFirstVersion reports whether the first release created the data directory. Only in that release did all agents share one port.
 func madeByFirstVersion(data string) bool {
 	_, err := os.Stat(filepath.Join(data, "agents", "port"))
 	return err == nil

@@ -114,7 +114,7 @@ func (m *member) handOver(_ context.Context, call *agent.Call) error {
 	return nil
 }
 
-// stop hands over the member's roles, marks the member as down for a while, and calls change with the lock held.
+// stop hands over the member's roles, marks the member as down for a while, and calls change() with the lock held.
 func (m *member) stop(ctx context.Context, call *agent.Call, change func()) error {
 	if err := m.handOver(ctx, call); err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// newest has the version that an upgrade installs, by driver.
+// newest maps each driver to the version that an upgrade installs.
 var newest = map[string]string{"redis": "7.2.7", "patroni": "16.6", "mongodb": "7.0.15", "kafka": "3.9.0"}
 
 // simulated returns the simulated clusters in their initial state, or nil if c.Fleet is false.
@@ -17,7 +17,7 @@ func (c Config) simulated() []*datastore {
 	return simulatedFleet()
 }
 
-// simulatedFleet returns clusters of several shapes, most of which need some work.
+// simulatedFleet returns clusters with different topologies. Most of them need maintenance.
 func simulatedFleet() []*datastore {
 	const library, kernel = "libssl.so.3 has been replaced", "a newer kernel is installed"
 

@@ -27,7 +27,7 @@ const (
 	slowPollInterval = time.Second
 	// keepAliveInterval is how often a granted hold is renewed.
 	keepAliveInterval = 3 * time.Second
-	// callTimeout limits one request. It leaves time to try another replica before the leader considers the holder gone.
+	// callTimeout limits one request. It is short enough to try another replica before the leader considers the holder gone.
 	callTimeout = 12 * time.Second
 	// firstRequestTimeout is how long the first request is retried while the control plane is unreachable. Once the hold
 	// exists, only the caller's timeout applies.
@@ -41,10 +41,11 @@ const (
 	// withdrawTimeout is how long a holder tries to withdraw its request. If that fails, the control plane still notices that
 	// the renewals have stopped.
 	withdrawTimeout = 10 * time.Second
-	// releaseTimeout is how long a release is retried. If the release never arrives, an operator has to free the node.
+	// releaseTimeout is how long a release is retried. If the release never arrives, an operator has to release the node.
 	releaseTimeout = 5 * time.Minute
-	// maxGrantAge is how long a holder may act on a grant, counted from when it sent the request. This is safe because a
-	// released node must stay healthy for longer than maxGrantAge before the next hold is granted.
+	// maxGrantAge is how long a grant stays fresh enough to start work, counted from the time the request was sent. Even if the
+	// hold is released meanwhile, no other hold is granted that soon, because the released node must first stay healthy for longer
+	// than this.
 	maxGrantAge = 3 * time.Second
 )
 
@@ -55,7 +56,8 @@ type Holder struct {
 	Name          string // if empty, the control plane uses the authenticated caller's name
 	// Say prints a message for the user.
 	Say func(format string, args ...any)
-	// OnTerminal shows messages in three parts. Otherwise each stays on one line, because the Ansible role and scripts parse them.
+	// OnTerminal prints messages as a headline, a cause and advice. Otherwise each message is a single line, which the Ansible
+	// role and scripts parse.
 	OnTerminal bool
 
 	said       string
@@ -67,7 +69,7 @@ type Holder struct {
 // Acquire requests a hold, and returns once the hold is granted. A timeout of 0 means no limit. With noWait, Acquire gives up as
 // soon as the hold is blocked.
 //
-// Acquire calls announce to print the grant. A stopped terminal can block printing indefinitely, so the grant may be stale
+// Acquire calls announce() to print the grant. A stopped terminal can block printing indefinitely, so the grant may be stale
 // afterwards. Acquire then repeats the request, and either gets the same hold or, if the hold was released, waits for a new one.
 // For the same reason, the caller must not print anything between the return of Acquire and the start of its work.
 //
@@ -90,7 +92,7 @@ func (h *Holder) Acquire(ctx context.Context, ask record.HoldRequest, timeout ti
 	}
 }
 
-// elapsed returns the time since a moment, including any time that the machine was suspended. Only the wall clock counts that.
+// elapsed returns the time since the given moment. It includes time spent in system suspend, which only the wall clock counts.
 func elapsed(since time.Time) time.Duration {
 	return max(time.Since(since), time.Since(since.Round(0)))
 }
@@ -128,7 +130,7 @@ func (h *Holder) acquire(ctx context.Context, ask record.HoldRequest, timeout ti
 		if err != nil || granted(&status) {
 			return status, err
 		}
-		// A "silent" hold ended only because its renewals did not arrive for a while, so it is requested again.
+		// The reason "silent" means that the hold ended only because of missed renewals. In that case, request the hold again.
 		if status.Error == nil || status.Error.Data["why"] != "silent" {
 			return status, fmt.Errorf("the hold was not granted: %s", h.why(&status))
 		}
@@ -139,7 +141,8 @@ func granted(s *record.HoldStatus) bool {
 	return s.State == record.RunRunning && s.Hold.Is(record.HoldGranted)
 }
 
-// message returns the explanation on a terminal, and the single line otherwise. It appends suffix to the headline or the line.
+// message formats a message as a full explanation on a terminal, and as a single line otherwise. The suffix is appended to the
+// headline or to the single line.
 func (h *Holder) message(line string, explanation *record.Explanation, suffix string) string {
 	if !h.OnTerminal || explanation == nil {
 		return line + suffix
@@ -182,7 +185,7 @@ func (h *Holder) ask(ctx context.Context, ask record.HoldRequest, noWait bool) (
 	}
 }
 
-// awaitGrant returns the last status. Without an error, the hold is granted or is ending.
+// awaitGrant waits for the grant, and returns the hold's last status. If the error is nil, the hold is either granted or ending.
 func (h *Holder) awaitGrant(ctx context.Context, status record.HoldStatus, noWait bool) (record.HoldStatus, error) {
 	var handedOver time.Time
 	return h.follow(ctx, status, func(s *record.HoldStatus) (bool, error) {
@@ -201,7 +204,7 @@ func (h *Holder) awaitGrant(ctx context.Context, status record.HoldStatus, noWai
 	})
 }
 
-// follow renews a hold and prints its progress, until done returns true or ctx ends. It keeps retrying while the control plane
+// follow renews a hold and prints its progress, until done() returns true or ctx ends. It keeps retrying while the control plane
 // is unreachable.
 func (h *Holder) follow(ctx context.Context, status record.HoldStatus, done func(*record.HoldStatus) (bool, error)) (record.HoldStatus, error) {
 	for {
@@ -244,7 +247,8 @@ func refused(err error) bool {
 	return !errors.Is(err, client.ErrNoServer) && errors.As(err, &answer) && answer.Status < http.StatusInternalServerError
 }
 
-// progress prints text if it has changed. Output is rate-limited, because a text with a replication lag changes constantly.
+// progress prints text if it has changed. Output is rate-limited, because a message that includes the replication lag changes
+// constantly.
 func (h *Holder) progress(text string) {
 	const often = 3 * time.Second
 	if text != h.said && time.Now().After(h.quietUntil) {
@@ -268,7 +272,7 @@ var errReplaced = &client.Error{Status: http.StatusNotFound, Message: "the contr
 
 // renewGranted renews a hold that has been granted. If the store has lost it, the leader is asked to replace it.
 func (h *Holder) renewGranted(ctx context.Context, runID string) (record.HoldStatus, error) {
-	if h.replaced == runID { // a person may have released the replacement since
+	if h.replaced == runID { // an operator may have released the replacement hold in the meantime
 		return record.HoldStatus{}, errReplaced
 	}
 	status, err := h.renew(ctx, runID)
@@ -308,15 +312,14 @@ func (h *Holder) KeepAlive(ctx context.Context, runID string) {
 	}
 }
 
-// AwaitsReboot reports whether the hold is to last until the machine has rebooted. The held command may have requested this
-// after the grant.
+// AwaitsReboot reports whether the hold lasts until the machine has rebooted. The held command may have requested this after the grant.
 func (h *Holder) AwaitsReboot(ctx context.Context, runID string) (reboot bool, err error) {
 	status, err := h.persist(ctx, func(ctx context.Context) (record.HoldStatus, error) { return h.renewGranted(ctx, runID) })
 	return err == nil && kept(&status) && status.Hold.BootID != "", err
 }
 
 // Release ends a hold. It retries for up to releaseTimeout while the control plane is unreachable. A forced release is not
-// retried, because if only the response was lost, the retry could end the next holder's hold.
+// retried, because the first attempt may have succeeded, and a retry could then end somebody else's new hold.
 func (h *Holder) Release(ctx context.Context, release record.ReleaseRequest) (record.HoldStatus, error) {
 	release.Holder = h.Name
 	if release.Force {

@@ -29,7 +29,7 @@ type Config struct {
 	URL   string       // the agent's advertised URL, or wire.NoPort if requests arrive through a tunnel
 	// CheckURL makes the agent call itself at its URL, and warn while that fails.
 	CheckURL bool
-	// TLS has the node's certificate. It may be nil.
+	// TLS holds the node's certificate. It may be nil.
 	TLS *transport.Credentials
 	// Etcd is the client that writes the node's key. If it is nil, the agent registers through Replicas instead.
 	Etcd     *clientv3.Client
@@ -54,7 +54,7 @@ type Node struct {
 	registrar     registrar
 }
 
-// registrar keeps the node's key, directly or through replicas.
+// registrar maintains the node's etcd key, either directly or through the replicas.
 type registrar interface {
 	Update(membership.Node)
 	UpdateAtOnce(membership.Node)
@@ -77,8 +77,8 @@ func New(config Config) *Node {
 	return n
 }
 
-// maxShardBytes limits the size of the shard list in a node's key, in bytes, because a relay rejects much longer lines. A larger
-// list is omitted, and the leader requests it from the agent instead.
+// maxShardBytes limits the size of the shard list in a node's key, in bytes, because the replica that relays the key to etcd
+// rejects much larger messages. A larger list is omitted, and the leader requests it from the agent instead.
 const maxShardBytes = 200 << 10
 
 // shards converts the shards for the node's key. It returns nil if they are unknown, or too many for a key.

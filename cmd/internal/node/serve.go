@@ -13,8 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// connectionsPerAgent leaves room for a leader that holds several requests open, and for the connections of an earlier leader. minConnections
-// leaves room for monitoring.
+// connectionsPerAgent allows for several concurrent long polls from the leader, plus leftover connections from a previous leader.
+// minConnections allows for monitoring clients.
 const (
 	connectionsPerAgent = 8
 	minConnections      = 1024
@@ -22,8 +22,8 @@ const (
 
 // Serve serves handler on listener until ctx ends. It then ends long-polling requests immediately, and returns nil.
 //
-// agents is the number of agents behind handler, and determines the connection limit. names lists the accepted host names
-// (see transport.Guard). If tls is set, only replicas of the installation are served.
+// The argument "agents" is the number of agents that share the handler, and determines the connection limit. The argument "names"
+// lists the accepted host names (see transport.Guard). If tls is set, only replicas of the installation are served.
 func Serve(ctx context.Context, listener net.Listener, handler http.Handler, agents int, names []string, tls *transport.Credentials, log hclog.Logger) error {
 	return transport.NewServer(transport.ServerConfig{
 		Handler: forReplicas(handler, tls), Guard: guard(names), MaxBody: agent.MaxBody,
@@ -52,7 +52,7 @@ func forReplicas(handler http.Handler, tls *transport.Credentials) http.Handler 
 func answer(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", transport.MediaTypeJSON)
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(body) // the client has gone if this fails
+	_ = json.NewEncoder(w).Encode(body) // fails only if the client has disconnected
 }
 
 // guard protects an agent from cross-site requests and from requests for unknown host names. Every POST needs a Content-Type,

@@ -19,7 +19,7 @@ var (
 // laterTermEvery is how often a replica with Config.Alone checks for a later term.
 const laterTermEvery = time.Second
 
-// accept fails if Config.Alone refuses the store.
+// accept runs the optional store check in Config.Alone.Accept.
 func (r *Replica) accept(term record.Term) error {
 	if r.config.Alone == nil || r.config.Alone.Accept == nil {
 		return nil

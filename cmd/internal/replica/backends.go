@@ -23,7 +23,7 @@ import (
 // Credentials are the certificates for the connections of a replica. Each is nil if no files are configured for it.
 type Credentials struct{ Peers, Etcd, Store *transport.Credentials }
 
-// NewCredentials reads the files that a configuration names.
+// NewCredentials loads the TLS files named in the configuration.
 func NewCredentials(c config.Core, log hclog.Logger) (Credentials, error) {
 	var read Credentials
 	var ofPeers, ofEtcd, ofStore error
@@ -58,15 +58,15 @@ func (c Credentials) all() []*transport.Credentials {
 	return []*transport.Credentials{c.Peers, c.Etcd, c.Store}
 }
 
-// Reload reads the files again.
+// Reload reads the TLS files again.
 func (c Credentials) Reload() {
 	for _, one := range c.all() {
 		one.Reload()
 	}
 }
 
-// OpenStore opens the configured primary store, which need not be reachable yet. options supplies the settings that are not
-// part of the config file.
+// OpenStore opens the configured primary store, which need not be reachable yet. The options supply the settings that are not part
+// of the config file.
 func OpenStore(c config.Core, options store.Config, credentials *transport.Credentials, log hclog.Logger) (store.Store, error) {
 	settings := options
 	settings.URL, settings.Database, settings.FinishedTTL = c.Store.URL, c.Store.Database, c.Runs.FinishedTTL

@@ -10,9 +10,9 @@ import (
 )
 
 var certExpiry = prometheus.NewDesc("replicante_cert_expiry_seconds",
-	"Time until a certificate expires that this replica uses or trusts, or that an etcd member shows.", []string{"certificate"}, nil)
+	"Time until a certificate expires. Covers this replica's own and trusted certificates, and those of etcd members.", []string{"certificate"}, nil)
 
-// certificates collects how long each certificate is still valid.
+// certificates is a Prometheus collector for the remaining lifetime of each certificate.
 type certificates struct {
 	Credentials
 	members *etcd.MemberCertificates

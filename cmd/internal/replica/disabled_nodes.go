@@ -11,8 +11,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// watchNodes passes updates about registered and disabled nodes to deliver. Whenever the set of disabled nodes changes, it
-// delivers the complete list again. It returns nil when ctx ends, and fails if deliver fails.
+// watchNodes calls deliver() with each update about registered and disabled nodes. Whenever the set of disabled nodes changes, it
+// delivers the complete list again. It returns nil when ctx ends, and fails if deliver() fails.
 func (r *Replica) watchNodes(ctx context.Context, deliver func(membership.Update) error) error {
 	for !r.directory.Read(ctx) { // never admit a node that an earlier leader has disabled
 		if !retry.Sleep(ctx, time.Second) {
@@ -50,8 +50,8 @@ func (r *Replica) watchOnce(ctx context.Context, deliver func(membership.Update)
 	})
 }
 
-// markDisabled marks the disabled nodes in an update. If the update is complete, it also adds the disabled nodes that have no
-// etcd key, and marks them as gone. The exception is a node that was disabled while joining. That node never had a key, and
+// markDisabled marks the disabled nodes in an update. If the update is a full snapshot, it also adds the disabled nodes that have
+// no etcd key, and marks them as gone. The exception is a node that was disabled while joining. That node never had a key, and
 // would not be listed at all if it were marked as gone.
 func markDisabled(update *membership.Update, disabled map[record.NodeKey]*record.DisabledNode) {
 	if len(disabled) == 0 {

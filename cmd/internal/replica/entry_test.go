@@ -66,7 +66,7 @@ func (r *running) send(method, path, media string, body []byte, headers ...strin
 	return response.StatusCode, answer
 }
 
-// refuses checks that a request is refused with its reason.
+// refuses checks that a request was rejected, and that the response gives the reason.
 func (r *running) refuses(what string, status int, answer []byte, words ...string) {
 	r.t.Helper()
 	var problem struct{ Code, Detail string }
@@ -115,7 +115,7 @@ func whatEnters(t *testing.T, i *installation, r *running) {
 var goodValues = `{"":1,"$set":2,"a.b":{"$x":[]},"_id":{},"deep":` + nested(61) + `,"max":9223372036854775807,"min":-9223372036854775808,"one":1.0,
 	"big":1e308,"small":5e-324,"text":"\u2028\ud83d\ude00é\u001b","none":null,"list":[[],[null],true]}`
 
-// readsBack runs the playbook with values for its param m, and checks that the run has them.
+// readsBack passes the values as the playbook's param "m", and checks that the run returns them unchanged.
 func (r *running) readsBack(values string) (runID string) {
 	r.t.Helper()
 	var want record.Document
@@ -230,7 +230,8 @@ func (r *running) hostileNames(runID string) {
 	}
 }
 
-// otherNodesAgent runs an action on a node whose key has the URL of another node's agent. Nothing reaches that agent.
+// otherNodesAgent runs an action on a node that is registered with the URL of another node's agent. The action must not reach that
+// agent.
 func otherNodesAgent(t *testing.T, i *installation, r *running, url string) {
 	key := i.prefix + "/clusters/c/nodes/dup"
 	if _, err := i.etcd.Put(t.Context(), key, `{"agent_url":"`+url+`","status":"HEALTHY"}`); err != nil {

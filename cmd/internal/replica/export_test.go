@@ -16,7 +16,7 @@ func NewOn(config Config, s store.Store) *Replica {
 // StoreElsewhereAfter changes how long the store must have been unavailable before a leader asks the other replicas.
 func (r *Replica) StoreElsewhereAfter(after time.Duration) { r.storeElsewhereAfter = after }
 
-// KnowSchema sets the latest store schema that the replica supports. Send on settled to end the delay before an upgrade.
+// KnowSchema sets the latest store schema that the replica supports. Send on the channel to end the delay before an upgrade.
 func (r *Replica) KnowSchema(schema int, settled <-chan time.Time) {
 	r.schema, r.schemaSettled = schema, func() <-chan time.Time { return settled }
 }

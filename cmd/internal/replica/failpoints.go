@@ -38,7 +38,8 @@ func outlasting(ctx context.Context) context.Context {
 	return late
 }
 
-// unfenced stores a commit even if a later leader has changed the run, by passing it off as that leader's next commit.
+// unfenced is a store that bypasses fencing. If a newer leader has changed the run, it disguises a stale commit as that leader's
+// next commit.
 type unfenced struct{ store.Store }
 
 func (s unfenced) Commit(ctx context.Context, term int64, commit record.Commit) error {
@@ -64,7 +65,7 @@ func (s unfenced) Commit(ctx context.Context, term int64, commit record.Commit) 
 // lateStore reports each commit as stored at once, and stores it afterwards. The commits of a run keep their order.
 type lateStore struct {
 	store.Store
-	background func(do func(context.Context)) // runs do in a goroutine, whose context Close cancels
+	background func(do func(context.Context)) // runs the function in a goroutine; Close cancels its context
 	end        func()                         // stops the background work, and waits for it
 
 	mu   sync.Mutex

@@ -110,7 +110,7 @@ func (f *front) stop() {
 	f.server.CloseClientConnections()
 }
 
-// passing wraps a response body. It calls passed at the second read, which shows that the first chunk has been forwarded.
+// passing wraps a response body. It calls passed() on the second read, which shows that the first chunk has been forwarded.
 type passing struct {
 	io.ReadCloser
 	parts  int

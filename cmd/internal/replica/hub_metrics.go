@@ -6,15 +6,15 @@ import (
 	"github.com/replicante-io/playbooks/agent/tunnel"
 )
 
-// hubCollector reports the connections of agents. hub returns nil before the replica has started.
+// hubCollector exports metrics about agent connections. Its hub() function returns nil until the replica has started.
 type hubCollector struct{ hub func() *tunnel.Hub }
 
 var (
-	connectionsDesc = prometheus.NewDesc("replicante_agent_connections", "Connections of agents to this replica.", nil, nil)
+	connectionsDesc = prometheus.NewDesc("replicante_agent_connections", "Open connections from agents to this replica.", nil, nil)
 	roomDesc        = prometheus.NewDesc("replicante_agent_connections_max",
-		"How many connections of agents this replica takes, by its limit of open files.", nil, nil)
+		"Maximum number of agent connections to this replica, derived from its open file limit.", nil, nil)
 	cutOffDesc = prometheus.NewDesc("replicante_cut_off",
-		"1 while the leader does not reach this replica, which then sends agents without a port elsewhere.", nil, nil)
+		"1 while the leader cannot reach this replica. Agents without a port are then sent to other replicas.", nil, nil)
 )
 
 func (c hubCollector) Describe(descs chan<- *prometheus.Desc) {

@@ -38,8 +38,8 @@ func boundInstallation(ctx context.Context, client *clientv3.Client, prefix stri
 	return string(answer.Kvs[0].Value), nil
 }
 
-// bindInstallation verifies that etcd is bound to the store that term was read from. If etcd is not bound to any store,
-// bindInstallation binds it, provided that bind is true or the store has never had a leader.
+// bindInstallation verifies that etcd is bound to the store that the term record came from. If etcd is still unbound, the function
+// binds it, but only if the argument "bind" is true or the store has never had a leader.
 func bindInstallation(ctx context.Context, client *clientv3.Client, prefix string, term record.Term, bind bool) error {
 	bound, err := boundInstallation(ctx, client, prefix)
 	if err != nil {
@@ -104,7 +104,7 @@ func (r *Replica) checkInstallation(ctx context.Context) error {
 	return err
 }
 
-// AdoptEtcd binds etcd to the store that term was read from. It returns the ID of the previously bound store, if there was one.
+// AdoptEtcd binds etcd to the store that the term record came from. It returns the ID of the previously bound store, if there was one.
 func AdoptEtcd(ctx context.Context, client *clientv3.Client, prefix string, term record.Term) (before string, err error) {
 	before, err = boundInstallation(ctx, client, prefix)
 	if err != nil || before == term.Installation {

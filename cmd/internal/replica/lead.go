@@ -19,7 +19,7 @@ type leading struct {
 	ended      <-chan struct{} // closed when the controller must stop
 }
 
-// controller returns false while this replica does not lead.
+// controller returns the current controller, or false if this replica is not the leader.
 func (r *Replica) controller() (_ *controller.Controller, leads bool) {
 	l := r.leading.Load()
 	if l == nil {
@@ -66,7 +66,8 @@ func (r *Replica) lead(ctx context.Context, l *election.Leadership) (err error) 
 	return err
 }
 
-// control runs the controller and offers it to the API. It returns when ctx ends, the controller fails, or this replica steps down.
+// control runs the controller and makes it available to the API. It returns when ctx ends, the controller fails, or this replica
+// steps down.
 func (r *Replica) control(ctx context.Context, term record.Term, ready func(openRuns int)) error {
 	if r.config.Agents == nil {
 		defer r.agents.Close() // only a leader needs its idle connections
@@ -98,7 +99,7 @@ func (r *Replica) control(ctx context.Context, term record.Term, ready func(open
 	return r.notAlone(err)
 }
 
-// cannotLead remembers why this replica does not lead although it was elected.
+// cannotLead records why this replica cannot lead despite winning the election.
 func (r *Replica) cannotLead(err error) {
 	why := err.Error()
 	r.whyNotLeading.Store(&why)

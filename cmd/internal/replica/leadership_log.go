@@ -28,13 +28,13 @@ func (l *leadershipLog) follows(leader election.Leader) {
 	l.log.Info("leadership changed", "leadership", "followed", "leader", leader.Name, "url", leader.Advertise, "term", leader.Term)
 }
 
-// elected begins the entry for an election that this replica has won. There is one entry at a time.
+// elected creates the leadershipEntry for an election that this replica has won. Only one entry is active at a time.
 func (l *leadershipLog) elected() *leadershipEntry {
 	return &leadershipEntry{leadershipLog: l, after: l.previous.Load(), electedAt: time.Now()}
 }
 
-// leadershipEntry follows one election that this replica has won. Its methods are called in this order: termBegan, gained, ended. The first
-// two may be skipped.
+// leadershipEntry tracks one election that this replica has won. Its methods are called in this order: termBegan, gained, ended.
+// The first two may be skipped.
 type leadershipEntry struct {
 	*leadershipLog
 	after       *election.Leader // the previous leader, or nil if unknown
@@ -66,8 +66,8 @@ func (e *leadershipEntry) gained(openRuns int) {
 	e.log.Info("leadership gained", fields...)
 }
 
-// ended logs why this replica stopped leading, or never began. cause is the reason for a cancellation from outside, such as a lost
-// lease. err is the leader's own error. Either may be nil.
+// ended logs why this replica stopped leading, or never began. The argument "cause" is the reason for an external cancellation,
+// such as a lost lease. err is the leader's own error. Either may be nil.
 func (e *leadershipEntry) ended(cause, err error) {
 	e.metrics.leading.Set(0)
 	reason, why := leadershipEnd(cause, err)
@@ -94,24 +94,24 @@ func (e *leadershipEntry) ended(cause, err error) {
 	}
 }
 
-// Why a replica stopped leading, or did not begin. The first two are not faults. make generated writes the comments into
-// docs/reference/metrics.md.
+// These are the reasons why a replica stops leading, or fails to start leading. The first two are not faults. "make generated"
+// copies the comments below into docs/reference/metrics.md.
 const (
 	reasonStopped           = "stopped"            // The replica was asked to stop.
-	reasonUpgrade           = "upgrade"            // All replicas know a later schema of the store, so its records are upgraded.
+	reasonUpgrade           = "upgrade"            // All replicas support a newer store schema, so the stored records are being upgraded.
 	reasonLeaseLost         = "lease_lost"         // etcd did not renew the lease in time, or another replica revoked it.
 	reasonKeyLost           = "key_lost"           // The election key is gone.
-	reasonLaterTerm         = "later_term"         // The store knows a later term.
-	reasonAgentTerm         = "agent_term"         // An agent knows a later term.
-	reasonStoreElsewhere    = "store_elsewhere"    // Another replica reaches the store, and this one does not.
+	reasonLaterTerm         = "later_term"         // The store contains a later term than this replica's.
+	reasonAgentTerm         = "agent_term"         // An agent has reported a later term than this replica's.
+	reasonStoreElsewhere    = "store_elsewhere"    // This replica cannot reach the store, but another replica can.
 	reasonStoreUnavailable  = "store_unavailable"  // The store does not answer.
 	reasonStoreUnusable     = "store_unusable"     // The store answers, but cannot be used. `error` says why.
-	reasonOtherInstallation = "other_installation" // etcd belongs to another store, or to none. See `replicore store adopt-etcd`.
-	reasonFailed            = "failed"             // Another error. `error` says which.
+	reasonOtherInstallation = "other_installation" // etcd is bound to a different store, or to no store. See `replicore store adopt-etcd`.
+	reasonFailed            = "failed"             // Any other error. See the key `error`.
 )
 
-// leadershipEnd returns why leading ended: a stable reason for programs, and an error for people. A cause from outside takes precedence over
-// an error during the term.
+// leadershipEnd returns why the leadership ended, as a stable reason code and a human-readable error. An external cause takes
+// precedence over the leader's own error.
 func leadershipEnd(cause, err error) (reason string, why error) {
 	switch {
 	case errors.Is(cause, etcd.ErrLeaseLost):

@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// lines keeps a JSON log's lines.
+// lines collects the lines of a JSON log.
 type lines struct {
 	mu   sync.Mutex
 	text bytes.Buffer

@@ -9,8 +9,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// logins returns the OpenID provider for users, and the JWT verifier for programs. Each is nil if it is not configured.
-// redirect is the default for the OpenID redirect URL.
+// logins returns the OpenID provider for users, and the JWT verifier for programs. Each is nil if it is not configured. The
+// argument "redirect" is the default OpenID redirect URL.
 func logins(auth config.Auth, redirect string) (*openid.Provider, *openid.Programs, error) {
 	client := transport.NewClient(transport.ClientConfig{DialTimeout: 3 * time.Second, Timeout: 5 * time.Second, Idle: 10, IdlePerHost: 2,
 		IdleTimeout: time.Minute, ForPeople: true})

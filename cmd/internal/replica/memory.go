@@ -31,8 +31,8 @@ type memory struct {
 	returned  uint64 // the value of allocated when memory was last returned to the OS
 }
 
-// sample records the current usage. It returns the GOGC to use until the next sample, and whether a burst of allocations, such
-// as a large run, has just ended. heap is the heap size that triggers the next collection.
+// sample records the current usage. It returns the GOGC to use until the next sample, and whether a burst of allocations, such as
+// a large run, has just ended. The argument "heap" is the heap size that triggers the next collection.
 func (m *memory) sample(agents int, allocated, heap uint64) (percent int, burstOver bool) {
 	percent = usualPercent
 	if agents > m.agents {

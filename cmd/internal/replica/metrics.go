@@ -44,7 +44,7 @@ var (
 	commitBuckets   = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
 )
 
-// newMetrics makes the metrics of a replica. stats returns false while the replica does not lead.
+// newMetrics creates a replica's metrics. The stats() callback returns false while the replica is not the leader.
 func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bool), credentials certificates, playbooks *playbookMetrics) *metrics {
 	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "replicante_" + name, Help: help}, labels)
@@ -63,8 +63,8 @@ func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bo
 			Help:    "Duration of the phases of a takeover: term (beginning a term), runs (reading nodes and claiming runs).",
 			Buckets: takeoverBuckets}, []string{"phase"}),
 		losses:    counter("leaderships_lost_total", "How often this replica stopped leading, by the reason in the log.", "reason"),
-		ended:     counter("runs_ended_total", "Runs that ended under this replica, by their final state.", "state"),
-		rollbacks: counter("rollbacks_total", "Rollbacks that ended under this replica, by result: DONE, FAILED, CANCELLED.", "state"),
+		ended:     counter("runs_ended_total", "Runs that ended while this replica was the leader, by their final state.", "state"),
+		rollbacks: counter("rollbacks_total", "Rollbacks that ended while this replica was the leader, by result: DONE, FAILED, CANCELLED.", "state"),
 		commits: counter("commits_total",
 			"Attempts to commit a decision about a run, by result: ok, unavailable, stale_term, conflict, other.", "result"),
 		commit: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "replicante_commit_seconds",
@@ -72,12 +72,12 @@ func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bo
 		dispatches: counter("dispatches_total",
 			"Actions sent to agents, by result: accepted, exists, rejected, fenced, not_sent, unknown.", "result"),
 		storeErrors: counter("store_errors_total",
-			"Failed calls of the primary store, by method and kind: unavailable, unusable, stale_term, conflict, other.", "call", "kind"),
+			"Failed calls to the primary store, by method and kind: unavailable, unusable, stale_term, conflict, other.", "call", "kind"),
 		etcdErrors: counter("etcd_errors_total", "Failed calls of etcd, by method and gRPC code.", "call", "code"),
 		schedules: counter("schedule_results_total",
-			"Due times of schedules that this replica decided, by result (STARTED, SKIPPED, REJECTED) and the code of the reason.", "state", "reason"),
+			"How often this replica handled a due schedule, by result (STARTED, SKIPPED, REJECTED) and reason code.", "state", "reason"),
 		notifySent:   counter("notify_sent_total", "Messages from this replica that a hook accepted.", "hook"),
-		notifyFailed: counter("notify_failed_total", "Failed attempts of this replica to send a message to a hook.", "hook"),
+		notifyFailed: counter("notify_failed_total", "Failed attempts by this replica to send a message to a hook.", "hook"),
 	}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		m.leading, m.term, m.takeovers, m.takeover, m.takeoverPhases, m.losses, m.ended, m.rollbacks, m.commits, m.commit, m.dispatches,
@@ -113,7 +113,7 @@ func (m *metrics) notified(hook string, delivered bool) {
 	}
 }
 
-// scheduleResult counts the outcome of a schedule's due time.
+// scheduleResult counts the outcome each time a schedule is due.
 func (m *metrics) scheduleResult(state record.FiringState, code string) {
 	m.schedules.WithLabelValues(string(state), code).Inc()
 }

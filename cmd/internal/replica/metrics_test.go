@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// scrape reads a replica's metrics, by name with labels.
+// scrape returns a replica's metric values, keyed by name and labels.
 func scrape(t *testing.T, r *running) map[string]float64 {
 	t.Helper()
 	_, body := get(t, r.url+"/metrics")

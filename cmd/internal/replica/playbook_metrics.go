@@ -17,12 +17,13 @@ import (
 )
 
 const (
-	// maxMeasuredPlaybooks and maxMeasuredSteps bound the series. A playbook has at most 5 series, plus one for each step.
+	// maxMeasuredPlaybooks and maxMeasuredSteps limit the number of time series. A playbook has at most 5 series, plus one for
+	// each step.
 	maxMeasuredPlaybooks = 200
 	maxMeasuredSteps     = 5
-	// maxKnownPlaybooks bounds the playbooks whose statistics are read at all.
+	// maxKnownPlaybooks is the maximum number of playbooks whose statistics are read from the store.
 	maxKnownPlaybooks = 2000
-	// statsMaxAge is the age at which statistics are read again even if no run has ended, because runs expire.
+	// statsMaxAge is how long statistics are cached if no run ends. They still need a refresh, because old runs expire.
 	statsMaxAge = 15 * time.Minute
 	// A scrape starts no new read after statsBudget, and cancels a running read after statsTimeout. The next scrape reads the rest.
 	statsBudget  = 500 * time.Millisecond
@@ -33,11 +34,11 @@ var (
 	playbookRunsDesc = prometheus.NewDesc("replicante_playbook_last_runs",
 		"The last 50 runs of a playbook that have ended, by their final state. Leader only.", []string{"playbook", "state"}, nil)
 	playbookFailedDesc = prometheus.NewDesc("replicante_playbook_failed_ratio",
-		"The share of a playbook's last runs that failed, from 0 to 1. Leader only.", []string{"playbook"}, nil)
+		"The fraction of a playbook's recent runs that failed, from 0 to 1. Leader only.", []string{"playbook"}, nil)
 	playbookUsualDesc = prometheus.NewDesc("replicante_playbook_usual_duration_seconds",
-		"The median duration of a playbook's last runs that are DONE. Leader only.", []string{"playbook"}, nil)
+		"The median duration of a playbook's recent DONE runs. Leader only.", []string{"playbook"}, nil)
 	playbookStepsDesc = prometheus.NewDesc("replicante_playbook_step_failed_runs",
-		"The last runs of a playbook in which a node failed at a step, for the 5 steps that fail most. Leader only.", []string{"playbook", "stage", "step"}, nil)
+		"Recent runs of a playbook in which a node failed at this step, for the 5 steps that fail most. Leader only.", []string{"playbook", "stage", "step"}, nil)
 	playbooksLeftOutDesc = prometheus.NewDesc("replicante_playbooks_left_out",
 		"Playbooks that have no metrics because 200 others ran more recently. Leader only.", nil, nil)
 )
@@ -47,12 +48,12 @@ var (
 type playbookMetrics struct {
 	// source returns the store and the term. It returns false while the replica does not lead.
 	source func() (store.Store, *leading, bool)
-	// unavailable reports whether the store is known not to answer.
+	// unavailable reports whether the store is known to be unavailable.
 	unavailable func() bool
 
 	// Locks are taken in this order: scraping, mu. A commit takes only mu, so it never waits for a read.
 	scraping sync.Mutex            // guards the following
-	term     weak.Pointer[leading] // weak, so that a term that has ended is freed
+	term     weak.Pointer[leading] // a weak pointer, so that an ended term can be garbage collected
 	listed   time.Time             // when the playbooks were last listed
 	known    map[string]*measuredPlaybook
 
@@ -120,7 +121,7 @@ func (m *playbookMetrics) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// refresh reads the statistics that have changed or are old, the oldest first, for as long as statsBudget allows.
+// refresh reloads changed or stale statistics, oldest first, until statsBudget is used up.
 func (m *playbookMetrics) refresh(s store.Store) error {
 	begun := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), statsTimeout)
@@ -144,7 +145,7 @@ func (m *playbookMetrics) refresh(s store.Store) error {
 	for _, p := range due {
 		stats, err := store.PlaybookStats(ctx, s, store.StatsQuery{Playbook: p.stats.Playbook, Limit: store.StatsRuns})
 		if err != nil {
-			p.read = time.Now().Add(-statsMaxAge) // due again, but after the others
+			p.read = time.Now().Add(-statsMaxAge) // retry this playbook after the others
 			return err
 		}
 		p.set(stats)
@@ -205,7 +206,7 @@ func (p *measuredPlaybook) set(stats record.PlaybookStats) {
 	p.stats = stats
 }
 
-// leadingStore is the source of playbookMetrics.
+// leadingStore implements playbookMetrics.source.
 func (r *Replica) leadingStore() (store.Store, *leading, bool) {
 	term := r.leading.Load()
 	if _, leads := r.controller(); !leads || term == nil {

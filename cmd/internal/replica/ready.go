@@ -19,7 +19,7 @@ const answerTimeout = 3 * time.Second
 // readyCacheTTL is how long the answers of the store and etcd are cached.
 const readyCacheTTL = time.Second
 
-// readiness caches the latest check of the store and etcd. token is a lock that guards both the check and the other fields.
+// readiness caches the latest check of the store and etcd. The field "token" is a lock that guards both the check and the other fields.
 type readiness struct {
 	token   chan struct{}
 	askedAt time.Time
@@ -64,7 +64,7 @@ func (r *Replica) ask(ctx context.Context) []string {
 	})
 	asking.Wait()
 	if other {
-		return []string{ofEtcd} // the store's message would promise a leader that never comes
+		return []string{ofEtcd} // omit the store's message, which would wrongly suggest waiting for a leader
 	}
 	var reasons []string
 	for _, reason := range []string{ofStore, ofEtcd} {

@@ -38,8 +38,7 @@ type Config struct {
 	Credentials Credentials
 	// Agents is the client for agents that have a port. If it is nil, the replica creates its own client.
 	Agents *agentclient.Client
-	// Alone is set if the replica is the only one of its installation, and has its own etcd that is empty at every start.
-	// New sets it for a replica that embeds its etcd.
+	// Alone is set for a single-replica installation whose etcd starts empty every time. New sets Alone if etcd is embedded.
 	Alone   *Alone
 	Version string
 	Log     hclog.Logger
@@ -57,7 +56,7 @@ type Alone struct {
 	// an error, Replica.Run fails with that error.
 	Accept func(term record.Term) error
 	Token  record.Token // accepted in addition to the stored tokens; ignored if Hash is empty
-	// LastCommitFile is where the replica notes its latest commit, so that it notices a restore of the store. It may be "".
+	// LastCommitFile is an optional file in which the replica records its latest commit, to detect that the store was restored.
 	LastCommitFile string
 }
 
@@ -75,7 +74,7 @@ type Replica struct {
 	schema        int
 	schemaSettled func() <-chan time.Time
 
-	// Opened by start.
+	// These fields are set by start().
 	listener        net.Listener
 	metricsListener net.Listener // nil unless metrics.listen is set
 	url             string
@@ -95,10 +94,10 @@ type Replica struct {
 
 	leading       atomic.Pointer[leading] // nil while this replica does not lead
 	termFloor     atomic.Int64            // the next term must be higher than this value
-	raisedTerm    map[record.NodeKey]bool // nodes whose agents made this replica step down by reporting a higher term; used only by lead
+	raisedTerm    map[record.NodeKey]bool // nodes whose agents made this replica step down by reporting a higher term; used only by lead()
 	whyNotLeading atomic.Pointer[string]  // nil unless this replica was elected and cannot lead
 	readiness     readiness
-	reportedTTL   atomic.Int64           // the store's TTL at the last warning about a mismatch with the config
+	reportedTTL   atomic.Int64           // the store's TTL when a mismatch with the config was last logged
 	installation  atomic.Pointer[string] // the store's ID, or nil before the first read
 	elsewhere     atomic.Bool            // true after logging that etcd is bound to another store
 	storePrepared atomic.Bool            // true if another leader has already prepared the store

@@ -247,7 +247,7 @@ func endToEnd(t *testing.T, i *installation) {
 	}
 }
 
-// get returns status and body of an answer.
+// get sends a GET request, and returns the response's status and body.
 func get(t *testing.T, url string) (int, string) {
 	t.Helper()
 	answer, err := http.Get(url)
@@ -355,7 +355,7 @@ func takeOver(t *testing.T, i *installation) {
 	first.ready()
 	second := i.start(i.config("core-2", ""), memory)
 	second.ready()
-	apply(t, second.plane) // forwarded
+	apply(t, second.plane) // forwarded to the leader
 	if run := ping(t, second.plane, 1); run.State != record.RunDone || run.Term != 1 {
 		t.Errorf("the run ended %s in term %d", run.State, run.Term)
 	}
@@ -420,7 +420,7 @@ func higherTerm(t *testing.T, i *installation) {
 	}
 }
 
-// higherTermElsewhere tests an agent that has already seen the term that another replica would begin next.
+// higherTermElsewhere tests the case in which an agent has already seen the next leader's term number.
 func higherTermElsewhere(t *testing.T, i *installation) {
 	url, journal := i.agent("a")
 	memory := storetest.NewMemory()
@@ -447,7 +447,7 @@ func higherTermElsewhere(t *testing.T, i *installation) {
 	}
 }
 
-// wildTerm sends an agent requests with terms that no leader has ever had.
+// wildTerm calls an agent with term numbers that no leader has used.
 func wildTerm(t *testing.T, i *installation) {
 	url, journal := i.agent("a")
 	memory := storetest.NewMemory()

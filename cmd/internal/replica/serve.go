@@ -58,7 +58,7 @@ func (r *Replica) serve(ctx context.Context) error {
 	return serving.Wait()
 }
 
-// login returns the login mode, which follows the TLS mode. Login is off without TLS, because tokens would travel in clear text.
+// login returns the login mode, which depends on the TLS mode. Login is off without TLS, because tokens would travel in clear text.
 func login(t config.TLS) api.Login {
 	switch {
 	case !t.Used():
@@ -120,7 +120,7 @@ func (r *Replica) reportNoToken(ctx context.Context) {
 	}
 }
 
-// forMonitoring passes on only the requests for /metrics, /healthz and /readyz.
+// forMonitoring forwards only the requests for /metrics, /healthz and /readyz.
 func forMonitoring(handler http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	for _, path := range []string{"/metrics", "/healthz", "/readyz"} {

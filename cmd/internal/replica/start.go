@@ -23,7 +23,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// start opens the port, the store and the client of etcd. After an error they are closed again.
+// start opens the listener, the store and the etcd client. If it fails, it closes them again.
 func (r *Replica) start(ctx context.Context) (err error) {
 	defer func() {
 		if err != nil {
@@ -83,13 +83,13 @@ func (r *Replica) newHub() *tunnel.Hub {
 	return tunnel.NewHub(tunnel.HubConfig{
 		Name: r.config.Name, Instance: r.instance, URL: r.url, Replicas: r.candidate.All, MaxAgents: agents,
 		Relay: membership.NewRelay(r.etcd, r.config.Etcd.Prefix, r.config.Log),
-		// The timeout exceeds the lease, so that the replica does not mistake a dead leader for being cut off.
+		// The timeout is longer than the lease, so that a dead leader is not mistaken for a network partition.
 		CutOffTimeout: max(tunnel.CutOffTimeout, r.config.Etcd.LeaseTTL+tunnel.CutOffTimeout/2),
 		TLS:           r.config.Credentials.Peers, Log: r.config.Log.Named("tunnel"),
 	})
 }
 
-// close closes what start opened.
+// close closes everything that start() opened.
 func (r *Replica) close() error {
 	if r.etcd != nil {
 		_ = r.etcd.Close()
@@ -136,7 +136,8 @@ func (r *Replica) reportTTL(term record.Term) {
 		"configured", yamltree.FormatDuration(configured))
 }
 
-// advertisedURL returns the URL at which others reach the replica. If the configured port is 0, the URL has the port that the listener got.
+// advertisedURL returns the URL at which others reach the replica. If the configured port is 0, the URL contains the listener's
+// actual port.
 func advertisedURL(c config.Core, listener net.Listener) string {
 	if c.API.Advertise == "" || c.API.Advertise == c.TLS.Scheme()+c.API.Listen {
 		return c.TLS.Scheme() + listener.Addr().String()

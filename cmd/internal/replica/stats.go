@@ -24,28 +24,28 @@ type statsCollector struct {
 
 var (
 	runsDesc       = prometheus.NewDesc("replicante_runs", "Runs that have not ended. Leader only.", []string{"state"}, nil)
-	campaignsDesc  = prometheus.NewDesc("replicante_campaigns", "Campaigns that have not ended. Only their children count as runs. Leader only.", []string{"state"}, nil)
-	childrenDesc   = prometheus.NewDesc("replicante_campaign_children_waiting", "Children of open campaigns that are paused or wait for an approval. Leader only.", nil, nil)
+	campaignsDesc  = prometheus.NewDesc("replicante_campaigns", "Campaigns that have not ended. The run metrics count only their child runs. Leader only.", []string{"state"}, nil)
+	childrenDesc   = prometheus.NewDesc("replicante_campaign_children_waiting", "Child runs that are paused or waiting for approval, in unfinished campaigns. Leader only.", nil, nil)
 	oldestWaitDesc = prometheus.NewDesc("replicante_oldest_wait_seconds",
-		"The longest current wait of a run, for each reason that runs wait for. Leader only.", []string{"for"}, nil)
+		"The longest current wait of a run, by reason for waiting. Leader only.", []string{"for"}, nil)
 	unsettledDesc = prometheus.NewDesc("replicante_unsettled_actions",
-		"Actions with an unknown end that may still be running, including those of ended runs. Leader only.", nil, nil)
+		"Actions whose result is unknown and that may still be running, including those of ended runs. Leader only.", nil, nil)
 	nodesDesc = prometheus.NewDesc("replicante_nodes", "Known nodes; OTHER stands for every status that is not a standard one. Leader only.",
 		[]string{"cluster", "status"}, nil)
 	presentDesc = prometheus.NewDesc("replicante_nodes_present", "Known nodes that are registered in etcd. Leader only.",
 		[]string{"cluster"}, nil)
 	outOfServiceDesc = prometheus.NewDesc("replicante_nodes_out_of_service",
 		"Known nodes that a run has locked, or that are not HEALTHY. Leader only.", []string{"cluster"}, nil)
-	mailboxDesc = prometheus.NewDesc("replicante_mailbox_inputs", "Answers of agents, node changes and commands in the mailboxes of runs. Leader only.",
+	mailboxDesc = prometheus.NewDesc("replicante_mailbox_inputs", "Agent responses, node changes and commands that runs have yet to process. Leader only.",
 		nil, nil)
 	dispatcherDesc = prometheus.NewDesc("replicante_dispatcher_queue",
 		"Calls to agents that are queued because too many are in flight. Leader only.",
 		nil, nil)
-	effectsDesc = prometheus.NewDesc("replicante_effects_in_flight", "Actions and requests for facts in flight, by kind: action, facts. Leader only.",
+	effectsDesc = prometheus.NewDesc("replicante_effects_in_flight", "In-flight actions and requests for node facts, by kind: action, facts. Leader only.",
 		[]string{"kind"}, nil)
 	notifyLagDesc = prometheus.NewDesc("replicante_notify_lag_seconds",
-		"The longest current wait of an event for its hook; 0 if none waits. Leader only.", []string{"hook"}, nil)
-	undeliveredDesc = prometheus.NewDesc("replicante_notify_undelivered", "Runs with events that were given up. Leader only.", []string{"hook"}, nil)
+		"The longest time that a pending event has waited for delivery to the hook; 0 if none is pending. Leader only.", []string{"hook"}, nil)
+	undeliveredDesc = prometheus.NewDesc("replicante_notify_undelivered", "Runs with events whose delivery has failed and is no longer retried. Leader only.", []string{"hook"}, nil)
 )
 
 var openStates = []record.RunState{record.RunPendingApprove, record.RunPending, record.RunRunning, record.RunPausing,

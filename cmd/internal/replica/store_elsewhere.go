@@ -24,8 +24,8 @@ const (
 	storeElsewhereEvery = 2 * time.Second
 )
 
-// stepDownForStore calls stepDown if this replica cannot reach the store while another replica is ready. It first waits long
-// enough to notice a store that has just recovered. If no replica can reach the store, this replica keeps leading, because it
+// stepDownForStore calls stepDown if this replica cannot reach the store while another replica is ready. It waits before stepping
+// down, in case the store has only just recovered. If no replica can reach the store, this replica keeps leading, because it
 // already has the runs in memory. stepDownForStore returns when ctx ends.
 func (r *Replica) stepDownForStore(ctx context.Context, stepDown context.CancelCauseFunc) {
 	peers := transport.NewClient(transport.ClientConfig{

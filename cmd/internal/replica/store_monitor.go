@@ -19,7 +19,7 @@ func (r *Replica) observed(inner store.Store) store.Store {
 		return err
 	}, r.log)
 	interceptor := &store.Interceptor{Store: inner, Call: func(ctx context.Context, method string, do func() error) error {
-		if method != "Follow" { // Follow lasts as long as its caller wants
+		if method != "Follow" { // Follow is a stream, so a long call is not a slow call
 			late := time.AfterFunc(answerTimeout, r.monitor.callIsLate)
 			defer late.Stop()
 		}
@@ -36,10 +36,10 @@ func (r *Replica) observed(inner store.Store) store.Store {
 	return tracedStore{countedStore{interceptor, r.metrics}, r.tracer}
 }
 
-// minCallTimeout is the shortest timeout whose expiry counts as a failure of the store.
+// minCallTimeout is how long a call must have run for its timeout to count as a store failure.
 const minCallTimeout = time.Second
 
-// gaveUp reports whether a failure is the caller's doing, because the caller cancelled the call or set a very short timeout.
+// gaveUp reports whether the caller caused a failure, by cancelling the call or setting a very short timeout.
 func gaveUp(ctx context.Context, begun time.Time) bool {
 	return errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && time.Since(begun) < minCallTimeout
 }
@@ -71,7 +71,7 @@ func (m *storeMonitor) callFailed(err error) {
 // errLate is the cause that is recorded for a slow call that has not failed yet.
 var errLate = fmt.Errorf("%w: no answer within %s", store.ErrUnavailable, answerTimeout)
 
-// callIsLate is called for each call that has taken answerTimeout.
+// callIsLate is called for each call that is still running after answerTimeout.
 func (m *storeMonitor) callIsLate() { m.suspectFor(errLate) }
 
 func (m *storeMonitor) suspectFor(cause error) {
@@ -128,8 +128,8 @@ func (m *storeMonitor) check(ctx context.Context) bool {
 	return !after
 }
 
-// update records the result of a check. before and after report whether the store counted as unavailable before and after the
-// check. since is the start of the outage.
+// update records the result of a check. It returns whether the store counted as unavailable before the check, whether it does now,
+// and the start time of the outage.
 func (m *storeMonitor) update(err error) (before, after bool, since time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -146,7 +146,7 @@ func (m *storeMonitor) update(err error) (before, after bool, since time.Time) {
 	return before, true, m.since
 }
 
-// storeUnavailable reports whether the store does not answer this replica.
+// storeUnavailable reports whether this replica cannot reach the store.
 func (r *Replica) storeUnavailable() bool {
 	if r.monitor == nil {
 		return false

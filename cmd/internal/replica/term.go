@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// beginTimeout bounds the time from the election to the start of a term. If an elected replica cannot reach the store for that long, it
-	// lets another one try.
+	// beginTimeout bounds the time from the election to the start of a term. If an elected replica cannot reach the store for that
+	// long, it lets another replica try.
 	beginTimeout = 30 * time.Second
 	// beginAttemptTimeout bounds one attempt.
 	beginAttemptTimeout = 10 * time.Second
@@ -61,7 +61,7 @@ func (r *Replica) tryBeginTerm(ctx context.Context, l *election.Leadership) (rec
 	}
 	term, err := r.store.BeginTerm(ctx, r.termFloor.Load())
 	if errors.Is(err, store.ErrTermOutOfRange) {
-		r.termFloor.Store(0) // the store's terms have gone back; an agent with a later term will report it again
+		r.termFloor.Store(0) // the store's term has decreased; any agent with a higher term will report it again
 	}
 	if err != nil {
 		return record.Term{}, fmt.Errorf("begin a term: %w", err)

@@ -38,7 +38,7 @@ func (r *Replica) stepDownToUpgrade(ctx context.Context, schema int, stepDown co
 	}
 }
 
-// commonSchema returns the latest schema that every replica in the election knows.
+// commonSchema returns the latest schema that every replica in the election supports.
 func (r *Replica) commonSchema() int {
 	common := r.schema
 	for _, other := range r.candidate.Others() {

@@ -69,7 +69,7 @@ func laterSchema(t *testing.T, i *installation) {
 	}
 }
 
-// interrupted is a store whose upgrade an earlier leader has begun.
+// interrupted is a store that an earlier leader left partly upgraded.
 type interrupted struct {
 	store.Store
 	upgrades atomic.Int32

@@ -13,8 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
-// witness returns the place outside the store in which leaders record their latest commit, to detect a restore. It is normally an
-// etcd key. A replica whose etcd starts empty uses a file instead.
+// witness returns the Witness, which records the leader's latest commit outside the store, so that a restore of the store can be
+// detected. The Witness is normally an etcd key, or a file if the replica's etcd starts empty.
 func (r *Replica) witness() controller.Witness {
 	switch alone := r.config.Alone; {
 	case alone == nil:

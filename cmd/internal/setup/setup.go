@@ -24,8 +24,8 @@ type Place struct {
 	Data    string // the directory that it writes to
 }
 
-// PlaceOf chooses a program's directories. If dir is set, all files go there. Otherwise root gets /etc/replicante and systemData,
-// and other users get the subdirectory own of $XDG_DATA_HOME/replicante.
+// PlaceOf chooses a program's directories. If dir is set, all files go there. Otherwise root uses /etc/replicante and systemData,
+// and other users use $XDG_DATA_HOME/replicante/<own>.
 func PlaceOf(program, dir, systemData, own string) (Place, error) {
 	if dir == "" && os.Geteuid() == 0 {
 		return Place{program, systemConfig, systemData}, nil
@@ -48,8 +48,8 @@ func PlaceOf(program, dir, systemData, own string) (Place, error) {
 // File returns the path of the program's configuration.
 func (p Place) File() string { return filepath.Join(p.Config, p.Program+".yaml") }
 
-// Unused returns a hint to use sudo if the program's systemd unit goes unused only because the user is not root. Otherwise it
-// returns "". dir is the value of --dir.
+// Unused returns a hint to use sudo if root could run the program as a systemd service, but this user cannot. Otherwise it returns
+// "". dir is the value of --dir.
 func (p Place) Unused(ctx context.Context, dir string) string {
 	if dir != "" || p.Config == systemConfig || !hasUnit(ctx, p.Program) {
 		return ""
@@ -57,7 +57,7 @@ func (p Place) Unused(ctx context.Context, dir string) string {
 	return "You are not root, so the service " + p.Program + " is not used. To use the service, repeat this command with sudo."
 }
 
-// HasUnit reports whether systemd runs, and has a unit that reads this place's configuration.
+// HasUnit reports whether systemd is running and has a unit that uses the configuration in p.Config.
 func (p Place) HasUnit(ctx context.Context) bool {
 	if p.Config != systemConfig {
 		return false
@@ -124,7 +124,7 @@ var (
 	keyword    = regexp.MustCompile(`^(?i:true|false|null|yes|no|on|off|y|n)$`)
 )
 
-// YAML returns texts as YAML values, separated by commas.
+// YAML formats the strings as YAML values, separated by commas.
 func YAML(texts ...string) string {
 	values := make([]string, len(texts))
 	for i, text := range texts {

@@ -73,8 +73,8 @@ func Run(ctx context.Context, h *holder.Holder, r Request) (code int, err error)
 	return code, nil
 }
 
-// execute runs the command, and forwards signals to it. killed is true if a signal ended the command, or if this process
-// received a signal meanwhile.
+// execute runs the command, and forwards signals to it. The result "killed" is true if a signal ended the command, or if this
+// process received a signal meanwhile.
 func execute(h *holder.Holder, r Request, runID string) (code int, killed bool) {
 	cmd := exec.Command(r.Command[0], r.Command[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
@@ -106,8 +106,8 @@ func execute(h *holder.Holder, r Request, runID string) (code int, killed bool) 
 	}
 }
 
-// release releases the node after the command has ended, unless the hold lasts until a reboot. If the command failed and no
-// signal arrives, the machine is probably not rebooting, so the node is released anyway.
+// release releases the node after the command has ended, unless the hold lasts until a reboot. Even such a hold is released if the
+// command failed and no shutdown signal arrives, because the machine is then probably not rebooting.
 func release(ctx context.Context, h *holder.Holder, runID string, code int, killed bool) {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()

@@ -43,7 +43,7 @@ func (d *draft) tls() config.TLS {
 	return config.TLS{CertFile: filepath.Join(dir, "node.crt"), KeyFile: filepath.Join(dir, "node.key"), CAFile: filepath.Join(dir, "ca.crt")}
 }
 
-// keep remembers a password for writing later, and returns a reference to its future file. It returns nil for an empty password.
+// keep saves a password in the draft, and returns a reference to the file that will contain it. It returns nil for an empty password.
 func (d *draft) keep(name, password string) *config.Secret {
 	path := filepath.Join(d.place.Config, name)
 	if password == "" {

@@ -297,7 +297,7 @@ func (i *interview) askForLogin(ctx context.Context, ofSentinel bool) (err error
 }
 
 // findSentinel adds a Sentinel to the draft. It uses the local Sentinel if there is exactly one, and otherwise prompts for an
-// address. If it gets no address, it returns the error passed as missing.
+// address. If it gets no address, it returns the error in the argument "missing".
 func (i *interview) findSentinel(ctx context.Context, missing error) error {
 	if len(i.sentinels) == 1 {
 		i.Sentinel.Address = i.sentinels[0]
@@ -359,7 +359,7 @@ func (i *interview) askForTLS(ctx context.Context) error {
 	return nil
 }
 
-// show prints what the trial has detected. It also copies the detected unit and packages to the draft, unless flags set them.
+// show prints what the test connection has detected. It also copies the detected unit and packages to the draft, unless flags set them.
 func (i *interview) show(trial *datastore.Trial) {
 	store := &i.file.datastore
 	store.Unit = cmp.Or(store.Unit, trial.Unit)

@@ -43,7 +43,7 @@ type Options struct {
 	Packages, Allow      []string
 	Primary              string
 
-	// Secret returns a function that reads a secret of an existing config file. It returns nil if its argument is nil.
+	// Secret returns a function that reads a secret named in an existing config file. It returns nil if its argument is nil.
 	Secret func(*config.Secret) func() (string, error)
 }
 
@@ -198,7 +198,7 @@ func (j *joiner) contradicts(d *config.Datastore) bool {
 		j.Allow != nil && !slices.Equal(sorted(j.Allow), sorted(d.Allow))
 }
 
-// getCertificate joins, and stores the certificate with its key and its root.
+// getCertificate sends the join request, and saves the node's certificate, its private key and the root certificate.
 func (j *joiner) getCertificate(ctx context.Context, files config.TLS) (record.JoinAnswer, error) {
 	key, request, err := ca.NewRequest()
 	if err != nil {

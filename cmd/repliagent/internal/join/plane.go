@@ -29,7 +29,7 @@ import (
 // plane is a client of the control plane that issued the invitation.
 type plane struct {
 	*client.Client
-	token    string // without the pin
+	token    string // the invitation's token, without the root certificate's pin
 	root     *x509.Certificate
 	rootFile string // a temporary file that contains the root certificate
 }
@@ -168,7 +168,7 @@ func FindRoot(ctx context.Context, replicas []string, pin string) (*x509.Certifi
 	return nil, failed
 }
 
-// ownerOf returns the node that the certificate in files was issued to. It returns the zero key if the certificate is missing or
+// ownerOf returns the node that the configured certificate was issued to. It returns the zero key if the certificate is missing or
 // invalid, belongs to another installation, or belongs to a machine that has been replaced.
 func (p *plane) ownerOf(ctx context.Context, files config.TLS) record.NodeKey {
 	pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
@@ -189,7 +189,7 @@ func (p *plane) ownerOf(ctx context.Context, files config.TLS) record.NodeKey {
 	return record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}
 }
 
-// isReplaced reports whether the control plane refuses the certificate in the files, because its node was replaced.
+// isReplaced reports whether the control plane refuses the configured certificate because its node was replaced.
 func (p *plane) isReplaced(ctx context.Context, files config.TLS) bool {
 	own, err := transport.NewCredentials(transport.TLSFiles{CertFile: files.CertFile, KeyFile: files.KeyFile, CAFile: p.rootFile}, nil)
 	if err != nil {
@@ -203,7 +203,7 @@ func (p *plane) isReplaced(ctx context.Context, files config.TLS) bool {
 	return errors.As(err, &refusal) && refusal.Code == "node_replaced"
 }
 
-// machineProof returns a hash by which the control plane recognises a repeated join. Only the same machine, with the same
+// machineProof returns a hash that lets the control plane recognise a repeated join. Only the same machine, with the same
 // invitation and directory, can reproduce the hash, so it does not have to be stored.
 func machineProof(token, dir string) string {
 	id, _ := os.ReadFile("/etc/machine-id")

@@ -25,10 +25,10 @@ const timeout = 2 * time.Second
 // Completer registers shell completion functions on commands.
 type Completer struct{ find *lookup.Finder }
 
-// New returns a completer that reads names with find.
+// New returns a completer that uses the Finder to look up names.
 func New(find *lookup.Finder) *Completer { return &Completer{find} }
 
-// Args makes cmd complete its arguments, each from the source at the same position. A nil source completes nothing.
+// Args sets up completion for cmd's arguments. Argument i is completed from sources[i]. A nil source offers nothing.
 func (c *Completer) Args(cmd *cobra.Command, sources ...lookup.Source) *cobra.Command {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) >= len(sources) || sources[len(args)] == nil {
@@ -83,7 +83,7 @@ func stateNames(cmd *cobra.Command) []string {
 	return render.Names(record.RunStates[:])
 }
 
-// inList completes the last item of a comma-separated list from words.
+// inList completes the last item of a comma-separated list with the given words.
 func inList(words []string) cobra.CompletionFunc {
 	return func(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		before := typed[:strings.LastIndex(typed, ",")+1]
@@ -95,7 +95,8 @@ func inList(words []string) cobra.CompletionFunc {
 	}
 }
 
-// WithoutQuotes removes the backquotes from the descriptions of flags. --help uses them to name a value, but a shell would show them.
+// WithoutQuotes removes the backquotes from the descriptions of flags. In --help they mark the value's placeholder, but shell
+// completion would print them literally.
 func WithoutQuotes(cmd *cobra.Command) {
 	plain := func(flag *pflag.Flag) { flag.Usage = strings.ReplaceAll(flag.Usage, "`", "") }
 	cmd.PersistentFlags().VisitAll(plain)
@@ -105,10 +106,10 @@ func WithoutQuotes(cmd *cobra.Command) {
 	}
 }
 
-// Cluster makes cmd complete --cluster.
+// Cluster sets up completion for cmd's --cluster flag.
 func (c *Completer) Cluster(cmd *cobra.Command) { c.Flag(cmd, "cluster", lookup.Clusters) }
 
-// Flag makes cmd complete one of its flags from source.
+// Flag sets up completion for the named flag, with values from the given source.
 func (c *Completer) Flag(cmd *cobra.Command, name string, source lookup.Source) {
 	register(cmd, name, func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		return c.read(cmd, args, source)
@@ -121,7 +122,7 @@ func register(cmd *cobra.Command, flag string, complete cobra.CompletionFunc) {
 	}
 }
 
-// nodesOfFlag completes --node. It offers the run's nodes for run retry, and the cluster's nodes for other commands.
+// nodesOfFlag completes --node. It offers the run's nodes for "run retry", and the cluster's nodes for other commands.
 func (c *Completer) nodesOfFlag(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	if cmd.Name() != "retry" {
 		return c.read(cmd, args, lookup.Nodes)

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// params completes --param for the playbook in the first argument: first a name with =, and then a value.
+// params completes --param for the playbook in the first argument. It completes "name=" first, and then the value.
 func (c *Completer) params(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 	if len(args) == 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp

@@ -80,7 +80,7 @@ func (c *Console) Width(fallback int) int {
 	return width
 }
 
-// noteWidth returns the columns of Err, or 0 if Err is not a terminal.
+// noteWidth returns the width of Err in columns, or 0 if Err is not a terminal.
 func (c *Console) noteWidth() (width int) {
 	if c.DrawsErr {
 		width, _ = c.Size()
@@ -118,8 +118,8 @@ func (c *Console) Print(value any) error {
 	return layout.WriteJSON(c.Out, value)
 }
 
-// PrintDocument prints a document in a form that can be applied again. It prefers source, the text that was originally applied.
-// If source is empty, or has characters that the terminal cannot show, it prints the manifest as YAML.
+// PrintDocument prints a document in a form that can be applied again. It prefers the source text that was originally applied. If
+// that text is empty, or contains characters that the terminal cannot show, it prints the manifest as YAML.
 func (c *Console) PrintDocument(manifest record.Manifest, source string) error {
 	if c.Draws && strings.ContainsFunc(strings.ReplaceAll(source, "\r\n", "\n"), layout.NotPrintedInYAML) {
 		c.NoteMessage("", &record.Explanation{

@@ -17,13 +17,13 @@ const (
 	Failed      = 3   // The run ended `FAILED`, or `exec` did not succeed everywhere.
 	Cancelled   = 4   // The run ended `CANCELLED`.
 	NoServer    = 5   // No server could answer.
-	NotFinished = 6   // The run has not ended. It is paused, waits for an approval, or `--wait-timeout` has passed.
-	Busy        = 75  // A hold with `--no-wait` would have to wait.
+	NotFinished = 6   // The run has not ended. It is paused or waiting for an approval, or `--wait-timeout` has passed.
+	Busy        = 75  // A hold could not be granted immediately, and `--no-wait` was given.
 	TimedOut    = 124 // The `--timeout` of a hold or a release has passed.
 	Interrupted = 130 // Interrupted with Ctrl-C. The run continues.
 )
 
-// Status is an error that decides the exit code. If Err is nil, no message is printed. Next suggests what to type next.
+// Status is an error that decides the exit code. If Err is nil, no message is printed. The field Next lists suggested commands.
 type Status struct {
 	Code int
 	Err  error
@@ -44,7 +44,7 @@ func Usagef(format string, args ...any) error {
 	return &Status{Code: Usage, Err: fmt.Errorf(format, args...)}
 }
 
-// Of returns the status of a command that has waited for run. It is nil if the run is DONE.
+// Of returns the exit status for a command that has waited for the given run. It returns nil if the run is DONE.
 func Of(run record.Run) error {
 	switch run.State {
 	case record.RunDone:

@@ -44,9 +44,9 @@ type Sources struct {
 type Set struct {
 	console *console.Console
 	Files   []client.File
-	hidden  []string // paths of hidden files that could have documents
+	hidden  []string // paths of hidden files that might contain documents
 	size    int
-	seen    map[string]bool // files by their real paths
+	seen    map[string]bool // the visited files, keyed by path with symlinks resolved
 }
 
 // visit marks a file as seen, and reports whether this is the first visit. A file can be found twice through a symlink, or if the
@@ -168,8 +168,9 @@ func fileHint(path string) string {
 	return ""
 }
 
-// hasOnlyComments reports whether text has comments but no document. It returns false for an empty file, so that the file causes
-// an error instead of being skipped. An empty file often comes from a failed generator, and --prune would delete its documents.
+// hasOnlyComments reports whether a file contains comments but no document. It returns false for an empty file, so that the file
+// causes an error instead of being skipped. An empty file often comes from a failed generator, and --prune would delete the
+// documents that the file should contain.
 func hasOnlyComments(text []byte) bool {
 	if len(bytes.TrimSpace(text)) == 0 {
 		return false

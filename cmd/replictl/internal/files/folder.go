@@ -15,7 +15,7 @@ type folder struct {
 	hidden []string // hidden .yaml, .yml and .json files
 	root   string
 	below  []string        // subfolders that were not searched
-	seen   map[string]bool // folders by their real paths
+	seen   map[string]bool // the visited folders, keyed by path with symlinks resolved
 }
 
 // findFiles finds the .yaml, .yml and .json files in a folder, and in its subfolders if recursive is set. It skips names that begin with a dot or with
@@ -42,7 +42,7 @@ func findFiles(root string, recursive bool) (*folder, error) {
 	return f, nil
 }
 
-// search collects the files in the folder at path. The parameter real is the same path with symlinks resolved.
+// search collects the files in the folder at path. The parameter "real" is the same path with symlinks resolved.
 func (f *folder) search(path, real string, recursive bool, depth int) error {
 	if f.seen[real] {
 		return nil
@@ -69,7 +69,7 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 		}
 		info, err := os.Stat(below)
 		switch {
-		case err != nil && !document && !recursive: // ignore a broken symlink, except with -R, when its target may be a missing folder
+		case err != nil && !document && !recursive: // ignore a broken symlink, unless -R is given and it may point to a folder
 		case err != nil:
 			return unreadable(below, err)
 		case info.IsDir() && !recursive:
@@ -105,7 +105,7 @@ func (f *folder) searchBelow(path, real string, entry fs.DirEntry, depth int) er
 	return f.search(path, real, true, depth+1)
 }
 
-// within reports whether path is parent, or is below it.
+// within reports whether a path is the given parent folder or is inside it.
 func within(path, parent string) bool {
 	relative, err := filepath.Rel(parent, path)
 	return err == nil && relative != ".." && !strings.HasPrefix(relative, ".."+string(filepath.Separator))

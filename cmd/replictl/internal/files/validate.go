@@ -11,7 +11,7 @@ import (
 )
 
 // Validate runs the server's checks on documents, except for checks that need stored data. It cannot check a schedule's `params`
-// and `where` unless the playbook is among the files. It returns the names of such schedules in unchecked.
+// and `where` unless the playbook is among the files. The result "unchecked" names the schedules that it could not fully check.
 func Validate(files []client.File) (items []client.Applied, unchecked []string, err error) {
 	var problems record.Problems
 	var schedules []*playbook.Schedule

@@ -14,7 +14,7 @@ import (
 type Table struct {
 	// Columns are the names, separated by tabs. The first column names the items, and is never cut.
 	Columns string
-	// Runs is true if the first column has ids of runs. They may be shortened, because every command accepts a unique prefix.
+	// Runs is true if the first column contains run ids. They may be shortened, because every command accepts a unique prefix.
 	Runs bool
 	// Text names the column with long text. On a narrow terminal, that text is printed below its row instead.
 	Text string
@@ -137,7 +137,7 @@ func shortenIDs(lines [][]string) {
 	}
 }
 
-// cutWidest reduces a table's width by excess characters. It truncates the widest columns, but never the first column.
+// cutWidest reduces a table's width by the given number of characters. It truncates the widest columns, but never the first column.
 func cutWidest(lines [][]string, excess int) {
 	widths := widthsOf(lines)
 	for ; excess > 0 && len(widths) > 1; excess-- {
@@ -162,7 +162,7 @@ func cutWidest(lines [][]string, excess int) {
 // Listing draws a table.
 type Listing func(Style) string
 
-// List returns the listing of a table that has a row for each item.
+// List returns a Listing with one table row per item.
 func List[T any](t Table, items []T, row func(*T) []string) Listing {
 	return func(style Style) string {
 		cells := make([][]string, len(items))
@@ -227,7 +227,7 @@ func Dash(text string) string {
 	return text
 }
 
-// When returns a time in RFC 3339, or "-" if there is none.
+// When formats a time in RFC 3339, or returns "-" if the time is missing.
 func When(ts *time.Time) string {
 	if ts == nil || ts.IsZero() {
 		return "-"

@@ -18,12 +18,13 @@ import (
 const (
 	// clustersTimeout is how long a command waits for the list of clusters.
 	clustersTimeout = 5 * time.Second
-	// maxOffered is the maximum number of clusters that get their own suggested command when --cluster is missing.
+	// maxOffered limits the suggestions for a missing --cluster flag. Up to this many clusters each get a suggested command.
 	maxOffered = 5
 )
 
 // ClusterFor returns the cluster that a command works on. If no cluster is configured and the caller can see only one, it returns
-// that cluster. name is the playbook or campaign to start, or "". A campaign covers all clusters unless --cluster is given.
+// that cluster. The argument "name" is the playbook or campaign to start, or "". A campaign covers all clusters unless --cluster
+// is given.
 func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
 	if f.Settings.Cluster != "" && (name == "" || f.Settings.ClusterGiven) {
 		return f.Settings.Cluster, nil
@@ -69,8 +70,8 @@ func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
 	return f.Settings.Cluster, nil
 }
 
-// isCampaign reports whether name, which may be empty, is a campaign. It ignores "not found" and "forbidden" errors, because the
-// start request will report them.
+// isCampaign reports whether the name refers to a campaign. The name may be empty. It ignores "not found" and "forbidden" errors,
+// because the start request will report them.
 func (f *Finder) isCampaign(ctx context.Context, c *client.Client, name string) (bool, error) {
 	if name == "" {
 		return false, nil
@@ -82,7 +83,8 @@ func (f *Finder) isCampaign(ctx context.Context, c *client.Client, name string) 
 	return record.IsCampaign(found.Spec), err
 }
 
-// withCluster suggests the typed command line with each of the clusters. If there are many, it suggests one line with a placeholder.
+// withCluster suggests the user's command line once per cluster, with --cluster added. If there are many clusters, it suggests a
+// single line with a placeholder.
 func (f *Finder) withCluster(names []string) []render.Suggestion {
 	words := make([]string, len(f.Typed))
 	for i, word := range f.Typed {

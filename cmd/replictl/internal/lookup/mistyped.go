@@ -20,8 +20,8 @@ type Correction struct {
 	Next []render.Suggestion // if set, these replace the suggestions for the error's code
 }
 
-// Correct finds the mistyped name in a refused command. It reads the same lists as completion, so it reveals nothing that the caller may not see. If
-// it cannot read them, the correction is empty.
+// Correct finds the mistyped name in a refused command. It reads the same lists as completion, so it reveals nothing that the
+// caller may not see. If it cannot read the lists, the correction is empty.
 func (f *Finder) Correct(ctx context.Context, cmd *cobra.Command, code string) Correction {
 	if !slices.Contains([]string{render.NotFound, record.CodePlaybookNotFound, record.CodeUnknownNodes, record.CodeNoSuchNode}, code) || f.Connected == nil {
 		return Correction{}
@@ -105,7 +105,7 @@ func (f *Finder) correctRun(ctx context.Context, run string, nodes []string) Cor
 	return Correction{hint: nodesHint(nodes, known), Next: []render.Suggestion{render.Suggest("see the nodes of the run", "run nodes "+id)}}
 }
 
-// Existing returns the names of a source without their descriptions, or none if they cannot be read. Client must have succeeded before.
+// Existing returns the names that a source lists, without descriptions, or nothing on error. Call it only after Client() has succeeded.
 func (f *Finder) Existing(ctx context.Context, source Source, args ...string) []string {
 	found, err := source(ctx, f, f.Connected, args)
 	if err != nil {

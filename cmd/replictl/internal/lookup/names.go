@@ -100,7 +100,7 @@ func RunNodes(ctx context.Context, f *Finder, c *client.Client, args []string) (
 	return namesInRun(ctx, f, c, args, func(*record.RunNode) bool { return true })
 }
 
-// ResolvableNodes lists the nodes of a run that run resolve accepts.
+// ResolvableNodes lists a run's nodes that "run resolve" accepts.
 func ResolvableNodes(ctx context.Context, f *Finder, c *client.Client, args []string) ([]string, error) {
 	return namesInRun(ctx, f, c, args, func(n *record.RunNode) bool {
 		return n.State == record.NodeUnknown || n.State == record.NodeFailed || n.Unsettled()

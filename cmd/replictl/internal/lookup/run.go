@@ -20,7 +20,7 @@ import (
 // recentRuns is how many runs are read to find the last one.
 const recentRuns = 100
 
-// LastRun names the newest run. If the settings have a cluster, it is the newest run of that cluster.
+// LastRun is the argument that refers to the newest run. If a cluster is configured, only that cluster's runs count.
 const LastRun = "last"
 
 // RunID resolves name to a run id. The name may be a full id, a unique prefix of an id, or "last".
@@ -32,7 +32,7 @@ func (f *Finder) RunID(ctx context.Context, c *client.Client, name string) (stri
 		return f.lastRunID(ctx, c)
 	}
 	runs, err := c.Runs(ctx, client.RunFilter{Children: true})
-	if refused := new(client.Error); errors.As(err, &refused) && refused.Status == http.StatusBadRequest { // the server is too old to know campaigns
+	if refused := new(client.Error); errors.As(err, &refused) && refused.Status == http.StatusBadRequest { // the server is too old to support campaigns
 		runs, err = c.Runs(ctx, client.RunFilter{})
 	}
 	if err != nil {

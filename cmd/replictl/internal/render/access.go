@@ -92,10 +92,10 @@ func Scope(b *record.Binding) string {
 	return "for " + of("clusters", b.Clusters) + " and " + of("playbooks", b.Playbooks)
 }
 
-// Roles joins roles as alternatives.
+// Roles formats roles as a list of alternatives.
 func Roles(roles []record.Role) string { return strings.Join(Names(roles), " or ") }
 
-// TokenFor returns the kind of a token, or which nodes it can enrol.
+// TokenFor describes a token's kind. For an enrolment token, it says which nodes the token can enrol.
 func TokenFor(token *record.Token) string {
 	if !token.ForNodes() {
 		return string(token.Kind)

@@ -48,7 +48,7 @@ func Question(runID string, w *record.Wait) string {
 	return about
 }
 
-// Commanded shows a run after a command.
+// Commanded shows a run's state after an operator's command.
 func Commanded(run *record.Run) string {
 	out := fmt.Sprintf("run %s of %s on %s: %s\n", run.ID, run.Playbook.Name, Place(run.Cluster), run.State) + layout.Lines(maintenanceLines(run)...)
 	if run.Waiting != nil {

@@ -22,7 +22,7 @@ func waitsForChild(run *record.Run) bool {
 	return run.Waiting != nil && run.Waiting.For == record.WaitChild && Field(run.Waiting.Data, "needs") != ""
 }
 
-// campaignLines names the campaign that has started a run, or the selector of a campaign.
+// campaignLines shows the parent campaign of a child run. For a campaign, it shows the cluster selector.
 func campaignLines(run *record.Run) []string {
 	switch {
 	case run.Parent != nil:
@@ -33,7 +33,7 @@ func campaignLines(run *record.Run) []string {
 	return nil
 }
 
-// campaignColumn returns the CAMPAIGN column of run list, which marks campaigns and their child runs.
+// campaignColumn returns the CAMPAIGN column of "run list", which marks campaigns and their child runs.
 func campaignColumn(run *record.Run) string {
 	switch {
 	case run.Parent != nil:
@@ -46,7 +46,7 @@ func campaignColumn(run *record.Run) string {
 	return "yes (NODES counts clusters)"
 }
 
-// attentionLines names the children that wait for a person.
+// attentionLines lists the child runs that are waiting for an operator.
 func attentionLines(run *record.Run) []string {
 	if run.Campaign == nil || run.Campaign.AttentionTotal == 0 {
 		return nil
@@ -81,8 +81,8 @@ func needsPerson(n *record.RunNode) bool {
 	return n.State == record.NodeRunning && n.Child() != nil && n.Child().Needs != ""
 }
 
-// SortClusters sorts a campaign's clusters into the same order as standings. If standings is empty, clusters that need an operator
-// come first, followed by failed clusters.
+// SortClusters sorts a campaign's clusters into the same order as the "standings" slice. If that slice is empty, clusters that
+// need an operator come first, followed by failed clusters.
 func SortClusters(clusters []record.RunNode, standings []record.CampaignCluster) {
 	places := map[string]int{}
 	for i := range standings {
@@ -96,7 +96,7 @@ func SortClusters(clusters []record.RunNode, standings []record.CampaignCluster)
 	})
 }
 
-// RunClusters lists the clusters of a campaign. The REASON column comes from standings, if available.
+// RunClusters lists the clusters of a campaign. The REASON column comes from the "standings" slice, if available.
 func RunClusters(items []record.RunNode, standings []record.CampaignCluster) layout.Listing {
 	reasons := map[string]string{}
 	for i := range standings {

@@ -49,7 +49,7 @@ func (p *EventPrinter) write(event record.Event) {
 // maxEventLine is the maximum width of an event's line.
 const maxEventLine = 1000
 
-// PrintAll prints events, and flushes. It leaves out the end of a wait if the next wait follows at once.
+// PrintAll prints events, and flushes. It omits a "wait ended" event if another wait follows immediately.
 func (p *EventPrinter) PrintAll(items []record.Event) {
 	for i, event := range items {
 		if !EndsWait(event) || i == len(items)-1 || items[i+1].Type != record.EventRunWaiting {

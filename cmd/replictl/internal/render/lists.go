@@ -63,7 +63,7 @@ func lastProgram(n *record.RunNode) string {
 	return ""
 }
 
-// lastStage returns the latest stage that a node was in, and its state there.
+// lastStage returns the last stage that a node took part in, with the node's state in that stage.
 func lastStage(n *record.RunNode) string {
 	if len(n.Stages) == 0 {
 		return ""

@@ -11,7 +11,7 @@ import (
 
 // ActionLog is what an action of a node printed and returned.
 type ActionLog struct {
-	Cluster  string             `json:"cluster,omitempty"` // set with RunID in the logs of a campaign
+	Cluster  string             `json:"cluster,omitempty"` // Cluster and RunID are set only in a campaign's logs
 	RunID    string             `json:"run_id,omitempty"`
 	Node     string             `json:"node"`
 	Stage    string             `json:"stage"`
@@ -49,7 +49,7 @@ func Logs(logs []ActionLog, wide bool) string {
 			fmt.Fprintf(w, "cluster %s, run %s:\n", log.Cluster, log.RunID)
 		}
 		line := fmt.Sprintf("%s  %s/%s  attempt %d  %s", log.Node, PassName(log.Stage, log.Pass, 0), log.Step, log.Attempt, log.State)
-		if log.ExitCode != nil && (log.Error == nil || log.Error.Code != record.CodeExit || log.Error.Data["exit_code"] == nil) { // otherwise the error has the exit code
+		if log.ExitCode != nil && (log.Error == nil || log.Error.Code != record.CodeExit || log.Error.Data["exit_code"] == nil) { // otherwise the error already includes the exit code
 			line += fmt.Sprintf("  exit code %d", *log.ExitCode)
 		}
 		if log.Error != nil {
@@ -79,7 +79,8 @@ func Logs(logs []ActionLog, wide bool) string {
 	return w.String()
 }
 
-// followed reports whether logs[i] has no output because its step was retried. The run keeps only the result of an earlier attempt.
+// followed reports whether logs[i] has no output because its step was retried. For earlier attempts, the run keeps the result but
+// drops the output.
 func followed(logs []ActionLog, i int) bool {
 	if i+1 == len(logs) || logs[i].Stdout+logs[i].Stderr != "" || len(logs[i].Payload) > 0 {
 		return false

@@ -18,8 +18,8 @@ func Message(label string, e *record.Explanation) []string {
 	return lines
 }
 
-// withoutRepeats returns e without the sentences that another message on the same screen already shows.
-// In e, the other message's headline may be a cause, after the given label.
+// withoutRepeats returns e without the sentences that another message on the same screen already shows. This includes a cause in e
+// that consists of the given label and the other message's headline.
 func withoutRepeats(e, other *record.Explanation, label string) *record.Explanation {
 	rest := *e
 	at := slices.IndexFunc(e.Cause, func(line string) bool { return strings.EqualFold(line, label+other.Headline+".") })
@@ -31,7 +31,7 @@ func withoutRepeats(e, other *record.Explanation, label string) *record.Explanat
 		end++
 	}
 	rest.Cause = slices.Concat(e.Cause[:at], e.Cause[end:])
-	if len(rest.Cause) > 0 && strings.HasPrefix(rest.Cause[0], "… and ") { // the list before this line is gone
+	if len(rest.Cause) > 0 && strings.HasPrefix(rest.Cause[0], "… and ") { // drop "… and N more", because the list that it continued was removed
 		rest.Cause = rest.Cause[1:]
 	}
 	rest.Advice = strings.TrimSpace(strings.TrimPrefix(e.Advice, other.Advice))

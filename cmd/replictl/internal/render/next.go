@@ -14,7 +14,8 @@ import (
 // NotFound is the API's code for anything that does not exist.
 const NotFound = "not_found"
 
-// AfterError suggests what to type after the API has refused a command with code. Path is the command, such as "replictl run get".
+// AfterError suggests commands to try after the API has returned the given error code. The argument "path" is the failed command,
+// such as "replictl run get".
 func AfterError(code, path string, args []string, cluster string) []Suggestion {
 	path = strings.TrimPrefix(path, "replictl ")
 	subject := "NAME"
@@ -73,7 +74,7 @@ func waitsForApproval(run *record.Run) bool {
 	return waits
 }
 
-// known returns the run and its loaded nodes, for checking which commands the run accepts.
+// known converts the view to a command.Run, which determines the commands that the run accepts.
 func (v *View) known() command.Run {
 	return command.With(&v.Run, slices.Concat(v.ProblemNodes, v.Open)...)
 }
@@ -90,7 +91,7 @@ func nodeDown(held record.Document) string {
 	return ""
 }
 
-// nodeToAccept returns the FAILED node to name in a suggested run resolve command, if the run is paused or has ended. Only nodes
+// nodeToAccept returns the FAILED node to name in a suggested "run resolve" command, if the run is paused or has ended. Only nodes
 // that have run an action qualify. It returns the placeholder "NODE" if several nodes qualify, and "" if none does.
 func nodeToAccept(v View) string {
 	if !v.Run.State.Final() && v.Run.State != record.RunPaused {
@@ -162,7 +163,7 @@ func afterGone(v View) (all []Suggestion) {
 	return all
 }
 
-// Blamed returns some of the nodes that a run has failed on or waits for.
+// Blamed returns a sample of the nodes that made a run fail, or that are blocking it.
 func Blamed(v View) (names []string) {
 	for i := range v.ProblemNodes {
 		if v.ProblemNodes[i].State == record.NodeFailed || v.ProblemNodes[i].State == record.NodeUnknown {

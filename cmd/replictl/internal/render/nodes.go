@@ -25,7 +25,7 @@ func Nodes(items []record.Node, allClusters bool) layout.Listing {
 	})
 }
 
-// holderAndReason returns the REASON column of node list: the node's holder, if any, and its status reason.
+// holderAndReason returns the REASON column of "node list": the node's holder, if any, and its status reason.
 func holderAndReason(n *record.Node) string {
 	if n.Hold == nil {
 		return n.StatusReason

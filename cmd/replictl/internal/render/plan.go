@@ -134,7 +134,7 @@ func explainFreeze(plan *record.Plan) *record.Explanation {
 	return e
 }
 
-// runPlanLines returns the lines that only the plan of an existing run has.
+// runPlanLines returns the extra lines that a plan shows for an existing run.
 func runPlanLines(plan *record.Plan) []string {
 	if plan.RunID == "" {
 		return nil
@@ -197,7 +197,7 @@ func planNodeLines(plan *record.Plan) []string {
 	return lines
 }
 
-// windowLine says when batches may open, and whether they may open now.
+// windowLine describes the time windows in which batches may start, and says whether a window is open now.
 func windowLine(w *record.PlanWindows) string {
 	windows := make([]string, len(w.Windows))
 	for i, one := range w.Windows {
@@ -213,7 +213,7 @@ func windowLine(w *record.PlanWindows) string {
 	return line
 }
 
-// ruleLines lists the rules of the cluster in the plan of a playbook. Rules may be nil.
+// ruleLines lists the cluster's rules for a playbook plan. The argument may be nil.
 func ruleLines(rules *record.PlanRules) []string {
 	if rules == nil {
 		return nil

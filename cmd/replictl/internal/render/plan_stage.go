@@ -160,7 +160,7 @@ func rolesOf(b *record.PlanBatch) string {
 	return strings.Join(roles, ", ")
 }
 
-// fitting joins as many names as fit in width columns, and at least one.
+// fitting joins as many names as fit in the given width. It always includes at least one name.
 func fitting(names []string, width int) string {
 	text := ""
 	for i, name := range names {

@@ -38,7 +38,7 @@ func explainNode(node *record.RunNode) *record.Explanation {
 	return &record.Explanation{Headline: nodeReason(node)}
 }
 
-// gateReasons maps nodes to the reason why they are not healthy yet. It covers only nodes named by a health check in progress.
+// gateReasons returns, for each node that a running health check names, the reason why the node is not healthy yet.
 func gateReasons(run *record.Run) map[string]string {
 	reasons := map[string]string{}
 	for i := range run.Stages {
@@ -92,7 +92,7 @@ func nodeReason(node *record.RunNode) string {
 	return ""
 }
 
-// ResolvedReason returns the recorded reason if the node got its state from run resolve, and "" otherwise.
+// ResolvedReason returns the recorded reason if the node got its state from "run resolve", and "" otherwise.
 func ResolvedReason(node *record.RunNode) string {
 	if len(node.History) == 0 {
 		return ""
@@ -126,7 +126,8 @@ func workReason(node *record.RunNode) string {
 	return ""
 }
 
-// maintenanceReason describes the node's unfinished step of maintenance, or returns "". The node's stages do not show such a step.
+// maintenanceReason describes the node's unfinished maintenance step, or returns "". Maintenance steps are not listed in the
+// node's stages.
 func maintenanceReason(node *record.RunNode) string {
 	if len(node.Actions) == 0 {
 		return ""

@@ -19,7 +19,7 @@ const (
 	MaxSuggestion = 1000
 )
 
-// View holds the data that run get and run watch show about a run.
+// View holds the data that "run get" and "run watch" show about a run.
 type View struct {
 	Run          record.Run
 	ProblemNodes []record.RunNode  // a sample of the nodes that have failed or were left unfinished (record.UnwellStates)
@@ -27,7 +27,7 @@ type View struct {
 	Open         []record.RunNode  // a sample of a campaign's clusters that have an unfinished child run
 	Working      []record.RunNode  // a sample of the RUNNING nodes
 	Roles        map[string]string // the role of each node in Working
-	Gone         []record.Node     // nodes that failed or block the run, and whose agent is gone
+	Gone         []record.Node     // failed or blocking nodes whose agent is gone
 	Disabled     string            // the nodes that the run leaves out because they are disabled
 	NoProbe      string            // the nodes that have no probe
 	Lost         error             // why the stream of events was interrupted; nil while it is open
@@ -37,10 +37,10 @@ type View struct {
 // MaxProblemNodes is the maximum number of nodes with problems that a run's overview lists.
 const MaxProblemNodes = 8
 
-// MaxReasonLines is the maximum number of lines per message in the live display of run watch.
+// MaxReasonLines is the maximum number of lines per message in the live display of "run watch".
 const MaxReasonLines = 6
 
-// Overview renders a run for run get and run watch. It wraps each long message to width, and truncates it after maxLines lines.
+// Overview renders a run for "run get" and "run watch". It wraps each long message to width, and truncates it after maxLines lines.
 func Overview(v View, width, maxLines int, now time.Time) []string {
 	var lines []string
 	for _, line := range headLines(v, now) {
@@ -104,7 +104,7 @@ func headLines(v View, now time.Time) []string {
 		lines = append(lines, Message("error: ", headError(v))...)
 	}
 	for _, w := range run.Warnings {
-		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns { // run start has already printed the other warnings
+		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns { // "run start" has already printed the other warnings
 			lines = append(lines, Message("warning: ", w.Explained())...)
 		}
 	}
@@ -149,7 +149,8 @@ func rollbackLine(r *record.RunRollback) string {
 	return fmt.Sprintf("rollback: %s, %d ROLLED_BACK, %d ROLLBACK_FAILED", r.State, r.RolledBack, r.Failed)
 }
 
-// commandLine describes an operator's last command. The caller leaves it out for a cancelled run, whose error says the same.
+// commandLine describes an operator's last command. The caller omits this line for a cancelled run, because the run's error gives
+// the same information.
 func commandLine(c *record.LastCommand) string {
 	if c == nil {
 		return ""
@@ -160,7 +161,7 @@ func commandLine(c *record.LastCommand) string {
 	return line + " at " + text.Time(c.TS) + optional(": ", c.Reason)
 }
 
-// waitingLines says what a run waits for. It leaves out the run's error, which has lines of its own.
+// waitingLines says what a run waits for. It leaves out the run's error, which is printed separately.
 func waitingLines(label string, run *record.Run) []string {
 	explained := run.Waiting.Explained()
 	if run.Error != nil {
@@ -169,10 +170,11 @@ func waitingLines(label string, run *record.Run) []string {
 	return Message(label, explained)
 }
 
-// WaitingText returns the line for the message of a wait. An empty message means that the run continues.
+// WaitingText formats a wait's message as one line. An empty message means that the run continues.
 func WaitingText(message string) string { return layout.OneLine(text.Waiting(message, nil)) }
 
-// timesLine says who requested a run, and when it was requested, started and ended. If its last action settled later, it adds that time.
+// timesLine says who requested a run, and when it was requested, started and ended. If the last action settled after the run
+// ended, the line includes that time too.
 func timesLine(run *record.Run) string {
 	line := "requested" + optional(" by ", run.RequestedBy)
 	if len(run.AlsoRequestedBy) > 0 {

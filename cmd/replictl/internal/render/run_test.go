@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// busy is the data of a failed step.
+// busy is the error data of a failed step.
 var busy = map[string]any{"step": "stop", "exit_code": 1, "last_stderr_line": "redis: cannot stop: busy"}
 
 var started = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)

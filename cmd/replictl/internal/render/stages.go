@@ -50,7 +50,7 @@ func stageName(stage *record.RunStage) string {
 	return PassName(stage.Name, stage.Pass, stage.PassNumber)
 }
 
-// PassName returns the name of a stage with its pass, such as "restart (retry 2)". The main pass and maintenance are not named.
+// PassName returns the name of a stage with its pass, such as "restart (retry 2)". The main pass and maintenance passes get no suffix.
 func PassName(stage string, pass record.PassKind, number int) string {
 	switch {
 	case pass == record.PassMain || pass == record.PassMaintenance || pass == "":
@@ -81,7 +81,7 @@ func stageLine(stage *record.RunStage, longest int) string {
 	return fmt.Sprintf("%s  %-11s %s", line, batchText(stage), counts(stage.Counts))
 }
 
-// stageErrorLines lists the errors of stages that differ from the run's error. It marks those from before the last retry.
+// stageErrorLines lists the stage errors that differ from the run's error. It marks errors that occurred before the last retry.
 func stageErrorLines(run *record.Run) []string {
 	var lines []string
 	retried := lastRetry(run)
@@ -94,7 +94,7 @@ func stageErrorLines(run *record.Run) []string {
 			}
 			explained := *stage.Error.Explained()
 			explained.Headline = strings.TrimSuffix(explained.Headline, " in stage "+stage.Name)
-			explained.Advice = "" // the run has moved on
+			explained.Advice = "" // the advice is obsolete, because the run has moved on
 			lines = append(lines, Message("  "+when+"stage "+stageName(stage)+": ", &explained)...)
 		}
 	}
@@ -123,7 +123,7 @@ var shownStates = []struct {
 	{record.NodeRunning, '>'}, {record.NodeWaiting, '='}, {record.NodeAdded, '.'}, {record.NodePending, '.'},
 }
 
-// otherMark marks the states that this version does not know.
+// otherMark is the progress bar symbol for node states that this version does not recognise.
 const otherMark = '~'
 
 // counted is the number of nodes in one state.
@@ -151,7 +151,7 @@ func inOrder(counts map[record.NodeState]int) []counted {
 	return entries
 }
 
-// counts returns counts as text: "2 DONE, 1 FAILED".
+// counts formats node counts, such as "2 DONE, 1 FAILED".
 func counts(counts map[record.NodeState]int) string {
 	parts := []string{}
 	for _, entry := range inOrder(counts) {

@@ -19,8 +19,8 @@ type Start struct {
 	At          time.Time // zero if the run starts at once
 }
 
-// OfPlaybook summarises a playbook run for the confirmation prompt: the nodes, their order, and other runs that may block it.
-// stages comes from the plan, and is nil if no plan is available.
+// OfPlaybook summarises a playbook run for the confirmation prompt: the nodes, their order, and other runs that may block it. The
+// argument "stages" comes from the plan, and is nil if no plan is available.
 func (s *Start) OfPlaybook(applied *record.Playbook, nodes []record.Node, stages []record.PlanStage, open []record.Run) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	names, disabled, unreachable, noted := []string{}, []string{}, []string{}, []string{}

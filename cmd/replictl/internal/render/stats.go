@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// AllStats lists the statistics of playbooks, one in each line.
+// AllStats lists statistics with one line per playbook.
 func AllStats(items []record.PlaybookStats) layout.Listing {
 	as := layout.Table{Columns: "PLAYBOOK\tRUNS\tFAILED\tUSUAL\tLAST\tENDED", Spare: []string{"ENDED"}}
 	return layout.List(as, items, func(stats *record.PlaybookStats) []string {
@@ -67,7 +67,7 @@ func failedText(stats *record.PlaybookStats) string {
 	return fmt.Sprintf("%d (%.0f%%)", stats.Failed, 100*stats.FailedShare)
 }
 
-// endsText returns a mark for how each run ended, the oldest first.
+// endsText returns one symbol per run for its outcome, oldest run first.
 func endsText(runs []record.RunSummary) string {
 	marks := map[record.RunState]byte{record.RunDone: '#', record.RunFailed: '!', record.RunCancelled: 'x'}
 	var text strings.Builder

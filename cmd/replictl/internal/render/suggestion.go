@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 )
 
-// Suggestion is a command line that may be typed next.
+// Suggestion is a command that replictl suggests to the user as a next step.
 type Suggestion struct{ purpose, command string }
 
 // Suggest returns the suggestion to type "replictl COMMAND" for a purpose, such as "watch it".
@@ -16,8 +16,8 @@ func Suggest(purpose, command string) Suggestion { return Suggestion{purpose, co
 
 func (s Suggestion) String() string { return "to " + s.purpose + ": replictl " + s.command }
 
-// Lines returns a suggestion in lines of at most width columns, or in one line if width is 0. A long command gets its own line and continues after a
-// backslash, so that it can still be copied.
+// Lines wraps a suggestion to the given width, or returns one line if the width is 0. A long command gets its own line and
+// continues after a backslash, so that it can still be copied.
 func (s Suggestion) Lines(width int) []string {
 	if whole := "  " + s.String(); width == 0 || runewidth.StringWidth(whole) <= width {
 		return []string{whole}
@@ -48,7 +48,7 @@ func SuggestionLines(suggestions []Suggestion, width int) []string {
 	return lines
 }
 
-// Suggestions returns suggestions as text of at most width columns. Unlike SuggestionLines, it cuts nothing.
+// Suggestions formats suggestions for the given width. Unlike SuggestionLines, it never truncates them.
 func Suggestions(width int, suggestions ...Suggestion) (text string) {
 	for _, s := range suggestions {
 		text += layout.Lines(s.Lines(width)...)

@@ -52,7 +52,7 @@ func selectedText(clusters string, selector record.Selector) string {
 	return clusters + optional(" with ", Labels(selector))
 }
 
-// Clock returns a time in the local time zone.
+// Clock formats a time in the local time zone.
 func Clock(at time.Time) string {
 	layout := "2006-01-02 15:04 MST"
 	if at.Second() != 0 {
@@ -61,7 +61,7 @@ func Clock(at time.Time) string {
 	return at.Local().Format(layout)
 }
 
-// Ahead returns a future time, and how far away it is.
+// Ahead formats a future time, together with the time remaining until then.
 func Ahead(at, now time.Time) string {
 	away, unit := at.Sub(now), time.Second
 	for _, larger := range []time.Duration{time.Minute, time.Hour, 24 * time.Hour} {
@@ -77,7 +77,7 @@ func Ahead(at, now time.Time) string {
 	return fmt.Sprintf("%s, in %d %s", Clock(at), n, name)
 }
 
-// tookText returns a duration in whole seconds, or in milliseconds if it is less than a second.
+// tookText formats a duration in whole seconds, or in milliseconds if it is less than a second.
 func tookText(ms int64) string {
 	took := time.Duration(ms) * time.Millisecond
 	if took >= time.Second {
@@ -95,7 +95,7 @@ func failureText(err *record.Error) string {
 
 func errorLine(e *record.Error) string { return cmp.Or(e.Message, e.Code) }
 
-// Items returns the objects in the list under key.
+// Items returns the objects in the list data[key].
 func Items(data record.Document, key string) (objects []record.Document) {
 	list, _ := data[key].([]any)
 	for _, item := range list {
@@ -115,7 +115,7 @@ func Names[T any](values []T) []string {
 	return names
 }
 
-// optional returns prefix and value, or "" if value is empty.
+// optional returns prefix+value, or "" if value is empty.
 func optional(prefix, value string) string {
 	if value == "" {
 		return ""

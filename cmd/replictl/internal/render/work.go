@@ -31,7 +31,7 @@ func workLines(v View, now time.Time) []string {
 	return lines
 }
 
-// betweenActions says what a node in a batch does while no action runs on it.
+// betweenActions describes the states in which a node is in a batch, but is not running an action.
 var betweenActions = map[record.NodeStageState]string{
 	record.NodeStageReady:    "waits for its next step",
 	record.NodeStagePassed:   "done; waits for the rest of its batch",

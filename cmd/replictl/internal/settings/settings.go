@@ -32,7 +32,7 @@ type Settings struct {
 	Choice                    string // a note that says which server was chosen, if that is not obvious
 }
 
-// layers reads settings from flags, the environment and the context. It records the first validation error in problem.
+// layers reads settings from flags, the environment and the context. It records the first validation error in the field "problem".
 type layers struct {
 	*viper.Viper
 	flags   *pflag.FlagSet
@@ -134,7 +134,7 @@ func (s *Settings) readContext(v *layers, flags *pflag.FlagSet, file contexts.Fi
 		}
 		s.ContextName = defaultContext(file, servers)
 		if len(servers) > 0 && contexts.IsDev(s.ContextName) {
-			v.Set("server", file.Contexts[s.ContextName].Server) // the same server, under the name in its certificate
+			v.Set("server", file.Contexts[s.ContextName].Server) // the same server, but with the host name that matches its certificate
 		} else if s.ContextName == contexts.Dev {
 			s.Choice = severalDevs(file)
 		}

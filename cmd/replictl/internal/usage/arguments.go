@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Permissions are what replictl auth can-i can ask about.
+// Permissions lists the valid arguments of "replictl auth can-i".
 var Permissions = []string{"read", "start", "control", "approve", "reject", "write", "forget", "enroll", "grant", "audit", "describe"}
 
 // arguments explains each placeholder that appears in usage lines, for the error about a missing argument.

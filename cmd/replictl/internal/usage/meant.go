@@ -75,7 +75,8 @@ func commandHint(cmd *cobra.Command, args []string) string {
 	return "; use " + either(own)
 }
 
-// meant returns the commands below cmd that were probably meant. args[0] is not a subcommand of cmd.
+// meant returns the commands that the user probably meant, given that args[0] is not a subcommand of cmd. It searches all commands
+// below cmd.
 func meant(cmd *cobra.Command, args []string) []string {
 	word := strings.ToLower(args[0])
 	if group := subcommand(cmd, word); group != "" { // such as "nodes" for "node"
@@ -103,7 +104,7 @@ func meant(cmd *cobra.Command, args []string) []string {
 	return found[:min(len(found), maxMeant)]
 }
 
-// subcommand returns the subcommand of cmd that word names, in the singular or the plural, or "".
+// subcommand returns the subcommand of cmd that matches the word in its singular or plural form, or "".
 func subcommand(cmd *cobra.Command, word string) string {
 	for _, sub := range cmd.Commands() {
 		if sub.IsAvailableCommand() && (sub.Name() == word || sub.Name()+"s" == word) {
@@ -113,8 +114,8 @@ func subcommand(cmd *cobra.Command, word string) string {
 	return ""
 }
 
-// commandsNamed returns the commands below cmd that have these names, as paths relative to cmd. It sorts them by the order of names, and then by
-// commandRank.
+// commandsNamed returns the commands below cmd that have these names, as paths relative to cmd. The paths are sorted in the order
+// of the given names, and then by commandRank.
 func commandsNamed(cmd *cobra.Command, names []string) []string {
 	var found []string
 	for _, name := range names {
@@ -155,7 +156,7 @@ func eachBelow(cmd *cobra.Command, do func(*cobra.Command)) {
 	}
 }
 
-// either joins words as alternatives.
+// either formats words as a list of alternatives.
 func either(words []string) string {
 	if len(words) < 2 {
 		return strings.Join(words, "")

@@ -31,7 +31,7 @@ func ParseAt(flag, text string, now time.Time) (time.Time, error) {
 
 var timeOfDay = regexp.MustCompile(`^\d{1,2}:\d{2}$`)
 
-// parseAt reads a time as people type it, in the time zone of now.
+// parseAt parses a time that a user has typed, in the time zone now.Location().
 func parseAt(flag, text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if timeOfDay.MatchString(text) {

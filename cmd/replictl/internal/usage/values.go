@@ -35,7 +35,7 @@ func WithoutCarriageReturns(words []string) []string {
 	return clean
 }
 
-// nameFlags are the flags whose values are names. The package settings cleans its own flags.
+// nameFlags are the flags whose values are names. Package "settings" trims its own flags.
 var nameFlags = []string{"caller", "clusters", "group", "node", "operation", "playbook", "playbooks", "run", "stage", "state", "token", "user"}
 
 // cleanNames applies VisibleLine to args and to the nameFlags of cmd, in place. It skips commands that take files, whose names may contain anything.
@@ -84,8 +84,8 @@ func VisibleLine(value string) (string, error) {
 	return line, yamltree.CheckVisible(line)
 }
 
-// checkFilled rejects a flag with an empty value. For example, --where "$WHERE" would select every node if the variable is not set. --reason may be
-// empty, and so may the flags of context set.
+// checkFilled rejects a flag with an empty value. For example, --where "$WHERE" would select every node if the variable is not
+// set. --reason may be empty, and so may the flags of "context set".
 func checkFilled(cmd *cobra.Command) error {
 	var err error
 	cmd.Flags().Visit(func(f *pflag.Flag) {

@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Output prints a run's output from the agent of a node. With follow, it also prints what is written later.
+// Output fetches a run's output from a node's agent, and prints it. If "follow" is true, it keeps printing new output.
 func Output(ctx context.Context, conn *connection.Connection, runID, node string, follow bool) error {
 	c, err := conn.Client()
 	if err != nil {
@@ -122,7 +122,7 @@ func (p *logPrinter) write(output string) error {
 
 func (p *logPrinter) endLine() {
 	if p.openLine {
-		_, _ = io.WriteString(p.Out, "\n") // the console keeps the error
+		_, _ = io.WriteString(p.Out, "\n") // the console records write errors
 	}
 	p.openLine, p.returned = false, false
 }
@@ -132,7 +132,8 @@ func (p *logPrinter) remark(line string) {
 	p.Note("==> %s", line)
 }
 
-// interrupted reports an interrupted stream once. It ends an open line only on a terminal, so that redirected output stays exact.
+// interrupted reports an interrupted stream once. It terminates an unfinished line only on a terminal, so that redirected output
+// stays exact.
 func (p *logPrinter) interrupted(reason error) {
 	if reason != nil && !p.broken {
 		if p.Draws {

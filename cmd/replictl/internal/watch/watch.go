@@ -19,7 +19,7 @@ import (
 const (
 	// readInterval is how often the run is read again while events arrive.
 	readInterval = 200 * time.Millisecond
-	// drawInterval is how often the run is drawn without new events, to update its age.
+	// drawInterval is how often the run is redrawn while no events arrive, to update the elapsed time.
 	drawInterval = time.Second
 	// factsInterval is how often running nodes are polled. Polling is needed because a role change produces no event.
 	factsInterval = 2 * time.Second
@@ -34,7 +34,7 @@ type Request struct {
 	UntilBlocked bool          // also stop when the run cannot continue without an operator
 }
 
-// watcher shows one run. Only the goroutine that calls watch uses its fields.
+// watcher shows one run. Only the goroutine that calls watch() uses its fields.
 type watcher struct {
 	Request
 	*console.Console
@@ -44,7 +44,7 @@ type watcher struct {
 
 	shown     render.View
 	lastSeq   int64        // the seq of the last event received
-	asked     *record.Wait // the last confirmation that the person was asked for
+	asked     *record.Wait // the last confirmation for which the user was prompted
 	stale     bool         // events have arrived since the run was read
 	factsRead time.Time    // when ReadFacts was last called
 	drawn     time.Time    // when the run was last drawn; the zero time forces a redraw
@@ -123,7 +123,7 @@ func (w *watcher) timedOut(ctx context.Context) error {
 }
 
 // watch shows the run until it ends, and returns its last state. With UntilBlocked, watch also returns when the run needs an
-// operator. It overwrites the callbacks in stream.
+// operator. It overwrites the stream's callbacks.
 func (w *watcher) watch(ctx context.Context, stream *connection.Stream) (record.Run, error) {
 	run, err := w.client.Run(ctx, w.RunID)
 	if err != nil {
@@ -247,7 +247,7 @@ func (w *watcher) read(ctx context.Context) {
 	}
 }
 
-// finish shows the run as it ended.
+// finish shows the run's final state.
 func (w *watcher) finish(ctx context.Context) (record.Run, error) {
 	run, err := w.client.Run(ctx, w.RunID)
 	if err != nil {
