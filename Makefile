@@ -1,8 +1,8 @@
-# build, demo and test need only Go. `make help` says what the other targets need.
+# The targets build, demo and test need only Go. `make help` says what the other targets need.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-# Everything is built in one way, that of the packages: what one target compiles, the others need not compile again.
+# All targets use the same build flags as the release packages, so that they share Go's build cache.
 export CGO_ENABLED := 0
 GOFLAGS ?= -trimpath
 export GOFLAGS
@@ -11,40 +11,40 @@ VERSION ?= $(shell tools/version 2>/dev/null)
 LDFLAGS := -X github.com/replicante-io/playbooks/internal/version.number=$(VERSION)
 STATICCHECK := .cache/staticcheck
 GOVULNCHECK := .cache/govulncheck
-# What make packages uses, and for which machines it makes packages: ARCHES="amd64 arm64".
+# The tools that `make packages` uses, and the architectures that it builds for, such as ARCHES="amd64 arm64".
 PACKAGERS := .cache/nfpm .cache/cyclonedx-gomod .cache/licenses
 ARCHES ?= $(shell go env GOARCH)
 FORMATS ?= deb rpm
-# Who makes the packages; and the file of a private OpenPGP key, to sign them.
+# The maintainer of the packages, and the file with the private OpenPGP key that signs them.
 MAINTAINER ?= Replicante Playbooks <replicante-io@users.noreply.github.com>
 SIGNING_KEY ?=
 DIST ?= dist
-# The numbers of nodes and the primary stores (URLs; "" is the embedded one) of make bench.
+# The fleet sizes and the store URLs for `make bench`. "" selects the embedded store.
 NODES ?= 1000 10000
 STORES ?= ""
-# How long make chaos injects faults, and from which seed (0 takes a random one); and whether it breaks machines.
+# The duration and the seed for `make chaos`. SEED=0 picks a random seed. Set MACHINES=1 to inject faults into whole machines.
 DURATION ?= 3m
 SEED ?= 0
 MACHINES ?=
-# Whether the operators of make chaos run campaigns.
+# Set CAMPAIGNS=1 to include campaigns in `make chaos`.
 CAMPAIGNS ?=
-# Which parts make outside and make soak run; by default all.
+# The parts to run in `make outside` and `make soak`. By default, all parts run.
 PARTS ?=
-# Which tests make lab runs, as a regular expression; by default all.
+# A regular expression that selects the tests for `make lab`. By default, all tests run.
 CASES ?=
-# How often make lab LAB_PARTS=patching patches and reboots its machines.
+# How many times `make lab LAB_PARTS=patching` patches and reboots its machines.
 ROUNDS ?= 10
-# The packages of make test, make test-long and make integration, and more flags for go test.
+# The Go packages and the extra `go test` flags for `make test`, `make test-long` and `make integration`.
 PKG ?= ./...
 ARGS ?=
-# How often make test-loaded runs the tests.
+# How many times `make test-loaded` runs the tests.
 TIMES ?= 20
-# How long make fuzz runs each fuzz target.
+# How long `make fuzz` runs each fuzz target.
 FUZZTIME ?= 1m
-# How many random histories of runs make soak judges and make same-histories compares.
+# How many random runs to simulate in `make soak` and `make same-histories`.
 HISTORIES ?= 100000
 
-# Where make install installs.
+# The destination for `make install`.
 DESTDIR ?=
 PREFIX ?= /usr/local
 BIN ?= bin
@@ -64,7 +64,7 @@ help: ## list the targets
 build: ## build the programs into bin/
 	$(COMPILING) go build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/...
 
-install: build ## install programs, units, users, man pages and examples: DESTDIR=tree PREFIX=/usr for a package
+install: build ## install the programs, systemd units, user definitions, man pages and examples; for packaging, set DESTDIR=tree PREFIX=/usr
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system $(DESTDIR)$(PREFIX)/share/doc/replicante/examples
 	install $(addprefix $(BIN)/,$(PROGRAMS)) $(DESTDIR)$(PREFIX)/bin
 	umask 022 && for program in $(PROGRAMS); do \
@@ -84,7 +84,7 @@ install: build ## install programs, units, users, man pages and examples: DESTDI
 	install -D -m 644 deploy/prometheus/alerts.yaml $(DESTDIR)$(PREFIX)/share/doc/replicante/prometheus/alerts.yaml
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/replicante/grafana deploy/grafana/*.json
 
-packages: ## write packages for Debian and RPM, and an apt repository of them, into dist/; ARCHES="amd64 arm64", SIGNING_KEY=file
+packages: ## build Debian and RPM packages and an apt repository in dist/; ARCHES="amd64 arm64", SIGNING_KEY=file
 	@SIGNING_KEY='$(SIGNING_KEY)' tools/packages check
 	@$(MAKE) --no-print-directory $(PACKAGERS)
 	@VERSION='$(VERSION)' LDFLAGS='$(LDFLAGS)' ARCHES='$(ARCHES)' FORMATS='$(FORMATS)' MAINTAINER='$(MAINTAINER)' SIGNING_KEY='$(SIGNING_KEY)' DIST='$(DIST)' tools/packages
@@ -105,19 +105,19 @@ demo: ## run playbooks on a simulated fleet, all on this machine
 	@set -o pipefail; $(COMPILING) go build -v -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/replicore ./cmd/replictl 2>&1 | tools/progress
 	@BIN=$(BIN) examples/demo.sh
 
-# The three lanes. More packages at once than there are processors: many tests wait for leases and timeouts.
+# The test lanes (see CONTRIBUTING.md). The parallelism exceeds the CPU count, because many tests wait for leases and timeouts.
 test: ## run the tests that need only Go; PKG=./controller/policy ARGS="-run Batch"
 	@tools/gotest $(PKG) -- -short -p $$(($(PROCESSORS) + 4)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
 
-test-long: ## run in full what make test shortens or skips: more random inputs, large data
+test-long: ## run the tests that 'make test' shortens or skips, with more random inputs and large data
 	@tools/gotest -lane long $(PKG) -- -timeout 30m $(ARGS)
 
-integration: race installations ## make race and make installations
+integration: race installations ## run 'make race' and 'make installations'
 
-race: ## run the packages with goroutines or locks under -race, also their tests with MongoDB
+race: ## run the race detector on the packages that use goroutines or locks, including their MongoDB tests
 	@tools/gotest -lane race $(PKG) -- -short -count=1 -timeout 20m -p $$(($(PROCESSORS) + 1)) -parallel $$(($(PROCESSORS) + 2)) $(ARGS)
 
-installations: ## start whole installations, use and break them; one package at a time, since they measure times
+installations: ## test whole installations, with faults; runs one package at a time, because the tests measure durations
 	@echo "Building the programs, and starting installations. A line comes as each package ends; all of them take about ten minutes."
 	@tools/gotest -lane integration $(PKG) -- -count=1 -timeout 20m -p 1 -parallel $$(($(PROCESSORS) + 2)) $(ARGS)
 
@@ -127,14 +127,14 @@ outside: ## test with other datastores, packages, machines and earlier versions;
 soak: ## test for hours: long outages, many seeds, fuzzing; PARTS="outages histories"
 	@PARTS='$(PARTS)' tools/parts soak fuzz histories whole-race long-chaos machines
 
-test-loaded: ## run the tests of each package TIMES times, beside each other; TIMES=20
+test-loaded: ## run each package's tests repeatedly and concurrently, to test under CPU load; TIMES=20
 	tools/loaded $(TIMES) ./...
 
-generated: ## write again what is generated and committed: the reference, Grafana dashboards
+generated: ## regenerate the reference pages and the Grafana dashboards; commit the result
 	UPDATE=1 go test -vet=off -count=1 -run '^TestGenerated' ./cmd/... ./docs
 	cd tools && go run ./dashboards ../deploy/grafana
 
-web: web/node_modules/.package-lock.json ## generate the page's types from the API, and build the page into web/dist; both are committed (needs Node.js)
+web: web/node_modules/.package-lock.json ## generate the web page's types from the API, and build the page into web/dist; commit the result (needs Node.js)
 	set -o pipefail; go run ./tests/openapi | (cd web && node types.mjs)
 	cd web && npx tsc && npm test --silent && node build.mjs
 
@@ -142,28 +142,28 @@ web/node_modules/.package-lock.json: web/package-lock.json
 	cd web && npm ci --silent --no-audit --no-fund --ignore-scripts
 	@touch $@
 
-page-test: web/node_modules/.package-lock.json ## use the web page in Chromium
+page-test: web/node_modules/.package-lock.json ## test the web page in Chromium
 	cd tests/page && ../../tools/gotest -lane integration -- -count=1 -timeout 20m -parallel $$(($(PROCESSORS) + 1)) $(ARGS)
 
-page-shots: ## write pictures of each screen of the web page to docs/images (needs Chromium)
+page-shots: ## save screenshots of the web page to docs/images (needs Chromium)
 	cd tests/page && SHOTS=../../docs/images ../../tools/gotest -lane integration -parts shots -- -count=1 -timeout 20m
 
-fuzz: ## give what reads foreign bytes random input, FUZZTIME=1m for each target; make test runs the seeds only
+fuzz: ## fuzz the code that parses untrusted input ('make test' runs only the seed inputs); FUZZTIME=1m per target
 	tools/fuzz $(FUZZTIME)
 
-same-histories: ## check that the run engine decides as it does in the commit BASE, on HISTORIES=100000 random histories
+same-histories: ## check on random runs that the engine makes the same decisions as in another commit; BASE=main HISTORIES=100000
 	tools/same-histories "$(BASE)" $(HISTORIES)
 
-check: check-go ## make check-go; generated files; units, alerts, scripts and workflows, if their checkers are installed
+check: check-go ## run 'make check-go', and check the generated files; also lint units, alerts, scripts and workflows if their linters are installed
 	tools/check-deploy
 	tools/check-scripts
 	tools/check-monitoring
 	tools/check-web
 
-# The packages that have other files with the tags failpoints and manpages.
+# The packages in which the build tags "failpoints" and "manpages" select different files.
 TAGGED = $$(grep -rlE '^//go:build .*(failpoints|manpages)' --include='*.go' . | xargs dirname | sort -u)
 
-check-go: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, import rules, known vulnerabilities (needs only Go)
+check-go: $(STATICCHECK) $(GOVULNCHECK) ## check formatting, import rules and known vulnerabilities, and run vet and staticcheck (needs only Go)
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "make check: run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 	for lane in outside lab soak; do $(COMPILING) go vet -tags integration,$$lane ./... || exit; done
 	$(COMPILING) go vet -tags failpoints,manpages $(TAGGED)
@@ -171,7 +171,7 @@ check-go: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, import rules, know
 	$(COMPILING) $(STATICCHECK) -tags failpoints,manpages $(TAGGED)
 	cd tests/page && $(COMPILING) go vet -tags $(LANES) . && $(COMPILING) ../../$(STATICCHECK) -tags $(LANES) .
 	cd tools && $(COMPILING) go vet ./...
-	tools/gotest ./internal/imports -- -count=1 # the cache of go test does not see what it reads
+	tools/gotest ./internal/imports -- -count=1 # the test cache does not track the files that this test reads
 	$(COMPILING) tools/vulncheck
 
 $(STATICCHECK): tools/go.mod tools/go.sum
@@ -180,7 +180,7 @@ $(STATICCHECK): tools/go.mod tools/go.sum
 $(GOVULNCHECK): tools/go.mod tools/go.sum
 	cd tools && go build -o ../$@ golang.org/x/vuln/cmd/govulncheck
 
-test-deps: ## install all servers and programs that tests use (needs root and the network); tools/test-deps NAME installs one
+test-deps: ## install all servers and programs that tests use (needs root and the network); to install only one, run tools/test-deps NAME
 	tools/test-deps
 
 drills: ## break an upgrade of Patroni in four ways, and measure how long failover stays off
@@ -189,28 +189,28 @@ drills: ## break an upgrade of Patroni in four ways, and measure how long failov
 versions: ## run the examples and the primary store on the oldest and newest versions of their datastores
 	tools/other-versions
 
-histories: ## judge HISTORIES=100000 random histories of runs and 2,000 of campaigns; try new seeds in all property tests
+histories: ## check random runs and 2,000 random campaigns, and run all property tests with new seeds; HISTORIES=100000
 	RAPID_SEED=0 RAPID_CHECKS=1000 tools/gotest $$(grep -rl --include='*_test.go' pgregory.net/rapid . | xargs dirname | sort -u) -- -count=1 -timeout 1h
 	RAPID_SEED=0 tools/gotest ./controller/policy -- -count=1 -timeout 12h -rapid.checks=$$(($(HISTORIES) / 5 + 1))
 	tools/gotest ./controller -- -count=1 -timeout 1h -campaigns=2000
 
-whole-race: ## make race, also for the long tests that it leaves out
+whole-race: ## run 'make race', including the long tests that it normally skips
 	$(MAKE) race ARGS='-short=false -timeout 2h'
 
-long-chaos: ## make chaos for ten minutes, and again with campaigns
+long-chaos: ## run 'make chaos' for ten minutes, and then again with campaigns
 	$(MAKE) chaos DURATION=10m
 	$(MAKE) chaos DURATION=10m CAMPAIGNS=1
 
-machines: ## make chaos MACHINES=1 for ten minutes (needs root)
+machines: ## run 'make chaos MACHINES=1' for ten minutes (needs root)
 	$(MAKE) chaos DURATION=10m MACHINES=1
 
-chaos: $(if $(MACHINES),lab-files) ## break replicas, etcd, MongoDB and agents at random and validate the result; DURATION=3m SEED=…; CAMPAIGNS=1 during campaigns; MACHINES=1 for the machines of make lab
+chaos: $(if $(MACHINES),lab-files) ## inject random faults into replicas, etcd, MongoDB and agents, and validate the result; DURATION=3m SEED=…; CAMPAIGNS=1 adds campaigns; MACHINES=1 uses the lab's machines
 	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) $(if $(CAMPAIGNS),--campaigns) --duration $(DURATION) --seed $(SEED)
 
-lab: lab-files ## follow docs/install.md and docs/install/high-availability.md on machines; take away their power, network, space and memory, and restore MongoDB (needs root; make test-deps)
+lab: lab-files ## follow docs/install.md and docs/install/high-availability.md on simulated machines, then test power, network, disk and memory failures and a MongoDB restore (needs root and 'make test-deps')
 	REQUIRE=all ROUNDS=$(ROUNDS) $(LAB) tools/gotest -v -lane lab -parts '$(LAB_PARTS)' -- -count=1 -p 1 -timeout 30m $(if $(CASES),-run '$(CASES)')
 
-# What lab-files has prepared, for the programs that use it.
+# Environment variables that point the lab tests to the output of `make lab-files`.
 LAB = PACKAGES=$(CURDIR)/.cache/lab/dist PROGRAMS=$(CURDIR)/.cache/packages/$(shell go env GOARCH) TOOLS=$(CURDIR)/.cache/lab
 
 .PHONY: lab-files lab-machine lab-programs
@@ -220,26 +220,26 @@ lab-files:
 lab-machine:
 	for kind in lab patroni unattended; do tools/machine --install $$kind >/dev/null || exit; done
 
-# Programs in which tests step the clock, and those that dump and restore MongoDB.
+# Builds mongodump, mongorestore, and test versions of our programs whose clock can be shifted.
 lab-programs:
 	go build -tags failpoints -o .cache/lab/ ./cmd/replicore ./cmd/repliagent
 	cd tools && for tool in mongodump mongorestore; do go build -o ../.cache/lab/$$tool github.com/mongodb/mongo-tools/$$tool/main || exit; done
 
-compat: build ## find what earlier versions offered and this one does not: commands, routes, keys, metrics, Go packages, data (needs Python, curl, xz)
+compat: build ## check that commands, routes, keys, metrics, Go packages and data are compatible with earlier versions (needs Python, curl, xz)
 	tests/compat/check.py $(BIN) .
 
-snapshot: build ## record what this version offers, for make compat: NAME=v1.2.0
+snapshot: build ## record this version's public interfaces for 'make compat'; NAME=v1.2.0
 	tests/compat/record.py $(BIN) . $(NAME)
 
-upgrade-test: ## upgrade an installation from each released version during a run, and take it back; PREVIOUS=COMMIT names another
+upgrade-test: ## upgrade an installation from each released version during a run, then downgrade it; PREVIOUS=COMMIT selects another version
 	$(MAKE) outside PARTS=upgrade
 
-upgrade-lab: ## upgrade by the packages of an earlier version, in the lab (needs root)
+upgrade-lab: ## test a package upgrade from an earlier version on the lab's machines (needs root)
 	packages=$$(tools/previous packages) && PREVIOUS_PACKAGES=$$packages $(MAKE) lab LAB_PARTS=upgrade
 
-bench: build ## measure runs over a simulated fleet: against the floor, and with limits; NODES="1000 10000" STORES="mongodb://…"
+bench: build ## benchmark runs on a simulated fleet, with and without limits, against a baseline of plain requests; NODES="1000 10000" STORES="mongodb://…"
 	@for store in $(STORES); do for n in $(NODES); do \
 		bin/replibench run --limits --pairs 3 --nodes $$n $${store:+--store "$$store"} || exit; done; done
 
-figures: ## measure the table of docs/performance.md in 35 minutes on a quiet machine with 16 GiB (tools/test-deps mongo redis ansible); ARGS="-run Takeover"
+figures: ## measure the figures in docs/performance.md; takes 35 minutes (needs an idle machine with 16 GiB, and 'tools/test-deps mongo redis ansible'); ARGS="-run Takeover"
 	@tools/figures $(ARGS)
