@@ -19,10 +19,10 @@ type block struct {
 
 func (b block) String() string { return fmt.Sprintf("%s:%d", b.file, b.line) }
 
-// pages are the documents in this folder.
+// pages returns the paths of the manual's pages.
 func pages(t *testing.T) []string { return matching(t, "*.md", "*/*.md") }
 
-// files are all documents.
+// files returns the paths of all Markdown files to check, including the READMEs outside the manual.
 func files(t *testing.T) []string {
 	return append(pages(t), matching(t, "../*.md", "../examples/*/README.md", "../tests/robustness/README.md")...)
 }

@@ -60,7 +60,7 @@ func (s sample) withStage(t *testing.T, stage map[string]any) (*playbook.Stage, 
 	if err != nil {
 		return nil, err
 	}
-	if warnings := loaded.Warnings(); len(warnings) > 0 { // apply refuses them
+	if warnings := loaded.Warnings(); len(warnings) > 0 { // replictl apply rejects a playbook with warnings
 		return nil, warnings
 	}
 	return &loaded.Stages[len(stages)], nil
@@ -222,7 +222,7 @@ func indented(text string, by int) string {
 	return b.String()
 }
 
-// TestTheOrderOfTheDocumentsIsThatOfTheProgram sorts the nodes of the sample by each order_by of the table.
+// TestTheOrderOfTheDocumentsIsThatOfTheProgram sorts the sample nodes by each order_by expression in the manual's table.
 func TestTheOrderOfTheDocumentsIsThatOfTheProgram(t *testing.T) {
 	s := readSample(t)
 	count := 0

@@ -14,7 +14,7 @@ import (
 
 var included = regexp.MustCompile(`<!-- generated: (examples/\S+) -->`)
 
-// TestGeneratedCopiesOfExamplesAreCurrent keeps the playbooks and scripts in the pages equal to the files that tests run.
+// TestGeneratedCopiesOfExamplesAreCurrent checks that the playbooks and scripts in the manual match the tested example files.
 func TestGeneratedCopiesOfExamplesAreCurrent(t *testing.T) {
 	count := 0
 	for _, page := range pages(t) {
@@ -32,7 +32,7 @@ func TestGeneratedCopiesOfExamplesAreCurrent(t *testing.T) {
 	}
 }
 
-// Ids of runs, the oldest first.
+// Run IDs, oldest first.
 const (
 	firstRun  = "01a29ece-be56-747d-b838-74b151d40ed3"
 	secondRun = "01a2a3f5-1a56-7000-8000-000000000000"

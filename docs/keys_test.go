@@ -20,7 +20,8 @@ import (
 type keyPart struct {
 	file, name string
 	table      *keys.Mapping
-	// The test wraps each example in a document: head, then the example, then the lines of rest whose keys the example does not set.
+	// The test builds a document around each example. The field head goes before the example, and the field rest goes after it.
+	// A line in that suffix is dropped if the example sets the same key.
 	head   string
 	indent int
 	rest   []string
@@ -73,7 +74,7 @@ func mappingIn(t keys.Type) *keys.Mapping {
 	return nil
 }
 
-// describedKey is a key in a part.
+// describedKey is a YAML key that a generated part of the reference describes.
 type describedKey struct {
 	keys.Key
 	path string // such as health.settle
@@ -296,7 +297,7 @@ func isExampleOfKey(b block) bool {
 	})
 }
 
-// TestGeneratedDifferencesOfEarlierDefaults generates its list from a playbook that every changed default affects.
+// TestGeneratedDifferencesOfEarlierDefaults generates the list of changed defaults. Its sample playbook is affected by all of them.
 func TestGeneratedDifferencesOfEarlierDefaults(t *testing.T) {
 	parsed, err := playbook.Parse("earlier.yaml", []byte(`
 apiVersion: replicante.io/v1

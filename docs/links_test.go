@@ -78,7 +78,7 @@ func followLinks(t *testing.T, documents []string) {
 	}
 }
 
-// unfenced is a document without its fenced blocks.
+// unfenced returns a document without its fenced code blocks.
 func unfenced(text string) string {
 	var b strings.Builder
 	fenced := false
@@ -92,7 +92,7 @@ func unfenced(text string) string {
 	return b.String()
 }
 
-// anchors are the headings of a document as GitHub names them.
+// anchors returns the link anchors that GitHub generates for a document's headings.
 func anchors(t *testing.T, file string) map[string]bool {
 	t.Helper()
 	found := map[string]bool{}

@@ -32,7 +32,7 @@ func TestTheDocumentOfProbesNamesEveryStatus(t *testing.T) {
 	}
 }
 
-// TestEveryCodeOfAnAnswerIsDescribed checks the codes that the source writes without using a documented constant.
+// TestEveryCodeOfAnAnswerIsDescribed checks the error codes that appear in the source without a documented constant.
 func TestEveryCodeOfAnAnswerIsDescribed(t *testing.T) {
 	used := constants("../agent/wire/wire.go", "Code")(t)
 	for _, pattern := range []string{"../api/*.go", "../api/internal/*/*.go", "../internal/transport/*.go"} {
@@ -109,7 +109,7 @@ func ansibleVariables(t *testing.T) []string {
 	return found
 }
 
-// firstColumn are the names in the first column of the tables of a text.
+// firstColumn returns the names in the first column of each Markdown table.
 func firstColumn(text string) []string {
 	var found []string
 	lines := strings.Split(text, "\n")

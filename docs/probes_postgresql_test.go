@@ -155,7 +155,7 @@ func (p *postgres) start() {
 		"-c wal_retrieve_retry_interval=100ms -p " + p.port
 	p.run(p.as("pg_ctl", "start", "--wait", "--timeout", "120", "--pgdata", p.data(), "--log", filepath.Join(p.dir, "log"), "--options", options)...)
 	stop := p.as("pg_ctl", "stop", "--mode", "immediate", "--pgdata", p.data())
-	p.t.Cleanup(func() { _ = exec.Command(stop[0], stop[1:]...).Run() }) // fails if the test has ended the server
+	p.t.Cleanup(func() { _ = exec.Command(stop[0], stop[1:]...).Run() }) // fails if the test has already stopped the server
 }
 
 func (p *postgres) stop() {

@@ -12,8 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// versions maps each installed version of a datastore to the directory of its programs. It searches the given directories, and
-// the directories that tools/test-deps other-versions fills. It skips the test if no version is installed.
+// versions maps each installed version of a datastore to its program directory. It searches the given directories, and the
+// versions installed by "tools/test-deps other-versions". It skips the test if no version is installed.
 func versions(t *testing.T, store, program string, directories ...string) map[string]string {
 	t.Helper()
 	found := map[string]string{}
@@ -34,7 +34,7 @@ func versions(t *testing.T, store, program string, directories ...string) map[st
 	return found
 }
 
-// stage parses the YAML block of a datastore's page that consists of the named stage.
+// stage finds the named stage among the YAML blocks on a datastore's page, and parses it.
 func stage(t *testing.T, store, name string) *playbook.Stage {
 	t.Helper()
 	for _, b := range blocks(t, "datastores/"+store+".md") {

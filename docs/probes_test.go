@@ -78,7 +78,7 @@ func served(t *testing.T, script string, timeout time.Duration) (status, reason 
 	}
 }
 
-// These are the node states for which testdata/probes has the recorded output of each datastore's tools.
+// The node states under test. For each state, testdata/probes contains recorded output from the datastores' tools.
 const (
 	primary = "primary"
 	replica = "replica"
@@ -311,7 +311,7 @@ func holds(check *playbook.Check, vars playbook.Vars) (bool, error) {
 	return true, nil
 }
 
-// recipe is the playbook on the page of a datastore.
+// recipe returns the playbook from a datastore's page in the manual.
 func recipe(t *testing.T, store string) *playbook.Spec {
 	t.Helper()
 	for _, b := range blocks(t, "datastores/"+store+".md") {
@@ -327,7 +327,7 @@ func recipe(t *testing.T, store string) *playbook.Spec {
 	return nil
 }
 
-// checkOrder proves that the first stage takes a replica, and the primary after it or not at all.
+// checkOrder checks that the first stage targets the replica. If the stage also targets the primary, the replica must come first.
 func checkOrder(t *testing.T, spec *playbook.Spec, vars func(string, ...string) playbook.Vars) {
 	t.Helper()
 	first := spec.Stages[0]

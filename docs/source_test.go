@@ -42,7 +42,7 @@ func literals(within ast.Node) []string {
 // constant is a Go constant, with its own comment and the comment of its const block.
 type constant struct{ value, comment, block string }
 
-// declared returns the constants whose type is kind, or that have no type and whose name begins with kind.
+// declared returns the constants of the given type. It includes untyped constants whose names begin with the type's name.
 func declared(t *testing.T, pattern, kind string) []constant {
 	t.Helper()
 	var found []constant
@@ -81,7 +81,7 @@ func constants(pattern, kind string) func(*testing.T) []string {
 	}
 }
 
-// metric is a metric as package replica registers it.
+// metric describes a metric that the package "replica" registers.
 type metric struct {
 	name, kind, help string
 	labels           []string
@@ -111,7 +111,7 @@ func metrics(t *testing.T) []metric {
 	return found
 }
 
-// called is the name of the function that is called, without its package.
+// called returns the name of the called function, without its package.
 func called(call *ast.CallExpr) string {
 	switch f := call.Fun.(type) {
 	case *ast.Ident:

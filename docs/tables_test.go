@@ -76,7 +76,7 @@ func codes(t *testing.T) []constant {
 		declared(t, "../internal/expr/*.go", "Code"), declared(t, "../playbook/*.go", "code"))
 }
 
-// TestGeneratedCodes makes a section of each block of constants. The first line of the block's comment is its heading.
+// TestGeneratedCodes generates one section per const block. The first line of the block's comment becomes the heading.
 func TestGeneratedCodes(t *testing.T) {
 	text := ""
 	for rest := codes(t); len(rest) > 0; {
@@ -137,7 +137,7 @@ func TestGeneratedConfiguration(t *testing.T) {
 
 var statedDefault = regexp.MustCompile(` \(default: (.*)\)\.?$`)
 
-// keyRows has a row for each key that takes a value, and for each list or map of mappings.
+// keyRows returns a table row for each config key that takes a value. A list or map of mappings also gets a row.
 func keyRows(t *testing.T, prefix string, table *keys.Mapping, flags *pflag.FlagSet) (rows [][]string) {
 	for _, key := range table.Keys {
 		path, about, value := prefix+key.Name, statedDefault.ReplaceAllString(key.About, "."), key.About

@@ -81,7 +81,7 @@ func checkPlaybook(t *testing.T, b block, text string) {
 }
 
 // checkDownNodesPass checks that a step whose "when" reads node.role is skipped, without an error, on a node that is down.
-// Such a node has no role, and a run takes it first.
+// A down node has no role, and a run processes down nodes first.
 func checkDownNodesPass(t *testing.T, b block, spec *playbook.Spec) {
 	t.Helper()
 	down := map[string]any{"id": "node-2", "cluster": "orders", "status": record.StatusUnavailable, "attributes": map[string]any{}}

@@ -25,7 +25,7 @@ type reader struct {
 	adapt  *strings.Replacer
 	agent  string // the command that starts the agent
 	begun  string // a file with a line for each backup that has begun
-	finish string // a file that ends all backups once it exists
+	finish string // creating this file lets all backups finish
 }
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
@@ -117,7 +117,7 @@ func newReader(t *testing.T) *reader {
 	return r
 }
 
-// commands are the lines of the page's blocks of commands.
+// commands returns the lines of each command block on the page.
 func (r *reader) commands() [][]string {
 	_, text, _ := strings.Cut(r.read("docs/reference/agent-protocol.md"), "\n## Try the example\n")
 	text, _, _ = strings.Cut(text, "\n## ")
@@ -171,7 +171,7 @@ func (r *reader) contains(text, part string) {
 	}
 }
 
-// release lets the backups that are running end.
+// release lets the running backups finish.
 func (r *reader) release() {
 	r.t.Helper()
 	if err := os.WriteFile(r.finish, nil, 0o600); err != nil {

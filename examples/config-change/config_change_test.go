@@ -100,7 +100,7 @@ func (x installation) checkUnchanged(before []string) {
 	}
 }
 
-// checkStates checks in which states the run has left the servers.
+// checkStates checks the state of each server after the run.
 func (x installation) checkStates(want map[record.NodeState]int) {
 	x.T.Helper()
 	got := map[record.NodeState]int{}

@@ -29,7 +29,7 @@ var (
 type reader struct {
 	t       *testing.T
 	dir     string
-	prelude string // what is typed in each terminal
+	prelude string // commands that run first in each terminal
 }
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
@@ -52,7 +52,7 @@ func TestTheCommandsOfTheGuideWork(t *testing.T) {
 	}
 }
 
-// start types the commands of the page about the fake nodes.
+// start starts the fake nodes, using the commands from the manual.
 func start(t *testing.T) *reader {
 	bin := testenv.Programs(t)
 	r := &reader{t: t, dir: t.TempDir()}
@@ -102,7 +102,7 @@ func (r *reader) copyPlaybooks() {
 	r.prelude += "cd $DIR\n"
 }
 
-// follow types the blocks of replictl commands of a page. Each line of a text block must be in the output of the command before it.
+// follow runs a page's replictl commands. If a text block follows a command, the output must contain every line of that block.
 func (r *reader) follow(page string) {
 	last := ""
 	for _, block := range fence.FindAllStringSubmatch(r.read(page), -1) {

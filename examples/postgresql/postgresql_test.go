@@ -94,7 +94,7 @@ func (x installation) sql(ctx context.Context, port, statement string) (string, 
 	return string(out), err
 }
 
-// last is the node on which the run's latest action started.
+// last returns the node that ran the run's most recent action.
 func (x installation) last() string {
 	x.T.Helper()
 	var last string

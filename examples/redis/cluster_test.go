@@ -27,8 +27,9 @@ const (
 	unreplicated = 2 * time.Second
 )
 
-// TestAPrimaryThatCrashesDuringARollingRestartLosesNoWrite kills a primary that has saved nothing. If the run starts it before its
-// failover, its replica copies the empty database. If the run restarts the replica instead, no failover comes.
+// TestAPrimaryThatCrashesDuringARollingRestartLosesNoWrite kills a primary that has saved nothing to disk. The run must avoid two
+// mistakes. Starting the primary before the failover would make the replica copy an empty database. Restarting the replica would
+// prevent the failover.
 func TestAPrimaryThatCrashesDuringARollingRestartLosesNoWrite(t *testing.T) {
 	const victim = 1
 	x := newCluster(t)

@@ -37,7 +37,7 @@ type member struct{ port, bus string }
 
 func startMember(t *testing.T) member {
 	t.Helper()
-	const busOffset = 10000 // before Redis 7 it cannot be configured
+	const busOffset = 10000 // the cluster bus port is not configurable before Redis 7
 	program, dir, port := testenv.Redis(t), t.TempDir(), testenv.FreePort(t)
 	bus := port + busOffset
 	args := []string{"--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", dir, "--cluster-enabled", "yes", "--repl-diskless-sync-delay", "0"}

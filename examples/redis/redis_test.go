@@ -165,7 +165,7 @@ func (x *redisExample) cli(server int, input string, args ...string) (string, er
 	return string(out), err
 }
 
-// info is the output of INFO of a server; empty if it does not answer.
+// info returns a server's INFO output, which is empty if the server does not respond.
 func (x *redisExample) info(server int) map[string]string {
 	out, _ := x.cli(server, "", "INFO")
 	info := map[string]string{}

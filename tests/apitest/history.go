@@ -2,7 +2,7 @@ package apitest
 
 import "github.com/replicante-io/playbooks/record"
 
-// FailAt ends a run FAILED, because a node has failed at a step of the stage restart.
+// FailAt marks a run as FAILED, with a node failure in the stage "restart".
 func (p *Plane) FailAt(runID, node, step string) {
 	p.t.Helper()
 	now, cause := record.Now(), &record.Error{Code: record.CodeExit, Data: record.Document{"step": step, "exit_code": int64(1)}}

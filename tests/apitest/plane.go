@@ -24,7 +24,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
-// Playbook is a playbook named restart.
+// Playbook is a sample playbook named "restart".
 const Playbook = `apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: restart, version: "1"}
@@ -38,7 +38,7 @@ spec:
         - {name: restart, action: agent.replicante.io/test.success}
 `
 
-// Campaign is a campaign named everywhere, which starts Playbook.
+// Campaign is a sample campaign named "everywhere", which runs the sample playbook.
 const Campaign = `apiVersion: replicante.io/v1
 kind: Campaign
 metadata: {name: everywhere}
@@ -68,7 +68,7 @@ type Plane struct {
 	delayed  string // the message set by Delay; empty if runs are not waiting for the store
 }
 
-// New makes a plane that knows the nodes node-1 to node-3 of the cluster demo. No replica leads.
+// New returns a fake control plane without a leader. Its cluster "demo" contains node-1 to node-3.
 func New(t testing.TB) *Plane {
 	p := &Plane{Memory: storetest.NewMemory(), t: t}
 	term, err := p.BeginTerm(t.Context(), 0)
@@ -97,7 +97,7 @@ func (p *Plane) Nodes(cluster string, names ...string) {
 	p.Know(nodes...)
 }
 
-// Know stores nodes as they are given.
+// Know saves the given node records unchanged.
 func (p *Plane) Know(nodes ...record.Node) {
 	p.t.Helper()
 	p.must(p.SaveNodes(context.Background(), p.term, nodes))
@@ -217,7 +217,7 @@ func (p *Plane) RetryDelivery(ctx context.Context, request record.Request, runID
 	})
 }
 
-// GiveUp records that the delivery of a run's last event to a hook was given up.
+// GiveUp marks a run's last event as undeliverable to a hook.
 func (p *Plane) GiveUp(runID, hook, reason string) {
 	p.t.Helper()
 	ctx := context.Background()
@@ -360,7 +360,7 @@ func (p *Plane) Turns(context.Context, string) (map[string]record.Turn, error) {
 	return p.turns, nil
 }
 
-// Glance returns the stored nodes: there are no agents.
+// Glance returns the stored node records, because the fake has no agents to query.
 func (p *Plane) Glance(ctx context.Context, cluster, _ string) ([]record.Node, map[string]string, error) {
 	nodes, _, err := p.Memory.Nodes(ctx, cluster, store.Page{})
 	return nodes, nil, err

@@ -30,8 +30,8 @@ const host = "playbooks.example.com"
 
 var documented = regexp.MustCompile("(?s)```nginx\n(.*?)```")
 
-// proxied starts nginx, with the configuration of docs/install/proxy.md, in front of a replica. It returns where nginx listens, and the directory with
-// ca.crt.
+// proxied starts nginx in front of a replica, configured as in docs/install/proxy.md. It returns the address of nginx, and the
+// directory that contains ca.crt.
 func proxied(t *testing.T) (address, dir string) {
 	t.Helper()
 	program := testenv.Program(t, "nginx", "nginx")
@@ -103,7 +103,7 @@ func TestNginxPassesOnWhoCallsAndWhatTheySend(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		request.Header.Set("X-Forwarded-For", "192.0.2.1") // a client that pretends to be another
+		request.Header.Set("X-Forwarded-For", "192.0.2.1") // a forged client address
 		request.Header.Set("Origin", "https://"+host)
 		request.Header.Set("Content-Type", "application/yaml")
 		answer, err := client.Do(request)

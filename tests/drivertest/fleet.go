@@ -145,14 +145,14 @@ func (f *Fleet) Server(node string) *Server {
 	return f.Lab.Servers[slices.IndexFunc(f.Lab.Servers, func(s *Server) bool { return s.Name == node })]
 }
 
-// Node returns what the control plane knows of a server's node.
+// Node returns the control plane's record of a server's node.
 func (f *Fleet) Node(s *Server) (n record.Node) {
 	f.T.Helper()
 	f.Read(&n, "node", "get", s.Name)
 	return n
 }
 
-// Nodes returns what the control plane knows of all nodes.
+// Nodes returns the control plane's records of all nodes.
 func (f *Fleet) Nodes() []record.Node {
 	f.T.Helper()
 	nodes, err := f.Client.Nodes(f.T.Context(), ClusterID)
@@ -196,7 +196,7 @@ func (f *Fleet) Check(s *Server) (printed string, ok bool) {
 	return string(out), err == nil
 }
 
-// AwaitDone waits for the end of a run, which has to be DONE.
+// AwaitDone waits for a run to end, and checks that it is DONE.
 func (f *Fleet) AwaitDone(id string) {
 	f.T.Helper()
 	longer := f.Plane

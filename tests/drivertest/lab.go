@@ -45,16 +45,17 @@ type Topology struct {
 
 // Cluster is a running datastore, as its clients see it.
 type Cluster interface {
-	// Write writes one number, and returns nil only if the datastore has acknowledged it. Several goroutines call it. It finds the primary by itself.
+	// Write finds the primary, and writes one number to it. It returns nil only if the write was acknowledged. It must be safe for
+	// concurrent use.
 	Write(ctx context.Context, n int) error
-	// Written returns the numbers that the primaries have.
+	// Written returns the numbers that are stored on the primaries.
 	Written(ctx context.Context) (map[int]bool, error)
 	// Primaries returns the servers that are currently running as primaries. If all servers accept writes, as in Galera, it returns
 	// one.
 	Primaries(ctx context.Context) []*Server
-	// Elections returns a number that grows by one whenever a primary's role moves.
+	// Elections returns a counter that increases by one with each change of primary.
 	Elections(ctx context.Context) (int, error)
-	// Lag makes a replica fall behind while it still answers, until lift is called.
+	// Lag makes a replica fall behind until lift() is called. The replica keeps responding.
 	Lag(replica *Server) (lift func())
 	// Paused returns an error if a hand-over has left anything paused or switched off.
 	Paused(ctx context.Context) error
@@ -63,7 +64,7 @@ type Cluster interface {
 // Password is the password of the driver's database user. It has characters that break careless quoting.
 const Password = `s3cr@t/p:w#%&?`
 
-// Lab is where the servers of one topology run. Every user may read its files.
+// Lab is the test environment for the servers of one topology. Its files are world-readable.
 type Lab struct {
 	*testing.T
 	Dir string
@@ -107,7 +108,7 @@ func (l *Lab) WriteFile(name, content string) string {
 // Port returns a free port on loopback.
 func (l *Lab) Port() int { return testenv.FreePort(l) }
 
-// ClientTLS returns the settings of a client of the lab's servers.
+// ClientTLS returns the TLS settings for connecting to the lab's servers.
 func (l *Lab) ClientTLS() *tls.Config {
 	l.Helper()
 	credentials, err := transport.NewCredentials(l.TLS, nil)
@@ -122,7 +123,7 @@ func (l *Lab) Secured() string {
 	return fmt.Sprintf("password: {file: %s}, tls: {ca_file: %s, cert_file: %s, key_file: %s}", l.PasswordFile, l.TLS.CAFile, l.TLS.CertFile, l.TLS.KeyFile)
 }
 
-// Unprivileged returns a command that runs as nobody if the test runs as root. Some servers refuse root.
+// Unprivileged returns a command that runs as the user "nobody" if the test runs as root. Some servers refuse to run as root.
 func (l *Lab) Unprivileged(command ...string) []string {
 	if os.Geteuid() != 0 {
 		return command
@@ -149,7 +150,7 @@ func (l *Lab) nobody() (uid, gid int) {
 	return uid, gid
 }
 
-// Command runs a command in Dir, which has to succeed, and returns what it printed.
+// Command runs a command in Dir, and returns its output. The command must succeed.
 func (l *Lab) Command(command ...string) string {
 	l.Helper()
 	run := exec.Command(command[0], command[1:]...)

@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
 
-// Server is a process of a datastore. The test is its service manager.
+// Server is a datastore process. The test starts and stops it, in place of a service manager.
 type Server struct {
 	Name    string
 	Command []string
@@ -71,7 +71,7 @@ func (s *Server) Start() error {
 	return err
 }
 
-// Stop stops the server cleanly, and waits for its end.
+// Stop stops the server cleanly, and waits for it to exit.
 func (s *Server) Stop() error {
 	const stopTimeout = 2 * time.Minute
 	s.mu.Lock()

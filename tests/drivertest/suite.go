@@ -27,8 +27,8 @@ const (
 	trickle = 25 * time.Millisecond
 )
 
-// Run starts a topology, and takes it through all trials, one after the other. It stops after a failed trial that may have damaged the cluster.
-// With -v it prints the figures of docs/datastores.md.
+// Run starts a topology, and runs each test scenario (trial) on it in turn. It stops if a failed trial may have damaged the cluster.
+// With -v, it prints the measurements for docs/datastores.md.
 func Run(t *testing.T, topology Topology) {
 	lab := NewLab(t)
 	cluster := topology.Start(lab)
@@ -223,14 +223,14 @@ func (tr *trial) restarts() (byNode map[string]int) {
 	return byNode
 }
 
-// finish waits for the end of the run, and judges it.
+// finish waits for the run to end, and checks the result.
 func (tr *trial) finish(excused func(time.Time) bool) {
 	tr.AwaitDone(tr.run)
 	tr.judge(excused)
 }
 
-// judge checks that all servers have restarted without harm. A write may be lost only if excused returns true for the time of its
-// acknowledgement.
+// judge checks that all servers have restarted without harm. For each lost write, it calls excused() with the time of the
+// acknowledgement. The test fails unless that call returns true.
 func (tr *trial) judge(excused func(time.Time) bool) {
 	if err := tr.cluster.Paused(tr.ctx()); err != nil {
 		tr.T.Errorf("want nothing left paused; got %v", err)

@@ -56,7 +56,7 @@ func (w *Writer) write() error {
 	return nil
 }
 
-// Stop ends the writing. It may be called again.
+// Stop stops the writer. It is safe to call more than once.
 func (w *Writer) Stop() {
 	w.stop()
 	w.work.Wait()
@@ -69,8 +69,8 @@ func (w *Writer) Count() int {
 	return len(w.acked)
 }
 
-// Lost returns the numbers that were acknowledged but are missing from stored. It skips a write if excused returns true for the time
-// of its acknowledgement. The writer must have stopped.
+// Lost returns the acknowledged numbers that are missing from the stored numbers. It ignores a write if excused() returns true for
+// the write's acknowledgement time. Call Stop first.
 func (w *Writer) Lost(stored map[int]bool, excused func(time.Time) bool) (lost []int) {
 	for _, a := range w.acked {
 		if !stored[a.n] && !excused(a.at) {

@@ -37,8 +37,8 @@ func (q quiet) Logf(format string, args ...any) {
 	}
 }
 
-// Skip does nothing. etcd's test framework skips tests under -short, which would exclude them from make race, where they matter
-// most.
+// Skip does nothing, so that etcd's test framework cannot skip tests under -short. "make race" uses -short, and these tests matter
+// most under the race detector.
 func (quiet) Skip(...any) {}
 
 // Dial returns a client for all members, and a Link with which the test can break the client's network.
@@ -62,7 +62,7 @@ func Dial(t testing.TB, cluster *integration.Cluster) (*clientv3.Client, *Link) 
 	return client, link
 }
 
-// Log returns a logger that writes into the test's output, and to copies.
+// Log returns a logger that writes to the test's output, and to any additional writers.
 func Log(t testing.TB, name string, copies ...io.Writer) hclog.Logger {
 	w := &testWriter{t: t}
 	t.Cleanup(w.end)

@@ -23,8 +23,7 @@ import (
 // timeout limits each wait and each script.
 const timeout = 10 * time.Minute
 
-// Example is an example with its control plane. Its scripts setup.sh, start.sh and stop.sh keep
-// what they create in $DIR.
+// Example is a running example with its control plane. The scripts setup.sh, start.sh and stop.sh keep their files in $DIR.
 type Example struct {
 	*testenv.Dev
 	Dir        string   // $DIR
@@ -162,7 +161,7 @@ func (x *Example) Follow(runID string) { x.run = runID }
 // RunID returns the ID of the current run, which Nodes, Done and Ended inspect.
 func (x *Example) RunID() string { return x.run }
 
-// KillInAction kills the control plane while an action of a step is in flight, and starts it again.
+// KillInAction kills and restarts the control plane while the given step has an action in flight.
 func (x *Example) KillInAction(step string) {
 	x.T.Helper()
 	x.Await("an action of step "+step+" to be in flight", func() error {
@@ -185,7 +184,7 @@ func (x *Example) Nodes() []record.RunNode {
 	return x.RunNodes(x.run)
 }
 
-// Done waits for the current run to end, and checks that the run and all its actions are DONE. See Ended for term.
+// Done waits for the current run to end, and checks that the run and all its actions are DONE. Ended explains the argument term.
 func (x *Example) Done(term int64) record.Run {
 	x.T.Helper()
 	run := x.Ended(record.RunDone, term)
@@ -199,7 +198,7 @@ func (x *Example) Done(term int64) record.Run {
 	return run
 }
 
-// Ended waits for the current run to end, and checks its final state. The run's term must be at least term.
+// Ended waits for the current run to end, and checks its final state. The argument term is the lowest acceptable leader term.
 // The first leader has term 1, and each restart of the control plane adds one.
 func (x *Example) Ended(state record.RunState, term int64) record.Run {
 	x.T.Helper()
@@ -221,7 +220,7 @@ func (x *Example) checkHistories() {
 		begun := x.History(n.Node)
 		for _, a := range n.Actions {
 			if a.Kind == record.ActionHandOver {
-				continue // the driver runs no command for it
+				continue // the driver performs this action without running a command
 			}
 			if got := begun[a.ID]; got != 1 {
 				x.T.Errorf("the command of step %s of %s, action %s, began %d times", a.Step, n.Node, a.ID, got)

@@ -26,9 +26,9 @@ func Table(rows [][]string) string {
 // Plain escapes a text that was not written as Markdown.
 var Plain = strings.NewReplacer("*", `\*`, "<", `\<`, "[", `\[`).Replace
 
-// Commands returns a Markdown section for cmd and for each runnable subcommand. The optional function keys registers the flags that
-// mirror config keys. Those flags get a link instead of a description. A flag that an earlier command already describes links to
-// that command.
+// Commands returns a Markdown section for cmd and for each runnable subcommand. The optional callback keys() registers the flags
+// that mirror config keys. Those flags get a link instead of a description. If several commands share a flag, only the first
+// section describes it, and the other sections link there.
 func Commands(t testing.TB, cmd *cobra.Command, keys func(*pflag.FlagSet)) string {
 	return commands(t, cmd, keys, map[[2]string]string{})
 }

@@ -12,7 +12,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files")
 
-// Compare fails the test if got differs from the file of this name. With -update, it writes the file first.
+// Compare fails the test if the output differs from the named golden file. With -update, it rewrites the file first.
 func Compare(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)

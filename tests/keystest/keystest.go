@@ -1,4 +1,4 @@
-// Package keystest compares tables of keys with documents.
+// Package keystest checks that sample documents use every key in a table of YAML keys.
 package keystest
 
 import (
@@ -56,7 +56,7 @@ func all(t keys.Type, path string, paths map[place]string) {
 	}
 }
 
-// use removes from paths every key that occurs in value.
+// use finds the keys that occur in a value, and deletes them from the map of paths.
 func use(t keys.Type, value any, paths map[place]string) {
 	switch t := t.(type) {
 	case *keys.Mapping:

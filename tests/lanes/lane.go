@@ -22,9 +22,9 @@ import (
 const (
 	unit        = "unit" // files without a tag
 	integration = "integration"
-	// race has no build tag. It selects the unit and integration tests of the packages that use goroutines.
+	// The lane "race" has no build tag. It selects the unit and integration tests of the packages that use goroutines.
 	race = "race"
-	// long has no build tag. It selects the unit tests of the packages that do less under -short, the flag that "make test" passes.
+	// The lane "long" has no build tag. It selects the packages whose unit tests are shortened or skipped by "make test" (-short).
 	long = "long"
 )
 
@@ -32,7 +32,7 @@ const (
 // `integration && soak` is therefore in the soak lane, and can use the helpers of both lanes.
 var tags = []string{integration, "outside", "lab", "soak"}
 
-// targets has the make command for each lane.
+// targets maps each lane to the make command that runs it.
 var targets = map[string]string{
 	unit: "make test", long: "make test-long", race: "make race", integration: "make installations",
 	"outside": "make outside", "lab": "make lab", "soak": "make soak",
@@ -51,7 +51,7 @@ type test struct {
 	waits     bool // its package mostly waits, and uses little CPU
 }
 
-// compiledIn reports whether go test finds the test when it runs a lane.
+// compiledIn reports whether the test is compiled with the given lane's build tags.
 func (t test) compiledIn(lane string) bool {
 	return t.lane == unit || t.lane == lane || t.lane == integration && lane != unit && lane != long
 }
@@ -152,7 +152,7 @@ func findTests(patterns []string) ([]test, error) {
 
 var (
 	testName = regexp.MustCompile(`^(Test|Fuzz|Example)($|[^a-z])`)
-	// drivers are packages whose tests drive other processes, which the race detector does not see.
+	// drivers lists the packages whose tests exercise separate processes. The race detector cannot observe those processes.
 	drivers = regexp.MustCompile(`/(tests|examples|docs)(/|$)`)
 )
 

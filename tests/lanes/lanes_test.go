@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// module makes a module of these files the working directory.
+// module creates a Go module with the given files, and changes into its directory.
 func module(t *testing.T, files map[string]string) {
 	t.Helper()
 	t.Chdir(t.TempDir())

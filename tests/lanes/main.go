@@ -105,7 +105,7 @@ func packagesOf(tests []test) (packages []string) {
 	return packages
 }
 
-// goTest returns the command that runs the chosen tests. It leaves vet to make check.
+// goTest returns the command that runs the chosen tests. It disables vet, which "make check" runs separately.
 func goTest(lane string, chosen, all []test, goFlags []string) *exec.Cmd {
 	args, packages := []string{"-json", "-vet=off"}, packagesOf(chosen)
 	if lane == race {

@@ -24,7 +24,7 @@ type report struct {
 	out     io.Writer
 	verbose bool
 
-	// output is that of the tests that have not ended, by package and test. A package's own output is under "".
+	// output buffers the output of running tests, by package and test name. Output from outside any test uses the empty name.
 	output   map[string]map[string][]string
 	passed   int
 	skipped  map[string]int // by reason
@@ -59,11 +59,11 @@ func (r *report) read(events io.Reader) error {
 }
 
 var (
-	// progress is what go test -v says about each test.
+	// progress matches the status lines that "go test -v" prints for each test.
 	progress = regexp.MustCompile(`^(=== (RUN|PAUSE|CONT|NAME) | *--- (PASS|SKIP): |(PASS|FAIL)\n)`)
-	// logged is the beginning of what a test says itself.
+	// logged matches the file and line prefix of a test's log message.
 	logged = regexp.MustCompile(`^ +\w+\.go:\d+: `)
-	// telling is what the summary repeats of a failure. Tests log the commands that they run after a $.
+	// telling matches the failure lines to repeat in the summary. It excludes logged commands, which begin with "$".
 	telling = regexp.MustCompile(`^ +\w+\.go:\d+: [^$]|^panic: |WARNING: DATA RACE`)
 )
 
@@ -83,7 +83,7 @@ func (r *report) add(e event) {
 		if r.verbose {
 			fmt.Fprint(r.out, e.Output)
 		}
-		if _, runs := open[e.Test]; !runs { // what is printed between tests is ascribed to the last one
+		if _, runs := open[e.Test]; !runs { // go test attributes output between tests to the previous test
 			e.Test = ""
 		}
 		if !progress.MatchString(e.Output) {
@@ -116,7 +116,8 @@ func (r *report) endTest(e event) {
 	}
 }
 
-// endPackage also fails the tests that a panic or a timeout has kept from ending, and a package that has failed outside of its tests.
+// endPackage handles the end of a package. Tests that a panic or a timeout interrupted count as failed. It also reports a
+// package that failed outside its tests.
 func (r *report) endPackage(e event) {
 	open := r.output[e.Package]
 	delete(r.output, e.Package)
@@ -140,10 +141,10 @@ func (r *report) endPackage(e event) {
 }
 
 func (r *report) fail(pkg, test string, lines []string) {
-	const repeated = 3 // the last lines: a test says why it fails after it has logged what it did
+	const repeated = 3 // how many final lines to repeat; a test logs the reason for its failure last
 	r.show(lines)
 	if slices.ContainsFunc(r.failures, func(f failure) bool { return f.pkg == pkg && strings.HasPrefix(f.test, test+"/") }) {
-		lines = nil // its subtest has said why
+		lines = nil // a subtest has already reported the reason
 	}
 	said := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !telling.MatchString(line) })
 	r.failures = append(r.failures, failure{pkg, test, said[max(0, len(said)-repeated):]})

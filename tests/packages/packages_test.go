@@ -31,7 +31,7 @@ var build = sync.OnceValues(func() (string, error) {
 	return string(out), err
 })
 
-// packages returns the directory with what `make packages` wrote.
+// packages returns the output directory of `make packages`.
 func packages(t *testing.T) string {
 	t.Helper()
 	testenv.Program(t, "apt-utils", "apt-ftparchive")
@@ -41,8 +41,8 @@ func packages(t *testing.T) string {
 	return filepath.Join(temporary, "dist")
 }
 
-// This test gives a machine only the packages. It follows the released guide for one machine, and then switches to TLS with the
-// released guide for many nodes. Finally it reinstalls as docs/install/packages.md says.
+// This test installs the packages on a clean machine. It follows two guides from an earlier release: first the single-machine
+// guide, and then the multi-node guide, which enables TLS. Finally it reinstalls as docs/install/packages.md says.
 func TestPackagesAreInstalledUpgradedRemovedAndPurged(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine")
 	run(t, "cp", "-a", "testdata/root", root)

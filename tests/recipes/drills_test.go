@@ -100,7 +100,7 @@ func diskIsFull(x patroni) {
 }
 
 // checkFailoverOn waits until no member is paused, and checks that at most maxPaused has passed since the run stopped working.
-// stopped returns when the run stopped working, and is called after the wait.
+// After the wait, it calls stopped() to get the time at which the run stopped working.
 func (x patroni) checkFailoverOn(stopped func() time.Time) {
 	x.T.Helper()
 	if x.lastEvent("maintenance.entered").IsZero() {
@@ -148,7 +148,7 @@ func (x patroni) awaitAction(step string, state record.ActionState) (node string
 	return node
 }
 
-// lastEvent is the time of the run's last event of a type; zero if there is none.
+// lastEvent returns the time of the run's latest event with the given type, or zero if there is none.
 func (x patroni) lastEvent(kind record.EventType) (last time.Time) {
 	for _, e := range x.Events(x.RunID()) {
 		if e.Type == kind {

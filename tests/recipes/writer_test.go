@@ -17,14 +17,14 @@ import (
 	"github.com/replicante-io/playbooks/tests/example"
 )
 
-// maxStall is generous, so that it holds on a slow machine. The tests log what they have measured.
+// maxStall is the longest acceptable gap between writes. It is generous, for slow machines. The tests log the actual gap.
 const maxStall = 90 * time.Second
 
-// table says how to write and read the rows of a datastore with its own client.
+// table describes how to write and read rows with a datastore's command-line client.
 type table struct {
 	client func() []string            // returns the command line for a new connection; the client reads statements from stdin
 	insert string                     // format of a statement that writes a number and prints OK on success
-	list   func(port string) []string // the command line that prints the numbers that one server has
+	list   func(port string) []string // returns the command line that prints the numbers stored on one server
 	rows   int                        // how many numbers have been used
 }
 
@@ -34,7 +34,7 @@ type writer struct {
 	table   *table
 	first   int
 	writes  *example.Writer
-	count   atomic.Int64 // of acknowledged rows
+	count   atomic.Int64 // number of acknowledged rows
 	client  *exec.Cmd    // nil without a connection
 	input   io.Writer
 	answers *bufio.Reader
@@ -163,7 +163,7 @@ func (x installation) output(words ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// query repeats a client until it succeeds, and returns what it printed.
+// query retries a client command until it succeeds, and returns its output.
 func (x installation) query(words ...string) (out string) {
 	x.T.Helper()
 	x.Await("an answer", func() (err error) {

@@ -28,7 +28,7 @@ type installation struct {
 	run      record.Run
 }
 
-// start starts an installation and a run. broken lists the guarantees that the programs violate on purpose.
+// start starts an installation and a run. The argument "broken" lists the guarantees that the programs violate on purpose.
 func start(t *testing.T, broken string) *installation {
 	t.Helper()
 	config := cluster.Config{Dir: t.TempDir(), Programs: testenv.Programs(t, "failpoints"), Replicas: 2, Agents: 8, Env: []string{"REPLICANTE_BREAK=" + broken}}
@@ -147,7 +147,7 @@ func killLeaderWithoutStore(in *installation) {
 	in.awaitEnd()
 }
 
-// unsaved reports whether an action has started that is not in the store.
+// unsaved reports whether any started action is missing from the store.
 func (in *installation) unsaved() bool {
 	in.T.Helper()
 	executions := in.executions()

@@ -20,8 +20,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/traffic"
 )
 
-// .ci/run does not run make outside or make soak. These tests check that the documents of those suites are still valid, by applying
-// them to the real API with an in-memory store.
+// .ci/run skips the suites "make outside" and "make soak". These tests check that the YAML documents in those suites are still
+// valid, by applying them to the real API with an in-memory store.
 
 const (
 	root       = "../.."
@@ -78,7 +78,7 @@ func servesLongTests(name string, data []byte) bool {
 }
 
 var (
-	// quoted finds documents in backquotes, single quotes and double quotes, and in a here-document that ends with YAML.
+	// quoted matches documents in backquotes, single quotes or double quotes, and in here-documents with the delimiter "YAML".
 	quoted = regexp.MustCompile(strings.ReplaceAll("`(BEGIN[^`]*)`"+`|'(BEGIN[^']*)'|"(BEGIN(?:\\.|[^"])*)"|<<YAML(BEGIN(?s:.*?))\nYAML`, "BEGIN", `\s*\{?`+apiVersion))
 	// filledIn replaces the placeholders in a document with sample values.
 	filledIn = strings.NewReplacer("%s", "name", "%t", "true", "%d", "1", "${playbook}", "name", `\n`, "\n", `\"`, `"`)

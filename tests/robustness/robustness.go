@@ -1,6 +1,11 @@
 // Package robustness is the chaos test. It injects faults into an installation while simulated operators use it, and then checks the
-// result. Package cluster runs the installation, traffic simulates the operators, faults injects the faults, and validate checks the
-// result. Package lab provides an installation on whole machines.
+// result. It uses these subpackages:
+//
+//   - cluster runs the installation as local processes.
+//   - lab runs the installation on whole machines.
+//   - traffic simulates the operators.
+//   - faults injects the faults.
+//   - validate checks the result.
 package robustness
 
 import (
@@ -159,8 +164,8 @@ func Run(ctx context.Context, config Config) (Summary, error) {
 	return summary, nil
 }
 
-// judge fills in the statistics and the violations for the time since begin. before is the store's content at that time. rejected
-// lists the requests that were rejected unexpectedly.
+// judge fills in the statistics and the violations. The argument "begin" is the start of the test, and "before" is the store's
+// content at that time. The argument "rejected" lists the requests that were rejected unexpectedly.
 func (s *Summary) judge(begin time.Time, before, evidence validate.Evidence, injected faults.Result, rejected []string) {
 	s.Violations = validate.Validate(evidence)
 	for _, text := range injected.Wrong {

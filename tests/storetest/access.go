@@ -19,7 +19,7 @@ func token(id string, kind record.TokenKind) record.Token {
 	return record.Token{ID: id, Name: "ci", Hash: "hash of " + id, Kind: kind, CreatedTS: start, ExpireTS: *startPlus(time.Hour)}
 }
 
-// access reads the access records, and checks that their revision has not decreased since before.
+// access reads the access records, and checks that their revision has not decreased since an earlier read.
 func access(tb testing.TB, s store.Store, before record.Access) record.Access {
 	tb.Helper()
 	now, err := store.Access(tb.Context(), s)
@@ -96,7 +96,7 @@ func touchedTokensKeepTheLatestUse(t *testing.T, backend Backend) {
 	same(t, "number of tokens", len(after.Tokens), 2)
 }
 
-// invitationAdmitsItsUses has eight machines ask for four names at once.
+// invitationAdmitsItsUses lets eight machines join concurrently, competing for four node names.
 func invitationAdmitsItsUses(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	ctx := t.Context()

@@ -17,8 +17,8 @@ func auditOf(tb testing.TB, s store.Store, filter store.AuditFilter) []string {
 	return namesOf(entries, func(entry record.AuditEntry) string { return entry.ID })
 }
 
-// auditIsWrittenWithItsWrite tests every write that accepts a request record. Each write is made normally, repeated, and made in a
-// stale term.
+// auditIsWrittenWithItsWrite tests every write that accepts a request record. It tries each write three times: normally, as a
+// duplicate, and with a stale term.
 func auditIsWrittenWithItsWrite(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	ctx := t.Context()

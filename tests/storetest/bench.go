@@ -19,7 +19,7 @@ func BenchmarkCreate10000(b *testing.B, backend Backend) {
 	}
 }
 
-// BenchmarkCommit1024 commits changes to 1,024 of 10,000 nodes, of about 1 KB each, with as many events.
+// BenchmarkCommit1024 commits 1,024 node records and 1,024 events to a run with 10,000 nodes. Each node record is about 1 KB.
 func BenchmarkCommit1024(b *testing.B, backend Backend) {
 	s := open(b, backend)
 	term := beginTerm(b, s)
@@ -55,7 +55,7 @@ func BenchmarkCommit1(b *testing.B, backend Backend) {
 	}
 }
 
-// BenchmarkClaim10000 takes over a run of 10,000 nodes of about 1 KB each.
+// BenchmarkClaim10000 takes over a run with 10,000 nodes. Each node record is about 1 KB.
 func BenchmarkClaim10000(b *testing.B, backend Backend) {
 	s, term, id := withBusyRun(b, backend)
 	for b.Loop() {
@@ -67,7 +67,7 @@ func BenchmarkClaim10000(b *testing.B, backend Backend) {
 	}
 }
 
-// BenchmarkRunNodeHeads10000 reads the states of all nodes of a run, of about 1 KB each.
+// BenchmarkRunNodeHeads10000 reads the states of a run's 10,000 nodes. Each node record is about 1 KB.
 func BenchmarkRunNodeHeads10000(b *testing.B, backend Backend) {
 	s, _, id := withBusyRun(b, backend)
 	for b.Loop() {
@@ -79,7 +79,7 @@ func BenchmarkRunNodeHeads10000(b *testing.B, backend Backend) {
 	}
 }
 
-// withBusyRun is a store with a run of 10,000 nodes of about 1 KB each.
+// withBusyRun returns a store that contains a run with 10,000 nodes. Each node record is about 1 KB.
 func withBusyRun(b *testing.B, backend Backend) (s store.Store, term int64, id string) {
 	s = open(b, backend)
 	term = beginTerm(b, s)

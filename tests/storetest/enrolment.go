@@ -22,7 +22,7 @@ func newJoining(t *testing.T, backend Backend) *joining {
 	return &joining{t, s, beginTerm(t, s)}
 }
 
-// invite stores an invitation that is made some time after start.
+// invite stores an invitation. Its creation time is given as an offset from the suite's start time.
 func (j *joining) invite(id, node string, after time.Duration) record.Token {
 	j.t.Helper()
 	given := token(id, record.TokenInvite)
@@ -31,8 +31,8 @@ func (j *joining) invite(id, node string, after time.Duration) record.Token {
 	return given
 }
 
-// join uses the invitation at the time start, with the invitation's ID as the machine name. Both CheckInvitation and Join must
-// return want.
+// join uses the invitation at the suite's start time, with the invitation's ID as the machine name. Both CheckInvitation and Join
+// must return the expected error.
 func (j *joining) join(given record.Token, want error) {
 	j.t.Helper()
 	guest := record.Guest{Node: joinedNode.Node, Machine: given.ID}
@@ -42,7 +42,8 @@ func (j *joining) join(given record.Token, want error) {
 	wantError(j.t, "join with "+given.ID, joined, want)
 }
 
-// refusedBefore checks the cutoff time: the node's certificates from before that time are refused. An empty want means no cutoff.
+// refusedBefore checks the node's cutoff time. Certificates issued before the cutoff are refused. Omit the time to expect no
+// cutoff.
 func (j *joining) refusedBefore(what string, want ...time.Time) {
 	j.t.Helper()
 	replacements, err := store.Replacements(j.t.Context(), j.store)

@@ -27,7 +27,7 @@ func stampedRunExpires(t *testing.T, backend Backend) {
 	apply(t, s, revision("p", "1"))
 	must(t, store.ForgetNode(ctx, s, term, record.NodeKey{Cluster: "c", Node: "n"}, nil, request(record.IdempotencyRecord{Key: "no run", Digest: "d"})))
 
-	// One run ended in the future, so that this test can reopen it before it expires; the others ended long ago.
+	// One run gets an end time in the future, so that it cannot expire before the test reopens it. The other runs ended long ago.
 	reopened = finish(t, s, term, reopened, record.Now().Add(time.Minute))
 	must(t, s.StampFinished(ctx, term, reopened.ID))
 	again := nextCommit(reopened)
@@ -56,7 +56,7 @@ func stampedRunExpires(t *testing.T, backend Backend) {
 		_, otherErr := s.IdempotencyRecord(ctx, "no run", "d")
 		return gone(err) && gone(nodeErr) && gone(eventErr) && gone(keyErr) && gone(deliveryErr) && gone(otherErr)
 	})
-	// A new run with the same ID has no records of the expired one.
+	// A new run with the same ID does not inherit any records from the expired run.
 	remains := newRun(term, 0)
 	remains.Run.ID = stamped.ID
 	for i := range remains.Events {

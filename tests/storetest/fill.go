@@ -23,7 +23,7 @@ type values interface {
 	present() bool // whether to set a pointer or leave it nil
 }
 
-// fill recursively sets every field of value that is encoded in JSON.
+// fill recursively sets every JSON-encoded field of a value.
 func fill(value reflect.Value, from values) {
 	switch value.Type() {
 	case timeType:
@@ -68,7 +68,7 @@ func fill(value reflect.Value, from values) {
 			}
 		}
 	default:
-		// A field of type any, or a map[string]any, would not keep whole numbers: use record.Document.
+		// A field of type "any" or map[string]any would not preserve integers. Use record.Document instead.
 		panic("cannot fill a " + value.Type().String())
 	}
 }
@@ -126,7 +126,7 @@ func (r random) document() record.Document {
 	return record.Document(randomDocuments.Draw(r.t, "document"))
 }
 
-// drawn is a record of random values.
+// drawn returns a record filled with random values.
 func drawn[T any](t *rapid.T) T {
 	var value T
 	fill(reflect.ValueOf(&value).Elem(), random{t})

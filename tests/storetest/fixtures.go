@@ -143,7 +143,7 @@ func readAll(tb tester, s store.Store, runID string) (record.Run, []record.RunNo
 	return run, nodes, events
 }
 
-// unchanged calls do, and fails the test if the run, its nodes or its events have changed.
+// unchanged calls do(), and fails the test if the run, its nodes or its events have changed.
 func unchanged(tb testing.TB, s store.Store, runID string, do func()) {
 	tb.Helper()
 	run, nodes, events := readAll(tb, s, runID)
@@ -169,13 +169,13 @@ func requests(keys ...record.IdempotencyRecord) []record.RequestRecord {
 	return all
 }
 
-// audited is a new audit entry.
+// audited returns a new audit entry.
 func audited(operation string) record.AuditEntry {
 	asked := record.Request{Operation: operation, Caller: record.Caller{Name: "alice", Kind: record.CallerUser}}
 	return asked.AuditEntry(record.AuditDone)
 }
 
-// wantError fails unless err is want.
+// wantError fails the test unless err matches the expected error.
 func wantError(tb testing.TB, what string, err, want error) {
 	tb.Helper()
 	if !errors.Is(err, want) {

@@ -10,8 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// createAt stores a run of n nodes, created the given number of minutes after start. If change is not nil, it edits the commit
-// first.
+// createAt stores a run with n nodes, created the given number of minutes after the suite's start time. The optional callback
+// change() edits the commit first.
 func createAt(tb testing.TB, s store.Store, term int64, minute, n int, change func(*record.Commit)) record.Run {
 	tb.Helper()
 	commit := newRun(term, n)
@@ -23,7 +23,7 @@ func createAt(tb testing.TB, s store.Store, term int64, minute, n int, change fu
 	return commit.Run
 }
 
-// end marks a run as ended in the given state. The run starts at its creation time, and lasts for the duration took.
+// end marks a run as ended in the given state. The run starts at its creation time, and lasts for the given duration.
 func end(run *record.Run, state record.RunState, took time.Duration) {
 	run.State, run.StartTS, run.EndTS = state, new(run.CreatedTS), new(run.CreatedTS.Add(took))
 }

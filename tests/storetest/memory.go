@@ -26,7 +26,7 @@ type Memory struct {
 	interceptor func(op string, do func() error) error
 }
 
-// memoryRun is a run with its records. changed is closed, and replaced, when events are added.
+// memoryRun is a run with its records. The channel "changed" is closed and replaced whenever events are added.
 type memoryRun struct {
 	run     record.Run
 	nodes   map[string]record.RunNode
@@ -43,7 +43,7 @@ type memoryKey struct {
 
 var _ store.Store = (*Memory)(nil)
 
-// NewMemory makes an empty store that is set up and keeps everything forever.
+// NewMemory returns an empty, initialised store whose records never expire.
 func NewMemory() *Memory {
 	m := newEmptyMemory()
 	_ = m.Init(context.Background())
@@ -76,17 +76,17 @@ func newEmptyMemory() *Memory {
 	}
 }
 
-// Intercept routes all later writes through interceptor, which runs in the caller's goroutine. The interceptor gets the method name
-// (or the Call of a store.Write), and a function do that performs the write. It may delay or skip do, and the caller gets the error
-// that it returns. Pass nil to remove the interceptor.
+// Intercept routes all later writes through an interceptor, which runs in the caller's goroutine. The interceptor gets the method
+// name (or the Call of a store.Write), and a function that performs the write. The interceptor may delay or skip the write, and its
+// error is returned to the caller. Pass nil to remove the interceptor.
 func (m *Memory) Intercept(interceptor func(method string, do func() error) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.interceptor = interceptor
 }
 
-// FailNext makes the next call of method return ErrUnavailable. If applied is true, the write still takes effect. FailNext replaces
-// the current interceptor.
+// FailNext makes the next call to the named method return ErrUnavailable. If the argument "applied" is true, the write still takes
+// effect. FailNext replaces the current interceptor.
 func (m *Memory) FailNext(method string, applied bool) {
 	m.Intercept(func(called string, do func() error) error {
 		if called != method {
@@ -116,7 +116,7 @@ func (m *Memory) write(ctx context.Context, method string, write func() error) e
 	return do()
 }
 
-// locked runs do while nothing else uses the store, unless ctx has ended.
+// locked calls do() under the store's lock, unless ctx is done.
 func (m *Memory) locked(ctx context.Context, do func() error) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
@@ -182,7 +182,7 @@ func (m *Memory) Maintain(ctx context.Context) error {
 	return nil
 }
 
-// Close keeps everything: the store may be used again.
+// Close keeps the data, so that the store can be used again.
 func (m *Memory) Close() error { return nil }
 
 // Ping returns an error if the terms record cannot be read.
@@ -228,7 +228,7 @@ func (m *Memory) BeginTerm(ctx context.Context, floor int64) (record.Term, error
 	return term, err
 }
 
-// fence refuses a term that is not the latest.
+// fence returns an error if the term is not the latest.
 func (m *Memory) fence(term int64) error {
 	switch {
 	case m.term == nil:
@@ -241,7 +241,7 @@ func (m *Memory) fence(term int64) error {
 	return nil
 }
 
-// checkRequests refuses requests that are recorded already.
+// checkRequests returns an error if any of the requests has already been recorded.
 func (m *Memory) checkRequests(requests []record.RequestRecord) error {
 	for _, key := range store.KeysOf(requests) {
 		if recorded, ok := m.keys[key.Key]; ok {

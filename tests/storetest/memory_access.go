@@ -16,7 +16,7 @@ type memoryAudit struct {
 	expireTS *time.Time
 }
 
-// expireAccess deletes audit entries and tokens whose time has passed.
+// expireAccess deletes expired audit entries and tokens.
 func (m *Memory) expireAccess(now time.Time) {
 	maps.DeleteFunc(m.audit, func(_ string, kept memoryAudit) bool { return kept.expireTS != nil && kept.expireTS.Before(now) })
 	maps.DeleteFunc(m.tables[store.TableTokens], func(_ string, token any) bool { return token.(record.Token).ExpireTS.Add(store.TokenKept).Before(now) })
@@ -35,7 +35,7 @@ func (m *Memory) SaveAudit(ctx context.Context, entries []record.AuditEntry) err
 	})
 }
 
-// AuditEntries pages through the audit, newest first.
+// AuditEntries returns a page of the audit log, newest first.
 func (m *Memory) AuditEntries(ctx context.Context, filter store.AuditFilter, page store.Page) ([]record.AuditEntry, string, error) {
 	var found []record.AuditEntry
 	var next string

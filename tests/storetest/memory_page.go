@@ -31,10 +31,10 @@ func readPage[T any](list string, items []T, page store.Page, key func(T) string
 	return items, base64.RawURLEncoding.EncodeToString([]byte(list + "\x00" + key(items[page.Limit-1]))), nil
 }
 
-// descending turns a number into text that sorts the other way round.
+// descending encodes a number as a sort key for descending order.
 func descending(n int64) string { return fmt.Sprintf("%020d", 1<<62-n) }
 
-// inverse turns text into text that sorts the other way round.
+// inverse encodes a string as a sort key for descending order.
 func inverse(s string) string {
 	bytes := []byte(s)
 	for i := range bytes {

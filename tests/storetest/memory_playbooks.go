@@ -42,7 +42,7 @@ func (m *Memory) Playbooks(ctx context.Context, page store.Page) ([]record.Playb
 	return found, next, err
 }
 
-// Revisions pages through the revisions of a name.
+// Revisions returns a page of the named playbook's revisions.
 func (m *Memory) Revisions(ctx context.Context, name string, page store.Page) ([]record.Playbook, string, error) {
 	var found []record.Playbook
 	var next string

@@ -40,7 +40,7 @@ func (m *Memory) Create(ctx context.Context, term int64, create record.Commit) e
 	})
 }
 
-// Commit applies commit to its run.
+// Commit applies a commit to its run.
 func (m *Memory) Commit(ctx context.Context, term int64, commit record.Commit) error {
 	commit = clone(commit)
 	return m.write(ctx, "Commit", func() error {
@@ -92,7 +92,7 @@ func (m *Memory) apply(run *memoryRun, term int64, commit record.Commit) {
 	m.putRequests(commit.Requests)
 }
 
-// Claim takes a run for term.
+// Claim makes the leader of the given term the owner of a run.
 func (m *Memory) Claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error) {
 	var claimed record.Run
 	var nodes []record.RunNode
@@ -279,7 +279,7 @@ func (m *Memory) Follow(ctx context.Context, runID string, after int64, deliver 
 	}
 }
 
-// Delete removes a run and all its records, as somebody may do with the tools of a database.
+// Delete removes a run and all its records. It simulates an administrator who deletes them directly in the database.
 func (m *Memory) Delete(runID string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

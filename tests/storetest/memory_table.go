@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// memoryTable has the records of a store.Table by tableKey.
+// memoryTable holds the records of a store.Table, indexed by tableKey.
 type memoryTable map[string]any
 
 func tableKey(key store.Key) string { return strings.Join(key.Parts, "\x00") }

@@ -43,7 +43,7 @@ type attempt struct {
 	commit record.Commit
 }
 
-// both calls do on the store and on the model, and compares the results.
+// both calls do() on the store and on the model, and compares the results.
 func (h *history) both(what string, do func(s store.Store) (any, error)) error {
 	got, err := do(h.store)
 	want, wantErr := do(h.model)

@@ -82,7 +82,7 @@ func checkRoundTrip(tb tester, s store.Store, term int64, want record.Commit) {
 	same(tb, "claimed nodes", nodes, want.Nodes)
 }
 
-// checkCommit commits next, and checks that the same run and nodes are read back.
+// checkCommit stores the given commit, and checks that the same run and nodes are read back.
 func checkCommit(tb tester, s store.Store, term int64, next record.Commit) {
 	tb.Helper()
 	must(tb, s.Commit(tb.Context(), term, next))

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// stamps counts the run's records whose finish_ts equals when, and the records that have no finish_ts.
+// stamps counts the run's records that have the given finish_ts, and the records that have no finish_ts.
 func stamps(tb testing.TB, s store.Store, runID string, when time.Time) (stamped, bare int) {
 	tb.Helper()
 	_, nodes, events := readAll(tb, s, runID)

@@ -28,7 +28,7 @@ type Database struct {
 }
 
 var tests = []struct {
-	name string // what every store promises
+	name string // the guarantee under test
 	run  func(t *testing.T, backend Backend)
 }{
 	{"init may be repeated and keeps the installation", initMayBeRepeated},
@@ -142,7 +142,7 @@ var tests = []struct {
 	{"random writes match the model", randomWritesMatchTheModel},
 }
 
-// Run tests the stores of backend.
+// Run runs the conformance tests against a backend.
 func Run(t *testing.T, backend Backend) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

@@ -1,2 +1,2 @@
-// Package systemd tests the installed units of the control plane and of an agent on a machine with a running systemd.
+// Package systemd tests the systemd units of the control plane and the agent on a booted machine.
 package systemd

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// TestInstalledUnitsWorkUnderSystemd boots a machine with what `make install` installs.
+// TestInstalledUnitsWorkUnderSystemd boots a machine that contains the files from `make install`.
 func TestInstalledUnitsWorkUnderSystemd(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine")
 	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")

@@ -10,8 +10,8 @@ import (
 
 var codeSpan = regexp.MustCompile("`([^`\n]+)`")
 
-// DocumentedCommands finds the command lines for program in the Markdown files below root. It returns the words of each command,
-// keyed by its location.
+// DocumentedCommands finds a program's command lines in the Markdown files below a directory. It returns the words of each command,
+// keyed by the command's location.
 func DocumentedCommands(t testing.TB, root, program string) map[string][]string {
 	t.Helper()
 	found := map[string][]string{}

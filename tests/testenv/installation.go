@@ -21,7 +21,7 @@ import (
 // SQLite is a value for cluster.Config.Store. It selects a new SQLite file in the installation's directory.
 const SQLite = "sqlite://"
 
-// Installation is a running installation whose Client asks all replicas.
+// Installation is a running installation, with a Client that is configured for all replicas.
 type Installation struct {
 	*cluster.Installation
 	Plane
@@ -81,7 +81,7 @@ func (in Installation) With(t *testing.T) Installation {
 	return in
 }
 
-// ClientOf returns a new client that asks these replicas, in their order.
+// ClientOf returns a new client that tries the given replicas in order.
 func (in Installation) ClientOf(replicas ...*cluster.Member) *client.Client {
 	in.T.Helper()
 	var servers []string
@@ -91,7 +91,7 @@ func (in Installation) ClientOf(replicas ...*cluster.Member) *client.Client {
 	return in.ClientAs(in.Token, servers...)
 }
 
-// ClientAs returns a new client with a token. It trusts the roots that the installation has now.
+// ClientAs returns a new client that uses the given token. The client trusts the installation's current root certificates.
 func (in Installation) ClientAs(token string, servers ...string) *client.Client {
 	in.T.Helper()
 	if strings.HasPrefix(servers[0], "https://") {

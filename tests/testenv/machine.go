@@ -14,8 +14,8 @@ import (
 // machineTimeout limits the total running time of a test machine.
 const machineTimeout = 10 * time.Minute
 
-// Machine returns a copy of the root directory of a machine with systemd. Booting it requires root. script is the path of
-// tools/machine, and args are that script's arguments.
+// Machine copies a base image with systemd, and returns the copy's root directory. Booting it requires root privileges. The
+// arguments are the path of the script tools/machine, and the arguments for that script.
 func Machine(t testing.TB, script string, args ...string) string {
 	t.Helper()
 	root := filepath.Join(t.TempDir(), "root")
@@ -46,9 +46,9 @@ func MachineRoot(t testing.TB, script string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Boot boots the machine in the directory root, without a network. At each boot, systemd runs /root/inside.sh. That script writes
-// NAME=VALUE lines to /root/result, ends with complete=yes, and powers the machine off. Boot returns these lines as result. The
-// second value also includes the debugging lines, which start with #.
+// Boot boots a machine from the given root directory, without a network. At each boot, systemd runs /root/inside.sh. That script
+// writes NAME=VALUE lines to /root/result, ends with complete=yes, and powers the machine off. Boot returns these lines. The second
+// return value also includes the debugging lines, which start with #.
 func Boot(t testing.TB, root string) (result, all string) {
 	t.Helper()
 	unit := "[Unit]\nAfter=network.target redis-server.service\n[Service]\nExecStart=/bin/bash /root/inside.sh\n"

@@ -36,7 +36,7 @@ func (p Plane) Must(err error) {
 	}
 }
 
-// newClient returns a client of some replicas. It trusts the roots in caFile, if there is one.
+// newClient returns a client for the given replicas. If caFile is set, the client trusts the root certificates in that file.
 func (p Plane) newClient(servers []string, token, caFile string) *client.Client {
 	p.T.Helper()
 	config := client.Config{Servers: servers, Token: token, Patience: wait.Timeout / 2}

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
 
-// built has the directories of programs, by their build tags.
+// built caches the directory of the compiled programs for each set of build tags.
 var built struct {
 	sync.Mutex
 	dirs map[string]string
@@ -42,7 +42,7 @@ func Programs(t testing.TB, tags ...string) string {
 	return dir
 }
 
-// Program looks up a program on PATH. If the program is missing, the test is skipped or fails with a hint to install server.
+// Program looks up a program on PATH. If the program is missing, the test is skipped or fails, with installation instructions.
 func Program(t testing.TB, server, program string) string {
 	t.Helper()
 	path, err := exec.LookPath(program)
@@ -58,7 +58,7 @@ func Redis(t testing.TB) string {
 	return Program(t, "redis", "redis-server")
 }
 
-// NewProgram starts a program, and kills it when the test ends. The program's output is appended to the file log.
+// NewProgram starts a program, and kills it when the test ends. The program's output is appended to the given log file.
 func NewProgram(t testing.TB, log, path string, args ...string) *cluster.Process {
 	t.Helper()
 	process, err := cluster.StartProcess(log, nil, path, args...)

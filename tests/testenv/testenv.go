@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// shared is what the tests of a package share.
+// shared tracks the resources that all tests of a package use.
 var shared struct {
 	sync.Mutex
 	used  bool

@@ -26,7 +26,7 @@ type Authority struct {
 	key  *ecdsa.PrivateKey
 }
 
-// NewAuthority makes an authority of an installation.
+// NewAuthority creates a certificate authority for an installation.
 func NewAuthority(t testing.TB, installation string) *Authority {
 	t.Helper()
 	a := &Authority{Name: installation, key: newKey(t)}

@@ -15,7 +15,7 @@ const Timeout = 3 * time.Minute
 // Within is a custom timeout. Use it for waits that take minutes, or to assert that something happens quickly.
 type Within time.Duration
 
-// For calls try until it succeeds. After Timeout, the test fails with the given description and the last error.
+// For calls try() until it succeeds. After Timeout, the test fails with the given description and the last error.
 func For(t testing.TB, what string, try func() error) {
 	t.Helper()
 	Within(Timeout).For(t, what, try)
@@ -27,7 +27,7 @@ func Until(t testing.TB, what string, holds func() bool) {
 	Within(Timeout).Until(t, what, holds)
 }
 
-// ForText calls read until its result contains part, and returns that result.
+// ForText calls read() until its result contains the given text, and returns that result.
 func ForText(t testing.TB, part string, read func() string) (text string) {
 	t.Helper()
 	For(t, fmt.Sprintf("the text %q", part), func() error {
@@ -39,7 +39,7 @@ func ForText(t testing.TB, part string, read func() string) (text string) {
 	return text
 }
 
-// For calls try until it succeeds. After the timeout w, the test fails.
+// For calls try() until it succeeds. After the timeout w, the test fails.
 func (w Within) For(t testing.TB, what string, try func() error) {
 	t.Helper()
 	begun := time.Now()

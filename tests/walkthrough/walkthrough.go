@@ -30,7 +30,8 @@ type Block struct {
 //go:embed released
 var released embed.FS
 
-// Blocks returns the fenced blocks of all pages that match the patterns, which are relative to docs, or begin with released/.
+// Blocks returns the fenced blocks of all pages that match the patterns. A pattern is relative to the folder "docs", unless it
+// begins with "released/".
 func Blocks(patterns ...string) ([]Block, error) {
 	var all []Block
 	for _, pattern := range patterns {
@@ -81,7 +82,7 @@ var (
 	comment = regexp.MustCompile(`(^| {2,})#.*`)
 )
 
-// Commands returns the lines of the block, without comments and without the files that it writes with cat.
+// Commands returns the block's command lines. It omits comments, and the contents of files that the block writes with cat.
 func (b Block) Commands() []string {
 	var all []string
 	for line := range strings.Lines(heredoc.ReplaceAllString(b.Text, "")) {
@@ -92,7 +93,7 @@ func (b Block) Commands() []string {
 	return all
 }
 
-// File returns what a page writes into a file with cat, before the shell has expanded its variables.
+// File returns the contents of a file that a page writes with cat. Shell variables are not expanded.
 func File(page, name string) (string, error) {
 	blocks, err := Blocks(page)
 	if err != nil {
@@ -120,7 +121,7 @@ var (
 	export  = regexp.MustCompile(`(?m)^export .*\n`)
 )
 
-// Steps returns the steps of a page, which is relative to docs.
+// Steps returns the steps of a page. The page's path is relative to the folder "docs".
 func Steps(page string) ([]Step, error) {
 	blocks, err := Blocks(page)
 	if err != nil {
@@ -157,7 +158,8 @@ func (s Step) On(name string) Step {
 	return s
 }
 
-// Replace returns the step with other names, as a reader repeats it for another node. It takes pairs, as strings.NewReplacer does.
+// Replace returns a copy of the step with names replaced, for example to repeat it on another node. It takes old/new pairs, like
+// strings.NewReplacer.
 func (s Step) Replace(pairs ...string) Step {
 	replacer := strings.NewReplacer(pairs...)
 	s.Text, s.Shown = replacer.Replace(s.Text), replacer.Replace(s.Shown)
@@ -179,7 +181,7 @@ func (s Step) IsCheck() bool {
 
 var remote = regexp.MustCompile(`root@(\S+)\.example:(\S*)`)
 
-// CopyLocally replaces the scp commands in a script with cp. The function path maps a machine's file to a local path. A relative
+// CopyLocally replaces the scp commands in a script with cp. The callback path() maps a machine's file to a local path. A relative
 // file name refers to root's home directory.
 func CopyLocally(script string, path func(machine, file string) string) string {
 	return remote.ReplaceAllStringFunc(strings.ReplaceAll(script, "scp ", "cp "), func(target string) string {

@@ -42,7 +42,7 @@ func TestTheExamplesHaveTheSettingsOfThePage(t *testing.T) {
 		{"repliagent.yaml", "/etc/replicante/repliagent.yaml", "1", true},
 	} {
 		from := "install/high-availability.md"
-		if c.hasMore { // join writes this file today
+		if c.hasMore { // the current guide lets "repliagent join" write this file
 			from = "released/join.md"
 		}
 		written, err := File(from, c.file)

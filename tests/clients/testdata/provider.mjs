@@ -1,5 +1,5 @@
 // An OpenID provider with the defaults of the specification: email and groups come from its userinfo endpoint, not in the ID token.
-// node provider.mjs REDIRECT_URL prints its own URL. Whoever logs in gets the name that they type.
+// Usage: node provider.mjs REDIRECT_URL. The provider prints its URL, and accepts any user name.
 import { createServer } from 'node:http'
 import Provider from 'oidc-provider'
 

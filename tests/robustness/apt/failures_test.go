@@ -38,8 +38,8 @@ func (s *site) setRefusal(refuse func(node, path string) bool) {
 	s.refuse = refuse
 }
 
-// publishRedis republishes Debian's Redis package with a higher version, and returns that version. The shell command more can modify
-// the package before it is built.
+// publishRedis republishes Debian's Redis package with a higher version, and returns that version. The argument "more" is a shell
+// command that can modify the package before it is built.
 func (s *site) publishRedis(t *testing.T, more string) string {
 	t.Helper()
 	const ask = `redis-server --version | sed 's/.* v=\([0-9.]*\).*/\1/'`
@@ -201,7 +201,7 @@ func TestAnAptThatIsKilledOrOnlyPretendsStopsTheRun(t *testing.T) {
 	}
 	configure(`APT::Update::Pre-Invoke { "systemctl kill --kill-whom=main -s KILL replicante-apt"; };`)
 	s.failsUntouched(t, upgrade, "apt cannot refresh its lists: apt-get has been ended by signal 9")
-	configure(`APT::Update::Pre-Invoke { "false"; };`) // no source is to blame, so nothing can be skipped
+	configure(`APT::Update::Pre-Invoke { "false"; };`) // this failure is not caused by an apt source, so skipping a source cannot help
 	s.failsUntouched(t, patch+" -p skip_failed_sources=true", "apt cannot refresh its lists", "Problem executing scripts")
 	configure(`APT::Get::Download-Only "true";`)
 	s.failsUntouched(t, patch, fmt.Sprintf("apt has reported success, but tool %d is not installed", s.version))

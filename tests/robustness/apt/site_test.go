@@ -53,7 +53,7 @@ type site struct {
 	refuse func(node, path string) bool // selects the requests that get a 404; may be nil
 }
 
-// installed is shared by all tests, which run one after the other.
+// installed is the site that all tests share. The tests run sequentially.
 var installed struct {
 	sync.Once
 	site *site
@@ -84,7 +84,7 @@ func install(t *testing.T, root string) *site {
 	must(t, exec.Command("cp", "-r", "../../../deploy", "testdata/machine.sh", "../../systemd/testdata/root/publish.sh", s.Shared()).Run())
 	listener, err := net.Listen("tcp", "10.77.0.1:80") // the lab's own network
 	must(t, err)
-	go func() { _ = http.Serve(listener, s) }() // it ends with the lab
+	go func() { _ = http.Serve(listener, s) }() // the server runs until the lab exits
 
 	setUp := s.Shared() + "/machine.sh " + s.Shared() + "/deploy "
 	for i, name := range []string{"core", "redis-1", "redis-2", "redis-3"} {
@@ -189,7 +189,7 @@ func (s *site) changes(t *testing.T, action string) map[string]string {
 	return changes
 }
 
-// state is read directly from a node, bypassing the agent.
+// state describes a node. The test reads it directly from the machine, bypassing the agent.
 type state struct{ Tool, Redis, Process, Role string }
 
 func (s *site) states(t *testing.T) (states []state) {
@@ -202,7 +202,7 @@ func (s *site) states(t *testing.T) (states []state) {
 	return states
 }
 
-// touched returns the nodes whose packages, process or role have changed since before.
+// touched returns the nodes whose packages, process or role differ from the given earlier state.
 func (s *site) touched(t *testing.T, before []state) (nodes []*lab.Machine) {
 	t.Helper()
 	for i, now := range s.states(t) {

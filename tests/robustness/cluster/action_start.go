@@ -18,7 +18,7 @@ type ActionStart struct {
 	Term     int64
 }
 
-// RecordStart returns a prefix for a shell command. The prefix logs the start of the command to file, in a single append.
+// RecordStart returns a prefix for a shell command. The prefix logs the start of the command to the given file, in a single append.
 func RecordStart(file string) string {
 	return fmt.Sprintf(`echo "$(date +%%s.%%N) $REPLICANTE_ACTION_ID $REPLICANTE_NODE_ID $REPLICANTE_TERM" >> '%s'; `, file)
 }

@@ -15,13 +15,13 @@ import (
 // Authority issues certificates, and makes clients that use them.
 type Authority struct{ *installation.Authority }
 
-// NewAuthority creates a certificate authority for an installation. programs is the output directory of Build.
+// NewAuthority creates a certificate authority for an installation. The argument "programs" is the output directory of Build.
 func NewAuthority(ctx context.Context, programs, dir, name string) (*Authority, error) {
 	a, err := installation.NewAuthority(ctx, programs, dir, name)
 	return &Authority{a}, err
 }
 
-// AuthorityIn returns an authority whose files already exist in dir. It can make clients, but cannot issue.
+// AuthorityIn returns an authority whose files already exist in dir. It can create clients, but cannot issue certificates.
 func AuthorityIn(dir string) *Authority { return &Authority{&installation.Authority{Dir: dir}} }
 
 // Client returns an HTTP client that presents the certificate issued for name, or no certificate if name is empty. The client

@@ -35,7 +35,7 @@ type ForeignAgent struct {
 	actions map[string]bool // IDs of the accepted actions
 }
 
-// StartForeignAgent starts a third-party agent, and registers its node in etcd. The agent logs its executions to the file record.
+// StartForeignAgent starts a third-party agent, and registers its node in etcd. The argument "record" is the execution log's path.
 func (in *Installation) StartForeignAgent(ctx context.Context, cluster, node, record string) (*ForeignAgent, error) {
 	port, err := FreePort()
 	if err != nil {
@@ -78,7 +78,7 @@ func (in *Installation) StartForeignAgent(ctx context.Context, cluster, node, re
 	return a, nil
 }
 
-// Close ends the agent. Its node's key stays.
+// Close stops the agent, but leaves the node's key in etcd.
 func (a *ForeignAgent) Close() {
 	_ = a.server.Close()
 	<-a.served

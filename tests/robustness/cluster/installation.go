@@ -31,9 +31,9 @@ type Config struct {
 	Endpoints []string // endpoints of an external etcd, used instead of Etcds
 	// LeaseTTL is etcd.lease_ttl of the replicas.
 	LeaseTTL time.Duration
-	// AgentYAML returns the rest of an agent's configuration: its actions, its probe.
+	// AgentYAML returns extra configuration for an agent, such as its actions and its probe.
 	AgentYAML func(id string) string
-	// ReplicaYAML is the rest of the configuration of each replica.
+	// ReplicaYAML is extra configuration for each replica.
 	ReplicaYAML string
 	// Cluster is the datastore cluster of the agents' nodes; default: test.
 	Cluster string
@@ -131,7 +131,7 @@ func (in *Installation) start(ctx context.Context) error {
 	return in.startAgents(ctx)
 }
 
-// Stop kills everything that runs.
+// Stop kills the installation's processes.
 func (in *Installation) Stop() {
 	var stopping sync.WaitGroup
 	for _, members := range [][]*Member{in.Agents, in.Replicas, in.Etcds} {
@@ -161,7 +161,7 @@ func urls(members []*Member) []string {
 	return all
 }
 
-// base converts the current state to the type of package installation. The result is not cached, because tests may change any field.
+// base converts this installation to the type that internal/installation uses. Tests may change any field, so nothing is cached.
 func (in *Installation) base() *installation.Installation {
 	base := &installation.Installation{Client: http.DefaultClient, Config: installation.Config{
 		Dir: in.Dir, Programs: in.Programs, Replicas: in.Config.Replicas, Store: in.Store, Database: in.Database, Endpoints: in.Endpoints,

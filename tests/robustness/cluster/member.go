@@ -21,7 +21,7 @@ type Member struct {
 	socket string // path of the socket that controls the failpoints
 }
 
-// Use makes the member run its binary from the directory programs. The change takes effect at the next start.
+// Use makes the member run its binary from the given directory. The change takes effect at the next start.
 func (m *Member) Use(programs string) { m.Program = filepath.Join(programs, filepath.Base(m.Program)) }
 
 // Arm makes the program kill or freeze itself when it reaches a failpoint for the nth time from now. action is "kill" or "stop".

@@ -94,7 +94,7 @@ func (m *Mongod) initiate(set bson.D) error {
 	}
 }
 
-// withClient calls do with a direct connection to this server. wait is the connection timeout.
+// withClient calls do() with a direct connection to this server. The argument "wait" is the connection timeout.
 func (m *Mongod) withClient(wait time.Duration, do func(context.Context, *mongo.Client) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()

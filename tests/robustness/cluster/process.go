@@ -23,7 +23,7 @@ type control struct {
 	process func() *installation.Process // a function, because a Member gets a new process at each start
 }
 
-// StartProcess runs a program that appends its output to the file log, with env added to this process's environment.
+// StartProcess starts a program, and appends its output to the given log file. env is added to the inherited environment.
 func StartProcess(log string, env []string, program string, args ...string) (*Process, error) {
 	p, err := installation.StartProcess(log, env, program, args...)
 	if err != nil {
@@ -56,7 +56,7 @@ func (c control) Freeze() { _ = c.process().Cmd.Process.Signal(syscall.SIGSTOP) 
 // Thaw continues a frozen program.
 func (c control) Thaw() { _ = c.process().Cmd.Process.Signal(syscall.SIGCONT) }
 
-// LimitFileSize makes writes beyond this size of any file fail, as on a full disk. 0 removes the limit.
+// LimitFileSize simulates a full disk by limiting the size of the files that the program writes. 0 removes the limit.
 func (c control) LimitFileSize(bytes uint64) error {
 	if bytes == 0 {
 		bytes = unix.RLIM_INFINITY
@@ -110,7 +110,7 @@ func (c control) Listening() ([]string, error) {
 	}
 	open := map[string]bool{}
 	for _, file := range files {
-		target, _ := os.Readlink(proc + "fd/" + file.Name()) // it may have been closed
+		target, _ := os.Readlink(proc + "fd/" + file.Name()) // the descriptor may have been closed in the meantime
 		open[target] = true
 	}
 	var addresses []string

@@ -37,7 +37,8 @@ func (f TLSFiles) config(*tls.ClientHelloInfo) (*tls.Config, error) {
 }
 
 // StartSecureReplicaSet starts a replica set with TLS and authentication. It starts one member per address (HOST:PORT), or by
-// default one member on loopback. The given user can read and write database. The user root has the same password, and full access.
+// default one member on loopback. The given user can read and write the given database. The user "root" has the same password,
+// and full access.
 // The caller must stop the returned set, even on error.
 func StartSecureReplicaSet(program, dir string, files TLSFiles, database, user, password string, addresses ...string) (*ReplicaSet, error) {
 	if len(addresses) == 0 {
@@ -82,7 +83,7 @@ func StartSecureReplicaSet(program, dir string, files TLSFiles, database, user, 
 	return set, set.createUser(primary, user, password, bson.D{{Key: "role", Value: "readWrite"}, {Key: "db", Value: database}})
 }
 
-// AddUser makes a user of a secure set, with roles on all databases.
+// AddUser creates a user with roles on all databases. The replica set must have authentication enabled.
 func (s *ReplicaSet) AddUser(name, password string, roles ...any) error {
 	primary, err := s.Primary()
 	if err != nil {
@@ -122,7 +123,7 @@ func (m *Mongod) acceptTLS(at string, files TLSFiles) (address string, err error
 	return net.JoinHostPort(host, port), err
 }
 
-// CutTLS closes all connections with TLS.
+// CutTLS closes all TLS connections.
 func (m *Mongod) CutTLS() {
 	m.secured.Range(func(client, _ any) bool {
 		_ = client.(net.Conn).Close()

@@ -34,7 +34,7 @@ var (
 // nodesPerCluster is the size of each cluster, which has one node in each of the zones a, b and c.
 const nodesPerCluster = 3
 
-// objectingNode is the first of all nodes. Its probe objects to a stop.
+// objectingNode is the installation's first node. Its probe reports that the node must not be stopped.
 const objectingNode = "node-01"
 
 // operator uses one cluster of an installation.
@@ -109,7 +109,7 @@ func (o *operator) run(playbook string) string {
 	return o.StartRun(record.RunRequest{Playbook: playbook, Cluster: o.cluster}).ID
 }
 
-// checkNodes compares the states of the run's nodes, in their order.
+// checkNodes checks that the run's nodes have the expected states, in order.
 func (o *operator) checkNodes(id string, want ...record.NodeState) {
 	o.T.Helper()
 	var got []record.NodeState
@@ -133,7 +133,7 @@ func (o *operator) event(id string, kind record.EventType) record.Event {
 }
 
 // started returns the actions that have started in the cluster, in order, from the commands' own log. For example, "apply 1" is the
-// action apply on the first node.
+// action "apply" on the first node.
 func (o *operator) started() []string {
 	o.T.Helper()
 	text, err := os.ReadFile(filepath.Join(o.Dir, "started-"+o.cluster))

@@ -115,8 +115,8 @@ func (in *installation) awaitSettled(id, action string) {
 	in.T.Logf("the action was started %d times before it was settled", times)
 }
 
-// agentKilledWithoutItsCommand kills an agent whose command continues. The agent kills the command when it starts again, and
-// reports the action as lost.
+// agentKilledWithoutItsCommand kills an agent, but leaves its command running. The restarted agent kills the command, and reports
+// the action as lost.
 func agentKilledWithoutItsCommand(in *installation) {
 	agent, node := in.Agents[2], in.Nodes[2]
 	run := in.startRun("wide", 47*time.Second)

@@ -61,7 +61,7 @@ type shops struct {
 	starts map[shopStep]int
 }
 
-// shopStep is a step of the playbook upgrade on one node.
+// shopStep identifies a step of the playbook "upgrade" on one node.
 type shopStep struct{ cluster, node, step string }
 
 // started returns how often the agents have started each step.
@@ -71,7 +71,7 @@ func (s *shops) started() map[shopStep]int {
 	return maps.Clone(s.starts)
 }
 
-// startShops serves simulated clusters until the test ends. Their agents call hold before each action.
+// startShops serves simulated clusters until the test ends. Their agents call hold() before each action.
 func (in *installation) startShops(clusters, size int, command string, hold func(cluster string)) *shops {
 	in.T.Helper()
 	s := &shops{starts: map[shopStep]int{}}
@@ -136,8 +136,8 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 	for _, number := range broken {
 		brokenNodes = append(brokenNodes, fmt.Sprintf(`"node-%06d"`, 2*clusters+number))
 	}
-	// These channels make the test independent of the machine's speed. permits keeps each leader close to its share of the actions.
-	// overBudget keeps later clusters from overtaking the last broken cluster.
+	// Two channels make the test independent of the machine's speed. The channel "permits" limits how many actions run under each
+	// leader. The channel "overBudget" keeps later clusters from overtaking the last broken cluster.
 	permits, overBudget := make(chan struct{}, clusters*size), make(chan struct{})
 	fleet := in.startShops(clusters, size, command, func(cluster string) {
 		gate := permits

@@ -124,7 +124,7 @@ func etcdRestarted(in *installation) {
 	in.awaitDone(run.ID, 60*time.Second)
 }
 
-// stopEtcd stops all members, calls do with the directory of each, and starts them again.
+// stopEtcd stops all members, calls do() with each member's directory, and starts the members again.
 func (in *installation) stopEtcd(do func(data string)) {
 	in.T.Helper()
 	for _, m := range in.Etcds {
@@ -195,7 +195,7 @@ func etcdEmptied(in *installation) {
 		}
 		return false
 	})
-	time.Sleep(time.Second) // what was in flight may still be answered
+	time.Sleep(time.Second) // requests in flight may still get a response
 	started := len(in.starts(run.ID))
 	for at := time.Now(); time.Since(at) < 3*time.Second; time.Sleep(100 * time.Millisecond) {
 		if now := len(in.starts(run.ID)); now != started {
@@ -216,7 +216,7 @@ func etcdEmptied(in *installation) {
 	in.T.Logf("the run is done %s after that", time.Since(adopted).Round(time.Millisecond))
 }
 
-// restartReplicas kills all replicas, calls do, and starts them again.
+// restartReplicas kills all replicas, calls do(), and starts the replicas again.
 func (in *installation) restartReplicas(do func()) {
 	in.T.Helper()
 	for _, m := range in.Replicas {

@@ -197,7 +197,7 @@ func (in *installation) startRun(playbook string, lasting time.Duration) record.
 	return in.StartRun(record.RunRequest{Playbook: playbook, Cluster: in.Cluster, Params: map[string]any{"seconds": fmt.Sprintf("%.2f", lasting.Seconds())}})
 }
 
-// starts are the starts of a run's actions, as the agents' commands recorded them.
+// starts returns the action starts that the agents' commands have logged for a run.
 func (in *installation) starts(id string) []cluster.ActionStart {
 	in.T.Helper()
 	ids := map[string]bool{}
@@ -258,7 +258,7 @@ func (in *installation) awaitEnd(id string, within time.Duration) record.Run {
 	return run
 }
 
-// awaitLog waits until text appears in a program's log, after the byte offset since.
+// awaitLog waits until the text appears in a program's log, after the given byte offset.
 func (in *installation) awaitLog(m *cluster.Member, since int, text string, within time.Duration) {
 	in.T.Helper()
 	wait.Within(within).Until(in.T, fmt.Sprintf("%s logs %q", m.Name, text), func() bool { return strings.Contains(in.log(m)[since:], text) })

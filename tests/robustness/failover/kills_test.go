@@ -68,7 +68,7 @@ func TestEachActionStartsOnceThoughTheOnlyReplicaIsKilled(t *testing.T) {
 	in.checkSteps(id, steps)
 }
 
-// startSteps starts a run that has many steps for each node. seconds is how long each takes.
+// startSteps starts a run with many steps per node. Each step takes the given number of seconds.
 func (in *installation) startSteps(batch, steps int, seconds string) record.Run {
 	in.T.Helper()
 	text := fmt.Sprintf(`

@@ -216,7 +216,7 @@ func followerWithoutStore(in *installation) {
 		status, body := get(follower, "/api/v1/runs/"+run.ID)
 		return status == http.StatusServiceUnavailable && strings.Contains(body, "store_unavailable")
 	})
-	// A client that has several servers uses the next one.
+	// A client that is configured with several servers fails over to the next server.
 	begin := time.Now()
 	if _, err := in.ClientOf(follower, leader).Run(in.T.Context(), run.ID); err != nil {
 		in.T.Error(err)

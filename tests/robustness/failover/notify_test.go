@@ -77,7 +77,7 @@ func (b *bus) listen(t *testing.T) {
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		_ = server.Serve(listener) // until it is closed
+		_ = server.Serve(listener) // returns when the server is closed
 	}()
 	t.Cleanup(func() {
 		_ = server.Close()
@@ -120,7 +120,7 @@ func (b *bus) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// arrived is how many events have arrived, of all runs.
+// arrived returns the number of received events across all runs.
 func (b *bus) arrived() (events int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -79,7 +79,7 @@ func (m *monitoring) alerts(state string) int {
 	return found
 }
 
-// lasting counts the silences that last for more than two further minutes. It returns -1 if the request fails.
+// lasting counts the silences that expire more than two minutes from now. It returns -1 if the request fails.
 func (m *monitoring) lasting() int {
 	var all []struct{ EndsAt time.Time }
 	if !m.read("/api/v2/silences", &all) {

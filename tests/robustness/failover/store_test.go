@@ -37,10 +37,10 @@ func TestTheStoreIsLost(t *testing.T) {
 	}
 }
 
-// checkStartsAreSaved fails the test if an action was started that is not in the store.
+// checkStartsAreSaved fails the test if any started action is missing from the store.
 func (in *installation) checkStartsAreSaved(id string) {
 	in.T.Helper()
-	starts := in.starts(id) // before the records are read
+	starts := in.starts(id) // read the starts before the stored records
 	saved := map[string]bool{}
 	for _, n := range in.RunNodes(id) {
 		for _, a := range n.Actions {
@@ -91,7 +91,7 @@ func primaryFrozen(in *installation) {
 	in.ReplicaSet.Members[primary].Thaw()
 }
 
-// primaryDiskFull makes the primary's writes fail. A mongod that cannot write its journal ends itself.
+// primaryDiskFull makes the primary's writes fail. mongod exits when it cannot write its journal.
 func primaryDiskFull(in *installation) {
 	run := in.startRun("slow", 500*time.Millisecond)
 	in.awaitStarts(run.ID, 2)
@@ -132,7 +132,7 @@ func storeKilled(in *installation) {
 	for _, m := range in.Replicas {
 		in.awaitUnready(m, "the primary store: ")
 	}
-	started := in.starts(run.ID) // what was in flight has ended by now
+	started := in.starts(run.ID) // the actions that were in flight have ended by now
 	if read, err := in.ClientOf(append(in.others(leader), leader)...).Run(in.T.Context(), run.ID); err != nil || read.Waiting == nil {
 		in.T.Errorf("through all replicas it is %+v, %v", read.Waiting, err)
 	}

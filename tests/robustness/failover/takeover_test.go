@@ -24,7 +24,7 @@ import (
 const (
 	takeoverNodes = 8
 	takeoverSteps = 60
-	takeoverTimes = 5 // with each of SIGKILL and SIGTERM
+	takeoverTimes = 5 // takeovers per signal (SIGKILL and SIGTERM)
 	takeoverTTL   = 10 * time.Second
 )
 
@@ -34,7 +34,7 @@ func TestTheNextLeaderContinuesWithinASecond(t *testing.T) {
 	in := start(t, cluster.Config{Replicas: 3, Agents: takeoverNodes, LeaseTTL: takeoverTTL})
 	run := in.startSteps(takeoverNodes, takeoverSteps, "")
 	view := watchElection(t, in.Endpoints[0])
-	// end signals the leader, and returns the time until its election key was deleted and until another leader dispatched.
+	// end() signals the leader. It returns two durations: until the election key is deleted, and until a new leader sends an action.
 	end := func(signal syscall.Signal) (deleted, dispatched time.Duration) {
 		leader := view.awaitLeader(t, len(in.Replicas))
 		replica := in.Replicas[slices.IndexFunc(in.Replicas, func(m *cluster.Member) bool { return m.Name == leader.Name })]
@@ -105,7 +105,7 @@ func median(took []time.Duration) time.Duration {
 	return slices.Sorted(slices.Values(took))[len(took)/2]
 }
 
-// electionView is what a watcher of the election's keys has seen.
+// electionView records the changes to the election keys in etcd.
 type electionView struct {
 	mu      sync.Mutex
 	keys    map[string]election.Leader
@@ -170,7 +170,7 @@ func (v *electionView) awaitLeader(t *testing.T, n int) election.Leader {
 	return leader
 }
 
-// awaitDeleted waits until the key of an instance is deleted, and returns when that was seen.
+// awaitDeleted waits until an instance's election key is deleted, and returns the time at which the deletion was observed.
 func (v *electionView) awaitDeleted(t *testing.T, instance string) time.Time {
 	t.Helper()
 	var at time.Time

@@ -25,7 +25,7 @@ func startProbed(t *testing.T, config cluster.Config) (in *installation, setStat
 		if err := os.WriteFile(next, fmt.Appendf(nil, `{"status": %q}`, status), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Rename(next, file); err != nil { // no probe reads half a file
+		if err := os.Rename(next, file); err != nil { // rename, so that no probe reads a partly written file
 			t.Fatal(err)
 		}
 	}
@@ -36,7 +36,7 @@ func startProbed(t *testing.T, config cluster.Config) (in *installation, setStat
 	return start(t, config), setStatus
 }
 
-// awaitGate waits until the run waits for the health of its nodes.
+// awaitGate waits until the run has reached its health check.
 func (in *installation) awaitGate(id string) {
 	in.T.Helper()
 	wait.Within(30*time.Second).Until(in.T, "the run waits for the health of its nodes", func() bool {

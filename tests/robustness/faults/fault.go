@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Action is what is done to a process or a machine.
+// Action is the way in which a fault breaks a process or a machine.
 type Action string
 
 // The actions. A process that was killed or terminated is started again when the fault ends.
@@ -56,13 +56,13 @@ const (
 	Primary      = "primary"
 	Secondary    = "secondary"
 	MongodQuorum = "mongod quorum"
-	// ControlPlane is all machines with a replica, at once.
+	// ControlPlane targets all replica machines at the same time.
 	ControlPlane = "control plane"
 	Node         = "node"
 	BusyNode     = "busy node" // a node that is executing a command, or any node after a short wait
 )
 
-// Fault is one thing that is broken, and repaired after a while.
+// Fault describes one injected failure, which is repaired after a while.
 type Fault struct {
 	At     time.Duration // offset from the start of the schedule
 	Track  string        // faults with the same Track run one at a time

@@ -16,7 +16,7 @@ func (p *Processes) node(agent *cluster.Member) string {
 	return p.Installation.Nodes[slices.Index(p.Installation.Agents, agent)]
 }
 
-// changeProbe makes a node's probe take f.By and report status, for the duration of the fault.
+// changeProbe makes a node's probe report the given status after a delay of f.By. The change lasts until the fault ends.
 func (p *Processes) changeProbe(ctx context.Context, f Fault, node, status string) error {
 	if err := p.SetProbe(node, f.By, status); err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 // ErrMissed means that a fault found nothing to break.
 var ErrMissed = errors.New("missed")
 
-// Result is what an Injector has done and seen.
+// Result summarises the injected faults, and any misbehaviour that they revealed.
 type Result struct {
 	Injected map[string]int // by kind
 	Missed   int            // faults that found nothing to break, or came too late
@@ -33,9 +33,9 @@ type Injector struct {
 	result Result
 }
 
-// NewInjector returns an Injector that starts no fault after duration. The inject function breaks and repairs one target, and
-// returns the target's name. It is called concurrently. It returns ErrMissed if it finds no target, and any other error if the
-// target misbehaves.
+// NewInjector returns an Injector that stops injecting faults after the given duration. The callback inject() breaks and repairs one
+// target, and returns the target's name. The callback is called concurrently. It must return ErrMissed if it finds no target, and
+// another error if the target misbehaves.
 func NewInjector(inject func(context.Context, Fault) (string, error), duration time.Duration, log func(format string, args ...any)) *Injector {
 	return &Injector{inject: inject, duration: duration, log: log, result: Result{Injected: map[string]int{}}}
 }

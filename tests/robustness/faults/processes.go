@@ -19,7 +19,7 @@ const (
 	findTimeout = 15 * time.Second
 	// busyTimeout bounds the search for an agent that executes a command.
 	busyTimeout = time.Second
-	// rest is how long a gentle agent is left alone after a fault.
+	// rest is the minimum time between two faults of an agent that gets only mild faults.
 	rest = 10 * time.Second
 	// terminateTimeout bounds how long a program may take to end after SIGTERM.
 	terminateTimeout = 60 * time.Second
@@ -33,7 +33,7 @@ type Config struct {
 	Duration time.Duration
 	// Busy reports whether a node executes a command.
 	Busy func(node string) bool
-	// Gentle reports whether an agent gets gentle faults only.
+	// Gentle reports whether an agent gets only mild faults, which must never fail its node.
 	Gentle func(node string) bool
 	// SetProbe sets the duration and the status of a node's probe, until ResetProbe is called.
 	SetProbe   func(node string, takes time.Duration, status string) error
@@ -58,19 +58,19 @@ type Processes struct {
 	*Injector
 
 	agents []AgentFault
-	// taken has the agents that are reserved for a fault, and the time until which each must then be left alone. Without that break,
-	// an agent that is stopped repeatedly would seem permanently down.
+	// taken contains the agents that are reserved for a fault, with the earliest time for each agent's next fault. Without a pause
+	// between faults, an agent that is stopped repeatedly would seem permanently down.
 	taken map[*cluster.Member]time.Time
 }
 
-// NewProcesses makes an injector that does nothing yet.
+// NewProcesses returns a fault injector for processes, without starting it.
 func NewProcesses(config Config) *Processes {
 	p := &Processes{Config: config, taken: map[*cluster.Member]time.Time{}}
 	p.Injector = NewInjector(p.breakTarget, config.Duration, config.Log)
 	return p
 }
 
-// Agents returns the faults of agents so far.
+// Agents returns the agent faults that have been injected so far.
 func (p *Processes) Agents() []AgentFault {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,8 +137,8 @@ func (p *Processes) takeAgent(ctx context.Context, f Fault) *cluster.Member {
 	}
 }
 
-// freeAgent reserves the next agent that has no other fault, or returns nil. gentle selects between the agents that get only gentle
-// faults and the rest. Unless any is true, the agent must be executing a command.
+// freeAgent reserves the next agent that has no other fault, or returns nil. The argument "gentle" selects either the agents that
+// get only mild faults, or the other agents. Unless the argument "any" is true, the agent must be executing a command.
 func (p *Processes) freeAgent(nth int, any, gentle bool) *cluster.Member {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -49,7 +49,7 @@ func tracks(ttl time.Duration) []track {
 	}
 	agents := []kind{
 		{Kill, BusyAgent, "", 0, 3 * s}, {Kill, BusyAgent, "", 0, 3 * s}, {Kill, BusyAgent, "", 0, 3 * s},
-		{Kill, Agent, "", 20 * s, 25 * s}, // longer than lease and grace
+		{Kill, Agent, "", 20 * s, 25 * s}, // longer than the lease TTL and the grace period
 		{Terminate, BusyAgent, "", 0, 3 * s}, {Freeze, BusyAgent, "", 300 * ms, 4 * s},
 		{Freeze, BusyAgent, "", 9 * s, 13 * s}, // longer than the timeout of a step
 		{Disconnect, Agent, failpoint.Etcd, 2 * s, 15 * s},
@@ -95,7 +95,7 @@ func machineTracks() []track {
 		{PowerOff, ControlPlane, "", 0, 5 * s}, {PowerOff, EtcdQuorum, "", 5 * s, 15 * s}, {CutOff, EtcdQuorum, "", 5 * s, 15 * s},
 	}
 	nodes := []kind{
-		{PowerOff, BusyNode, "", 0, 5 * s}, {PowerOff, BusyNode, "", 0, 5 * s}, {PowerOff, Node, "", 20 * s, 25 * s}, // longer than lease and grace
+		{PowerOff, BusyNode, "", 0, 5 * s}, {PowerOff, BusyNode, "", 0, 5 * s}, {PowerOff, Node, "", 20 * s, 25 * s}, // longer than the lease TTL and the grace period
 		{CutOff, BusyNode, "", s, 15 * s}, {Deafen, BusyNode, "", s, 15 * s}, {Mute, BusyNode, "", s, 15 * s},
 		{FillDisk, Node, "", 5 * s, 15 * s}, {Hang, BusyNode, "", 0, 0}, {TakeMemory, BusyNode, "", 0, 0}, {StepClock, Node, "", 5 * s, 15 * s},
 	}

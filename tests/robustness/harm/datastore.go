@@ -22,8 +22,8 @@ type Layout struct {
 	Failover time.Duration // how long a primary must be down before a secondary replaces it
 }
 
-// Shard has a copy on each of its Nodes. The first node starts as the primary. The shard is available while at least Needs copies
-// are running.
+// Shard describes a shard with one copy on each listed node. The first node starts as the primary. The field Needs is the number
+// of copies that must be running for the shard to be available.
 type Shard struct {
 	ID    string
 	Nodes []string
@@ -71,14 +71,14 @@ type node struct {
 	crash, hang, loop, sickness, silence time.Duration
 	loopFrom                             time.Duration
 	stopAt, startAt                      time.Duration // when the node's last restart begins and ends
-	holder                               string        // the hold that has the node, from Take until Give
+	holder                               string        // the hold on this node, between the events Take and Give
 }
 
 type shard struct {
 	copies  []shardCopy
 	primary int // index into copies
 	acked   int // number of acknowledged writes
-	lowest  int // the lowest value to which lost writes have reduced acked
+	lowest  int // the lowest value that the field acked has dropped to after writes were lost
 	outage  time.Duration
 }
 
@@ -312,10 +312,10 @@ func (d *Datastore) Probe(id string) Report {
 	return r
 }
 
-// upFrom returns when the last crash, hang or restart of a node ends.
+// upFrom returns the time at which a node's last crash, hang or restart ends.
 func (n *node) upFrom() time.Duration { return max(n.crash, n.hang, n.loop, n.startAt) }
 
-// healthyFrom returns when the last fault of a node ends.
+// healthyFrom returns the time at which a node's last fault ends.
 func (n *node) healthyFrom() time.Duration {
 	return max(n.crash, n.hang, n.loop, n.sickness, n.silence)
 }

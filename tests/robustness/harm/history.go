@@ -43,7 +43,7 @@ const (
 	LeftOff Verb = "say that a switch is left off"
 )
 
-// Failover is the switch that lets copies replace a primary. Other switches mean nothing to the datastore.
+// Failover names the switch that enables automatic failover. The simulated datastore ignores all other switches.
 const Failover = "failover"
 
 // Event is one entry of a History, such as a fault or a command.

@@ -23,8 +23,8 @@ const (
 	StillWaits     Kind = "still waits"
 )
 
-// The judge's time limits. A judged playbook needs a settle time shorter than tolerated, and a health timeout much longer than
-// tolerated.
+// The judge's time limits. The playbook under test needs a settle time below the constant "tolerated", and a health timeout far
+// above it.
 const (
 	horizon   = time.Minute      // how long the judge simulates the effects of a restart
 	tolerated = 20 * time.Second // a run may fail a node whose faults lasted this long, or ended less than this long ago
@@ -236,7 +236,7 @@ func damage(d *Datastore, e Event) (harms []Harm) {
 	return harms
 }
 
-// future applies the events to a copy of the datastore, advances its clock by horizon, and returns the copy.
+// future clones the datastore, applies the events, and simulates the period "horizon". It returns the clone.
 func (d *Datastore) future(events ...Event) *Datastore {
 	f := d.clone()
 	f.prolongFaults()
@@ -261,7 +261,7 @@ func (d *Datastore) prolongFaults() {
 	}
 }
 
-// safe returns how many of a shard's writes survive on a copy that can be the primary. Call it on the result of future. It counts
+// safe returns how many of a shard's writes survive on a copy that can be the primary. Call it on the result of future(). It counts
 // only writes from before the simulation.
 func (d *Datastore) safe(shard int) int {
 	s := &d.shards[shard]

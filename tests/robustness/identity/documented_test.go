@@ -68,7 +68,7 @@ func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) 
 	}
 }
 
-// join creates an invitation on the machine inviter, and uses it to join db-1.
+// join creates an invitation on the given machine. The node db-1 then joins with that invitation.
 func (s *site) join(inviter string) {
 	s.t.Helper()
 	line := s.shell(inviter, "replictl node invite -c orders 2>/dev/null")
@@ -141,7 +141,7 @@ func newSite(t *testing.T, subnet int) *site {
 	return s
 }
 
-// prepare gives a machine the directories and files that packages would bring.
+// prepare creates the directories and files that the packages would install on a machine.
 func (s *site) prepare(machine string) {
 	s.t.Helper()
 	for _, dir := range []string{"", "/etc/default", "/etc/replicante", "/usr/local/sbin", "/var/lib/replicante"} {

@@ -61,8 +61,8 @@ func (p onNode) says(words string) onNode {
 	return p
 }
 
-// exits waits for the process, and checks its exit code and that its output contains words. The held command prints TOUCHED, and
-// must not have run unless words is "TOUCHED".
+// exits waits for the process, and checks its exit code and output. The command inside the hold prints "TOUCHED". That command must
+// not have run, unless "TOUCHED" is the expected output.
 func (p onNode) exits(code int, words string) {
 	p.t.Helper()
 	_ = p.Wait() // the exit code is checked below

@@ -82,7 +82,7 @@ func (in installation) begin(seconds string) record.Run {
 	return run
 }
 
-// done waits for the end of a run: it has to be DONE.
+// done waits for a run to end, and checks that it is DONE.
 func (in installation) done(id string) {
 	in.T.Helper()
 	wait.For(in.T, "the run ends", func() error {

@@ -14,8 +14,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// machine joins a simulated machine as node "db", and returns the output of the join. The machine's files are in the directory name,
-// and its action "who" prints that name.
+// machine joins a simulated machine as node "db", and returns the output of the join. The given name is used for the machine's
+// directory, and the machine's action "who" prints it.
 func (u *user) machine(name, line string) string {
 	u.t.Helper()
 	printed := u.does(line + " --driver none --node db --dir " + name)

@@ -16,8 +16,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// TestCertificatesAndRootsAreReplacedDuringARun replaces the certificates of all programs, then their root, and then removes the old
-// root, while the nodes go through a run one after the other.
+// TestCertificatesAndRootsAreReplacedDuringARun rotates certificates while a run works on one node at a time. It replaces the
+// certificates of all programs, then switches to a new root certificate, and finally removes the old root.
 func TestCertificatesAndRootsAreReplacedDuringARun(t *testing.T) {
 	t.Parallel()
 	in := start(t, cluster.Config{Agents: 4, TLS: true})
@@ -81,7 +81,7 @@ func TestCertificatesAndRootsAreReplacedDuringARun(t *testing.T) {
 	in.startedOnce(1)
 }
 
-// subject returns the name on a program's certificate. The method kind returns the matching arguments for issuing it.
+// subject returns the name on a program's certificate. kind() returns the arguments for issuing that certificate.
 func (in installation) subject(m *cluster.Member) string {
 	for i, agent := range in.Agents {
 		if agent == m {

@@ -130,7 +130,8 @@ func (s *transcript) String() string {
 
 var startCommand = regexp.MustCompile(`keep it running:\r?\n  (.*?)\r?\n`)
 
-// starts runs the start command that init or join has printed. The returned function signals the process, and waits for it to exit.
+// starts runs the start command printed by "replicore init" or "repliagent join". The returned function signals the process, and
+// waits for it to exit.
 func (u *user) starts(printed string) (end func(os.Signal)) {
 	u.t.Helper()
 	found := startCommand.FindStringSubmatch(printed)
@@ -215,7 +216,7 @@ func openTerminal(t *testing.T) (outer, inner *os.File) {
 	return outer, inner
 }
 
-// controlPlane runs init, and starts the replica. It returns what init has printed.
+// controlPlane runs "replicore init", starts the replica, and returns the output of the init command.
 func (u *user) controlPlane() (printed string, end func(os.Signal)) {
 	u.t.Helper()
 	printed = u.does("replicore init --host 127.0.0.1 --port " + strconv.Itoa(testenv.FreePort(u.t)))

@@ -13,7 +13,7 @@ import (
 type guide struct {
 	repository   walkthrough.Step   // tells apt where the packages are
 	controlPlane []walkthrough.Step // installs the control plane, and logs in
-	token        walkthrough.Step   // makes the token of redis-1, and copies it there
+	token        walkthrough.Step   // creates a token for redis-1, and copies it to that machine
 	installAgent walkthrough.Step
 	enrol        []string           // on redis-1, once its agent is configured; the last command starts the agent
 	run          []walkthrough.Step // runs a playbook
@@ -54,7 +54,7 @@ func (g *guide) readInstallation() error {
 	return nil
 }
 
-// readOperations finds blocks by their text, so that they can move between pages.
+// readOperations finds the manual's code blocks by their content, so that moving a block to another page does not break the lab.
 func (g *guide) readOperations() error {
 	blocks, err := walkthrough.Blocks("operations.md", "operations/*.md", "troubleshooting.md", "troubleshooting/*.md")
 	if err != nil {

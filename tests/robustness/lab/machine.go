@@ -111,7 +111,7 @@ func (m *Machine) findInit() int {
 	for _, file := range stats {
 		stat, err := os.ReadFile(file)
 		if err != nil {
-			continue // it has ended
+			continue // the process has exited
 		}
 		name, rest, _ := strings.Cut(string(stat), ") ")
 		if fields := strings.Fields(rest); len(fields) > 1 && fields[1] == strconv.Itoa(m.process.Pid()) && strings.HasSuffix(name, "(systemd") {

@@ -33,7 +33,7 @@ func (m *Machine) mainPID(ctx context.Context, unit string) (int, error) {
 	for _, file := range files {
 		status, err := os.ReadFile(file)
 		if err != nil {
-			continue // it has ended
+			continue // the process has exited
 		}
 		_, ids, _ := strings.Cut(string(status), "\nNSpid:")
 		ids, _, _ = strings.Cut(ids, "\n")
@@ -56,7 +56,7 @@ func (m *Machine) Signal(ctx context.Context, unit string, signal unix.Signal) e
 	return os.NewSyscallError("signal "+unit, unix.Kill(pid, signal))
 }
 
-// awaitRestart waits until a unit is active, and its main PID differs from before.
+// awaitRestart waits until a unit is active with a main PID other than the given PID.
 func (m *Machine) awaitRestart(ctx context.Context, unit string, before int) error {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()

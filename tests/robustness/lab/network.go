@@ -94,7 +94,7 @@ func (m *Machine) OpenPorts(ctx context.Context) error {
 	return err
 }
 
-// nft runs commands of nftables in the machine's network.
+// nft runs nftables commands in the machine's network namespace.
 func (m *Machine) nft(ctx context.Context, commands string) (string, error) {
 	return output(exec.CommandContext(ctx, "nsenter", "--net=/run/netns/"+m.Name, "nft", commands))
 }

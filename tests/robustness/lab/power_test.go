@@ -18,7 +18,7 @@ import (
 // leaseTTL is the default etcd.lease_ttl of a replica.
 const leaseTTL = 5 * time.Second
 
-// underLoad keeps runs going while fail injects a fault, and validates the result afterwards.
+// underLoad keeps starting runs while the callback fail() injects a fault. It then validates the result.
 func underLoad(t *testing.T, fail func(ctx context.Context, s *Site, runs *Runs) error) {
 	t.Helper()
 	s := site(t)
@@ -49,7 +49,7 @@ func underLoad(t *testing.T, fail func(ctx context.Context, s *Site, runs *Runs)
 	}
 }
 
-// awaitAction waits until a command of an action runs on a node.
+// awaitAction waits until a node is executing an action's command.
 func (s *Site) awaitAction(ctx context.Context, m *Machine) error {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
@@ -139,7 +139,7 @@ func TestANodeThatLosesItsPowerRightAfterItHasEnrolledStaysEnrolled(t *testing.T
 		if _, err := s.enrolNode(ctx, m, datastores[1]); err != nil {
 			return err
 		}
-		if _, err := m.Run(ctx, "sync /usr/local/sbin/*-probe"); err != nil { // the guide has copied it again
+		if _, err := m.Run(ctx, "sync /usr/local/sbin/*-probe"); err != nil { // the guide's steps have copied the probe again
 			return err
 		}
 		if _, err := m.PowerOff(ctx); err != nil {

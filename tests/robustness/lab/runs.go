@@ -25,7 +25,7 @@ var playbook []byte
 
 const database = "replicante"
 
-// Client calls replicas as the administrator.
+// Client returns an API client with the administrator's credentials.
 func (s *Site) Client(servers ...string) (*client.Client, error) {
 	roots, err := transport.NewCredentials(transport.TLSFiles{CAFile: filepath.Join(s.home(), "ca/root.crt")}, nil)
 	if err != nil {
@@ -124,8 +124,8 @@ func (s *Site) judgeFromNow(ctx context.Context) error {
 	return err
 }
 
-// End waits for the last runs to end, and returns the evidence for package validate. The rules report runs that are still open after
-// timeout. rejected lists the requests that were rejected unexpectedly.
+// End waits for the last runs to end, and returns the evidence for validation. Runs that are still open after the timeout show up
+// as violations. End also returns the requests that were rejected unexpectedly.
 func (r *Runs) End(ctx context.Context, timeout time.Duration) (evidence validate.Evidence, rejected []string, err error) {
 	r.stop()
 	r.all.Wait()

@@ -28,7 +28,7 @@ type Config struct {
 	NoNodes  bool   // install only the control plane; the nodes' host names still resolve
 }
 
-// Prepared returns a Config with the directories that make passes in the environment.
+// Prepared returns a Config with the directories that the Makefile passes in environment variables.
 func Prepared(base, mongod string) Config {
 	return Config{Base: base, Packages: os.Getenv("PACKAGES"), Programs: os.Getenv("PROGRAMS"), Tools: os.Getenv("TOOLS"), Mongod: mongod}
 }
@@ -170,7 +170,7 @@ func (s *Site) sync(ctx context.Context) error {
 	return each(slices.Concat(s.Cores, s.Nodes), func(_ int, m *Machine) error { return run(ctx, "sync", "-f", m.disk()) })
 }
 
-// each calls do for all elements concurrently.
+// each calls do() for all elements concurrently.
 func each[T any](all []T, do func(int, T) error) error {
 	errs := make([]error, len(all))
 	var doing sync.WaitGroup
@@ -192,7 +192,7 @@ func (s *Site) Admin(ctx context.Context, command string) (string, error) {
 	return output(cmd)
 }
 
-// eventually repeats a command until it succeeds and prints want.
+// eventually repeats a command until it succeeds and prints the expected text.
 func eventually(ctx context.Context, run func(context.Context, string) (string, error), command, want string) error {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()

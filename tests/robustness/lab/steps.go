@@ -13,8 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// shell returns a function that runs commands on the machine that the manual calls name. The etcd members run on the replicas'
-// machines.
+// shell returns a function that runs commands on a machine, given the machine's name in the manual. The etcd members run on the
+// replicas' machines.
 func (s *Site) shell(name string) (func(context.Context, string) (string, error), error) {
 	if name == walkthrough.Admin {
 		return s.Admin, nil

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// programs calls do concurrently for two systemd units: the leader, and an agent that is running an action.
+// programs calls do() concurrently for two systemd units: the leader, and an agent that is running an action.
 func (s *Site) programs(ctx context.Context, do func(m *Machine, unit string, pid int) error) error {
 	leader, err := s.leader(ctx)
 	if err != nil {

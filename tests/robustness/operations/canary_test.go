@@ -27,7 +27,7 @@ spec:
       steps: [{name: restart, action: external.agent.replicante.io/restart}]
 `
 
-// canary upgrades 40 nodes zone by zone. The third failure stops it, and a retry after the repair does the rest.
+// canary upgrades 40 nodes zone by zone. The third failure stops the run. After a repair, a retry upgrades the remaining nodes.
 func canary(d *datastore) {
 	var nodes []nodeFacts
 	for i, id := range nodeIDs(40) {

@@ -45,7 +45,7 @@ type datastore struct {
 }
 
 const (
-	// catchUp is how long a restarted node is not HEALTHY after it has started.
+	// catchUp is how long a node takes to become HEALTHY after a restart.
 	catchUp       = 200 * time.Millisecond
 	probeInterval = 500 * time.Millisecond
 )
@@ -151,7 +151,7 @@ func (d *datastore) promote(id string) {
 	d.primary = id
 }
 
-// nodeFacts are the facts of a node that do not change.
+// nodeFacts holds a node's constant facts.
 type nodeFacts struct {
 	id, zone, role string
 	shard          string // may name several shards
@@ -168,7 +168,7 @@ func nodeIDs(count int) []string {
 	return ids
 }
 
-// serve runs the agents of the nodes in this process until the test ends, and waits until the control plane knows them as healthy.
+// serve runs the nodes' agents in this process until the test ends. It waits until the control plane reports the nodes as healthy.
 func (d *datastore) serve(nodes ...nodeFacts) {
 	d.T.Helper()
 	d.serveAgents(nodes...)
@@ -238,7 +238,7 @@ func (d *datastore) awaitNodes(count int) {
 	})
 }
 
-// restartOf is one restart of a node, as its command logged it. ended is zero unless the restart has succeeded.
+// restartOf is one restart of a node, as its command logged it. The end time is zero unless the restart has succeeded.
 type restartOf struct {
 	node, action string
 	begun, ended time.Time

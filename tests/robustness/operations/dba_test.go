@@ -140,7 +140,8 @@ func (d *database) awaitEvent(id string, kind record.EventType) {
 	})
 }
 
-// awaitWait waits until value appears in the JSON of the run's Waiting field. If has is false, it waits until value disappears.
+// awaitWait waits until a value appears in the JSON of the run's Waiting field. If the argument "has" is false, it waits until the
+// value disappears.
 func (d *database) awaitWait(id, value string, has bool) {
 	d.T.Helper()
 	wait.For(d.T, "a change of the wait", func() error {

@@ -64,7 +64,7 @@ func (d *datastore) stages(stages ...string) {
 	d.apply("apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: NAME}\nspec:\n  stages:\n" + strings.Join(stages, ""))
 }
 
-// stage is a stage with one step, and with these keys.
+// stage returns a stage with one step and the given keys.
 func stage(name, action string, keys ...string) string {
 	return fmt.Sprintf("    - name: %s\n      %s\n      steps: [{name: act, action: external.agent.replicante.io/%s}]\n", name, strings.Join(keys, "\n      "), action)
 }
@@ -112,7 +112,7 @@ func (d *datastore) oneByOne() {
 	}
 }
 
-// awaitStatus waits until the control plane knows the status of nodes.
+// awaitStatus waits until the control plane reports the given status for the nodes.
 func (d *datastore) awaitStatus(status record.Status, nodes ...string) {
 	d.T.Helper()
 	wait.For(d.T, fmt.Sprintf("%v to be %s", nodes, status), func() error {

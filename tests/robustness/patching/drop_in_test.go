@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// outcome is what a start of apt-daily-upgrade.service has done.
+// outcome describes the result of running apt-daily-upgrade.service once.
 type outcome struct {
 	Failed, Patched bool
 	Holds           int // number of new holds

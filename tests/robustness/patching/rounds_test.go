@@ -49,7 +49,7 @@ func TestMachinesThatAllPatchAndRebootAtOnceTakeTurns(t *testing.T) {
 	stop()
 	writing.Wait()
 
-	// Some holds are never granted, because a holder asks again if a new leader has missed it.
+	// Some holds are never granted, because a holder may have to request a new hold after a change of leader.
 	granted := slices.DeleteFunc(holds, func(r record.Run) bool { return r.Hold.GrantedTS == nil })
 	for _, r := range slices.Concat(granted, restarts) {
 		if r.State != record.RunDone {

@@ -48,7 +48,7 @@ type site struct {
 	version int // the latest version of the package "tool"
 }
 
-// installed is shared by all tests, which run one after the other.
+// installed is the site that all tests share. The tests run sequentially.
 var installed struct {
 	sync.Once
 	site *site

@@ -34,7 +34,7 @@ found Patroni 3.0 with PostgreSQL 15 on 127.0.0.1:8008, unit patroni, packages p
 }
 
 // restart follows the install guide on a control machine and its nodes, while a client writes. The guide shows the output for Redis.
-// differences has old/new pairs that adapt this output to another datastore.
+// The argument "differences" lists old/new string pairs that adapt this output to another datastore.
 func restart(t *testing.T, machines []*lab.Machine, secrets string, differences ...string) {
 	core, nodes := machines[0], machines[1:]
 	for _, m := range nodes {
@@ -71,7 +71,7 @@ func restart(t *testing.T, machines []*lab.Machine, secrets string, differences 
 	t.Logf("writes: %s", run(t, core, "wc -l <acknowledged"))
 }
 
-// TestInitAndJoinWorkInTheirUnits has the control plane and the node on one machine.
+// TestInitAndJoinWorkInTheirUnits runs the control plane and the node on one machine.
 func TestInitAndJoinWorkInTheirUnits(t *testing.T) {
 	t.Parallel()
 	got := run(t, boot(t, "units.sh", "core-3")[0], "./script")

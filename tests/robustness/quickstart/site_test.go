@@ -84,7 +84,7 @@ func run(t *testing.T, m *lab.Machine, command string) string {
 var question = regexp.MustCompile(`(?m)^.*[\]:] \z`)
 
 // paste runs a step in a terminal, and compares the output with the guide. It answers each prompt with the text that follows the
-// prompt in the guide. unshown has the prompts and answers that the guide does not show.
+// prompt in the guide. The argument "unshown" lists additional prompts and answers that the guide omits.
 func paste(t *testing.T, m *lab.Machine, step walkthrough.Step, unshown string) (screen string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)

@@ -166,7 +166,7 @@ func start(t *testing.T) (in *cluster.Installation, commands string) {
 	return testenv.Start(t, config).Installation, commands
 }
 
-// askAgents asks each agent about its actions, and adds the responses to answers.
+// askAgents asks each agent about its actions, and collects the responses for the leak search.
 func askAgents(t *testing.T, in *cluster.Installation, answers map[string]string) {
 	t.Helper()
 	get := func(url string) []byte {
@@ -191,8 +191,8 @@ func askAgents(t *testing.T, in *cluster.Installation, answers map[string]string
 	}
 }
 
-// searchFiles adds the contents of all the installation's files to answers. It checks that the unresolved args appear in the store
-// and in each journal. A search that missed the args would also miss leaked secrets.
+// searchFiles collects the contents of all the installation's files for the leak search. As a sanity check, it must find the
+// unresolved args in the store and in each journal. A search that missed the args would also miss leaked secrets.
 func searchFiles(t *testing.T, dir string, answers map[string]string) {
 	t.Helper()
 	found := 0

@@ -37,7 +37,7 @@ spec:
 `, version)}
 }
 
-// campaigns returns the runs of campaigns that are in one of these states.
+// campaigns returns the campaign runs that are in one of the given states.
 func (o *Operators) campaigns(ctx context.Context, states ...string) ([]record.Run, error) {
 	var all []record.Run
 	for _, name := range campaignNames {
@@ -93,7 +93,7 @@ func (o *Operators) commandCampaign(ctx context.Context, run *record.Run, random
 	}
 }
 
-// retryCampaign retries a campaign, sometimes with a new revision. Or it resolves a cluster that has failed.
+// retryCampaign either resolves a failed cluster or retries the campaign. Some retries use a new revision.
 func (o *Operators) retryCampaign(ctx context.Context, run *record.Run, random *rand.Rand) {
 	c := o.clientFor(run.Cluster)
 	switch dice := random.IntN(100); {

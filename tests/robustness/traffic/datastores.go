@@ -19,7 +19,7 @@ import (
 )
 
 // Datastores simulates each cluster's datastore in real time, using the model in package harm. Probes and commands send one-line
-// requests to a TCP port. The method answer describes the protocol.
+// requests to a TCP port. See answer() for the protocol.
 type Datastores struct {
 	listener net.Listener
 	serving  sync.WaitGroup
@@ -115,7 +115,7 @@ func (d *Datastores) serve() {
 	}
 }
 
-// answer takes one of these requests:
+// answer handles one of these requests:
 //
 //	probe NODE STATUS               answers a status, and what the probe prints
 //	restart NODE ACTION             answers how many seconds the command takes

@@ -24,7 +24,7 @@ import (
 var holdWork string
 
 const (
-	// holdersEach is how many holders a cluster has at a time.
+	// holdersEach is the number of concurrent holders per cluster.
 	holdersEach = 2
 	// orphanAfter is how long operators wait before they release the hold of a dead holder. By then, none of the holder's requests
 	// is still in flight.
@@ -34,7 +34,7 @@ const (
 // heldRun matches the run ID in the output of "replictl node hold".
 var heldRun = regexp.MustCompile(`is held \(run ([^)]+)\)`)
 
-// holder is one process that asks for a node: repliagent hold on that node, or a person with replictl.
+// holder is a process that requests a hold. It is either "repliagent hold" on the node, or an operator's replictl.
 type holder struct {
 	name, cluster string // the name is also the reason of its hold
 	agent         int
@@ -138,8 +138,8 @@ func (o *Operators) logHolder(h holder, printed string) {
 	}
 }
 
-// releaseOrphans releases the holds of dead holders. If waiting is true, it also withdraws their pending requests, instead of
-// letting them expire.
+// releaseOrphans releases the holds of dead holders. If the argument "waiting" is true, it also withdraws their pending requests,
+// instead of letting the requests expire.
 func (o *Operators) releaseOrphans(ctx context.Context, runs []record.Run, waiting bool) {
 	for i := range runs {
 		h := runs[i].Hold

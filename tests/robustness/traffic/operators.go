@@ -101,8 +101,8 @@ func (o *Operators) Apply(ctx context.Context) error {
 	return nil
 }
 
-// Documents returns the documents that the operators apply, in one request. They allow all nodes to hold themselves. Nothing may
-// fail in the last cluster, so it gets no labels, and no campaign selects it.
+// Documents returns the documents that the operators apply in one request. The documents allow every node to request its own hold.
+// The last cluster gets no labels, so that no campaign selects it, because nothing may fail there.
 func Documents(clusters []string, withCampaigns bool) []client.File {
 	files := append(Playbooks(), client.File{Name: "schedules.yaml", Data: schedules})
 	for i, name := range clusters {

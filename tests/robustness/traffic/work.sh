@@ -18,7 +18,7 @@ payload() {
   6) echo '{"a": "\u0000"}' ;;
   esac >"$REPLICANTE_OUTPUT"
 }
-# tell sends a request to the datastore, and sets answer: see datastores.go.
+# tell sends a request to the datastore, and stores the response in $answer (see datastores.go).
 tell() { { echo "$1 $REPLICANTE_NODE_ID $REPLICANTE_ACTION_ID $2" >&3 && read -r answer <&3; } 3<>"/dev/tcp/127.0.0.1/$port" || end 1; }
 trap 'end 143' TERM
 record S

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 const (
 	stopTimeout = 60 * time.Second
 	lease       = 5 * time.Second
-	// noPortCluster has the agents without a port.
+	// noPortCluster is the cluster whose agents listen on no port.
 	noPortCluster = "dialling"
 	// mixedCluster has an agent of each version. Both have a port, and register through the replicas.
 	mixedCluster = "mixed"
@@ -37,7 +37,7 @@ const (
 // installation is a test installation that starts with the previous version.
 type installation struct {
 	testenv.Installation
-	previous, this string // directories of programs
+	previous, this string // program directories of the two versions
 	starts         string // file in which the commands of agents record their starts
 	ended          string // creating this file ends the run's endless step
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// written has the documents for the test data of cmd/internal/replica.
+// written contains the documents from which the test data in cmd/internal/replica is generated.
 const written = `
 apiVersion: replicante.io/v1
 kind: Playbook

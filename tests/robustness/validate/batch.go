@@ -21,8 +21,8 @@ type batch struct {
 	number int // counted separately for each group, stage and pass
 	nodes  []string
 	at     time.Time
-	// sizeNumber selects the entry of the stage's list of batch sizes, starting at 1. Each group counts separately, and a retry
-	// starts again with the first size.
+	// sizeNumber is a 1-based index into the stage's list of batch sizes. Each group counts separately, and a retry starts again with
+	// the first size.
 	sizeNumber int
 }
 

@@ -13,7 +13,7 @@ type turn struct {
 	cluster string
 }
 
-// turnsIn returns the decisions to start or retry a child that the campaign event e records.
+// turnsIn extracts the decisions to start or retry a child run from the campaign event e.
 func turnsIn(e *Event) []turn {
 	if e.Type != "nodes.state" || e.Data.State != "RUNNING" || e.Data.Batch == 0 {
 		return nil
@@ -61,7 +61,7 @@ func (h *history) childrenOf(campaign *Run) []*Run {
 	return all
 }
 
-// created returns when a run was first stored.
+// created returns the time at which a run was first stored.
 func (h *history) created(r *Run) time.Time {
 	if commits := h.Commits[r.ID]; len(commits) > 0 {
 		return commits[0].Stored
@@ -98,7 +98,7 @@ func (h *history) children() {
 			h.report(Violation{Run: r.ID}, "it is a child in the records %v instead of %v", owners[r.ID], want)
 			continue
 		}
-		// This child and each earlier child need a separate start decision of the campaign.
+		// The campaign must have made a separate start decision for this child and for each earlier child.
 		created, needed, had := h.created(r), 0, 0
 		for _, n := range h.nodesOf[r.Parent.RunID] {
 			for _, child := range h.childrenIn(n, r.Parent.Stage) {
@@ -146,9 +146,9 @@ func (h *history) oneChildAtATime() {
 	}
 }
 
-// work returns when the child that t started finished or paused, according to the child's own events. next is the cluster's next
-// turn, or nil. followed is false if t started no child. Children that need an approval are ignored, because they give up their
-// at_once slot while they wait.
+// work returns the time at which a child run finished or paused, according to the child's own events. t is the decision that
+// started the child. The argument "next" is the following decision for the same cluster, or nil. The result "followed" is false if
+// t started no child. Children that need an approval are ignored, because they give up their at_once slot while they wait.
 func (h *history) work(children []*Run, t turn, next *turn) (until *time.Time, followed bool) {
 	for _, child := range children {
 		if child.Cluster != t.cluster || child.Parent.Stage != t.Stage || child.asksApproval() {

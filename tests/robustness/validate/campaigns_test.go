@@ -47,7 +47,7 @@ func (f *fleet) write(e Event) *fleet {
 	return f
 }
 
-// operator writes events of the campaign that an operator causes.
+// operator adds campaign events that are attributed to an operator.
 func (f *fleet) operator(kinds ...string) *fleet {
 	for _, kind := range kinds {
 		f.write(Event{RunID: "campaign", Type: kind, Stage: "all", Actor: "me"})
@@ -67,7 +67,7 @@ func (f *fleet) state(cluster, state string, wave int) *fleet {
 	return f.write(e)
 }
 
-// child creates the next child of a cluster: a1, a2 and so on. It is shared, so that it may overlap with others.
+// child creates a cluster's next child run: a1, a2 and so on. The run is not exclusive, so it may overlap with other runs.
 func (f *fleet) child(cluster string) *fleet {
 	n := f.record("campaign", cluster)
 	id := fmt.Sprint(cluster, len(n.Children)+1)

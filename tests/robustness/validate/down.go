@@ -28,8 +28,8 @@ func (h *history) down(node nodeKey, at time.Time) bool {
 	return since != nil && !since.TS.After(at.Add(-commitDelay)) && len(h.probesOf[node.Node]) > 0 && !h.probed(node.Node, since.TS, at, true)
 }
 
-// probed reports whether the node's probe returned a result in the given period. If healthy is true, only HEALTHY results count.
-// Otherwise only the other results count.
+// probed reports whether the node's probe returned a result in the given period. The argument "healthy" selects which results
+// count: only HEALTHY if true, and all others if false.
 func (h *history) probed(node string, from, to time.Time, healthy bool) bool {
 	return slices.ContainsFunc(h.probesOf[node], func(s ProbeResult) bool {
 		return (s.Status == "HEALTHY") == healthy && !s.TS.Before(from) && !s.TS.After(to.Add(time.Millisecond))
@@ -41,12 +41,13 @@ type opening struct {
 	*batch
 	run  *Run
 	spec *StageSpec
-	// out has the nodes that were already out of service: down, held, or in another batch. taken has this batch's nodes that were
-	// up.
+	// The field "out" lists the nodes that were already out of service: down, held, or in another batch. The field "taken" lists
+	// this batch's nodes that were up.
 	out, taken map[string]bool
 }
 
-// openings calls see for each batch that takes healthy nodes out of service. It skips rollbacks and cleanups, which no limit blocks.
+// openings calls see() for each batch that takes healthy nodes out of service. It skips rollbacks and cleanups, because limits do
+// not apply to them.
 func (h *history) openings(see func(o opening)) {
 	busy := map[string][]span{} // by cluster
 	for i := range h.Runs {

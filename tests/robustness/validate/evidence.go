@@ -23,8 +23,8 @@ type Evidence struct {
 	Commands       []Command
 	// Switches lists the changes of each datastore switch, in order. All switches are on at first.
 	Switches map[string][]Flip
-	// Datastores has the history of each cluster's datastore, with times relative to DatastoresSince. In the event of a command, the
-	// field Run holds the action ID.
+	// Datastores holds the history of each cluster's datastore, with times relative to DatastoresSince. In command events, the field
+	// Run holds the action ID.
 	Datastores      map[string]harm.History
 	DatastoresSince time.Time
 	// Commits lists the commits of each run. If it is nil, the rules trust the timestamps in the records.
@@ -47,7 +47,7 @@ type Request struct {
 	RunID  string // from the response; empty if it is unknown whether the run was created
 }
 
-// Command is one command to a run. Without an acknowledgement it is not known whether it took effect.
+// Command is a command that was sent to a run. An unacknowledged command may or may not have taken effect.
 type Command struct {
 	RunID, Verb  string
 	Acknowledged bool
@@ -92,7 +92,7 @@ type StoredStatus struct {
 	Out           bool // the node is disabled, or has never been HEALTHY
 }
 
-// Run is a document of playbook_runs.
+// Run is a document in the collection "playbook_runs".
 type Run struct {
 	ID             string         `bson:"id"`
 	Cluster        string         `bson:"cluster"`
@@ -124,7 +124,7 @@ type Run struct {
 	Params map[string]any `bson:"params"`
 }
 
-// Hold is what a holder has asked for.
+// Hold describes a holder's request.
 type Hold struct {
 	Node string `bson:"node"`
 }
@@ -184,7 +184,7 @@ type ScheduleResult struct {
 	RunID string    `bson:"run_id"`
 }
 
-// Node is a document of playbook_run_agents.
+// Node is a document in the collection "playbook_run_agents".
 type Node struct {
 	RunID    string      `bson:"run_id"`
 	Node     string      `bson:"node"`
@@ -224,7 +224,7 @@ type Action struct {
 	Unsettled  bool       `bson:"unsettled"`
 }
 
-// Error is the reason of a failure.
+// Error describes a failure.
 type Error struct {
 	Code    string `bson:"code"`
 	Message string `bson:"message"`
@@ -237,7 +237,7 @@ func (a *Action) code() string {
 	return a.Error.Code
 }
 
-// Event is a document of playbook_run_events.
+// Event is a document in the collection "playbook_run_events".
 type Event struct {
 	RunID    string     `bson:"run_id"`
 	Seq      int64      `bson:"seq"`
@@ -251,7 +251,7 @@ type Event struct {
 	FinishTS *time.Time `bson:"finish_ts"`
 }
 
-// Key is a document of idempotency_keys.
+// Key is a document in the collection "idempotency_keys".
 type Key struct {
 	Key      string     `bson:"_id"`
 	RunID    string     `bson:"run_id"`

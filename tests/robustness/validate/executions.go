@@ -97,7 +97,7 @@ func (h *history) attempts() {
 	}
 }
 
-// beginsAgain reports whether the action a starts a new series of attempts. That happens in a new pass, and after an operator
+// beginsAgain reports whether an action starts a new series of attempts. That happens in a new pass, and after an operator
 // retries the run. Maintenance steps are idempotent, so each of their attempts starts a new series.
 func (h *history) beginsAgain(before, a *action) bool {
 	return a.maintains() || before.place() != a.place() || h.retriedBetween(a.node.RunID, before.StartTS, a.StartTS)
@@ -133,7 +133,7 @@ func (h *history) attemptsOf(actions []*action, step *StepSpec) {
 	}
 }
 
-// nextAttempt checks that the result of the previous attempt allowed the attempt a, and that the two did not overlap.
+// nextAttempt checks that the previous attempt's result allowed another attempt, and that the two attempts did not overlap.
 func (h *history) nextAttempt(before, a *action, step *StepSpec) {
 	switch {
 	case before.State != "FAILED" && before.State != "UNKNOWN" || before.code() == "":

@@ -31,8 +31,9 @@ func (h *history) noHarm() {
 	}
 }
 
-// undecided returns the time of the run's last commit before saved. The run cannot have made the saved decision earlier than that.
-// The effect may come much later, because the store, a takeover or an agent can delay it.
+// undecided returns the earliest time at which the run can have made a decision, given the time at which the decision was saved.
+// This is the time of the run's previous commit. The decision may take effect much later, because the store, a takeover or an agent
+// can delay it.
 func (h *history) undecided(run string, saved time.Time) time.Time {
 	for _, c := range slices.Backward(h.Commits[run]) {
 		if c.Stored.Before(saved) {

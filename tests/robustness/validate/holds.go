@@ -13,7 +13,7 @@ import (
 const grantDelay = 3 * time.Second
 
 // grant is a hold that was granted. Several commits can have the same timestamp, so the exact time of the grant is unknown. The
-// field granted is the earliest possible time, and sure is the latest.
+// field "granted" is the earliest possible time, and the field "sure" is the latest.
 type grant struct {
 	run           *Run
 	node          string
@@ -21,7 +21,7 @@ type grant struct {
 	released      *Event // nil if the hold was never released
 }
 
-// grants returns the holds of a cluster that were granted.
+// grants returns the granted holds in a cluster.
 func (h *history) grants(cluster string) (all []grant) {
 	for i := range h.Runs {
 		if r := &h.Runs[i]; r.Cluster == cluster {

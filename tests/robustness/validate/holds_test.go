@@ -45,7 +45,7 @@ func slowly(spec Spec) *story {
 	return s.finish("DONE", "", "DONE")
 }
 
-// holdStory is a story with the rules that it violates.
+// holdStory is a test scenario for holds, with the rules that it is expected to violate.
 type holdStory struct {
 	*story
 	rules []string

@@ -51,7 +51,7 @@ func (h *history) nextStop(a *action, since time.Time) *Event {
 	return nil
 }
 
-// gaveUp reports whether the run emitted maintenance.left_on between the action and the event stop, which may be nil.
+// gaveUp reports whether the run emitted maintenance.left_on between the action and the given event. The event may be nil.
 func (h *history) gaveUp(a *action, stop *Event) bool {
 	return slices.ContainsFunc(h.eventsOf[a.node.RunID], func(e *Event) bool {
 		return e.Type == "maintenance.left_on" && !e.TS.Before(a.StartTS) && (stop == nil || e.Seq < stop.Seq)

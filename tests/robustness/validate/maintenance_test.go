@@ -29,7 +29,7 @@ func (s *story) pause() *story {
 	return s.event("run.paused", "", "", Data{}).event("run.resumed", "", "", Data{})
 }
 
-// flip runs enter or exit on a node.
+// flip runs maintenance.enter or maintenance.exit on a node.
 func (s *story) flip(direction, node string) *story {
 	n, stage, attempt := s.node(node), "maintenance."+direction, 1
 	for _, a := range n.Actions {

@@ -40,7 +40,7 @@ func (h *history) spans(r *Run) []span {
 	return all
 }
 
-// overlaps calls see for each span, and passes the earlier spans that are still active when that span starts.
+// overlaps calls see() for each span, and passes the earlier spans that are still active when that span starts.
 func overlaps(spans []span, see func(s span, others []span)) {
 	var active []span
 	for _, s := range spans {
@@ -111,7 +111,7 @@ func (h *history) exclusiveRuns() {
 	}
 }
 
-// queueOrder checks that runs that may not overlap start in the order in which they were queued.
+// queueOrder checks that mutually exclusive runs start in the order in which they were queued.
 func (h *history) queueOrder() {
 	for i := range h.Runs {
 		for j := range h.Runs {
@@ -133,8 +133,8 @@ func (h *history) queueOrder() {
 	}
 }
 
-// lastQueued returns when the run last entered the queue, and when it then started. The order of two runs matters only while both
-// are in the queue. QueuedTS alone cannot show that, because leaders have different clocks.
+// lastQueued returns the times at which the run last entered the queue and then started. The order of two runs matters only if both
+// were queued at the same time. QueuedTS alone cannot show such an overlap, because leaders have different clocks.
 func (h *history) lastQueued(r *Run) (queued time.Time, started *time.Time) {
 	for _, e := range h.eventsOf[r.ID] {
 		switch {
@@ -227,7 +227,7 @@ func (h *history) pausedRuns() {
 				continue
 			}
 			for _, s := range spans {
-				// Records have whole milliseconds.
+				// Stored timestamps have millisecond precision.
 				if s.start.Before(e.TS) && s.end.After(since.Add(time.Millisecond)) {
 					h.report(s.violation(), "it was running from %s to %s, and its run was paused from %s to %s", clock(s.start), clock(s.end), clock(*since), clock(e.TS))
 				}

@@ -15,7 +15,7 @@ type Spec struct {
 	Approval    any         `bson:"approval"`
 	Together    any         `bson:"together"`
 	Stages      []StageSpec `bson:"stages"`
-	// Maintenance has the keys enter and exit, or none.
+	// Maintenance either contains the keys "enter" and "exit", or is empty.
 	Maintenance map[string]SwitchSpec `bson:"maintenance"`
 }
 
@@ -62,7 +62,7 @@ type StepSpec struct {
 	Sleep     any    `bson:"sleep"`
 }
 
-// bindBatches replaces each batch that is "${params.NAME}" by the run's value.
+// bindBatches replaces each batch size of the form "${params.NAME}" with the value of that parameter.
 func (r *Run) bindBatches() {
 	for i := range r.Playbook.Spec.Stages {
 		stage := &r.Playbook.Spec.Stages[i]

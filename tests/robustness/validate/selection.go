@@ -31,7 +31,7 @@ func (h *history) possiblyOut(cluster string, at time.Time) []string {
 	return nodes
 }
 
-// attribute evaluates an expression of the form node.attributes.NAME for a node. known is false for any other expression.
+// attribute evaluates an expression of the form node.attributes.NAME for a node. For any other expression, it returns false.
 func (h *history) attribute(r *Run, node, expression string) (value string, known bool) {
 	name, known := strings.CutPrefix(expression, "node.attributes.")
 	for i := range h.Known {

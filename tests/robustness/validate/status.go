@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// ReadStoredStatuses reads the changes of node status from the oplog, starting at since. It assumes that all nodes were healthy
-// before.
+// ReadStoredStatuses reads the node status changes from the oplog, starting at the given position. It assumes that all nodes were
+// healthy until then.
 func ReadStoredStatuses(ctx context.Context, url, database string, since LogPosition) ([]StoredStatus, error) {
 	var all []StoredStatus
 	last := map[nodeKey]storedNode{}

@@ -136,7 +136,7 @@ func (s *story) node(name string) *Node {
 	return &s.Nodes[slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Node == name })]
 }
 
-// act runs the action "act" concurrently on nodes of the last batch. The action fails on the nodes named in failed.
+// act runs the action "act" concurrently on nodes of the last batch. The argument "failed" names the nodes on which it fails.
 func (s *story) act(failed string, nodes ...string) *story {
 	e := s.Events[len(s.Events)-1]
 	for i := len(s.Events) - 1; e.Type != "batch.started"; i-- {
@@ -177,7 +177,7 @@ func (s *story) state(state string, nodes ...string) *story {
 	return s
 }
 
-// finish ends the run. Nodes without a state of their own get the state in others.
+// finish ends the run. Nodes that have no state yet get the state in the argument "others".
 func (s *story) finish(state, code, others string) *story {
 	s.event("run.finished", "", "", Data{State: state, Code: code})
 	s.run.State, s.run.EndTS, s.run.FinishTS, s.run.Stamped = state, ptr(at(s.now)), ptr(at(s.now)), true
@@ -201,7 +201,7 @@ func (s *story) retry() *story {
 	return s.event("run.retried", "", "", Data{Pass: "retry", PassNumber: 1}).start()
 }
 
-// Playbooks of stories. All steps are called "act".
+// The playbooks for the test scenarios. All steps are called "act".
 var (
 	act   = []StepSpec{{Name: "act"}}
 	plain = Spec{Stages: []StageSpec{{Name: "one", Batch: "50%", Steps: act}}}
@@ -221,7 +221,7 @@ var (
 	paired  = Spec{Together: bson.A{bson.A{"one", "two"}}, Stages: []StageSpec{{Name: "one", Batch: 4, Steps: act}, {Name: "two", Batch: 4, Steps: act}}}
 )
 
-// failedInTwo returns a run of the playbook undo whose second batch fails.
+// failedInTwo returns a run that fails in its second batch. The run uses the playbook "undo".
 func failedInTwo() *story {
 	return newStory(undo).start().batch("one", "", "", "n1", "n2").act("", "n1", "n2").batch("one", "", "", "n3", "n4").act("n3", "n3", "n4")
 }
@@ -474,7 +474,8 @@ func twoAtOnce(spec *Spec) {
 	spec.Stages[0].Groups = &Groups{By: spec.Stages[0].Groups.By, AtOnce: 2}
 }
 
-// twoRuns returns two overlapping runs. The first restarts n2 while the second, which uses the playbook other, takes n1.
+// twoRuns returns two overlapping runs. The first restarts n2 while the second works on n1. The argument "other" is the second
+// run's playbook.
 func twoRuns(other Spec) *story {
 	shared := func(spec *Spec) { spec.Concurrency = "shared" }
 	s := restOf(simple(with(careful, shared)), "n1", "n2", "n3", "n4")

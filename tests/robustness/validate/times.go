@@ -51,7 +51,7 @@ func withDatabase(url, database string, do func(*mongo.Database) error) error {
 	return do(client.Database(database))
 }
 
-// ReadCommits reads the commits of all runs since a position, by run and in their order.
+// ReadCommits reads all commits after an oplog position. It returns them in order, grouped by run.
 func ReadCommits(ctx context.Context, url, database string, since LogPosition) (map[string][]Commit, error) {
 	commits := map[string][]Commit{}
 	err := readLog(ctx, url, database, "playbook_runs", since, func(change *runChange) {
@@ -60,7 +60,7 @@ func ReadCommits(ctx context.Context, url, database string, since LogPosition) (
 	return commits, err
 }
 
-// readLog calls see with each change of a collection since a position. Each collection is read once.
+// readLog calls see() for each change to a collection after an oplog position. Each collection is read once.
 func readLog[Change any](ctx context.Context, url, database, collection string, since LogPosition, see func(*Change)) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
@@ -95,7 +95,7 @@ func readLog[Change any](ctx context.Context, url, database, collection string, 
 	return nil
 }
 
-// runChange is a change of a document of playbook_runs. Each commit of a run changes its commit_id.
+// runChange is a change event in the collection "playbook_runs". Each commit changes the run's commit_id.
 type runChange struct {
 	Key struct {
 		ID string `bson:"_id"`

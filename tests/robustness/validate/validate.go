@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Violation is one broken promise, with the evidence.
+// Violation describes a violated rule, with the evidence.
 type Violation struct {
 	Rule     string `json:"rule"`
 	Run      string `json:"run,omitempty"`
@@ -114,7 +114,8 @@ type action struct {
 	*Action
 	run  *Run
 	node *Node
-	// unknown is when the run stopped waiting for the action's result. settled is when the action was known to be no longer running.
+	// The field "unknown" is the time at which the run stopped waiting for the action's result. The field "settled" is the time at
+	// which the action was known to have stopped.
 	unknown, settled *time.Time
 	retried          bool
 }
@@ -195,7 +196,7 @@ func clockOf(t *time.Time) string {
 	return clock(*t)
 }
 
-// Settled reports whether no run needs a leader: all are finished, and their records are stamped.
+// Settled reports whether all runs are finished and all their records have a finish_ts, so that no work is left for a leader.
 func (e *Evidence) Settled() bool {
 	return !slices.ContainsFunc(e.Runs, func(r Run) bool { return r.FinishTS == nil || !r.Stamped })
 }

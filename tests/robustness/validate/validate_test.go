@@ -21,8 +21,8 @@ func at(ms int) time.Time { return time.UnixMilli(1_700_000_000_000 + int64(ms))
 
 func ptr[T any](v T) *T { return &v }
 
-// example returns valid evidence of two runs. Run a is exclusive, with two stages over two nodes. It has a failed attempt, an
-// attempt that is UNKNOWN after an agent crash, and a pause. Run b follows, and ends at its first failure.
+// example returns valid evidence of two runs. Run "a" is exclusive, with two stages over two nodes. It has a failed attempt, an
+// attempt that is UNKNOWN after an agent crash, and a pause. Run "b" follows, and ends at its first failure.
 func example() *Evidence {
 	a := Run{
 		ID: "a", Cluster: "c", State: "DONE", Reason: "first", IdempotencyKey: "key-a", Term: 2, Seq: 16, Stamped: true,
@@ -364,7 +364,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 	}
 }
 
-// restartBeside turns the last action on n2 into a restart. The event verb hits n1, the primary, ten seconds earlier.
+// restartBeside turns the last action on n2 into a restart. Ten seconds earlier, the given event happens to the primary, n1.
 func (e *Evidence) restartBeside(verb harm.Verb) {
 	e.DatastoresSince = at(730 - 20_000)
 	e.Datastores = map[string]harm.History{"c": {
@@ -376,17 +376,17 @@ func (e *Evidence) restartBeside(verb harm.Verb) {
 	}}
 }
 
-// secondBatch is the batch in which run b goes on with n2.
+// secondBatch is the second batch of run "b", which contains n2.
 var secondBatch = Event{RunID: "b", TS: at(1105), Type: "batch.started", Stage: "one", Data: Data{Batch: 2, Nodes: []string{"n2"}}}
 
-// twice repeats the pause of run a.
+// twice duplicates the pause of run "a".
 func (e *Evidence) twice() {
 	e.add(Event{RunID: "a", TS: at(610), Type: "run.pausing", Actor: "me"})
 	e.add(Event{RunID: "a", TS: at(610), Type: "run.pausing", Actor: "me"})
 }
 
 func TestAnUnknownEndIsNoViolationButKeepsOtherActionsFromItsNode(t *testing.T) {
-	// n1's agent does not answer about its last action, the run continues without it, and the command starts late.
+	// The agent of n1 does not report on its last action, so the run continues without n1. The action's command then starts late.
 	late := func() *Evidence {
 		e := example()
 		e.Runs[0].Playbook.Spec.Stages[1].OnFailure = "continue"

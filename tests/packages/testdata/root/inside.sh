@@ -19,7 +19,7 @@ prints() (
   export -f apt-get systemctl scp
   bash -e "$1.sh" >"$1.out" 2>&1 && printf '\0' | cat "$1.out" - | grep -Pzqf "$1.pattern"
 )
-# follow NAME STEP… says whether the steps print what their page shows.
+# follow NAME STEP… reports whether the output of the steps matches the guide.
 follow() {
   local step result="as shown"
   for step in "${@:2}"; do

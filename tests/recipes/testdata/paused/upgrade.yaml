@@ -8,7 +8,7 @@ spec:
   params:
     - {name: max_lag, type: int, default: 1048576}        # bytes
     - {name: version, type: string, required: true}       # such as 15.8
-    - {name: reinstall, type: bool, default: false}       # also on members that run this version
+    - {name: reinstall, type: bool, default: false}       # install even on members that already run this version
   maintenance:
     enter:
       pick: 1
@@ -28,7 +28,7 @@ spec:
           action: switchover
           when: 'has(node.role) && node.role == "PRIMARY"'
           args: {candidate: '${nodes.filter(n, n.status == "HEALTHY" && n.attributes.sync)[0].store_id}'}
-          # patronictl exits with 0 after a failure, too. If it has stopped waiting for the result, the next step decides.
+          # patronictl exits with 0 even after a failure. If patronictl times out, the next step checks the result.
           expect: 'result.exit_code == 0 && (result.stdout.contains("Successfully switched over") || result.stdout.contains("status unknown"))'
           retry: {attempts: 3}
         - name: demoted

@@ -1,4 +1,4 @@
-# Patroni and etcd on pg-1 to pg-3. start runs on each node; the rest on the control machine.
+# Patroni and etcd on pg-1 to pg-3. "start" runs on each node, and everything else runs on the control machine.
 sql() { /usr/lib/postgresql/15/bin/psql -qAt "postgresql://postgres@$1/postgres?connect_timeout=2$3" -c "$2"; }
 primary() { sql pg-1.example,pg-2.example,pg-3.example "$1" '&target_session_attrs=read-write'; }
 case $1 in

@@ -1,4 +1,4 @@
-# A Redis Cluster on db-1 to db-6. start runs on each node; the rest on the control machine.
+# A Redis Cluster on db-1 to db-6. "start" runs on each node, and everything else runs on the control machine.
 cli() { timeout 5 redis-cli -c -h "db-$1.example" "${@:2}"; }
 case $1 in
 start)

@@ -67,7 +67,7 @@ for name in restart upgrade patch; do # copy the playbooks as a user would, with
   replictl apply -f /root/$name.yaml >/dev/null
 done
 
-# The unit has to contain the server.
+# The server's process must belong to the configured systemd unit.
 echo "check=$(has 'redis-server.service' repliagent check --config $file)"
 printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n' >/etc/systemd/system/empty.service
 systemctl start empty

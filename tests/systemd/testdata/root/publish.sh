@@ -1,6 +1,6 @@
 # Functions that publish packages in the apt repository /srv/repository.
 
-# before_build may be replaced, to change /root/package.
+# Redefine before_build to modify /root/package before the package is built.
 before_build() { true; }
 # build makes a package of the folder /root/package, and publishes it.
 build() {

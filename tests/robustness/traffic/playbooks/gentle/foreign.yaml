@@ -9,6 +9,6 @@ spec:
       batch: "50%"
       on_failure: continue
       steps:
-        # An agent is away for up to 8 s, and the next try to reach it may come 3 s later.
+        # An agent is down for up to 8 s, and the next attempt to reach it may come 3 s later.
         - {name: work, action: external.agent.replicante.io/work, timeout: 12s, on_unknown: retry}
       health: none
