@@ -65,10 +65,11 @@ func Somewhere(caller record.Caller, bindings []record.Binding, permission Permi
 	return may(caller, permission)
 }
 
-// Target is the cluster and the playbook that a request concerns. A field may be a pattern, as for a freeze. It is empty if the
-// request concerns no particular cluster or playbook, which counts as the pattern "*".
+// Target is the cluster and the playbook that a request concerns. A field may be a pattern, for example in a freeze. A field is
+// empty if the request concerns no particular cluster or playbook. An empty field counts as the pattern "*".
 //
-// Reading needs a binding that overlaps the pattern. Every other operation needs a binding that covers the whole pattern.
+// To read, a caller needs a binding that matches at least one of the pattern's names. For any other operation, the binding must
+// match all of these names.
 type Target struct {
 	Cluster  string
 	Playbook string
@@ -83,7 +84,7 @@ func Can(caller record.Caller, bindings []record.Binding, permission Permission,
 		return false
 	}
 	match := covers
-	// An overlap is not enough for a campaign, because a campaign shows the errors of all its clusters.
+	// Reading a campaign requires access to all its clusters, because a campaign shows the errors of every cluster.
 	if permission == Read && (target.Playbook == "" || !record.IsPattern(target.Cluster)) {
 		match = overlaps
 	}
@@ -112,7 +113,7 @@ func granted(caller record.Caller, bindings []record.Binding, permission Permiss
 // maxReading limits the patterns that Reading returns, because the store compares every pattern with every listed record.
 const maxReading = 200
 
-// Reading returns the bindings that let a caller read, so that the store can prefilter a list. Can still makes the final decision.
+// Reading returns the bindings that let a caller read, so that the store can prefilter a list. Can() still makes the final decision.
 // The result is nil if a filter would not help, because a binding covers everything or there are too many patterns.
 func Reading(caller record.Caller, bindings []record.Binding) []record.Binding {
 	if caller.OnBehalfOf != "" {
@@ -156,7 +157,7 @@ func binds(b *record.Binding, caller *record.Caller) bool {
 	return b.Token != "" && caller.Kind == record.CallerToken && b.Token == caller.Name
 }
 
-// includes reports whether any of a binding's patterns matches name, which may itself be a pattern.
+// includes reports whether any of a binding's patterns matches the given name. The name may itself be a pattern.
 func includes(patterns []string, name string, permission Permission, match func(pattern, name string) bool) bool {
 	if name == "" {
 		if permission == Read || permission == OnBehalf {

@@ -102,7 +102,7 @@ func TestARoleIsForItsClustersAndPlaybooks(t *testing.T) {
 		{"orders*", "*", access.Read, access.Target{Cluster: "orders-eu*", Playbook: "campaign"}, true},
 		{"", "", access.Read, access.Target{}, false},
 
-		{"orders*", "*", access.Write, access.Target{Playbook: "restart"}, false}, // other clusters run it as well
+		{"orders*", "*", access.Write, access.Target{Playbook: "restart"}, false}, // other clusters run this playbook too
 		{"*", "re*", access.Write, access.Target{Playbook: "restart"}, true},
 		{"*", "re*", access.Write, access.Target{Playbook: "backup"}, false},
 		{"orders*", "*", access.Write, access.Target{Cluster: "orders-*"}, true}, // a freeze
@@ -136,7 +136,7 @@ func TestWhoAsksOnBehalfOfAUserNeedsThatRoleAndTheRightsOfTheUser(t *testing.T) 
 	chat.OnBehalfOf, chat.Groups = "alice", []string{"dba"}
 	operator := record.Binding{User: "alice", Role: record.RoleOperator, Clusters: []string{"orders"}, Playbooks: all}
 	delegate := record.Binding{Token: "chat", Role: record.RoleDelegate, Clusters: []string{"orders", "users"}, Playbooks: all}
-	admins := record.Binding{Group: "dba", Role: record.RoleAdmin, Clusters: all, Playbooks: all} // chat is in this group, and alice is not
+	admins := record.Binding{Group: "dba", Role: record.RoleAdmin, Clusters: all, Playbooks: all} // the token "chat" is in this group, but the user alice is not
 	for _, test := range []struct {
 		bindings []record.Binding
 		cluster  string
@@ -177,7 +177,7 @@ func expression(pattern string) *regexp.Regexp {
 	return regexp.MustCompile("^" + strings.NewReplacer("*", ".*", "?", ".").Replace(pattern) + "$")
 }
 
-// A pattern covers another one only if it matches every name that the other matches.
+// Pattern A covers pattern B only if A matches every name that B matches.
 func TestABindingNeverReachesFurtherThanItsPattern(t *testing.T) {
 	patterns, names := rapid.StringMatching(`[ab*?]{1,5}`), rapid.StringMatching(`[ab]{1,6}`)
 	rapid.Check(t, func(t *rapid.T) {

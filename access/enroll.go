@@ -2,7 +2,7 @@ package access
 
 import "strings"
 
-// An enrolling node needs a token, and the pin of the root certificate to trust. Both are printed as one string.
+// To enroll, a node needs a token and a pin, which identifies the root certificate to trust. Both are printed as one string.
 
 // JoinPin combines a token and a pin into one string.
 func JoinPin(token, pin string) string { return token + "." + pin }

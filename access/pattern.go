@@ -24,8 +24,8 @@ func overlaps(a, b string) bool {
 	return common[0]
 }
 
-// covers reports whether pattern matches every name that the pattern other matches. In both, * stands for any number of characters
-// and ? for exactly one. A pattern without wildcards matches only itself.
+// covers reports whether the first pattern matches every name that the second pattern matches. In both patterns, * stands for any
+// number of characters and ? for exactly one. A pattern without wildcards matches only itself.
 func covers(pattern, other string) bool {
 	// After a mismatch, backtrack and let the last * consume one more character.
 	star, taken := -1, 0

@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// TokenPrefix is what tokens begin with.
+// TokenPrefix is the prefix of every token.
 const TokenPrefix = "rpl_"
 
 // NewTokenText generates a token of 256 random bits. The control plane stores only its hash (see HashToken).
 func NewTokenText() string {
 	random := make([]byte, 32)
-	_, _ = rand.Read(random) // never fails: see its documentation
+	_, _ = rand.Read(random) // rand.Read never returns an error
 	return TokenPrefix + base64.RawURLEncoding.EncodeToString(random)
 }
 

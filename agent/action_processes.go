@@ -45,7 +45,7 @@ func newActionProcesses(id string, leader *process, c *cgroup, reaper *Reaper) *
 
 // find returns the processes of the action that have not ended.
 func (p *actionProcesses) find() ([]status, error) {
-	// Read the agent's children before listing all processes. Otherwise a listed child could be missing from own.
+	// Read the agent's children before listing all processes. Otherwise a listed child might not be recognized as the agent's own.
 	own := p.reaper.ownChildren()
 	all, err := processes()
 	if err != nil {
@@ -85,8 +85,8 @@ func (p *actionProcesses) marked(all []status) map[int]bool {
 	return marked
 }
 
-// addSessions records the session of the action's command and the sessions of marked processes. It skips a session whose leader is
-// an unrelated program.
+// addSessions records the session of the action's command and the sessions of the processes that have the action's ID in their
+// environment. It skips a session whose leader is an unrelated program.
 func (p *actionProcesses) addSessions(all []status, marked map[int]bool) {
 	foreign := map[int]bool{}
 	for _, s := range all {
@@ -106,7 +106,7 @@ func (p *actionProcesses) addSessions(all []status, marked map[int]bool) {
 	}
 }
 
-// orphan reports whether a process was left behind by a process of the action, as far as that can be known.
+// orphan reports whether a process appears to be an orphaned descendant of the action.
 func (p *actionProcesses) orphan(s status, own map[int]bool) bool {
 	return p.reaper != nil && s.parent == os.Getpid() && !own[s.pid] && p.leader != nil && s.start >= p.leader.Start &&
 		!hasVariable(s.pid, []byte(envProbe+"=1")) && !hasVariable(s.pid, []byte(envExec+"=1"))
@@ -119,8 +119,8 @@ func (p *actionProcesses) signalGroup(sig syscall.Signal) {
 }
 
 // stop sends SIGTERM to the processes, and SIGKILL after KillGrace. It returns when no process is left or ctx ends. If processes
-// survive SIGKILL, stop logs a warning and marks the task as waiting. t is nil for a read-only command, and for an action that was
-// started before the agent restarted.
+// survive SIGKILL, stop() logs a warning and marks the task as waiting. The task t is nil for a read-only command, and for an action
+// that was started before the agent restarted.
 func (a *Agent) stop(ctx context.Context, id string, t *task, p *actionProcesses) error {
 	const killTimeout = 2 * time.Second
 	start, warned := time.Now(), false

@@ -36,12 +36,12 @@ type Config struct {
 	ClusterID string
 	// Attributes are the node's static attributes. A probe attribute with the same name takes precedence.
 	Attributes map[string]any
-	// DataDir holds the journal; one agent at a time may use it. "" keeps the journal in memory, for simulated nodes: such
-	// an agent forgets everything when it is closed.
+	// DataDir is the directory of the journal. Only one agent at a time may use the directory. If DataDir is empty, as for simulated
+	// nodes, the journal is kept in memory and is lost when the agent closes.
 	DataDir string
 	// Actions are the external commands by name. No other command is ever run.
 	Actions map[string]Command
-	// Builtins are the actions that are part of the program, by their full kinds.
+	// Builtins are the actions that are compiled into the agent, keyed by their full kind names.
 	Builtins map[string]Builtin
 	// Secrets maps the name in ${secret('name')} to a function that reads the secret. The functions are called concurrently whenever
 	// a command starts, prints or ends, and must return quickly. The agent uses each value verbatim, without trimming.
@@ -56,7 +56,8 @@ type Config struct {
 	Probe         func(context.Context) (Info, error)
 	ProbeInterval time.Duration // 5 s by default
 	ProbeTimeout  time.Duration // the longest time that Probe can take; 0 if unknown
-	// BootID identifies the boot of the machine. By default it is what the kernel reports; a simulated node (no DataDir) has none.
+	// BootID identifies the current boot of the machine. It defaults to the kernel's boot ID. A simulated node (no DataDir) has no
+	// default.
 	BootID string
 	// MachineID identifies the machine and the journal on it. By default it is determined when the agent opens; a simulated node (no DataDir)
 	// has none.
@@ -76,9 +77,9 @@ type Config struct {
 	// OnEnd is called after an action has run and its result is in the journal. It must return quickly.
 	OnEnd   func()
 	Version wire.AgentVersion
-	// KillGrace is how long a process group has between SIGTERM and SIGKILL; 5 s by default.
+	// KillGrace is the delay between sending SIGTERM and SIGKILL to a process group. The default is 5 s.
 	KillGrace time.Duration
-	// Reaper collects orphaned processes. Set it only if this agent is all that its process runs.
+	// Reaper collects orphaned processes. Set it only if the process runs nothing but this agent.
 	Reaper *Reaper
 	Log    hclog.Logger
 }
@@ -92,7 +93,7 @@ type Command struct {
 	Timeout time.Duration
 	// User is the name or UID of the user that runs the command. If it is empty, the agent's own user does.
 	User string
-	// Effect is what the command does to the node's service: none, restart, reboot or stop; "" if that is not declared.
+	// Effect is what the command does to the node's service: none, restart, reboot or stop. It is empty if no effect is declared.
 	Effect string
 	// Daemon is true if the command starts a server. The action then ends when the command exits, and the agent leaves the remaining
 	// processes running.
@@ -124,15 +125,15 @@ type Agent struct {
 	log   hclog.Logger
 	facts *facts
 
-	outputs       *outputStore // nil: no output is kept
+	outputs       *outputStore // nil if the agent keeps no output
 	outputReaders atomic.Int32
 	execs         atomic.Int32 // the number of read-only commands that still have a process
 
 	wasHealthy  atomic.Bool
 	servedSaved bool // servedFile has been written; needs no lock because probes never overlap
 
-	// change serializes changes to actions and terms, so that each change is in the journal before it becomes visible. Lock change
-	// before mu.
+	// change is the lock that serializes updates to actions and terms, so that each update is in the journal before it becomes
+	// visible. Lock a.change before a.mu.
 	change    sync.Mutex
 	journal   journal
 	terms     map[string]int64
@@ -190,9 +191,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	return a.Close()
 }
 
-// Open opens the journal, stops the processes left over from before a restart, and records the interrupted actions as lost. It waits
-// for those processes to exit until ctx ends. The agent serves requests once Open has returned. An open agent runs no goroutine
-// while it has no actions.
+// Open opens the journal, stops the processes left over from before a restart, and records the interrupted actions as lost. It
+// blocks until those processes have exited or ctx ends. The agent serves requests once Open has returned. An open agent runs no
+// goroutine while it has no actions.
 func (a *Agent) Open(ctx context.Context) error {
 	if a.cfg.NodeID == "" || a.cfg.ClusterID == "" {
 		return errors.New("open agent: the node ID and the cluster ID are required")
@@ -240,10 +241,10 @@ func (a *Agent) BootID() string { return a.cfg.BootID }
 // MachineID returns the ID of the machine and its journal, or "" if unknown. Call it only after the agent is ready.
 func (a *Agent) MachineID() string { return a.cfg.MachineID }
 
-// Ready is closed once the agent is open.
+// Ready returns a channel that is closed once the agent is open.
 func (a *Agent) Ready() <-chan struct{} { return a.ready }
 
-// JournalID identifies the journal; it may be called once the agent is ready.
+// JournalID returns the ID of the journal. Call it only after the agent is ready.
 func (a *Agent) JournalID() string { return a.journal.id() }
 
 // Close stops the running action, waits for it to end, and closes the journal. That action is recorded as lost. Queued actions are
@@ -333,7 +334,7 @@ func (a *Agent) stopRemaining(ctx context.Context, e *entry) error {
 	return nil
 }
 
-// purge drops the details of actions that finished long ago, a bounded number at a time. The caller holds change.
+// purge drops the details of actions that finished long ago, a bounded number at a time. The caller must hold a.change.
 func (a *Agent) purge(now time.Time) {
 	if now.Sub(a.lastPurge) < purgeInterval {
 		return

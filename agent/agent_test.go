@@ -74,7 +74,7 @@ func request(id, kind, args string, metadata map[string]string) wire.ActionReque
 	return r
 }
 
-// end waits for the action's end.
+// end waits until the action has ended.
 func (s *served) end(id string) wire.State {
 	s.t.Helper()
 	action, err := s.Get(s.t.Context(), wire.Agent{URL: s.url}, id, 30*time.Second)

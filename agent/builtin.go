@@ -13,13 +13,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Builtin is an action that is part of the program. It has the same journal, output and cancellation as a command.
+// Builtin is an action that is compiled into the agent. Journaling, output and cancellation work as they do for a command.
 type Builtin struct {
 	Effect record.Effect
-	// Commands names the configured actions that Run may call. Each index has a fixed meaning, and is "" if no action is configured
-	// for it. The commands are part of the built-in action's digest.
+	// Commands names the configured actions that Run may call. Each position in the list has a fixed purpose, such as before_stop,
+	// and holds "" if that action is not configured. The commands are part of the built-in action's digest.
 	Commands []string
-	// Feature is reported among the agent's kinds, unless it is "". See record.FeaturePrefix.
+	// Feature, if not empty, is added to the list of action kinds that the agent reports. See record.FeaturePrefix.
 	Feature string
 	// Run does the work. The action does not end until Run returns, even if ctx has ended.
 	Run func(ctx context.Context, call *Call) error
@@ -35,7 +35,7 @@ type Call struct {
 	waiting, warning string
 }
 
-// prepareBuiltin returns the execution of a built-in action.
+// prepareBuiltin returns the function that executes a built-in action.
 func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limit time.Duration) (execution, error) {
 	if _, err := argEnvironment(request.Args); err != nil {
 		return nil, err
@@ -71,10 +71,10 @@ func (a *Agent) startPending(kind string) {
 	}
 }
 
-// Args returns the arguments: a JSON object, or nothing.
+// Args returns the action's arguments as a JSON object. The result is empty if there are no arguments.
 func (c *Call) Args() json.RawMessage { return c.action.Args }
 
-// Step identifies the step of a run that the attempt belongs to, or is "".
+// Step identifies the run step that this attempt belongs to. It returns "" if there is no such step.
 func (c *Call) Step() string {
 	if m := c.action.Metadata; m[wire.MetaRun] != "" {
 		return m[wire.MetaRun] + "/" + m[wire.MetaStage] + "/" + m[wire.MetaStep]
@@ -82,19 +82,20 @@ func (c *Call) Step() string {
 	return ""
 }
 
-// RunID identifies the run that the attempt belongs to, or is "".
+// RunID returns the ID of the run that this attempt belongs to, or "" if there is no such run.
 func (c *Call) RunID() string { return c.action.Metadata[wire.MetaRun] }
 
 // ID identifies the attempt.
 func (c *Call) ID() string { return c.action.ID }
 
-// WasLost reports whether the earlier action id was lost: the agent stopped before it could record the result.
+// WasLost reports whether the earlier action with this ID was lost, which means that the agent stopped before it could record the
+// result.
 func (c *Call) WasLost(id string) bool {
 	earlier, _, err := c.agent.findAction(id)
 	return err == nil && errorOf(earlier.State).Code == wire.CodeLost
 }
 
-// Closing is closed when the agent stops.
+// Closing returns a channel that is closed when the agent stops.
 func (c *Call) Closing() <-chan struct{} { return c.agent.closing }
 
 // Outlast returns a context that ignores the action's cancellation and timeout, and ends when the agent stops.
@@ -128,13 +129,14 @@ func (c *Call) Wait(why string) {
 	c.agent.showWait(c.task, why)
 }
 
-// Warn prints what the action has left out or could not check. If the action succeeds, its run shows the warning.
+// Warn prints a warning about something that the action skipped or could not check. If the action succeeds, its run shows the
+// warning.
 func (c *Call) Warn(message string) {
 	c.Say("warning: %s", message)
 	c.warning = JoinReasons(c.warning, message)
 }
 
-// LastError returns the last line that a command of this action has printed to standard error, without secrets.
+// LastError returns the last line that a command of this action has printed to standard error, with secrets masked.
 func (c *Call) LastError() string {
 	return lastLine(c.files.stderr.tail(newMask(c.agent.secretsToHide(c.task))))
 }

@@ -25,7 +25,8 @@ const (
 	logEnd = wire.TailBytes + MaxSecret*longestEscape
 	// maxUnread limits the unread bytes of a log. If a command writes faster than the agent reads, the oldest output is lost.
 	maxUnread = wire.MaxOutput + logEnd
-	// lastRead is how many of the last bytes read are remembered, to detect that the log was truncated and rewritten.
+	// lastRead is the number of recently read bytes that the agent remembers. It uses them to detect that a log was truncated and
+	// rewritten.
 	lastRead = 256
 	// maxReadings limits how many versions of a secret are masked if the secret changes while a command runs.
 	maxReadings = 16
@@ -37,7 +38,7 @@ type commandLog struct {
 
 	mu    sync.Mutex
 	read  int64  // the offset of the next byte to read
-	last  []byte // the bytes just before that offset
+	last  []byte // the bytes just before the read offset
 	freed int64  // the number of bytes freed at the start of the file
 }
 
@@ -53,7 +54,7 @@ func newCommandLog(name string) (*commandLog, error) {
 	return &commandLog{file: file}, nil
 }
 
-// size returns the size of the log. A command truncates the log if it opens /dev/stderr for writing. In that case, size resets the
+// size returns the size of the log. A command truncates the log if it opens /dev/stderr for writing. In that case, size() resets the
 // read offset to 0. The caller holds mu.
 func (l *commandLog) size() int64 {
 	info, err := l.file.Stat()
@@ -72,7 +73,7 @@ func (l *commandLog) size() int64 {
 	return info.Size()
 }
 
-// unread returns how many bytes wait to be read.
+// unread returns the number of bytes that have not been read yet.
 func (l *commandLog) unread() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -80,7 +81,7 @@ func (l *commandLog) unread() int64 {
 	return size - l.read
 }
 
-// next reads a chunk of up to most bytes. It also returns how many bytes were lost before that chunk.
+// next reads the next chunk, up to the given size. It also returns how many bytes were lost before that chunk.
 func (l *commandLog) next(most int64) (chunk []byte, lost int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -111,7 +112,7 @@ func (l *commandLog) trim(isRead bool) {
 	}
 }
 
-// tail returns the end of the log, without secrets.
+// tail returns the end of the log, with secrets masked.
 func (l *commandLog) tail(hide mask) string {
 	info, err := l.file.Stat()
 	if err != nil {
@@ -142,7 +143,8 @@ type capturedStream struct {
 	half   []byte // an incomplete UTF-8 character at the end of the last chunk
 }
 
-// captureLogs reads and trims the logs of a command until stop is called. stop returns once the remaining output is stored.
+// captureLogs reads and trims the logs of a command until the returned stop function is called. That function returns once the
+// remaining output is stored.
 func (a *Agent) captureLogs(t *task, f *files, before secrets) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
@@ -205,8 +207,8 @@ func (c *capture) copyStream(s *capturedStream, left int64) {
 	}
 }
 
-// updateMask rereads the secrets, because the command may have changed them. If the stored output already contains a new value, all
-// output so far is removed.
+// updateMask rereads the secrets, because the command may have changed them. If the stored output already contains the new value of
+// a secret, all output so far is removed.
 func (c *capture) updateMask() {
 	now := c.readSecrets()
 	added := slices.DeleteFunc(newMask(now), func(value []byte) bool {

@@ -18,7 +18,7 @@ type cgroup struct{ dir string }
 
 const cgroupPrefix = "replicante-action-"
 
-// ownCgroup is the directory of the agent's own cgroup v2, "" if there is none.
+// ownCgroup returns the directory of the agent's own cgroup v2, or "" if there is none.
 var ownCgroup = sync.OnceValue(func() string {
 	mount, root := cgroupMount()
 	if mount == "" {

@@ -32,8 +32,8 @@ func (a *Agent) runCommand(ctx context.Context, t *task, configured Command, ref
 	return a.withFiles(ctx, t, refs, func(action wire.Action, f *files) wire.State { return a.execute(ctx, t, action, f, configured) })
 }
 
-// withFiles creates the files of an action and calls run. It adds the output tails and the payload to the state that run returns.
-// The secrets named by refs are passed to run, and are masked in the result.
+// withFiles creates the files of an action, and calls run() with the secrets that refs names. It then adds the output tails and the
+// payload to the resulting state, with secrets masked.
 func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, run func(wire.Action, *files) wire.State) wire.State {
 	a.mu.Lock()
 	action := t.entry.Action
@@ -104,7 +104,7 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 	if err != nil {
 		return nil, err
 	}
-	line, err := configured.Args.Fill(configured.Command, action.Args, nil) // prepare has already rejected secrets here
+	line, err := configured.Args.Fill(configured.Command, action.Args, nil) // prepare() has already rejected secrets in the command line
 	if err != nil {
 		return nil, err
 	}

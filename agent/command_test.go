@@ -250,7 +250,7 @@ func TestAKillStopsTheRunningActionAndTheNextOneStarts(t *testing.T) {
 	}
 }
 
-// A tracer holds a process at its exit even after SIGKILL, as a dead disk would.
+// The test uses ptrace to keep a process from exiting even after SIGKILL. This simulates a process that is stuck on a dead disk.
 func TestAnActionWhoseProcessSurvivesAKillShowsThatAndDoesNotEnd(t *testing.T) {
 	t.Parallel()
 	runtime.LockOSThread() // the tracer is a thread, which ends with this goroutine

@@ -30,7 +30,7 @@ import (
 // If dataDirVariable is set, the test binary runs as an agent with that data directory.
 const dataDirVariable = "AGENT_TEST_DIR"
 
-// If noCgroups is set, that agent uses no cgroups.
+// If the environment variable noCgroups is set, the test's agent uses no cgroups.
 const noCgroups = "AGENT_TEST_NO_CGROUPS"
 
 func TestMain(m *testing.M) {
@@ -289,7 +289,7 @@ func TestCloseStopsTheRunningAction(t *testing.T) {
 	}
 }
 
-// TestAnActionNeverStartsTwice posts, posts again, cancels and crashes in any order.
+// TestAnActionNeverStartsTwice posts actions, reposts them, cancels them and crashes the agent, in random order.
 func TestAnActionNeverStartsTwice(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {

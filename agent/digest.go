@@ -20,18 +20,19 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// Anybody who may read a run sees its digests, and can test guesses against them. So no digest depends on the value of a secret,
-// on the arguments of a step, or on a data file, which may hold a password.
+// Anybody who may read a run sees its digests, and could use them to verify a guessed password. So no digest depends on the value of
+// a secret, on the arguments of a step, or on a data file, which may hold a password.
 
 const (
 	digestDigits = 12
-	// maxScript is the largest file that is treated as a script, which is read for each digest and searched for secrets.
-	// A file larger than maxProgram has no digest.
+	// maxScript is the size limit for scripts. A script is reread for each digest, and its secrets are masked before hashing. A file
+	// larger than maxProgram gets no digest.
 	maxScript  = 1 << 20
 	maxProgram = 1 << 30
-	// maxWords bounds the words of a command that are tried as files.
+	// maxWords limits how many words of a command line are checked as possible file paths.
 	maxWords = 64
-	// maxBinaries bounds the cache. A file enters it only after settleTime, because two writes in quick succession may get the same times.
+	// maxBinaries limits the size of the hash cache. A file is cached only after it has been unchanged for settleTime, because two
+	// writes in quick succession may get the same timestamp.
 	maxBinaries = 1024
 	settleTime  = 2 * time.Second
 )
@@ -43,7 +44,8 @@ var (
 	scriptName  = regexp.MustCompile(`\.(sh|bash|py|pl|rb|js|lua|jar)$`)
 )
 
-// digest returns the digest of an action as its files are now. It is zero for a test action, and for a kind that the agent does not have.
+// digest computes the digest of an action from the current contents of its files. It returns the zero value for a test action or an
+// unknown kind.
 func (a *Agent) digest(setup *Setup, kind string) wire.Digest {
 	builtin, isBuiltin := a.cfg.Builtins[kind]
 	name, external := strings.CutPrefix(kind, wire.KindExternalPrefix)
@@ -66,7 +68,7 @@ func (a *Agent) digest(setup *Setup, kind string) wire.Digest {
 		shapes, files = append(shapes, part.Shape), append(files, part.Files)
 	}
 	digest := wire.Digest{Action: sumOf(actions), Program: sumOf(programs), Shape: sumOf(shapes)}
-	if strings.Join(files, "") != "" { // without files, the version stays comparable with that of older agents
+	if strings.Join(files, "") != "" { // otherwise leave Files empty, so that the digest is comparable with the digests of older agents
 		digest.Files = sumOf(files)
 	}
 	return digest
@@ -86,7 +88,7 @@ func (c Command) digest(hide mask) wire.Digest {
 	shape := slices.Clone(definition)
 	for _, word := range c.Command {
 		shape = append(shape, pathInWord.ReplaceAllString(hide.text(word), "/"))
-		if dir := filepath.Dir(word); c.Check != nil && filepath.Base(dir) == "actions.d" { // agents may keep that folder anywhere
+		if dir := filepath.Dir(word); c.Check != nil && filepath.Base(dir) == "actions.d" { // ignore the folder's path, which may differ between agents
 			word = filepath.Base(word)
 		}
 		definition = append(definition, hide.text(word))
@@ -97,7 +99,7 @@ func (c Command) digest(hide mask) wire.Digest {
 		names = append(names, hide.text(filepath.Base(path)))
 	}
 	digest := wire.Digest{Action: sumOf(definition), Shape: sumOf(shape), Files: sumOf(names)}
-	if len(sums) == 1 { // as sha256sum prints it
+	if len(sums) == 1 { // use a single file's hash directly, so that it matches the output of sha256sum
 		digest.Program = sums[0]
 	} else if len(sums) > 1 && !slices.Contains(sums, "") {
 		digest.Program = sumOf(sums)
@@ -133,7 +135,8 @@ func programFiles(command []string) []string {
 	return append([]string{program}, files...)
 }
 
-// isCode reports whether a word names a script or a binary. Interpreted is true for the operand of an interpreter.
+// isCode reports whether a word names a script or a binary. The argument "interpreted" is true if the word is passed to an
+// interpreter such as sh.
 func isCode(word string, interpreted bool) bool {
 	file, _ := openRegular(word)
 	if file == nil {
@@ -144,7 +147,7 @@ func isCode(word string, interpreted bool) bool {
 	return interpreted || scriptName.MatchString(word) || bytes.HasPrefix(head, []byte("#!")) || bytes.HasPrefix(head, []byte("\x7fELF"))
 }
 
-// openRegular returns nil unless path is a regular file that can be read. It opens no device, and waits for no pipe.
+// openRegular opens a readable regular file, and returns nil for any other path. It never opens a device or blocks on a pipe.
 func openRegular(path string) (*os.File, os.FileInfo) {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return nil, nil
@@ -161,27 +164,28 @@ func openRegular(path string) (*os.File, os.FileInfo) {
 	return file, info
 }
 
-// readHead returns as many bytes of a program as Linux reads to find its interpreter.
+// readHead returns the first 256 bytes of a program. Linux reads the same amount to find the interpreter.
 func readHead(file *os.File) []byte {
 	head := make([]byte, 256)
 	n, _ := file.ReadAt(head, 0)
 	return head[:n]
 }
 
-// fileVersion differs after each change of a file, even one that keeps its size and sets its time back.
+// fileVersion identifies one version of a file. It changes with every write, even if the size and the modification time are
+// preserved.
 type fileVersion struct {
 	device, inode uint64
 	size          int64
 	changed       syscall.Timespec
 }
 
-// binaries has the sums of binaries and large files, for all agents of the process.
+// binaries caches the hashes of binaries and large files. All agents in the process share the cache.
 var binaries = struct {
 	sync.Mutex
 	sums map[fileVersion]string
 }{sums: map[fileVersion]string{}}
 
-// fileSum returns the digest of a file's content, or "" if that cannot be read.
+// fileSum returns the digest of a file's content, or "" if the file cannot be read.
 func fileSum(path string, hide mask) string {
 	file, info := openRegular(path)
 	if file == nil {
@@ -199,7 +203,7 @@ func fileSum(path string, hide mask) string {
 }
 
 func binarySum(file *os.File, info os.FileInfo) string {
-	status := info.Sys().(*syscall.Stat_t) // as on every Unix
+	status := info.Sys().(*syscall.Stat_t) // this assertion holds on every Unix
 	version := fileVersion{status.Dev, status.Ino, info.Size(), status.Ctim}
 	settled := time.Since(time.Unix(status.Ctim.Unix())).Abs() > settleTime
 	binaries.Lock()

@@ -88,7 +88,7 @@ func TestNoRequestIsConfirmedThatTheJournalCouldNotStore(t *testing.T) {
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, id := range []string{refused, unseen} { // neither the IDs nor the term were kept
+	for _, id := range []string{refused, unseen} { // the agent has stored neither these IDs nor the term
 		if _, err := s.Post(t.Context(), at, request(id, wire.KindSuccess, "", meta("i", 1, "")), 0); err != nil {
 			t.Fatal(err)
 		}

@@ -17,7 +17,7 @@ const (
 	envActionID = envPrefix + "ACTION_ID"
 	envProbe    = envPrefix + "PROBE"
 	envExec     = envPrefix + "EXEC"
-	// envTraceParent continues the trace of the control plane, as OpenTelemetry specifies for environment variables.
+	// envTraceParent passes the control plane's trace context to a command. OpenTelemetry specifies the variable's name.
 	envTraceParent = "TRACEPARENT"
 	// maxArgVariable limits the size of an argument's environment variable. Linux refuses to start a program if a variable has 128
 	// KiB or more.

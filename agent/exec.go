@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// maxExecs bounds the read-only commands that run at a time.
+	// maxExecs limits how many read-only commands run concurrently.
 	maxExecs = 4
 	// maxExecLog is how many bytes a read-only command may print before it is stopped. Its whole output is held in memory.
 	maxExecLog = 1 << 20
@@ -96,7 +96,7 @@ func (a *Agent) exec(ctx context.Context, setup *Setup, kind string, command Com
 	}
 	result.Error = a.awaitExec(ctx, e, f)
 	e.processes.cgroup.kill()
-	_ = killSession(e.command.Process.Pid) // endExec stops any process that this misses
+	_ = killSession(e.command.Process.Pid) // endExec stops any process that survives this call
 	if result.Error == nil {
 		_ = a.cfg.Reaper.wait(e.command) // the exit code below reports a failure
 		result.ExitCode = new(exitCode(e.command.ProcessState))

@@ -12,7 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// statusCheckWindow is how long after the first response of a status check further requests count as part of the same check.
+// statusCheckWindow groups requests into one status check. A request belongs to the same check if it arrives within this time of the
+// check's first response.
 const statusCheckWindow = 2 * time.Second
 
 const defaultProbeInterval = 5 * time.Second
@@ -21,11 +22,11 @@ const defaultProbeInterval = 5 * time.Second
 type facts struct {
 	agent   *Agent
 	machine *machine.Watch // nil for a simulated node
-	// published and timedOut need no lock, because only probes use them and probes never overlap.
+	// The fields "published" and "timedOut" need no lock, because only probes use them and probes never overlap.
 	published *Info
 	timedOut  bool // whether the last probe timed out
 	probes    sync.WaitGroup
-	reloaded  chan struct{} // signals a reload to refresh
+	reloaded  chan struct{} // wakes refresh() after a reload
 
 	// mu is taken before Agent.mu.
 	mu sync.Mutex
@@ -55,7 +56,7 @@ func (f *facts) invalidate() {
 }
 
 // beginCheck returns fresh facts for the first request of a status check. continueCheck serves the check's later requests from the
-// same probe result, however slow the probe was, unless an action has started or ended since.
+// same probe result, even if the probe was slow. That result is discarded when an action starts or ends.
 func (f *facts) beginCheck(ctx context.Context) (Info, error) {
 	info, start, err := f.fresh(ctx)
 	if err == nil {
@@ -76,7 +77,8 @@ func (f *facts) continueCheck(ctx context.Context) (Info, error) {
 	return f.beginCheck(ctx)
 }
 
-// fresh returns facts that are at most wire.MaxAge older than the call, and not older than the start or end of an action.
+// fresh returns facts that were at most wire.MaxAge old when it was called. The facts never predate the latest start or end of an
+// action.
 func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	if f.agent.Setup().Probe == nil {
 		now := time.Now()
@@ -85,8 +87,8 @@ func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	return f.probed(ctx)
 }
 
-// probed returns the cached facts if they are fresh, and otherwise waits for a probe. Unlike fresh, it publishes changes even if no
-// probe is configured.
+// probed returns the cached facts if they are fresh, and otherwise waits for a probe. Unlike fresh(), it publishes changes even if
+// no probe is configured.
 func (f *facts) probed(ctx context.Context) (Info, time.Time, error) {
 	oldest := time.Now().Add(-wire.MaxAge(ctx))
 	for {
@@ -183,7 +185,7 @@ func (f *facts) finish(run *probeRun, info Info) {
 	close(run.done)
 }
 
-// reload invalidates the cached facts, and wakes refresh to run the newly configured probe.
+// reload invalidates the cached facts, and wakes refresh() to run the newly configured probe.
 func (f *facts) reload() {
 	f.invalidate()
 	select {
@@ -196,7 +198,7 @@ func (f *facts) reload() {
 func (f *facts) refresh(ctx context.Context) {
 	for ctx.Err() == nil {
 		setup := f.agent.Setup()
-		var due <-chan time.Time // nil if nothing can change
+		var due <-chan time.Time // nil if the facts cannot change
 		if setup.Probe != nil || f.agent.cfg.ShutdownFile != "" {
 			due = time.After(cmp.Or(max(setup.ProbeInterval, 0), defaultProbeInterval))
 		}

@@ -48,7 +48,7 @@ func readFence(metadata map[string]string) (fence, error) {
 }
 
 // admit rejects requests from a stale term, and requests meant for another journal. It writes a new highest term to the journal
-// before it returns nil. The caller holds change.
+// before it returns nil. The caller must hold a.change.
 func (a *Agent) admit(f fence) error {
 	f = failpoint.Wrap(failpoint.AgentFence, f)
 	highest, known := a.terms[f.installation]

@@ -34,8 +34,8 @@ func (a *Agent) Handler() http.Handler {
 	return mux
 }
 
-// Mount registers the agent API on mux, under a prefix pattern such as "/agents/{agent}". find returns the agent that a request is
-// for. If find returns nil, the response is 404.
+// Mount registers the agent API on mux, under a prefix pattern such as "/agents/{agent}". The find callback selects the agent for
+// each request. If the callback returns nil, the response is 404.
 func Mount(mux *http.ServeMux, prefix string, find func(*http.Request) *Agent) {
 	handle := func(method, path string, serve func(*Agent, http.ResponseWriter, *http.Request) error) {
 		mux.HandleFunc(method+" "+prefix+wire.Base+path, func(w http.ResponseWriter, r *http.Request) {
@@ -150,7 +150,7 @@ func (a *Agent) postCancel(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, wire.CancelAnswer{ID: id, State: action.State})
 }
 
-// hold waits until an action has ended. It returns false if there is nothing to wait for.
+// hold blocks a request until its action ends or the wait times out. It returns false if there is nothing to wait for.
 func (a *Agent) hold(ctx context.Context, ended <-chan struct{}, wait time.Duration) bool {
 	if ended == nil || wait <= 0 {
 		return false
@@ -241,7 +241,7 @@ func (a *Agent) getShards(w http.ResponseWriter, r *http.Request) error {
 // errSlowBody means that reading the request body timed out. The client may retry the request.
 var errSlowBody = errors.New("the body of the request did not arrive in time")
 
-// readBody decodes a JSON object. Unknown keys are ignored, because other tools may send them; an empty body is {}.
+// readBody decodes a JSON object. Unknown keys are ignored, because other tools may send them. An empty body is treated as {}.
 func readBody(r *http.Request, into any) error {
 	raw, err := io.ReadAll(r.Body)
 	var large *http.MaxBytesError
@@ -274,7 +274,7 @@ func answer(w http.ResponseWriter, status int, body any) error {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(raw)))
 	w.WriteHeader(status)
-	_, _ = w.Write(raw) // the client has gone if this fails
+	_, _ = w.Write(raw) // an error only means that the client has disconnected
 	return nil
 }
 

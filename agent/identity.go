@@ -48,7 +48,7 @@ func hardwareID(root string) string {
 	return strings.Join(addresses, " ")
 }
 
-// fileID returns an ID that a file keeps as long as it exists, and that its copies do not have.
+// fileID returns an ID that is stable for the lifetime of a file. A copy of the file has a different ID.
 func fileID(path string) (string, error) {
 	var status unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_INO|unix.STATX_BTIME, &status); err != nil {

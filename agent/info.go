@@ -26,14 +26,14 @@ type Info struct {
 	Attributes map[string]any
 	// MinHealthyCopies is how many healthy nodes the cluster needs, or 0 if unspecified. It applies if the probe reports no shards.
 	MinHealthyCopies int
-	// UnsafeToStop is why the node must not be stopped now; "" if the probe does not object.
+	// UnsafeToStop says why the node must not be stopped now. It is empty if the probe reports no such reason.
 	UnsafeToStop string
-	// PID is the process of the datastore; 0 if it is not known.
+	// PID is the datastore's process ID, or 0 if unknown.
 	PID int
 	// Upkeep says whether the node needs a restart or a reboot, and may be nil. The agent adds its own findings about the machine
-	// and the process PID.
+	// and the datastore's process.
 	Upkeep *record.Upkeep
-	// Owed names pending work: the kind of a built-in action that the agent should start when it is idle. It is usually empty.
+	// Owed is the kind of a pending built-in action, which the agent starts once it is idle. It is usually empty.
 	Owed string
 	// Hangs is true if the last two probes have timed out. The agent sets it.
 	Hangs bool
@@ -46,7 +46,7 @@ type Shard struct {
 	ID   string
 	Role string
 	Lag  *Lag
-	// MinHealthyCopies is how many healthy copies the shard needs; 0 if the probe does not say.
+	// MinHealthyCopies is how many healthy copies the shard needs, or 0 if unspecified.
 	MinHealthyCopies int
 }
 
@@ -136,7 +136,7 @@ func shards(i Info) []wire.Shard {
 	}
 	shards := make([]wire.Shard, len(i.Shards))
 	for n, s := range i.Shards {
-		// The published API requires an offset, which probes do not have.
+		// The published API requires an offset, but probes do not report one.
 		shards[n] = wire.Shard{ID: s.ID, Role: wire.FormatRole(s.Role), CommitOffset: wire.Offset{Unit: unknownUnit}, MinHealthyCopies: s.MinHealthyCopies}
 		if s.Lag != nil {
 			shards[n].Lag = &wire.Offset{Unit: wire.FormatUnit(s.Lag.Unit), Value: s.Lag.Value}

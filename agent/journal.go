@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
 
-// journal holds an agent's actions and terms. One goroutine at a time calls its methods, except for find and finished.
+// journal holds an agent's actions and terms. Only find() and finished() may be called concurrently.
 type journal interface {
 	// id returns the random ID that was generated when the journal was created.
 	id() string
@@ -21,7 +21,7 @@ type journal interface {
 	finished(limit int) ([]wire.ActionSummary, error)
 	// write stores the changes atomically. When it returns, they are durable even if the machine crashes.
 	write(...change) error
-	// purge drops the entries of at most limit actions that finished before a time. Their IDs stay known.
+	// purge drops the entries of actions that finished before the given time, up to the limit. The journal keeps their IDs.
 	purge(before time.Time, limit int) (dropped int, err error)
 	close() error
 }

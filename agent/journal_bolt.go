@@ -26,16 +26,16 @@ const (
 var (
 	bucketMeta     = []byte("meta")     // journal_id, version
 	bucketTerms    = []byte("terms")    // installation → highest term, 8 bytes
-	bucketActions  = []byte("actions")  // ID → entry, or purged
-	bucketOpen     = []byte("open")     // seq, 8 bytes → ID of an unfinished action
-	bucketFinished = []byte("finished") // finish time in ns, 8 bytes, and ID → summary
+	bucketActions  = []byte("actions")  // ID → entry, or a marker for a purged entry
+	bucketOpen     = []byte("open")     // sequence number (8 bytes) → ID of an unfinished action
+	bucketFinished = []byte("finished") // finish time in ns (8 bytes) + ID → summary
 
 	keyID      = []byte("journal_id")
 	keyVersion = []byte("version")
 	purged     = []byte("-")
 )
 
-// boltJournal is a journal in a file. A write returns when it is synced.
+// boltJournal is a journal in a file. A write blocks until the data is synced to disk.
 type boltJournal struct {
 	db   *bbolt.DB
 	name string

@@ -29,7 +29,7 @@ func TestPurgedActionsStayKnownByTheirID(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			for _, want := range []int{2, 1, 0} { // 3 of 5 are older; at most 2 at once
+			for _, want := range []int{2, 1, 0} { // three of the five actions are old enough, and each call purges at most two
 				if dropped, err := j.purge(now.Add(-7*time.Hour), 2); err != nil || dropped != want {
 					t.Errorf("purged %d, %v; want %d", dropped, err, want)
 				}

@@ -17,7 +17,7 @@ import (
 // execution runs an action until the action finishes or ctx ends, and returns the final state.
 type execution func(ctx context.Context, t *task) wire.State
 
-// prepare checks a request and returns its execution.
+// prepare validates a request, and returns the function that executes it.
 func (a *Agent) prepare(setup *Setup, request wire.ActionRequest) (execution, error) {
 	limit, err := readTimeout(request.Metadata)
 	if err != nil {
@@ -95,7 +95,7 @@ func (a *Agent) Kinds() []string {
 	return slices.Compact(kinds)
 }
 
-// arguments returns the declared arguments of the commands that have any, by kind.
+// arguments returns each command's declared arguments, by kind. It omits commands without arguments.
 func (a *Agent) arguments() map[string]map[string]wire.Argument {
 	all := map[string]map[string]wire.Argument{}
 	for action, command := range a.Setup().Actions {
@@ -129,7 +129,7 @@ func (a *Agent) Effects() map[string]string {
 	return effects
 }
 
-// startsProcesses reports whether actions of a kind may start processes, and print something.
+// startsProcesses reports whether actions of a kind may start processes and produce output.
 func startsProcesses(kind string) bool {
 	return kind != "" && !wire.IsTest(kind)
 }

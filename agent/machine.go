@@ -19,7 +19,8 @@ const (
 	shutdownNear = 15 * time.Minute
 )
 
-// withUpkeep adds when the machine and the datastore started, and whether they need a reboot or a restart. watch may be nil.
+// withUpkeep adds the start times of the machine and the datastore, and whether they need a reboot or a restart. The watch argument
+// may be nil.
 func (i Info) withUpkeep(watch *machine.Watch) Info {
 	if watch == nil {
 		return i

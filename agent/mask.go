@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// masked replaces a secret's value in output.
+	// masked is the text that replaces a secret's value in output.
 	masked = "***"
 	// minLine is the minimum length, in bytes, at which a single line of a multi-line secret is masked on its own.
 	minLine = 8
-	// maxEscapes limits how many levels of nested JSON escaping are searched for secrets. longestEscape is the most bytes that such
-	// escaping turns a single byte into.
+	// maxEscapes limits how many levels of nested JSON escaping are searched for secrets. longestEscape is the maximum length of a
+	// single byte after such escaping.
 	maxEscapes    = 3
 	longestEscape = 9 // \\\\u000a
 )
@@ -44,7 +44,7 @@ func newMask(readings ...secrets) mask {
 	return slices.CompactFunc(m, bytes.Equal)
 }
 
-// reach returns the most bytes that a secret can occupy in a log, escaping included.
+// reach returns the maximum length of a secret in a log, in bytes, including any escaping.
 func (m mask) reach() int {
 	longest := 0
 	for _, value := range m {
@@ -54,8 +54,8 @@ func (m mask) reach() int {
 }
 
 // find returns, for each byte of text, whether it belongs to a secret. It returns nil if no byte does. Secrets match both verbatim
-// and JSON-escaped. If log is true, a partial secret at the end of text also matches, because the command may have been stopped in
-// the middle of a write.
+// and JSON-escaped. If the argument "log" is true, a partial secret at the end of text also matches, because the command may have
+// been stopped in the middle of a write.
 func (m mask) find(text []byte, log bool) []bool {
 	if len(m) == 0 {
 		return nil
@@ -148,8 +148,8 @@ func (m mask) payload(raw json.RawMessage) json.RawMessage {
 	return shown
 }
 
-// view is a text whose JSON escapes have been decoded. at maps each byte to its offset in the original text, and is nil if nothing
-// has been decoded yet.
+// view is a text whose JSON escapes have been decoded. The field "at" maps each byte to its offset in the original text, and is nil
+// if nothing has been decoded yet.
 type view struct {
 	text []byte
 	at   []int
@@ -162,7 +162,7 @@ func (v view) origin(i int) int {
 	return v.at[i]
 }
 
-// find calls hide for each occurrence of value, with its range in the original text.
+// find calls hide() for each occurrence of the value, and passes the occurrence's byte range in the original text.
 func (v view) find(value []byte, log bool, hide func(from, to int)) {
 	ended := 0
 	for from := 0; ; from++ {
@@ -187,8 +187,8 @@ var escapes = map[byte]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f'
 // unescape decodes one level of JSON escapes.
 func (v view) unescape() view { return v.unescapeUntil(func([]byte) bool { return false }) }
 
-// unescapeUntil decodes one level of JSON escapes. At each backslash it calls stop with the remaining text, and ends the view there
-// if stop returns true.
+// unescapeUntil decodes one level of JSON escapes. At each backslash it calls stop() with the remaining text, and ends the view
+// there if stop() returns true.
 func (v view) unescapeUntil(stop func(rest []byte) bool) view {
 	plain := view{text: make([]byte, 0, len(v.text)), at: make([]int, 0, len(v.text)+1)}
 	i := 0

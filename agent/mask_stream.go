@@ -10,11 +10,11 @@ import (
 // buffers only trailing bytes that could be the start of a secret.
 type maskStream struct {
 	held   []byte
-	hidden []bool // for each byte of held, whether it belongs to a secret that was already found
-	hiding bool   // the last byte before held was hidden
+	hidden []bool // for each buffered byte, whether it belongs to a secret that was already found
+	hiding bool   // true if the last byte before the buffer was masked
 }
 
-// write takes the next chunk, and returns what can be shown now.
+// write takes the next chunk, and returns the masked text that is safe to show so far.
 func (s *maskStream) write(m mask, chunk []byte) []byte {
 	if len(m) == 0 && len(s.held) == 0 {
 		s.hiding = false
@@ -44,7 +44,7 @@ func (s *maskStream) write(m mask, chunk []byte) []byte {
 	return s.release(undecided)
 }
 
-// close ends the log, and returns the rest of it.
+// close ends the stream, and returns the remaining buffered text with secrets masked.
 func (s *maskStream) close(m mask) []byte {
 	for i, hidden := range m.find(s.held, true) {
 		s.hidden[i] = s.hidden[i] || hidden
@@ -92,5 +92,5 @@ func beginningAtEnd(text, value []byte) int {
 // openEscape matches an incomplete escape, such as a prefix of \u00e9 or of \ud83d\udd0b.
 var openEscape = regexp.MustCompile(`^\\(u([[:xdigit:]]{0,3}|[dD][[:xdigit:]]{3}(\\(u[[:xdigit:]]{0,3})?)?))?$`)
 
-// isOpenEscape reports whether end is an incomplete JSON escape that the next chunk could complete.
+// isOpenEscape reports whether the given bytes are an incomplete JSON escape that the next chunk could complete.
 func isOpenEscape(end []byte) bool { return len(end) < len(`\ud83d\udd0b`) && openEscape.Match(end) }

@@ -49,7 +49,7 @@ func createFiles(dataDir string, action wire.Action) (f *files, err error) {
 	f = created
 	defer func() {
 		if err != nil {
-			created.close() // f is nil by now
+			created.close() // the named result f is already nil here
 		}
 	}()
 	if f.stdin, err = memoryFile("stdin", input); err != nil {
@@ -109,10 +109,10 @@ func removeFiles(dataDir, id string) {
 	}
 }
 
-// readOutput reads the JSON object that a command wrote, nil if it wrote none.
+// readOutput reads the JSON object that a command wrote. It returns nil if the command wrote nothing.
 func readOutput(path string, hide mask) (json.RawMessage, error) {
 	const name = "$REPLICANTE_OUTPUT"
-	// A command may have replaced the file: do not wait for a pipe, and follow no link.
+	// The command may have replaced the file, so do not block on a pipe or follow a symlink.
 	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil

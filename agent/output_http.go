@@ -71,7 +71,7 @@ func (a *Agent) hasLostOutput(action wire.Action) bool {
 	return kept == nil && (action.State.ExitCode != nil || errorOf(action.State).Code == wire.CodeLost)
 }
 
-// sendOutput streams an action's output until the output ends, the client disconnects or the agent closes. The ended channel is
+// sendOutput streams an action's output until the output ends, the client disconnects or the agent closes. The channel "ended" is
 // closed when the action ends, and is nil if the action has already ended.
 func (a *Agent) sendOutput(ctx context.Context, w http.ResponseWriter, id string, request wire.OutputRequest, ended <-chan struct{}) {
 	encoder, control := json.NewEncoder(w), http.NewResponseController(w)

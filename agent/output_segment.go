@@ -21,7 +21,8 @@ const (
 	recordHeader = 3
 	// segmentSize is the size at which the writer starts a new segment.
 	segmentSize = 256 << 10
-	// diskReserve is the disk space that must stay free for the journal and the datastore. Below it, no new segment is started.
+	// diskReserve is the disk space that must stay free for the journal and the datastore. If less space is free, no new segment is
+	// started.
 	diskReserve = 64 << 20
 )
 
@@ -33,12 +34,12 @@ type outputWriter struct {
 	store  *outputStore
 	output *keptOutput
 	file   *os.File // the open segment; nil if the next record starts a new segment
-	size   int64    // the size of file
+	size   int64    // the size of the open segment
 	end    int64
 	warned bool
 }
 
-// write appends text, which is UTF-8.
+// write appends UTF-8 text to the output.
 func (w *outputWriter) write(stream string, text []byte) {
 	for len(text) > 0 {
 		n := min(len(text), wire.MaxOutputText)
@@ -142,7 +143,7 @@ func (w *outputWriter) skip(n int64) {
 	w.store.signal()
 }
 
-// removeIf removes all output so far if bad reports true for the text of a stream.
+// removeIf calls the predicate with the text of each stream. If the predicate returns true, all output so far is removed.
 func (w *outputWriter) removeIf(bad func(text []byte) bool) {
 	texts := map[string][]byte{}
 	reader := w.store.newReader(w.output, wire.OutputRequest{})
@@ -162,7 +163,7 @@ func (w *outputWriter) removeIf(bad func(text []byte) bool) {
 	}
 }
 
-// close ends the output. Its time to live begins.
+// close ends the output, and starts its TTL.
 func (w *outputWriter) close() {
 	s, now := w.store, time.Now()
 	if w.file == nil { // an empty segment marks the end of the output for a restarted agent
@@ -185,8 +186,8 @@ type outputReader struct {
 	output *keptOutput
 	offset int64 // the offset of the next byte to return
 
-	// segment is the offset at which the current segment starts. position is the file position of the next record, and next is the
-	// offset of that record's text in the whole output.
+	// These fields track the reader's progress. "segment" is the output offset at which the current segment starts. "position" is
+	// the file position of the next record, and "next" is the output offset of that record's text.
 	segment, position, next int64
 }
 
@@ -244,7 +245,7 @@ func (r *outputReader) seek() (size int64, found bool) {
 	return 0, false
 }
 
-// readSegment reads the current segment up to the file position size. It skips missing or damaged records.
+// readSegment reads the current segment up to the given file size. It skips missing or damaged records.
 func (r *outputReader) readSegment(size int64) (lines []wire.OutputLine) {
 	raw := readRange(r.store.path(r.output.id, r.segment), r.position, min(size-r.position, 2*segmentSize))
 	r.position = size
@@ -270,7 +271,7 @@ func (r *outputReader) readSegment(size int64) (lines []wire.OutputLine) {
 	return lines
 }
 
-// readRange returns up to n bytes of a file; none if it cannot be read.
+// readRange returns up to n bytes of a file. It returns nothing if the file cannot be read.
 func readRange(path string, from, n int64) []byte {
 	file, err := os.Open(path)
 	if err != nil {

@@ -15,10 +15,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// OutputConfig says how much of the output of actions an agent keeps. A simulated node (no DataDir) keeps none.
+// OutputConfig says how much action output an agent keeps. A simulated node (no DataDir) keeps none.
 type OutputConfig struct {
 	Disabled bool
-	// MaxSize bounds the output of all actions together, in bytes of disk space; 256 MiB by default, and at least 1 MiB.
+	// MaxSize limits the disk space for the output of all actions, in bytes. The default is 256 MiB, and the minimum is 1 MiB.
 	MaxSize int64
 	// TTL is how long output is kept after its action has ended; a day by default.
 	TTL time.Duration
@@ -28,9 +28,9 @@ const (
 	defaultOutputSize = 256 << 20
 	minOutputSize     = 1 << 20
 	defaultOutputTTL  = 24 * time.Hour
-	// outputDir is the directory of the output, in the data directory.
+	// outputDir is the subdirectory of the data directory that holds action output.
 	outputDir = "output"
-	// diskBlock is the unit in which files are counted against the limit.
+	// diskBlock is the block size to which file sizes are rounded up when they count towards the limit.
 	diskBlock = 4096
 )
 
@@ -127,7 +127,7 @@ func (s *outputStore) path(id string, offset int64) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%s+%d", id, offset))
 }
 
-// create begins the output of an action. One output is written at a time.
+// create starts a new output for an action. Only one output is written at a time.
 func (s *outputStore) create(id string) *outputWriter {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,7 +144,7 @@ func (s *outputStore) find(id string) (*keptOutput, <-chan struct{}) {
 	return s.byID[id], s.changed
 }
 
-// close stops the expiry of output.
+// close stops the timer that removes expired output.
 func (s *outputStore) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -20,13 +20,13 @@ import (
 
 // printed is a parsed output response.
 type printed struct {
-	from, end int64 // the offsets of its first text, and of its last line
+	from, end int64 // the offsets of the response's first text and of its last line
 	text      string
 	stderr    string
 	ended     bool
 }
 
-// output requests an action's output. If seen is set, it is called with the text received so far.
+// output requests an action's output. If the callback is set, it is called with the text received so far.
 func (s *served) output(id string, request wire.OutputRequest, seen func(text string)) (p printed, err error) {
 	var text strings.Builder
 	err = s.Output(s.t.Context(), wire.Agent{URL: s.url}, id, request, func(line wire.OutputLine) error {

@@ -21,8 +21,9 @@ const (
 	drainDelay = 500 * time.Millisecond
 )
 
-// CommandProbe returns a probe that runs a command and parses its JSON output as an Info. If the command exits with a non-zero status, the
-// node is UNAVAILABLE. If it cannot start, times out or prints invalid output, the node is UNKNOWN. Pass the agent's Reaper as reaper.
+// CommandProbe returns a probe that runs a command and parses its JSON output as an Info. If the command exits with a non-zero
+// status, the node is UNAVAILABLE. If it cannot start, times out or prints invalid output, the node is UNKNOWN. The reaper argument
+// must be the agent's Reaper.
 func CommandProbe(argv []string, timeout time.Duration, reaper *Reaper) func(context.Context) (Info, error) {
 	return ProbeCommand{Command: argv, Timeout: timeout, Reaper: reaper}.Probe
 }
@@ -122,8 +123,8 @@ func (p ProbeCommand) run(ctx context.Context, environment []string) (Printed, e
 	return Printed{stdout.buffer.String(), stdout.over, stderr.String(), exit}, nil
 }
 
-// killLeftovers schedules a kill of the processes that an exited command left in its session. It does not block. The processes may
-// run until the deadline, because they may be doing short work for the next probe, such as refreshing a file.
+// killLeftovers arranges to kill any processes that remain in a command's session after the command has exited. It does not block.
+// The processes may run until the deadline, because they may be doing short work for the next probe, such as refreshing a file.
 func killLeftovers(session int, deadline time.Time) {
 	all, err := processes()
 	if err == nil && !slices.ContainsFunc(all, func(s status) bool { return s.session == session }) {

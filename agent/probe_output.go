@@ -45,7 +45,8 @@ func parseInfo(output []byte) (Info, error) {
 	return info, nil
 }
 
-// InfoOf converts facts to an Info and masks the secrets in them. facts has the same keys and values as a probe's JSON output.
+// InfoOf converts facts to an Info and masks the secrets in them. The argument has the same keys and values as a probe's JSON
+// output.
 func InfoOf(facts map[string]any, secrets Secrets) (Info, error) {
 	raw, err := json.Marshal(facts)
 	if err == nil {
@@ -69,7 +70,8 @@ func InfoOf(facts map[string]any, secrets Secrets) (Info, error) {
 // byteOrderMark is the prefix that some programs write before UTF-8 text.
 var byteOrderMark = []byte("\uFEFF")
 
-// splitOutput extracts the JSON object from output. before and after are the first lines of the text on either side of it.
+// splitOutput extracts the JSON object from a probe's output. It also returns the first line of the text before the object, and the
+// first line of the text after it.
 func splitOutput(output []byte) (before string, object json.RawMessage, after string, err error) {
 	rest := bytes.TrimSpace(bytes.TrimPrefix(bytes.TrimSpace(output), byteOrderMark))
 	for start := rest; len(start) > 0 && start[0] != '{'; {
@@ -100,7 +102,7 @@ func splitOutput(output []byte) (before string, object json.RawMessage, after st
 type infoParser struct {
 	warnings []string
 	err      error
-	wrong    string // the path of the value that err is about
+	wrong    string // the path of the value that caused err
 }
 
 func (p *infoParser) warn(format string, args ...any) {
@@ -140,7 +142,7 @@ func (p *infoParser) info(raw json.RawMessage) (info Info) {
 		"role":   p.role(&info.Role),
 		"attributes": func(path string, raw json.RawMessage) {
 			decoder := json.NewDecoder(bytes.NewReader(raw))
-			decoder.UseNumber() // a number stays as it is written
+			decoder.UseNumber() // keep the original spelling of numbers
 			if decoder.Decode(&info.Attributes) != nil {
 				p.fail(path, "an object", raw)
 			}
@@ -227,8 +229,8 @@ func (p *infoParser) copies(into *int) func(string, json.RawMessage) {
 	}
 }
 
-// objection parses unsafe_to_stop. It accepts a boolean as well as a reason, because a parse error would discard the probe's
-// objection exactly when it matters.
+// objection parses unsafe_to_stop. It accepts a boolean as well as a reason, because a parse error would discard the probe's warning
+// that the node must not be stopped.
 func (p *infoParser) objection(into *string) func(string, json.RawMessage) {
 	return func(path string, raw json.RawMessage) {
 		switch string(raw) {

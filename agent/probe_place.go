@@ -14,7 +14,7 @@ import (
 
 // level is a JSON object or list that a placeFinder has entered.
 type level struct {
-	object, named bool // named is true once the key of the next value has been read
+	object, named bool // "named" is true once the key of the next value has been read
 	key           string
 	index         int
 }
@@ -97,8 +97,8 @@ func (p *placeFinder) last() *level {
 	return &p.levels[len(p.levels)-1]
 }
 
-// lineOf returns the line number in output of the value at path. raw is the JSON part of output. lineOf returns 0 if output has only
-// one line.
+// lineOf finds the JSON value at the given path, and returns its line number in the probe's output. The argument "raw" is the JSON
+// part of that output. The result is 0 if the output has only one line.
 func lineOf(output, raw []byte, path string) int {
 	start := bytes.Index(output, raw)
 	if start < 0 || bytes.IndexByte(bytes.TrimSpace(output), '\n') < 0 {

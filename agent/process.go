@@ -18,7 +18,7 @@ type process struct {
 	Start  uint64 `json:"start"` // clock ticks since boot
 	Boot   string `json:"boot"`
 	Cgroup string `json:"cgroup,omitempty"` // the directory of the action's cgroup
-	Daemon bool   `json:"daemon,omitempty"` // as Command.Daemon
+	Daemon bool   `json:"daemon,omitempty"` // see Command.Daemon
 }
 
 // runs reports whether the process is still running.
@@ -40,7 +40,7 @@ func readStatus(pid int) (status, error) {
 	if err != nil {
 		return status{}, err
 	}
-	// The second field, the command's name in parentheses, may hold anything.
+	// The second field, the command's name in parentheses, may contain any character.
 	opened, closed := bytes.IndexByte(raw, '('), bytes.LastIndexByte(raw, ')')
 	fields := strings.Fields(string(raw[closed+1:]))
 	if opened < 0 || closed < opened || len(fields) < 20 {
@@ -87,7 +87,7 @@ func identify(pid int) (process, error) {
 
 // signal sends sig to the process, unless another process has reused its PID.
 func (s status) signal(sig syscall.Signal) {
-	p, err := os.FindProcess(s.pid) // holds the process by a pidfd
+	p, err := os.FindProcess(s.pid) // opens a pidfd, which keeps referring to the same process
 	if err != nil {
 		return
 	}
@@ -100,7 +100,7 @@ func (s status) signal(sig syscall.Signal) {
 // killSession kills all processes of a session. That includes other process groups, such as the group that timeout(1) creates. It
 // does not wait for the processes, because a process that is stuck on a dead disk never exits.
 func killSession(session int) error {
-	const mostRounds = 100 // ends the loop if a process that the agent may not kill keeps forking
+	const mostRounds = 100 // ends the loop if an unkillable process keeps forking
 	_ = syscall.Kill(-session, syscall.SIGKILL)
 	killed := map[int]uint64{}
 	for range mostRounds { // a process may fork before it is killed

@@ -41,8 +41,8 @@ func (k *killError) Error() string { return "the action was stopped by a cancel 
 
 const maxQueue = 1000
 
-// task is an action that was accepted and has not ended. Writing entry or stop requires both Agent.change and Agent.mu, and reading
-// requires either lock. An entry is replaced, never modified in place.
+// task is an action that was accepted and has not ended. Writing task.entry or task.stop requires both Agent.change and Agent.mu,
+// and reading requires either lock. An entry is replaced, never modified in place.
 type task struct {
 	id    string
 	kind  string
@@ -55,7 +55,7 @@ type task struct {
 
 var actionID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$`)
 
-// canonicalID writes UUIDs in lower case, so that an ID has one spelling.
+// canonicalID converts a UUID to lower case, so that each ID has only one spelling.
 func canonicalID(id string) (string, error) {
 	if !actionID.MatchString(id) {
 		return "", invalid("%q is not a valid action ID: use a UUID", id)
@@ -173,7 +173,8 @@ func (a *Agent) cancel(id string, request wire.CancelRequest) (ended <-chan stru
 	return nil, nil
 }
 
-// forbid records an unknown action ID as cancelled, so that the action is rejected if it arrives later. The caller holds change.
+// forbid records an unknown action ID as cancelled, so that the action is rejected if it arrives later. The caller must hold
+// a.change.
 func (a *Agent) forbid(id string, request wire.CancelRequest) error {
 	if _, known, err := a.journal.find(id); err != nil {
 		return fmt.Errorf("find action %s in the journal: %w", id, err)
@@ -194,7 +195,7 @@ func (a *Agent) forbid(id string, request wire.CancelRequest) error {
 func (a *Agent) lookup(id string) (action wire.Action, ended <-chan struct{}, err error) {
 	action, ended, err = a.findAction(id)
 	if err == nil && ended == nil && !action.State.Phase.Ended() {
-		// accept has written the action to the journal but has not queued it yet. Wait for accept to finish.
+		// accept() has written the action to the journal but has not queued it yet. Wait for accept() to finish.
 		a.change.Lock()
 		defer a.change.Unlock()
 		return a.findAction(id)

@@ -136,7 +136,7 @@ func (s secrets) value(name string) (string, error) {
 	return found.value, nil
 }
 
-// fill inserts secret values into args at the positions that refs give.
+// fill inserts secret values into args at the positions listed in refs.
 //
 // fill never searches args for references. If it did, a user who starts a run could set a param to ${secret('admin')}, and read the
 // secret wherever the command writes that param. The alternatives are worse: an allowlist of names would still let a secret move to

@@ -20,7 +20,7 @@ type Setup struct {
 	ProbeTimeout  time.Duration
 }
 
-// Setup returns the setup that the agent has now.
+// Setup returns the agent's current setup.
 func (a *Agent) Setup() *Setup { return a.setup.Load() }
 
 // Reload replaces the setup atomically and triggers a probe. It does not affect running or queued actions. If it returns an error,

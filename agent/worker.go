@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
 
-// journalInterval is how long a worker waits before it repeats a write to the journal that failed.
+// journalInterval is how long a worker waits before it retries a failed journal write.
 const journalInterval = time.Second
 
 // work runs the queued actions, one after the other, until the queue is empty or the agent is closed.
@@ -81,7 +81,8 @@ func (a *Agent) start() (*task, context.Context, error) {
 	return t, ctx, nil
 }
 
-// update changes the entry of a running action. With durable, the change survives a crash once update returns nil.
+// update changes the entry of a running action. If the argument "durable" is true, the change survives a crash once update() returns
+// nil.
 func (a *Agent) update(t *task, durable bool, modify func(*entry)) error {
 	a.change.Lock()
 	defer a.change.Unlock()

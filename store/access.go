@@ -15,8 +15,8 @@ import (
 // TokenKept is how long a token stays in the store after it expires.
 const TokenKept = 7 * 24 * time.Hour
 
-// Access reads the usable tokens, all bindings and all disabled nodes, each sorted by key. The result is at least as new as the
-// Revision that it carries.
+// Access reads the usable tokens, all bindings and all disabled nodes, each sorted by key. The records are at least as new as the
+// result's Revision.
 func Access(ctx context.Context, s Store) (access record.Access, err error) {
 	now := time.Now()
 	if access.Revision, err = s.AccessRevision(ctx); err != nil {
@@ -40,7 +40,8 @@ func Bindings(ctx context.Context, s Store) ([]record.Binding, error) {
 	return list[record.Binding](ctx, s, Query{Call: "Access", Table: TableBindings})
 }
 
-// changeAccess changes a record that Access reads, and increments the access revision in the same transaction.
+// changeAccess changes a record that affects access, such as a token or a binding, and increments the access revision in the same
+// transaction.
 func changeAccess(ctx context.Context, s Store, call string, term int64, request *record.RequestRecord, key Key, do func(Tx, Key) error) error {
 	return change(ctx, s, Write{Call: call, Term: term}, request, key, func(tx Tx, key Key) error {
 		if err := do(tx, key); err != nil {
@@ -55,7 +56,7 @@ func Tokens(ctx context.Context, s Store, page Page) ([]record.Token, string, er
 	return paged(ctx, s, "Tokens", TableTokens, page, func(token *record.Token) string { return token.ID })
 }
 
-// SaveToken stores a new token. It returns ErrExists if its ID is known.
+// SaveToken stores a new token. It returns ErrExists if a token with this ID already exists.
 func SaveToken(ctx context.Context, s Store, term int64, token record.Token, request *record.RequestRecord) error {
 	return changeAccess(ctx, s, "SaveToken", term, request, TableTokens.key(token.ID), func(tx Tx, key Key) error {
 		if stored, err := find[record.Token](tx, key); stored != nil {
@@ -134,7 +135,8 @@ func EnableNode(ctx context.Context, s Store, term int64, node record.NodeKey, r
 	return changeAccess(ctx, s, "EnableNode", term, request, disabledKey(node), Tx.Delete)
 }
 
-// ForgetNode deletes a node and frees its name, or returns ErrNotFound. It also disables the node, unless disabled is nil.
+// ForgetNode deletes a node and releases its name, or returns ErrNotFound. It also disables the node, unless the argument "disabled"
+// is nil.
 func ForgetNode(ctx context.Context, s Store, term int64, node record.NodeKey, disabled *record.DisabledNode, request *record.RequestRecord) error {
 	return changeAccess(ctx, s, "ForgetNode", term, request, TableNodes.key(node.Cluster, node.Node), func(tx Tx, key Key) error {
 		if err := tx.Delete(key); err != nil {

@@ -7,10 +7,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// WithBuiltins wraps a Store so that Playbook and Revisions also find the built-in playbooks. The Playbooks method does not list them.
+// WithBuiltins wraps a Store so that its Playbook and Revisions methods also find the built-in playbooks. The Playbooks method does
+// not list them.
 type WithBuiltins struct {
 	Store
-	Builtins []record.Playbook // all revisions, the newest of each name first
+	Builtins []record.Playbook // all revisions, sorted newest first for each playbook
 }
 
 // Playbook implements Store.

@@ -6,10 +6,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// This file has the rules for deliveries that all Store implementations share.
+// All Store implementations share the rules in this file. A delivery tracks the events of a run that have not been sent to a hook.
 
-// CommittedDelivery merges a delivery from a commit into the stored delivery, and returns the record to write. stored is nil if
-// there is no record yet.
+// CommittedDelivery merges a delivery from a commit into the stored delivery, and returns the record to write. The argument "stored"
+// is nil if there is no record yet.
 func CommittedDelivery(stored *record.Delivery, committed record.Delivery) record.Delivery {
 	if stored == nil {
 		committed.Rev = 1
@@ -23,8 +23,8 @@ func CommittedDelivery(stored *record.Delivery, committed record.Delivery) recor
 	return next
 }
 
-// SavedDelivery returns the record to write when saved replaces stored. keep is false if the delivery has no pending or undelivered
-// events, and should be deleted.
+// SavedDelivery returns the record to write when a caller saves a new version of a stored delivery. The result "keep" is false if
+// the delivery has no pending or undelivered events, and should be deleted.
 func SavedDelivery(stored, saved record.Delivery) (next record.Delivery, keep bool, err error) {
 	if stored.Rev != saved.Rev-1 {
 		return stored, true, fmt.Errorf("it has rev %d, not %d: %w", stored.Rev, saved.Rev-1, ErrConflict)

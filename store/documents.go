@@ -18,7 +18,8 @@ import (
 // A playbook becomes a new revision. If the latest revision has the same Digest, only its Text is updated. For the other kinds, see
 // NextSchedule, NextFreeze and NextCluster.
 //
-// answer builds the response from the stored documents. The same transaction saves it under the request's idempotency key.
+// The answer callback builds the response from the stored documents. The same transaction saves the response under the request's
+// idempotency key.
 func Apply(ctx context.Context, s Store, term int64, documents record.Documents, request *record.RequestRecord, answer func(record.Documents) string) (record.Documents, error) {
 	var applied record.Documents
 	err := s.Write(ctx, Write{Call: "Apply", Term: term, Do: func(tx Tx) (err error) {
@@ -85,7 +86,7 @@ func applyPlaybook(tx Tx, playbook record.Playbook) (record.Playbook, error) {
 	return latest, tx.SetPlaybookText(latest.Name, latest.Revision, latest.Text)
 }
 
-// applyNamed calls next to merge an applied document with the stored document, and writes the result if it changed.
+// applyNamed calls next() to merge an applied document with the stored document, and writes the result if it changed.
 func applyNamed[T any](tx Tx, key Key, applied T, next func(stored *T, applied T) (T, bool)) (T, error) {
 	before, err := find[T](tx, key)
 	if err != nil {
@@ -148,7 +149,7 @@ func ClusterDocument(ctx context.Context, s Store, name string) (record.Cluster,
 	return named[record.Cluster](ctx, s, "ClusterDocument", TableClusters, name)
 }
 
-// ClusterDocuments pages through the documents of clusters by name.
+// ClusterDocuments pages through the cluster documents, sorted by name.
 func ClusterDocuments(ctx context.Context, s Store, page Page) ([]record.Cluster, string, error) {
 	return paged(ctx, s, "ClusterDocuments", TableClusters, page, func(cluster *record.Cluster) string { return cluster.Name })
 }
@@ -173,7 +174,8 @@ func DeleteClusterDocument(ctx context.Context, s Store, term int64, name string
 	return change(ctx, s, Write{Call: "DeleteClusterDocument", Term: term}, request, TableClusters.key(name), Tx.Delete)
 }
 
-// NextCluster returns the record to store when a cluster document is applied, and whether it changed. stored is nil for a new document.
+// NextCluster returns the record to store when a cluster document is applied, and whether it changed. The argument "stored" is nil
+// for a new document.
 func NextCluster(stored *record.Cluster, applied record.Cluster) (record.Cluster, bool) {
 	applied.Revision, applied.UpdateTS = 1, applied.CreatedTS
 	if stored == nil {
@@ -186,8 +188,9 @@ func NextCluster(stored *record.Cluster, applied record.Cluster) (record.Cluster
 	return applied, true
 }
 
-// NextSchedule returns the record to store when a schedule is applied, and whether it changed. stored is nil for a new schedule. The
-// results of past due times are kept. If the schedule gets new times or is resumed, it does not catch up on past due times.
+// NextSchedule returns the record to store when a schedule is applied, and whether it changed. The argument "stored" is nil for a
+// new schedule. The results of past due times are kept. If the schedule gets new times or is resumed, it does not catch up on past
+// due times.
 func NextSchedule(stored *record.Schedule, applied record.Schedule) (record.Schedule, bool) {
 	applied.SinceTS, applied.Revision, applied.Rev = applied.CreatedTS, 1, 1
 	applied.UpdateTS = applied.CreatedTS
@@ -219,7 +222,8 @@ func sameTimes(a, b *record.ScheduleSpec) bool {
 	return a.At == b.At && a.Cron == b.Cron && a.TimeZone == b.TimeZone
 }
 
-// NextFreeze returns the record to store when a freeze is applied, and whether it changed. stored is nil for a new freeze.
+// NextFreeze returns the record to store when a freeze is applied, and whether it changed. The argument "stored" is nil for a new
+// freeze.
 func NextFreeze(stored *record.Freeze, applied record.Freeze) (record.Freeze, bool) {
 	applied.Revision, applied.UpdateTS = 1, applied.CreatedTS
 	if stored == nil {

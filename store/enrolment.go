@@ -25,14 +25,14 @@ func Enrolment(ctx context.Context, s Store, node record.NodeKey) (*record.Enrol
 	return &found, err
 }
 
-// Replacements reads the enrolments that replaced a machine, and so invalidate older certificates. Call it after Access. A
+// Replacements reads the enrolments that replaced a machine, and so invalidate older certificates. Call it after Access(). A
 // replacement also enables its node, so in the opposite order a caller could see the node enabled but miss the replacement.
 func Replacements(ctx context.Context, s Store) ([]record.Enrolment, error) {
 	all, err := list[record.Enrolment](ctx, s, Query{Call: "Access", Table: TableEnrolments})
 	return slices.DeleteFunc(all, func(e record.Enrolment) bool { return !e.Replaces }), err
 }
 
-// readIn loads Known, Disabled and Enrolment inside a transaction.
+// readIn loads a.Known, a.Disabled and a.Enrolment inside a transaction.
 func (a *Admission) readIn(tx Tx) (err error) {
 	node := a.Node
 	if a.Known, err = find[record.Node](tx, TableNodes.key(node.Cluster, node.Node)); err != nil {
@@ -45,7 +45,7 @@ func (a *Admission) readIn(tx Tx) (err error) {
 	return err
 }
 
-// read loads Known, Disabled and Enrolment outside a transaction.
+// read loads a.Known, a.Disabled and a.Enrolment outside a transaction.
 func (a *Admission) read(ctx context.Context, from Store) error {
 	node := a.Node
 	if known, err := from.Node(ctx, node); err == nil {
@@ -64,8 +64,8 @@ func (a *Admission) read(ctx context.Context, from Store) error {
 	return err
 }
 
-// disabledTS returns when the node was last disabled, even if its machine has been replaced since. It returns nil if the node was
-// never disabled.
+// disabledTS returns the time at which the node was last disabled, even if its machine has been replaced since. It returns nil if
+// the node was never disabled.
 func (a *Admission) disabledTS() *time.Time {
 	switch {
 	case a.Disabled != nil:
@@ -87,7 +87,7 @@ func (a *Admission) taken() bool {
 	return a.Known != nil || a.Enrolment != nil && !a.Enrolment.Forgotten
 }
 
-// enrol records that the machine that presented the token is now this node.
+// enrol registers a machine as this node, after the machine has presented the token.
 func (a *Admission) enrol(tx Tx, token *record.Token, at time.Time) error {
 	before := a.Enrolment
 	if before != nil && before.TokenID == token.ID { // the same machine enrols again, so its first certificate stays valid
@@ -117,7 +117,8 @@ func (a *Admission) enable(tx Tx) error {
 	return tx.Delete(disabledKey(a.Node))
 }
 
-// ReplaceNode enables a node, and invalidates its certificates that were issued before since. The node need not exist in the store.
+// ReplaceNode enables a node, and invalidates its certificates that were issued before the given time. The node need not exist in
+// the store.
 func ReplaceNode(ctx context.Context, s Store, term int64, node record.NodeKey, since time.Time, request *record.RequestRecord) error {
 	return changeAccess(ctx, s, "EnableNode", term, request, enrolmentKey(node), func(tx Tx, _ Key) error {
 		a := Admission{Node: node}

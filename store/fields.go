@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// immutableRunFields lists, by stored name, the run fields that a commit never changes.
+// immutableRunFields lists the run fields that a commit never changes. It uses the field names in the store.
 var immutableRunFields = []string{
 	"id", "cluster", "playbook", "params", "where", "nodes", "override_freeze", "reason", "requested_by", "idempotency_key", "created_ts", "concurrency",
 	"parent",
@@ -24,7 +24,7 @@ var immutableRunIndexes = func() [][]int {
 	return indexes
 }()
 
-// KeepImmutable copies the immutable fields from stored to run.
+// KeepImmutable copies the immutable fields from the stored run to its new version.
 func KeepImmutable(run, stored *record.Run) {
 	to, from := reflect.ValueOf(run).Elem(), reflect.ValueOf(stored).Elem()
 	for _, index := range immutableRunIndexes {

@@ -23,7 +23,7 @@ func FirstFormat() []Step {
 	return []Step{
 		{Name: "events of the first version", Changes: map[string]Change{"playbook_run_events": f.event}},
 		{Name: "nodes of runs of the first version", Changes: map[string]Change{"playbook_run_agents": f.node}},
-		// Runs come last, so that a converted run always has converted nodes.
+		// Convert the runs last, so that the node records of a converted run are always converted too.
 		{Name: "runs of the first version", Changes: map[string]Change{"playbook_runs": f.run}},
 	}
 }
@@ -78,7 +78,8 @@ func (f *firstFormat) node(n record.Document) record.Document {
 	return changes
 }
 
-// convertEntry converts a node's entry for one stage, and reports whether the entry is in an open batch. last is the node's last action.
+// convertEntry converts a node's entry for one stage, and reports whether the entry is in an open batch. The argument "last" is the
+// node's last action.
 func convertEntry(e, last object) (inBatch bool) {
 	wait := func(reason record.WaitReason, since, until any) {
 		e["waiting"] = object{"for": string(reason), "since": since, "until": until, "stage": e["name"], "data": object{"step": last["step"]}}
@@ -121,7 +122,7 @@ var causes = map[any]string{
 }
 
 // nameCause replaces the plain-text reason of a state change by a cause with a code. The code comes from the causes table, or from
-// failure if its message equals the reason. nameCause returns false if the change has no reason.
+// the given failure if that has the same message. nameCause returns false if the change has no reason.
 func nameCause(change object, failure any) bool {
 	reason := text(change["reason"])
 	if reason == "" {
@@ -180,13 +181,13 @@ func (f *firstFormat) run(r record.Document) record.Document {
 }
 
 // convertStage converts a stage record. The first release used one record for all passes. If the run is in its newcomers pass, the
-// remaining work moves to a second record, which is returned as later.
+// remaining work moves to a second record, which is the second result.
 func convertStage(st object, newcomers bool, updated any) (main, later object) {
 	opened := st["state"] != string(record.StagePending) && st["state"] != string(record.StageNotReached)
 	if opened {
 		group := object{"state": string(record.GroupIdle), "batch": st["batch"]}
-		// A version that could not continue the run may have rewritten it and dropped unknown fields such as "open". Assume that the
-		// batch is open. That is safe, because an open batch without nodes closes itself.
+		// Another version may have been unable to continue the run, and may have rewritten the record without unknown fields such as
+		// "open". Assume that the batch is open. That is safe, because an open batch without nodes closes itself.
 		rewritten := st["pass_number"] != nil && st["state"] == string(record.StageRunning) && number(st["batch"]) > 0
 		switch {
 		case st["open"] == true || rewritten:

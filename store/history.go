@@ -16,12 +16,12 @@ import (
 const (
 	// StatsRuns is how many runs the statistics of a playbook cover by default.
 	StatsRuns = 50
-	// FailuresPerRun is how many failed nodes of one run the statistics count.
+	// FailuresPerRun limits how many failed nodes per run are included in the statistics.
 	FailuresPerRun = 100
-	// topFailures is how many of the most often failing steps and nodes the statistics list.
+	// topFailures limits the statistics' lists of the steps and nodes that fail most often.
 	topFailures = 10
 
-	summaryPage    = 50   // runs that are read at a time
+	summaryPage    = 50   // the number of runs to read per page
 	maxSummaries   = 1000 // the most runs that one call scans
 	maxSuggestions = 50   // the most suggestions of each kind
 	maxSuggestion  = 200  // the longest suggestion, in bytes
@@ -37,9 +37,10 @@ func SummaryPosition(run *record.RunSummary) Position {
 
 // Reader limits history to the runs that a caller may read. The zero value allows all runs.
 type Reader struct {
-	// For lets the database filter out most of the runs that the caller may not read. See RunFilter.For.
+	// For holds the caller's bindings. They let the database filter out most of the runs that the caller may not read. See
+	// RunFilter.For.
 	For []record.Binding
-	// Sees, if set, makes the final decision for each run.
+	// Sees is an optional callback that makes the final decision on whether the caller may read a run.
 	Sees func(cluster, playbook string) bool
 }
 
@@ -53,7 +54,7 @@ func (r Reader) summaries(ctx context.Context, s Store, filter RunFilter, page P
 	return runs, next, err
 }
 
-// StatsQuery selects the runs for a playbook's statistics: the newest Limit runs that have ended. Cluster is optional.
+// StatsQuery selects the runs for a playbook's statistics. It selects the newest ended runs, up to Limit. Cluster is optional.
 type StatsQuery struct {
 	Reader
 	Playbook string

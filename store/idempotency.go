@@ -9,18 +9,19 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Once is a write that takes effect once under its Idempotency-Key, however often it is sent.
+// Once describes an idempotent write. The write takes effect only once per Idempotency-Key, even if the request is repeated.
 //
-// The write stores its key and its audit entry in the same commit as its effect. A request whose key is already recorded gets the first
-// answer. If two leaders carry out the same request, the store refuses the second, which then gets the first answer too.
+// The write stores its key and its audit entry in the same commit as its effect. If the key is already recorded, the original
+// response is replayed. If two leaders execute the same request, the store refuses the second write, and that leader also replays
+// the original response.
 type Once[T any] struct {
 	Request record.Request
 	// Find reads the record of a key, as Store.IdempotencyRecord does.
 	Find func(ctx context.Context, key, digest string) (record.IdempotencyRecord, error)
-	// Replay builds the answer from the record of an earlier request.
+	// Replay builds the response from the record of an earlier request.
 	Replay func(ctx context.Context, done record.IdempotencyRecord) (T, error)
-	// Do carries the request out. It must store the record of the request in the same commit as its effect. ErrExists means that the key may
-	// have been recorded meanwhile.
+	// Do executes the request. It must store the record of the request in the same commit as its effect. ErrExists means that the
+	// key may have been recorded meanwhile.
 	Do func(ctx context.Context, request *record.RequestRecord) (T, error)
 }
 
@@ -30,8 +31,8 @@ type OpenKeys struct {
 	held map[string]chan struct{} // a channel is closed when its key is released
 }
 
-// DoOnce carries the request out, unless its key has been recorded. It first waits for other requests with the same key. If ctx ends meanwhile,
-// the error is ErrUnavailable.
+// DoOnce executes the request, unless its key has been recorded. It first waits for other requests with the same key. If ctx ends
+// meanwhile, the error is ErrUnavailable.
 func DoOnce[T any](ctx context.Context, keys *OpenKeys, w Once[T]) (T, error) {
 	release, err := keys.Lock(ctx, w.Request.Key)
 	if err != nil {
@@ -42,7 +43,7 @@ func DoOnce[T any](ctx context.Context, keys *OpenKeys, w Once[T]) (T, error) {
 	return w.once(ctx)
 }
 
-// Lock waits until no other request holds key. The caller then holds the key until it calls release.
+// Lock waits until no other request holds the key. The caller then holds the key until it calls release().
 func (k *OpenKeys) Lock(ctx context.Context, key string) (release func(), err error) {
 	if key == "" {
 		return func() {}, nil

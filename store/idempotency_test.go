@@ -16,7 +16,7 @@ type records struct {
 	mu    sync.Mutex
 	kept  map[string]record.IdempotencyRecord
 	finds int
-	err   error // the error for find to return
+	err   error // the error that find() returns
 }
 
 func (r *records) find(_ context.Context, key, digest string) (record.IdempotencyRecord, error) {
@@ -52,7 +52,7 @@ func (r *records) keep(key *record.IdempotencyRecord, answer string) error {
 	return nil
 }
 
-// write returns an idempotent write whose response is answer.
+// write returns an idempotent write that produces the given response.
 func (r *records) write(key, answer string) store.Once[string] {
 	return store.Once[string]{
 		Request: record.Request{Key: key, Digest: "digest"},

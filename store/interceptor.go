@@ -8,10 +8,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Interceptor wraps a Store, and routes every method except Maintain and Close through Call.
+// Interceptor wraps a Store, and routes every method except Maintain and Close through the Call function.
 //
-// Call receives the method's name (for List and Write, the Call field of the argument) and a function do that makes the real call.
-// Call must run do at most once. The method returns Call's error.
+// Call intercepts one method call. It receives the method's name, and a function do() that calls the wrapped store. For List and
+// Write, the name comes from Query.Call or Write.Call. Call must run do() at most once, and its error becomes the method's error.
 type Interceptor struct {
 	Store
 	Call func(ctx context.Context, method string, do func() error) error
@@ -19,7 +19,7 @@ type Interceptor struct {
 
 var _ Store = (*Interceptor)(nil)
 
-// result passes a call with one result through Call.
+// result intercepts a store method that returns one value.
 func result[T any](ctx context.Context, i *Interceptor, method string, do func() (T, error)) (value T, err error) {
 	err = i.Call(ctx, method, func() (err error) {
 		value, err = do()
@@ -28,7 +28,7 @@ func result[T any](ctx context.Context, i *Interceptor, method string, do func()
 	return value, err
 }
 
-// page passes a call that returns a page of a list through Call.
+// page intercepts a store method that returns a page and a cursor.
 func page[T any](ctx context.Context, i *Interceptor, method string, do func() ([]T, string, error)) (items []T, cursor string, err error) {
 	err = i.Call(ctx, method, func() (err error) {
 		items, cursor, err = do()

@@ -32,11 +32,11 @@ type Admission struct {
 	Enrolment *record.Enrolment
 }
 
-// refusal returns why the guest is not admitted, or nil.
+// refusal returns the reason why the machine may not join, or nil.
 func (a *Admission) refusal(at time.Time) error {
 	token := &a.Invitation
 	switch {
-	case a.Repeated && a.Disabled == nil && a.Enrolment != nil && a.Enrolment.TokenID != token.ID: // the guest was replaced
+	case a.Repeated && a.Disabled == nil && a.Enrolment != nil && a.Enrolment.TokenID != token.ID: // another machine has replaced this machine
 		return ErrNameTaken
 	case a.distrusts(token) && !(a.Repeated && a.stillGuest()):
 		return ErrDisabledNode
@@ -54,12 +54,14 @@ func (a *Admission) refusal(at time.Time) error {
 	return nil
 }
 
-// stillGuest reports whether a returning guest is still the node: no operator has disabled it, and no machine has replaced it.
+// stillGuest reports whether a machine that joined earlier is still enrolled as this node. It returns false if the node was disabled
+// or the machine was replaced.
 func (a *Admission) stillGuest() bool {
 	return (a.Disabled == nil || a.Disabled.AtJoin) && (a.Enrolment == nil || a.Enrolment.TokenID == a.Invitation.ID)
 }
 
-// admissionBy verifies an invitation and prepares the guest's Admission. If the invitation names a node, that name overrides the guest's.
+// admissionBy verifies an invitation and prepares the joining machine's Admission. If the invitation names a node, that name
+// overrides the name that the machine asked for.
 func admissionBy(token record.Token, hash string, guest record.Guest) (Admission, error) {
 	if token.Kind != record.TokenInvite || token.Hash != hash {
 		return Admission{}, ErrNotFound
@@ -73,7 +75,7 @@ func admissionBy(token record.Token, hash string, guest record.Guest) (Admission
 }
 
 // CheckInvitation is a dry run of Join. It returns ErrNotFound if no invitation has this id and hash. If the invitation refuses the
-// guest, for example with ErrExpired, the Admission is returned along with the error.
+// machine, for example with ErrExpired, the Admission is returned along with the error.
 func CheckInvitation(ctx context.Context, s Store, id, hash string, guest record.Guest, at time.Time) (Admission, error) {
 	token, err := named[record.Token](ctx, s, "Tokens", TableTokens, id)
 	if err != nil {
@@ -89,8 +91,9 @@ func CheckInvitation(ctx context.Context, s Store, id, hash string, guest record
 	return a, a.refusal(at)
 }
 
-// Join admits a guest, and returns the same errors as CheckInvitation. Joining again does not count against the invitation's limit.
-// The node is enabled, unless foreign returns a reason to disable it. foreign may be called more than once.
+// Join admits a machine that presents an invitation, and returns the same errors as CheckInvitation. Joining again does not count
+// against the invitation's limit. The node is enabled, unless the foreign() callback returns a reason to disable it. The callback
+// may be called more than once.
 func Join(ctx context.Context, s Store, term int64, id, hash string, guest record.Guest, at time.Time, foreign func(*Admission) string,
 	request *record.RequestRecord) (a Admission, err error) {
 	at = record.Time(at)
@@ -125,7 +128,7 @@ func Join(ctx context.Context, s Store, term int64, id, hash string, guest recor
 	return a, err
 }
 
-// disableIf disables the node if there is a reason, and else enables it.
+// disableIf disables the node if a reason is given. Otherwise it enables the node.
 func (a *Admission) disableIf(tx Tx, reason string, at time.Time) (disabled bool, err error) {
 	if reason == "" {
 		return false, a.enable(tx)

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// MaxTermRaise limits how far a floor may raise the term at once. After a store is restored from a backup, agents have seen
-	// later terms than the store. Terms grow by one per election, so that gap is well within the limit. The agents' own limit,
-	// agent.MaxTermJump, is higher.
+	// MaxTermRaise limits how far the floor argument of BeginTerm may raise the term at once. After a store is restored from a
+	// backup, agents have seen later terms than the store. Terms grow by one per election, so that gap is well within the limit. The
+	// agents' own limit, agent.MaxTermJump, is higher.
 	MaxTermRaise = 1 << 16
 	// MaxTerm is the largest term allowed. Every JSON parser can represent integers up to this value exactly.
 	MaxTerm = 1 << 53
@@ -19,7 +19,7 @@ const (
 // ErrTermOutOfRange means that the term would jump by more than MaxTermRaise, or would exceed MaxTerm.
 var ErrTermOutOfRange = errors.New("the term is out of range")
 
-// NextTerm returns the term that follows latest and is greater than floor.
+// NextTerm returns the next term, which is greater than both the latest term and the given floor.
 func NextTerm(latest record.Term, floor int64) (int64, error) {
 	switch {
 	case latest.Term < 0 || latest.Term >= MaxTerm:

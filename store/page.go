@@ -21,7 +21,7 @@ type Position struct {
 	More string `json:"m,omitempty"`
 }
 
-// ParseCursor reads a cursor of list; ok is false for the first page.
+// ParseCursor decodes a cursor for the named list. The result ok is false for the first page, which has no cursor.
 func ParseCursor(list, cursor string) (after Position, ok bool, err error) {
 	if cursor == "" {
 		return Position{}, false, nil

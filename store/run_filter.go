@@ -20,7 +20,7 @@ type RunFilter struct {
 	NoChildren bool
 	// Unknown selects the runs with a node that is UNKNOWN, or with an unsettled action.
 	Unknown bool
-	// For selects the runs whose cluster and playbook match one of these bindings.
+	// For is a list of bindings. It selects the runs whose cluster and playbook match one of these bindings.
 	For []record.Binding
 	// Since (inclusive) and Until (exclusive) limit the creation time of the runs.
 	Since, Until time.Time
@@ -32,9 +32,10 @@ type RunFilter struct {
 	// Every word in Words must occur in the run's playbook, cluster, reason or requested_by, or be a prefix of its id. See IDPrefix.
 	Words []string
 
-	// Scan limits how many runs the store examines for one page, because substring searches cannot use an index. 0 means no limit.
-	// Only runs that match Cluster, Playbook, the times and the cursor count. The store examines the newest Scan of them, plus any
-	// runs created in the same millisecond as the last. If runs remain, the page has a cursor even if it is short or empty.
+	// Scan limits how many runs the store examines for one page, because substring searches cannot use an index. 0 means no limit. A
+	// run counts towards the limit only if it matches Cluster, Playbook, the time range and the cursor. The store examines the
+	// newest runs first, and exceeds the limit only for runs created in the same millisecond as the last examined run. If runs
+	// remain, the page has a cursor even if it is short or empty.
 	Scan int
 }
 
@@ -50,7 +51,7 @@ func IDPrefix(word string) (string, bool) {
 // HasText reports whether the filter needs a substring search.
 func (f *RunFilter) HasText() bool { return f.RequestedBy != "" || f.Reason != "" || len(f.Words) > 0 }
 
-// Matches reports whether the filter selects a run. It ignores For and Scan.
+// Matches reports whether the filter selects a run. It ignores the fields For and Scan.
 func (f *RunFilter) Matches(run *record.Run) bool {
 	lacks := func(word string) bool {
 		prefix, ok := IDPrefix(word)
@@ -70,7 +71,7 @@ func (f *RunFilter) Matches(run *record.Run) bool {
 		!slices.ContainsFunc(f.Words, lacks)
 }
 
-// anyContains reports whether any of the texts contains part, ignoring case.
+// anyContains reports whether any of the texts contains the substring, ignoring case.
 func anyContains(part string, texts ...string) bool {
 	fold := func(text string) string { return strings.Map(func(r rune) rune { return slices.Min(Cases(r)) }, text) }
 	return slices.ContainsFunc(texts, func(text string) bool { return part == "" || strings.Contains(fold(text), fold(part)) })

@@ -4,9 +4,10 @@
 // Every write of a leader to a run is fenced by the leader's term. If a later term has begun or has claimed the run, the store
 // refuses the write with ErrStaleTerm. Claim, Term and OpenRuns always return current data. Other reads may be stale.
 //
-// Several replicas need MongoDB, which survives the loss of a machine and has transactions and change streams. SQLite needs no
-// server, and is for a single replica and for tests. etcd is not made for the megabytes of a large run. There is no third store
-// because each one is costly: it must pass tests/storetest, and the rest of the code may use only features that all stores have.
+// An installation with several replicas needs MongoDB, which survives the loss of a machine and has transactions and change streams.
+// SQLite needs no server, and is for a single replica and for tests. etcd is unsuitable, because a large run takes megabytes. There
+// is no third store because each one is costly: it must pass tests/storetest, and the rest of the code may use only features that
+// all stores have.
 package store
 
 import (
@@ -18,7 +19,7 @@ import (
 )
 
 var (
-	// ErrStaleTerm means that a later term has begun: stop leading.
+	// ErrStaleTerm means that a later term has begun. The caller must stop acting as the leader.
 	ErrStaleTerm = errors.New("a later term has begun")
 	// ErrConflict means that the record has changed since the writer read it. Claim the run and read it again.
 	ErrConflict = errors.New("the record has changed")
@@ -26,9 +27,9 @@ var (
 	ErrNotFound = errors.New("not found")
 	// ErrExists means that the record exists already.
 	ErrExists = errors.New("already exists")
-	// ErrUnavailable means that the store could not be reached or did not answer in time: a write may have been applied.
+	// ErrUnavailable means that the store could not be reached or did not answer in time. A write may still have been applied.
 	ErrUnavailable = errors.New("the primary store cannot be reached")
-	// ErrUnusable means that the store cannot be used by this program, or is not set up for it: the message says what to do.
+	// ErrUnusable means that the store cannot be used by this program, or is not set up for it. The message says what to do.
 	ErrUnusable = errors.New("the primary store cannot be used")
 	// ErrNotStorable means that a record is too large, is nested too deeply, or contains a value that the database cannot hold.
 	// Retrying does not help. If the store knows which record is at fault, the error is a RecordError.
@@ -57,18 +58,19 @@ type Store interface {
 	// only if the store has no TTL yet or Config.SetFinishedTTL is set. Init is idempotent. It returns ErrUnusable if the store has
 	// a newer schema.
 	Init(ctx context.Context) error
-	// Maintain runs the store's background work until ctx ends. It feeds Follow, and deletes expired records if the database does not.
+	// Maintain runs the store's background work until ctx ends. It notifies Follow calls of new events, and deletes expired records
+	// if the database does not do so itself.
 	Maintain(ctx context.Context) error
-	// Close frees everything. Calls in progress may return ErrUnavailable.
+	// Close releases all resources. Calls in progress may return ErrUnavailable.
 	Close() error
 
 	// Ping checks that the store responds, without writing. It returns ErrNotFound before Init. Like Term, it returns ErrUnusable if
 	// the store has a newer schema.
 	Ping(ctx context.Context) error
-	// Term reads the terms record, linearizably. ErrNotFound before Init.
+	// Term reads the terms record with a linearizable read. It returns ErrNotFound if Init has not run yet.
 	Term(ctx context.Context) (record.Term, error)
-	// BeginTerm begins and returns a term that is greater than floor and than every earlier term. See NextTerm for its errors. It
-	// aborts any transaction that an earlier leader left open and that could block the new leader.
+	// BeginTerm begins and returns a term that is greater than the given floor and than every earlier term. See NextTerm for its
+	// errors. It aborts any transaction that an earlier leader left open and that could block the new leader.
 	//
 	// If the result has Upgrading set, records may still be in the first release's format or in the previous schema. The caller must
 	// then call Upgrade with the result's schema before it reads any run.
@@ -79,18 +81,18 @@ type Store interface {
 	// complete, so the next leader first finishes an interrupted upgrade. Upgrade returns ErrStaleTerm if term is not the latest.
 	Upgrade(ctx context.Context, term int64, schema int) (record.Term, error)
 
-	// IdempotencyRecord reads the record of an idempotency key. ErrNotFound if there is none; ErrKeyReused if its
-	// digest differs.
+	// IdempotencyRecord reads the record of an idempotency key. It returns ErrNotFound if there is no record, and ErrKeyReused if
+	// the recorded digest differs.
 	IdempotencyRecord(ctx context.Context, key, digest string) (record.IdempotencyRecord, error)
 
-	// Playbook reads a revision; 0 is the latest.
+	// Playbook reads one revision of a playbook. Revision 0 selects the latest.
 	Playbook(ctx context.Context, name string, revision int64) (record.Playbook, error)
 	// Playbooks pages through the latest revision of every playbook, sorted by name.
 	Playbooks(ctx context.Context, page Page) ([]record.Playbook, string, error)
 	// Revisions pages through the revisions of a playbook, newest first.
 	Revisions(ctx context.Context, name string, page Page) ([]record.Playbook, string, error)
 
-	// List passes every record that the query selects to the callback.
+	// List calls the callback for every record that matches the query.
 	List(ctx context.Context, query Query, each func(Decode) error) error
 	// Write runs a transaction over tables. It returns ErrStaleTerm if a later term has begun. write.Do never runs after Write has
 	// returned.
@@ -103,16 +105,16 @@ type Store interface {
 	// returns ErrExists if the digest is the same (see IdempotencyRecord), and ErrKeyReused if it differs. A duplicate audit entry
 	// ID also fails the whole write with ErrExists.
 	Create(ctx context.Context, term int64, create record.Commit) error
-	// Claim takes over a run for term, so that commits from earlier terms are refused from then on. It returns a consistent snapshot
-	// of the run and its node records, sorted by node name. It increments Run.Rev and keeps Run.CommitID. A term may claim a run
-	// more than once. Claim returns ErrStaleTerm if a later term has claimed the run.
+	// Claim takes over a run for the given term, so that commits from earlier terms are refused from then on. It returns a
+	// consistent snapshot of the run and its node records, sorted by node name. It increments Run.Rev and keeps Run.CommitID. A term
+	// may claim a run more than once. Claim returns ErrStaleTerm if a later term has claimed the run.
 	Claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error)
-	// Commit applies a commit at most once. The stored run must have the revision commit.Run.Rev-1, the CommitID commit.After, and
-	// this term.
+	// Commit applies a commit at most once. The stored run must belong to this term, its Rev must be commit.Run.Rev-1, and its
+	// CommitID must be commit.After.
 	//
-	// Commit returns ErrStaleTerm if a later term has claimed the run or, with commit.Fence, has merely begun. It returns
-	// ErrConflict if the run has changed in another way, and ErrNotFound if the run does not exist. After ErrUnavailable the commit
-	// may have been applied, so retry the same commit.
+	// Commit returns ErrStaleTerm if a later term has claimed the run. If commit.Fence is set, it does so as soon as a later term
+	// has begun. Commit returns ErrConflict if the run has changed in another way, and ErrNotFound if the run does not exist. After
+	// ErrUnavailable the commit may have been applied, so retry the same commit.
 	//
 	// Every commit resets Run.Stamped to false. A commit that reopens a finished run (FinishTS is nil again) also removes the
 	// finish_ts values that StampFinished set, in the same write. So no record of an open run can expire.
@@ -131,59 +133,61 @@ type Store interface {
 	OpenRuns(ctx context.Context) ([]record.Run, error)
 	// Run reads a whole run. Like the methods below, it returns ErrNotFound if the run does not exist.
 	Run(ctx context.Context, runID string) (record.Run, error)
-	// Runs pages through run heads (without Playbook.Spec), newest first: by created_ts, then by id.
+	// Runs pages through runs, and omits their Playbook.Spec. It sorts newest first, by created_ts and then by id.
 	Runs(ctx context.Context, filter RunFilter, page Page) ([]record.Run, string, error)
-	// RunSummaries pages through the summaries of runs, in the order of Runs. Its cursors hold a SummaryPosition. It ignores filter.Scan.
+	// RunSummaries pages through the summaries of runs, in the same order as Runs(). Its cursors hold a SummaryPosition. It ignores
+	// filter.Scan.
 	RunSummaries(ctx context.Context, filter RunFilter, page Page) ([]record.RunSummary, string, error)
-	// NodeFailures reads the FirstFailure of at most limit nodes of a run, sorted by node name. It uses an index, so its cost does
-	// not depend on the size of the run. The result is empty if the run does not exist.
+	// NodeFailures reads the FirstFailure of each failed node in a run, up to the limit and sorted by node name. It uses an index,
+	// so its cost does not depend on the size of the run. The result is empty if the run does not exist.
 	NodeFailures(ctx context.Context, runID string, limit int) ([]record.NodeFailure, error)
 	// NodeInRuns reads a node's records from the given runs, in any order. It skips runs that lack the node or do not exist.
 	NodeInRuns(ctx context.Context, node string, runIDs []string) ([]record.RunNode, error)
 	RunNode(ctx context.Context, runID, node string) (record.RunNode, error)
-	// RunNodes pages through a run's node records by node name. ErrNotFound if there is no such run.
+	// RunNodes pages through a run's node records by node name. It returns ErrNotFound if there is no such run.
 	RunNodes(ctx context.Context, runID string, states []record.NodeState, page Page) ([]record.RunNode, string, error)
 	// RunNodeHeads reads a summary of every node of a run, sorted by node name. Each record has only Node, State and Stages. Each
 	// stage has only Name, Pass, PassNumber, Group, Batch and State. It returns ErrNotFound if there is no such run.
 	RunNodeHeads(ctx context.Context, runID string) ([]record.RunNode, error)
-	// Events reads a run's events whose Seq is greater than after, in order. A limit of 0 means no limit. It returns ErrNotFound if
+	// Events reads a run's events after the given sequence number, in order. A limit of 0 means no limit. It returns ErrNotFound if
 	// there is no such run.
 	Events(ctx context.Context, runID string, after int64, limit int) ([]record.Event, error)
-	// Follow streams a run's events whose Seq is greater than after. It passes them to deliver as they are committed: in order,
-	// exactly once, and never as an empty slice. It returns nil when ctx ends, deliver's error if deliver fails, and ErrNotFound if
-	// there is no such run. Follow works on every replica while Maintain runs.
+	// Follow streams a run's events after the given sequence number. It passes them to deliver() as they are committed: in order,
+	// exactly once, and never as an empty slice. It returns nil when ctx ends, the callback's error if deliver() fails, and
+	// ErrNotFound if there is no such run. Follow works on every replica while Maintain runs.
 	Follow(ctx context.Context, runID string, after int64, deliver func([]record.Event) error) error
 
-	// Delivery reads the record of a run's events that have not been sent to a hook. It returns ErrNotFound if there are none. The
-	// record expires with the run.
+	// Delivery reads the delivery record for a run and a hook, which tracks the unsent events. It returns ErrNotFound if there are
+	// no such events. The record expires with the run.
 	Delivery(ctx context.Context, runID, hook string) (record.Delivery, error)
 	// Deliveries pages through the deliveries of a hook, sorted by run and hook. An empty hook means all hooks.
 	Deliveries(ctx context.Context, hook string, page Page) ([]record.Delivery, string, error)
-	// SaveDelivery replaces a delivery if the stored Rev is delivery.Rev-1, and returns the new record. It keeps the stored Until,
-	// which only commits change, and deletes a delivery that has no events left. It is fenced like SaveNodes. It returns ErrConflict
-	// for any other Rev, and ErrNotFound if the delivery does not exist. request may be nil.
+	// SaveDelivery replaces a delivery if the stored Rev is delivery.Rev-1, and returns the new record. It preserves the stored
+	// Until field, because only a commit may change that field. It deletes a delivery that has no events left. It is fenced like
+	// SaveNodes. It returns ErrConflict for any other Rev, and ErrNotFound if the delivery does not exist. The request argument may
+	// be nil.
 	SaveDelivery(ctx context.Context, term int64, delivery record.Delivery, request *record.RequestRecord) (record.Delivery, error)
 
-	// SaveNodes inserts or replaces nodes. It checks that term is the latest, but does not write to the terms record.
+	// SaveNodes inserts or replaces nodes. It checks that the given term is the latest, but does not write to the terms record.
 	SaveNodes(ctx context.Context, term int64, nodes []record.Node) error
 	Node(ctx context.Context, key record.NodeKey) (record.Node, error)
-	// Nodes pages through nodes by cluster and node; an empty cluster means all.
+	// Nodes pages through nodes, sorted by cluster and node name. An empty cluster selects all clusters.
 	Nodes(ctx context.Context, cluster string, page Page) ([]record.Node, string, error)
 	// Clusters returns the node counts of each cluster, sorted by name.
 	Clusters(ctx context.Context) ([]Cluster, error)
-	// FindNodes searches all clusters, and returns at most limit nodes. The shortest names come first, because they are the closest
-	// matches. Ties are sorted by name and cluster.
+	// FindNodes searches all clusters, and returns the matching nodes up to the limit. The shortest names come first, because they
+	// are the closest matches. Ties are sorted by name and cluster.
 	FindNodes(ctx context.Context, search NodeSearch, limit int) ([]NodeHead, error)
 
 	// SaveAudit stores the audit entries of requests that wrote nothing else. It is idempotent and not fenced.
 	SaveAudit(ctx context.Context, entries []record.AuditEntry) error
-	// AuditEntries pages through the audit, newest first: by ts, then by id.
+	// AuditEntries pages through the audit log. It sorts newest first, by ts and then by id.
 	AuditEntries(ctx context.Context, filter AuditFilter, page Page) ([]record.AuditEntry, string, error)
 
 	// AccessRevision reads a counter that grows whenever tokens, bindings or disabled nodes change.
 	AccessRevision(ctx context.Context) (int64, error)
-	// TouchTokens records when tokens were last used, by id, unless a later time is recorded. It is not fenced, and ignores tokens that do
-	// not exist.
+	// TouchTokens records the time at which each token was last used, unless a later time is already stored. It is not fenced, and
+	// ignores tokens that do not exist.
 	TouchTokens(ctx context.Context, used map[string]time.Time) error
 }
 
@@ -198,7 +202,7 @@ type Cluster struct {
 	Disabled       int    `json:"disabled,omitempty"`
 }
 
-// AuditFilter selects entries of the audit; empty fields select all.
+// AuditFilter selects audit log entries. An empty field matches every entry.
 type AuditFilter struct {
 	Caller    string // the caller's name, or the user on whose behalf it called
 	Operation string

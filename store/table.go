@@ -10,7 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Table names a collection that the database treats as plain key-value records. The functions of this package enforce its rules.
+// Table names a collection that the database treats as plain key-value records. The functions of this package enforce the rules for
+// these records.
 type Table string
 
 // The tables have the same names in every database.
@@ -37,19 +38,20 @@ func (t Table) key(parts ...string) Key { return Key{t, parts} }
 type Query struct {
 	Call         string // names the read in metrics
 	Table        Table
-	Name, After  string     // Name selects one key, and After all greater keys; only for single-part keys
+	Name, After  string     // Name selects one key, and After selects all greater keys; both need single-part keys
 	ExpiresAfter *time.Time // only for tokens
 	Limit        int
 }
 
-// Decode reads one record into a pointer to its type.
+// Decode unmarshals one record. Pass a pointer to a value of the record's type.
 type Decode func(into any) error
 
 // Write is one transaction over tables.
 type Write struct {
 	Call string // names the write in metrics
 	Term int64
-	// Do may be retried, and each attempt starts without the writes of earlier attempts. If Do returns an error, nothing is written.
+	// Do is the body of the transaction. It may be retried, and each attempt starts without the writes of earlier attempts. If Do
+	// returns an error, nothing is written.
 	Do func(tx Tx) error
 	// Shared says that the write is small and rarely refused, so that it may share a transaction with others.
 	Shared bool
@@ -62,7 +64,7 @@ type Tx interface {
 	Get(key Key, into any) error
 	Put(key Key, value any) error
 	Delete(key Key) error
-	// LatestPlaybook reads the latest revision of a name, or returns ErrNotFound. AddPlaybook inserts a revision.
+	// LatestPlaybook reads the latest revision of a playbook, or returns ErrNotFound. AddPlaybook inserts a revision.
 	LatestPlaybook(name string) (record.Playbook, error)
 	AddPlaybook(playbook record.Playbook) error
 	// SetPlaybookText replaces the text of a revision that exists.

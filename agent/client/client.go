@@ -31,16 +31,16 @@ import (
 
 // Config says how to connect to agents. The zero value is valid.
 type Config struct {
-	// DialTimeout bounds connecting; 5 s by default. The caller's context bounds everything else.
+	// DialTimeout is the timeout for opening a connection, 5 s by default. All other timeouts come from the caller's context.
 	DialTimeout time.Duration
-	// IdlePerHost is how many idle connections are kept to one host and port, which may serve many agents; 256 by default.
+	// IdlePerHost limits the idle connections to one host and port. Many agents may share that address. The default is 256.
 	IdlePerHost int
 	// PerHost limits the connections to one host and port, or is 0 for no limit. Each long-polling Get occupies a connection.
 	PerHost int
 	// Agents limits the number of agents whose connections are kept open. A TLS connection takes about 40 KiB. The default is
 	// 10,000, or half the file descriptor limit if that is lower. Requests to further agents each open a new connection.
 	Agents int
-	// IdleTimeout is how long a connection is kept idle; 90 s by default.
+	// IdleTimeout is how long an idle connection stays open. The default is 90 s.
 	IdleTimeout time.Duration
 	// TLS verifies that an agent belongs to the expected node. If it is nil, agents are not authenticated.
 	TLS *transport.Credentials
@@ -59,7 +59,7 @@ type Client struct {
 	refuse  func(cluster, node string) error
 }
 
-// New makes a client. It connects to nothing yet.
+// New returns a client. It does not open any connection yet.
 func New(cfg Config) *Client {
 	if cfg.DialTimeout <= 0 {
 		cfg.DialTimeout = 5 * time.Second
@@ -81,13 +81,13 @@ func New(cfg Config) *Client {
 	return &Client{http: client}
 }
 
-// Through returns a client that shares c's connections, and uses tunnels to reach agents without a port. tunnels must return
-// wire.ErrNotSent if no part of a request was sent.
+// Through returns a client that shares c's connections, and uses the tunnels argument to reach agents without a port. That transport
+// must return wire.ErrNotSent if no part of a request was sent.
 func (c *Client) Through(tunnels http.RoundTripper) *Client {
 	return &Client{http: c.http, tunnels: tunnels, refuse: c.refuse}
 }
 
-// Refusing returns a client that shares c's connections, and calls refuse before each request. If refuse returns an error, the
+// Refusing returns a client that shares c's connections, and calls refuse() before each request. If refuse() returns an error, the
 // request fails with that error and wire.ErrNotSent.
 func (c *Client) Refusing(refuse func(cluster, node string) error) *Client {
 	return &Client{http: c.http, tunnels: c.tunnels, refuse: refuse}
@@ -96,8 +96,8 @@ func (c *Client) Refusing(refuse func(cluster, node string) error) *Client {
 // Close drops the idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Post sends an action to an agent. A nil error means that the agent has accepted it. If the action ends within wait, Post returns
-// the finished action. Otherwise, or if the agent does not support waiting, the returned action has no phase.
+// Post sends an action to an agent. A nil error means that the agent has accepted it. If the action ends within the wait duration,
+// Post returns the finished action. Otherwise, or if the agent does not support waiting, the returned action has no phase.
 func (c *Client) Post(ctx context.Context, agent wire.Agent, action wire.ActionRequest, wait time.Duration) (wire.Action, error) {
 	var answer wire.Action
 	err := c.do(ctx, agent, http.MethodPost, []string{"action"}, waitQuery(wait), action, &answer)
@@ -108,8 +108,8 @@ func (c *Client) Post(ctx context.Context, agent wire.Agent, action wire.ActionR
 	return answer, err
 }
 
-// Get reads the state of an action. It blocks until the action ends, but no longer than wait. An agent that does not support waiting
-// responds immediately.
+// Get reads the state of an action. It blocks until the action ends or the wait duration has passed. An agent that does not support
+// waiting responds immediately.
 func (c *Client) Get(ctx context.Context, agent wire.Agent, id string, wait time.Duration) (wire.Action, error) {
 	var action wire.Action
 	err := c.do(ctx, agent, http.MethodGet, []string{"action", id}, waitQuery(wait), nil, &action)
@@ -245,7 +245,7 @@ func (c *Client) send(agent wire.Agent, request *http.Request) (*http.Response, 
 		}
 		return c.tunnels.RoundTrip(request)
 	}
-	// Nothing is sent before there is a connection.
+	// Track whether a connection was established. Without a connection, no part of the request can have been sent.
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	response, err := c.http.Do(request.WithContext(httptrace.WithClientTrace(request.Context(), trace)))
@@ -253,7 +253,7 @@ func (c *Client) send(agent wire.Agent, request *http.Request) (*http.Response, 
 		return response, nil
 	}
 	if wrapped := new(url.Error); errors.As(err, &wrapped) {
-		err = wrapped.Err // without the method and the URL, which the caller adds
+		err = wrapped.Err // drop the method and the URL, because the caller adds them
 	}
 	if transport.IsNoDescriptors(err) {
 		c.http.CloseIdleConnections() // free descriptors for the next requests

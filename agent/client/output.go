@@ -29,8 +29,8 @@ const (
 
 var errSilent = fmt.Errorf("the agent has sent nothing for %s", outputSilence)
 
-// Output passes the lines of an action's output to deliver, in order. It returns nil after the last line, and an error if deliver
-// fails or ctx ends. There is no overall timeout, and deliver may block.
+// Output calls deliver() for each line of an action's output, in order. It returns nil after the last line, and an error if
+// deliver() fails or ctx ends. There is no overall timeout, and deliver() may block.
 //
 // The agent may respond with wire.ErrNotFound, wire.ErrNoOutput or wire.ErrOutputGone. After any other error, call Output again with
 // the offset that was reached.
@@ -54,7 +54,7 @@ func (c *Client) Output(ctx context.Context, agent wire.Agent, id string, reques
 		silence.Stop()
 		line, err := parseOutputLine(lines.Bytes(), offset)
 		if err != nil {
-			return failed(cmp.Or(lines.Err(), err)) // a connection that broke leaves half a line
+			return failed(cmp.Or(lines.Err(), err)) // a broken connection can leave an incomplete line
 		}
 		if err := deliver(line); err != nil || line.Last {
 			return err
@@ -104,7 +104,7 @@ func (c *Client) openOutput(ctx context.Context, agent wire.Agent, path []string
 	return nil, err
 }
 
-// parseOutputLine decodes a line that must not begin before offset.
+// parseOutputLine decodes a line, and rejects it if its text begins before the given offset.
 func parseOutputLine(raw []byte, offset int64) (line wire.OutputLine, err error) {
 	switch err := json.Unmarshal(raw, &line); {
 	case err != nil:

@@ -142,8 +142,8 @@ func (w *work) handOver(ctx context.Context) error {
 	return nil
 }
 
-// leaveForHold prepares the datastore for a stop that the holder will perform. The work that follows a stop waits until rejoin,
-// because the holder may stop the datastore more than once.
+// leaveForHold prepares the datastore for a hold, in which a person or another tool stops it. The post-stop work is deferred until
+// the rejoin action, because the holder may stop the datastore more than once.
 func (w *work) leaveForHold(ctx context.Context) error {
 	if _, err := w.leave(ctx); err != nil {
 		return err
@@ -153,7 +153,7 @@ func (w *work) leaveForHold(ctx context.Context) error {
 	})
 }
 
-// rejoin ends a hold, so that later status checks do the work that follows a stop. It marks that work as pending again, because the
+// rejoin ends a hold, so that later status checks complete the post-stop work. It marks that work as pending again, because the
 // agent may have lost the file that leaveForHold wrote.
 func (w *work) rejoin(context.Context) error {
 	return w.pending.change(func(p *pendingWork) {

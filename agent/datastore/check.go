@@ -17,8 +17,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Check prints what the driver sees, whether it reaches its peers, and the rights that it needs. It changes nothing.
-// It returns an error if the built-in actions could not work.
+// Check prints the server's status, whether the other members are reachable, and the privileges that the driver needs. Check changes
+// nothing. It returns an error if the built-in actions could not work.
 func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	line := func(name, value string) {
@@ -60,7 +60,7 @@ func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
 // CheckReboot returns why the built-in reboot would be refused on this machine, even if the config file does not allow reboots.
 // A holder that reboots the machine itself needs this check, because the agent reports caveats only for allowed actions.
 func (d *Datastore) CheckReboot(ctx context.Context) error {
-	status, _ := d.server.check(ctx) // a server that does not answer may need the reboot
+	status, _ := d.server.check(ctx) // ignore the error, because an unresponsive server may be the reason for the reboot
 	file := d.file
 	file.Allow = []string{"reboot"}
 	var problems []error

@@ -13,12 +13,12 @@ import (
 
 // credentials reads the passwords and certificates of a driver, and notices when they change.
 type credentials struct {
-	passwords map[string]func() (string, error) // by key below datastore
+	passwords map[string]func() (string, error) // keyed by their config key in the datastore section
 	tls       *config.DatastoreTLS
-	last      *credentialsState // nil before the first successful fill
+	last      *credentialsState // nil until fill() first succeeds
 }
 
-// credentialsState is compared between two calls of fill to detect a change.
+// credentialsState is a snapshot of the credentials. fill() compares two snapshots to detect a change.
 type credentialsState struct {
 	passwords map[string]string
 	tlsFiles  string // the sizes and modification times of the TLS files
@@ -34,7 +34,7 @@ func newCredentials(c Config) *credentials {
 	return r
 }
 
-// forget makes the next call of fill report a change.
+// forget makes the next fill() call report a change.
 func (r *credentials) forget() { r.last = nil }
 
 // fill reads the credentials into c, and reports whether they have changed. After an error, c is unchanged.
@@ -65,7 +65,7 @@ func (r *credentials) fill(c *driver.Config) (changed bool, err error) {
 		return false, fmt.Errorf("datastore.tls cannot be used: %w", err)
 	}
 	c.TLS = secure
-	c.Keys = maps.Clone(c.Keys) // the open driver still has the old map
+	c.Keys = maps.Clone(c.Keys) // copy the map, because the open driver still uses it
 	for key, password := range now.passwords {
 		if key == "password" {
 			c.Password = password

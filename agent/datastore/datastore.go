@@ -53,8 +53,8 @@ type Datastore struct {
 	pending      *pendingFile
 	probe        atomic.Pointer[func(context.Context) (agent.Info, error)] // see Config.Probe
 
-	// acting is held by a built-in action that may add pending work, and by a status check that completes pending work.
-	// It is taken before all other locks.
+	// acting is the lock for pending work. A built-in action holds it while it may add work, and a status check holds it while it
+	// completes work. Take it before all other locks.
 	acting sync.Mutex
 	// failure is set if the last attempt of after_start failed.
 	failure atomic.Pointer[failure]

@@ -24,7 +24,7 @@ var kinds = []driver.Kind{
 	service.Kind,
 }
 
-// Errors that Try returns only with the driver redis.
+// Try returns these errors only for the Redis driver.
 var (
 	ErrNoSentinel = redis.ErrNoSentinel
 	ErrSentinel   = redis.ErrSentinel

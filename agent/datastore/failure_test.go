@@ -114,7 +114,7 @@ func (n *node) run(kind, args string) (end wire.State, ran string) {
 	return action.State, n.read("ran")
 }
 
-// facts returns what the agent would report of the node.
+// facts returns the node facts that the agent would report.
 func (n *node) facts() agent.Info {
 	info, _ := n.store.Probe(n.t.Context()) // an error also shows in the facts
 	return info

@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Found is a server on this machine for which there is a driver.
+// Found describes a server on this machine that one of the drivers supports.
 type Found struct {
 	Driver  string
 	Address string   // the address that the driver most likely needs
@@ -68,14 +68,15 @@ var (
 	ErrUnsupported = errors.New("the agent cannot work with this")
 )
 
-// Trial describes a datastore as Try found it.
+// Trial is the result of Try. It describes the inspected datastore.
 type Trial struct {
 	Product string
 	Marks   []string
-	// Alone is true if the server is a primary without other members, and the config file does not set the option shard.
+	// Alone is true if the server is a primary without other members, and the config file does not set the "shard" option.
 	Alone bool
 	// Unit is the systemd service that has the server as its main process. Packages are the Debian packages that provide the server.
-	// Both are empty if unknown. Packages is empty but not nil if the machine has dpkg and the server was installed without it.
+	// Both are empty if unknown. If the machine has dpkg but the server does not come from a package, Packages is an empty, non-nil
+	// slice.
 	Unit     string
 	Packages []string
 	// Restarts is true if the driver needs neither a unit nor a command for a restart.
@@ -119,7 +120,7 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 		}
 		t.Warnings = append(t.Warnings, caveat.Message)
 	}
-	own, _ := machine.Listener(d.file.Address) // if there is a manager, this is its process and differs from status.PID
+	own, _ := machine.Listener(d.file.Address) // with a manager such as Patroni, this is the manager's PID and not status.PID
 	t.Unit, t.Packages = d.unitOf(ctx, own), d.apt.Family(ctx, programOf(own), programOf(status.PID))
 	return t, nil
 }

@@ -10,15 +10,16 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// keepMark is how long a node keeps reporting a mark that its driver no longer returns. Some marks change at a failover or a
-// restart, and the agents of the members notice the change at different times.
+// keepMark is how long a node keeps reporting a mark that its driver no longer returns. A mark is a value that identifies the
+// datastore, such as a replication ID. Some marks change at a failover or a restart, and the agents of the members notice the change
+// at different times.
 const keepMark = 10 * time.Minute
 
-// recentMarks has the time at which each mark was last seen.
+// recentMarks maps each mark (see driver.Facts.Marks) to the time at which it was last seen.
 type recentMarks map[string]time.Time
 
-// with records the marks of a status check, and returns them together with the other recent marks, sorted. It returns nil if the
-// status check found no marks.
+// with records the marks (datastore identifiers) from a status check, and returns all recently seen marks, sorted. It returns nil if
+// this status check found no marks.
 func (r recentMarks) with(marks []string, now time.Time) []string {
 	marks = slices.DeleteFunc(marks, func(mark string) bool { return mark == "" })
 	if len(marks) == 0 {
@@ -36,7 +37,7 @@ func (r recentMarks) with(marks []string, now time.Time) []string {
 	return slices.Sorted(maps.Keys(r))
 }
 
-// neighbours returns up to record.MaxMembers members that follow self in ID order, wrapping around at the end. In a large
+// neighbours returns up to record.MaxMembers members that follow this member in ID order, wrapping around at the end. In a large
 // datastore each node thus reports different members, and together the nodes report all members.
 func neighbours(self string, members []record.Member) []record.Member {
 	others := slices.DeleteFunc(slices.Clone(members), func(m record.Member) bool { return m.ID == self || m.ID == "" })

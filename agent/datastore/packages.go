@@ -30,7 +30,8 @@ func (w *work) planUpgrade(ctx context.Context) (apt.Plan, error) {
 	return w.apt.PlanUpgrade(ctx, w.file.Packages, w.args.Version, w.args.Versions)
 }
 
-// prepareUpgrade downloads what an upgrade needs, while the node serves. Its payload says whether there is anything to do.
+// prepareUpgrade downloads the packages for an upgrade while the node stays in service. Its payload says whether there is anything
+// to do.
 func (w *work) prepareUpgrade(ctx context.Context) error {
 	if w.file.Replace.Upgrade != "" {
 		return w.call.SetPayload(map[string]any{"needed": true, "versions": map[string]string{}})
@@ -79,7 +80,7 @@ func (w *work) upgrade(ctx context.Context) error {
 	before, _ := w.server.check(ctx)
 	if todo, _ := w.pending.read(); len(plan.Changes) == 0 && w.checkVersion(plan, &before, &before) == nil && !w.continues(todo.Stop) {
 		w.call.Say("there is nothing to install")
-		return w.install(ctx, plan) // only to set the payload
+		return w.install(ctx, plan) // there is nothing to install; this call only sets the payload
 	}
 	if err := w.apt.Download(ctx, plan); err != nil { // apt's cache may have been cleaned since prepare_upgrade; refill it before the stop
 		return err
@@ -101,8 +102,8 @@ func (w *work) upgrade(ctx context.Context) error {
 	return w.checkVersion(plan, &before, &after)
 }
 
-// upgradeByCommand runs the replace.upgrade command instead of apt. Only that command knows what the requested version means, so it
-// is only a warning if the datastore then reports a different version.
+// upgradeByCommand runs the replace.upgrade command instead of apt. Only that command knows what the requested version means. So if
+// the datastore then reports a different version, the action only warns.
 func (w *work) upgradeByCommand(ctx context.Context, name string) error {
 	after, err := w.cycle(ctx, func(ctx context.Context, before *serverStatus) error {
 		if err := w.call.Command(ctx, name); err != nil {
@@ -171,7 +172,7 @@ func (w *work) planPatch(ctx context.Context) (apt.Plan, error) {
 	return w.apt.PlanPatch(ctx, w.file.Packages, w.file.Unit)
 }
 
-// preparePatch downloads the system's updates, while the node serves. Its payload says whether there are any.
+// preparePatch downloads the system updates while the node stays in service. Its payload says whether there are any updates.
 func (w *work) preparePatch(ctx context.Context) error {
 	if w.file.Replace.Patch != "" {
 		return w.call.SetPayload(map[string]any{"needed": true})
@@ -183,7 +184,7 @@ func (w *work) preparePatch(ctx context.Context) error {
 	return w.call.SetPayload(payload)
 }
 
-// patch installs the system's updates. The datastore goes on serving.
+// patch installs the system's updates. The datastore stays in service.
 func (w *work) patch(ctx context.Context) error {
 	if name := w.file.Replace.Patch; name != "" {
 		return w.call.Command(ctx, name)

@@ -33,14 +33,14 @@ type stop struct {
 	Step    string    `json:"step,omitempty"`     // the step of the run that ordered the stop
 	StartID string    `json:"start_id,omitempty"` // the datastore's start ID before the stop
 	BootID  string    `json:"boot_id,omitempty"`  // the machine's boot ID before the stop; set only for a reboot
-	Held    bool      `json:"held,omitempty"`     // true for a hold: the holder may stop the server until the action rejoin runs
+	Held    bool      `json:"held,omitempty"`     // true for a hold: the holder may stop the server until the rejoin action runs
 	RunID   string    `json:"run_id,omitempty"`   // the run ID of the hold
 	Until   time.Time `json:"until"`              // after this time, the agent assumes that the stop will never happen
 	SeenBy  string    `json:"seen_by,omitempty"`  // the ID of the attempt that saw the outcome of the stop
 }
 
-// pending reports whether the stop is still to happen, given the datastore's current start ID. It returns false for a nil stop.
-// The work that follows a stop must wait while the stop is pending.
+// pending reports whether the ordered stop has yet to happen, given the datastore's current start ID. It returns false for a nil
+// stop. The post-stop work must not begin while the stop is pending.
 func (s *stop) pending(startID string) bool {
 	switch {
 	case s == nil || s.SeenBy != "" || time.Now().After(s.Until):

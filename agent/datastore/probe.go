@@ -27,7 +27,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	status.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: status.PendingRestart, Caveats: d.caveats(ctx, &status),
 		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
 		UnfinishedPackages: d.dpkg.Unfinished(ctx)}
-	if todo, _ := d.pending.read(); todo.Stop.pending(status.StartID) { // settle reports the error
+	if todo, _ := d.pending.read(); todo.Stop.pending(status.StartID) { // settle() reports a read error
 		status.Upkeep.LeftFor = todo.Stop.RunID
 	}
 	if status.Loss != "" && !d.stopsInPlace(&status) { // a hand-over removes the risk, no matter who performs it
@@ -39,7 +39,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	return status.Info, nil
 }
 
-// marks returns the marks that identify the datastore. It returns nil if the option shard is set, because each shard of such a
+// marks returns the values that identify the datastore. It returns nil if the "shard" option is set, because each shard of such a
 // cluster is a separate datastore with different marks.
 func (d *Datastore) marks(status *serverStatus) []string {
 	if d.file.Options["shard"] != "" {
@@ -48,8 +48,8 @@ func (d *Datastore) marks(status *serverStatus) []string {
 	return status.Marks
 }
 
-// settle completes as much pending work as it can. The returned status is not HEALTHY while any work remains.
-// The argument began is the time at which the status check started.
+// settle completes as much pending work as it can. The returned status is not HEALTHY while any work remains. The argument "began"
+// is the time at which the status check started.
 func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.Time) serverStatus {
 	if d.acting.TryLock() {
 		defer d.acting.Unlock()
@@ -112,7 +112,7 @@ func (d *Datastore) stopsInPlace(status *serverStatus) bool {
 const noHandOver = "it is a primary with replicas, and cannot hand its role over; if nothing fails over by itself, write primary: in_place " +
 	"in its agent's file, or else name an action in replace.hand_over"
 
-// caveats returns what a run has to know before it stops the node.
+// caveats returns the known consequences of stopping the node, such as downtime or data loss. A run checks them before the stop.
 func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.Caveat {
 	caveats := d.machineCheck.caveats(ctx, status)
 	add := func(code, message string, actions ...string) {

@@ -29,7 +29,8 @@ type server struct {
 	elected     bool                                      // true if a primary reported by the probe needs no hand-over
 	timeout     time.Duration
 
-	// using is read-locked while the driver is in use, and write-locked to replace the driver. Lock order: checking, then using.
+	// using guards the driver. It is read-locked while the driver is in use, and write-locked to replace the driver. Lock order:
+	// s.checking, then s.using.
 	using  sync.RWMutex
 	config driver.Config
 	driver driver.Driver
@@ -39,25 +40,25 @@ type server struct {
 	primaryAt   time.Time  // when the server was last seen as a primary with replicas; reset when it is seen in another role
 	primaryDuty driver.Duty
 	process     process
-	last        start // the start that the server last reported
+	last        start // the start ID and PID that the server last reported
 	marks       recentMarks
 }
 
-// process caches which process the server has been running in since the start with startID.
+// process caches the server's PID. The cache is valid until the server's start ID changes.
 type process struct {
 	startID string
 	pid     int  // 0 if unknown
 	remote  bool // true if nothing on this machine listens at the server's address
 }
 
-// start identifies one start of the server. A probe may leave either field empty, or both.
+// start identifies the running server process, so that a restart can be detected. A probe may leave one or both fields empty.
 type start struct {
 	startID string
 	pid     int
 }
 
-// follows reports whether s is known to be a later start than before. If a probe reported neither a start ID nor a PID, there is
-// nothing to compare, so follows returns true.
+// follows reports whether the server has restarted, by comparing s with an earlier value. It also returns true if a probe reported
+// neither a start ID nor a PID, because then there is nothing to compare.
 func (s start) follows(before start, probed bool) bool {
 	switch {
 	case before.startID != "" || !probed:
@@ -73,12 +74,13 @@ type serverStatus struct {
 	driver.Facts
 	remote bool
 	closed bool // true if the server does not listen, and the status comes from driver.Joiner
-	// primaryAt is when the server was last seen as a primary with replicas, and primaryDuty is the duty that it had then.
-	// Both are zero if the server has been seen in another role since.
+	// primaryAt is the time at which the server was last seen as a primary with replicas, and primaryDuty is its driver.Duty at that
+	// time. Both are zero if the server has been seen in another role since.
 	primaryAt   time.Time
 	primaryDuty driver.Duty
 	hangs       bool
-	// last is the start that the server last reported. It still applies while the server hangs or rejects the driver's login.
+	// last holds the start ID and PID that the server last reported. They remain valid while the server hangs or rejects the
+	// driver's login.
 	last start
 }
 
@@ -111,7 +113,7 @@ func (probed) Status(context.Context) (driver.Facts, error) {
 func (probed) Peers(context.Context) (map[string]error, error) { return nil, nil }
 func (probed) Close()                                          {}
 
-// with passes the driver to do, and keeps renew from replacing the driver meanwhile.
+// with calls do() with the current driver, and prevents renew() from replacing the driver during the call.
 func (s *server) with(do func(driver.Driver) error) error {
 	s.using.RLock()
 	defer s.using.RUnlock()
@@ -222,12 +224,12 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 	return f, fmt.Errorf("%s cannot be asked: %w", cmp.Or(s.config.Address, s.config.Unit), err)
 }
 
-// askProbe returns the facts from the probe, unless the driver reports a problem with the unit. A probe cannot hand over the
-// primary role, so a primary gets the duty CannotHandOver unless the config file has primary: elected.
+// askProbe returns the facts from the probe, unless the driver reports a problem with the unit. A probe cannot hand over the primary
+// role, so a primary gets the duty CannotHandOver unless the config file has "primary: elected".
 func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 	asking, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	if f, err = s.driver.Status(asking); err != nil || f.Status != wire.StatusHealthy { // no lock: renew never replaces the driver if there is a probe
+	if f, err = s.driver.Status(asking); err != nil || f.Status != wire.StatusHealthy { // needs no lock, because renew() never replaces the driver if there is a probe
 		return f, err
 	}
 	if f.Info, err = s.probe(ctx); err != nil {

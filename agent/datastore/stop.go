@@ -19,7 +19,7 @@ import (
 
 // Tests shorten these timeouts.
 var (
-	// stopTimeout and rebootTimeout are how long the agent keeps expecting a restart or reboot that it ordered but has not seen happen.
+	// stopTimeout and rebootTimeout limit how long the agent waits for an ordered restart or reboot to happen.
 	stopTimeout   = 5 * time.Minute
 	rebootTimeout = 30 * time.Minute
 	// finishTimeout is how long an action retries the driver's Finish. After that, status checks take over the retries.
@@ -27,8 +27,8 @@ var (
 )
 
 const (
-	// If a primary is down but was up less than justNow before the action began, the run may not know that it is down. The action
-	// then waits for failoverTime before it restarts the server, so that the datastore can fail over.
+	// If a primary went down just before the action began (within justNow), the run may not have noticed yet. The action then waits
+	// for failoverTime before it restarts the server, so that the datastore can fail over.
 	justNow      = 5 * time.Second
 	failoverTime = time.Minute
 	// settleTimeout is how long an action waits for a primary to become healthy and safe to stop. Then it tries the hand-over anyway.
@@ -37,7 +37,8 @@ const (
 	pollInterval = 200 * time.Millisecond
 )
 
-// recovered completes the work that an earlier attempt left pending, such as an interrupted hand-over. It returns the status after that.
+// recovered completes the work that an earlier attempt left pending, such as an interrupted hand-over. It returns the resulting
+// status.
 func (w *work) recovered(ctx context.Context) (serverStatus, error) {
 	status, _ := w.server.check(ctx) // an error shows as the status UNKNOWN
 	todo, err := w.pending.read()
@@ -116,7 +117,8 @@ func (w *work) refusal(ctx context.Context, status *serverStatus) error {
 	return nil
 }
 
-// leave prepares the datastore for a stop, and returns its latest status. If leave fails, later status checks undo the preparation.
+// leave prepares the datastore for a stop, and returns its latest status. If leave() fails, later status checks undo the
+// preparation.
 func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	began := time.Now()
 	if status, err = w.recovered(ctx); err != nil {
@@ -162,9 +164,9 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	return status, w.server.with(func(d driver.Driver) error { return d.Prepare(ctx, w.pending) })
 }
 
-// beforeStop runs the before_stop action, and returns the status after it. The action may take long. If the server has become
-// unsafe to stop meanwhile, beforeStop waits until it is safe again. It does not wait if the server was already unsafe to stop
-// (objected), because then the run has overridden that check.
+// beforeStop runs the before_stop action, and returns the new status. The action may take a long time. If the server has become
+// unsafe to stop meanwhile, beforeStop waits until it is safe again. The argument "objected" is true if the server was already
+// unsafe to stop. In that case the run has overridden the check, so beforeStop does not wait.
 func (w *work) beforeStop(ctx context.Context, name string, objected bool) (status serverStatus, err error) {
 	if err := w.call.Command(ctx, name); err != nil {
 		return status, fmt.Errorf("before_stop has failed, and nothing was stopped: %w", err)
@@ -177,8 +179,8 @@ func (w *work) beforeStop(ctx context.Context, name string, objected bool) (stat
 	})
 }
 
-// await polls the status until check returns an error or no reason to wait. It prints the reason when the reason changes, at most
-// every ten seconds.
+// await polls the status until check() returns an error or an empty wait reason. It prints each new reason, at most once every ten
+// seconds.
 func (w *work) await(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
 	said, saidAt := "", time.Time{}
 	for {
@@ -197,7 +199,7 @@ func (w *work) await(ctx context.Context, check func(*serverStatus) (waitsFor st
 	}
 }
 
-// cycle prepares the datastore for a stop, calls do to restart it, and returns the status after the start. It skips the restart if
+// cycle prepares the datastore for a stop, calls do() to restart it, and returns the status after the start. It skips the restart if
 // the agent crashed during an earlier attempt of the same step, and the datastore has restarted since.
 func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *serverStatus) error) (after serverStatus, err error) {
 	if restarted, err := w.restartedBefore(ctx); err != nil {
@@ -273,7 +275,8 @@ func (w *work) restartedBefore(ctx context.Context) (bool, error) {
 	return status.StartID != "" && status.StartID != todo.Stop.StartID, nil
 }
 
-// awaitStart waits until the datastore answers and reports a new start. It fails if the unit has stopped and will not start again.
+// awaitStart waits until the datastore answers and reports that it has restarted. It fails if the unit has stopped and will not
+// start again.
 func (w *work) awaitStart(ctx context.Context, before start) (serverStatus, error) {
 	began := time.Now()
 	return w.await(ctx, func(status *serverStatus) (string, error) {

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 )
 
-// Check takes the readings once, and prints each of them and each fact. It returns an error if a fact that runs depend on is not known.
+// Check takes the readings once, and prints every reading and every fact. It returns an error if a required fact is unknown.
 func (h *Health) Check(ctx context.Context, out io.Writer) error {
 	sc := h.checkStatus(ctx)
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
@@ -24,7 +24,7 @@ func (h *Health) Check(ctx context.Context, out io.Writer) error {
 	for _, f := range sc.facts {
 		shown := strings.TrimPrefix(f.unknown, "health."+f.Key+" is ")
 		if f.unknown == "" {
-			encoded, _ := json.Marshal(f.value) // cannot fail, because evaluate has already encoded the value
+			encoded, _ := json.Marshal(f.value) // cannot fail, because evaluate() has already encoded the value
 			shown = sc.secrets.Line(string(encoded))
 		} else if f.Key == "status" || f.Key == "unsafe_to_stop" || slices.Contains(needed, f.Key) {
 			unknown = append(unknown, "health."+f.Key)

@@ -72,11 +72,12 @@ func (h *Health) checkStatus(ctx context.Context) *statusCheck {
 	return sc
 }
 
-// Probe returns the facts of a node that has only readings. It never reports a timeout, because a slow reading does not prove that
-// the datastore hangs. A hung node would count as down, and could be stopped without further checks.
+// Probe returns the facts of a node that has readings but no driver or probe command. It never reports a timeout, because a slow
+// reading does not prove that the datastore hangs. A hung node would count as down, and could be stopped without further checks.
 func (h *Health) Probe(ctx context.Context) (agent.Info, error) { return h.checkStatus(ctx).info() }
 
-// needed lists the facts that runs use to protect a cluster. If one of them is configured but unknown, the node must not be HEALTHY.
+// needed lists the facts that a run relies on to protect a cluster. If one of them is configured but unknown, the node must not be
+// HEALTHY.
 var needed = []string{"role", "shards", "min_healthy_copies", "start_id"}
 
 // info converts the evaluated facts to an Info. If there is no status expression, the status defaults to HEALTHY.
@@ -122,9 +123,9 @@ func (h *Health) Beside(probe func(context.Context) (agent.Info, error)) func(co
 	}
 }
 
-// addTo merges the readings into another probe's facts. It lowers the status no further than UNHEALTHY, because runs ignore
-// UnsafeToStop for a node that is not serving. It then also sets UnsafeToStop, because availability limits do not prevent stopping a
-// node that is already unhealthy.
+// addTo merges the readings into another probe's facts. Bad readings make a HEALTHY node UNHEALTHY but never UNAVAILABLE, because a
+// run ignores UnsafeToStop for a node that is not serving. Bad readings also set UnsafeToStop, because availability limits would
+// otherwise allow stopping a node that is already unhealthy.
 func (sc *statusCheck) addTo(info agent.Info) agent.Info {
 	own, err := sc.info()
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// parse stores text in values. If an expression needs them, it also stores the text parsed as fields or as JSON.
+// parse stores the raw text in the values map. It also stores the text parsed as fields or as JSON, if an expression needs that
+// form.
 func (r *reading) parse(text string, values map[string]any) (err error) {
 	if isWide(text) {
 		delete(values, "text")
@@ -32,15 +33,15 @@ func (r *reading) parse(text string, values map[string]any) (err error) {
 	return nil
 }
 
-// isWide reports whether a text is in UTF-16 or UTF-32: it begins with a byte order mark, or every second byte of its beginning is NUL. Other NUL
-// bytes are allowed, because they separate the words of /proc/PID/cmdline.
+// isWide reports whether a text is in UTF-16 or UTF-32. Such a text begins with a byte order mark, or with a NUL in every second
+// byte. Other NUL bytes are allowed, because they separate the words of /proc/PID/cmdline.
 func isWide(text string) bool {
 	nul := func(i int) bool { return i < len(text) && text[i] == 0 }
 	return strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") || strings.HasPrefix(text, "\x00\x00\xfe\xff") ||
 		nul(0) && nul(2) || nul(1) && nul(3) || len(text) == 2 && nul(0) != nul(1)
 }
 
-// parseJSON reads one value. As in the output of a probe, a key whose value is null is absent.
+// parseJSON parses one JSON value. It drops keys whose value is null, as the parser for probe output does.
 func parseJSON(text string) (any, error) {
 	if text == "" {
 		return nil, errors.New("it is empty")

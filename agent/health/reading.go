@@ -33,7 +33,7 @@ type result struct {
 	// absent after a timeout.
 	values  map[string]any
 	problem error // why fields are missing, or nil
-	secret  bool  // its text contains a secret, so no part of it may be quoted
+	secret  bool  // true if the text contains a secret, and so must not be quoted
 }
 
 var errTooLarge = fmt.Errorf("it has more than %d bytes", agent.MaxProbeOutput)
@@ -74,7 +74,7 @@ func (r *reading) get(ctx context.Context, secrets agent.Secrets) (map[string]an
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return map[string]any{"refused": true}, errors.New("nothing listens at " + request.URL.Host)
 	} else if failed, is := errors.AsType[*url.Error](err); is {
-		return nil, failed.Err // without the URL, whose query may be long or private
+		return nil, failed.Err // drop the URL, whose query may be long or private
 	} else if err != nil {
 		return nil, err
 	}

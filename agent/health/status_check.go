@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// explainSteps bounds the work of one explanation.
+// explainSteps limits the evaluation steps that explain() may use for one fact.
 const explainSteps = 100_000
 
 // statusCheck holds one round of readings, and the facts that the expressions computed from them.
@@ -30,7 +30,7 @@ type fact struct {
 	config.Fact
 	value   any    // in the form of a probe's output
 	unknown string // why there is no value, or ""
-	mistake bool   // the expression failed for a reason other than an absent value
+	mistake bool   // true if the expression failed, unless the cause was a missing value
 }
 
 func (sc *statusCheck) evaluate(written config.Fact) fact {

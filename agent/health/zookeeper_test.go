@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { drivertest.Main(m) }
 
-// ensemble is ZooKeeper as its clients see it.
+// ensemble is a ZooKeeper cluster that the test accesses as a client.
 type ensemble struct {
 	drivertest.Cluster // the writer needs only Write
 	lab                *drivertest.Lab
@@ -63,7 +63,7 @@ func startEnsemble(t *testing.T) *ensemble {
 	return e
 }
 
-// call opens a session, sends one request, and returns the answer after its header.
+// call opens a session, sends one request, and returns the response without its header.
 func (e *ensemble) call(ctx context.Context, member int, operation int32, request ...any) (answer []byte, err error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", e.clients[member])
 	if err != nil {

@@ -5,7 +5,7 @@ import "errors"
 // ErrCannotExec means that the agent does not support POST /exec.
 var ErrCannotExec = errors.New("the agent does not know exec")
 
-// MaxExecOutput bounds each stream in an ExecAnswer, in bytes.
+// MaxExecOutput limits the size of stdout and of stderr in an ExecAnswer, in bytes.
 const MaxExecOutput = 16 << 10
 
 // ExecRequest is the body of POST /exec, which runs a read-only command immediately, even during an action. The request is not

@@ -50,7 +50,8 @@ func FormatStatus(status, reason string) json.RawMessage {
 	}
 }
 
-// ParseRole converts a published shard role to PRIMARY, SECONDARY, RECOVERING, the agent's own role, or "" for none.
+// ParseRole converts a shard role from the form of the published agent API. It returns PRIMARY, SECONDARY, RECOVERING, a custom
+// role, or "" if there is no role.
 func ParseRole(published json.RawMessage) string {
 	variant, detail := parseEnum(published)
 	switch variant {
@@ -90,7 +91,7 @@ func NodeRole(shards []Shard) string {
 	return role
 }
 
-// ParseUnit converts a published unit to "seconds", "milliseconds" or the agent's own unit.
+// ParseUnit converts a unit from the form of the published agent API. It returns "seconds", "milliseconds" or a custom unit.
 func ParseUnit(published json.RawMessage) string {
 	variant, detail := parseEnum(published)
 	if variant == "unit" && detail != "" {

@@ -35,7 +35,7 @@ type OutputRequest struct {
 	Offset int64
 	// Tail, if not 0, skips all but the last Tail bytes of the output so far.
 	Tail int64
-	// Follow keeps the answer open until the action has ended.
+	// Follow keeps the response open until the action has ended.
 	Follow bool
 }
 
@@ -47,6 +47,6 @@ type OutputLine struct {
 	Text   string `json:"text,omitempty"`
 	// Last marks the final line. A response that ends without it was interrupted.
 	Last bool `json:"last,omitempty"`
-	// Ended, in the last line, means that the action has ended and has no more output.
+	// Ended is set in the last line if the action has ended and will produce no more output.
 	Ended bool `json:"ended,omitempty"`
 }

@@ -17,7 +17,7 @@ func CheckURL(text string) error {
 	if err != nil {
 		var parse *url.Error
 		if errors.As(err, &parse) {
-			err = parse.Err // without the URL
+			err = parse.Err // drop the URL from the error
 		}
 		return fmt.Errorf("%q is not a valid URL: %w", short(text), err)
 	}

@@ -19,7 +19,7 @@ var (
 	ErrBadURL = errors.New("the agent's URL is not valid")
 	// ErrNotFound means that the agent does not know the ID.
 	ErrNotFound = errors.New("the agent does not know this action")
-	// ErrExists means that the agent has the ID already.
+	// ErrExists means that the agent already knows an action with this ID.
 	ErrExists = errors.New("the agent has this action already")
 	// ErrRejected means that the agent will never run the action: its kind is unknown, or its arguments are not valid.
 	ErrRejected = errors.New("the agent rejects this action")
@@ -56,7 +56,8 @@ func MaxAge(ctx context.Context) time.Duration {
 	return MaxFactAge
 }
 
-// NoPort is the URL of an agent that listens on no port. It is reached through the connection that it holds to a replica.
+// NoPort is the URL of an agent that listens on no port. The leader reaches such an agent through the connection that the agent
+// keeps open to a replica.
 //
 // The host name never resolves (RFC 6761), but the URL is valid. An older leader therefore treats the agent as unreachable. With an
 // invalid URL, that leader would conclude that an action was never sent.
@@ -70,14 +71,14 @@ const (
 	MetaTerm         = "replicante.io/term" // decimal
 	MetaInstallation = "replicante.io/installation"
 	MetaJournal      = "replicante.io/journal"
-	// MetaTimeout is how long the attempt may run, as a Go duration, from when it starts.
+	// MetaTimeout is the attempt's timeout as a Go duration. It counts from the start of the attempt.
 	MetaTimeout = "replicante.io/timeout"
 	// MetaSecrets lists the secret references in args, as a JSON list of SecretRef. The agent resolves only these references.
 	MetaSecrets = "replicante.io/secrets"
-	// MetaEffect is the effect that the sender expects the command to have. The agent rejects the action if the sender expects none
-	// but the command now takes the node out of service.
+	// MetaEffect is the effect that the sender expects the command to have. The agent rejects the action if the sender expects the
+	// effect "none", but the command now takes the node out of service.
 	MetaEffect = "replicante.io/effect"
-	// MetaTraceParent is the trace that the action belongs to, as a traceparent of W3C Trace Context.
+	// MetaTraceParent is the trace that the action belongs to, in the W3C traceparent format.
 	MetaTraceParent = "replicante.io/traceparent"
 	// MetaRun, MetaStage and MetaStep are the run, the stage and the step that the action belongs to.
 	MetaRun   = "replicante.io/run"
@@ -129,8 +130,8 @@ const (
 // IsTest reports whether kind is a test action. Test actions start no process and have no digest.
 func IsTest(kind string) bool { return kind == KindSuccess || kind == KindFail || kind == KindLoop }
 
-// FeatureSecrets appears among an agent's kinds if the agent resolves secret references. Any other agent would pass on the literal
-// text ${secret('name')}. Other features are reported in the same way (see record.FeaturePrefix).
+// FeatureSecrets appears among an agent's kinds if the agent resolves secret references. Any other agent would give the command the
+// literal text ${secret('name')}. Other features are reported in the same way (see record.FeaturePrefix).
 const FeatureSecrets = "feature.agent.replicante.io/secrets"
 
 // ActionRequest is the body of POST /action.
@@ -176,7 +177,7 @@ type Action struct {
 }
 
 // State is the state of an action. Error is null unless the phase is FAILED. repliagent sends it as an Error, but third-party agents
-// may send any JSON. The fields from ExitCode on are repliagent's extensions.
+// may send any JSON. ExitCode and the fields after it are repliagent's extensions.
 type State struct {
 	Phase      Phase           `json:"phase"`
 	Payload    json.RawMessage `json:"payload"`
@@ -214,7 +215,7 @@ type Error struct {
 	Message string `json:"message"`
 }
 
-// TailBytes bounds each tail of a command's output.
+// TailBytes limits how many bytes from the end of a command's stdout and stderr are reported.
 const TailBytes = 4096
 
 // Fenced is the body of a 412 response. Term is the highest term that the agent has seen from the sender's installation.
@@ -226,7 +227,7 @@ type Fenced struct {
 
 func (f *Fenced) Error() string { return f.Message }
 
-// Reasons of a 412.
+// The reasons for a 412 response.
 const (
 	FencedTerm         = "stale_term"
 	FencedTermJump     = "term_jump" // the term is too far above the highest that the agent has seen
@@ -234,7 +235,7 @@ const (
 	FencedJournal      = "journal"
 )
 
-// Rejection is the body of a 400 or 409.
+// Rejection is the body of a 400 or 409 response.
 type Rejection struct {
 	Error string `json:"error"`
 }
@@ -260,7 +261,7 @@ type NodeInfo struct {
 	BootID  string `json:"boot_id,omitempty"`
 	// NoProbe is true if the agent has no probe. HEALTHY then means only that the agent responds.
 	NoProbe bool `json:"no_probe,omitempty"`
-	// UnsafeToStop is why the node must not be stopped now; absent if the probe does not object.
+	// UnsafeToStop says why the node must not be stopped now. It is omitted if the probe reports no such reason.
 	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
 	// MinHealthyCopies is how many healthy nodes the cluster needs. It applies only if there are no Shards.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
@@ -297,7 +298,7 @@ type StoreInfo struct {
 	Attributes map[string]any `json:"attributes"`
 }
 
-// ShardsInfo is the response to GET /info/shards. Shards is absent if they are not known.
+// ShardsInfo is the response to GET /info/shards. Shards is absent if the shards are unknown.
 type ShardsInfo struct {
 	Shards []Shard `json:"shards,omitzero"`
 }

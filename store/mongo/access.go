@@ -23,8 +23,8 @@ func (s *database) AccessRevision(ctx context.Context) (int64, error) {
 	return doc.AccessRevision, nil
 }
 
-// TouchTokens implements store.Store. It uses no transaction, because followers call it too. If a follower died, no other replica
-// could abort its open transaction.
+// TouchTokens implements store.Store. It uses no transaction, because non-leader replicas call it too. If such a replica died, no
+// other replica could abort its open transaction.
 func (s *database) TouchTokens(ctx context.Context, used map[string]time.Time) error {
 	if len(used) == 0 {
 		return nil

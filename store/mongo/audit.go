@@ -50,7 +50,7 @@ func (s *database) SaveAudit(ctx context.Context, entries []record.AuditEntry) e
 	return nil
 }
 
-// onlyDuplicates reports whether a write of many documents failed only because some of them exist.
+// onlyDuplicates reports whether a bulk write failed only with duplicate key errors.
 func onlyDuplicates(err error) bool {
 	var bulk mongo.BulkWriteException
 	return errors.As(err, &bulk) && bulk.WriteConcernError == nil &&

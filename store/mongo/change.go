@@ -16,16 +16,16 @@ type change struct {
 
 	runID  string // empty if the change does not concern a run
 	term   int64
-	fenced bool // the change is refused unless term is the latest
+	fenced bool // if true, the change is refused unless its term is the latest
 	shared bool // the change may share a transaction with other changes
 	// inDoubt is true once an attempt has reached its commit. A later attempt may then be refused because the change is already stored.
 	inDoubt bool
 }
 
-// documents are the parts of changes that can be written with one command for each collection.
+// documents holds the writes of one or more changes, grouped so that each collection needs only one command.
 type documents struct {
 	newRuns, newNodes, events []any
-	runs                      []mongo.WriteModel // each must match its run
+	runs                      []mongo.WriteModel // updates to runs; the transaction is refused if an update matches no run
 	nodes                     []encodedDocument
 	requests                  encodedRequests
 	deliveries                []record.Delivery
@@ -39,7 +39,7 @@ func (d *documents) add(other *documents) {
 	d.deliveries, d.stamps = append(d.deliveries, other.deliveries...), append(d.stamps, other.stamps...)
 }
 
-// transactChanges stores changes in one transaction. They must all have the same term and the same value of fenced. The again
+// transactChanges stores changes in one transaction. They must all have the same term and the same "fenced" flag. The again()
 // callback decides whether to retry, as in transactWhile.
 func (s *Store) transactChanges(ctx context.Context, changes []*change, again func(attempts int) bool) error {
 	if changes[0].fenced {
@@ -62,7 +62,7 @@ func (s *Store) transactChanges(ctx context.Context, changes []*change, again fu
 
 func (s *database) writeChanges(ctx context.Context, changes []*change) error {
 	// For a table write, check the term first, so that a stale leader is refused before the table's rules run. For a run, check the
-	// term last. The write may be large, and the fence blocks the next term until the transaction ends.
+	// term last. The write may be large, and checking the term blocks a new leader until the transaction ends.
 	first := changes[0]
 	early := first.runID == ""
 	if first.fenced && early {
@@ -91,7 +91,8 @@ func (s *database) writeChanges(ctx context.Context, changes []*change) error {
 	return s.fence(ctx, first.term)
 }
 
-// writeRuns refuses the transaction if a new run exists, or another run is not as its writer expects.
+// writeRuns inserts new runs and updates existing runs. It returns errRefused if a new run already exists, or if an existing run is
+// not in the expected state.
 func (s *database) writeRuns(ctx context.Context, d *documents) error {
 	if err := insert(ctx, s.runs, d.newRuns); err != nil || len(d.runs) == 0 {
 		return refuseDuplicate(err)

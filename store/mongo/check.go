@@ -27,12 +27,12 @@ const (
 // requiredActions are the privileges on the database that this program uses; readWrite grants them.
 var requiredActions = []string{"find", "insert", "update", "remove", "createCollection", "createIndex", "listIndexes", "changeStream"}
 
-// Check implements store.Store. It returns an error if it cannot check. The error says what to do, if that is known.
+// Check implements store.Store. It returns an error if the checks cannot be run. If possible, the error includes a remedy.
 func (s *database) Check(ctx context.Context) ([]string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	wrong, err := s.checkServer(ctx)
-	if err == nil && len(wrong) == 0 { // otherwise nothing else can be checked
+	if err == nil && len(wrong) == 0 { // the remaining checks need a usable server
 		wrong, err = s.checkSchema(ctx)
 		err = translate(err)
 	}
@@ -89,7 +89,7 @@ func (s *database) checkServer(ctx context.Context) ([]string, error) {
 	return append(wrong, missing...), nil
 }
 
-// missingPrivileges lists the privileges that the user lacks. The server tells every user its own privileges.
+// missingPrivileges lists the privileges that the user lacks. Every user is allowed to query their own privileges.
 func (s *database) missingPrivileges(ctx context.Context, admin *mongo.Database) ([]string, error) {
 	var status struct {
 		Info struct {

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A claim kills the sessions of earlier leaders again after every killEvery failed attempts.
+// killEvery is the number of failed attempts after which Claim kills the sessions of earlier leaders again.
 const killEvery = 4
 
 // Claim implements store.Store.
@@ -36,7 +36,8 @@ func upTo(term int64, runID string) bson.D {
 	return bson.D{{Key: "_id", Value: runID}, {Key: "term", Value: bson.D{{Key: "$lte", Value: term}}}}
 }
 
-// explainTerm returns a function that explains why the upTo filter missed the run. That function returns nil if the filter matches now.
+// explainTerm returns a function that explains why the upTo filter did not match the run. That function returns nil if the filter
+// matches now.
 func (s *database) explainTerm(term int64, runID string) func(ctx context.Context) error {
 	return func(ctx context.Context) error {
 		stored, err := s.runVersion(ctx, runID)

@@ -15,7 +15,8 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// encodeCommit encodes all parts of a commit except the run. size is the encoded size of the run, which counts towards sharedBytes.
+// encodeCommit encodes all parts of a commit except the run. The size argument is the encoded size of the run, which counts towards
+// sharedBytes.
 func (s *database) encodeCommit(term int64, commit *record.Commit, size int) (*change, error) {
 	encoded := &change{runID: commit.Run.ID, term: term, fenced: commit.Fence}
 	encoded.deliveries = slices.Clone(commit.Deliveries)
@@ -81,7 +82,7 @@ func (s *Store) create(ctx context.Context, term int64, create record.Commit) er
 	if err != nil {
 		return err
 	}
-	for _, node := range c.nodes { // none exists yet, so a plain insert is enough
+	for _, node := range c.nodes { // the node records do not exist yet, so a plain insert is enough
 		c.newNodes = append(c.newNodes, node.raw)
 	}
 	c.newRuns, c.nodes, c.fenced = []any{raw}, nil, true
@@ -89,7 +90,7 @@ func (s *Store) create(ctx context.Context, term int64, create record.Commit) er
 		requestErr := s.explainRequests(ctx, create.Requests) // must precede the read of the run; Store.commit explains why
 		stored, err := s.runVersion(ctx, run.ID)
 		if err == nil && stored.CommitID == create.ID && c.inDoubt {
-			return errAlreadyApplied // by an earlier attempt of this call, which got no answer
+			return errAlreadyApplied // an earlier attempt of this call was applied, but its response was lost
 		}
 		if refusal := s.explainFence(ctx, term); refusal != nil {
 			return refusal

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// maxDocument is the size limit of a document in MongoDB.
+	// maxDocument is MongoDB's size limit for a document.
 	maxDocument = 16 << 20
-	// maxNesting is how deep a document may be nested: MongoDB's 200 levels, minus those that a command adds.
+	// maxNesting limits the nesting depth of a document. MongoDB allows 200 levels, but the enclosing command uses some of them.
 	maxNesting = 180
 )
 
@@ -91,7 +91,7 @@ func runNodeID(run, node string) string { return run + "/" + node }
 
 func eventID(run string, seq int64) string { return fmt.Sprintf("%s/%012d", run, seq) }
 
-// runOfEvent reads the run's id from an event's _id.
+// runOfEvent extracts the run ID from an event's _id.
 func runOfEvent(id string) string {
 	run, _, _ := strings.Cut(id, "/")
 	return run
@@ -99,9 +99,9 @@ func runOfEvent(id string) string {
 
 func revisionID(name string, revision int64) string { return fmt.Sprintf("%s/%09d", name, revision) }
 
-// belongsTo returns a filter for the documents of a run whose _id sorts after run/after.
+// belongsTo returns a filter for a run's documents. It matches only the ids that are greater than "<run>/<after>".
 func belongsTo(run, after string) bson.E {
-	return bson.E{Key: "_id", Value: bson.D{{Key: "$gt", Value: run + "/" + after}, {Key: "$lt", Value: run + "0"}}} // '0' follows '/'
+	return bson.E{Key: "_id", Value: bson.D{{Key: "$gt", Value: run + "/" + after}, {Key: "$lt", Value: run + "0"}}} // '0' is the ASCII character after '/'
 }
 
 func byID(id any) bson.D { return bson.D{{Key: "_id", Value: id}} }
@@ -120,7 +120,7 @@ var encoders = sync.Pool{New: func() any {
 	return e
 }}
 
-// encode converts a value to BSON. Errors wrap ErrNotStorable. The argument what names the document in error messages.
+// encode converts a value to BSON. Errors wrap ErrNotStorable. The argument "what" names the document in error messages.
 func encode(what string, value any) (bson.Raw, error) {
 	e := encoders.Get().(*encoder)
 	if err := e.Encode(value); err != nil { // e is stuck in the middle of a document, so do not return it to the pool
@@ -151,7 +151,7 @@ func nesting(raw bson.Raw) int {
 var mutableRunFields = store.MutableRunFields()
 
 // runUpdate returns an update that sets the run's non-empty mutable fields and removes the empty ones. It also marks the run as
-// open, because every commit writes records that StampFinished has yet to stamp.
+// open, because every commit writes records that still need a finish_ts from StampFinished.
 func runUpdate(run record.Run) (bson.Raw, error) {
 	run.Playbook, run.Params, run.Stamped = record.PlaybookCopy{}, nil, false
 	raw, err := encode("run "+run.ID, run)

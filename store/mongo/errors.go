@@ -35,14 +35,14 @@ const (
 	codeReplaceTooLarge      = 17420
 )
 
-// unavailableCodes mean that a request may be tried again. The server is no longer primary, is shutting down, is overloaded, ran out of time,
-// or dropped a cursor or snapshot that was being read.
+// unavailableCodes lists the retryable error codes. They mean that the server is no longer primary, is shutting down, is overloaded,
+// ran out of time, or dropped a cursor or snapshot that was being read.
 var unavailableCodes = []int{
 	6, 7, 24, 43, 50, 64, 89, 91, 112, 133, 134, 175, 189, 202, 237, 239, 246, codeNoSuchTransaction, 262, 290, 365,
 	9001, 10058, 10107, 11600, codeInterrupted, 11602, 13435, 13436,
 }
 
-// unavailableLabels mark errors after which drivers try again.
+// unavailableLabels lists the error labels that MongoDB drivers treat as retryable.
 var unavailableLabels = []string{labelTransient, labelUnknown, driver.RetryableWriteError, driver.ErrSystemOverloadedError, driver.ErrRetryableError}
 
 func hasCode(err error, codes ...int) bool {

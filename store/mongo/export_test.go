@@ -10,7 +10,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/event"
 )
 
-// Hold opens a transaction that has changed the run and the terms record, calls held, and waits for ctx.
+// Hold opens a transaction that changes the run and the terms record. It then calls held(), and keeps the transaction open until ctx
+// ends.
 func (s *Store) Hold(ctx context.Context, term int64, runID string, held func()) error {
 	return s.transact(ctx, func(ctx context.Context) error {
 		if _, err := s.runs.UpdateOne(ctx, byID(runID), bson.D{{Key: "$inc", Value: bson.D{{Key: "rev", Value: 1}}}}); err != nil {

@@ -211,7 +211,7 @@ func TestACommitThatIsAppliedWhileItsRepetitionIsExplainedIsAppliedOnce(t *testi
 	raw := a.raw(t)
 	var repeating atomic.Bool
 	var heal sync.Once
-	healed := func() { // returns when a majority has everything
+	healed := func() { // blocks until a majority has replicated all writes
 		replicate(true)
 		if _, err := raw.Collection("heal").InsertOne(t.Context(), bson.D{}); err != nil {
 			t.Errorf("a write after replication continued: %v", err)

@@ -21,8 +21,8 @@ var (
 	errAlreadyApplied = errors.New("already applied")
 )
 
-// writeOrExplain runs write. If write returns errRefused, it calls explain to find the reason. If explain returns nil, the reason
-// has gone away and write is retried. explain sees data that is at least as new as write saw, even after a MongoDB failover.
+// writeOrExplain runs write(). If that returns errRefused, it calls explain() to find the reason. If explain() returns nil, the
+// reason has gone away and the write is retried. explain() never reads older data than write() did, even after a MongoDB failover.
 func (s *database) writeOrExplain(ctx context.Context, write func() error, explain func(ctx context.Context) error) error {
 	tries := backoff()
 	for {
@@ -41,8 +41,8 @@ func (s *database) writeOrExplain(ctx context.Context, write func() error, expla
 	}
 }
 
-// linearized runs read so that it sees every write acknowledged before the call. It first makes a majority write, which proves that
-// the server is the primary. The causally consistent session then reads nothing older than that write.
+// linearized runs read() so that the read includes every write acknowledged before the call. It first makes a majority write, which
+// proves that the server is the primary. The causally consistent session then reads nothing older than that write.
 //
 // The linearizable read concern does the same for one document, but waits up to 100 ms for the next flush of the journal.
 func (s *database) linearized(ctx context.Context, read func(ctx context.Context) error) error {
@@ -55,11 +55,11 @@ func (s *database) linearized(ctx context.Context, read func(ctx context.Context
 	})
 }
 
-// fencedTime is how much of its timeout a fenced write must have left to start after a long wait.
+// fencedTime is the minimum time that must remain before the deadline when a fenced write starts after a long wait.
 const fencedTime = time.Second
 
-// lockFence waits until no other fenced transaction of this process is under way. It fails if the wait has left too little time.
-// Otherwise, under overload, only the writes whose callers are about to give up would begin.
+// lockFence waits until no other fenced transaction of this process is under way. It fails if the wait has left too little time
+// before the deadline. Without that check, an overloaded store would start only writes that are about to time out.
 func (s *Store) lockFence(ctx context.Context) (unlock func(), err error) {
 	begin := time.Now()
 	select {
@@ -74,8 +74,8 @@ func (s *Store) lockFence(ctx context.Context) (unlock func(), err error) {
 	return func() { <-s.fencing }, nil
 }
 
-// writeUnderTerm runs write in a transaction that is refused unless term is the latest. It only reads the terms record, so such
-// writes do not block each other. In exchange, a write may still be applied just after the next term has begun.
+// writeUnderTerm runs write() in a transaction that is refused unless the given term is the latest. It only reads the terms record,
+// so such writes do not block each other. In exchange, a write may still be applied just after the next term has begun.
 func (s *transactor) writeUnderTerm(ctx context.Context, term int64, write func(ctx context.Context) error) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -89,27 +89,28 @@ func (s *transactor) writeUnderTerm(ctx context.Context, term int64, write func(
 	}, func(ctx context.Context) error { return s.explainFence(ctx, term) })
 }
 
-// explainRequest returns why the record of a request was refused, or nil if it is new. See change for inDoubt.
+// explainRequest returns why the record of a request was refused, or nil if the request is new. The inDoubt argument is described at
+// change.inDoubt.
 func (s *database) explainRequest(ctx context.Context, request *record.RequestRecord, inDoubt bool) error {
 	if inDoubt && request != nil && request.Audit != nil {
 		switch recorded, err := s.isAudited(ctx, request.Audit.ID); {
 		case err != nil:
 			return err
 		case recorded:
-			return errAlreadyApplied // by an earlier attempt, which got no answer
+			return errAlreadyApplied // an earlier attempt was applied, but its response was lost
 		}
 	}
 	return s.explainRequests(ctx, store.RequestList(request))
 }
 
-// fence refuses the transaction unless term is the latest. It writes to the terms record, so that the transaction conflicts with a
-// concurrent BeginTerm.
+// fence refuses the transaction unless the given term is the latest. It writes to the terms record, so that the transaction
+// conflicts with a concurrent BeginTerm.
 func (s *database) fence(ctx context.Context, term int64) error {
 	return refuseUnmatched(s.terms.UpdateOne(ctx, bson.D{{Key: "_id", Value: termsID}, {Key: "term", Value: term}},
 		bson.D{{Key: "$inc", Value: bson.D{{Key: "fences", Value: 1}}}}))
 }
 
-// requireLatest refuses the transaction unless term is the latest.
+// requireLatest refuses the transaction unless the given term is the latest.
 func (s *database) requireLatest(ctx context.Context, term int64) error {
 	err := s.terms.FindOne(ctx, bson.D{{Key: "_id", Value: termsID}, {Key: "term", Value: term}}, options.FindOne().SetProjection(byID(1))).Err()
 	if errors.Is(err, mongo.ErrNoDocuments) {
@@ -118,7 +119,7 @@ func (s *database) requireLatest(ctx context.Context, term int64) error {
 	return err
 }
 
-// explainFence returns an error unless term is the latest term.
+// explainFence returns an error unless the given term is the latest.
 func (s *database) explainFence(ctx context.Context, term int64) error {
 	doc, err := s.readTerms(ctx)
 	switch {
@@ -132,7 +133,7 @@ func (s *database) explainFence(ctx context.Context, term int64) error {
 	return nil
 }
 
-// refuseDuplicate turns a duplicate key error into a refusal.
+// refuseDuplicate turns a duplicate key error into errRefused.
 func refuseDuplicate(err error) error {
 	if mongo.IsDuplicateKeyError(err) {
 		return errRefused
@@ -140,7 +141,7 @@ func refuseDuplicate(err error) error {
 	return err
 }
 
-// refuseUnmatched turns an update that matched no document into a refusal.
+// refuseUnmatched returns errRefused if an update matched no document.
 func refuseUnmatched(result *mongo.UpdateResult, err error) error {
 	if err == nil && result.MatchedCount == 0 {
 		return errRefused

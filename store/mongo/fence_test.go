@@ -13,7 +13,7 @@ import (
 func TestAFencedWriteThatHasWaitedTooLongDoesNotBegin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Store{fencing: make(chan struct{}, 1)}
-		s.fencing <- struct{}{} // another write
+		s.fencing <- struct{}{} // simulate another write that holds the lock
 		time.AfterFunc(9500*time.Millisecond, func() { <-s.fencing })
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()

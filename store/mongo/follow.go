@@ -76,7 +76,8 @@ func (s *database) existsWithTimeout(ctx context.Context, runID string) error {
 	return s.exists(ctx, runID)
 }
 
-// Maintain implements store.Store: it builds late indexes, and feeds Follow. Expiry is done by TTL indexes.
+// Maintain implements store.Store. It builds missing optional indexes, and notifies Follow calls of new events. MongoDB's TTL
+// indexes delete the expired records.
 func (s *Store) Maintain(ctx context.Context) error {
 	var building sync.WaitGroup
 	defer building.Wait()
@@ -102,7 +103,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 	}
 }
 
-// watch reads a change stream until the stream fails. It starts at the latest majority-committed time, and wakes all followers to
+// watch reads a change stream until the stream fails. It starts at the latest majority-committed time, and wakes all Follow calls to
 // read the earlier events. So a new stream does not have to resume where the previous stream ended.
 func (s *Store) watch(ctx context.Context) (opened bool, err error) {
 	session, err := s.client.StartSession()

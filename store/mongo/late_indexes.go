@@ -14,13 +14,14 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// A late index is an optional index that stores created by earlier versions lack. A newly elected replica calls Init before it
-// leads, so building an index there would delay all runs. Init therefore builds a late index only if the collection is empty.
-// Otherwise Maintain builds it in the background.
+// A late index is an optional index that is missing if an earlier version created the store. A newly elected replica calls Init
+// before it leads, so building an index there would delay all runs. Init therefore builds a late index only if the collection is
+// empty. Otherwise Maintain builds it in the background.
 
 const lateIndexRetry = 10 * time.Second
 
-// hasRecords reports whether a collection is non-empty, in which case Init leaves its late indexes to Maintain.
+// hasRecords reports whether a collection is non-empty. If so, Maintain builds the collection's optional indexes in the background,
+// instead of Init.
 func hasRecords(ctx context.Context, collection *mongo.Collection) (bool, error) {
 	err := collection.FindOne(ctx, bson.D{}, options.FindOne().SetProjection(bson.D{{Key: "_id", Value: 1}})).Err()
 	if err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
@@ -29,7 +30,7 @@ func hasRecords(ctx context.Context, collection *mongo.Collection) (bool, error)
 	return err == nil, nil
 }
 
-// buildLateIndexes builds the late indexes that are missing. It returns when they exist, or ctx ends.
+// buildLateIndexes builds the missing optional indexes. It blocks until they exist or ctx ends.
 func (s *database) buildLateIndexes(ctx context.Context) {
 	for {
 		err := translate(s.tryLateIndexes(ctx))

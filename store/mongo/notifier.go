@@ -6,9 +6,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
 
-// notifier wakes Follow calls when their run has new events. It is fed by one change stream, which is opened for the first follower.
+// notifier wakes Follow calls when their run has new events. It is fed by one change stream, which is opened for the first Follow
+// call.
 type notifier struct {
-	needed chan struct{} // closed when the first follower comes
+	needed chan struct{} // closed at the first Follow call
 
 	mu        sync.Mutex                            // no other lock is taken while mu is held
 	followers map[string]map[chan struct{}]struct{} // wake-up channels, by run ID
@@ -50,7 +51,8 @@ func (n *notifier) last() bson.Timestamp {
 	return n.announced
 }
 
-// announce tells the followers of some runs that there are events up to this time. If runs is nil, it wakes all followers.
+// announce wakes the Follow calls of the given runs, because there are new events up to the given time. If the runs argument is nil,
+// it wakes all Follow calls.
 func (n *notifier) announce(runs map[string]bool, at bson.Timestamp) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

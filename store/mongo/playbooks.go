@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// newestFirst orders revisions.
+// newestFirst sorts playbooks by name, and then by descending revision.
 var newestFirst = bson.D{{Key: "name", Value: 1}, {Key: "revision", Value: -1}}
 
 // Playbook implements store.Store.

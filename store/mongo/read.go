@@ -150,7 +150,7 @@ func (s *database) exists(ctx context.Context, runID string) error {
 	return translate(s.runs.FindOne(ctx, byID(runID), options.FindOne().SetProjection(byID(1))).Err())
 }
 
-// readPage reads limit items, and returns the cursor of the next page if there are more.
+// readPage reads one page of items. If more items follow, it also returns the cursor of the next page.
 func readPage[T any](ctx context.Context, collection *mongo.Collection, filter bson.D, find *options.FindOptionsBuilder, limit int, positionOf func(*T) store.Position) ([]T, string, error) {
 	if limit > 0 {
 		find = find.SetLimit(int64(limit) + 1)

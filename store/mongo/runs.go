@@ -58,7 +58,7 @@ func (s *database) RunSummaries(ctx context.Context, filter store.RunFilter, pag
 	return summaries, next, nil
 }
 
-// readRuns reads a page of runs. list is the list name to put in cursors.
+// readRuns reads a page of runs. The list argument is the name that the cursors carry.
 func (s *database) readRuns(ctx context.Context, list string, projection bson.D, filter store.RunFilter, page store.Page) ([]record.Run, string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -72,7 +72,7 @@ func (s *database) readRuns(ctx context.Context, list string, projection bson.D,
 		all = append(all, compared("created_ts", "$lte", created),
 			bson.D{{Key: "$or", Value: bson.A{compared("created_ts", "$lt", created), compared("_id", "$lt", after.Key)}}})
 	}
-	var rest string // the cursor for the runs beyond filter.Scan
+	var rest string // the cursor at which to continue if filter.Scan cuts the search short
 	if filter.Scan > 0 {
 		find := options.Find().SetProjection(fields("created_ts")).SetSort(newestRunFirst).SetSkip(int64(filter.Scan - 1))
 		last, more, err := readPage(ctx, s.runs, allOf(all), find, 1, func(run *record.Run) store.Position {
@@ -105,7 +105,7 @@ func allOf(conditions bson.A) bson.D {
 	return equal("$and", conditions)
 }
 
-// indexedConditions returns the conditions of a filter that an index answers without reading a run.
+// indexedConditions returns the conditions of a filter that an index can evaluate without reading a run.
 func indexedConditions(filter store.RunFilter) (all bson.A) {
 	if filter.Cluster != "" {
 		all = append(all, equal("cluster", filter.Cluster))
@@ -122,7 +122,7 @@ func indexedConditions(filter store.RunFilter) (all bson.A) {
 	return all
 }
 
-// otherConditions returns the remaining conditions of a filter.
+// otherConditions returns the filter conditions that no index can evaluate.
 func otherConditions(filter store.RunFilter) (all bson.A) {
 	if len(filter.IDs) > 0 {
 		all = append(all, compared("_id", "$in", filter.IDs))
@@ -158,7 +158,7 @@ func otherConditions(filter store.RunFilter) (all bson.A) {
 	return all
 }
 
-// containing returns, for each named field, a condition that the field contains part, ignoring case.
+// containing returns a case-insensitive substring condition for each named field.
 func containing(part string, names ...string) (each bson.A) {
 	for _, name := range names {
 		each = append(each, equal(name, bson.Regex{Pattern: regexp.QuoteMeta(part), Options: "i"}))

@@ -27,7 +27,7 @@ type index struct {
 	expires int32 // the TTL in seconds; 0 if this is not a TTL index
 	// earlier, if set, is the first release's definition of this index. Init replaces such an index.
 	earlier *index
-	// late is true if Maintain may build the index in place of Init: see late_indexes.go.
+	// late is true if Maintain may build the index in the background, instead of Init. See late_indexes.go.
 	late bool
 }
 
@@ -37,13 +37,13 @@ type collectionSchema struct {
 	indexes    []index
 }
 
-// schema returns the collections and indexes that an installation with this terms record needs.
+// schema returns the required collections and indexes. The TTL comes from the terms record.
 func (s *database) schema(term record.Term) []collectionSchema {
-	finished := bson.E{Key: "finish_ts", Value: bson.D{{Key: "$exists", Value: true}}} // open runs need no entries
+	finished := bson.E{Key: "finish_ts", Value: bson.D{{Key: "$exists", Value: true}}} // unfinished runs need no index entries
 	expiry := index{
 		name: "expiry", keys: bson.D{{Key: "finish_ts", Value: 1}}, expires: expireAfter(term.FinishedTTLSeconds), partial: bson.D{finished},
 	}
-	runExpiry := expiry // a run must not expire before its records are stamped, or they would never expire
+	runExpiry := expiry // a run must not expire before its records get their finish_ts, or the records would never expire
 	runExpiry.partial, runExpiry.earlier = bson.D{finished, {Key: "open", Value: false}}, &expiry
 	open := bson.D{{Key: "open", Value: true}}
 	return []collectionSchema{
@@ -190,7 +190,7 @@ func createIndexes(ctx context.Context, collection *mongo.Collection, indexes ..
 	return err
 }
 
-// indexModel describes an index to the driver.
+// indexModel converts an index to the MongoDB driver's format.
 func indexModel(want index) mongo.IndexModel {
 	opts := options.Index().SetName(want.name)
 	if want.unique {
@@ -258,7 +258,7 @@ func listIndexes(ctx context.Context, collection *mongo.Collection) ([]existingI
 	return all, nil
 }
 
-// compareIndex reports whether and how an index of a collection differs from the wanted one.
+// compareIndex reports whether an existing index differs from its wanted definition, and how.
 func compareIndex(collection *mongo.Collection, want index, all []existingIndex) (difference, bool) {
 	name := collection.Name()
 	for _, have := range all {
@@ -283,7 +283,7 @@ func compareIndex(collection *mongo.Collection, want index, all []existingIndex)
 	return difference{text: fmt.Sprintf("index %q of collection %s is missing: run `replicore store init`", want.name, name), missing: &want}, true
 }
 
-// is reports whether the index has the same keys and partial filter as other.
+// is reports whether two indexes have the same keys and the same partial filter.
 func (i *existingIndex) is(other index) bool {
 	partial, err := bson.Marshal(other.partial)
 	return err == nil && formatKeys(i.Key) == formatKeys(other.keys) && bytes.Equal(i.Partial, partial)
@@ -311,7 +311,7 @@ func (s *database) changeExpiry(ctx context.Context, collection *mongo.Collectio
 	return err
 }
 
-// formatKeys writes an index's keys as the shell does.
+// formatKeys formats an index's keys in the syntax of the MongoDB shell.
 func formatKeys(of bson.D) string {
 	texts := make([]string, len(of))
 	for i, e := range of {

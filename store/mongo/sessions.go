@@ -15,7 +15,7 @@ const maxTransactions = 32
 // sessionID is the id of a server session (a UUID).
 type sessionID = bson.Binary
 
-// sessions is the pool that transactions run on. The ids of its sessions are known before the server sees them.
+// sessions is a pool of MongoDB sessions for transactions. The client generates the session ids, so they are known before first use.
 type sessions struct {
 	ids  []sessionID
 	free chan *mongo.Session
@@ -38,7 +38,7 @@ func newSessions(client *mongo.Client) (*sessions, error) {
 	return s, nil
 }
 
-// end ends the sessions and their open transactions. None may be in use.
+// end ends the sessions and their open transactions. Call it only when no session is in use.
 func (s *sessions) end(ctx context.Context) {
 	for range maxTransactions {
 		(<-s.free).EndSession(ctx)

@@ -128,7 +128,7 @@ func TestMissingPrivilegesAreReportedWithWhatToDo(t *testing.T) {
 	defer release()
 	go func() { _ = old.Hold(holding, term.Term, create.Run.ID, func() { close(held) }) }()
 	<-held
-	term, err = s.BeginTerm(ctx, 0) // ctx ends before the transaction would end by itself
+	term, err = s.BeginTerm(ctx, 0) // ctx expires before MongoDB would time out the old transaction
 	must(t, err)
 	_, _, err = s.Claim(ctx, term.Term, create.Run.ID)
 	must(t, err)

@@ -11,18 +11,19 @@ import (
 )
 
 const (
-	// maxTogether is how many changes one transaction may have.
+	// maxTogether limits how many changes share one transaction.
 	maxTogether = 64
-	// sharedBytes is the size of the largest commit that shares a transaction.
+	// sharedBytes is the maximum size of a commit that may share a transaction with other commits.
 	sharedBytes = 128 << 10
-	// sharedTimeout bounds a shared transaction, and so how long it can hold up the next one.
+	// sharedTimeout is the timeout of a shared transaction. It limits how long that transaction can delay the next transaction.
 	sharedTimeout = 5 * time.Second
 )
 
-// write stores a change. Small changes that arrive while a transaction is under way share the next one.
+// write stores a change. Small changes that arrive while a transaction is under way are batched into the next transaction.
 //
-// A shared transaction is tried once. If it fails for any reason, each caller repeats its change alone, so that a change that is
-// refused or blocked holds up no other. After ErrUnavailable the change may still be stored, and the caller must not touch it again.
+// A shared transaction is tried once. If it fails for any reason, each caller retries its change in a separate transaction, so that
+// a refused or blocked change does not delay the others. After ErrUnavailable the change may still be stored, and the caller must
+// not access the change again.
 func (s *Store) write(ctx context.Context, c *change) error {
 	if c.shared {
 		c.shared = false

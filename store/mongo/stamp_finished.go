@@ -14,19 +14,20 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// stampLimit is how many documents one transaction of StampFinished stamps.
+// stampLimit is the maximum number of documents that StampFinished updates in one transaction.
 const stampLimit = 1000
 
-// sharedStamps is the size of the largest run, in nodes plus events, that is stamped in one shared transaction.
+// sharedStamps is the size limit for small runs, counted as nodes plus events. StampFinished handles a small run in a single shared
+// transaction.
 const sharedStamps = 256
 
-// markStamped is the update of a run whose records are all stamped.
+// markStamped is the update that StampFinished applies to a run once all the run's records have a finish_ts.
 var markStamped = bson.D{
 	{Key: "$set", Value: bson.D{{Key: "stamped", Value: true}, {Key: "open", Value: false}}},
 	{Key: "$unset", Value: bson.D{{Key: "stamps", Value: ""}}},
 }
 
-// StampFinished implements store.Store. Each of its transactions also writes to the run, so that no stamp can be applied after a
+// StampFinished implements store.Store. Each of its transactions also writes to the run, so that no finish_ts can be set after a
 // commit has reopened the run.
 func (s *Store) StampFinished(ctx context.Context, term int64, runID string) error {
 	ctx, cancel := withTimeout(ctx)
@@ -64,7 +65,7 @@ type runStamp struct {
 	finish time.Time
 }
 
-// stampRecords stamps all records of small runs, in a transaction.
+// stampRecords sets finish_ts on all records of the given small runs, inside a transaction.
 func (s *database) stampRecords(ctx context.Context, stamps []runStamp) error {
 	updates := map[*mongo.Collection][]mongo.WriteModel{}
 	for _, stamp := range stamps {
@@ -81,7 +82,8 @@ func (s *database) stampRecords(ctx context.Context, stamps []runStamp) error {
 	return nil
 }
 
-// stampInSteps stamps a large run in several transactions. It stops if the run no longer matches the filter unchanged.
+// stampInSteps sets finish_ts on the records of a large run, in several transactions. It stops if the run no longer matches the
+// given filter.
 func (s *transactor) stampInSteps(ctx context.Context, runID string, unchanged bson.D, finish time.Time) error {
 	for _, records := range s.recordsOf(runID) {
 		ids, err := unstamped(ctx, records.collection, records.ofRun)

@@ -1,8 +1,8 @@
 // Package mongo keeps the primary store in a MongoDB replica set, 6.0 or later.
 //
 // Records that change together are written in one transaction, with majority and journaled write concern. A leader's write to a run
-// is filtered on the run's term, revision and last commit. A leader publishes its session ids in the terms record before it uses
-// them, so that its successor can kill any transactions that it leaves open.
+// applies only if the run's term, revision and last commit are as expected. A leader publishes its session ids in the terms record
+// before it uses them, so that its successor can kill any transactions that it leaves open.
 //
 // Documents mirror the types of package record. Fields are named after their JSON tags, and times are BSON dates.
 package mongo
@@ -28,7 +28,7 @@ import (
 )
 
 const (
-	// defaultTimeout bounds a call whose context has no deadline.
+	// defaultTimeout is the timeout for a call whose context has no deadline.
 	defaultTimeout = 30 * time.Second
 	// selectionTimeout is how long one attempt waits for a primary, unless the URL says otherwise.
 	selectionTimeout = 10 * time.Second
@@ -40,7 +40,7 @@ const (
 type Config struct {
 	store.Config
 	Log hclog.Logger
-	// TLS returns the configuration for each new connection. If it is nil, the URL decides.
+	// TLS returns the configuration for each new connection. If it is nil, the TLS options in the URL apply.
 	TLS func() *tls.Config
 
 	monitor *event.CommandMonitor // for tests
@@ -48,15 +48,15 @@ type Config struct {
 
 // Store is a primary store in MongoDB. It adds fenced writes, shared transactions and Follow to the embedded transactor.
 //
-// Locks are taken in this order: fencing, then a session of sessions.free. mu and the notifier's lock are taken last and
-// held only for moments.
+// Lock order: take s.fencing first, then a session from sessions.free. Take s.mu and the notifier's lock last, and hold them only
+// briefly.
 type Store struct {
 	transactor
 
 	// fencing serializes the transactions that write to the terms record, because concurrent ones would only conflict.
 	fencing  chan struct{}
 	notifier *notifier
-	// Fenced changes have a queue of their own, so that the others never wait for fencing.
+	// Fenced changes have a separate queue, so that unfenced changes never wait for the s.fencing lock.
 	fencedQueue, plainQueue queue
 }
 
@@ -64,7 +64,7 @@ type Store struct {
 type transactor struct {
 	database
 
-	mu       sync.Mutex  // guards the next three fields, and is held to close the closing channel
+	mu       sync.Mutex  // guards the next three fields; also held while s.closing is closed
 	sessions *sessions   // the sessions of the latest term
 	retired  []*sessions // the sessions of this process's earlier terms
 	earlier  []sessionID // the sessions of previous leaders
@@ -74,12 +74,12 @@ type transactor struct {
 }
 
 // database is the connection and its collections. It never changes after Open. Its methods read, set up the schema, or run single
-// statements, which belong to a transaction only if their context does.
+// statements. A statement is part of a transaction only if its context carries that transaction.
 type database struct {
 	config Config
 	log    hclog.Logger
 	client *mongo.Client
-	// options are the options of client. A mongodb+srv URL is already resolved to its members.
+	// options holds the options of the MongoDB client. A mongodb+srv URL is already resolved to its members.
 	options *options.ClientOptions
 	db      *mongo.Database
 
@@ -88,7 +88,7 @@ type database struct {
 
 var _ store.Store = (*Store)(nil)
 
-// Open returns a store. It does not wait for the database to answer: Check and Init do, and report what is wrong.
+// Open returns a store without waiting for the database to respond. Check and Init wait for the database, and report any problem.
 func Open(config Config) (*Store, error) {
 	if config.Log == nil {
 		config.Log = hclog.NewNullLogger()

@@ -47,9 +47,9 @@ func (s *Store) Write(ctx context.Context, write store.Write) error {
 	return s.writeFenced(ctx, write.Term, write.Shared, func(t *tx) error { return write.Do(t) })
 }
 
-// writeFenced runs do in a transaction that is refused unless term is the latest.
+// writeFenced runs do() in a transaction that is refused unless the given term is the latest.
 func (s *Store) writeFenced(ctx context.Context, term int64, shared bool, do func(*tx) error) error {
-	var running sync.Mutex // keeps do from running after this call returns, even if a shared transaction continues
+	var running sync.Mutex // keeps do() from running after this call returns, even if a shared transaction continues
 	defer running.Lock()
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -140,7 +140,7 @@ func (t *tx) AccessChanged() error {
 	return err
 }
 
-// notFound converts ErrNoDocuments to store.ErrNotFound. Other errors abort the transaction, and are translated then.
+// notFound converts ErrNoDocuments to store.ErrNotFound. Other errors abort the transaction, and are translated after the abort.
 func notFound(err error) error {
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return store.ErrNotFound

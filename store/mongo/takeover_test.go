@@ -80,7 +80,7 @@ func TestALeaderKilledInATransactionDoesNotBlockTheNext(t *testing.T) {
 		t.Fatalf("no transaction blocks the run: %v", err)
 	}
 
-	term, err = s.BeginTerm(ctx, 0) // ctx ends before the transaction would end by itself
+	term, err = s.BeginTerm(ctx, 0) // ctx expires before MongoDB would time out the old transaction
 	must(t, err)
 	run, nodes, err := s.Claim(ctx, term.Term, create.Run.ID)
 	must(t, err)
@@ -122,7 +122,7 @@ func TestTheStoreStaysUsableAfterCommitsWhoseCallersGaveUp(t *testing.T) {
 	create := newRun(200)
 	must(t, s.Create(ctx, term.Term, create))
 	run := create.Run
-	for i := range 60 { // more often than there are sessions
+	for i := range 60 { // more iterations than the pool has sessions
 		commit := next(run)
 		commit.Nodes = create.Nodes
 		brief, cancel := context.WithTimeout(ctx, time.Duration(i)*time.Millisecond)

@@ -15,9 +15,10 @@ import (
 const (
 	// termsID is the _id of the terms record.
 	termsID = "terms"
-	// barrierID is the _id of a second document in that collection, which no transaction changes: see linearized.
+	// barrierID is the _id of the document that linearized() writes to. It is in the terms collection, and no transaction changes
+	// it.
 	barrierID = "barrier"
-	// leadersKept is how many leaders' sessions the terms record lists.
+	// leadersKept is the number of recent leaders whose sessions are listed in the terms record.
 	leadersKept = 4
 	// beginTermTimeout limits one attempt to begin a term. Each attempt first kills the sessions that could block it.
 	beginTermTimeout = time.Second
@@ -58,8 +59,8 @@ func (s *database) readTerms(ctx context.Context) (termDocument, error) {
 	return doc, translate(err)
 }
 
-// BeginTerm implements store.Store. It kills the server sessions of earlier leaders, which ends their transactions, and
-// publishes its own before any transaction runs on them.
+// BeginTerm implements store.Store. It kills the server sessions of earlier leaders, which ends their transactions. It records this
+// leader's session ids before any transaction uses them.
 func (s *transactor) BeginTerm(ctx context.Context, floor int64) (record.Term, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -104,7 +105,7 @@ func (s *database) beginTerm(ctx context.Context, floor int64, own []sessionID) 
 	leaders = leaders[max(0, len(leaders)-leadersKept):]
 	step, cancel := context.WithTimeout(ctx, beginTermTimeout)
 	defer cancel()
-	// A transaction of an earlier leader that changed the terms record blocks this update until it ends.
+	// If an earlier leader's open transaction has changed the terms record, this update blocks until that transaction ends.
 	result, err := s.terms.UpdateOne(step, bson.D{{Key: "_id", Value: termsID}, {Key: "term", Value: doc.Term.Term}},
 		bson.D{{Key: "$set", Value: bson.D{{Key: "term", Value: term.Term}, {Key: "leaders", Value: leaders}}}})
 	if err != nil {
@@ -113,7 +114,7 @@ func (s *database) beginTerm(ctx context.Context, floor int64, own []sessionID) 
 	if result.MatchedCount == 0 {
 		return record.Term{}, nil, fmt.Errorf("%w: another replica began a term at the same time", store.ErrConflict)
 	}
-	// Kill the sessions again: until the update above, an earlier leader could still start a transaction and pass its fence.
+	// Kill the sessions again: until the update above, an earlier leader could still start a transaction and pass the term check.
 	s.killEarlier(ctx, earlier)
 	return term, earlier, nil
 }

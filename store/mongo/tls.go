@@ -8,7 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// dialWithTLS calls current to get the TLS configuration for each new connection. The driver's own TLS support would use one fixed
+// dialWithTLS calls current() to get the TLS configuration for each new connection. The driver's own TLS support would use one fixed
 // configuration for all connections.
 func dialWithTLS(opts *options.ClientOptions, current func() *tls.Config) {
 	next := opts.Dialer

@@ -25,8 +25,8 @@ var errNotRepeated = errors.New("the transaction was not repeated")
 // backoff returns the backoff for retries after a conflict or the loss of a server.
 func backoff() *retry.Backoff { return retry.New(2*time.Millisecond, 100*time.Millisecond) }
 
-// transact runs body in a transaction, and retries until the transaction commits, body fails permanently, or ctx ends. Each attempt
-// sees the current data. body must use the context that it is given, and must return every database error.
+// transact runs body() in a transaction, and retries until the transaction commits, body() fails permanently, or ctx ends. Each
+// attempt sees the current data. body() must use the context that it is given, and must return every database error.
 //
 // If ctx ends during a commit, the caller gets ErrUnavailable, and the commit may still be applied. A goroutine keeps the session until the
 // commit ends, and Close waits for that goroutine.
@@ -36,8 +36,8 @@ func (s *transactor) transact(ctx context.Context, body func(ctx context.Context
 
 func always(int) bool { return true }
 
-// transactWhile runs body in a transaction. Before each retry it calls again with the number of failed attempts, and gives up if the
-// result is false. See transact for the other rules.
+// transactWhile runs body() in a transaction. Before each retry it calls the again() callback with the number of failed attempts,
+// and gives up if the result is false. See transact for the other rules.
 func (s *transactor) transactWhile(ctx context.Context, body func(ctx context.Context) error, again func(attempts int) bool) error {
 	session, release, err := s.takeSession(ctx)
 	if err != nil {
@@ -88,7 +88,7 @@ func (s *transactor) transactWhile(ctx context.Context, body func(ctx context.Co
 	}
 }
 
-// takeSession waits for a session of the latest term. Close waits until release is called.
+// takeSession waits for a session of the latest term. Close waits until release() is called.
 func (s *transactor) takeSession(ctx context.Context) (session *mongo.Session, release func(), err error) {
 	s.mu.Lock()
 	if s.closed() {
@@ -116,14 +116,14 @@ func retryable(err error) bool {
 	return hasLabel(err, labelTransient) || hasCode(err, codeInterrupted) || hasCode(err, codeNoSuchTransaction)
 }
 
-// abortLocally ends the transaction for the driver, without telling the server.
+// abortLocally resets the driver's transaction state, without contacting the server.
 func abortLocally(ctx context.Context, session *mongo.Session) {
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
 	_ = session.AbortTransaction(ended)
 }
 
-// finishCommit commits, and repeats that until the result is known or the store closes.
+// finishCommit commits the transaction, and retries until the result is known or the store closes.
 func (s *transactor) finishCommit(ctx context.Context, session *mongo.Session, ended chan<- error) {
 	tries := backoff()
 	for {
@@ -138,9 +138,9 @@ func (s *transactor) finishCommit(ctx context.Context, session *mongo.Session, e
 	}
 }
 
-// endTransaction makes sure that a transaction that was abandoned during a statement does not stay open. An abort alone could overtake the
-// statement, which would then begin the transaction again. So it starts another transaction on the same session. That ends the earlier one,
-// and the server refuses its late statements.
+// endTransaction closes a transaction that was abandoned while a statement was in flight. An abort is not enough: it could reach the
+// server first, and the statement would then reopen the transaction. So endTransaction starts a new transaction on the same session.
+// The server then ends the old transaction and rejects its late statements.
 func (s *transactor) endTransaction(ctx context.Context, session *mongo.Session, release func()) {
 	defer release()
 	abortLocally(ctx, session)

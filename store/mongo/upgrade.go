@@ -42,7 +42,8 @@ func (s *Store) Upgrade(ctx context.Context, term int64, schema int) (record.Ter
 	}
 }
 
-// convertFirstFormat converts any records of the first released version. It converts runs last, so if no old run is left, all is done.
+// convertFirstFormat converts any records of the first released version. Run records are converted last, so the conversion is
+// complete if no old run is left.
 func (s *Store) convertFirstFormat(ctx context.Context, term int64) error {
 	doc, err := s.readTerms(ctx)
 	if err != nil || doc.Format >= store.Format {
@@ -84,7 +85,8 @@ func (s *Store) setSchema(ctx context.Context, term int64, schema int, upgrading
 	})
 }
 
-// changeAll applies a change to each document of a collection. It goes in the order of their ids, with one transaction for each batch.
+// changeAll applies a change to each document of a collection. It processes the documents in id order, with one transaction for each
+// batch.
 func (s *Store) changeAll(ctx context.Context, term int64, collection *mongo.Collection, change store.Change) error {
 	filter := bson.D{}
 	for {
@@ -92,7 +94,7 @@ func (s *Store) changeAll(ctx context.Context, term int64, collection *mongo.Col
 		err := s.writeFenced(ctx, term, false, func(t *tx) error {
 			ctx := t.ctx
 			last = nil
-			// The documents hold values as a record.Document does, except for times.
+			// The decoded values have the same Go types as in a record.Document, except for timestamps.
 			documents, err := findAll[map[string]any](ctx, collection, filter, options.Find().SetSort(byID(1)).SetLimit(upgradedTogether))
 			if err != nil {
 				return err
@@ -116,7 +118,8 @@ func (s *Store) changeAll(ctx context.Context, term int64, collection *mongo.Col
 	}
 }
 
-// updateOf returns an update that sets fields, and removes those that are nil. It is empty if there are no fields.
+// updateOf returns an update that sets the given fields, or removes a field if its value is nil. The update is empty if there are no
+// fields.
 func updateOf(fields record.Document) bson.D {
 	var set, unset, update bson.D
 	for name, value := range fields {

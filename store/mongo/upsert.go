@@ -101,7 +101,7 @@ func (s *database) update(ctx context.Context, collection *mongo.Collection, sta
 	return answer.N, err
 }
 
-// insertMissing inserts the docs that do not exist yet. count is the number of missing docs.
+// insertMissing inserts the docs that do not exist yet. The count argument is the number of missing docs.
 func (s *database) insertMissing(ctx context.Context, collection *mongo.Collection, docs []encodedDocument, count int) error {
 	existing := map[string]bool{}
 	if count < len(docs) {

@@ -44,7 +44,7 @@ func TestRecordsOfAllSizesAreReplacedAndInsertedTogether(t *testing.T) {
 	create := newRun(200)
 	must(t, s.Create(ctx, term.Term, create))
 	commit := next(create.Run)
-	for i := range 300 { // a third of them new
+	for i := range 300 { // a third of these records are new
 		node := newRun(1).Nodes[0]
 		node.RunID, node.Node, node.State = create.Run.ID, fmt.Sprintf("node-%05d", i), record.NodeRunning
 		switch {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// checkURL refuses options that would break a promise of the store. Names of options are not case-sensitive.
+// checkURL rejects URL options that would weaken the store's guarantees. Option names are case-insensitive.
 func checkURL(text string) error {
 	scheme, rest, found := strings.Cut(text, "://")
 	if !found || (scheme != "mongodb" && scheme != "mongodb+srv") {

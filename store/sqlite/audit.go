@@ -23,7 +23,7 @@ func (w *writer) insertAudit(entry record.AuditEntry) (bool, error) {
 	return inserted > 0, err
 }
 
-// SaveAudit stores entries.
+// SaveAudit stores audit entries.
 func (s *Store) SaveAudit(ctx context.Context, entries []record.AuditEntry) error {
 	return s.write(ctx, "save audit entries", func(w *writer) error {
 		for _, entry := range entries {
@@ -35,7 +35,7 @@ func (s *Store) SaveAudit(ctx context.Context, entries []record.AuditEntry) erro
 	})
 }
 
-// AuditEntries pages through the audit, newest first.
+// AuditEntries pages through the audit log, newest first.
 func (s *Store) AuditEntries(ctx context.Context, filter store.AuditFilter, page store.Page) ([]record.AuditEntry, string, error) {
 	var where conditions
 	if page.Cursor != "" {

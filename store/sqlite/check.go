@@ -14,7 +14,7 @@ import (
 // minFreeDisk is the free disk space below which Check reports a problem.
 const minFreeDisk = 64 << 20
 
-// checkDirectory describes the problem with the directory of path, or returns "" if the directory is usable.
+// checkDirectory checks the directory that contains path. It describes the problem, or returns "" if the directory is usable.
 func checkDirectory(path string) string {
 	dir := filepath.Dir(path)
 	switch info, err := os.Stat(dir); {

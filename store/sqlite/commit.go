@@ -71,7 +71,7 @@ func encodeCommit(commit record.Commit) (encodedCommit, error) {
 	return encoded, nil
 }
 
-// applyCommit writes a commit, except for the playbook's text. run is the new state of the run.
+// applyCommit writes a commit, except for the playbook's text. The run argument is the new state of the run.
 func (w *writer) applyCommit(term int64, commit record.Commit, run record.Run, encoded encodedCommit) error {
 	run.CommitID, run.Term, run.Stamped = commit.ID, term, false
 	if err := w.insertRequests(commit.Requests); err != nil {
@@ -121,7 +121,7 @@ func (s *Store) Create(ctx context.Context, term int64, create record.Commit) er
 	return err
 }
 
-// Commit applies commit to its run.
+// Commit applies a commit to its run.
 func (s *Store) Commit(ctx context.Context, term int64, commit record.Commit) error {
 	what := "commit to run " + commit.Run.ID
 	encoded, err := encodeCommit(commit)
@@ -162,7 +162,7 @@ func (s *Store) Commit(ctx context.Context, term int64, commit record.Commit) er
 	return err
 }
 
-// Claim takes a run for term.
+// Claim takes over a run for the given term.
 func (s *Store) Claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error) {
 	what := "claim run " + runID
 	var run record.Run

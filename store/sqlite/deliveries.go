@@ -77,7 +77,7 @@ func (s *Store) SaveDelivery(ctx context.Context, term int64, delivery record.De
 	return next, err
 }
 
-// Delivery reads the record of a run's events that have not been sent to a hook.
+// Delivery reads the delivery record for a run and a hook. The record tracks the events that have not been sent to the hook.
 func (s *Store) Delivery(ctx context.Context, runID, hook string) (record.Delivery, error) {
 	what := fmt.Sprintf("read the delivery to hook %s for run %s", hook, runID)
 	var found []record.Delivery

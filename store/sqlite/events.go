@@ -37,13 +37,14 @@ func (s *Store) Follow(ctx context.Context, runID string, after int64, deliver f
 	s.notifier.subscribe(runID)
 	defer s.notifier.unsubscribe(runID)
 	for first := true; ; first = false {
-		changed := s.notifier.changed(runID) // before the read, so that nothing is missed in between
+		changed := s.notifier.changed(runID) // get the channel before reading, so that no event is missed
 		events, err := s.Events(ctx, runID, after, followLimit)
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil && (first || !errors.Is(err, store.ErrNotFound)):
-			// ErrNotFound counts only on the first read. Later it means that the run has expired and has no more events.
+			// Return ErrNotFound only from the first read. In a later read, that error means that the run has expired and has no
+			// more events.
 			return err
 		case len(events) > 0:
 			if err := deliver(events); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// applicationID marks our files: "RPLY" as SQLite's application_id.
+// applicationID is "RPLY" in ASCII. It is stored as SQLite's application_id, to identify this program's database files.
 const applicationID = 0x52504c59
 
 // maxReaders is how many reads may be in progress at once.
@@ -28,7 +28,7 @@ type file struct {
 	lock      *os.File
 	writing   *sql.DB       // a pool whose only connection is conn
 	conn      *sql.Conn     // used while writeLock is held
-	writeLock chan struct{} // holds a token while nobody writes
+	writeLock chan struct{} // a semaphore: it contains a value while no write is in progress
 	closed    chan struct{}
 	queue     queue // the writes that wait for writeLock
 	writer    *writer
@@ -85,7 +85,7 @@ func openFile(ctx context.Context, path string, settings store.Config) (opened *
 	return f, nil
 }
 
-// createFile creates the file if it is missing, readable only by its owner: runs may hold secrets.
+// createFile creates the file if it is missing. Only the owner may read the file, because runs may contain secrets.
 func createFile(path string) (os.FileInfo, error) {
 	created, err := openOrCreate(path)
 	if err != nil {
@@ -142,7 +142,7 @@ func syncDirectory(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// checkContent refuses a file of another program or of a newer version, and sets ready if the file is set up.
+// checkContent rejects a file that belongs to another program or to a newer version. It sets f.ready if the file is initialized.
 func (f *file) checkContent(ctx context.Context, known int) error {
 	var application, tables int
 	if err := f.conn.QueryRowContext(ctx, "PRAGMA application_id").Scan(&application); err != nil {

@@ -22,7 +22,7 @@ func (e *itemError) Error() string { return e.err.Error() }
 // Unwrap makes the error match ErrNotStorable.
 func (e *itemError) Unwrap() []error { return []error{store.ErrNotStorable, e.err} }
 
-// encode writes the JSON of each item. Its error is an itemError.
+// encode marshals each item to JSON. Any error is an itemError.
 func encode[T any](items []T) ([]string, error) {
 	docs := make([]string, len(items))
 	err := parallel(len(items), func(from, to int) error {
@@ -40,7 +40,7 @@ func encode[T any](items []T) ([]string, error) {
 	return docs, err
 }
 
-// decode reads each document.
+// decode unmarshals each JSON document.
 func decode[T any](docs []string) ([]T, error) {
 	items := make([]T, len(docs))
 	err := parallel(len(docs), func(from, to int) error {
@@ -54,7 +54,7 @@ func decode[T any](docs []string) ([]T, error) {
 	return items, err
 }
 
-// parallel splits n items into ranges, calls work for the ranges concurrently, and waits. A small n is handled in one call.
+// parallel splits n items into ranges, calls work() for the ranges concurrently, and waits. A small n is handled in one call.
 func parallel(n int, work func(from, to int) error) error {
 	parts := min(runtime.GOMAXPROCS(0), 1+n/128)
 	if parts == 1 {
@@ -95,8 +95,8 @@ func appendJSON[T any](items *[]T) func(row *sql.Rows) error {
 	}
 }
 
-// appendTexts returns a row callback that appends a text column to docs and sets found. A NULL row only sets found: it means that
-// the run exists but has no matching records.
+// appendTexts returns a row callback that appends a text column to docs and sets *found. A NULL row only sets *found. Such a row
+// means that the run exists but has no matching records.
 func appendTexts(docs *[]string, found *bool) func(row *sql.Rows) error {
 	return func(row *sql.Rows) error {
 		*found = true

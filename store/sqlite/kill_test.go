@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// commitUntilKilled makes commits to the run "r" and prints the ID of each that was acknowledged.
+// commitUntilKilled makes commits to the run "r" and prints the ID of each acknowledged commit.
 func commitUntilKilled(path string) error {
 	ctx := context.Background()
 	s, err := sqlite.Open(ctx, sqlite.Config{Config: store.Config{URL: "sqlite://" + path}})

@@ -8,13 +8,13 @@ type notifier struct {
 	runs map[string]*subscription
 }
 
-// subscription is shared by the followers of one run. Its channel is closed and replaced when there are new events.
+// subscription is shared by the Follow calls of one run. Its channel is closed and replaced when there are new events.
 type subscription struct {
 	followers int
 	changed   chan struct{}
 }
 
-// subscribe registers a follower. Call it before changed, and pair it with one call of unsubscribe.
+// subscribe registers a Follow call. Call it before changed(), and call unsubscribe() exactly once afterwards.
 func (n *notifier) subscribe(runID string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -17,7 +17,7 @@ func formatCursor(list string, keys ...any) string {
 	return base64.RawURLEncoding.EncodeToString(text)
 }
 
-// parseCursor checks that a cursor belongs to list, and decodes its sort keys into keys.
+// parseCursor checks that a cursor belongs to the named list, and decodes its sort keys into the given pointers.
 func parseCursor(cursor, list string, keys ...any) error {
 	var parts []json.RawMessage
 	raw, err := base64.RawURLEncoding.DecodeString(cursor)
@@ -51,7 +51,7 @@ func limitOf(page store.Page) int {
 	return page.Limit + 1
 }
 
-// trim removes what is beyond the page, and returns the cursor of the next page, if there is one.
+// trim removes the items beyond the page limit, and returns the cursor of the next page, if there is one.
 func trim[T any](items []T, page store.Page, cursorAfter func(last T) string) ([]T, string) {
 	if page.Limit <= 0 || len(items) <= page.Limit {
 		return items, ""
@@ -71,7 +71,7 @@ func (c *conditions) and(term string, args ...any) {
 	c.args = append(c.args, args...)
 }
 
-// andOneOf requires column to be one of values, if there are any.
+// andOneOf requires the column to have one of the given values. It adds no condition if there are no values.
 func andOneOf[T ~string](c *conditions, column string, values []T) {
 	if len(values) > 0 {
 		c.terms = append(c.terms, column+" IN "+tuples(1, len(values)))

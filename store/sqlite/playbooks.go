@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Playbook reads a revision.
+// Playbook reads one revision of a playbook.
 func (s *Store) Playbook(ctx context.Context, name string, revision int64) (record.Playbook, error) {
 	what := fmt.Sprintf("read playbook %s, revision %d", name, revision)
 	var found []record.Playbook
@@ -17,7 +17,7 @@ func (s *Store) Playbook(ctx context.Context, name string, revision int64) (reco
 	return first(s, what, found, err)
 }
 
-// Playbooks pages through the latest revisions.
+// Playbooks pages through the latest revision of every playbook.
 func (s *Store) Playbooks(ctx context.Context, page store.Page) ([]record.Playbook, string, error) {
 	var where conditions
 	if page.Cursor != "" {
@@ -35,7 +35,7 @@ func (s *Store) Playbooks(ctx context.Context, page store.Page) ([]record.Playbo
 	return found, next, err
 }
 
-// Revisions pages through the revisions of a name.
+// Revisions pages through the revisions of the named playbook.
 func (s *Store) Revisions(ctx context.Context, name string, page store.Page) ([]record.Playbook, string, error) {
 	what := "list revisions of playbook " + name
 	where := conditions{terms: []string{"name = ?"}, args: []any{name}}

@@ -69,7 +69,7 @@ func (s *Store) RunNodes(ctx context.Context, runID string, states []record.Node
 	return nodes, next, s.wrap(what, err)
 }
 
-// RunNodeHeads reads the state of every node of a run, and the batches that it was in.
+// RunNodeHeads reads the state and the batches of each node in a run.
 func (s *Store) RunNodeHeads(ctx context.Context, runID string) ([]record.RunNode, error) {
 	what := "list the states of the nodes of run " + runID
 	var nodes []record.RunNode

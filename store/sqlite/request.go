@@ -55,7 +55,7 @@ func (w *writer) insertKeys(keys []record.IdempotencyRecord) error {
 	return nil
 }
 
-// IdempotencyRecord reads the record of a key.
+// IdempotencyRecord reads the record of an idempotency key.
 func (s *Store) IdempotencyRecord(ctx context.Context, key, digest string) (record.IdempotencyRecord, error) {
 	what := "read idempotency key " + key
 	var found []record.IdempotencyRecord

@@ -15,9 +15,9 @@ import (
 // SQLite uses an expression index only if the query spells the expression exactly as the index does.
 const (
 	playbookOfRun = "json_extract(doc, '$.playbook.name')"
-	// everFailed is true if a node's history contains FAILED, ROLLBACK_FAILED or UNKNOWN. Every write of a node record evaluates it,
-	// so it uses GLOB, which parses no JSON and takes a third of the time of instr. A payload could contain the same text, so
-	// readers must still check the history.
+	// everFailed is an SQL condition that is true if a node's history contains FAILED, ROLLBACK_FAILED or UNKNOWN. Every write of a
+	// node record evaluates the condition, so it must be fast. GLOB parses no JSON, and is three times as fast as instr(). A payload
+	// could contain the same text, so readers must still check the history.
 	everFailed = `(doc GLOB '*FAILED","ts":*' OR doc GLOB '*UNKNOWN","ts":*')`
 )
 
@@ -39,7 +39,7 @@ func (s *Store) Runs(ctx context.Context, filter store.RunFilter, page store.Pag
 	return runs, next, err
 }
 
-// summaryOfRun is the JSON of a record.RunSummary.
+// summaryOfRun is the SQL expression that builds the JSON of a record.RunSummary.
 const summaryOfRun = `json_object('id', id, 'cluster', cluster, 'state', state,
 	'playbook', doc -> '$.playbook.name', 'revision', doc -> '$.playbook.revision', 'requested_by', doc -> '$.requested_by',
 	'reason', doc -> '$.reason', 'counts', doc -> '$.counts',
@@ -64,8 +64,8 @@ func (s *Store) RunSummaries(ctx context.Context, filter store.RunFilter, page s
 	return runs, next, err
 }
 
-// readRuns reads one column for a page of runs, plus one extra row. If filter.Scan cut the search short, rest is a time in
-// milliseconds, and the runs created before that time were not examined.
+// readRuns reads one column for a page of runs, plus one extra row. If filter.Scan cut the search short, the result "rest" is a time
+// in milliseconds, and the runs created before that time were not examined.
 func (s *Store) readRuns(ctx context.Context, column string, filter store.RunFilter, after *store.Position, page store.Page,
 	each func(*sql.Rows) error) (rest *int64, err error) {
 	const order = " ORDER BY created_ms DESC, id DESC"
@@ -147,7 +147,7 @@ func andTexts(where *conditions, filter store.RunFilter) {
 	}
 }
 
-// containing returns a GLOB pattern that finds part, ignoring case. LIKE would ignore case only for ASCII.
+// containing returns a GLOB pattern that matches a substring, ignoring case. LIKE would ignore case only for ASCII.
 func containing(part string) string {
 	var pattern strings.Builder
 	for _, r := range part {
@@ -160,7 +160,7 @@ func containing(part string) string {
 	return "*" + pattern.String() + "*"
 }
 
-// failedNodes reads the records of a run's nodes that may have failed. Without failedIndex, SQLite reads all records of the run.
+// failedNodes is the query for those nodes of a run that may have failed. Without failedIndex, SQLite reads all records of the run.
 const (
 	failedIndex = "INDEXED BY playbook_run_agents_failed"
 	failedNodes = "SELECT doc FROM playbook_run_agents_data " + failedIndex + " WHERE run_id = ? AND " + everFailed + " ORDER BY node LIMIT ?"

@@ -19,7 +19,7 @@ type table struct {
 	keys    string // the search columns, with their SQL types
 	primary string
 	fields  []string          // the record's JSON fields
-	views   map[string]string // the expressions of fields that are not in doc
+	views   map[string]string // SQL expressions for the fields that are not stored in the doc column
 	options string
 }
 
@@ -33,8 +33,8 @@ var tables = []table{
 		options: "WITHOUT ROWID",
 	},
 	{
-		// open, created_ms and finish_ms serve the lists. The playbook's text is in playbook_run_specs, so that a commit
-		// does not write it again.
+		// List queries use the columns open, created_ms and finish_ms. The playbook's text is in playbook_run_specs, so that a
+		// commit does not write it again.
 		name:    "playbook_runs",
 		keys:    "id TEXT, cluster TEXT, state TEXT, open INTEGER, created_ms INTEGER, finish_ms INTEGER",
 		primary: "id",
@@ -74,7 +74,7 @@ var tables = []table{
 	{name: "enrolments", keys: "id TEXT", primary: "id", fields: store.FieldNames[record.Enrolment](), options: "WITHOUT ROWID"},
 	{name: "tokens", keys: "id TEXT, expire_ms INTEGER", primary: "id", fields: store.FieldNames[record.Token](), options: "WITHOUT ROWID"},
 	{name: "audit", keys: "id TEXT, ts_ms INTEGER, expire_ms INTEGER", primary: "id", fields: store.FieldNames[record.AuditEntry]()},
-	// A key that belongs to a run is deleted with the run. Other keys expire by finish_ms.
+	// An idempotency key that belongs to a run is deleted with the run. Other keys expire by finish_ms.
 	{
 		name:    "idempotency_keys",
 		keys:    "key TEXT, run_id TEXT, finish_ms INTEGER",
@@ -110,7 +110,7 @@ func definitions() []string {
 }
 
 // view returns the statement that creates the table's view. It uses json_extract rather than ->>, because some distributions still
-// ship a sqlite3 older than 3.38. That version refuses the whole file if a view uses an unknown operator.
+// ship a sqlite3 older than 3.38. Such a version refuses the whole file if a view uses an unknown operator.
 func (t *table) view() string {
 	return fmt.Sprintf("CREATE VIEW %s AS SELECT %s FROM %s_data data", t.name, strings.Join(t.viewColumns(), ", "), t.name)
 }

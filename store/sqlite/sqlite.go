@@ -27,7 +27,7 @@ import (
 )
 
 // Config configures a SQLite store. URL names the file: sqlite:///var/lib/replicante/core.db for an absolute path, or sqlite:core.db
-// for a relative path. Database is not used.
+// for a relative path. The Database field is ignored.
 type Config struct {
 	store.Config
 	ExpireInterval time.Duration // how often expired records are deleted; one minute by default
@@ -42,8 +42,8 @@ type Store struct {
 	log            hclog.Logger
 
 	// Locks are taken in this order: mu, file.writeLock, notifier.mu. A write does not hold mu.
-	mu     sync.Mutex // guards file and closed
-	file   *file      // nil until it was opened
+	mu     sync.Mutex // guards s.file and s.closed
+	file   *file      // nil until the file is opened
 	closed bool
 
 	notifier notifier
@@ -54,7 +54,8 @@ var _ store.Store = (*Store)(nil)
 // fdatasync makes SQLite use fdatasync, which is as durable as fsync and halves the commit time. It affects the whole process.
 var fdatasync = sync.OnceFunc(func() { _, _ = driver.Fdatasync(true) })
 
-// Open returns a store without opening its file. Check, Init or the first other call opens the file and reports any problem.
+// Open returns a store without opening its file. The first method call, usually Check or Init, opens the file and reports any
+// problem.
 func Open(_ context.Context, config Config) (*Store, error) {
 	path, err := pathOf(config.URL)
 	if err != nil {
@@ -126,8 +127,8 @@ func (s *Store) connect(ctx context.Context) (*file, error) {
 	return f, nil
 }
 
-// write runs do in one transaction, which is rolled back if do returns an error. It waits for other writes until ctx ends; a
-// statement that has begun is not interrupted.
+// write runs do() in one transaction, and rolls back if do() returns an error. It stops waiting for other writes when ctx ends, but
+// it never interrupts a running statement.
 func (s *Store) write(ctx context.Context, what string, do func(w *writer) error) error {
 	f, err := s.ready(ctx)
 	if err == nil {
@@ -136,7 +137,7 @@ func (s *Store) write(ctx context.Context, what string, do func(w *writer) error
 	return s.wrap(what, err)
 }
 
-// ready returns the file if it is set up.
+// ready returns the database file, or an error if the file is not initialized.
 func (s *Store) ready(ctx context.Context) (*file, error) {
 	f, err := s.connect(ctx)
 	switch {

@@ -10,10 +10,10 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// stampLimit is how many records are stamped in one transaction, so that other writes need not wait long.
+// stampLimit is how many records get their finish_ts in one transaction, so that other writes need not wait long.
 const stampLimit = 1000
 
-// stamping is one call of StampFinished.
+// stamping holds the state of one StampFinished call.
 type stamping struct {
 	store *Store
 	term  int64
@@ -31,7 +31,8 @@ func (s *Store) StampFinished(ctx context.Context, term int64, runID string) err
 	}
 }
 
-// once makes one pass over the run's records. done is false if a commit arrived meanwhile, because its records need stamps too.
+// once makes one pass over the run's records. The result "done" is false if a commit arrived meanwhile, because that commit's
+// records also need a finish_ts.
 func (st *stamping) once(ctx context.Context) (done bool, err error) {
 	var rev int64
 	var finish string
@@ -59,7 +60,7 @@ func (st *stamping) once(ctx context.Context) (done bool, err error) {
 	return done, err
 }
 
-// step calls do with the stored run, inside a transaction. It fails if the run is unfinished or a later term has claimed it.
+// step calls do() with the stored run, inside a transaction. It fails if the run is unfinished or a later term has claimed it.
 func (st *stamping) step(ctx context.Context, do func(w *writer, run record.Run) error) error {
 	return st.store.write(ctx, "stamp run "+st.runID, func(w *writer) error {
 		run, err := w.head(st.runID)
@@ -75,7 +76,7 @@ func (st *stamping) step(ctx context.Context, do func(w *writer, run record.Run)
 	})
 }
 
-// stampAll stamps the run's records in one table, in batches ordered by key.
+// stampAll sets finish_ts on the run's records in one table, in batches ordered by key.
 func stampAll[K int64 | string](ctx context.Context, st *stamping, table, key string, after, end K, finish string) error {
 	for more := true; more; {
 		err := st.step(ctx, func(w *writer, _ record.Run) (err error) {
@@ -89,8 +90,8 @@ func stampAll[K int64 | string](ctx context.Context, st *stamping, table, key st
 	return nil
 }
 
-// stampSome stamps the next batch of records whose key is greater than after. It returns the last key, and whether more records may
-// follow.
+// stampSome sets finish_ts on the next batch of records, starting after the given key. It returns the last key, and whether more
+// records may follow.
 func stampSome[K int64 | string](w *writer, table, key, runID string, after, end K, finish string) (K, bool, error) {
 	var last *K
 	if err := w.row(fmt.Sprintf("SELECT max(%s) FROM (SELECT %s FROM %s WHERE run_id = ? AND %s > ? ORDER BY %s LIMIT ?)", key, key, table, key, key),

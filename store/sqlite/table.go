@@ -59,7 +59,7 @@ func keyValues(key store.Key) (values []any) {
 	return values
 }
 
-// fromKey returns the clauses that select one record by keyValues.
+// fromKey returns the FROM and WHERE clauses that select one record. keyValues() supplies the values for the placeholders.
 func fromKey(key store.Key) string {
 	return fmt.Sprintf("FROM %s_data WHERE (%s) = %s", key.Table, keyColumns(key.Table), tuples(1, len(key.Parts)))
 }

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// maxTogether is how many writes one transaction may have.
+// maxTogether limits how many writes share one transaction.
 const maxTogether = 64
 
 // write is a queued write that waits for its transaction.
@@ -19,7 +19,7 @@ type write struct {
 	over chan struct{} // closed when err is final
 }
 
-// newWrite wraps do so that a panic becomes an error. The other writes in the same transaction then still complete.
+// newWrite wraps do() so that a panic becomes an error. The other writes in the same transaction then still complete.
 func newWrite(ctx context.Context, do func(w *writer) error) *write {
 	return &write{ctx: ctx, over: make(chan struct{}), do: func(w *writer) (err error) {
 		defer func() {
@@ -33,7 +33,7 @@ func newWrite(ctx context.Context, do func(w *writer) error) *write {
 
 // queue holds the writes that wait for a transaction.
 type queue struct {
-	mu     sync.Mutex // no other lock is taken under it
+	mu     sync.Mutex // no other lock is taken while mu is held
 	writes []*write
 }
 
@@ -64,8 +64,8 @@ func (q *queue) remove(w *write) bool {
 	return true
 }
 
-// transaction runs do in an exclusive write transaction. Writes that arrive during another transaction are grouped into the next
-// one. They share one disk sync, but each write succeeds or fails on its own. do may be run again after an error.
+// transaction runs do() in an exclusive write transaction. Writes that arrive during another transaction are grouped into the next
+// one. They share one disk sync, but each write succeeds or fails on its own. do() may be run again after an error.
 func (f *file) transaction(ctx context.Context, do func(w *writer) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -125,7 +125,7 @@ func (f *file) share(writes []*write) bool {
 		err = f.execAll("COMMIT")
 	}
 	if err != nil {
-		_, _ = f.conn.ExecContext(context.Background(), "ROLLBACK") // begin explains why the error is ignored
+		_, _ = f.conn.ExecContext(context.Background(), "ROLLBACK") // begin() explains why the error is ignored
 	}
 	return err == nil
 }

@@ -13,7 +13,7 @@ const insertRows = 64
 
 var errClosed = fmt.Errorf("closed: %w", store.ErrUnavailable)
 
-// exclusively runs do while holding writeLock. It gives up waiting for the lock when ctx ends.
+// exclusively runs do() while holding writeLock. It gives up waiting for the lock when ctx ends.
 func (f *file) exclusively(ctx context.Context, do func() error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -29,7 +29,7 @@ func (f *file) exclusively(ctx context.Context, do func() error) error {
 	}
 }
 
-// begin runs do in a transaction of its own. The caller holds writeLock.
+// begin runs do() in a transaction of its own. The caller holds writeLock.
 func (f *file) begin(ctx context.Context, do func(w *writer) error) error {
 	// Statements ignore ctx, because a running statement waits only for the disk.
 	_, err := f.writer.exec("BEGIN IMMEDIATE")
@@ -68,7 +68,7 @@ func (w *writer) prepare(query string) (*sql.Stmt, error) {
 	return prepared, err
 }
 
-// exec returns how many rows have changed.
+// exec runs a statement, and returns the number of changed rows.
 func (w *writer) exec(query string, args ...any) (int64, error) {
 	prepared, err := w.prepare(query)
 	if err != nil {
@@ -81,7 +81,7 @@ func (w *writer) exec(query string, args ...any) (int64, error) {
 	return result.RowsAffected()
 }
 
-// deleteOne returns store.ErrNotFound if there is nothing to delete.
+// deleteOne runs a DELETE statement. It returns store.ErrNotFound if no row matches.
 func (w *writer) deleteOne(query string, args ...any) error {
 	deleted, err := w.exec(query, args...)
 	if err == nil && deleted == 0 {
@@ -90,7 +90,7 @@ func (w *writer) deleteOne(query string, args ...any) error {
 	return err
 }
 
-// row reads the first row; sql.ErrNoRows if there is none.
+// row reads the first row of a query. It returns sql.ErrNoRows if there is no row.
 func (w *writer) row(query string, args []any, into ...any) error {
 	prepared, err := w.prepare(query)
 	if err != nil {
@@ -99,7 +99,7 @@ func (w *writer) row(query string, args []any, into ...any) error {
 	return prepared.QueryRow(args...).Scan(into...)
 }
 
-// texts reads one column.
+// texts runs a query that selects one text column, and returns the values.
 func (w *writer) texts(query string, args ...any) ([]string, error) {
 	prepared, err := w.prepare(query)
 	if err != nil {
@@ -119,8 +119,9 @@ func (w *writer) texts(query string, args ...any) ([]string, error) {
 	return found, err
 }
 
-// insertMany inserts rows with statements of the form insert + placeholders + conflict. insert must end in VALUES. Each statement
-// inserts either insertRows rows or a single row, so that only two statements need to be prepared.
+// insertMany inserts many rows. Each statement consists of the "insert" argument, which must end in VALUES, the placeholders, and
+// the "conflict" argument. A statement inserts either a full batch (insertRows) or a single row, so that only two statements need to
+// be prepared.
 func (w *writer) insertMany(insert, conflict string, columns int, values []any) error {
 	for len(values) > 0 {
 		rows := 1

@@ -10,8 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Silently replacing a lost store would be unsafe: the new store would accept the certificates of disabled nodes, and would know no
-// runs or holds. So a missing or uninitialized file is refused if neighbouring files show that a store existed.
+// Silently replacing a lost store would be unsafe: the new store would accept the certificates of disabled nodes, and would contain
+// no runs or holds. So a missing or uninitialized file is refused if neighbouring files show that a store existed.
 
 const (
 	// usedSuffix names an empty marker file that Init creates once the store is set up. The lock file is no substitute, because it
@@ -41,7 +41,8 @@ func CheckNotVanished(path string) error {
 	return nil
 }
 
-// checkNeverUsed fails if a marker file exists beside path. suffixes names further files that count as markers.
+// checkNeverUsed fails if a marker file exists next to the database file. The suffixes argument names further files that count as
+// markers.
 func checkNeverUsed(path, state string, suffixes ...string) error {
 	var signs []string
 	for _, suffix := range append([]string{usedSuffix, LastCommitSuffix}, suffixes...) {

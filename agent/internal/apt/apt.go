@@ -45,7 +45,7 @@ var (
 	safely = []string{"-q", "-y", "--no-remove", "-o", "Dpkg::Use-Pty=0", "-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold"}
 )
 
-// Download downloads the packages of a plan, unless apt has them already.
+// Download downloads the packages of a plan, unless they are already in apt's cache.
 func (a *Apt) Download(ctx context.Context, plan Plan) error {
 	if len(plan.Changes) == 0 {
 		return nil

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
-// dpkgDir has dpkg's database.
+// dpkgDir is the directory of dpkg's database.
 const dpkgDir = "/var/lib/dpkg"
 
 // installed describes a package that dpkg has unpacked. The zero value means that the package is not installed.
@@ -36,7 +36,7 @@ func (p installed) String() string {
 	return p.version
 }
 
-// database has the packages of a machine, by name.
+// database holds the machine's installed packages, by name.
 type database map[string]installed
 
 func (a *Apt) packages(ctx context.Context) (database, error) {
@@ -50,12 +50,12 @@ func readPackages(lines []string) database {
 	all := database{}
 	for _, line := range lines {
 		fields := strings.Split(line, "\t")
-		if len(fields) != 4 || len(fields[0]) < 2 || strings.ContainsAny(fields[0][1:2], "nc") { // not installed, or only its configuration files
+		if len(fields) != 4 || len(fields[0]) < 2 || strings.ContainsAny(fields[0][1:2], "nc") { // the package is not installed, or only its config files remain
 			continue
 		}
 		status, name := fields[0], fields[1]
 		if other, twice := all[name]; !twice || other.configured { // if a package has two architectures, keep the unconfigured one
-			all[name] = installed{fields[2], fields[3], status[0] == 'h', strings.ContainsAny(status[1:2], "iWt")} // W and t only wait for triggers
+			all[name] = installed{fields[2], fields[3], status[0] == 'h', strings.ContainsAny(status[1:2], "iWt")} // the states W and t count as configured, because they only wait for triggers
 		}
 	}
 	return all
@@ -105,7 +105,7 @@ func (a *Apt) search(ctx context.Context, pattern string) (string, error) {
 	} else if err != nil {
 		return "", err
 	}
-	owner, _, _ := strings.Cut(lines[len(lines)-1], ":") // diversions come first
+	owner, _, _ := strings.Cut(lines[len(lines)-1], ":") // use the last line, because dpkg prints diversions first
 	return owner, nil
 }
 
@@ -142,7 +142,7 @@ func heldLock(files []lockFile) string {
 type Audit struct {
 	Apt *Apt
 
-	mu         sync.Mutex // no other lock is taken under it
+	mu         sync.Mutex // no other lock is taken while mu is held
 	changed    [2]time.Time
 	unfinished string
 }
@@ -163,7 +163,7 @@ func (w *Audit) Unfinished(ctx context.Context) string {
 	return w.unfinished
 }
 
-// lastChanges returns when dpkg's database and its journal were last changed. Both are zero on a machine without dpkg.
+// lastChanges returns the times at which dpkg's database and its journal were last changed. Both are zero on a machine without dpkg.
 func lastChanges() (times [2]time.Time) {
 	for i, name := range []string{"status", "updates"} {
 		if info, err := os.Stat(filepath.Join(dpkgDir, name)); err == nil {

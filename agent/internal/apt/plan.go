@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// Plan is what apt would do.
+// Plan describes the package changes that apt would make.
 type Plan struct {
 	Changes []Change
 	// Versions maps each of the datastore's packages to its version after the upgrade.
@@ -22,7 +22,7 @@ type Plan struct {
 	args     []string
 }
 
-// Change is a package that gets another version.
+// Change describes the version change of one package.
 type Change struct{ Package, From, To string } // From is "" for a new package
 
 func (c Change) String() string {
@@ -32,9 +32,9 @@ func (c Change) String() string {
 	return c.Package + " " + c.From + " -> " + c.To
 }
 
-// PlanUpgrade plans the upgrade of the datastore's packages. A package that is listed in chosen gets that exact version. Any other
-// package gets the newest version that matches the version argument, or apt's candidate if that argument is empty. Only versions
-// from apt's own lists are passed to apt.
+// PlanUpgrade plans the upgrade of the datastore's packages. A package that is listed in the "chosen" map gets that exact version.
+// Any other package gets the newest version that matches the version argument, or apt's candidate if that argument is empty. Only
+// versions from apt's own lists are passed to apt.
 func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string, chosen map[string]string) (Plan, error) {
 	have, err := a.soundPackages(ctx)
 	if err != nil {
@@ -68,7 +68,7 @@ func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string
 	return plan, a.simulate(ctx, &plan, packages)
 }
 
-// target returns the version that a package gets: see PlanUpgrade.
+// target returns the version to install for a package. PlanUpgrade describes the rules.
 func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (string, error) {
 	lines, err := a.ask(ctx, "apt-cache", append(a.listOptions(), "policy", name)...)
 	if err != nil {
@@ -91,7 +91,7 @@ func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (st
 
 var policyVersion = regexp.MustCompile(`^ (?:\*\*\*|   ) (\S+) -?\d+`)
 
-// readPolicy reads the output of apt-cache policy. Available has the newest version first.
+// readPolicy parses the output of apt-cache policy. It returns the available versions newest first.
 func readPolicy(lines []string) (candidate string, available []string) {
 	for _, line := range lines {
 		if version, found := strings.CutPrefix(line, "  Candidate: "); found {
@@ -142,7 +142,7 @@ func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (Pl
 		return Plan{}, fmt.Errorf("write the pins of apt: %w", err)
 	}
 	plan := Plan{args: append(a.listOptions(), "-o", "Dir::Etc::Preferences="+pins, "--with-new-pkgs", "upgrade")}
-	if err := a.simulate(ctx, &plan, []string{"base-files"}); err != nil { // the series of base-files is the OS release
+	if err := a.simulate(ctx, &plan, []string{"base-files"}); err != nil { // a new release series of base-files would mean a new OS release
 		return Plan{}, err
 	}
 	if at := slices.IndexFunc(plan.Changes, func(c Change) bool { return slices.Contains(kept, c.Package) }); at >= 0 {
@@ -168,8 +168,8 @@ func (a *Apt) pin(kept []string, have database) (string, error) {
 
 var simulated = regexp.MustCompile(`^(Inst|Remv|Purg) ([^ :]+)\S*(?: \[(\S+)\])?(?: \((\S+))?`)
 
-// simulate fills in the changes of a plan. It refuses removals and downgrades, and refuses to move a package in keepSeries to
-// another release series.
+// simulate fills in the changes of a plan. It refuses removals and downgrades. The packages in keepSeries must also stay in their
+// release series, such as 7.0.
 func (a *Apt) simulate(ctx context.Context, plan *Plan, keepSeries []string) error {
 	lines, err := a.ask(ctx, "apt-get", append([]string{"--simulate"}, plan.args...)...)
 	if err != nil {

@@ -32,7 +32,7 @@ func (a *Apt) AwaitIdle(ctx context.Context) error {
 	return err
 }
 
-// acquire waits until apt and dpkg are idle. It locks out the other agents on this machine until release is called.
+// acquire waits until apt and dpkg are idle. It locks out the other agents on this machine until release() is called.
 func (a *Apt) acquire(ctx context.Context, deadline time.Time) (release func(), err error) {
 	defer a.Action.Wait("")
 	if release, err = a.lock(ctx); err != nil {

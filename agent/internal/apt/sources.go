@@ -13,7 +13,7 @@ import (
 
 // list is apt's package index for one source, component and architecture.
 type list struct {
-	source string // as apt names it, such as "https://apt.example/debian bookworm"
+	source string // the source's name in apt's output, such as "https://apt.example/debian bookworm"
 	url    string // the directory of the source's Release file, without credentials
 	file   string // the local path, without a compression suffix
 }
@@ -92,7 +92,8 @@ func sourceOf(line string, lists []list) (source string) {
 	return source
 }
 
-// workingLists returns the directory that links to the lists of the working sources. It exists only if the last Update skipped a source.
+// workingLists returns the directory that holds links to the package lists of the working sources. The directory exists only if the
+// last Update skipped a source.
 func (a *Apt) workingLists() string { return filepath.Join(a.Dir, "apt.lists") }
 
 // leaveOut creates the workingLists directory without the failed sources. apt would otherwise use their stale lists and try to

@@ -16,8 +16,8 @@ func numbers(version string) []string {
 	return nil
 }
 
-// IsVersion reports whether a full package version matches a version as a user or a datastore writes it, such as 7.0.15, 7.0 or
-// 5:7.0.15-1.
+// IsVersion reports whether a full package version matches a version from a user or a datastore. That version may be abbreviated:
+// examples are 7.0.15, 7.0 and 5:7.0.15-1.
 func IsVersion(full, named string) bool {
 	own, wanted := numbers(full), numbers(named)
 	if _, revision, packaged := strings.Cut(named, "-"); packaged && revision != "" && revision[0] >= '0' && revision[0] <= '9' {

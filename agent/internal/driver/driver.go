@@ -31,7 +31,7 @@ type Driver interface {
 	Status(ctx context.Context) (Facts, error)
 	// HandOver makes another member the primary without losing an acknowledged write. It is called only after Status has reported
 	// CanHandOver. It never forces a failover, and returns an error if no member can take over. Before it pauses anything, it
-	// records the pause in notes, so that Finish can undo it.
+	// records the pause in the notes, so that Finish can undo it.
 	HandOver(ctx context.Context, notes Notes) error
 	// Prepare is called just before a stop, provided that the server answers. An error prevents the stop.
 	Prepare(ctx context.Context, notes Notes) error
@@ -46,8 +46,8 @@ type Driver interface {
 	Close()
 }
 
-// RequiredPeerError is the result in Peers for an unreachable peer that the driver cannot work without. It makes repliagent join
-// fail, whereas other unreachable peers only cause a warning.
+// RequiredPeerError is the error that Peers reports if an essential peer is unreachable. This error makes "repliagent join" fail,
+// whereas other unreachable peers only cause a warning.
 type RequiredPeerError struct {
 	Summary error // says which kind of peer is unreachable, and lets the caller recognize the case
 	Err     error
@@ -84,7 +84,7 @@ func (Plain) Finish(context.Context, Notes) error { return nil }
 // Notes is a driver's key-value store, which survives agent crashes and reboots. The agent clears it once Finish has succeeded.
 type Notes interface {
 	Get(key string) string
-	// Set returns when the note is on the disk.
+	// Set stores a note, and blocks until the note is on disk.
 	Set(key, value string) error
 }
 
@@ -107,10 +107,10 @@ type Facts struct {
 	// agent. If PID is 0, the agent finds the process that listens at the server's address.
 	agent.Info
 	Duty Duty
-	// Downtime says why clients would notice a stop, no matter how long the run waits. If it is empty and Duty is Alone or
-	// CannotHandOver, the agent supplies a default text.
+	// Downtime says why a stop would interrupt clients, if waiting cannot avoid that. The agent supplies a default text if Downtime
+	// is empty and Duty is Alone or CannotHandOver.
 	Downtime string
-	// Loss is why acknowledged writes would be lost if the server were restarted as it is now, without a hand-over.
+	// Loss says why restarting the server now, without a hand-over, would lose acknowledged writes.
 	Loss string
 	// Unsupported says why the driver cannot work with this topology. If it is set, the agent ignores the other facts.
 	Unsupported string
@@ -123,10 +123,10 @@ type Facts struct {
 	// Companions are the addresses of this node's helper processes that run the same program as the server. The agent does not
 	// count them as other instances of the datastore.
 	Companions []string
-	// Product names the datastore for people, such as "Redis 7.0 Cluster". See SetProduct.
+	// Product is the datastore's display name, such as "Redis 7.0 Cluster". See SetProduct.
 	Product string
-	// Marks identify the datastore. All members of a datastore must have a mark in common, so a driver that is unsure returns no
-	// marks. The agent keeps reporting the marks of earlier status checks for a while.
+	// Marks are values that identify the datastore, such as a cluster UUID. All members of a datastore must have a mark in common,
+	// so a driver that is unsure returns no marks. The agent keeps reporting the marks of earlier status checks for a while.
 	Marks []string
 	// Members lists all members that the server knows, including itself. A member without an ID only adds to the member count.
 	Members []record.Member
@@ -154,11 +154,12 @@ type Kind struct {
 	Programs []string
 	// IsCompanion reports whether the process with this program name and title is a helper process and not a server. It may be nil.
 	IsCompanion func(program, title string) bool
-	// Manages is the program that the manager runs, if Manager is true. Processes of that program do not count as separate servers.
+	// Manages names the program that the manager runs, such as Patroni's postgres. It applies only if Manager is true. Processes of
+	// that program do not count as separate servers.
 	Manages string
 	// Options are the keys of datastore.options that the driver accepts.
 	Options []string
-	// Section names a section below datastore in the config file that only this driver accepts. It may be empty. See Config.Keys.
+	// Section names this driver's own subsection of "datastore" in the config file. It may be empty. See Config.Keys.
 	Section string
 	// Restarts is true if the driver implements Restarter.
 	Restarts bool
@@ -224,8 +225,8 @@ func PeerContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, timeout)
 }
 
-// Await calls try ten times a second until try returns nil, the timeout expires or ctx ends. On failure it returns the last error
-// from before the deadline if there is one, because a later error usually says only that the deadline was exceeded.
+// Await calls try() ten times a second until it succeeds, the timeout expires or ctx ends. On failure, Await prefers the last error
+// from before the deadline, because a later error usually says only "deadline exceeded".
 func Await(ctx context.Context, timeout time.Duration, try func(context.Context) error) (last error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

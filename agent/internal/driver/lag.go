@@ -45,8 +45,8 @@ type Measurement[P any] struct {
 	Applied func(context.Context) (func(P) bool, error)
 }
 
-// Measure returns an upper bound of the replica's lag, or nil if the lag is unknown. The result behind is empty if the lag is
-// within limit. Otherwise it describes the lag for operators.
+// Measure returns an upper bound of the replica's lag, or nil if the lag is unknown. The result "behind" is empty if the lag is
+// within the limit. Otherwise it describes the lag for operators.
 func (t *LagTracker[P]) Measure(ctx context.Context, limit time.Duration, m Measurement[P]) (lag *agent.Lag, behind string, err error) {
 	t.add(m)
 	for deadline := time.Now().Add(catchUp); ; {

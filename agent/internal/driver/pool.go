@@ -54,7 +54,7 @@ func (p *Pool[C]) closeIdle(idle time.Duration) {
 	}
 }
 
-// Each calls ask concurrently for all items, and returns the results in the order of the items.
+// Each calls ask() concurrently for all items, and returns the results in the order of the items.
 func Each[T, R any](items []T, ask func(T) R) []R {
 	results := make([]R, len(items))
 	var asking sync.WaitGroup
@@ -65,7 +65,7 @@ func Each[T, R any](items []T, ask func(T) R) []R {
 	return results
 }
 
-// Try calls try concurrently for all addresses, and returns the results by address. Most drivers implement Peers with it.
+// Try calls try() concurrently for all addresses, and returns the results by address. Most drivers implement Peers with it.
 func Try(addresses []string, try func(address string) error) map[string]error {
 	results := map[string]error{}
 	for i, err := range Each(addresses, try) {

@@ -1,4 +1,4 @@
-// Package machine reads what Linux says about this machine and its processes. It changes nothing, and starts no program.
+// Package machine reads information about this machine and its processes from Linux. It changes nothing, and starts no program.
 package machine
 
 import (
@@ -53,7 +53,7 @@ const keepFor = 10 * time.Second
 
 // Watch reads Facts and caches them.
 type Watch struct {
-	mu    sync.Mutex // no other lock is taken under it
+	mu    sync.Mutex // no other lock is taken while mu is held
 	pid   int
 	read  time.Time
 	facts Facts
@@ -68,7 +68,7 @@ func (w *Watch) Forget() {
 	}
 }
 
-// Status returns the facts of the machine, and of a process unless pid is 0.
+// Status returns the facts of the machine. If pid is not 0, it adds the facts of that process.
 func (w *Watch) Status(pid int) Facts {
 	w.mu.Lock()
 	defer w.mu.Unlock()

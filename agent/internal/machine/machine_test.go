@@ -48,7 +48,7 @@ func TestAProcessIsFoundBesideItsTwinAndOutdatedOnceItsProgramIsReplaced(t *test
 	must(t, err)
 	content, err := os.ReadFile(sleep)
 	must(t, err)
-	dir, err := os.MkdirTemp(".", "installed-") // not in /tmp, which Replaced ignores
+	dir, err := os.MkdirTemp(".", "installed-") // not in /tmp, because Replaced() ignores files there
 	must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	program, err := filepath.Abs(filepath.Join(dir, filepath.Base(dir)))

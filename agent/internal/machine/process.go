@@ -38,7 +38,7 @@ func statOf(pid int) (procfs.ProcStat, error) {
 	return p.Stat()
 }
 
-// Started returns when a process started, or nil if the process does not exist.
+// Started returns the time at which a process started, or nil if the process does not exist.
 func Started(pid int) *time.Time {
 	const tick = 10 * time.Millisecond // the time unit of /proc on all architectures that Go supports
 	stat, err := statOf(pid)
@@ -57,7 +57,7 @@ func StartID(pid int) string {
 	return fmt.Sprintf("%.8s-%d-%d", BootID(), pid, stat.Starttime)
 }
 
-// Program returns the path of a process's program, and whether that file has been replaced since it started.
+// Program returns the path of a process's program, and whether that file has been replaced since the process started.
 func Program(pid int) (path string, replaced bool) {
 	link, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
 	path, replaced = strings.CutSuffix(link, deleted)
@@ -70,7 +70,7 @@ func Name(pid int) string {
 	return stat.Comm
 }
 
-// Replaced returns the program and the libraries of a process that have been replaced since it loaded them.
+// Replaced lists the program and library files that were replaced on disk after the process loaded them.
 func Replaced(pid int) (files []string, err error) {
 	maps, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
 	if err != nil {
@@ -117,7 +117,7 @@ func openFiles(pid int) []string {
 	return targets
 }
 
-// InGroup reports whether a process is in a control group of systemd, or below it.
+// InGroup reports whether a process is in the given systemd cgroup or in one of its descendants.
 func InGroup(pid int, group string) bool {
 	listed, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 	for line := range strings.Lines(string(listed)) {

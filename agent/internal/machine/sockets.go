@@ -46,7 +46,7 @@ func listeningAtPath(fs procfs.FS, path string) (sockets []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	resolved, _ := filepath.EvalSymlinks(path) // /var/run is /run
+	resolved, _ := filepath.EvalSymlinks(path) // for example, /var/run is a symlink to /run
 	for _, socket := range table.Rows {
 		if socket.Flags == 0 || filepath.Base(socket.Path) != filepath.Base(resolved) {
 			continue

@@ -22,11 +22,11 @@ const callTimeout = 25 * time.Second
 
 // Manager is a client of this machine's systemd. It connects on first use, and reconnects if the connection is lost.
 type Manager struct {
-	mu   sync.Mutex // no other lock is taken under it
+	mu   sync.Mutex // no other lock is taken while mu is held
 	conn *dbus.Conn
 }
 
-// call runs do with a connection.
+// call runs do() with a D-Bus connection to systemd.
 func (m *Manager) call(ctx context.Context, do func(context.Context, *dbus.Conn) error) error {
 	conn, err := m.connection()
 	if err != nil {
@@ -47,7 +47,7 @@ func (m *Manager) connection() (*dbus.Conn, error) {
 		m.conn.Close()
 	}
 	var err error
-	m.conn, err = dbus.NewWithContext(context.Background()) // not the caller's context, whose end would close the connection
+	m.conn, err = dbus.NewWithContext(context.Background()) // do not use the caller's context, because the connection would close when that context ends
 	return m.conn, err
 }
 
@@ -93,7 +93,7 @@ func (u Unit) NotStarted(name string) error {
 // Stopped reports whether the unit is down and has no pending job.
 func (u Unit) Stopped() bool { return !u.Busy && (u.Active == "failed" || u.Active == "inactive") }
 
-// Unit reads the state of a service. A service that does not exist is not Loaded.
+// Unit reads the state of a service. If the service does not exist, Loaded is false.
 func (m *Manager) Unit(ctx context.Context, name string) (u Unit, err error) {
 	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		all, err := conn.GetAllPropertiesContext(ctx, name)
@@ -144,7 +144,7 @@ func (m *Manager) StartsAtBoot(ctx context.Context, name string) (starts bool, e
 	return starts, err
 }
 
-// Restart restarts a service, or starts it, and waits until systemd has done that.
+// Restart restarts a service, or starts it if it is stopped. It waits until systemd has finished the job.
 func (m *Manager) Restart(ctx context.Context, name string) error {
 	err := m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		_ = conn.ResetFailedUnitContext(ctx, name) // otherwise the unit's start limit could block the restart
@@ -182,12 +182,12 @@ func (m *Manager) Reboot(ctx context.Context) error {
 	})
 }
 
-// Launch starts a command as a transient service, outside the agent's own unit and sandbox. The output is appended to the file log.
-// The finished service stays loaded until Remove, so that its result can be read. A system shutdown waits up to 30 minutes for the
-// command before killing it.
+// Launch starts a command as a transient service, outside the agent's own unit and sandbox. The output is appended to the given log
+// file. The finished service stays loaded until Remove is called, so that its result can be read. A system shutdown waits up to 30
+// minutes for the command before killing it.
 func (m *Manager) Launch(ctx context.Context, name, description, log string, argv, environment []string) error {
 	const shutdownTimeout = 30 * time.Minute
-	const ignoreFailure = false // go-systemd names this argument uncleanIsFailure, but systemd reads it as the "-" before a command
+	const ignoreFailure = false // go-systemd calls this argument uncleanIsFailure, but to systemd it means "ignore failure", like a "-" prefix
 	value := func(name string, v any) dbus.Property { return dbus.Property{Name: name, Value: godbus.MakeVariant(v)} }
 	return m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		_, err := conn.StartTransientUnitContext(ctx, name, "fail", []dbus.Property{

@@ -31,10 +31,10 @@ type reply struct {
 	Address string
 	Status  *pb.StatusResponse `json:",omitempty"` // nil if Error is set
 	Error   string             `json:",omitempty"`
-	Behind  string             `json:",omitempty"` // describes the lag, unless the lag is known to be within max_lag or was not measured
+	Behind  string             `json:",omitempty"` // describes the lag; empty if the lag is within max_lag or was not measured
 }
 
-// measuredLag is the result of measuring this member against the leader.
+// measuredLag is this member's replication lag behind the leader.
 type measuredLag struct {
 	Lag     *agent.Lag `json:",omitempty"` // nil if unknown
 	Problem string     `json:",omitempty"` // empty if the lag is within max_lag
@@ -134,8 +134,8 @@ func (e *etcd) askMember(ctx context.Context, m *pb.Member) reply {
 	return reply{Address: address, Status: status}
 }
 
-// askVoters asks the leader first, and then measures this member and the remaining voters against the leader's position.
-// The caller must take the time asked before it requests this member's status.
+// askVoters queries the leader first, and then measures how far this member and the remaining voters lag behind it. The argument
+// "asked" must be a time from before the request for this member's status.
 func (e *etcd) askVoters(ctx context.Context, c *cluster, asked time.Time) (own measuredLag, replies map[uint64]reply) {
 	replies = map[uint64]reply{}
 	if m := c.otherVoter(c.own.Leader); m != nil {
@@ -182,7 +182,7 @@ func (e *etcd) askVoters(ctx context.Context, c *cluster, asked time.Time) (own 
 		}
 		_, behind, _ := measure(m, func(ctx context.Context) (*pb.StatusResponse, error) {
 			last = e.askMember(ctx, m)
-			return last.Status, last.checkHealth(m) // judge derives the same error from the reply
+			return last.Status, last.checkHealth(m) // judge() derives the same error from the reply
 		})
 		last.Behind = behind
 		return last

@@ -30,7 +30,8 @@ import (
 type client struct {
 	config  driver.Config
 	address string
-	// voters returns the clients through which to log in if this member is a learner. It is nil in the clients of other members.
+	// voters returns the clients of the voting members. A learner logs in through them. The field is set only in the client of this
+	// node's own member.
 	voters  func() []*client
 	session atomic.Pointer[session]
 }
@@ -114,7 +115,8 @@ func (c *client) send(ctx context.Context, method string, request, answer any) (
 	return s, err
 }
 
-// wantsLogin lists the errors that a new token may fix. A token expires when the member restarts, or after five minutes without use.
+// wantsLogin lists the errors that logging in again may fix. A token expires when the member restarts, or after five minutes without
+// use.
 var wantsLogin = []error{rpctypes.ErrUserEmpty, rpctypes.ErrInvalidAuthToken, rpctypes.ErrAuthOldRevision, rpctypes.ErrPermissionDenied}
 
 // call makes a request, and logs in only if the member requires a login. Logins are expensive, because etcd hashes the password
@@ -199,8 +201,9 @@ func (c *client) members(ctx context.Context) ([]*pb.Member, error) {
 	return answer.Members, err
 }
 
-// readStartID returns an ID for the member's process, because etcd's API has no such ID. It asks the kernel first, and falls back
-// to the start time in /metrics. That time shifts when the clock is set, and a member may serve its metrics at another address.
+// readStartID returns an ID for the member's process, because etcd's API has no such ID. It asks the kernel first, and falls back to
+// the start time in /metrics. The fallback is less reliable: that time shifts when the clock is set, and a member may serve its
+// metrics at another address.
 func (c *client) readStartID(ctx context.Context) (string, error) {
 	pid, _ := machine.Listener(c.address) // after an error pid is 0, for which StartID returns ""
 	if id := machine.StartID(pid); id != "" {

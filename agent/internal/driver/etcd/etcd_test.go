@@ -39,7 +39,7 @@ func (l *lab) open(s *drivertest.Server, changes ...func(*driver.Config)) driver
 	return d
 }
 
-// await repeats the status check until the facts satisfy holds.
+// await repeats the status check until the predicate accepts the facts.
 func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool) (f driver.Facts) {
 	l.Helper()
 	wait.For(l, what, func() (err error) {

@@ -134,7 +134,8 @@ func (c *cluster) describe(f *driver.Facts) {
 	}
 }
 
-// judgeReplication checks that this member keeps up with a healthy leader, and that the other voters have a quorum without it.
+// judgeReplication checks that this member keeps up with a healthy leader, and that the other voters have a quorum without this
+// member.
 func (c *cluster) judgeReplication(a answers, f *driver.Facts) {
 	if _, err := c.leaderStatus(a.Voters); err != nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", err)
@@ -237,8 +238,8 @@ func (c *cluster) chooseSuccessor(candidates []candidate) (*pb.Member, error) {
 
 func name(m *pb.Member) string { return cmp.Or(m.Name, hex(m.ID)) }
 
-// addressOf returns the host and port of a client URL of m that has the given scheme, or "" if there is no such URL.
-// A loopback URL is the last choice, because the member may run on another machine.
+// addressOf returns the host and port from one of m's client URLs, or "" if no URL has the given scheme. A loopback URL is the last
+// choice, because the member may run on another machine.
 func addressOf(m *pb.Member, scheme string) (address string) {
 	for _, text := range m.ClientURLs {
 		u, err := url.Parse(text)

@@ -26,7 +26,7 @@ func (a *answers) changeVoter(n int, change func(*reply)) {
 	a.Voters[id] = r
 }
 
-// addVoter adds a voter that is down, or else healthy and caught up.
+// addVoter adds a voter. The new voter is either down, or healthy and caught up.
 func (a *answers) addVoter(down bool) {
 	id := uint64(len(a.Members) + 1)
 	a.Members = append(a.Members, &pb.Member{ID: id, Name: fmt.Sprint("etcd-", id)})

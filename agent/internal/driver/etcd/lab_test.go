@@ -30,7 +30,7 @@ import (
 
 func TestMain(m *testing.M) { drivertest.Main(m) }
 
-// eachVersion runs a test with Debian's etcd, and with the newest.
+// eachVersion runs a test twice: with Debian's etcd and with the newest etcd release.
 func eachVersion(t *testing.T, test func(t *testing.T, program string)) {
 	t.Run("Debian", func(t *testing.T) { test(t, testenv.Program(t, "etcd", "etcd")) })
 	t.Run("newest", func(t *testing.T) {

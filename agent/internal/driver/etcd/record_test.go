@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// record repeats the status check of a server until the facts satisfy holds, and saves the answers of that check.
+// record repeats the status check of a server until the predicate accepts the facts, and saves the answers of that check.
 func (l *lab) record(name string, d driver.Driver, holds func(driver.Facts) bool) {
 	l.Helper()
 	var a answers

@@ -99,7 +99,8 @@ func refusal(what string, codes ...int16) error {
 	return nil
 }
 
-// readConfigs reads the given keys for each named broker or topic. If Kafka rejects a name, failed maps that name to the error code.
+// readConfigs reads the given keys for each named broker or topic. If Kafka rejects a name, the result "failed" maps that name to
+// the error code.
 func (c *client) readConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string, keys ...string) (
 	values map[string]map[string]string, failed map[string]int16, err error,
 ) {

@@ -28,7 +28,8 @@ const (
 	maxElections = 1000
 )
 
-// isBroker tells a broker from a controller by the APIs that the server offers. It returns an error for an unsupported server.
+// isBroker distinguishes a broker from a controller by the APIs that the server offers. It returns an error for an unsupported
+// server.
 func isBroker(apis []kmsg.Key) (bool, error) {
 	serves := func(key kmsg.Key) bool { return slices.Contains(apis, key) }
 	switch {
@@ -162,8 +163,8 @@ func (q *quorumHealth) judge(n *node, f *driver.Facts) {
 	}
 }
 
-// judgePartitions checks that the broker is in sync, and that every partition can spare it.
-// It returns the broker's shards. Partitions that have the same set of replicas form one shard.
+// judgePartitions checks that the broker is in sync, and that every partition has enough in-sync replicas without this broker. It
+// returns the broker's shards. Partitions that have the same set of replicas form one shard.
 func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f *driver.Facts) []agent.Shard {
 	var (
 		behind  []*partition // this broker is out of sync, or the partition has no leader
@@ -226,8 +227,8 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 }
 
 // planElections returns the partitions that prefer this broker as their leader but have another leader. The list has at most
-// maxElections partitions, while wanted counts all of them. It returns an error while the broker is out of sync in any partition.
-// Partitions that are being reassigned are ignored.
+// maxElections partitions, and the result "wanted" is the total number. planElections returns an error while the broker is out of
+// sync in any partition. Partitions that are being reassigned are ignored.
 func planElections(held []partition, id int32) (topics []kmsg.ElectLeadersRequestTopic, wanted int, err error) {
 	for _, p := range held {
 		switch {

@@ -49,7 +49,7 @@ func (l *lab) open(address, user string) driver.Driver {
 	return d
 }
 
-// await repeats the status check until the facts satisfy holds.
+// await repeats the status check until the predicate accepts the facts.
 func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool) (f driver.Facts) {
 	l.Helper()
 	l.until(what, func(ctx context.Context) (err error) {

@@ -18,8 +18,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/drivertest"
 )
 
-// record repeats the status check of a server until the facts satisfy holds, and saves the answers of that check.
-// To keep the recording small, it saves only the first three partitions.
+// record repeats the status check of a server until the predicate accepts the facts, and saves the answers of that check. To keep
+// the recording small, it saves only the first three partitions.
 func (l *lab) record(name string, d driver.Driver, holds func(driver.Facts) bool) {
 	l.Helper()
 	k := d.(*kafka)

@@ -17,10 +17,10 @@ type answers struct {
 	Version   string           `json:",omitempty"`
 	View      view             `json:",omitzero"`
 	ViewError string           `json:",omitempty"` // why View is incomplete
-	Removed   bool             `json:",omitempty"` // ViewError is MongoDB's error for a member that was removed from its set
+	Removed   bool             `json:",omitempty"` // true if ViewError says that the member was removed from its replica set
 	Primary   reply            `json:",omitzero"`  // empty unless another member is the primary
 	OwnLag    measuredLag      `json:",omitzero"`  // measured only for a secondary without a delay
-	Delayed   reply            `json:",omitzero"`  // a delayed secondary's second hello, requested after the primary's hello
+	Delayed   reply            `json:",omitzero"`  // for a delayed secondary: its response to a second hello, sent after the primary has responded
 	Voters    map[string]reply `json:",omitempty"` // the other voters, by host
 }
 
@@ -38,7 +38,7 @@ type reply struct {
 	LagProblem string `json:",omitempty"` // empty if the lag is within max_lag, or if the lag does not matter
 }
 
-// measuredLag is the result of measuring a secondary against the primary.
+// measuredLag is a secondary's replication lag behind the primary.
 type measuredLag struct {
 	Lag     *agent.Lag `json:",omitempty"` // nil if unknown
 	Problem string     `json:",omitempty"` // empty if the lag is within max_lag
@@ -116,7 +116,7 @@ func readView(ctx context.Context, from *client, own *hello) (v view, err error)
 	return v, err
 }
 
-// readConfig reads the configuration of the set. It returns an error if the host me is not a member.
+// readConfig reads the replica set's configuration. It returns an error if the given host is not a member.
 func readConfig(ctx context.Context, from *client, me string) (setConfig, error) {
 	var answer struct {
 		Config setConfig `bson:"config"`
@@ -159,8 +159,8 @@ func (m *mongodb) askPrimary(ctx context.Context, own *hello) reply {
 	return m.askMember(ctx, own.Primary)
 }
 
-// askMembers asks the primary first, and then measures this member and the other voters against the primary's position.
-// The caller must take the time asked before it sends hello to this member.
+// askMembers queries the primary first, and then measures how far this member and the other voters lag behind it. The argument
+// "asked" must be a time from before the hello request to this member.
 func (m *mongodb) askMembers(ctx context.Context, a *answers, asked time.Time) {
 	own, s := a.Own, newSet(a.View.Config, a.Own.Me)
 	trackers := map[string]*driver.LagTracker[position]{}
@@ -190,7 +190,8 @@ func (m *mongodb) askMembers(ctx context.Context, a *answers, asked time.Time) {
 	}
 }
 
-// askVoter sends hello to another voter, and measures the voter's lag if majority writes depend on it. The primary may be nil.
+// askVoter sends hello to another voter, and measures the voter's lag if majority writes depend on that voter. The primary may be
+// nil.
 func (m *mongodb) askVoter(ctx context.Context, own, primary *hello, other member, asked time.Time) reply {
 	r := m.askMember(ctx, other.Host)
 	if r.check(own, other.Host) != nil || primary == nil || !r.Hello.Secondary || !other.acknowledges() {
@@ -206,7 +207,7 @@ func (m *mongodb) askVoter(ctx context.Context, own, primary *hello, other membe
 	return r
 }
 
-// measure measures the lag of a secondary that has no delay. It calls read to poll the secondary's position.
+// measure measures the lag of a secondary that has no delay. It calls read() to poll the secondary's position.
 func (m *mongodb) measure(ctx context.Context, secondary member, primary *hello, asked time.Time, read func(context.Context) (*hello, error)) measuredLag {
 	lag, behind, err := m.trackers[secondary.Host].Measure(ctx, m.config.MaxLag, driver.Measurement[position]{
 		History: primary.SetName, Position: primary.LastWrite.OpTime, Asked: asked,

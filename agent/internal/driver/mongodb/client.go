@@ -91,8 +91,8 @@ func (c *client) drop(s *session) {
 
 func (c *client) close() { c.drop(c.session.Load()) }
 
-// run runs a command and decodes the response into answer, which may be nil.
-// If a cached connection fails, run retries once on a new connection. All commands are safe to repeat.
+// run runs a command and decodes the response into the argument "answer", which may be nil. If a cached connection fails, run
+// retries once on a new connection. All commands are safe to repeat.
 func (c *client) run(ctx context.Context, answer any, name string, value any, more ...bson.E) error {
 	for again := true; ; again = false {
 		s, fresh, err := c.connect()

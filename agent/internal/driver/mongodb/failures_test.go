@@ -20,8 +20,8 @@ import (
 // refusedByServer appears in the error message of every command that lab.refuse makes fail.
 const refusedByServer = "failCommand"
 
-// refuse makes a server reject one of the driver's commands until lift is called.
-// The argument obeyed is the number of calls that succeed before the first rejection.
+// refuse makes a server reject one of the driver's commands until lift() is called. The argument "obeyed" is the number of calls
+// that succeed before the first rejection.
 func (l *lab) refuse(s *drivertest.Server, command string, obeyed int) (lift func()) {
 	const commandFailed = 125
 	l.do(s, &root, "configureFailPoint", "failCommand", bson.M{"mode": bson.M{"skip": obeyed},

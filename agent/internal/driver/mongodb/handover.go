@@ -33,13 +33,14 @@ const (
 // The keys of the driver's notes.
 const (
 	noteSteppedDown = "stepped_down" // the start ID of the process that stepped down
-	noteStopping    = "stopping"     // the start ID of the process that is about to stop, if the member should return as the primary
+	noteStopping    = "stopping"     // the start ID before the stop; set only if the member should become the primary again
 	noteReturnBy    = "return_by"    // the deadline for becoming the primary again
 	noteHandedBack  = "handed_back"  // set by handBack, which tries only once because a step-down blocks writes
 	noteNotReturned = "not_returned" // why handBack failed
 )
 
-// readOwn returns the member's hello and its set. The set is nil for a standalone server, an arbiter, or a recovering member.
+// readOwn returns the member's hello response and its replica set. The replica set is nil for a standalone server, an arbiter, or a
+// recovering member.
 func (m *mongodb) readOwn(ctx context.Context) (*hello, *set, error) {
 	own, err := m.hello(ctx, m.config.Address)
 	if err != nil || own.SetName == "" || own.Arbiter || !own.serves() {
@@ -228,7 +229,7 @@ func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver
 }
 
 // freeze keeps other members from standing for election. With 0 seconds it unfreezes them. It works even after ctx has ended.
-// A failure is only a warning, because it costs at most one extra election, and a freeze expires anyway.
+// A failure causes only a warning, because it costs at most one extra election, and a freeze expires anyway.
 func (m *mongodb) freeze(ctx context.Context, members []member, seconds int, notes driver.Notes) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()

@@ -134,7 +134,8 @@ func judgeState(own *hello, current status, f *driver.Facts) {
 	}
 }
 
-// downtime returns how clients would notice a stop of this member even if all other members are healthy, or "" if they would not.
+// downtime describes the unavoidable impact on clients if this member stops while all other members are healthy. It returns "" if
+// there is no impact.
 func (s *set) downtime() string {
 	switch {
 	case len(s.others) == 0:
@@ -147,7 +148,8 @@ func (s *set) downtime() string {
 	return ""
 }
 
-// judgeReplication checks that this member keeps up with a healthy primary, and that the set can spare this member.
+// judgeReplication checks that this member keeps up with a healthy primary, and that the replica set keeps working without this
+// member.
 func (s *set) judgeReplication(a answers, maxLag time.Duration, f *driver.Facts) {
 	own := a.Own
 	switch primary, err := writablePrimary(own, a.Primary); {
@@ -195,7 +197,7 @@ func (s *set) judgeVoters(own *hello, replies map[string]reply, f *driver.Facts)
 	var voting, healthy []member
 	var problems []string
 	for _, other := range s.others {
-		if !other.votes() { // the driver does not ask such a member
+		if !other.votes() { // the driver does not query non-voting members
 			healthy = append(healthy, other)
 			continue
 		}
@@ -239,7 +241,8 @@ func (r reply) check(own *hello, host string) error {
 	return nil
 }
 
-// writablePrimary returns the primary's hello, given the result of askPrimary. It returns an error unless a primary accepts writes.
+// writablePrimary extracts the primary's hello response from the result of askPrimary. It returns an error if no primary accepts
+// writes.
 func writablePrimary(own *hello, primary reply) (*hello, error) {
 	switch {
 	case own.Writable:
@@ -314,8 +317,8 @@ const (
 	returnRole            // make the restarted member the primary again
 )
 
-// planFinish decides what remains to be done after a hand-over or a stop. The arguments steppedDown and stopping are the start IDs
-// in the notes, and may be empty. The set is nil while the member is recovering.
+// planFinish decides what remains to be done after a hand-over or a stop. The arguments "steppedDown" and "stopping" are start IDs
+// from the driver's notes, and may be empty. The replica set s is nil while the member is recovering.
 func planFinish(own *hello, s *set, steppedDown, stopping string) finishPlan {
 	knowsPrimary := s != nil && own.Primary != ""
 	switch {

@@ -14,7 +14,7 @@ import (
 // The hosts in the recordings, which come from TestRecordAnswers. The first host is the primary.
 const mongo1, mongo2, mongo3 = "mongo-1:27017", "mongo-2:27017", "mongo-3:27017"
 
-// load reads a recording and applies change, which may be nil.
+// load reads a recording and applies the change function, which may be nil.
 func load(t *testing.T, name string, change func(*answers)) (answers, *set) {
 	t.Helper()
 	a := recorded.Load[answers](t, name)

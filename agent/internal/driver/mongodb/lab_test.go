@@ -187,7 +187,8 @@ func (l *lab) Lag(replica *drivertest.Server) func() {
 	return func() { _ = admin.RunCommand(l.Context(), bson.D{{Key: "fsyncUnlock", Value: 1}}).Err() }
 }
 
-// Paused checks that the member with the highest priority becomes the primary, because MongoDB does not report a freeze.
+// Paused checks that the member with the highest priority becomes the primary. This detects a leftover freeze indirectly, because
+// MongoDB does not report a freeze.
 func (l *lab) Paused(ctx context.Context) error {
 	for l.preferred != nil && !slices.Contains(l.Primaries(ctx), l.preferred) {
 		if ctx.Err() != nil {

@@ -57,7 +57,7 @@ func (l *lab) status(d driver.Driver) (driver.Facts, error) {
 	return d.Status(ctx)
 }
 
-// await repeats the status check until the facts satisfy holds.
+// await repeats the status check until the predicate accepts the facts.
 func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool) (f driver.Facts) {
 	l.Helper()
 	wait.For(l, what, func() (err error) {

@@ -42,8 +42,8 @@ type position struct {
 	Term int64          `bson:"t" json:",omitzero"`
 }
 
-// reaches reports whether p is at or after other. It compares the terms first, because a former primary may have newer writes
-// that will be rolled back.
+// reaches reports whether p is at or after the other position. It compares the terms first, because a former primary may have newer
+// writes that will be rolled back.
 func (p position) reaches(other position) bool {
 	return cmp.Or(cmp.Compare(p.Term, other.Term), p.Time.Compare(other.Time)) >= 0
 }
@@ -65,7 +65,7 @@ func (m member) votes() bool { return m.Votes > 0 }
 
 func (m member) hasData() bool { return !m.Arbiter }
 
-// acknowledges reports whether a write with w: majority can count on the member. A delayed member acknowledges too late.
+// acknowledges reports whether a write with {w: "majority"} can count on the member. A delayed member acknowledges too late.
 func (m member) acknowledges() bool { return m.votes() && m.hasData() && m.delay() == 0 }
 
 func (m member) electable() bool { return m.Priority > 0 && m.hasData() }
@@ -116,12 +116,13 @@ func count(members []member, matches func(member) bool) (n int) {
 // majority is how many votes a primary needs.
 func (s *set) majority() int { return count(s.all, member.votes)/2 + 1 }
 
-// writeMajority is how many members must acknowledge a write with w: majority.
+// writeMajority is how many members must acknowledge a write with {w: "majority"}.
 func (s *set) writeMajority() int {
 	return min(s.majority(), count(s.all, func(m member) bool { return m.votes() && m.hasData() }))
 }
 
-// outranks reports whether this member has a higher priority than host, and would therefore replace host as the primary.
+// outranks reports whether this member has a higher priority than the given host, and would therefore replace that host as the
+// primary.
 func (s *set) outranks(host string) bool { return s.self.Priority > s.find(host).Priority }
 
 // Member states that replSetGetStatus reports, and that hello does not distinguish.

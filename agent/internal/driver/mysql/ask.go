@@ -37,7 +37,7 @@ type measuredLag struct {
 	Behind string     `json:",omitempty"` // empty if the lag is within max_lag
 }
 
-// hop is the result of measuring one replica against its direct source.
+// hop is the measured lag between one replica and its direct source.
 type hop struct {
 	measuredLag
 	LogEnd position // the end of the source's binary log
@@ -80,7 +80,8 @@ func (m *mysql) askReplicas(ctx context.Context, replicas []member) []reply {
 	})
 }
 
-// askReplication follows a replica's sources up to the primary, measures the lag of each hop, and reads the replica's siblings.
+// askReplication follows a replica's sources up to the primary, measures the lag of each hop, and reads the other replicas of the
+// same source.
 func (m *mysql) askReplication(ctx context.Context, a *answers, now time.Time) {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
@@ -180,7 +181,8 @@ func (m *mysql) askGalera(ctx context.Context, a *answers) (err error) {
 	return err
 }
 
-// component holds the members of the primary component, as of the last status check that found this node in it.
+// component caches the members of Galera's primary component. It is updated whenever a status check finds this node in that
+// component.
 type component struct {
 	own   string // this node's entry in wsrep_incoming_addresses
 	peers []string

@@ -15,7 +15,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// finishWithout revokes a right and calls Finish on a new connection. The error must contain text and the name of the right.
+// finishWithout revokes a right and calls Finish on a new connection. The error must contain the given text and the name of the
+// right.
 func (w *watcher) finishWithout(right, text string) {
 	n := w.node
 	n.lab.Helper()

@@ -13,7 +13,7 @@ import (
 
 const lastNode = "it is the last node of its Galera cluster, and would not start again without a bootstrap"
 
-// The entries in wsrep_incoming_addresses for an arbitrator, and for a node that could not determine its own address.
+// wsrep_incoming_addresses has these special entries for an arbitrator, and for a node that could not determine its own address.
 const (
 	arbitrator = ""
 	noAddress  = "AUTO"
@@ -117,7 +117,7 @@ func (s *server) galeraMark() string {
 	return s.Variables["wsrep_cluster_state_uuid"]
 }
 
-// findDonor returns the address of a node that is a donor and lists the joiner as a member, or "" if there is no such node.
+// findDonor returns the address of a state transfer donor that lists the joining node as a member, or "" if there is no such donor.
 func findDonor(joiner string, nodes []reply) string {
 	for _, r := range nodes {
 		s := r.Server
@@ -134,7 +134,7 @@ type nodeSummary struct {
 	healthy int      // counts the synced nodes, and the members without an address, such as arbitrators
 	faults  []string // one entry per unhealthy node, each starting with "; "
 	newest  int64    // the newest transaction that a synced node has committed, or that this node has received
-	cutOff  bool     // no other node responded or even refused the connection, although some were asked
+	cutOff  bool     // true if other nodes were queried and all were unreachable; a refused connection counts as reachable
 }
 
 func summarizeNodes(own *server, nodes []reply) nodeSummary {
@@ -167,7 +167,8 @@ func (s *server) isSynced() bool {
 		s.Variables["wsrep_reject_queries"] == "NONE"
 }
 
-// isLastNode reports whether this is the only data node of the primary component, and is configured to join other nodes at its start.
+// isLastNode reports whether two conditions hold: this is the only data node in the primary component, and it is configured to join
+// other nodes when it starts.
 func (s *server) isLastNode() bool {
 	withData := slices.DeleteFunc(s.galeraMembers(), func(address string) bool { return address == arbitrator })
 	return s.inPrimaryComponent() && len(withData) <= 1 && s.listedNodes() > 0

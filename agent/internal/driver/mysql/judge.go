@@ -140,7 +140,8 @@ func (r reply) checkSourceOf(replica *server) error {
 	return err
 }
 
-// unsupportedSource returns why adding source to the top of the chain makes the topology unsupported, or "" if it does not.
+// unsupportedSource checks the next source in a replication chain. It returns the reason if the topology is unsupported, and
+// otherwise "".
 func unsupportedSource(chain []*server, source *server) string {
 	switch last := chain[len(chain)-1]; {
 	case source.unsupported() != "":
@@ -214,8 +215,8 @@ func judgeLag(chain []*server, hops []hop, maxLag time.Duration, f *driver.Facts
 	f.Shards[0].Lag = driver.Seconds(sum)
 }
 
-// judge returns the lag of the hop, or nil if the lag is unknown. The problem is empty if the lag is acceptable.
-// The link is the replica's replication status from before the measurement.
+// judge returns the lag of the hop, or nil if the lag is unknown. The result "problem" is empty if the lag is acceptable. The
+// argument "link" is the replica's replication status from before the measurement.
 //
 // A delayed replica must pass two checks. It must have received the log, and the transaction that it is applying must not be too old.
 // The age alone proves nothing, because it is 0 if the connection has died silently.

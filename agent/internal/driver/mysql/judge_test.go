@@ -151,7 +151,7 @@ func TestADisconnectedReplicaIsExpectedBackForAnHour(t *testing.T) {
 	noTrace := changes{noReplicas, setOwn("rpl_semi_sync_source_enabled", "OFF"), setOwn("replica_connections", "0")}
 	for _, row := range []struct {
 		name, first, second string
-		changes             changes // to the second recording
+		changes             changes // edits to the second recording
 		soon, later         want
 	}{
 		{"primary", "primary", "primary", noTrace, want{Duty: driver.CannotHandOver}, want{Duty: driver.Alone}},

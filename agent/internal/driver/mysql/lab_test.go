@@ -57,7 +57,7 @@ type lab struct {
 	turn   atomic.Int64
 }
 
-// node is a server, with a client for its administrator and a client for an application. read_only blocks only the application.
+// node is a server with two clients: an administrator and an application. The read_only setting blocks only the application.
 type node struct {
 	*drivertest.Server
 	lab       *lab
@@ -133,7 +133,7 @@ func (n *node) writable(ctx context.Context) bool {
 	return n.root.QueryRowContext(ctx, "SELECT @@read_only").Scan(&readOnly) == nil && !readOnly
 }
 
-// hold runs statements in a session that lasts until release is called.
+// hold runs statements in a session that lasts until release() is called.
 func (n *node) hold(statements string) (release func()) {
 	n.lab.Helper()
 	client := n.lab.connect("root", "", filepath.Join(n.lab.Dir, n.Name, "sock"))
@@ -150,7 +150,7 @@ func (n *node) createSchema(rights string) {
 
 const createCopier = "CREATE USER copier IDENTIFIED BY 'copier-password'; GRANT REPLICATION SLAVE ON *.* TO copier"
 
-// follow makes the server a replica. Channel names the connection, and may be "".
+// follow makes the server a replica. The channel argument names the replication connection, and may be "".
 func (n *node) follow(source *node, gtid bool, channel string) {
 	options := fmt.Sprintf("MASTER_HOST='127.0.0.1', MASTER_PORT=%d, MASTER_USER='copier', MASTER_PASSWORD='copier-password', MASTER_SSL=1, MASTER_CONNECT_RETRY=1", source.port)
 	if n.lab.maria {
@@ -168,7 +168,7 @@ func (f flavor) semiSync(timeout time.Duration) (primary, replica string) {
 		f.choose("rpl_semi_sync_slave_enabled=ON\n", "plugin_load_add=semisync_replica.so\nrpl_semi_sync_replica_enabled=ON\n")
 }
 
-// replicated starts a primary and its replicas. The arguments primary and replicas hold each server's config file lines.
+// replicated starts a primary and its replicas. The arguments "primary" and "replicas" hold each server's config file lines.
 func replicated(in *drivertest.Lab, f flavor, gtid bool, primary string, replicas ...string) *lab {
 	l := &lab{Lab: in, flavor: f}
 	common := "log_bin=bin\nrelay_log=relay\n" + f.choose("log_slave_updates\n", "")
@@ -290,7 +290,7 @@ func (l *lab) Primaries(ctx context.Context) (primaries []*drivertest.Server) {
 
 func (l *lab) Elections(context.Context) (int, error) { return 0, nil }
 
-// Lag locks the table, so the replica still receives and acknowledges, but cannot apply.
+// Lag locks the table, so the replica still receives and acknowledges transactions, but cannot apply them.
 func (l *lab) Lag(replica *drivertest.Server) func() {
 	n := l.nodes[slices.IndexFunc(l.nodes, func(n *node) bool { return n.Server == replica })]
 	if l.galera {
@@ -327,7 +327,7 @@ func (w *watcher) Set(key, value string) error {
 	return nil
 }
 
-// sees repeats the status check until the output of describe contains all the texts, and returns the facts.
+// sees repeats the status check until the output of describe() contains all the texts, and returns the facts.
 func (w *watcher) sees(texts ...string) (f driver.Facts) {
 	w.node.lab.Helper()
 	wait.For(w.node.lab, fmt.Sprintf("the driver of %s sees %q", w.node.Name, texts), func() (err error) {
@@ -345,7 +345,7 @@ func (w *watcher) sees(texts ...string) (f driver.Facts) {
 	return f
 }
 
-// Parts of describe's output, for a healthy node and for a node that is safe to stop without downtime.
+// describe() prints these texts for a healthy node, and for a node that is safe to stop without downtime.
 const (
 	healthy = "status=HEALTHY"
 	spare   = "unsafe=() downtime=()"
@@ -360,7 +360,7 @@ func describe(f driver.Facts) string {
 		f.Status, f.Reason, f.Role, lag, f.UnsafeToStop, f.Downtime, f.Unsupported)
 }
 
-// restart prepares the server and restarts it. It calls meanwhile while the server is down.
+// restart prepares the server and restarts it. It runs the callback while the server is down.
 func (w *watcher) restart(meanwhile func()) {
 	l := w.node.lab
 	l.Helper()
@@ -375,7 +375,7 @@ func (w *watcher) restart(meanwhile func()) {
 	}
 }
 
-// finish calls Finish, and expects an error that contains text. If text is empty, it expects success.
+// finish calls Finish, and expects an error that contains the given text. If the text is empty, it expects success.
 func (w *watcher) finish(text string) {
 	l := w.node.lab
 	l.Helper()

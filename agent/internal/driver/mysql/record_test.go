@@ -46,7 +46,7 @@ func (a *answers) trim() {
 	}
 }
 
-// record repeats the status check until the output of describe contains all the texts, and saves the answers of that check.
+// record repeats the status check until the output of describe() contains all the texts, and saves the answers of that check.
 func (w *watcher) record(name string, texts ...string) {
 	l, m := w.node.lab, w.Driver.(*mysql)
 	l.Helper()

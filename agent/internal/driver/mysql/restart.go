@@ -89,7 +89,8 @@ func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 	return nil
 }
 
-// turnOn turns a guard on again. It only warns if the guard's plugin is missing, because an operator may have removed it on purpose.
+// turnOn re-enables a protective setting, such as read_only. If the setting's plugin is missing, turnOn only warns, because an
+// operator may have removed the plugin on purpose.
 func (s *server) turnOn(ctx context.Context, guard string, notes driver.Notes) error {
 	at := slices.IndexFunc(s.names, func(name string) bool { return newWords.Replace(name) == guard })
 	switch {
@@ -104,7 +105,8 @@ func (s *server) turnOn(ctx context.Context, guard string, notes driver.Notes) e
 	return nil
 }
 
-// checkPromoted asks the old source of a replica that has started without a source, to find out whether the replica was promoted.
+// checkPromoted handles a replica that has restarted without a source. It queries the old source to find out whether the replica was
+// promoted.
 func (m *mysql) checkPromoted(ctx context.Context, own *server, address string, notes driver.Notes) error {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()

@@ -12,7 +12,7 @@ var guards = []string{"read_only", "super_read_only", "rpl_semi_sync_source_enab
 // A restart loses this state if it was set with SQL statements and differs from the config file.
 type savedState struct {
 	StartID string `json:"start_id"`
-	// On lists the guards that were on.
+	// On lists the protective settings that were enabled, such as read_only.
 	On []string `json:"on,omitempty"`
 	// Primary is true if the server had no source.
 	Primary bool `json:"primary,omitempty"`
@@ -48,8 +48,8 @@ type finishPlan int
 const (
 	doNothing          finishPlan = iota
 	verifyPromotion               // a replica has started without a source
-	restoreWrites                 // turn the guards on, and make the primary writable
-	restoreReplication            // turn the guards on, and start the replication threads that were running
+	restoreWrites                 // re-enable the protective settings, and make the primary writable
+	restoreReplication            // re-enable the protective settings, and start the replication threads that were running
 )
 
 // plan compares the saved state with the server's current state.
@@ -79,8 +79,9 @@ func (was savedState) planThreads(own *server) (stop, start []string) {
 	return stop, slices.DeleteFunc(slices.Clone(was.Threads), func(thread string) bool { return slices.Contains(running, thread) })
 }
 
-// judgePromotion judges a replica that has started without a source. The replica was either promoted, or has lost its settings.
-// The result is an error if the old source is still a writable server that does not follow it, and a warning if the case is unclear.
+// judgePromotion judges a replica that has started without a source. The replica was either promoted, or has lost its settings. The
+// result is an error if the old source is still writable and does not replicate from this server. If the case is unclear, the result
+// is a warning.
 func judgePromotion(own *server, source reply) (warning string, err error) {
 	switch answered := source.err() == nil; {
 	case answered && source.Server.follows(own.id()):

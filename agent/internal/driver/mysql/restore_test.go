@@ -11,7 +11,7 @@ func TestARestartedServerGetsItsStateBack(t *testing.T) {
 	readOnly := setOwn("read_only", "ON")
 	for _, row := range []struct {
 		name, before, after string
-		changes             changes // to both recordings
+		changes             changes // edits to both recordings
 		plan                finishPlan
 		stop, start         []string
 	}{
@@ -43,7 +43,8 @@ func TestARestartedServerGetsItsStateBack(t *testing.T) {
 	}
 }
 
-// This test uses a replica's recording. Its source plays the restarted primary, and its sibling plays the primary's former replica.
+// This test reuses a replica's recording. The recorded source acts as the restarted primary, and the other recorded replica acts as
+// that primary's former replica.
 func TestAPrimaryStaysReadOnlyIfAReplicaMayHaveBeenPromoted(t *testing.T) {
 	writable := setSibling("read_only", "OFF")
 	hangs := func(a *answers) { a.Siblings[0].Server, a.Siblings[0].Error = nil, "timeout" }

@@ -79,8 +79,8 @@ func (s *server) isGalera() bool {
 
 func (s *server) id() string { return s.Variables["server_id"] }
 
-// mark identifies the server across clusters. The server_id is not enough, because it is 1 in most installations,
-// and MariaDB has no server UUID.
+// mark returns an ID for the server that is unique across clusters. The server_id is not enough, because it is 1 in most
+// installations, and MariaDB has no server UUID.
 func (s *server) mark() string {
 	return s.id() + "@" + s.Variables["hostname"] + ":" + s.Variables["port"]
 }

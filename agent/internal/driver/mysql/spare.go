@@ -18,8 +18,8 @@ type siblings struct {
 
 type sibling struct {
 	member
-	received     time.Time // when the sibling was last seen receiving the source's log
-	acknowledged time.Time // equal to received if the sibling was semi-synchronous then, and zero otherwise
+	received     time.Time // the time at which this replica was last seen receiving the source's log
+	acknowledged time.Time // the same time as "received" if the replica was semi-synchronous then; otherwise zero
 }
 
 // recent returns a copy without the siblings that have been gone for too long. The copy is empty if the source has changed.
@@ -45,8 +45,8 @@ func (s siblings) expected(connected []member) []member {
 	return connected
 }
 
-// note records a sibling's reply. A sibling is healthy if it can stand in for this server now.
-// It is missed if it cannot stand in now, but could recently.
+// note records the reply of another replica of the same source. The result "healthy" is true if that replica can replace this server
+// now. The result "missed" is true if it could do so recently, but no longer can.
 func (s siblings) note(r reply, semiSync bool, now time.Time) (healthy, missed bool) {
 	known := s.byID[r.ID]
 	switch {
@@ -76,7 +76,7 @@ func mayBeNeeded(replica, source *server, healthy bool) bool {
 	return !source.isGalera() && (healthy || acknowledges(replica, source))
 }
 
-// judgeSpare checks that the source has enough other healthy replicas to spare this replica.
+// judgeSpare checks that the source has enough other healthy replicas while this replica is down.
 func judgeSpare(a answers, source *server, h *history, now time.Time, f *driver.Facts) {
 	if a.ConnectedError != "" {
 		f.MarkUnsafe("the other replicas of its source cannot be listed: %s", a.ConnectedError)
@@ -105,7 +105,8 @@ func judgeSpare(a answers, source *server, h *history, now time.Time, f *driver.
 		}
 		return
 	}
-	// If the source counts more semi-synchronous replicas than the driver has found, assume that the silent replicas are among them.
+	// If the source counts more semi-synchronous replicas than the driver has found, assume that the count includes the replicas
+	// that did not respond.
 	if source.number("rpl_semi_sync_source_clients")-1 > healthy {
 		missed = append(missed, silent...)
 	}

@@ -42,7 +42,7 @@ func (p *patroni) ask(ctx context.Context) (*answers, error) {
 	return a, nil
 }
 
-// askCluster queries the other members, and measures the lags that judge needs.
+// askCluster queries the other members, and measures the lags that judge() needs.
 func (p *patroni) askCluster(ctx context.Context, a *answers) {
 	c, err := p.api.survey(ctx, a.Own, p.settings)
 	if err != nil {
@@ -68,7 +68,8 @@ func (p *patroni) askCluster(ctx context.Context, a *answers) {
 	}
 }
 
-// measureReplicas measures the lag of this replica, and of the other replicas that decide whether it may stop.
+// measureReplicas measures the lag of this replica. It also measures the other replicas that must be healthy before this replica may
+// stop.
 func (p *patroni) measureReplicas(ctx context.Context, a *answers) {
 	c := a.Cluster
 	err := c.detached(c.self)
@@ -84,7 +85,7 @@ func (p *patroni) measureReplicas(ctx context.Context, a *answers) {
 	}
 }
 
-// findBehind measures the replicas that pass check, and returns the names of the replicas that are behind.
+// findBehind measures the replicas that pass check(), and returns the names of the replicas that are behind.
 func (p *patroni) findBehind(ctx context.Context, c *cluster, replicas []*member, check func(*member) error) (names []string) {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
@@ -131,7 +132,7 @@ func (p *patroni) measure(ctx context.Context, c *cluster, m *member) (*agent.La
 // rememberFor is how long a member still counts as down after it has vanished from /cluster. Patroni drops a member after its ttl.
 const rememberFor = 15 * time.Minute
 
-// known is the driver's memory of a member from earlier status checks.
+// known holds the information about a member that earlier status checks have collected.
 type known struct {
 	member *member
 	at     time.Time
@@ -218,7 +219,7 @@ func (a *api) status(ctx context.Context, address string) (*status, error) {
 func (a *api) ownStatus(ctx context.Context) (*status, error) { return a.status(ctx, a.own+"/patroni") }
 
 // survey reads the member list from Patroni's store, and then queries each member, because the positions in the store are up to
-// loop_wait old. It reuses the settings in last if they are recent, and otherwise reads them again.
+// loop_wait old. It rereads the cluster's settings unless the given settings are recent.
 func (a *api) survey(ctx context.Context, own *status, last settings) (*cluster, error) {
 	const keepSettings = 10 * time.Second // the default loop_wait; Patroni takes that long to apply settings anyway
 	ctx, cancel := driver.PeerContext(ctx)

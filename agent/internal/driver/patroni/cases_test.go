@@ -36,7 +36,7 @@ func (n *node) driver() statustest.Watcher { return statustest.Open(n.lab.T, Kin
 
 func (n *node) configure(change string) { n.command(http.MethodPatch, "/config", change) }
 
-// failsWith checks that call fails with this text. It sets a short timeout, because the call may otherwise keep retrying.
+// failsWith checks that call() fails with this text. It sets a short timeout, because the call may otherwise keep retrying.
 func failsWith(t *testing.T, text string, call func(context.Context) error) {
 	t.Helper()
 	wait.For(t, "a failure with "+text, func() error {

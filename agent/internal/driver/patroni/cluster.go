@@ -62,8 +62,9 @@ func (s *status) streamTo(name string) stream {
 	return stream{}
 }
 
-// applied reports whether a replica has replayed the WAL up to position. Between commits a primary flushes whole pages, and the last
-// page may end in an incomplete record. So at a page boundary it is enough to have received everything and replayed nearly everything.
+// applied reports whether a replica has replayed the WAL up to the given position. Between commits a primary flushes whole pages,
+// and the last page may end in an incomplete record. So at a page boundary it is enough to have received everything and replayed
+// nearly everything.
 func (s *status) applied(position int64) bool {
 	const page = 8192
 	return s.Log.Replayed >= position || position%page == 0 && s.Log.Received >= position && position-s.Log.Replayed <= 4*page && !s.Log.Paused
@@ -91,7 +92,7 @@ func (m *member) postgresql() string {
 func isSet(value any) bool { return value != nil && value != false && value != 0.0 && value != "" }
 
 // priority returns failover_priority, or 0 if the member must not be promoted. The tag nofailover takes precedence, so a member with
-// nofailover: false has at least priority 1.
+// "nofailover: false" has at least priority 1.
 func (m *member) priority() int {
 	priority, err := strconv.Atoi(fmt.Sprint(m.Tags["failover_priority"]))
 	switch never := m.Tags["nofailover"]; {
@@ -148,7 +149,8 @@ func (c *cluster) link(own *status) error {
 		if m.Role == "leader" {
 			c.leader = m
 		}
-		// Patroni 3.0 does not report its name, and the agent may use a different address than api_url. Then match by start time.
+		// Patroni 3.0 does not report its name, and the agent may use a different address than api_url. In that case, identify the
+		// member by its start time.
 		if m.status == own || own.Patroni.Name == "" && c.self == nil && m.status != nil && m.status.Started == own.Started {
 			c.self = m
 		}
@@ -168,7 +170,7 @@ func (c *cluster) replicas() []*member {
 	return slices.DeleteFunc(slices.Clone(c.Members), func(m *member) bool { return m == c.self || m == c.leader })
 }
 
-// leaderless returns nil if the leader is reachable and runs as a primary. Otherwise it returns the problem.
+// leaderless returns an error unless the leader is reachable and runs as a primary.
 func (c *cluster) leaderless() error {
 	switch {
 	case c.leader == nil:
@@ -181,8 +183,8 @@ func (c *cluster) leaderless() error {
 	return nil
 }
 
-// detached returns nil if m streams from the leader or from the member in its replicatefrom tag. Otherwise it returns the problem.
-// Call it only if leaderless returns nil.
+// detached returns an error unless m streams from the leader or from the member in its replicatefrom tag. Call it only after
+// leaderless() has returned nil.
 func (c *cluster) detached(m *member) error {
 	switch {
 	case m.err != nil:
@@ -198,7 +200,8 @@ func (c *cluster) detached(m *member) error {
 	return fmt.Errorf("%s does not stream", m.Name)
 }
 
-// ineligible returns why m cannot become the leader now, or nil. It does not check the lag. Call it only if leaderless returns nil.
+// ineligible returns why m cannot become the leader now, or nil. It does not check the lag. Call it only after leaderless() has
+// returned nil.
 func (c *cluster) ineligible(m *member) error {
 	if m.priority() == 0 {
 		return fmt.Errorf("the tags of %s forbid its promotion", m.Name)

@@ -16,7 +16,7 @@ import (
 // noteAsked records the time at which the driver requested a switchover. Patroni completes the switchover even if the agent dies.
 const noteAsked = "switchover"
 
-// HandOver requests a switchover, and returns when this member follows the new leader. No write is lost, because Patroni shuts the
+// HandOver requests a switchover, and blocks until this member follows the new leader. No write is lost, because Patroni shuts the
 // primary down cleanly, and a clean shutdown first sends all WAL to the replicas.
 func (p *patroni) HandOver(ctx context.Context, notes driver.Notes) error {
 	const chooseTimeout, returnTimeout = time.Minute, 10 * time.Minute
@@ -70,7 +70,7 @@ func (p *patroni) choose(ctx context.Context) (from, to string, err error) {
 	return "", "", fmt.Errorf("no member can take over now: %s", cmp.Or(strings.Join(reasons, ", "), "there is no other"))
 }
 
-// ready returns nil if m can take over immediately. Otherwise it returns the problem.
+// ready returns an error unless m can take over as the leader immediately.
 func (p *patroni) ready(ctx context.Context, c *cluster, m *member) error {
 	const timeout = 2 * time.Second // short, because a switchover blocks writes until the successor has caught up
 	if err := c.ineligible(m); err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/drivertest"
 )
 
-// interceptor sits between a driver and Patroni. It passes each POST request to carry, which decides whether to send it.
+// interceptor sits between a driver and Patroni. It passes each POST request to the carry() callback, which decides whether to
+// forward the request.
 type interceptor struct {
 	onward http.RoundTripper
 	carry  func(send func() (*http.Response, error)) (*http.Response, error)
@@ -27,7 +28,7 @@ func (l interceptor) RoundTrip(request *http.Request) (*http.Response, error) {
 	return l.carry(send)
 }
 
-// driverBehind returns a driver whose commands go through carry.
+// driverBehind returns a driver whose commands are intercepted by the carry() callback.
 func (n *node) driverBehind(carry func(send func() (*http.Response, error)) (*http.Response, error)) statustest.Watcher {
 	w := n.driver()
 	client := w.Driver.(*patroni).api.client

@@ -27,10 +27,11 @@ type answers struct {
 	ClusterError string     `json:",omitempty"` // why Cluster is nil
 	Citus        bool       `json:",omitempty"`
 	Lag          *agent.Lag `json:",omitempty"` // the lag of this replica; nil if unknown
-	Behind       string     `json:",omitempty"` // describes that lag, unless it is known to be within max_lag
-	// OthersBehind names the members that exceed max_lag, among a primary's successors or a replica's fallbacks.
+	Behind       string     `json:",omitempty"` // describes this replica's lag; empty if the lag is within max_lag
+	// OthersBehind names the other members that exceed max_lag. A primary checks only its possible successors, and a replica checks
+	// only the members that fallbacks() returns.
 	OthersBehind []string `json:",omitempty"`
-	// StandInsBehind names the members that exceed max_lag, among those that could replace this replica as the synchronous standby.
+	// StandInsBehind names the members that could replace this replica as the synchronous standby, but exceed max_lag.
 	StandInsBehind []string `json:",omitempty"`
 }
 
@@ -106,8 +107,8 @@ func judgeNotRunning(own *status) (f driver.Facts) {
 	return f
 }
 
-// whyNoneReady returns "" if there are no replicas, or if at least one replica passes check and is not listed in behind.
-// Otherwise it returns the problem of each replica.
+// whyNoneReady describes why each replica is not ready. A replica is ready if it passes check() and is not in the "behind" list. The
+// result is "" if at least one replica is ready, or if there are no replicas.
 func whyNoneReady(replicas []*member, check func(*member) error, behind []string) string {
 	var reasons []string
 	for _, m := range replicas {
@@ -157,8 +158,9 @@ func (c *cluster) successors(members []*member) []*member {
 	})
 }
 
-// standIns returns the other members that could replace this replica as the synchronous standby. The result needed is true if
-// commits depend on such a replacement, which happens only with synchronous_mode_strict. Call it only if leaderless returns nil.
+// standIns returns the other members that could replace this replica as the synchronous standby. The result "needed" is true if
+// commits depend on such a replacement, which happens only with synchronous_mode_strict. Call it only after leaderless() has
+// returned nil.
 func (c *cluster) standIns() (members []*member, needed bool) {
 	if !c.settings.strict() || c.leader.status.streamTo(c.self.Name).Name == "" || !c.self.maySync() {
 		return nil, false
@@ -166,8 +168,8 @@ func (c *cluster) standIns() (members []*member, needed bool) {
 	return slices.DeleteFunc(c.others(), func(m *member) bool { return !m.maySync() || m.Tags["replicatefrom"] == c.self.Name }), true
 }
 
-// fallbacks returns the other replicas of which at least one must be healthy while this replica is down. If this replica and some
-// other replicas are possible successors, only these other successors count, because a failover needs one of them.
+// fallbacks returns the replicas that can cover for this replica. At least one of them must be healthy while this replica is down.
+// Normally all other replicas qualify. But if this replica is one of several failover candidates, only the other candidates qualify.
 func (c *cluster) fallbacks() []*member {
 	if successors := c.successors(c.others()); len(successors) > 0 && len(c.successors([]*member{c.self})) > 0 {
 		return successors
@@ -240,7 +242,8 @@ func (c *cluster) byPriority() []*member {
 	return replicas
 }
 
-// judgeRestart returns the arguments for POST /restart, or an error if a restart is not safe. It needs c only for a running primary.
+// judgeRestart returns the arguments for POST /restart, or an error if a restart is not safe. The cluster c is needed only for a
+// running primary.
 //
 // For a server that is down it returns nil, and leaves the start to Patroni. POST /restart would start a former leader as a primary
 // without the leader lock.

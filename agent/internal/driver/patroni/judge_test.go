@@ -12,8 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// states has the expected facts for each recording in testdata. record_test.go shows how each state comes about.
-// The leader is pg-1, and the recordings of a replica come from pg-2.
+// states holds the expected facts for each recording in testdata. record_test.go shows how each state comes about. The leader is
+// pg-1, and the recordings of a replica come from pg-2.
 var states = map[string]recorded.Want{
 	"leader":                 {Role: "PRIMARY", Duty: driver.CanHandOver},
 	"leader-replicas-behind": {Duty: driver.CanHandOver, UnsafeToStop: "no member can take over now: pg-2 is behind, pg-3 is behind"},
@@ -38,11 +38,11 @@ type recording struct {
 	answers
 	Self     string
 	Settings settings
-	Statuses map[string]*status // of the other members, by name
-	Errors   map[string]string  // of the unreachable members, by name
+	Statuses map[string]*status // the statuses of the other members, by name
+	Errors   map[string]string  // the errors of the unreachable members, by name
 }
 
-// load reads a recording, and applies change to it unless change is nil.
+// load reads a recording and applies the change function, which may be nil.
 func load(t *testing.T, name string, change func(*recording)) *answers {
 	t.Helper()
 	r := recorded.Load[*recording](t, name)

@@ -58,8 +58,8 @@ type node struct {
 	idle      chan *pgconn.PgConn
 }
 
-// newLab starts one member for each element of tags, with those tags. The first member is the leader. The argument settings has
-// entries for Patroni's dynamic configuration, each preceded by a comma.
+// newLab starts one member for each element of tags, with those tags. The first member is the leader. The argument "settings"
+// contains entries for Patroni's dynamic configuration, each preceded by a comma.
 func newLab(in *drivertest.Lab, major int, settings string, tags ...string) *lab {
 	l := &lab{Lab: in, patroni: program(in.T, major), scope: "orders", settings: settings, storeAddress: fmt.Sprintf("127.0.0.1:%d", in.Port()),
 		http: &http.Client{Transport: &http.Transport{TLSClientConfig: in.ClientTLS()}, Timeout: time.Minute}}

@@ -37,7 +37,7 @@ type patroni struct {
 	known    map[string]*known // by member name
 	listens  string            // the address of PostgreSQL; "" until it is known
 	accepted time.Time         // when Patroni last accepted the login
-	noCitus  string            // the start time of the last PostgreSQL process that was found not to have Citus
+	noCitus  string            // the start time of the PostgreSQL process, cached once a check has found no Citus in it
 }
 
 func open(c driver.Config) (driver.Driver, error) {

@@ -20,8 +20,8 @@ import (
 // The tests in this file put real servers into the states that judge_test.go needs, and check that the driver judges each state as
 // that file expects. With UPDATE=1 they also rewrite the recordings in testdata.
 
-// record waits until the member's driver reports the facts that states has under this name, and saves the answers.
-// In the recording, PostgreSQL has the ports 7001, 7002 and so on, and Patroni has 8001, 8002 and so on.
+// record waits until the member's driver reports the facts in states[name], and saves the answers. In the recording, PostgreSQL has
+// the ports 7001, 7002 and so on, and Patroni has 8001, 8002 and so on.
 func (n *node) record(name string) {
 	l := n.lab
 	l.Helper()
@@ -33,7 +33,7 @@ func (n *node) record(name string) {
 	var a *answers
 	wait.For(l, "the state "+name, func() (err error) {
 		time.Sleep(200 * time.Millisecond) // only to save processor time
-		// Use a new driver for each try, because a recording does not have the driver's memory of vanished members.
+		// Use a new driver for each try, because a recording does not include the vanished members that a driver remembers.
 		if a, err = n.driver().Driver.(*patroni).ask(l.Context()); err != nil {
 			return err
 		}

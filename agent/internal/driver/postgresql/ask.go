@@ -36,7 +36,7 @@ func (p *postgresql) ask(ctx context.Context) (*answers, error) {
 }
 
 // askUpstreams queries the upstream servers of a standby, and measures the standby's lag. If the standby streams directly from the
-// primary, askUpstreams also measures the primary's senders.
+// primary, askUpstreams also measures the lag of the primary's WAL senders.
 func (p *postgresql) askUpstreams(ctx context.Context, a *answers) {
 	peerCtx, cancel := driver.PeerContext(ctx)
 	defer cancel()
@@ -73,7 +73,8 @@ func (p *postgresql) chainAbove(ctx context.Context, standby *server) (chain []*
 	return nil, fmt.Errorf("none of the %d servers above it is a primary", longestChain)
 }
 
-// measure returns the lag of the standby own. The result behind describes the lag, unless it is known to be within max_lag.
+// measure returns the lag of this standby. The result "behind" describes the lag for operators, and is empty if the lag is within
+// max_lag.
 func (p *postgresql) measure(ctx context.Context, own, primary *server, asked time.Time) (lag *agent.Lag, behind string) {
 	now := own
 	lag, behind, err := p.lag.Measure(ctx, p.config.MaxLag, driver.Measurement[int64]{
@@ -93,8 +94,8 @@ func (p *postgresql) measure(ctx context.Context, own, primary *server, asked ti
 	return lag, behind
 }
 
-// measureSenders returns the PIDs of the senders whose client has flushed the WAL that the primary had max_lag ago. It does not use
-// the lag in pg_stat_replication, because a hung standby keeps its last reported lag there until wal_sender_timeout.
+// measureSenders returns the PIDs of the WAL senders whose client is within max_lag, judged by the client's flush position. It does
+// not use the lag in pg_stat_replication, because a hung standby keeps its last reported lag there until wal_sender_timeout.
 func (p *postgresql) measureSenders(ctx context.Context, primary *server, asked time.Time, senders []sender) (caughtUp []int) {
 	trackers := map[int]*driver.LagTracker[int64]{}
 	for _, to := range senders {

@@ -83,7 +83,7 @@ func TestASlotShowsAMemberThatIsAway(t *testing.T) {
 	})
 }
 
-// proxy forwards TCP connections, and numbers them from 1. Connections whose number is at most dead stay open but forward no data.
+// proxy forwards TCP connections, and numbers them from 1. Connections up to the number in proxy.dead stay open but forward no data.
 type proxy struct {
 	address      string
 	opened, dead atomic.Int64
@@ -151,7 +151,7 @@ func TestAStandbyOnADeadConnectionIsNotHealthy(t *testing.T) {
 func TestHalfARecordIsNoLag(t *testing.T) {
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		standby := l.standby(primary.address, false, "")
-		primary.sql("BEGIN") // the transaction stays open, because sql reuses the connection
+		primary.sql("BEGIN") // the transaction stays open, because sql() reuses the connection
 		wait.Until(t, "the log ends in the middle of a record", func() bool {
 			primary.sql("SELECT pg_logical_emit_message(true, 'test', repeat('x', 30000))")
 			time.Sleep(time.Second) // let the WAL writer flush
@@ -261,7 +261,7 @@ func TestAServerThatStartsOrStopsHasNoWrongPassword(t *testing.T) {
 	primary.stop()
 	primary.startAgain()
 
-	standby.stop() // replace it with a base backup that lacks the WAL to become consistent
+	standby.stop() // replace the standby with a base backup that cannot become consistent, because WAL is missing
 	l.Command(l.program("pg_basebackup", "-d", conninfoOf(primary.address), "-D", l.Dir+"/copy", "-X", "none", "-c", "fast", "-N", "-R")...)
 	l.Command("cp", "-a", standby.data+"/postgresql.conf", l.Dir+"/copy/")
 	primary.stop()

@@ -25,7 +25,7 @@ type answers struct {
 	Chain      []*server  `json:",omitempty"` // the upstream servers, with the primary last; empty if one of them is unreachable
 	ChainError string     `json:",omitempty"` // why Chain is empty
 	Lag        *agent.Lag `json:",omitempty"` // nil if the lag is unknown
-	Behind     string     `json:",omitempty"` // describes the lag, unless it is known to be within max_lag
+	Behind     string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
 }
 
 // rejection is the error of a server that is running but accepts no connections.
@@ -213,11 +213,11 @@ func chooseUpstream(standby *server, candidates []peerAnswer) (*server, error) {
 	return found, nil
 }
 
-// judgeOnlyPrimary returns an error while another member may be a primary beside own, which has just started as a primary.
-// The arguments wasStandby and had are the server's role and its number of standbys before the stop.
+// judgeOnlyPrimary checks a server that has just started as a primary. It returns an error while another member may also be a
+// primary. The argument "wasStandby" is the server's role before the stop, and "had" is its number of standbys at that time.
 //
-// A standby that streams from own again is not a primary, even if it cannot be queried. A standby that neither streams nor answers
-// may be dead, so after a timeout the result is only a warning.
+// A standby that streams from this server again is not a primary, even if it cannot be queried. A standby that neither streams nor
+// answers may be dead, so after a timeout the result is only a warning.
 func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had int) (warning string, err error) {
 	const timeout = 30 * time.Second
 	var unknown error
@@ -229,7 +229,7 @@ func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had in
 		}
 	}
 	switch back := len(own.standbys()); {
-	case wasStandby && unknown != nil && back == 0: // if it has standbys, somebody promoted it on purpose
+	case wasStandby && unknown != nil && back == 0: // if the server has standbys, somebody promoted it on purpose
 		return "", fmt.Errorf("it was a standby and has started as a primary, and %w", unknown)
 	case back >= had:
 		return "", nil

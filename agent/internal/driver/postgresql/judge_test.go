@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// states has the expected facts for each recording in testdata. record_test.go shows how each state comes about.
+// states holds the expected facts for each recording in testdata. record_test.go shows how each state comes about.
 var states = map[string]recorded.Want{
 	"alone":                {Role: "PRIMARY", Duty: driver.Alone},
 	"primary":              {Role: "PRIMARY", Duty: driver.CannotHandOver},
@@ -35,7 +35,7 @@ var states = map[string]recorded.Want{
 
 func load(t *testing.T, name string) *answers { return recorded.Load[*answers](t, name) }
 
-// firstFacts judges the answers as a driver that has seen no standby in earlier status checks.
+// firstFacts judges the answers as if this were the driver's first status check, with no standby seen before.
 func firstFacts(a *answers) driver.Facts { return judge(driver.Config{}, a, rememberFor) }
 
 func TestEachRecordedStateIsJudged(t *testing.T) {

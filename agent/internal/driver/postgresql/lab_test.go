@@ -108,7 +108,8 @@ func conninfoOf(address string) string {
 	return fmt.Sprintf("host=%s port=%s user=postgres password=%s sslmode=require", host, port, adminPassword)
 }
 
-// standby starts a standby of the server at upstream. If slot is true, the standby uses a replication slot named after it.
+// standby starts a standby of the server at the upstream address. If slot is true, the standby uses a replication slot named after
+// it.
 func (l *lab) standby(upstream string, slot bool, settings string) *member {
 	return l.standbyAt(fmt.Sprintf("127.0.0.1:%d", l.Port()), upstream, slot, settings)
 }

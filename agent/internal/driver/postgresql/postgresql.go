@@ -71,7 +71,7 @@ func (p *postgresql) Status(ctx context.Context) (driver.Facts, error) {
 }
 
 // members returns the addresses of the other members. A primary knows the hosts of its standbys but not their ports. Without the
-// option peers, members assumes that the standbys use the same port as the primary.
+// "peers" option, the driver assumes that the standbys use the same port as the primary.
 func (p *postgresql) members(own *server) []string {
 	addresses := slices.Clone(p.peers)
 	if own.Standby {
@@ -115,7 +115,7 @@ func (p *postgresql) Prepare(ctx context.Context, notes driver.Notes) error {
 	return nil
 }
 
-// Finish checks that a server that has started as a primary is the only primary.
+// Finish checks that there is no second primary, if this server has started as a primary.
 func (p *postgresql) Finish(ctx context.Context, notes driver.Notes) error {
 	members := strings.Fields(notes.Get(noteMembers))
 	had, _ := strconv.Atoi(notes.Get(noteStandbys))

@@ -15,8 +15,8 @@ import (
 // The tests in this file put real servers into the states that judge_test.go needs, and check that the driver judges each state as
 // that file expects. With UPDATE=1 they also rewrite the recordings in testdata.
 
-// record waits until the member's driver reports the facts that states has under this name, and saves the answers.
-// In the recording, the servers have the ports 7001, 7002 and so on.
+// record waits until the member's driver reports the facts in states[name], and saves the answers. In the recording, the servers
+// have the ports 7001, 7002 and so on.
 func (m *member) record(name string) {
 	l := m.lab
 	l.Helper()

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// senderFlushed reports whether the client of the sender with this PID has flushed the WAL up to position.
+// senderFlushed reports whether a WAL sender's client has flushed the WAL up to the given position. The PID identifies the sender.
 func (s *server) senderFlushed(pid int, position int64) bool {
 	return slices.ContainsFunc(s.Senders, func(to sender) bool { return to.PID == pid && to.Flushed >= position })
 }
@@ -15,7 +15,7 @@ func (s *server) relevantSenders() []sender {
 	return slices.DeleteFunc(slices.Clone(s.Senders), func(to sender) bool { return !to.Replays && to.Priority == 0 })
 }
 
-// splitSenders divides senders of the primary by whether their client is within max_lag.
+// splitSenders splits the primary's WAL senders into two groups, depending on whether their client is within max_lag.
 func (a *answers) splitSenders(senders []sender) (caughtUp, behind []sender) {
 	for _, to := range senders {
 		if slices.Contains(a.CaughtUp, to.PID) {
@@ -36,8 +36,8 @@ func (s *server) find(standby *server, senders []sender) int {
 	return slices.IndexFunc(senders, func(to sender) bool { return to.Replays && sameName(standby.name(), to.Name) })
 }
 
-// sameName reports whether the application name given appears as listed in pg_stat_replication. PostgreSQL truncates long names,
-// and replaces non-ASCII characters.
+// sameName reports whether a configured application name matches a name in pg_stat_replication. PostgreSQL truncates long names, and
+// replaces non-ASCII characters.
 func sameName(given, listed string) bool {
 	const longest = 63
 	if at := strings.IndexFunc(given, func(r rune) bool { return r < ' ' || r > '~' }); at >= 0 {

@@ -136,18 +136,18 @@ func (s *server) name() string {
 	return cmp.Or(s.conninfo().application, s.Settings["cluster_name"], "walreceiver")
 }
 
-// is reports whether two answers come from the same process.
+// is reports whether both answers come from the same PostgreSQL process.
 func (s *server) is(other *server) bool {
 	return s.System == other.System && s.Started == other.Started
 }
 
-// standbys returns the senders that go to a standby.
+// standbys returns the WAL senders whose client is a standby.
 func (s *server) standbys() []sender {
 	return slices.DeleteFunc(slices.Clone(s.Senders), func(to sender) bool { return !to.Replays })
 }
 
 // family returns the server and its direct standbys as members. A standby's ID consists of its name and host in pg_stat_replication.
-// Only its upstream server knows them, so s itself gets no ID if it is a standby.
+// Only the upstream server can report these values, so s itself gets no ID if it is a standby.
 func (s *server) family() []record.Member {
 	members := []record.Member{{ID: driver.PrimaryID, Address: s.Address}}
 	if s.Standby {
@@ -159,8 +159,8 @@ func (s *server) family() []record.Member {
 	return members
 }
 
-// idAt returns the member ID under which upstream lists the standby s, or "" if that is ambiguous. Names are often not unique,
-// because Debian gives all servers the same cluster_name.
+// idAt returns the member ID of the standby s, as its upstream server lists it. The result is "" if the match is ambiguous. Names
+// are often not unique, because Debian gives all servers the same cluster_name.
 func (s *server) idAt(upstream *server) string {
 	named := slices.DeleteFunc(upstream.standbys(), func(to sender) bool { return to.Name != s.name() })
 	if len(named) > 1 {
@@ -187,8 +187,8 @@ func (s *server) delay() time.Duration {
 	return time.Duration(milliseconds) * time.Millisecond
 }
 
-// applied reports whether a standby has replayed the WAL up to position. It is enough that the standby has received the WAL, if only
-// an incomplete record or recovery_min_apply_delay keeps it from replaying further.
+// applied reports whether a standby has replayed the WAL up to the given position. Received WAL counts as replayed if the replay is
+// waiting only for the rest of a record, or for recovery_min_apply_delay.
 func (s *server) applied(position int64, maxLag time.Duration) bool {
 	const page = 8192
 	switch {

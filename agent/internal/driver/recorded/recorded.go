@@ -42,8 +42,8 @@ func decode[T any](t testing.TB, name string, data []byte) T {
 	return r.Answers
 }
 
-// Save writes the answers to testdata/NAME.json if the environment has UPDATE=1. The server argument names the product and its version.
-// The replacements are pairs of old and new text. Use them to remove random ports, host names and paths from the recording.
+// Save writes the answers to testdata/NAME.json if UPDATE=1 is set in the environment. The server argument names the product and its
+// version. The replacements are pairs of old and new text. Use them to remove random ports, host names and paths from the recording.
 //
 // With or without UPDATE, Save returns the answers as Load would read them. Only exported fields are recorded.
 func Save[T any](t testing.TB, name, server string, answers T, replacements ...string) T {

@@ -11,11 +11,11 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// Want describes the facts that a table row expects. The zero value is a HEALTHY server that has no duty and is safe to stop.
+// Want describes the facts that a table row expects. The zero value is a HEALTHY server that needs no hand-over and is safe to stop.
 type Want struct {
 	Status string // HEALTHY if empty
 	Duty   driver.Duty
-	// These fields are patterns for Text, so a fact that the row leaves out must be empty.
+	// These fields are patterns, as described at Text(). If a field is omitted, the fact must be empty.
 	Reason, UnsafeToStop, Downtime, Loss, PendingRestart string
 	// Unsupported is a pattern too. If it is set, Check ignores the other facts, as the agent does.
 	Unsupported string
@@ -62,7 +62,8 @@ var dutyNames = map[driver.Duty]string{
 	driver.None: "None", driver.CanHandOver: "CanHandOver", driver.CannotHandOver: "CannotHandOver", driver.Alone: "Alone",
 }
 
-// Text checks that got contains the pattern, in which "…" matches any text. An empty pattern matches only the empty string.
+// Text checks that the actual text contains the pattern, in which "…" matches any text. An empty pattern matches only the empty
+// string.
 func Text(t testing.TB, name, got, pattern string) {
 	t.Helper()
 	if err := compare(name, got, pattern); err != nil {

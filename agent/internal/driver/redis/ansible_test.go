@@ -172,7 +172,7 @@ func TestAnsiblePlaysHoldTheirNodes(t *testing.T) {
 		t.Fatalf("want nothing held or restarted by refused and checked plays; got %+v", holds)
 	}
 
-	// Both plays have the same name. The second play releases its node in a task, where Ansible has not yet run the handlers by itself.
+	// Both plays have the same name. The second play releases its node in a task, before Ansible would normally run the handlers.
 	writer := drivertest.StartWriter(p.redis, 25*time.Millisecond)
 	defer writer.Stop()
 	up := p.start("up.yml", p.text)

@@ -188,8 +188,8 @@ func (r *redis) readCluster(ctx context.Context) (*cluster, error) {
 	return c, c.parse()
 }
 
-// askSentinel queries the Sentinel, and finds this server and its primary among the Sentinel's entries. The argument status is the
-// server's status so far.
+// askSentinel queries the Sentinel, and finds this server and its primary among the Sentinel's entries. The argument "status" is the
+// server's status before Sentinel's view is considered.
 func (r *redis) askSentinel(ctx context.Context, a *answers, status string) *sentinelAnswers {
 	s := &sentinelAnswers{Address: r.sentinel.address, OwnEntry: -1}
 	var err error
@@ -206,7 +206,7 @@ func (r *redis) askSentinel(ctx context.Context, a *answers, status string) *sen
 }
 
 // find returns the index of the server s among Sentinel's entries, or -1. It compares run IDs. Sentinel takes seconds to learn the
-// run ID of a restarted server, so if no entry matches, find queries the listed servers directly.
+// run ID of a restarted server, so if no entry matches, find() queries the listed servers directly.
 func (r *redis) find(ctx context.Context, entries []fields, s *server) int {
 	if at := slices.IndexFunc(entries, func(entry fields) bool { return entry["runid"] == s.Info.text("run_id") }); at >= 0 {
 		return at

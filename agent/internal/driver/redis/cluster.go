@@ -30,10 +30,10 @@ func (m *member) down() bool { return m.has("fail") || m.has("fail?") || m.has("
 type cluster struct {
 	Info  fields   // the response to CLUSTER INFO
 	Nodes []string // the lines of CLUSTER NODES
-	// Priorities has the replica-priority of this server's promotable replicas, by address. Unreachable replicas are absent.
+	// Priorities holds the replica-priority of this server's promotable replicas, by address. Unreachable replicas are absent.
 	Priorities map[string]string `json:",omitempty"`
 
-	// parse derives the fields below from Info and Nodes.
+	// parse() derives the fields below from Info and Nodes.
 	members []member
 	self    member
 	state   string
@@ -88,8 +88,8 @@ func (c *cluster) promotable() []member {
 	return c.where(func(m *member) bool { return m.primary == c.self.id && !m.has("nofailover") })
 }
 
-// identify adds the members and the marks. The marks are the two lowest member IDs and the ID of the owner of slot 0. That owner
-// is included because a new member learns about it before it learns about the replicas.
+// identify adds the members and the marks, which identify the cluster. The marks are the two lowest member IDs and the ID of the
+// owner of slot 0. That owner is included because a new member learns about the owner before it learns about the replicas.
 func (c *cluster) identify(f *driver.Facts) {
 	f.MemberID = short(c.self.id)
 	var ids []string
@@ -142,7 +142,7 @@ func judgeCluster(c *cluster, f *driver.Facts) (missing int) {
 	}))
 }
 
-// judgeOwner judges a primary with slots.
+// judgeOwner judges a primary that owns hash slots.
 func (c *cluster) judgeOwner(f *driver.Facts) {
 	voters := c.where(func(m *member) bool { return m.firstSlot >= 0 })
 	if len(voters) > 2 { // a cluster with fewer than three primaries cannot fail over at all
@@ -161,7 +161,7 @@ func (c *cluster) judgeOwner(f *driver.Facts) {
 	}
 }
 
-// obstacle returns why a primary should neither stop nor hand its role over now, or nil.
+// obstacle returns an error if it is currently unsafe for a primary to stop or to hand over its role.
 func (c *cluster) obstacle() error {
 	if c.self.moving {
 		return errors.New("slots are moving to or from it")

@@ -23,18 +23,18 @@ import (
 )
 
 const (
-	// unsettled names a copy of builtin.restart with settle: 0s. Like the Ansible play, it continues as soon as a node is healthy.
+	// unsettled names a copy of builtin.restart with "settle: 0s". Like the Ansible play, it continues as soon as a node is healthy.
 	unsettled = "restart-without-settle"
 	// comeback is how long a killed process stays down. It equals RestartSec in deploy/systemd. A killed play is rerun just as quickly.
 	comeback = 2 * time.Second
-	// started is what Redis logs once for each start.
+	// started is the log message that Redis prints once per start.
 	started = "Ready to accept connections"
 )
 
 // shardKeys has one key for each shard. Their slots are 3300, 7365 and 15495.
 var shardKeys = []string{"b", "c", "a"}
 
-// bench is one Redis Cluster that both its agents and Ansible can restart.
+// bench is a Redis Cluster that can be restarted either by its agents or by Ansible.
 type bench struct {
 	*drivertest.Fleet
 	redis     *lab
@@ -90,8 +90,8 @@ func startBench(t *testing.T) *bench {
 	b := &bench{ansible: testenv.Program(t, "ansible", "ansible-playbook")}
 	l := drivertest.NewLab(t)
 	b.redis = clustered(l, testenv.Redis(t), "", "", "")
-	// Fill the servers, because an empty server is healthy at the first status check after a restart, which would hide the check interval.
-	// The script is short, because a long script would cause a failover.
+	// Fill the servers with data. An empty server would already be healthy at the first status check after a restart, so the check
+	// interval would not show in the results. The script is short, because a long script would cause a failover.
 	const fill = "for i = 1, 50000 do redis.call('SET', '{' .. KEYS[1] .. '}' .. ARGV[1] .. ':' .. i, i) end return 0"
 	for i, key := range slices.Repeat(shardKeys, 10) {
 		l.Must(b.redis.slots.Eval(t.Context(), fill, []string{key}, i).Err())
@@ -143,7 +143,7 @@ func (b *bench) killPlay() {
 	b.awaitPlay(b.startPlay())
 }
 
-// killHalfWay calls kill halfway through a rolling restart, and returns when it is time to start the killed process again.
+// killHalfWay calls kill() halfway through a rolling restart, and blocks until it is time to start the killed process again.
 func (b *bench) killHalfWay(startsBefore int, kill func()) {
 	wait.Until(b.T, "half of the servers have restarted", func() bool { return b.starts()-startsBefore >= len(b.redis.servers)/2 })
 	kill()

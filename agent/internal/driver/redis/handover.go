@@ -57,7 +57,7 @@ func (r *redis) handOverInCluster(ctx context.Context, own *server) error {
 	})
 }
 
-// awaitCandidate waits briefly for the replica at address to catch up with the primary own.
+// awaitCandidate waits briefly for a replica to catch up with this primary.
 func (r *redis) awaitCandidate(ctx context.Context, own *server, address string) (c candidate) {
 	const timeout = 2 * time.Second // short, because a hand-over pauses writes until the replica has caught up
 	err := driver.Await(ctx, timeout, func(ctx context.Context) error {
@@ -139,7 +139,7 @@ func (r *redis) mayEndPause(ctx context.Context) error {
 	return r.own().Do(ctx, "CLIENT", "UNPAUSE").Err()
 }
 
-// allCaughtUp returns an error unless all of these replicas have all writes of the primary own. One replica is not enough, because
+// allCaughtUp returns an error unless every given replica has caught up with this primary. One replica is not enough, because
 // Sentinel chooses by priority before it compares offsets.
 func (r *redis) allCaughtUp(ctx context.Context, own *server, replicas []fields) error {
 	return errors.Join(driver.Each(replicas, func(replica fields) error {
@@ -192,7 +192,7 @@ func (r *redis) endPause(ctx context.Context, notes driver.Notes) error {
 }
 
 // takeRole makes the paused server a replica if Sentinel has promoted another server. Sentinel cannot do this itself, because the
-// pause also blocks Sentinel's commands. takeRole returns an error while the outcome of the failover is open.
+// pause also blocks Sentinel's commands. takeRole returns an error while the outcome of the failover is still unknown.
 func (r *redis) takeRole(ctx context.Context, notes driver.Notes) error {
 	riskUntil, _ := time.Parse(time.RFC3339, notes.Get(noteRiskUntil))
 	g, err := r.sentinel.group(ctx)

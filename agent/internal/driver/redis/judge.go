@@ -24,7 +24,7 @@ type answers struct {
 	Primary      *server    `json:",omitempty"` // nil if the primary is unreachable
 	PrimaryError string     `json:",omitempty"` // why the primary is unreachable
 	Lag          *agent.Lag `json:",omitempty"` // nil if the lag is unknown
-	Behind       string     `json:",omitempty"` // describes the lag, unless it is known to be within max_lag
+	Behind       string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
 
 	Cluster  *cluster         `json:",omitempty"` // nil outside Redis Cluster, and while the server is JOINING
 	Sentinel *sentinelAnswers `json:",omitempty"` // nil if the driver uses no Sentinel
@@ -85,11 +85,11 @@ func judgeReplication(c driver.Config, a *answers) (f driver.Facts) {
 	return f
 }
 
-// judgePrimary judges a primary as in plain replication. With Sentinel or Cluster, a later step corrects the duty, because both
-// also know about replicas that are down.
+// judgePrimary judges a primary as in plain replication. With Sentinel or Cluster, a later step corrects Facts.Duty, because
+// Sentinel and Cluster also report replicas that are down.
 func (s *server) judgePrimary(file fields, f *driver.Facts) {
 	f.Duty, f.Loss = driver.Alone, s.loss(file)
-	if len(s.replicas()) > 0 || s.Info.is("repl_backlog_active") { // the backlog outlasts the last replica, by default for an hour
+	if len(s.replicas()) > 0 || s.Info.is("repl_backlog_active") { // Redis keeps the backlog after the last replica disconnects, by default for an hour
 		f.Duty = driver.CannotHandOver
 	}
 	for _, replica := range s.replicas() {
@@ -122,7 +122,7 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	}
 }
 
-// judgeSpare judges whether the primary s can do without one of its healthy replicas. The argument missing is the number of
+// judgeSpare judges whether the primary s can do without one of its healthy replicas. The argument "missing" is the number of
 // replicas that Sentinel or Cluster reports as down.
 func (s *server) judgeSpare(f *driver.Facts, missing int, maxLag time.Duration) {
 	others, unhealthy := -1, 0
@@ -151,7 +151,7 @@ type candidate struct {
 	err      error // why the replica cannot take over now, or nil
 }
 
-// judgeCandidate judges whether the replica at address is connected to the primary and has all of its writes.
+// judgeCandidate judges whether a replica is connected to the primary and has fully caught up.
 func judgeCandidate(primary, replica *server, address string) candidate {
 	c := candidate{address: address, priority: replica.Info.number("slave_priority"), offset: replica.Info.number("slave_repl_offset")}
 	switch {
@@ -163,7 +163,7 @@ func judgeCandidate(primary, replica *server, address string) candidate {
 	return c
 }
 
-// identify sets the product, the marks and the members. With Sentinel or Cluster, a later step sets a more complete member list.
+// identify sets Product, Marks and Members in the facts. With Sentinel or Cluster, a later step sets a more complete member list.
 func identify(c driver.Config, a *answers, f *driver.Facts) {
 	own, primary := a.Own, a.primary()
 	product := "Redis"
@@ -179,7 +179,7 @@ func identify(c driver.Config, a *answers, f *driver.Facts) {
 	default:
 		f.SetProduct(product, driver.Release(f.StoreVersion))
 	}
-	if primary == nil || len(primary.replicas()) == 0 { // no marks yet: the replication ID changes when the first replica connects
+	if primary == nil || len(primary.replicas()) == 0 { // report no replication ID yet, because it changes when the first replica connects
 		return
 	}
 	for _, name := range []string{"master_replid", "master_replid2"} { // master_replid2 is the ID from before the last failover

@@ -17,7 +17,7 @@ import (
 
 const noPersistence = "a primary without persistence"
 
-// states has the expected facts for each recording in testdata. record_test.go shows how each state comes about.
+// states holds the expected facts for each recording in testdata. record_test.go shows how each state comes about.
 var states = map[string]recorded.Want{
 	"primary":                {Role: "PRIMARY", Duty: driver.CannotHandOver},
 	"primary-syncing":        {Duty: driver.CannotHandOver, UnsafeToStop: "is copying all data from it"},

@@ -66,7 +66,7 @@ func (l *lab) add(settings, datastore string) *drivertest.Server {
 	return s
 }
 
-// replicated starts a primary, and one replica for each element of replicas. These arguments are extra lines for redis.conf.
+// replicated starts a primary and its replicas. The arguments "primary" and "replicas" hold extra redis.conf lines for each server.
 func replicated(in *drivertest.Lab, program, datastore, primary string, replicas ...string) *lab {
 	l := &lab{Lab: in, program: program}
 	l.add(primary, datastore)
@@ -98,8 +98,8 @@ func (l *lab) watch() *lab {
 	return l
 }
 
-// clustered starts a Redis Cluster with three primaries and no persistence. It adds one replica for each element of replicas, with
-// those settings, and assigns the replicas to the primaries round-robin.
+// clustered starts a Redis Cluster with three primaries and no persistence. It adds one replica for each element of the "replicas"
+// argument, with those settings, and assigns the replicas to the primaries round-robin.
 func clustered(in *drivertest.Lab, program string, replicas ...string) *lab {
 	l, ctx := &lab{Lab: in, program: program}, in.Context()
 	var addresses []string

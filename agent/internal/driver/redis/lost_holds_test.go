@@ -77,7 +77,7 @@ func TestAfterStartFollowsAHoldAlthoughTheAgentHasLostItsData(t *testing.T) {
 	b.wantCalls("out in out in")
 }
 
-// holder runs repliagent hold on redis-2, with a command that lasts until the file work is removed.
+// holder runs repliagent hold on redis-2, with a command that lasts until the file "work" is removed.
 func (b balanced) holder() (holder *programs.Process, work string) {
 	b.T.Helper()
 	b.Apply("{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: test}, spec: {nodes_may_hold: true}}")
@@ -92,8 +92,8 @@ func (b balanced) holder() (holder *programs.Process, work string) {
 
 var printedCure = regexp.MustCompile(`run: replictl (node release \S+ -c test|run resolve \S+ \S+ FAILED --reason WHY)`)
 
-// cure waits until three programs suggest the same command, and returns its arguments. These are the holder, replictl doctor, and a
-// caller that wants to hold another node.
+// cure waits until three programs suggest the same recovery command, and returns the command's arguments. The programs are the
+// holder, "replictl doctor", and a caller that wants to hold another node.
 func (b balanced) cure(holder *programs.Process) (cure string) {
 	b.T.Helper()
 	replictl := func(args ...string) string {

@@ -44,8 +44,8 @@ func trim(a *answers) {
 	}
 }
 
-// record waits until the driver of server i reports the facts that states has under this name, and saves the answers.
-// In the recording, the servers have the ports 7001, 7002 and so on, and the Sentinels have 8001, 8002 and so on.
+// record waits until the driver of server i reports the facts in states[name], and saves the answers. In the recording, the servers
+// have the ports 7001, 7002 and so on, and the Sentinels have 8001, 8002 and so on.
 func (l *lab) record(name string, i int) {
 	l.Helper()
 	replacements := []string{l.Dir, "/lab"}

@@ -133,7 +133,7 @@ func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
 	if err != nil || !own.isPrimary() {
 		return err
 	}
-	if primary := notes.Get(noteFollows); primary != "" && len(own.replicas()) == 0 { // if it has replicas, somebody promoted it on purpose
+	if primary := notes.Get(noteFollows); primary != "" && len(own.replicas()) == 0 { // if the server has replicas, somebody promoted it on purpose
 		if err := r.followAgain(ctx, primary); err != nil {
 			return fmt.Errorf("it has started as a primary; add replicaof to its file: %w", err)
 		}
@@ -206,7 +206,7 @@ func (r *redis) Peers(ctx context.Context) (map[string]error, error) {
 	if r.sentinel != nil {
 		peers[r.sentinel.address] = nil
 		if _, err := r.sentinel.group(ctx); err != nil {
-			cause := cmp.Or(errors.Unwrap(err), err) // without the Sentinel's address, which the caller adds
+			cause := cmp.Or(errors.Unwrap(err), err) // drop the Sentinel's address, because the caller adds it
 			peers[r.sentinel.address] = &driver.RequiredPeerError{Summary: ErrSentinel, Err: cause}
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// once has one attempt of a built-in action, and no rule that would keep it from a node.
+// once returns a playbook that runs a built-in action once, without retries or health checks.
 func once(action string) string {
 	return `{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: once},
   spec: {stages: [{name: s, health: none, steps: [{name: s, action: agent.replicante.io/` + action + `}]}]}}`
@@ -41,7 +41,7 @@ func (l *lab) appendToFile(i int, line string) {
 	l.Must(os.WriteFile(l.servers[i].Command[1], append(text, line+"\n"...), 0o644))
 }
 
-// says runs replictl, and checks its exit code and some of what it prints.
+// says runs replictl, and checks its exit code and parts of its output.
 func says(f *drivertest.Fleet, exit int, command string, texts ...string) {
 	f.T.Helper()
 	printed := f.Try("", nil, strings.Fields(command)...)
@@ -109,7 +109,7 @@ func TestALossOfDataRefusesTheStartUntilItIsOverridden(t *testing.T) {
 	l.WriteFile("more.conf", "")
 	f.AwaitNode(l.servers[0], "would lose nothing", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 1 })
 
-	// A loss that comes after the start holds the step.
+	// If a risk of data loss appears after the run has started, the step must wait.
 	before := l.runID(0)
 	f.Apply(strings.Replace(strings.Replace(once("restart"), "health: none", "approval: required", 1), "once", "later", 1))
 	run := f.StartRun(record.RunRequest{Playbook: "later", Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
@@ -130,7 +130,7 @@ func TestAPrimaryThatReturnsBesideAnotherFailsTheRun(t *testing.T) {
 	t.Parallel()
 	l := replicated(drivertest.NewLab(t), testenv.Redis(t), ", primary: in_place", "", "")
 	f := l.attach()
-	l.servers[0].OnStop(func() { _ = l.clients[1].Do(t.Context(), "REPLICAOF", "NO", "ONE").Err() }) // a failover manager that nobody has named
+	l.servers[0].OnStop(func() { _ = l.clients[1].Do(t.Context(), "REPLICAOF", "NO", "ONE").Err() }) // simulate a failover manager that the agent does not know about
 	f.Apply(strings.Replace(once("restart"), "name: s, action", "name: s, timeout: 5s, action", 1))
 	says(f, 3, "run start once --node redis-1 --yes --wait")
 	f.AwaitNode(l.servers[0], "names the other primary", func(n record.Node) bool {
@@ -182,7 +182,7 @@ func TestAfterStartIsOwedUntilItHasSucceeded(t *testing.T) {
 	l.Must(f.Agents[s.Name].Arm(t.Context(), failpoint.Restarted, 1, "kill"))
 	run := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID})
 	f.Timeout.Until(t, "the agent dies between the restart and the end of its action", func() bool { return !f.Agents[s.Name].Running() })
-	f.StartAgentOf(s) // the log shows at the end that the next attempt has not stopped the server again
+	f.StartAgentOf(s) // the log is checked later, to prove that the next attempt did not stop the server again
 	f.AwaitNode(s, "owes after_start", func(n record.Node) bool {
 		return strings.Contains(n.StatusReason, "after_start is owed, and is tried again") && n.Status == record.StatusUnhealthy
 	})

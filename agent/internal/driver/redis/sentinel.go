@@ -64,10 +64,10 @@ func (g *group) promotable() []fields {
 	return slices.DeleteFunc(slices.Clone(g.Replicas), func(f fields) bool { return f["slave-priority"] == "0" })
 }
 
-// obstacle returns why no server of the group should stop or hand its role over now, or nil.
+// obstacle returns an error if it is currently unsafe for any server of the group to stop or to hand over its role.
 func (g *group) obstacle() error {
 	down := slices.DeleteFunc(slices.Clone(g.Sentinels), func(f fields) bool { return !flagged(f, "s_down") })
-	othersUp := int64(len(g.Sentinels) - len(down)) // without this node's Sentinel, which a reboot would stop too
+	othersUp := int64(len(g.Sentinels) - len(down)) // do not count this node's Sentinel, which a reboot would stop too
 	majority := int64(len(g.Sentinels)+1)/2 + 1
 	switch {
 	case flagged(g.Primary, "failover_in_progress"):
@@ -90,12 +90,12 @@ func (g *group) candidates() ([]fields, error) {
 }
 
 // mayFailOver reports whether a failover is in progress or may be about to begin. A pause of writes can make Sentinel consider the
-// primary down, which counts as a coming failover until the time riskUntil.
+// primary down. Until riskUntil, that state counts as an imminent failover.
 func (g *group) mayFailOver(riskUntil, now time.Time) bool {
 	return flagged(g.Primary, "failover_in_progress") || flagged(g.Primary, "s_down", "o_down") && now.Before(riskUntil)
 }
 
-// judgeSentinel adds Sentinel's view of the server own to the facts. It returns how many replicas Sentinel reports as down.
+// judgeSentinel adds Sentinel's view of this server to the facts. It returns how many replicas Sentinel reports as down.
 func judgeSentinel(own *server, s *sentinelAnswers, f *driver.Facts) (missing int) {
 	f.Attributes["topology"], f.Companions = "sentinel", []string{s.Address}
 	if own.isPrimary() {

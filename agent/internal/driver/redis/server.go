@@ -27,7 +27,7 @@ func (f fields) text(name string) string { return f[name] }
 
 func (f fields) is(name string) bool { return f[name] == "1" }
 
-// number returns 0 for a field that is absent.
+// number returns a field as an integer, or 0 if the field is absent.
 func (f fields) number(name string) int64 {
 	n, _ := strconv.ParseInt(f[name], 10, 64)
 	return n
@@ -55,12 +55,12 @@ func (s *server) streams() bool {
 	return !s.Info.is("master_sync_in_progress") && s.Info.text("master_link_status") == "up"
 }
 
-// applied reports whether a replica has applied the replication stream with this ID up to offset.
+// applied reports whether a replica has applied the replication stream with this ID up to the given offset.
 func (s *server) applied(replicationID string, offset int64) bool {
 	return s.Info.text("master_replid") == replicationID && s.Info.number("slave_repl_offset") >= offset
 }
 
-// upstream returns the address of the server that a replica copies from.
+// upstream returns the address of the server that a replica replicates from.
 func (s *server) upstream() string {
 	return net.JoinHostPort(s.Info.text("master_host"), s.Info.text("master_port"))
 }
@@ -115,7 +115,7 @@ func (s *server) refusesToExit() error {
 	return nil
 }
 
-// loss returns why a primary would lose data in a restart, or "". The argument has the settings in the server's redis.conf.
+// loss returns why a primary would lose data in a restart, or "". The argument holds the settings from the server's redis.conf.
 func (s *server) loss(stored fields) string {
 	switch kept := s.persistence(); {
 	case kept == "none":

@@ -10,7 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// runSuite runs the shared driver suite on the named topologies. The argument only selects trials by name, and nil selects all.
+// runSuite runs the shared driver suite on the named topologies. The argument "only" lists the trials to run. If it is nil, all
+// trials run.
 func runSuite(t *testing.T, name, program string, only []string, topologies ...string) {
 	const durable = "appendonly yes\nappendfsync always"
 	for _, topology := range []drivertest.Topology{

@@ -32,7 +32,7 @@ func Open(t *testing.T, kind driver.Kind, c driver.Config) Watcher {
 	return Watcher{opened, t, c.Address}
 }
 
-// Await polls Status until check accepts the facts, and returns those facts.
+// Await polls Status until check() accepts the facts, and returns those facts.
 func (w Watcher) Await(what string, check func(driver.Facts) bool) (f driver.Facts) {
 	w.t.Helper()
 	wait.For(w.t, w.address+" "+what, func() (err error) {
@@ -47,7 +47,7 @@ func (w Watcher) Await(what string, check func(driver.Facts) bool) (f driver.Fac
 	return f
 }
 
-// AwaitStatus waits for a status whose reason has all of these texts.
+// AwaitStatus waits for a status whose reason contains all of these texts.
 func (w Watcher) AwaitStatus(status string, texts ...string) driver.Facts {
 	w.t.Helper()
 	return w.Await(fmt.Sprintf("is %s with %q", status, texts), func(f driver.Facts) bool { return f.Status == status && hasAll(f.Reason, texts) })
@@ -59,7 +59,7 @@ func (w Watcher) AwaitObjection(texts ...string) driver.Facts {
 	return w.Await(fmt.Sprintf("objects with %q", texts), func(f driver.Facts) bool { return hasAll(f.UnsafeToStop, texts) })
 }
 
-// AwaitRefusal waits until the server is unsupported, for a reason that has all of these texts.
+// AwaitRefusal waits until the server is unsupported, for a reason that contains all of these texts.
 func (w Watcher) AwaitRefusal(texts ...string) {
 	w.t.Helper()
 	w.Await(fmt.Sprintf("is refused with %q", texts), func(f driver.Facts) bool { return hasAll(f.Unsupported, texts) })
@@ -69,7 +69,7 @@ func hasAll(text string, parts []string) bool {
 	return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) })
 }
 
-// Fails checks that a call has failed, and that its error has all of these texts.
+// Fails checks that a call has failed, and that its error contains all of these texts.
 func Fails(t *testing.T, err error, texts ...string) {
 	t.Helper()
 	if err == nil || !hasAll(err.Error(), texts) {
