@@ -90,10 +90,10 @@ func (c *Candidate) All() []Leader { return c.queue.all() }
 // Changed returns a channel that is closed at the next change, after which Leader may answer differently.
 func (c *Candidate) Changed() <-chan struct{} { return c.queue.next() }
 
-// Run campaigns until ctx ends, then withdraws and returns nil. It calls lead each time this replica is elected.
+// Run campaigns until ctx ends, then withdraws and returns nil. It calls lead() each time this replica is elected.
 //
-// lead must return when its context ends, and should log the context's cause. Leadership is released only after lead has returned.
-// If lead returns on its own, Run also releases leadership, and campaigns again after a backoff. The backoff grows if leadership
+// lead() must return when its context ends, and should log the context's cause. Leadership is released only after lead() has returned.
+// If lead() returns on its own, Run also releases leadership, and campaigns again after a backoff. The backoff grows if leadership
 // keeps ending quickly.
 func (c *Candidate) Run(ctx context.Context, lead func(ctx context.Context, l *Leadership) error) error {
 	following, stop := context.WithCancel(context.WithoutCancel(ctx))

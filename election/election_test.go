@@ -87,7 +87,7 @@ type leading struct {
 	*election.Leadership
 	by     *candidate
 	ctx    context.Context
-	beside []string     // who else was still leading when this began
+	beside []string     // the other candidates that were still leading when this period began
 	end    chan<- error // makes the callback return this error
 }
 
@@ -292,7 +292,7 @@ func neverTwoLeaders(t *testing.T, e *elections) {
 	}
 	leaders := map[string]int{}
 	timeout := time.After(waitTimeout)
-	for least := 0; least < 3; { // each was cut off once
+	for least := 0; least < 3; { // until each candidate has led three times, and so has been cut off once
 		select {
 		case c := <-elected:
 			leaders[c.name]++
@@ -332,7 +332,7 @@ func cutOff(t *testing.T, e *elections) {
 		t.Errorf("Confirm of the one that was cut off: %v", err)
 	}
 	first.by.link.Heal()
-	e.queued(2) // it campaigns again
+	e.queued(2) // the former leader campaigns again
 }
 
 func leaseOf(t *testing.T, key string) clientv3.LeaseID {
@@ -415,7 +415,7 @@ func slowWork(t *testing.T, e *elections) {
 	select {
 	case <-e.won:
 		t.Error("another leads while the work of the first has not returned")
-	case <-time.After(2500 * time.Millisecond): // more than two leases
+	case <-time.After(2500 * time.Millisecond): // longer than two lease TTLs
 	}
 	close(release)
 	e.wins("two")

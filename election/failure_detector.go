@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// stableCall is how long a presence call must last for the next call to skip the backoff.
+	// stableCall is a minimum duration: after a presence call that lasted this long, the next call skips the backoff.
 	stableCall = time.Second
 	// maxDeclared limits how many dead instances the detector remembers.
 	maxDeclared = 100
@@ -32,7 +32,7 @@ const (
 //   - The peer has been silent for one lease TTL and is not renewing its lease. Such a lease can outlive its TTL: if the etcd
 //     leader died with the same machine, the new etcd leader resets all leases.
 //
-// In all other cases the lease decides. A hang or packet loss alone proves nothing. Neither does a failure at an address that never
+// Otherwise the lease must expire. A hang or packet loss alone proves nothing. Neither does a failure at an address that never
 // reached the peer, such as a loopback address.
 //
 // Terms make revoking safe, whatever the timing. A leader that is still alive stops as soon as etcd reports that its key is gone.
@@ -50,7 +50,7 @@ type failureDetector struct {
 	name, instance string // identify this replica
 	silence        time.Duration
 
-	mu       sync.Mutex // no other lock is taken under it
+	mu       sync.Mutex // no other lock is taken while mu is held
 	declared []string   // the instances declared dead, oldest first
 }
 

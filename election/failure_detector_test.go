@@ -18,7 +18,7 @@ import (
 
 // logText captures log output.
 type logText struct {
-	mu   sync.Mutex // no other lock is taken under it
+	mu   sync.Mutex // no other lock is taken while mu is held
 	text bytes.Buffer
 }
 
@@ -42,7 +42,7 @@ type port struct {
 	asked    atomic.Int32 // presence calls that arrived
 	answered atomic.Int32 // presence calls whose answer was sent, and is held open
 
-	mu      sync.Mutex // no other lock is taken under it
+	mu      sync.Mutex // no other lock is taken while mu is held
 	server  *http.Server
 	handler http.HandlerFunc
 	dropped chan struct{} // closing it ends the open responses
@@ -69,7 +69,7 @@ func (p *port) open(handler http.HandlerFunc) {
 	p.mu.Lock()
 	p.handler, p.server = handler, server
 	p.mu.Unlock()
-	go func() { _ = server.Serve(listener) }() // until close
+	go func() { _ = server.Serve(listener) }() // serves until the port is closed
 }
 
 func (p *port) answer(w http.ResponseWriter, r *http.Request) {

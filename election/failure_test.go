@@ -48,7 +48,7 @@ func TestLeadersStopAndReturnWithEtcd(t *testing.T) {
 	if err := member.Restart(t); err != nil {
 		t.Fatal(err)
 	}
-	first := e.winner() // it waited for etcd
+	first := e.winner() // the candidate has waited for etcd
 
 	member.Stop(t)
 	if cause := first.ends(t); !errors.Is(cause, etcd.ErrLeaseLost) {

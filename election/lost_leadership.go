@@ -19,7 +19,7 @@ func (c *Candidate) lead(ctx context.Context, own *candidacy, lead func(ctx cont
 	checking.Wait()
 }
 
-// checkStillFirst calls lose as soon as the candidacy is no longer first, or returns when ctx ends. A deletion reported by the watch
+// checkStillFirst calls lose() as soon as the candidacy is no longer first, or returns when ctx ends. A deletion reported by the watch
 // counts immediately. While etcd is unreachable, only the lease's expiry ends leadership.
 func (c *candidacy) checkStillFirst(ctx context.Context, lose context.CancelCauseFunc) {
 	for ctx.Err() == nil {

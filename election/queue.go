@@ -14,7 +14,7 @@ import (
 
 // queue caches the candidates' keys as the watch last reported them. The oldest key leads.
 type queue struct {
-	mu       sync.Mutex // no other lock is taken under it
+	mu       sync.Mutex // no other lock is taken while mu is held
 	entries  map[string]entry
 	revision int64
 	changed  chan struct{} // closed at the next change

@@ -56,7 +56,7 @@ func dropLongNames(n *Node, _ int) {
 
 func dropShards(n *Node, _ int) { n.Shards = nil }
 
-// dropAttributes leaves out the largest attributes, and says so in the reason.
+// dropAttributes leaves out the largest attributes, and notes this in the node's status reason.
 func dropAttributes(n *Node, excess int) {
 	sizes := map[string]int{}
 	for name, value := range n.Attributes {

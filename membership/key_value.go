@@ -17,23 +17,23 @@ const (
 
 // keyValue holds the desired value of a node's key, and delays changes that are not urgent.
 type keyValue struct {
-	mu      sync.Mutex // no other lock is taken under it
+	mu      sync.Mutex // no other lock is taken while mu is held
 	node    Node
-	since   time.Time   // when node was changed
+	since   time.Time   // when the field node last changed
 	next    *Node       // the delayed update, or nil
 	timer   *time.Timer // fires at the end of the quiet period; nil if no update is delayed
-	updated func()      // called with mu held after node has changed
+	updated func()      // called with mu held after the field node has changed
 }
 
-// urgent reports whether the change from key to n must be written immediately. For UnsafeToStop, only its presence is urgent. A
-// change of its text can wait, because the text may be a progress report.
+// urgent reports whether the new value n differs from the key's value in a way that must be written immediately. Setting or clearing
+// UnsafeToStop is urgent. A change of its text can wait, because the text may be a progress report.
 func urgent(n, key *Node) bool {
 	return n.Status != key.Status || n.Role != key.Role || n.StartID != key.StartID || n.BootID != key.BootID ||
 		n.Hangs != key.Hangs || (n.UnsafeToStop == "") != (key.UnsafeToStop == "") || n.Upkeep.Urgency() != key.Upkeep.Urgency() ||
 		!slices.Equal(n.Upkeep.AllMarks(), key.Upkeep.AllMarks())
 }
 
-// quiet returns how long after the last change v.next may be applied. The caller holds mu.
+// quiet returns the minimum delay between the last change and the pending update v.next. The caller holds mu.
 func (v *keyValue) quiet() time.Duration {
 	switch {
 	case urgent(v.next, &v.node):

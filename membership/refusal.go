@@ -14,7 +14,7 @@ type Refusal struct {
 	Over bool
 }
 
-// refused is appended to a node's key to form the prefix for refused agents. Each of them keeps a key there on its own lease.
+// refused is appended to a node's key to form the prefix for refused agents. Each refused agent keeps a key there, on its own lease.
 const refused = "/refused/"
 
 // refusedKey returns the key under which a refused agent announces itself. node is the node's key.

@@ -192,7 +192,7 @@ type registration struct {
 	replaced  string       // the boot ID of the agent whose key was taken over, if known
 	refused   bool         // whether the key was found to belong to another agent
 	announced announcement // the key that announces the refusal
-	rival     bool         // whether that other agent runs on another machine or uses this agent's journal
+	rival     bool         // whether the key's owner runs on another machine or uses this agent's journal
 	refusedAt time.Time    // when the refusal began
 	vacant    time.Time    // when the other agent's key disappeared; zero while it exists
 	outage    etcd.OutageLog
@@ -235,9 +235,9 @@ func (g *registration) settle(ctx context.Context, lease clientv3.LeaseID) error
 	}
 }
 
-// takeoverAt returns when a refused agent may take over the vacant node. The agent waits as long as it had been refused, and at
+// takeoverAt returns the time at which a refused agent may take over the vacant node. The agent waits as long as it had been refused, and at
 // least takeoverDelay. So the replacement of a dead machine, which was refused only until a lease expired, takes over soon. A clone
-// that has run beside its original for hours does not get the node while the original reboots.
+// that has run alongside its original for hours does not get the node while the original reboots.
 func (g *registration) takeoverAt() time.Time {
 	return g.vacant.Add(max(takeoverDelay, g.vacant.Sub(g.refusedAt)))
 }
@@ -339,7 +339,7 @@ func (g *registration) withdraw(ctx context.Context) error {
 	return nil
 }
 
-// own reports whether this registration wrote the key. A private lease proves that. On a relay's shared lease, the revision or the
+// own reports whether this registration wrote the key. An unshared lease is proof enough. On a relay's shared lease, the revision or the
 // value must match too.
 func (g *registration) own(current *mvccpb.KeyValue) bool {
 	return g.leases[clientv3.LeaseID(current.Lease)] &&

@@ -102,7 +102,7 @@ func otherJournal(t *testing.T, k *nodeKeys) {
 	wait.Until(t, "the second agent logs that it waits", func() bool { return logged() == 1 })
 	changed := node("a")
 	changed.Status = "HEALTHY"
-	second.Update(changed) // makes it read the key again
+	second.Update(changed) // makes the registrar read the key again
 	first.Update(other)
 	p := k.watch()
 	k.put("b", node("b"))
@@ -172,7 +172,7 @@ func clones(t *testing.T, k *nodeKeys) {
 
 func lostKey(t *testing.T, k *nodeKeys) {
 	ctx := context.Background()
-	k.register(node("a"), longLease) // so long that no renewal happens during the test
+	k.register(node("a"), longLease) // the lease is so long that no renewal happens during the test
 	lease := k.registered(node("a"))
 	k.remove("a")
 	if now := k.registered(node("a")); now != lease {

@@ -61,7 +61,7 @@ const (
 const (
 	// maxLine limits the length of a line. A relay keeps a line buffer for each node.
 	maxLine = 256 << 10
-	// firstLine is the initial size of that buffer.
+	// firstLine is the initial size of a node's line buffer.
 	firstLine = 1 << 10
 	// minRelayTTL and maxRelayTTL bound the lease that an agent asks for.
 	minRelayTTL = 2 * time.Second
@@ -94,7 +94,7 @@ func NewRelay(client *clientv3.Client, prefix string, log hclog.Logger) *Relay {
 // leaves. If the connection fails, it first waits for the agent's lease_ttl, so that the agent can move to another relay. If ctx
 // ends, the key stays until its lease expires.
 //
-// allowed must reject every node except the agent's own. Serve returns an error if the agent was refused.
+// The callback allowed must reject every node except the agent's own. Serve returns an error if the agent was refused.
 func (r *Relay) Serve(ctx context.Context, conn net.Conn, buffered io.Reader, allowed func(cluster, node string) error) error {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	s := &relaySession{conn: conn, timed: conn, lines: scanLines(buffered), readTimeout: minRelayTTL}
@@ -102,7 +102,7 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, buffered io.Reader, al
 }
 
 // ServeTunnel maintains the key of an agent that registers through a tunnel, and records the tunnel in the key. Otherwise it works
-// like Serve. admit is called before the key is written, and may refuse the node. interval returns the time until the agent's next
+// like Serve. admit() is called before the key is written, and may refuse the node. interval() returns the time until the agent's next
 // heartbeat, which must be at least a second.
 //
 // Reads from conn must fail when ctx ends or the agent hangs. Writes to conn must not block.

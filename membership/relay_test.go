@@ -96,7 +96,7 @@ func relayed(t *testing.T, k *nodeKeys) {
 		}
 		return lease != first
 	})
-	if _, err := k.etcd.Revoke(t.Context(), first); err != nil { // as if it had expired
+	if _, err := k.etcd.Revoke(t.Context(), first); err != nil { // simulate the expiry of the lease
 		t.Fatal(err)
 	}
 	if _, _, there := k.value("a"); !there {
@@ -240,7 +240,7 @@ func relayedLeaveWhileAway(t *testing.T, k *nodeKeys) {
 		_, _, there := k.value("leaves")
 		return !there
 	})
-	// The other node may move to a new lease, if the cut has hit one of its calls.
+	// The other node may move to a new lease, if the outage interrupted one of its etcd calls.
 	left, err := k.etcd.TimeToLive(t.Context(), lease)
 	if _, _, there := k.value("stays"); err != nil || left.TTL <= 0 || !there {
 		t.Errorf("want the key removed while its lease lasts and the other node stays; got %+v (%v), other node there: %t", left, err, there)

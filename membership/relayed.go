@@ -14,10 +14,10 @@ type relayedKey struct {
 	*Registrar
 	ctx     context.Context // ends when stop is called
 	cancel  context.CancelFunc
-	wakes   atomic.Int64 // the number of unhandled wake-ups; work runs while it is above 0
+	wakes   atomic.Int64 // the number of unhandled wake-ups; work() runs while this number is above 0
 	stopped chan struct{}
 
-	// Only work uses the following fields.
+	// Only work() uses the following fields.
 	unfollow func()
 	lease    *sharedLease // nil while the key has no lease
 	unwatch  func() bool  // cancels the wake-up on lease loss; nil until the key is on the lease
@@ -37,7 +37,7 @@ func (s *shared) keep(c RegistrarConfig) (*relayedKey, error) {
 	return k, nil
 }
 
-// stop ends the maintenance of the key, and waits for work to exit. It does not remove the key.
+// stop ends the maintenance of the key, and waits for work() to exit. It does not remove the key.
 func (k *relayedKey) stop() {
 	k.cancel()
 	k.wake()
@@ -57,7 +57,7 @@ func (k *relayedKey) work() {
 	}
 	for wakes := k.wakes.Load(); wakes > 0; wakes = k.wakes.Add(-wakes) {
 		k.settle()
-		if k.ctx.Err() != nil { // wakes stays above 0, so wake never starts another goroutine
+		if k.ctx.Err() != nil { // k.wakes stays above 0, so wake() never starts another goroutine
 			k.leave()
 			k.unfollow()
 			close(k.stopped)

@@ -192,7 +192,7 @@ func (s *remoteSession) expect() {
 	}
 }
 
-// read passes on the relay's status reports until the connection fails. After ctx has ended, it discards them.
+// read forwards the relay's status reports until the connection fails. After ctx has ended, it discards them.
 func (s *remoteSession) read(ctx context.Context, answers chan<- relayAnswer) error {
 	lines := bufio.NewScanner(s.conn)
 	lines.Buffer(nil, maxLine)

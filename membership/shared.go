@@ -23,7 +23,7 @@ type shared struct {
 	log    hclog.Logger
 	calls  chan struct{} // a semaphore for etcd calls
 
-	mu       sync.Mutex // no other lock is taken under it
+	mu       sync.Mutex // no other lock is taken while mu is held
 	leases   map[time.Duration]*sharedLease
 	keys     map[string][]*relayedKey // the registrars to wake when a key changes
 	unfollow func()                   // stops the watch and waits for it; nil while there is no watch
@@ -34,7 +34,7 @@ type sharedLease struct {
 	ttl   time.Duration
 	users int
 	end   context.CancelCauseFunc
-	begun chan struct{} // closed once id and held, or err, are set
+	begun chan struct{} // closed once the grant has succeeded or failed
 	id    clientv3.LeaseID
 	held  context.Context // ends when the lease is lost
 	err   error           // why the lease could not be granted
@@ -46,7 +46,7 @@ func newShared(client *clientv3.Client, prefix string, log hclog.Logger) *shared
 		leases: map[time.Duration]*sharedLease{}, keys: map[string][]*relayedKey{}}
 }
 
-// use calls work once the lease is granted, with a context that also ends when the lease is lost.
+// use calls work() once the lease is granted, with a context that also ends when the lease is lost.
 func (lease *sharedLease) use(ctx context.Context, work func(context.Context, clientv3.LeaseID) error) error {
 	select {
 	case <-lease.begun:
@@ -162,7 +162,7 @@ func (s *shared) tell(batch etcd.Batch) {
 	}
 }
 
-// enter waits for one of the maxCalls slots for etcd calls. Call leave to release the slot.
+// enter waits for one of the maxCalls slots for etcd calls. Call leave() to release the slot.
 func (s *shared) enter(ctx context.Context) (leave func()) {
 	select {
 	case s.calls <- struct{}{}:

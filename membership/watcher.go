@@ -54,7 +54,7 @@ func NewWatcher(c WatcherConfig) *Watcher {
 // Run delivers a snapshot and then the changes. It returns nil when ctx ends, or deliver's error. Call it only once.
 //
 // Whenever changes may have been missed, Run delivers a new snapshot. If etcd was restored from a backup, that snapshot may have a
-// lower Revision than before. A key with an invalid value counts as absent. deliver is never called concurrently, and changes wait
+// lower Revision than before. A key with an invalid value counts as absent. deliver() is never called concurrently, and changes wait
 // while it blocks.
 func (w *Watcher) Run(ctx context.Context, deliver func(Update) error) error {
 	follower := etcd.Follower{Client: w.client, Key: keysPrefix(w.prefix), Prefix: true, Log: w.log}

@@ -29,7 +29,7 @@ type audience struct {
 	left      time.Time // when the agents were last asked to leave
 }
 
-// outdated reports whether the agents need a new announcement, and if so records it as sent. The loss of a replica is not announced,
+// outdated reports whether the agents need a new announcement, and if so records the announcement as sent. The loss of a replica is not announced,
 // because the remaining replicas are busy accepting its agents.
 func (a *audience) outdated(h *Hub, replicas []election.Leader) bool {
 	outdated := false
@@ -43,7 +43,7 @@ func (a *audience) outdated(h *Hub, replicas []election.Leader) bool {
 	if spread(agents) >= 2*spread(a.agents) {
 		outdated = true
 	}
-	// Each announcement restarts the agents' random delay, so wait for the full spread before asking them to leave again.
+	// Each announcement restarts the agents' random delay, so wait for the longest possible delay before asking them to leave again.
 	if h.cutOff.Load() && time.Since(a.left) > h.config.CutOffTimeout+spread(agents) {
 		outdated, a.left = true, time.Now()
 	}
@@ -67,7 +67,7 @@ func (h *Hub) announcement() []byte {
 	return encoded
 }
 
-// announceAll sends the announcement to all agents of this replica whenever due is signalled. Failures are ignored, because an
+// announceAll sends the announcement to all agents of this replica whenever the channel due fires. Failures are ignored, because an
 // announcement is only a hint.
 func (h *Hub) announceAll(due <-chan struct{}) {
 	for {

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// maxReplicas bounds the replicas that an agent learns of.
+	// maxReplicas limits how many replica URLs an agent keeps from an announcement.
 	maxReplicas = 32
 	// firstMove and lastMove are the initial and the maximum backoff between an agent's attempts to move to its preferred replica.
 	firstMove = 10 * time.Second
@@ -51,13 +51,13 @@ type Dialer struct {
 	config    DialerConfig
 	client    *http.Client
 	firstMove time.Duration
-	seconds   chan struct{} // a semaphore for second connections, which carry output
+	seconds   chan struct{} // a semaphore for the extra connections that carry command output (see second.go)
 
 	life    context.Context // ends when Close is called
 	end     context.CancelFunc
 	running sync.WaitGroup
 
-	mu      sync.Mutex // no other lock is taken under it
+	mu      sync.Mutex // no other lock is taken while mu is held
 	number  int64      // the number of the latest tunnel
 	learned []string
 	spread  time.Duration
@@ -117,7 +117,7 @@ func (d *Dialer) Connect(ctx context.Context) (io.ReadWriteCloser, error) {
 	return s, nil
 }
 
-// reconnect opens a new tunnel after the tunnel last has failed. last is nil if there was no previous tunnel.
+// reconnect opens a new tunnel after a failure. The argument last is the failed session, or nil if there is none.
 func (d *Dialer) reconnect(ctx context.Context, last *session) (*session, error) {
 	urls := d.ranked()
 	if last != nil {
@@ -156,7 +156,7 @@ func (d *Dialer) openAny(ctx context.Context, urls []string) (*session, error) {
 	return nil, errors.New(cmp.Or(strings.Join(reasons, "; "), "no other replica is known"))
 }
 
-// open opens a tunnel, and waits until the replica has asked for the registration.
+// open opens a tunnel, and waits until the replica has asked the agent to register.
 func (d *Dialer) open(ctx context.Context, url string) (*session, error) {
 	d.mu.Lock()
 	d.number++
@@ -280,7 +280,7 @@ func (d *Dialer) replace(s *session) {
 	d.handOver(s, next)
 }
 
-// handOver ends the registration of s, and makes Connect return next.
+// handOver ends the registration of s, and hands the new session to the next call of Connect.
 func (d *Dialer) handOver(s, next *session) {
 	d.mu.Lock()
 	wanted := d.last == s
@@ -334,7 +334,7 @@ func (d *Dialer) rank(urls []string) []string {
 	return slices.SortedFunc(slices.Values(urls), func(a, b string) int { return cmp.Compare(weight(b), weight(a)) })
 }
 
-// usable returns the valid URLs, sorted, each once and without a final slash.
+// usable returns the valid URLs, sorted, without duplicates or trailing slashes.
 func usable(urls []string) []string {
 	var valid []string
 	for _, url := range urls {

@@ -24,7 +24,7 @@ const (
 	CutOffTimeout = 10 * time.Second
 	// maxArriving limits how many agents can be waiting for registration. Further agents are refused, and retry.
 	maxArriving = 2048
-	// maxLinks bounds the links that other replicas have open.
+	// maxLinks limits the number of incoming links from other replicas.
 	maxLinks = 4 * maxReplicas
 )
 
@@ -34,7 +34,7 @@ type HubConfig struct {
 	// Replicas returns the replicas in the election, the leader first.
 	Replicas func() []election.Leader
 	Relay    *membership.Relay
-	// MaxAgents bounds the connections of agents, with or without a port.
+	// MaxAgents limits the number of agent connections, whether or not the agents listen on a port.
 	MaxAgents int
 	// CutOffTimeout overrides the constant CutOffTimeout, unless it is 0.
 	CutOffTimeout time.Duration
@@ -56,7 +56,7 @@ type Hub struct {
 	agents, arriving, linked atomic.Int64 // the numbers of agent connections, unregistered tunnels and incoming links
 	cutOff                   atomic.Bool  // the leader does not reach this replica
 
-	mu      sync.Mutex // no other lock is taken under it
+	mu      sync.Mutex // no other lock is taken while mu is held
 	tunnels map[address]*tunnel
 	links   map[string]*link                    // by instance
 	invited map[string]chan *transport.Upgraded // by ticket
@@ -79,8 +79,8 @@ func (h *Hub) Agents() (open, most int) { return int(h.agents.Load()), h.config.
 // CutOff reports whether the leader cannot reach this replica, which then sends its agents to other replicas.
 func (h *Hub) CutOff() bool { return h.cutOff.Load() }
 
-// AcceptRegistration returns the handler for an agent that has a port, and connects only to register. allowed must reject every node
-// except the agent's own. Like the other Accept methods, it returns an error if this replica cannot take the connection now.
+// AcceptRegistration returns the handler for an agent that has a port, and connects only to register. The callback allowed must
+// reject every node except the agent's own. All Accept methods return an error if this replica cannot accept the connection now.
 func (h *Hub) AcceptRegistration(allowed func(cluster, node string) error) (transport.ServeUpgraded, error) {
 	if err := h.checkRoom(); err != nil {
 		return nil, err
@@ -206,7 +206,7 @@ func (h *Hub) pinged(instance string) {
 	}
 }
 
-// replica returns the replica with this instance, if it takes part in the election.
+// replica returns the replica with this instance ID, if that replica takes part in the election.
 func (h *Hub) replica(instance string) (election.Leader, bool) {
 	replicas := h.config.Replicas()
 	if i := slices.IndexFunc(replicas, func(r election.Leader) bool { return r.Instance == instance }); i >= 0 {

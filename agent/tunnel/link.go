@@ -109,7 +109,7 @@ func (l *link) dial(ctx context.Context) (*transport.Upgraded, error) {
 		http.Header{headerInstance: {l.instance}, headerFrom: {l.hub.config.Instance}})
 }
 
-// use carries requests over conn until conn fails. It calls up when the link is ready.
+// use carries requests over conn until conn fails. It calls up() when the link is ready.
 func (l *link) use(ctx context.Context, conn *transport.Upgraded, up func()) error {
 	c := newChannel(conn, l.hub.config.CutOffTimeout/2)
 	trust := l.hub.config.TLS.TrustServer(conn)
@@ -151,7 +151,7 @@ func (l *link) use(ctx context.Context, conn *transport.Upgraded, up func()) err
 	})
 }
 
-// take removes and returns the channel that waits for an answer, or nil.
+// take removes and returns the response channel of a pending request, or nil if there is no such request.
 func (l *link) take(id uint64) chan *message {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -229,7 +229,7 @@ func (h *Hub) AcceptLink(header http.Header) (transport.ServeUpgraded, error) {
 	}, nil
 }
 
-// serveLink passes requests on to agents, and sends each answer as soon as it comes.
+// serveLink forwards requests to agents, and sends each response back as soon as it arrives.
 func (h *Hub) serveLink(serving context.Context, conn *transport.Upgraded, from string) {
 	c := newChannel(conn, h.config.CutOffTimeout)
 	trust := h.config.TLS.TrustClient(conn)

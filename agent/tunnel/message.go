@@ -29,7 +29,7 @@ type message struct {
 
 	address
 	Method string `json:"method,omitempty"`
-	Path   string `json:"path,omitempty"` // with the query
+	Path   string `json:"path,omitempty"` // includes the query string
 
 	Status int `json:"status,omitempty"`
 	// Error says why there is no answer. The agent may have acted anyway, unless NotSent is set.
@@ -69,7 +69,7 @@ type channel struct {
 	in      *bufio.Reader
 
 	mu      sync.Mutex
-	changed *sync.Cond // signals changes of batch and closed
+	changed *sync.Cond // signalled when the field batch or the field closed changes
 	batch   []byte
 	closed  bool
 }
@@ -86,7 +86,7 @@ func (c *channel) Read(p []byte) (int, error) {
 	return c.conn.Read(p)
 }
 
-// run writes queued messages, and passes incoming messages to deliver. When the connection or deliver fails, it closes the
+// run writes queued messages, and passes incoming messages to deliver(). When the connection or deliver() fails, it closes the
 // connection and returns.
 func (c *channel) run(deliver func(*message) error) error {
 	var writing sync.WaitGroup

@@ -160,7 +160,7 @@ type agent struct {
 	stop   func()
 }
 
-// agent starts an agent. It moves to the replica that it prefers only if moves is set.
+// agent starts an agent. The agent moves to its preferred replica only if the argument moves is true.
 func (p *plane) agent(name string, moves bool, urls ...string) *agent {
 	t := p.t
 	a := &agent{Agent: wire.Agent{URL: wire.NoPort, Cluster: "c", Node: name}, asked: make(chan struct{}, 16), end: make(chan struct{}), log: &text{},
@@ -215,7 +215,7 @@ func (p *plane) key(a *agent) membership.Node {
 	return n
 }
 
-// holder returns the name of the replica that the node's key names; "" if there is none.
+// holder returns the replica name from the node's key, or "" if there is none.
 func (p *plane) holder(a *agent) string {
 	if n := p.key(a); n.Connection != nil {
 		return n.Connection.Replica

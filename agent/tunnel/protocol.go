@@ -43,7 +43,7 @@ const (
 	// pathRegistration receives the first announcement. The response streams the agent's registration lines (see package membership)
 	// until the registration ends.
 	pathRegistration = "/tunnel/registration"
-	// pathAnswers receives the relay's responses to those lines.
+	// pathAnswers receives the relay's responses to the agent's registration lines.
 	pathAnswers = "/tunnel/answers"
 	// pathReplicas receives later announcements.
 	pathReplicas = "/tunnel/replicas"
@@ -55,7 +55,7 @@ const (
 type announcement struct {
 	Replicas []string `json:"replicas"` // the URLs of all replicas
 	Self     string   `json:"self"`     // the URL of the replica that holds the tunnel
-	// SpreadMS is the time over which the agents of this replica spread their moves if all of them leave.
+	// SpreadMS is the maximum random delay before an agent moves, so that this replica's agents do not all reconnect at once.
 	SpreadMS int `json:"spread_ms"`
 	// Leave asks the agent to go to another replica.
 	Leave bool `json:"leave,omitempty"`
@@ -73,7 +73,7 @@ const (
 	stepTimeout = 10 * time.Second
 	// drainTime is how long an agent keeps serving its old tunnel after a move. Only exec requests can take longer than this.
 	drainTime = 15 * time.Second
-	// maxSpread bounds the time over which agents spread their moves, so that all are registered again within a minute.
+	// maxSpread limits the random delay before an agent moves, so that all agents are registered again within a minute.
 	maxSpread = 30 * time.Second
 )
 

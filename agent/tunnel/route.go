@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 )
 
-// route says where a node's tunnel is, according to its key. The zero route means that the node has no tunnel.
+// route says where a node's tunnel is, according to the node's etcd key. The zero route means that the node has no tunnel.
 type route struct {
 	instance, journal string
 	number            int64

@@ -20,7 +20,7 @@ import (
 // sends the agent an invitation with a secret ticket. The agent dials the same address as for its tunnel. If a different replica
 // accepts the connection, it proxies the connection to the inviting replica.
 
-// maxSeconds bounds the second connections of an agent.
+// maxSeconds limits how many second connections (for command output) an agent may have open.
 const maxSeconds = 32
 
 // roundTripSecond sends a request over a new second connection. Closing the response body closes that connection.
@@ -140,7 +140,7 @@ func (h *Hub) passOn(ctx context.Context, conn *transport.Upgraded, url string, 
 	return nil
 }
 
-// dialSecond answers an invitation: it dials url, and serves the agent there until the replica closes the connection.
+// dialSecond answers an invitation: it dials url, and serves the agent's API until the replica closes the connection.
 func (d *Dialer) dialSecond(w http.ResponseWriter, r *http.Request, url string) {
 	var invited invitation
 	if err := json.NewDecoder(r.Body).Decode(&invited); err != nil {

@@ -23,7 +23,7 @@ type session struct {
 	conn   *transport.Upgraded
 	trust  transport.Trust
 
-	opened     chan struct{}     // closed when the replica has asked for the registration
+	opened     chan struct{}     // closed when the replica has asked the agent to register
 	announced  chan announcement // holds the latest announcement
 	registered context.Context   // ends with the registration
 	unregister context.CancelCauseFunc
@@ -32,7 +32,7 @@ type session struct {
 	answering  *io.PipeWriter
 
 	mu    sync.Mutex          // held while a line is written
-	asked bool                // whether the replica has asked for the registration
+	asked bool                // whether the replica has asked the agent to register
 	lines http.ResponseWriter // nil unless the registration is open
 }
 

@@ -30,7 +30,7 @@ type tunnel struct {
 	trust  transport.Trust
 }
 
-// hold keeps the node of a tunnel registered, and its agent reachable, until the connection or ctx ends.
+// hold serves a tunnel. The node stays registered and its agent stays reachable until the connection or ctx ends.
 func (h *Hub) hold(ctx context.Context, conn *transport.Upgraded, number int64, allowed func(cluster, node string) error) (err error) {
 	h.agents.Add(1)
 	h.arriving.Add(1)
@@ -77,7 +77,7 @@ const (
 	// their total cost.
 	checkPerAgent = 60 * time.Millisecond
 	// minCheck is the shortest heartbeat interval. Above maxCheck, heartbeats would be no faster than the tunnel's own pings, so the
-	// agent sends one only every recheck.
+	// interval is raised to the constant recheck.
 	minCheck = 3 * time.Second
 	maxCheck = 40 * time.Second
 	recheck  = time.Hour

@@ -207,7 +207,7 @@ func TestAgentsSpreadOverReplicasThatComeWithoutLosingARequest(t *testing.T) {
 		if held[""] > 0 {
 			t.Fatalf("%d nodes have lost their keys", held[""])
 		}
-		return min(held["first"], held["second"], held["third"]) >= 4 && held["first"] < 40 // 20 each are expected
+		return min(held["first"], held["second"], held["third"]) >= 4 && held["first"] < 40 // about 20 agents per replica are expected
 	})
 	for i, a := range agents {
 		close(a.end)

@@ -17,9 +17,9 @@ const (
 	// A silence lasts for silenceFor, and is extended when only extendBefore remains.
 	silenceFor   = 20 * time.Minute
 	extendBefore = 10 * time.Minute
-	// silenceAfter is how long a silence outlives its batch: alerts need a while to see that a node is back.
+	// silenceAfter is how long a silence outlives its batch: alerts take a while to resolve after a node is back.
 	silenceAfter = 2 * time.Minute
-	// maxSilenced bounds the nodes of one silence.
+	// maxSilenced limits the number of nodes in one silence.
 	maxSilenced = 2000
 )
 
@@ -38,7 +38,7 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 	}
 	still := standsStill(&run)
 	after := silenceAfter
-	if run.Hold != nil && run.Hold.Overdue != "" { // the node of an overdue hold is not about to come back
+	if run.Hold != nil && run.Hold.Overdue != "" { // if the hold is overdue, the node is unlikely to come back soon
 		nodes, after = nil, time.Second
 	}
 	extend, failed := q.silenceOnly(ctx, e, d, nodes, still, after)
@@ -84,9 +84,9 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 	return next, nil
 }
 
-// silenceOnly keeps one silence for the given nodes, and shortens the run's other silences to the duration after. It returns how
-// soon the silence must be extended. If still is true, the run waits for an operator, and no silence is created or extended. All
-// times use Alertmanager's clock.
+// silenceOnly keeps one silence for the given nodes, and shortens the run's other silences. The argument after says how much
+// longer those other silences last. The argument still is true if the run waits for an operator. No silence is then created or
+// extended. The result is the delay until the silence must be extended. All times use Alertmanager's clock.
 func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, nodes []string, still bool, after time.Duration) (extend time.Duration, failed *sendError) {
 	failed = q.findSilences(ctx, e)
 	if failed != nil {

@@ -15,7 +15,7 @@ import (
 // maxEvents limits how many events are read at a time, because a single event can list a thousand nodes.
 const maxEvents = 100
 
-// deliver sends a run's pending events to the hook, until none is left or an attempt fails. It returns when to check the run again,
+// deliver sends a run's pending events to the hook, until none is left or an attempt fails. It returns the time of the next check,
 // or the zero time if there is no need. It returns only store errors.
 func (q *queue) deliver(ctx context.Context, e *entry) (next time.Time, err error) {
 	if next, err = q.deliverAll(ctx, e); err != nil || ctx.Err() != nil {
@@ -63,7 +63,7 @@ func (q *queue) note(e *entry, d *record.Delivery) {
 	q.describe(e, d)
 }
 
-// deliverNext sends the next event, and saves the outcome in d. It returns when to continue, or the zero time to continue now.
+// deliverNext sends the next event, and saves the outcome in d. It returns the time of the next attempt (zero means now).
 func (q *queue) deliverNext(ctx context.Context, e *entry, d *record.Delivery) (time.Time, error) {
 	if q.hook.Format == FormatAlertmanager {
 		return q.silenceBatch(ctx, e, d)
@@ -96,7 +96,7 @@ func (q *queue) deliverNext(ctx context.Context, e *entry, d *record.Delivery) (
 	return time.Time{}, q.delivered(ctx, e, d, event.Seq)
 }
 
-// refused records that the receiver has permanently rejected the event seq. Later events are still sent.
+// refused records that the receiver has permanently rejected the event with the number seq. Later events are still sent.
 func (q *queue) refused(ctx context.Context, e *entry, d *record.Delivery, seq int64, why *sendError) error {
 	q.answered(e, true)
 	q.hook.log.Error("the hook refuses an event of a run; later ones are sent", "run", d.RunID, "event", seq, "reason", why.text)
@@ -109,7 +109,7 @@ func (q *queue) refused(ctx context.Context, e *entry, d *record.Delivery, seq i
 
 // nextEvent returns the next event to send to the hook, or nil if there is none up to d.Until.
 func (q *queue) nextEvent(ctx context.Context, d *record.Delivery, run *record.Run) (*record.Event, error) {
-	// Start one event early, because that event may show whether the run was waiting for an operator. Otherwise assume that it was.
+	// Start one event early, because that event may show whether the run was waiting for an operator. If it does not, assume a wait.
 	after, filter := max(d.Seq-1, 0), eventFilter{hook: q.hook, run: run, waits: true}
 	for limit := 2; after < d.Until; limit = maxEvents { // start small, because usually the very next event matches
 		events, err := q.n.store.Events(ctx, d.RunID, after, limit)
@@ -161,7 +161,7 @@ func (q *queue) failed(ctx context.Context, e *entry, d *record.Delivery, why *s
 	now := q.n.clock.Now()
 	gone := why.status == http.StatusGone
 	giveUp := gone || now.Sub(d.SinceTS) >= giveUpAfter && time.Since(e.begun) >= leaderTries
-	if gone { // call has already logged this, once for all runs
+	if gone { // hook.call has already logged this, once for all runs
 		d.GiveUp(now)
 	} else if giveUp {
 		q.hook.log.Error("the hook was given up: it has not taken an event of a run for a day; once it works, run: replictl notify retry",

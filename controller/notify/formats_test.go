@@ -489,7 +489,7 @@ func TestPeopleHearOfMaintenanceThatStaysOnAndOfHealthThatIsLostAgain(t *testing
 		}
 		var got []any
 		for _, body := range w.bodies("pager") {
-			payload, _ := body["payload"].(map[string]any) // a resolve has none
+			payload, _ := body["payload"].(map[string]any) // a resolve event has no payload
 			got = append(got, payload["severity"])
 		}
 		if diff := cmp.Diff([]any{"critical", nil, "warning", "critical", "critical"}, got); diff != "" {

@@ -58,7 +58,7 @@ type hook struct {
 	ahead atomic.Int64 // how far the receiver's clock is ahead of ours, in nanoseconds
 
 	mu     sync.Mutex // held while the files are read
-	last   *receiver  // the last valid contents of the files
+	last   *receiver  // the most recent valid contents of the files
 	failed string     // the error from the last read of the files, or ""
 	gone   string     // the URL that answered 410 Gone: nothing more is sent there
 }

@@ -12,8 +12,8 @@ import (
 // keepUndelivered is the minimum time that undelivered events are kept, so that an operator can fix the hook and resend them.
 const keepUndelivered = 24 * time.Hour
 
-// StampFinished lets a finished run expire. If the store's TTL is so short that the run could expire during retries, it delays this
-// until the hooks have received the run's events.
+// StampFinished sets the expiry time of a finished run. If the store's TTL is so short that the run could expire during retries,
+// the expiry time is set only after the hooks have received the run's events.
 func (s notingStore) StampFinished(ctx context.Context, term int64, runID string) error {
 	if ttl := s.n.term.FinishedTTL(); ttl == 0 || ttl >= giveUpAfter+keepUndelivered {
 		return s.Store.StampFinished(ctx, term, runID)
@@ -22,7 +22,7 @@ func (s notingStore) StampFinished(ctx context.Context, term int64, runID string
 	return s.n.release(ctx, runID)
 }
 
-// release lets a kept run expire once no hook needs its events any more. It is called again after each delivery attempt.
+// release lets a run in n.kept expire once no hook needs its events any more. It is called again after each delivery attempt.
 func (n *Notifier) release(ctx context.Context, runID string) error {
 	if !n.kept.has(runID) {
 		return nil

@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// giveUpAfter is how long an event is retried. A new leader retries for at least leaderTries, however long there was no leader.
+	// giveUpAfter is how long an event is retried. A new leader retries for at least leaderTries, even if giveUpAfter passed while
+	// there was no leader.
 	giveUpAfter = 24 * time.Hour
 	leaderTries = time.Hour
 	// firstBackoff and maxBackoff are roughly the shortest and the longest delay between attempts. maxHold limits a receiver's
@@ -190,7 +191,7 @@ func (n *Notifier) Retry(ctx context.Context, runID, hook string, request *recor
 }
 
 // about adds a delivery as the audit target of a request. The idempotency key is not tied to the run, because the run's records may
-// already have been stamped for expiry.
+// already have their expiry time set.
 func about(request *record.RequestRecord, d *record.Delivery) *record.RequestRecord {
 	if request == nil {
 		return nil
@@ -209,7 +210,7 @@ func (n *Notifier) queue(hook string) *queue {
 	return nil
 }
 
-// retry repeats do while the store is unavailable. If ctx ends, it returns nil, because shutting down is not an error.
+// retry repeats do() while the store is unavailable. If ctx ends, it returns nil, because shutting down is not an error.
 func (n *Notifier) retry(ctx context.Context, do func() error) error {
 	for backoff := store.Backoff(); ; {
 		err := do()

@@ -35,7 +35,7 @@ type queue struct {
 	mu      sync.Mutex // no other lock is taken while mu is held
 	runs    map[string]*entry
 	more    bool          // the store has runs that are not in the queue
-	reading bool          // a worker is loading those runs
+	reading bool          // a worker is loading runs from the store
 	silent  bool          // some entry has noAnswer set
 	hold    time.Time     // the receiver has asked for no requests before this time
 	changed chan struct{} // closed, and replaced, when there may be something to do
@@ -54,14 +54,14 @@ type entry struct {
 	begun       time.Time // when this leader created the entry
 	since       time.Time // when the next event began to wait; zero if none waits or it is unknown
 	noAnswer    bool      // the last attempt got no response; retry as soon as another run gets one
-	early       int       // the number of consecutive retries that skipped the backoff this way
+	early       int       // the number of consecutive retries that skipped the backoff (see maxEarly)
 	undelivered bool
 	doubtUntil  time.Time // keep polling until this time, because a commit's result is unknown
 
 	// Only Alertmanager hooks use the following fields.
 	silences  []silence // the run's known silences
-	searched  bool      // whether that list is complete
-	endsSince time.Time // when ending the silences first failed, or zero
+	searched  bool      // whether the field silences is complete
+	endsSince time.Time // the time of the first failed attempt to end the silences, or zero
 }
 
 // idle reports whether the entry has nothing to send, and is kept only for the Undelivered metric.
@@ -207,7 +207,7 @@ func (q *queue) next() (first *entry, waiting int) {
 	return first, waiting
 }
 
-// put releases a busy entry, and schedules it for the time next. A zero time means that it has no more work.
+// put releases a busy entry, and schedules it for the given time. A zero time means that the entry has no more work.
 func (q *queue) put(e *entry, next time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

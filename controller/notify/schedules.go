@@ -12,8 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// againAfter is the minimum interval between notifications that a schedule started no run for the same reason. Otherwise a schedule
-// that is due every minute would flood the hook.
+// againAfter is the minimum interval between notifications if a schedule keeps starting no run for the same reason. Without this
+// limit, a schedule that is due every minute would flood the hook.
 const againAfter = time.Hour
 
 // OfSchedule returns the hooks to notify of a schedule's new result. schedule.Results must not contain that result yet. Hooks are

@@ -46,7 +46,7 @@ type sendError struct {
 
 func (e *sendError) Error() string { return e.text }
 
-// try rereads the hook's files, and sends the message that build returns. Only the response's status matters. The body is drained
+// try rereads the hook's files, and sends the message that build() returns. Only the response's status matters. The body is drained
 // briefly, so that the connection can be reused.
 func (h *hook) try(ctx context.Context, build func(to *receiver) (message, error)) *sendError {
 	ctx, cancel := context.WithCancel(ctx)
@@ -61,7 +61,7 @@ func (h *hook) try(ctx context.Context, build func(to *receiver) (message, error
 	return nil
 }
 
-// exchange sends the message that build returns, and returns the response body.
+// exchange sends the message that build() returns, and returns the response body.
 func (h *hook) exchange(ctx context.Context, build func(to *receiver) (message, error)) ([]byte, *sendError) {
 	response, to, failed := h.call(ctx, build)
 	if failed != nil {

@@ -29,7 +29,7 @@ type slackText struct {
 // slackEscapes replaces the characters that Slack treats as links, mentions or formatting.
 var slackEscapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "*", "∗", "`", "ˋ")
 
-// slackEscape escapes text and limits it to most characters, counted in UTF-16 as Slack does. It appends "…" if it truncates.
+// slackEscape escapes text and truncates it with "…" to the given length. Like Slack, it counts UTF-16 code units.
 func slackEscape(text string, most int) string {
 	var escaped strings.Builder
 	length := 0
@@ -48,7 +48,7 @@ func slackMessage(run *record.Run, e *record.Event, page string) slackBody {
 	return slackAbout(titleOf(run, e), detailsOf(run, e), "<"+page+"|Show the run> or `"+command(run)+"`")
 }
 
-// slackAbout builds a message from a title, details and a footer. The footer, more, is Slack markup and is not escaped.
+// slackAbout builds a message from a title, details and a footer. The footer (the argument more) is Slack markup and is not escaped.
 func slackAbout(title, details, more string) slackBody {
 	marked := func(text string) slackText { return slackText{Type: "mrkdwn", Text: text, Verbatim: true} }
 	title = slackEscape(title, maxTitle)

@@ -45,7 +45,7 @@ func (n *Notifier) commit(commit record.Commit, write func(record.Commit) error)
 		}
 	}
 	if commit.Run.FinishTS == nil {
-		n.kept.set(commit.Run.ID, false) // the run is open again, and will be stamped when it next finishes
+		n.kept.set(commit.Run.ID, false) // the run is open again, and gets its expiry time when it next finishes
 	}
 	err := write(commit)
 	if err == nil {
@@ -61,8 +61,8 @@ func (n *Notifier) commit(commit record.Commit, write func(record.Commit) error)
 	return err
 }
 
-// deliveryOf returns the hook's delivery for a commit, or false if the hook wants none of its events. waits is true if the run was
-// waiting for an operator before the commit.
+// deliveryOf returns the hook's delivery for a commit, or false if the hook wants none of the commit's events. The argument waits
+// is true if the run was waiting for an operator before the commit.
 func (h *hook) deliveryOf(commit *record.Commit, waits bool) (delivery record.Delivery, any bool) {
 	if !h.isFor(&commit.Run) {
 		return delivery, false

@@ -6,7 +6,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// needsPerson reports whether only an operator can end a wait. ends is true if the wait has a deadline, and about is the wait's data.
+// needsPerson reports whether only an operator can end a wait. The argument ends is true if the wait has a deadline. The argument
+// about holds the wait's data.
 func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool {
 	switch reason {
 	case record.WaitApproval, record.WaitLeader:

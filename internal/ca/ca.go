@@ -24,7 +24,7 @@ const (
 	issuingLife = 5 * 365 * 24 * time.Hour
 	// Life is how long the certificates of replicas and agents are valid.
 	Life = 7 * 24 * time.Hour
-	// skew is how far the clocks of an installation may be apart.
+	// skew is the maximum tolerated clock difference between the machines of an installation.
 	skew = 5 * time.Minute
 
 	scheme = "spiffe"

@@ -10,7 +10,7 @@ import (
 // suitable for this time: it has only whole seconds, is backdated by a few minutes, and changes with each renewal.
 const enrolledFormat = "enrolled 2006-01-02T15:04:05.000Z"
 
-// Enrolled returns when the certificate's machine enrolled. Renewals preserve this time. For a certificate from another authority
+// Enrolled returns the time at which the certificate's machine enrolled. Renewals preserve this time. For a certificate from another authority
 // or an earlier version, it returns NotBefore.
 func Enrolled(c *x509.Certificate) time.Time {
 	if at, err := time.Parse(enrolledFormat, c.Subject.SerialNumber); err == nil {
@@ -19,7 +19,7 @@ func Enrolled(c *x509.Certificate) time.Time {
 	return c.NotBefore
 }
 
-// CheckNotReplaced fails if a node's certificate predates the replacement of the node. If replaced is zero, it always succeeds.
+// CheckNotReplaced fails if a node's certificate predates the replacement of the node. A zero time means no replacement.
 func CheckNotReplaced(c *x509.Certificate, replaced time.Time) error {
 	if enrolled := Enrolled(c); enrolled.Before(replaced) {
 		return fmt.Errorf("the node was replaced at %s, and this certificate is an older one, from %s",

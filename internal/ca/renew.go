@@ -23,7 +23,7 @@ const (
 // so a crash never leaves a mismatched pair.
 type Renewal struct {
 	CertificateFile, KeyFile string
-	// Issue obtains a replacement for the present certificate. It takes a request as DER, and returns the new chain as PEM.
+	// Issue obtains a replacement for the current certificate. It takes a request as DER, and returns the new chain as PEM.
 	Issue func(ctx context.Context, present *x509.Certificate, request []byte) ([]byte, error)
 	Log   hclog.Logger
 }
@@ -97,7 +97,7 @@ func due(c *x509.Certificate) time.Time {
 	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 3 * 2)
 }
 
-// Renew issues a new certificate with the same subject as present. The present certificate must chain to this authority's root,
+// Renew issues a new certificate with the subject of the current certificate. The current certificate must chain to this authority's root,
 // possibly through an earlier issuing key.
 func (a *Authority) Renew(present *x509.Certificate, above []*x509.Certificate, request []byte, now time.Time) ([]byte, error) {
 	return a.renew(present, above, request, now, now)

@@ -20,8 +20,8 @@ import (
 const ActionsDir = "actions.d"
 
 const (
-	maxActionFiles = 1000     // entries of the folder
-	maxActionFile  = 64 << 10 // bytes of a NAME.yaml
+	maxActionFiles = 1000     // the maximum number of entries in the folder
+	maxActionFile  = 64 << 10 // the maximum size of a NAME.yaml, in bytes
 )
 
 var (
@@ -113,13 +113,13 @@ func (f *folder) list() ([]string, error) {
 	}
 	slices.Sort(names)
 	names = slices.DeleteFunc(names, leftOver.MatchString)
-	if len(names) == 0 { // the package creates an empty folder, whose permissions must not stop the agent
+	if len(names) == 0 { // skip the permission check, so that the empty folder from the OS package never stops the agent
 		return nil, nil
 	}
 	return names, checkWriters(f.path, f.owners)
 }
 
-// sort adds a file to programs, settings or plain. It ignores subfolders, where scripts can keep their helper files.
+// sort adds a file to f.programs, f.settings or f.plain. It ignores subfolders, where scripts can keep their helper files.
 func (f *folder) sort(file string) error {
 	path := filepath.Join(f.path, file)
 	info, err := os.Stat(path)
@@ -187,7 +187,7 @@ func (f *folder) action(name string) Command {
 	return c
 }
 
-// complete validates the settings from NAME.yaml. It resolves words of the command that start with ./ against the folder.
+// complete validates the settings from NAME.yaml. In the command, paths that start with ./ are relative to the folder.
 func (f *folder) complete(s *source, name string, c *Command) {
 	for i, word := range c.Command {
 		if strings.HasPrefix(word, "./") {
@@ -207,7 +207,7 @@ func (f *folder) complete(s *source, name string, c *Command) {
 	}
 }
 
-// names reports whether a path is among the words of the command.
+// names reports whether path is the command's program or one of its arguments.
 func (c Command) names(path string) bool {
 	return slices.ContainsFunc(c.Command, func(word string) bool { return word == path || slices.Contains(strings.Fields(word), path) })
 }

@@ -16,14 +16,14 @@ type Auth struct {
 	OIDC     OIDC      `key:"oidc" usage:"the OpenID provider where people log in"`
 	// TrustedProxies are networks, or single addresses.
 	TrustedProxies []string       `key:"trusted_proxies" only:"file" usage:"networks or addresses of the reverse proxies whose X-Forwarded-For header is trusted"`
-	JWT            map[string]JWT `key:"jwt" only:"file" usage:"programs, such as CI jobs, that log in with a JWT from a trusted issuer. To give such a program a role, use the entry's name as the token of a binding"`
+	JWT            map[string]JWT `key:"jwt" only:"file" usage:"programs, such as CI jobs, that log in with a JWT from a trusted issuer. To give such a program a role, add a binding and set its token key to the entry's name"`
 }
 
 // Binding grants a role. Exactly one of User, Group and Token must be set.
 type Binding struct {
 	User      string   `key:"user" usage:"the user who gets the role"`
 	Group     string   `key:"group" usage:"the group whose members get the role"`
-	Token     string   `key:"token" usage:"the name of the tokens that get the role"`
+	Token     string   `key:"token" usage:"a token name. All tokens with this name get the role"`
 	Role      string   `key:"role" need:"write for example role: viewer" choices:"viewer operator approver author admin delegate" usage:"viewer, operator, approver, author, admin or delegate"`
 	Clusters  []string `key:"clusters" usage:"the clusters to which the role applies, as names or patterns (default: all)"`
 	Playbooks []string `key:"playbooks" usage:"the playbooks to which the role applies, as names or patterns (default: all)"`
@@ -34,8 +34,8 @@ type OIDC struct {
 	Issuer           string   `key:"issuer" usage:"URL of the OpenID provider where people log in"`
 	ClientID         string   `key:"client_id" usage:"client ID of this installation at the provider"`
 	ClientSecretFile string   `key:"client_secret_file" usage:"file with the client secret, if the provider gave one"`
-	RedirectURL      string   `key:"redirect_url" usage:"redirect URL that is registered at the provider (default: api.advertise with /login/callback)"`
-	Scopes           []string `key:"scopes" usage:"scopes to ask for besides openid"`
+	RedirectURL      string   `key:"redirect_url" usage:"redirect URL that is registered at the provider (default: api.advertise followed by /login/callback)"`
+	Scopes           []string `key:"scopes" usage:"scopes to request in addition to openid"`
 	UserClaim        string   `key:"user_claim" usage:"the claim that holds the user name (default: email, if the provider has verified the address)"`
 	GroupsClaim      string   `key:"groups_claim" usage:"the claim with a user's groups: a list, or an object whose keys are the groups"`
 }

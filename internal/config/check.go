@@ -118,7 +118,7 @@ func (a *Agent) check(s *source) {
 	a.Log.check(s)
 }
 
-// checkSettings validates all keys of an action except "command". Messages put prefix before each key.
+// checkSettings validates all keys of an action except "command". In error messages, each key starts with the given prefix.
 func (c Command) checkSettings(s *source, prefix string) {
 	if c.Timeout < 0 {
 		s.invalid(prefix+"timeout", "must not be negative")

@@ -27,7 +27,7 @@ type Core struct {
 	Name       string     `key:"name" usage:"name of this replica (default: the host name)"`
 	API        API        `key:"api" usage:"where the program serves HTTP"`
 	TLS        TLS        `key:"tls" usage:"the certificate of the replica, and the roots that it trusts"`
-	CA         CA         `key:"ca" usage:"the built-in certificate authority, with which nodes enrol"`
+	CA         CA         `key:"ca" usage:"the built-in certificate authority, which issues certificates to nodes when they enrol"`
 	Metrics    Metrics    `key:"metrics" usage:"where the program serves its metrics"`
 	Auth       Auth       `key:"auth" usage:"authentication and authorization"`
 	Etcd       Etcd       `key:"etcd" usage:"the connection to etcd"`
@@ -53,22 +53,22 @@ const ListenNone = "none"
 // TLS names the files for mutual TLS between replicas and agents. Either all three files are set, or none.
 type TLS struct {
 	CertFile string `key:"cert_file" usage:"file with the program's certificate, followed by its intermediate certificates"`
-	KeyFile  string `key:"key_file" usage:"file with the key of the certificate"`
+	KeyFile  string `key:"key_file" usage:"file with the certificate's private key"`
 	CAFile   string `key:"ca_file" usage:"file with the trusted root certificates"`
-	Mode     string `key:"mode" choices:"required optional" usage:"required accepts only TLS. Use optional while you migrate to TLS: it also accepts plain connections and callers without a login"`
+	Mode     string `key:"mode" choices:"required optional" usage:"required or optional. In required mode, only TLS is accepted. Use optional mode while you migrate to TLS: it also accepts plain connections and callers without a login"`
 }
 
 // Files names the TLS files for connecting to an external server, such as etcd or MongoDB. All are optional.
 type Files struct {
 	CertFile string `key:"cert_file" usage:"file with the client certificate, if the server asks for one"`
-	KeyFile  string `key:"key_file" usage:"file with the key of the certificate"`
+	KeyFile  string `key:"key_file" usage:"file with the certificate's private key"`
 	CAFile   string `key:"ca_file" usage:"file with the trusted root certificates (default: the system's roots)"`
 }
 
 // CA names the files of the authority that issues and renews certificates. Both are set, or neither.
 type CA struct {
-	CertFile string `key:"cert_file" usage:"file with the issuing certificate of the built-in authority and its root: issuing.crt"`
-	KeyFile  string `key:"key_file" usage:"file with the issuing key: issuing.key"`
+	CertFile string `key:"cert_file" usage:"the built-in authority's issuing.crt file, which contains the issuing certificate and the root certificate"`
+	KeyFile  string `key:"key_file" usage:"the built-in authority's issuing.key file, which contains the issuing key"`
 }
 
 // Metrics configures an additional listen address for metrics.
@@ -78,19 +78,19 @@ type Metrics struct {
 
 // Etcd configures the connection to etcd.
 type Etcd struct {
-	Endpoints    []string      `key:"endpoints" usage:"URLs of etcd 3.4 or newer (a replica with SQLite runs an embedded etcd if there are none)"`
+	Endpoints    []string      `key:"endpoints" usage:"URLs of etcd 3.4 or newer (if no URL is set, a replica that uses SQLite runs an embedded etcd)"`
 	Prefix       string        `key:"prefix" usage:"prefix of every key in etcd; installations that share an etcd need different prefixes"`
 	LeaseTTL     time.Duration `key:"lease_ttl" usage:"how long etcd keeps the keys of a program that has stopped answering"`
 	Username     string        `key:"username" usage:"user name for etcd"`
 	PasswordFile string        `key:"password_file" usage:"file with the password for etcd"`
-	TLS          Files         `key:"tls" usage:"TLS files for connecting to etcd, if its URLs begin with https:// (default: the files in tls)"`
+	TLS          Files         `key:"tls" usage:"TLS files for connecting to etcd, if its URLs begin with https:// (default: the files in the top-level tls section)"`
 }
 
 // Store is the primary store to use.
 type Store struct {
 	URL      string `key:"url" usage:"URL of the primary store: mongodb://…?replicaSet=…, or sqlite:///… for a single replica"`
 	Database string `key:"database" usage:"name of the database in MongoDB"`
-	TLS      Files  `key:"tls" usage:"TLS files for connecting to MongoDB, if its URL has tls=true (default: the files in tls)"`
+	TLS      Files  `key:"tls" usage:"TLS files for connecting to MongoDB, if its URL contains tls=true (default: the files in the top-level tls section)"`
 }
 
 // Runs configures how long runs are kept.
@@ -126,11 +126,11 @@ type Agent struct {
 	Etcd       Etcd               `key:"etcd" usage:"the connection to etcd"`
 	DataDir    string             `key:"data_dir" usage:"directory of the agent's journal; never copy or restore it"`
 	Actions    map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the commands that the agent may run, by name, in addition to the commands in actions_dir. A step refers to a command by this name"`
-	ActionsDir string             `key:"actions_dir" only:"file" usage:"folder with more actions, one for each executable file or NAME.yaml (default: actions.d beside this file)"`
+	ActionsDir string             `key:"actions_dir" only:"file" usage:"folder with more actions, one for each executable file or NAME.yaml (default: actions.d in the folder of the config file)"`
 	Secrets    map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks can refer to as ${secret('NAME')}. Only commands on this node get their values"`
-	Output     Output             `key:"output" usage:"how much of the output of commands is kept in data_dir"`
+	Output     Output             `key:"output" usage:"how much command output is kept in data_dir"`
 	Probe      *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"`                                    // nil if not configured
-	Datastore  *Datastore         `key:"datastore" only:"file" usage:"the datastore of the node: its driver, and what the agent may do to it"`       // nil if not configured
+	Datastore  *Datastore         `key:"datastore" only:"file" usage:"the datastore of the node: its driver, and the actions that the agent may run on the datastore"`       // nil if not configured
 	Health     *Health            `key:"health" only:"file" usage:"derives the node's facts from readings: HTTP responses, command output or files"` // nil if not configured
 	Log        Log                `key:"log" usage:"what is logged"`
 	// Notes warn about files in ActionsDir that may be meant as actions, but are not executable.

@@ -27,7 +27,7 @@ type Datastore struct {
 	Unit       string   `key:"unit" usage:"the systemd unit that runs the server"`
 	Packages   []string `key:"packages" usage:"the datastore's packages. The upgrade action installs them, and the patch action leaves them alone. Write [none] if the datastore was not installed from packages"`
 	Allow      []string `key:"allow" usage:"the built-in actions that runs may use: restart, upgrade, patch, reboot, hand_over (default: none)"`
-	Primary    string   `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if the driver is service and the other members choose a new primary without losing writes"`
+	Primary    string   `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
 	Replace    Replace  `key:"replace" usage:"your own actions to run instead of built-in actions"`
 	BeforeStop string   `key:"before_stop" usage:"the name of an action to run before the datastore stops, for example to take the node out of a load balancer"`
 	AfterStart string   `key:"after_start" usage:"the name of an action to run once the datastore is healthy again. The node is not HEALTHY until this action has succeeded"`
@@ -151,7 +151,7 @@ func (d *Datastore) Passwords() map[string]Secret {
 	return passwords
 }
 
-// DriverKeys returns the values of the sections that only one driver accepts, by key. It leaves out the passwords.
+// DriverKeys returns the driver-specific settings, by config key. It leaves out the passwords.
 func (d *Datastore) DriverKeys() map[string]string {
 	if s := d.Sentinel; s != nil {
 		return map[string]string{"sentinel.address": s.Address, "sentinel.name": s.Name, "sentinel.user": s.User}

@@ -15,7 +15,7 @@ type DatastoreTLS struct {
 	Verify   string `key:"verify" choices:"full ca" usage:"how to verify a server's certificate. With full, it must be trusted and match the server's address. With ca, it only has to be signed by a root in ca_file (default: full)"`
 }
 
-// check validates the settings, which are at the path key in the config file. The receiver may be nil.
+// check validates the settings. The argument key is their path in the config file. The receiver may be nil.
 func (t *DatastoreTLS) check(s *source, key string) {
 	if t == nil {
 		return

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	maxFile = 1 << 20 // bytes of a configuration file
-	maxList = 1000    // items of a list
+	maxFile = 1 << 20 // the maximum size of a configuration file, in bytes
+	maxList = 1000    // the maximum number of items in a list
 )
 
-// decode reads the config file, of at most limit bytes, into the struct root. It sets file-only keys directly, and returns all
+// decode reads the config file, of at most limit bytes, into root, a struct. It sets file-only keys directly, and returns all
 // other values as strings for viper. If fileOnly is true, it sets every key directly.
 //
 // Names that the operator chooses (attributes, actions) must not pass through viper, which lower-cases keys and splits them on dots.
@@ -33,7 +33,7 @@ func (s *source) decode(root reflect.Value, limit int, fileOnly bool) map[string
 	}
 	reader, documents := yamltree.Parse(s.file, data, limit)
 	reader.FullPaths = true
-	reader.Newer = reader.Fresh() // newer checks only warn, so that files that earlier versions accepted still load
+	reader.Newer = reader.Fresh() // checks added in later versions only warn, so that existing files still load
 	d := decoder{Reader: reader, keys: map[string]yamltree.Value{}}
 	s.keys = d.keys
 	var scalars map[string]any
@@ -66,7 +66,7 @@ func readFile(name string) ([]byte, error) {
 // decoder sets the fields of structs from the document of a configuration file.
 type decoder struct {
 	*yamltree.Reader
-	keys map[string]yamltree.Value // the keys that the file gives, by path
+	keys map[string]yamltree.Value // the keys that are set in the file, by path
 }
 
 // structure reads a mapping into a struct. If fileOnly is false, scalars are not set but returned.

@@ -31,7 +31,7 @@ type Health struct {
 	Shards           string            `key:"shards" usage:"an expression for the list of the node's shards, in the format that a probe prints"`
 	MinHealthyCopies Count             `key:"min_healthy_copies" usage:"how many healthy copies the cluster needs, as a number or an expression"`
 	StartID          string            `key:"start_id" usage:"an expression whose value changes whenever the datastore starts"`
-	StoreID          string            `key:"store_id" usage:"an expression for the datastore's own name for this member"`
+	StoreID          string            `key:"store_id" usage:"an expression for the name that the datastore uses for this member"`
 	StoreVersion     string            `key:"store_version" usage:"an expression for the datastore's version"`
 	Attributes       map[string]string `key:"attributes" usage:"custom attributes of the node, with an expression for each name"`
 
@@ -86,7 +86,7 @@ var factKeys = []struct {
 	{"start_id", expr.ForText, false}, {"store_id", expr.ForText, false}, {"store_version", expr.ForText, false},
 }
 
-// compile compiles the expressions in v, from which h has been decoded.
+// compile compiles the expressions of the health section. v is the YAML value that h was decoded from.
 func (h *Health) compile(d *decoder, v yamltree.Value) {
 	if len(h.Readings) > maxReadings || len(h.Attributes) > maxAttributes {
 		d.Add(v, yamltree.CodeTooLarge, "must not be more than %d readings and %d attributes", maxReadings, maxAttributes)

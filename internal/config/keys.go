@@ -84,7 +84,7 @@ func typeOf(field reflect.StructField, value reflect.Value) keys.Type {
 		return keys.List{Of: keys.Text{}, Items: "strings", Most: maxList}
 	case string:
 		if choices := choicesOf(field); len(choices) > 0 {
-			if field.Tag.Get("empty") == "unset" { // the parser takes "" as if the key were absent
+			if field.Tag.Get("empty") == "unset" { // the parser treats "" as an absent key
 				choices = append(choices, "")
 			}
 			return keys.Choice(choices)

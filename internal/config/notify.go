@@ -20,7 +20,7 @@ type Hook struct {
 	CAFile     string `key:"ca_file" usage:"file with the root certificates that verify the receiver (default: the system's roots)"`
 	// Events also accepts its former name "on", and "true", because YAML 1.1 tools such as Ansible read "on" as a boolean.
 	Events    []string          `key:"events" was:"on true" usage:"the event types to send (default: run.finished, run.waiting and schedule.not_started)"`
-	Clusters  []string          `key:"clusters" usage:"patterns of the clusters whose events are sent (default: all)"`
+	Clusters  []string          `key:"clusters" usage:"the clusters whose events are sent, as names or patterns (default: all)"`
 	Children  bool              `key:"children" usage:"also send the events of runs that a campaign has started. This is always on if the hook sets clusters"`
 	Addresses []string          `key:"addresses" usage:"the networks that the hook may connect to (default: all except link-local addresses and cloud metadata services)"`
 	Matchers  map[string]string `key:"matchers" usage:"selects the alerts to silence in Alertmanager, with a regular expression for each label. {cluster} and {node} are replaced by the names of the cluster and the node (default: {cluster: '{cluster}', node: '{node}'})"`

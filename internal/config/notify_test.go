@@ -37,7 +37,7 @@ func TestWhatIsWrongWithAHookIsReported(t *testing.T) {
 	}
 }
 
-// TestTheEventsOfAHookCanHaveTheirEarlierName covers the key "on", and the key true that YAML 1.1 tools turn it into.
+// TestTheEventsOfAHookCanHaveTheirEarlierName covers the key "on", and the key "true", because YAML 1.1 tools convert "on" to true.
 func TestTheEventsOfAHookCanHaveTheirEarlierName(t *testing.T) {
 	for _, key := range []string{"events", "on", `"on"`, "true", `"true"`} {
 		core, err := config.LoadCore(write(t, minimal+"notify: [{name: a, url_file: /u, secret_file: /s, "+key+": [node.state]}]\n"), nil)

@@ -8,10 +8,10 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// Output configures how much of the output of commands an agent keeps.
+// Output configures how much command output an agent keeps.
 type Output struct {
-	MaxSize string        `key:"max_size" pattern:"size" usage:"disk space for the output of all actions, in MiB or GiB; 0MiB keeps none"`
-	TTL     time.Duration `key:"ttl" usage:"how long the output of an action is kept after its end; at least 1m"`
+	MaxSize string        `key:"max_size" pattern:"size" usage:"disk space for the output of all actions, in MiB or GiB; with 0MiB, no output is kept"`
+	TTL     time.Duration `key:"ttl" usage:"how long output is kept after the action has ended; at least 1m"`
 }
 
 var validSize = regexp.MustCompile(`^([0-9]{1,6})(MiB|GiB)$`)

@@ -20,8 +20,8 @@ func Hangups() <-chan os.Signal {
 	return hangups
 }
 
-// Reload handles each SIGHUP until ctx ends. It first calls reloadFiles. Then it calls read to load the configuration, and applies
-// the log level.
+// Reload handles each SIGHUP until ctx ends. It first calls reloadFiles(). Then it calls read() to load the configuration, and
+// applies the log level.
 func Reload(ctx context.Context, hangups <-chan os.Signal, log hclog.Logger, read func() (Log, error), reloadFiles func()) {
 	for {
 		select {
@@ -43,8 +43,8 @@ func Reload(ctx context.Context, hangups <-chan os.Signal, log hclog.Logger, rea
 // reloaded lists the agent's keys that take effect without a restart.
 var reloaded = []string{"actions", "actions_dir", "secrets", "probe", "health", "log.level"}
 
-// ReloadAs compares the running configuration with next, and returns the changed keys that need a restart. The datastore settings
-// stay in effect until that restart. ReloadAs returns an error if the actions, probe or readings in next conflict with them.
+// ReloadAs compares the running configuration with a new configuration, and returns the changed keys that need a restart. The old
+// datastore settings stay in effect until that restart, so ReloadAs fails if the new actions, probe or readings conflict with them.
 func (a *Agent) ReloadAs(next *Agent) (restart []string, err error) {
 	if a.Datastore != nil {
 		for key, name := range a.Datastore.actions() {
@@ -64,7 +64,7 @@ func (a *Agent) ReloadAs(next *Agent) (restart []string, err error) {
 	return changedKeys("", reflect.ValueOf(*a), reflect.ValueOf(*next)), err
 }
 
-// changedKeys returns the keys that differ between two structs, except those that are reloaded.
+// changedKeys returns the keys that differ between two structs, except the keys that take effect without a restart.
 func changedKeys(prefix string, before, after reflect.Value) (keys []string) {
 	for i := range before.NumField() {
 		key, was, is := before.Type().Field(i).Tag.Get("key"), reflect.Indirect(before.Field(i)), reflect.Indirect(after.Field(i))

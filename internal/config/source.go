@@ -21,15 +21,15 @@ type source struct {
 	env   string // prefix of environment variables
 	flags *pflag.FlagSet
 
-	layered  map[string]bool           // the keys that environment and flags can give
-	keys     map[string]yamltree.Value // the keys that the file gives
+	layered  map[string]bool           // the keys that an environment variable or a flag can set
+	keys     map[string]yamltree.Value // the keys that are set in the file
 	problems []error
 	warnings []string // problems that are tolerated because earlier versions accepted them
 }
 
 func (s *source) err() error { return errors.Join(s.problems...) }
 
-// invalid reports that the value of key is wrong, and where it comes from.
+// invalid reports a problem with a key's value. The message says where the value was set.
 func (s *source) invalid(key, format string, args ...any) {
 	s.problems = append(s.problems, fmt.Errorf("%s: %s", s.origin(key), fmt.Sprintf(format, args...)))
 }
@@ -58,13 +58,13 @@ func (s *source) origin(key string) string {
 	return key
 }
 
-// outside reports whether a flag or the environment gives the value of key.
+// outside reports whether a flag or the environment sets the key.
 func (s *source) outside(key string) bool {
 	flag := s.flag(key)
 	return flag != nil && flag.Changed || s.layered[key] && os.Getenv(s.variable(key)) != ""
 }
 
-// given reports whether the file has the key.
+// given reports whether the config file sets the key.
 func (s *source) given(key string) bool { return s.keys[key].Given() }
 
 func (s *source) flag(key string) *pflag.Flag {
@@ -164,7 +164,7 @@ func addFlags(flags *pflag.FlagSet, defaults any) {
 		}
 		if value.Kind() == reflect.Bool {
 			flags.Bool(flagName(k.path), false, usage)
-		} else { // the flag has no default, which would override the value in the file
+		} else { // give the flag no default, because a default would override the value in the file
 			flags.String(flagName(k.path), "", usage)
 		}
 	}

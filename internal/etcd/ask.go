@@ -11,7 +11,7 @@ import (
 
 const quickAnswer = 500 * time.Millisecond
 
-// Ask calls ask until an etcd member responds, at most once per member. The request must be idempotent.
+// Ask calls ask() until an etcd member responds, at most once per member. The request must be idempotent.
 //
 // The client sends calls to the members in turn, and takes several seconds to notice a dead member. So each attempt gets only
 // quickAnswer, or a quarter of timeout if that is shorter. The last attempt gets the full timeout.

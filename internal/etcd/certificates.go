@@ -24,7 +24,7 @@ type MemberCertificates struct {
 	Endpoints []string
 	TLS       func() *tls.Config // as in DialConfig
 
-	mu      sync.Mutex // held while members are asked
+	mu      sync.Mutex // held while the certificates are fetched
 	asked   time.Time
 	expires map[string]*x509.Certificate
 }

@@ -46,8 +46,8 @@ type Follower struct {
 }
 
 // Run delivers a complete batch, and then every change in order. It delivers another complete batch whenever it may have missed
-// changes: after a lost connection, a restart, a compaction or a restore. It never calls deliver concurrently. Run returns nil when
-// ctx ends, or the error from deliver.
+// changes: after a lost connection, a restart, a compaction or a restore. It never calls deliver() concurrently. Run returns nil when
+// ctx ends, or the error from deliver().
 //
 // The client library would resume a broken watch from the last revision that it saw. If etcd was restored from an older snapshot
 // meanwhile, that revision lies in the future, and the watch would silently miss changes. So Run never resumes a watch. When a
@@ -201,7 +201,7 @@ func (f *Follower) list(ctx context.Context, s *stream) (Batch, error) {
 // stream is the progress of one watch stream.
 type stream struct {
 	cluster uint64
-	listed  int64 // revision of the listing, which already includes all events up to it
+	listed  int64 // revision at which the keys were listed; events up to this revision are already included
 	seen    int64 // revision of the newest event received
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// ErrLeaseLost is the cause with which Hold cancels its work if the lease is gone or could not be renewed in time.
+// ErrLeaseLost is the cause with which Hold cancels work() if the lease is gone or could not be renewed in time.
 var ErrLeaseLost = errors.New("the etcd lease is lost")
 
 // ErrLeaseLeft is a cancellation cause that tells Hold to let the lease expire instead of revoking it.
@@ -30,14 +30,14 @@ const (
 	revokePause   = 50 * time.Millisecond
 )
 
-// Hold acquires a lease and calls work while it keeps the lease alive. It returns the result of work, or an error if it cannot
+// Hold acquires a lease and keeps it alive while work() runs. It returns the result of work(), or an error if it cannot
 // acquire the lease. The TTL is rounded up to whole seconds. If etcd grants a different TTL, that TTL applies.
 //
-// The context passed to work ends when ctx ends. It is also cancelled, with the cause ErrLeaseLost, if etcd reports the lease gone
+// The context passed to work() ends when ctx ends. It is also cancelled, with the cause ErrLeaseLost, if etcd reports the lease gone
 // or the lease is about to expire. That deadline is TTL − Margin(TTL) after the last successful renewal was sent. It uses the
 // monotonic clock, and does not depend on a response from etcd.
 //
-// Hold renews the lease until work returns, even after the context has ended. Then it revokes the lease, so the lease's keys are
+// Hold renews the lease until work() returns, even after the context has ended. Then it revokes the lease, so the lease's keys are
 // gone when Hold returns. If etcd is unreachable, or the cause of ctx is ErrLeaseLeft, the keys expire a TTL later instead.
 func Hold(ctx context.Context, client *clientv3.Client, ttl time.Duration,
 	work func(ctx context.Context, id clientv3.LeaseID) error) error {
@@ -75,7 +75,7 @@ type keeper struct {
 	end    context.CancelFunc            // closes the stream
 }
 
-// hold calls work while it renews the lease, and returns what work returned.
+// hold renews the lease while work() runs, and returns the result of work().
 func (k *keeper) hold(ctx context.Context, work func(ctx context.Context, id clientv3.LeaseID) error) error {
 	held, lose := context.WithCancelCause(ctx)
 	defer lose(nil)

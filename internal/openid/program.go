@@ -16,7 +16,7 @@ import (
 
 // ProgramConfig describes the signed tokens that identify one program, such as a CI job.
 type ProgramConfig struct {
-	Name     string // role bindings use it as a token name
+	Name     string // the token name by which role bindings refer to the program
 	Issuer   string // URL
 	Audience string
 	// Claims lists the claims that the token must have, with their values. If the token's claim is a list, it must contain the value.

@@ -101,7 +101,7 @@ func groupNames(value any) (names []string, understood bool) {
 	return names, len(names) > 0 || isList && len(list) == 0
 }
 
-// maxNamed is how many claims a log line names.
+// maxNamed limits the number of claim names in a log line.
 const maxNamed = 40
 
 // String names the claims, without their values.

@@ -16,7 +16,7 @@ import (
 var ErrBusy = fmt.Errorf("too many large requests are being received: %w", os.ErrDeadlineExceeded)
 
 const (
-	// freeBody is how many bytes of a body are read without reserving memory. Run commands and actions fit within it.
+	// freeBody is how many bytes of a body are read without reserving memory. Requests that control runs or actions are smaller.
 	freeBody = 16 << 10
 	// largeBodies is how many maximum-size bodies can be read concurrently.
 	largeBodies = 16
@@ -28,14 +28,14 @@ const (
 // reserves the body's size from a budget that all requests share.
 type body struct {
 	io.ReadCloser
-	ctx     context.Context // of the request
+	ctx     context.Context // the request's context
 	control *http.ResponseController
 	timeout time.Duration
 	room    *semaphore.Weighted
 	size    int64 // upper bound on the body's size
 
 	read  int64
-	held  int64 // bytes reserved from room
+	held  int64 // bytes reserved from the shared memory budget
 	ended bool
 }
 

@@ -49,11 +49,11 @@ type ClientConfig struct {
 	// roots. With TLS, each request's context must name the expected peer (ExpectNode, ExpectController). If ForPeople is set,
 	// servers are verified by host name instead.
 	TLS *Credentials
-	// Foreign replaces the field TLS for a server outside the installation, such as a datastore.
+	// Foreign is used instead of the field TLS for a server outside the installation, such as a datastore.
 	Foreign *tls.Config
 	// ForPeople makes the client use the proxy from the environment, and follow redirects of GET and HEAD requests.
 	ForPeople bool
-	// Direct makes ForPeople ignore the proxy.
+	// Direct disables the proxy even if ForPeople is set.
 	Direct bool
 }
 

@@ -53,7 +53,7 @@ type Credentials struct {
 
 // material is a snapshot of the TLS files.
 type material struct {
-	generation   int // counts the changes
+	generation   int // incremented whenever the files change
 	contents     [3][]byte
 	certificates []tls.Certificate // one, or none
 	chain        []*x509.Certificate
@@ -132,7 +132,7 @@ type Certificate struct {
 	NotAfter time.Time
 }
 
-// Certificates lists the program's own certificate and the roots. For the own certificate, NotAfter is the earliest expiry in its chain.
+// Certificates lists the program's own certificate and the roots. For a chain, NotAfter is the earliest expiry in the chain.
 func (c *Credentials) Certificates() []Certificate {
 	if c == nil {
 		return nil

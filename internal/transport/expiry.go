@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// maxExpired bounds the peers whose expired certificates are remembered.
+// maxExpired limits how many peers' expired certificates are remembered.
 const maxExpired = 100_000
 
 // Validity is the validity period of a certificate.

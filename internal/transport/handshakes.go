@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// maxUrgent is the number of turns for which a connection has priority over new connections. A handshake and its first request take
-// about six turns.
+// maxUrgent is the number of turns for which a connection has priority over new connections. A turn is the CPU work between two
+// reads. A handshake and its first request take about six turns.
 const maxUrgent = 16
 
 // handshakes limits how many connections do the CPU work of a TLS handshake at once. Otherwise thousands of unauthenticated clients
@@ -22,7 +22,7 @@ type handshakes struct {
 	mu      sync.Mutex
 	free    int
 	urgent  list.List // queue of *turn for handshakes in progress
-	waiting list.List // queue of *turn, served only while urgent is empty
+	waiting list.List // queue of *turn, served only while the urgent queue is empty
 }
 
 func newHandshakes() *handshakes { return &handshakes{free: runtime.GOMAXPROCS(0)} }

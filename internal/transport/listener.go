@@ -123,7 +123,7 @@ type boundedConn struct {
 	turn     turn
 
 	// Guarded by listener.mu.
-	idle     *list.Element // nil while a request is answered
+	idle     *list.Element // nil while a request is being served
 	released bool
 }
 

@@ -38,7 +38,7 @@ func TestAKeptConnectionTakesLittleMemory(t *testing.T) {
 }
 
 func inUse() uint64 {
-	for range 3 { // stacks shrink by a step each time
+	for range 3 { // each garbage collection shrinks the goroutine stacks further
 		runtime.GC()
 	}
 	var stats runtime.MemStats

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// pinTimeout bounds FindRoot.
+// pinTimeout is the timeout of FindRoot.
 const pinTimeout = 10 * time.Second
 
-// FindRoot connects to the replica at address, and returns the root of its certificate chain if wanted accepts that root. It is for
+// FindRoot connects to the replica at address, and returns the root of its certificate chain if wanted() accepts that root. It is for
 // clients that know only the root's pin.
 func FindRoot(ctx context.Context, address string, wanted func(*x509.Certificate) bool) (*x509.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, pinTimeout)

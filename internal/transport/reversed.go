@@ -85,7 +85,7 @@ type Upgraded struct {
 	closed   chan struct{}
 }
 
-// NewUpgraded returns a connection that reads from received and writes to conn.
+// NewUpgraded returns a connection that reads from the given reader and writes to conn.
 func NewUpgraded(conn net.Conn, received io.Reader) *Upgraded {
 	return &Upgraded{Conn: conn, received: received, closed: make(chan struct{})}
 }

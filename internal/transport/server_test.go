@@ -116,7 +116,7 @@ func TestAConnectionWhoseHeaderDoesNotComeIsClosed(t *testing.T) {
 }
 
 func TestABodyThatDoesNotComeEndsItsRequest(t *testing.T) {
-	var read chan error // made inside the bubble
+	var read chan error // created inside the synctest bubble
 	handler := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, err := io.ReadAll(r.Body)
 		read <- err
@@ -146,7 +146,7 @@ func TestABodyThatDoesNotComeEndsItsRequest(t *testing.T) {
 }
 
 func TestABodyThatIsTooLargeIsNotReadToItsEnd(t *testing.T) {
-	var read chan error // made inside the bubble
+	var read chan error // created inside the synctest bubble
 	handler := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		content, err := io.ReadAll(r.Body)
 		if len(content) > 10 {
@@ -220,7 +220,7 @@ func TestAHeaderThatIsTooLargeIsRejected(t *testing.T) {
 }
 
 func TestAnAnswerThatNobodyReadsIsCutOff(t *testing.T) {
-	var written chan error // made inside the bubble
+	var written chan error // created inside the synctest bubble
 	handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, err := w.Write(make([]byte, 1<<20))
 		written <- err

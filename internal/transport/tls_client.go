@@ -79,7 +79,7 @@ func ExpectAnother(ctx context.Context) context.Context {
 }
 
 // RefuseReplaced stops clients from calling an agent whose certificate predates the replacement of its node, even over an existing
-// connection. The callback returns when a node was replaced, or the zero time if it never was. The receiver may be nil.
+// connection. The callback returns the time of a node's replacement, or zero if there was none. The receiver may be nil.
 func (c *Credentials) RefuseReplaced(replaced func(cluster, node string) time.Time) {
 	if c != nil {
 		c.replaced.Store(&replaced)
@@ -229,7 +229,7 @@ func isPlain(err error) bool {
 }
 
 // config returns the TLS configuration for one connection. It verifies the server by its peer identity instead of its host name,
-// also on resumed sessions.
+// even on resumed sessions.
 func (t *target) config() *tls.Config {
 	m, peer := t.material, t.expected
 	peer.Installation = m.self.Installation

@@ -112,7 +112,7 @@ func TestARequestReachesOnlyThePeerThatItIsFor(t *testing.T) {
 	expectNode := func(ctx context.Context) context.Context { return transport.ExpectNode(ctx, "orders", "redis-1") }
 
 	for name, c := range map[string]struct {
-		server *transport.Credentials // nil: without TLS
+		server *transport.Credentials // nil for a server without TLS
 		expect func(context.Context) context.Context
 		want   string
 	}{
@@ -195,7 +195,7 @@ func TestAServerKnowsItsClientsByTheirCertificates(t *testing.T) {
 	} {
 		c.files.CAFile = prod.Files(t, t.TempDir(), transport.Peer{}).CAFile
 		client := clientOf(t, transport.ClientConfig{TLS: credentials(t, c.files), ForPeople: true})
-		for range 2 { // the second request has the same connection
+		for range 2 { // the second request reuses the connection
 			if got := ask(t.Context(), client, "https://"+address); !strings.Contains(got, c.want) {
 				t.Errorf("%s: %q, want %q", name, got, c.want)
 			}

@@ -42,7 +42,7 @@ type upgrades struct {
 	running sync.WaitGroup
 }
 
-// withUpgrades returns a base context whose requests can be upgraded. The function end cancels all upgraded connections, and waits
+// withUpgrades returns a base context whose requests can be upgraded. Calling end() cancels all upgraded connections, and waits
 // for their goroutines.
 func withUpgrades(ctx context.Context) (_ context.Context, end func()) {
 	serving, cancel := context.WithCancel(ctx)
@@ -54,11 +54,11 @@ func withUpgrades(ctx context.Context) (_ context.Context, end func()) {
 	}
 }
 
-// Upgrade switches a request's connection to another protocol, and calls serve in a new goroutine. The handler should then return,
+// Upgrade switches a request's connection to another protocol, and calls serve() in a new goroutine. The handler should then return,
 // so that the request's memory is freed.
 //
-// serve must close conn. It must read from received, which starts with any data that was already buffered. When the Server stops,
-// it cancels the context of serve and waits for it to return.
+// serve() must close conn. It must read from its argument received, which starts with any buffered data. When the Server stops,
+// it cancels the context of serve() and waits for serve() to return.
 //
 // Upgraded connections do not count against MaxConnections, so the caller must limit their number.
 func Upgrade(w http.ResponseWriter, r *http.Request, protocol string, serve func(ctx context.Context, conn net.Conn, received io.Reader)) error {

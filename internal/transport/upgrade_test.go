@@ -154,7 +154,7 @@ func TestAnUpgradedConnectionEndsWithAPanicAndWithTheCertificateOfItsClient(t *t
 		if response.StatusCode != http.StatusSwitchingProtocols {
 			t.Fatal(response.Status)
 		}
-		_, _ = io.Copy(io.Discard, response.Body) // until the server closes it
+		_, _ = io.Copy(io.Discard, response.Body) // blocks until the server closes the connection
 		_ = response.Body.Close()
 	}
 	if took := time.Since(begin); took > 10*time.Second {

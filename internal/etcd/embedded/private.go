@@ -36,7 +36,7 @@ func StartPrivate(ctx context.Context, dir string) (*Private, error) {
 	}
 	const buffer = 256 << 10
 	p := &Private{etcd: server, pipes: bufconn.Listen(buffer), grpc: v3rpc.Server(server.Server, nil, nil)}
-	p.serving.Go(func() { _ = p.grpc.Serve(p.pipes) }) // it fails only when it is stopped
+	p.serving.Go(func() { _ = p.grpc.Serve(p.pipes) }) // Serve fails only when the server is stopped
 	return p, nil
 }
 
