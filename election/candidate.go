@@ -105,7 +105,7 @@ func (c *Candidate) Run(ctx context.Context, lead func(ctx context.Context, l *L
 	defer follower.Wait()
 	defer stop()
 
-	outage := &etcd.OutageLog{Log: c.log, Down: "cannot take part in the election; trying again", Up: "takes part in the election again"}
+	outage := &etcd.OutageLog{Log: c.log, Down: "cannot take part in the election; trying again", Up: "rejoined the election"}
 	backoff := etcd.NewBackoff()
 	for ctx.Err() == nil {
 		lasted, err := c.campaign(ctx, outage, lead)

@@ -59,7 +59,7 @@ const (
 	portRefuses  evidence = "its port refuses connections"
 	otherAnswers evidence = "another instance answers at its address"
 	selfAnswers  evidence = "this process answers at its address"
-	peerSilent   evidence = "it says nothing, and does not renew its lease"
+	peerSilent   evidence = "it sends no heartbeats, and does not renew its lease"
 )
 
 // caller makes presence calls to one peer.

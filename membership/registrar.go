@@ -74,7 +74,7 @@ func newRegistrar(c RegistrarConfig, updated func()) *Registrar {
 		keyValue: &keyValue{node: c.Node, updated: updated},
 	}
 	r.registration = registration{registrar: r, leases: map[clientv3.LeaseID]bool{},
-		outage: etcd.OutageLog{Log: r.log, Down: "cannot register the node; trying again", Up: "registers the node again"}}
+		outage: etcd.OutageLog{Log: r.log, Down: "cannot register the node; trying again", Up: "the node is registered again"}}
 	return r
 }
 
@@ -393,7 +393,7 @@ func (g *registration) mayReplace(value []byte) bool {
 		return true
 	}
 	if sameJournal && !otherMachine && g.replacedByClone(other.BootID) {
-		r.log.Error("a clone of this machine has taken the place of this node; it is registered again: stop the agent of the clone", "agent_url", address(&other),
+		r.log.Error("a clone of this machine overwrote this node's registration, which this agent now restores; stop the agent on the clone", "agent_url", address(&other),
 			"machine", other.Machine, "boot", other.BootID, "own_boot", r.self.BootID)
 		return true
 	}

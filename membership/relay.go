@@ -137,7 +137,7 @@ func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, 
 	defer func() { _ = conn.Close() }()
 	first, err := s.read()
 	if err != nil {
-		return fmt.Errorf("read what is to be registered: %w", err)
+		return fmt.Errorf("read the agent's registration request: %w", err)
 	}
 	ttl := time.Duration(first.TTL) * time.Second
 	if ttl < minRelayTTL || ttl > maxRelayTTL {

@@ -54,7 +54,7 @@ func (r *Remote) UpdateAtOnce(n Node) { r.update(n, true) }
 // Run keeps the node registered until ctx ends. It then asks the relay to remove the key, and returns nil.
 func (r *Remote) Run(ctx context.Context) error {
 	backoff := etcd.NewBackoff()
-	outage := etcd.OutageLog{Log: r.log, Down: "cannot register the node through a replica; trying again", Up: "registers the node again"}
+	outage := etcd.OutageLog{Log: r.log, Down: "cannot register the node through a replica; trying again", Up: "the node is registered again"}
 	for ctx.Err() == nil {
 		err := r.attempt(ctx, func() {
 			outage.Succeeded()
@@ -199,7 +199,7 @@ func (s *remoteSession) read(ctx context.Context, answers chan<- relayAnswer) er
 	for lines.Scan() {
 		var answer relayAnswer
 		if err := json.Unmarshal(lines.Bytes(), &answer); err != nil {
-			return fmt.Errorf("the answer is not one of a replica: %w", err)
+			return fmt.Errorf("the response does not come from a replica: %w", err)
 		}
 		if next := time.Duration(answer.NextMS) * time.Millisecond; !s.untimed {
 			s.answered(next)

@@ -112,7 +112,7 @@ func (w *Watcher) change(e *clientv3.Event, logged map[string]bool) (Change, boo
 			return Change{}, false
 		}
 		if !logged[key] {
-			w.log.Warn("a key among those of nodes is ignored: it is not that of a node", "key", key, "error", err)
+			w.log.Warn("ignoring an etcd key that is not a valid node key", "key", key, "error", err)
 		}
 		w.unreadable[key] = true
 		return Change{}, false

@@ -332,16 +332,16 @@ func TestAWrongFileIsRefusedWithPlaceAndCure(t *testing.T) {
 		web + "unsafe_to_stop: web.refused}":                                      "has no status",
 		web + "role: web.text}\nprobe: {command: [a]}":                            "the probe reports the facts itself",
 		web + "shards: web.json}\ndatastore: {driver: redis, address: /a}":        "the driver redis reports the facts itself",
-		"datastore: {driver: redis, address: /a, primary: elected}":               "elected is for the driver service",
-		"health: {readings: {list: {file: /a" + ok:                                "is not a valid name of a reading",
-		"health: {readings: {a: {file: /a, command: [b]" + ok:                     "needs one of url, command and file",
+		"datastore: {driver: redis, address: /a, primary: elected}":               "elected is allowed only with driver: service",
+		"health: {readings: {list: {file: /a" + ok:                                "is not a valid reading name",
+		"health: {readings: {a: {file: /a, command: [b]" + ok:                     "needs exactly one of the keys url, command and file",
 		"health: {readings: {a: {file: a" + ok:                                    "is not an absolute path",
 		"health: {readings: {a: {file: /a, user: b" + ok:                          "not used with a file",
 		"health: {readings: {a: {url: 'http://u:hunter2@127.0.0.1:1'" + ok:        "use user and password instead",
-		"health: {readings: {a: {url: 'http://127.0.0.1:1', token: hunter2" + ok:  "must say where the value is",
-		"health: {readings: {a: {url: 'http://127.0.0.1:1', user: u" + ok:         "with user and password",
+		"health: {readings: {a: {url: 'http://127.0.0.1:1', token: hunter2" + ok:  "must give the location of the secret",
+		"health: {readings: {a: {url: 'http://127.0.0.1:1', user: u" + ok:         "set both user and password",
 		"health: {readings: {a: {url: 'http://127.0.0.1:1', tls: {}" + ok:         "does not begin with https",
-		"health: {readings: {a: {command: [a], secrets: {PASSWORD: hunter2}" + ok: "must be the name of an entry of secrets",
+		"health: {readings: {a: {command: [a], secrets: {PASSWORD: hunter2}" + ok: "must name an entry in the secrets section",
 	} {
 		if _, err := load(t, part); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: want %q, and no password; got %v", part, want, err)

@@ -182,7 +182,7 @@ func (d *Dialer) open(ctx context.Context, url string) (*session, error) {
 	case <-ctx.Done():
 	}
 	_ = conn.Close()
-	return nil, fmt.Errorf("%s has taken the connection, but has not asked for the registration", url)
+	return nil, fmt.Errorf("%s accepted the connection, but did not ask the agent to register", url)
 }
 
 // explainRefusal explains why the replica at url has refused a tunnel.
@@ -192,7 +192,7 @@ func explainRefusal(url string, err error) error {
 		return err
 	}
 	if refusal.Status == http.StatusUpgradeRequired || refusal.Status == http.StatusNotFound {
-		return fmt.Errorf("%s cannot reach an agent without a port: upgrade all replicas, have a proxy in between pass upgrades on, "+
+		return fmt.Errorf("%s cannot reach an agent without a port: upgrade all replicas, configure any proxy to forward HTTP Upgrade requests, "+
 			"or set api.listen to an address", url)
 	}
 	var problem struct {
@@ -262,7 +262,7 @@ func (d *Dialer) move(s *session, why announcement) bool {
 		if why.Leave {
 			level = hclog.Warn
 		}
-		d.config.Log.Log(level, "cannot move to another replica; staying", "replica", s.url, "error", err)
+		d.config.Log.Log(level, "cannot move to another replica; keeping the current connection", "replica", s.url, "error", err)
 		return false
 	}
 	d.config.Log.Info("moving to another replica", "from", s.url, "to", next.url, "asked", why.Leave)

@@ -265,7 +265,7 @@ func (h *Hub) serveLink(serving context.Context, conn *transport.Upgraded, from 
 		mu.Lock()
 		defer mu.Unlock()
 		if len(cancels) >= maxCalls || cancels[call.ID] != nil {
-			return errors.New("too many requests, or one twice")
+			return errors.New("too many requests in flight, or a duplicate request ID")
 		}
 		callCtx, stop := context.WithCancel(ctx)
 		cancels[call.ID] = stop

@@ -127,7 +127,7 @@ func (h *Hub) AcceptSecond(header http.Header) (transport.ServeUpgraded, error) 
 func (h *Hub) passOn(ctx context.Context, conn *transport.Upgraded, url string, header http.Header) error {
 	onward, err := transport.DialUpgrade(transport.ExpectController(ctx), h.client, upgradeURL(url), transport.ProtocolSecond, header)
 	if err != nil {
-		return fmt.Errorf("pass a second connection on: %w", err)
+		return fmt.Errorf("forward an agent's output connection to another replica: %w", err)
 	}
 	var copying sync.WaitGroup
 	for _, pair := range [][2]*transport.Upgraded{{conn, onward}, {onward, conn}} {

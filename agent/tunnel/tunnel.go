@@ -43,7 +43,7 @@ func (h *Hub) hold(ctx context.Context, conn *transport.Upgraded, number int64, 
 	defer context.AfterFunc(ctx, func() { _ = t.conn.Close() })()
 	lines, err := t.open(ctx, h.announcement())
 	if err != nil {
-		return fmt.Errorf("ask for the registration: %w", err)
+		return fmt.Errorf("ask the agent to register: %w", err)
 	}
 	registration := &registration{hub: h, tunnel: t, lines: lines, answered: arrived,
 		backstop: time.AfterFunc(stepTimeout, func() { _ = t.conn.Close() })}

@@ -29,18 +29,18 @@ func TestAWrongDatastoreIsRefusedWithItsCure(t *testing.T) {
 		"datastore: {driver: redis}":                           "datastore.address: is required",
 		"datastore: {driver: service}":                         "needs datastore.unit",
 		"datastore: {driver: redis, address: 'u:hunter2@h:1'}": "is not a valid address",
-		redis + "password: hunter2}":                           "must say where the value is",
+		redis + "password: hunter2}":                           "must give the location of the secret",
 		redis + "allow: [restart]}":                            "set datastore.unit, or replace.restart",
 		redis + "unit: r, allow: [upgrade]}":                   "set datastore.packages",
-		redis + "unit: r, allow: [patch]}":                     "set datastore.packages, to [none]",
-		redis + "allow: [everything]}":                         "must have only restart",
-		redis + "packages: ['--purge']}":                       "is not the name of a package",
+		redis + "unit: r, allow: [patch]}":                     "set datastore.packages (write [none]",
+		redis + "allow: [everything]}":                         "may contain only restart",
+		redis + "packages: ['--purge']}":                       "is not a valid package name",
 		redis + "after_start: in}":                             `there is no action "in"`,
 		redis + "options: {colour: red}}":                      `has no option "colour"`,
 		redis + "tls: {verify: ca}}":                           "set ca_file",
 		redis + "max_lag: 0s}":                                 "must be at least 100ms",
 		redis + "}\nprobe: {command: [a]}":                     "reports the facts itself",
-		"probe: {command: [a], secrets: {PASSWORD: hunter2}}":  "must be the name of an entry of secrets",
+		"probe: {command: [a], secrets: {PASSWORD: hunter2}}":  "must name an entry in the secrets section",
 	} {
 		c, err := loadPart(t, part)
 		if err == nil {

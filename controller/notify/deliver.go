@@ -51,7 +51,7 @@ func (q *queue) deliverAll(ctx context.Context, e *entry) (next time.Time, err e
 		return time.Time{}, err
 	}
 	if e.undelivered || !e.since.IsZero() {
-		q.hook.log.Warn("a run has expired before the hook was told of all its events", "run", e.run)
+		q.hook.log.Warn("a run expired before all its events were delivered to the hook", "run", e.run)
 	}
 	return time.Time{}, nil
 }
@@ -99,7 +99,7 @@ func (q *queue) deliverNext(ctx context.Context, e *entry, d *record.Delivery) (
 // refused records that the receiver has permanently rejected the event with the number seq. Later events are still sent.
 func (q *queue) refused(ctx context.Context, e *entry, d *record.Delivery, seq int64, why *sendError) error {
 	q.answered(e, true)
-	q.hook.log.Error("the hook refuses an event of a run; later ones are sent", "run", d.RunID, "event", seq, "reason", why.text)
+	q.hook.log.Error("the hook rejected a run event; later events will still be sent", "run", d.RunID, "event", seq, "reason", why.text)
 	now, until := q.n.clock.Now(), d.Until
 	d.Until, d.Attempts, d.Reason = seq, d.Attempts+1, record.CleanText(why.text, maxReason)
 	d.GiveUp(now)
@@ -164,14 +164,14 @@ func (q *queue) failed(ctx context.Context, e *entry, d *record.Delivery, why *s
 	if gone { // hook.call has already logged this, once for all runs
 		d.GiveUp(now)
 	} else if giveUp {
-		q.hook.log.Error("the hook was given up: it has not taken an event of a run for a day; once it works, run: replictl notify retry",
+		q.hook.log.Error("gave up delivering a run event after a day of failures; fix the hook, then run: replictl notify retry",
 			"run", d.RunID, "attempts", d.Attempts, "reason", d.Reason)
 		d.GiveUp(now)
 	} else if d.Attempts == 1 {
-		q.hook.log.Warn("the hook does not take an event of a run; it is tried for a day", "run", d.RunID, "reason", d.Reason)
+		q.hook.log.Warn("cannot deliver a run event to the hook; retrying for up to a day", "run", d.RunID, "reason", d.Reason)
 	}
 	if err := q.save(ctx, d); err != nil {
-		return time.Time{}, fmt.Errorf("save a failed try: %w", err)
+		return time.Time{}, fmt.Errorf("record a failed delivery attempt: %w", err)
 	}
 	if giveUp {
 		e.backoff.Reset()

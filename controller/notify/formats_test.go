@@ -126,7 +126,7 @@ func TestBothSecretsSignWhileOneReplacesTheOther(t *testing.T) {
 			}
 		}
 		w.kill()
-		if log := w.log.String(); !strings.Contains(log, "line 1 is not a secret") || strings.Contains(log, "whsec_short") {
+		if log := w.log.String(); !strings.Contains(log, "line 1 is not a valid secret") || strings.Contains(log, "whsec_short") {
 			t.Errorf("the log is %s", log)
 		}
 	})

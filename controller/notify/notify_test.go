@@ -337,7 +337,7 @@ func TestARunThatHasExpiredIsNoLongerTold(t *testing.T) {
 			t.Errorf("the stats are %+v", stats)
 		}
 		w.kill()
-		if !strings.Contains(w.log.String(), "has expired before the hook was told") {
+		if !strings.Contains(w.log.String(), "expired before all its events were delivered") {
 			t.Errorf("the log is %s", w.log.String())
 		}
 	})
@@ -443,7 +443,7 @@ func TestEventsThatExpireAreNotTakenForDelivered(t *testing.T) {
 		w.lead()
 		settle(time.Minute)
 		w.kill()
-		if d := w.delivery("r", "hook"); d == nil || !strings.Contains(w.logs(), "has expired before the hook was told") {
+		if d := w.delivery("r", "hook"); d == nil || !strings.Contains(w.logs(), "expired before all its events were delivered") {
 			t.Errorf("the delivery is %+v, and the log %s", d, w.logs())
 		}
 	})

@@ -145,7 +145,7 @@ func (q *queue) work(ctx context.Context) error {
 			if errors.Is(err, store.ErrUnavailable) { // store outages are logged elsewhere
 				break
 			}
-			q.hook.log.Warn("cannot read or save what the hook has to be told; will try again", "run", e.run, "error", err)
+			q.hook.log.Warn("cannot read or save the hook's pending notifications; will try again", "run", e.run, "error", err)
 		}
 		q.put(e, next)
 	}

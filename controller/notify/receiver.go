@@ -58,11 +58,11 @@ func (h *hook) read() (*receiver, error) {
 		return nil, fmt.Errorf("url_file: %w", err)
 	}
 	if len(lines) != 1 {
-		return nil, fmt.Errorf("url_file: %s has %d lines, and not one with the URL", h.URLFile, len(lines))
+		return nil, fmt.Errorf("url_file: %s has %d lines; write exactly one line, with the URL", h.URLFile, len(lines))
 	}
 	r.url, err = url.Parse(lines[0])
 	if err != nil || r.url.Scheme != "https" && r.url.Scheme != "http" || r.url.Hostname() == "" { // do not wrap err, which quotes the URL
-		return nil, fmt.Errorf("url_file: what %s has is not a URL that begins with https:// or http://", h.URLFile)
+		return nil, fmt.Errorf("url_file: %s does not contain a valid URL; write a URL that begins with https:// or http://", h.URLFile)
 	}
 	r.keepPrivate(lines[0], r.url.String(), r.url.RequestURI(), r.url.Host, r.url.Hostname())
 	r.keepPartsPrivate()
@@ -87,19 +87,19 @@ func (h *hook) read() (*receiver, error) {
 func (r *receiver) take(format Format, lines []string) error {
 	if format == FormatPagerDuty {
 		if len(lines) != 1 {
-			return fmt.Errorf("it has %d lines, and not one with the integration key", len(lines))
+			return fmt.Errorf("the file has %d lines; write exactly one line, with the integration key", len(lines))
 		}
 		r.routingKey = lines[0]
 		return nil
 	}
 	if len(lines) == 0 || len(lines) > 2 {
-		return fmt.Errorf("it has %d lines; write the secret, and while it is replaced the new and the old one, each in a line", len(lines))
+		return fmt.Errorf("the file has %d lines; write one line with the secret, or two lines (new secret, old secret) during a rotation", len(lines))
 	}
 	for i, line := range lines {
 		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(line, "whsec_"))
 		if err != nil || len(key) < minKey || len(key) > maxKey {
-			return fmt.Errorf("line %d is not a secret: write whsec_ and the base64 of %d to %d random bytes, as "+
-				"`echo whsec_$(openssl rand -base64 32)` does", i+1, minKey, maxKey)
+			return fmt.Errorf("line %d is not a valid secret; write whsec_ followed by %d to %d random bytes in base64, for example with "+
+				"`echo whsec_$(openssl rand -base64 32)`", i+1, minKey, maxKey)
 		}
 		r.keys = append(r.keys, key)
 	}

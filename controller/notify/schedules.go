@@ -65,9 +65,9 @@ func (n *Notifier) TellSchedule(ctx context.Context, name string, schedule *reco
 	}
 	refused := failed.status == http.StatusGone || failed.status == http.StatusBadRequest && q.hook.Format == FormatSlack
 	if refused || old {
-		q.hook.log.Error("the hook was given up for a schedule", "schedule", schedule.Name, "due", result.DueTS, "reason", failed.text)
+		q.hook.log.Error("gave up delivering a schedule notification to the hook", "schedule", schedule.Name, "due", result.DueTS, "reason", failed.text)
 	} else {
-		q.hook.log.Warn("the hook does not take that a schedule has started no run; it is tried for a day", "schedule", schedule.Name, "reason", failed.text)
+		q.hook.log.Warn("cannot deliver a schedule notification to the hook; retrying for up to a day", "schedule", schedule.Name, "reason", failed.text)
 	}
 	return refused || old
 }

@@ -173,14 +173,14 @@ func TestFilesThatCannotBeUsedAreReportedAtTheStart(t *testing.T) {
 	w := &world{t: t, dir: t.TempDir()}
 	missing, empty, url := w.dir+"/nosuch", w.file("empty", "\n"), w.file("url", "https://a.example/very-secret\n")
 	for want, hook := range map[string]notify.Hook{
-		"url_file: open " + missing:                  {URLFile: missing},
-		"has 0 lines, and not one with the URL":      {URLFile: empty},
-		"is not a URL that begins with https://":     {URLFile: w.file("word", "very-secret")},
-		"secret_file: " + empty + ": it has 0 lines": {URLFile: url, SecretFile: empty},
-		"line 1 is not a secret: write whsec_":       {URLFile: url, SecretFile: w.file("secret", "very-secret")},
-		"and not one with the integration key":       {URLFile: url, SecretFile: empty, Format: notify.FormatPagerDuty},
-		"line 2 is not a secret":                     {URLFile: w.file("marked", "\ufeffhttps://a.example\r\n"), SecretFile: w.file("two", "\ufeffwhsec_"+strings.Repeat("A", 32)+"\r\nx")},
-		"ca_file: open " + missing:                   {URLFile: url, CAFile: missing},
+		"url_file: open " + missing:                                           {URLFile: missing},
+		"has 0 lines; write exactly one line, with the URL":                   {URLFile: empty},
+		"does not contain a valid URL; write a URL that begins with https://": {URLFile: w.file("word", "very-secret")},
+		"secret_file: " + empty + ": the file has 0 lines":                    {URLFile: url, SecretFile: empty},
+		"line 1 is not a valid secret; write whsec_":                          {URLFile: url, SecretFile: w.file("secret", "very-secret")},
+		"exactly one line, with the integration key":                          {URLFile: url, SecretFile: empty, Format: notify.FormatPagerDuty},
+		"line 2 is not a valid secret":                                        {URLFile: w.file("marked", "\ufeffhttps://a.example\r\n"), SecretFile: w.file("two", "\ufeffwhsec_"+strings.Repeat("A", 32)+"\r\nx")},
+		"ca_file: open " + missing:                                            {URLFile: url, CAFile: missing},
 	} {
 		hook.Name = "chat"
 		_, err := notify.New(notify.Config{Hooks: []notify.Hook{hook}, Log: hclog.NewNullLogger()})

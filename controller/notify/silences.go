@@ -81,7 +81,7 @@ func (h *hook) listSilences(ctx context.Context) (map[string][]silence, *sendErr
 		return message{method: http.MethodGet, url: to.url.JoinPath("api/v2/silences"), header: http.Header{}}, nil
 	})
 	if failed != nil && failed.status/100 == 4 && failed.wait == 0 {
-		h.log.Warn("Alertmanager does not list its silences: those of an earlier leader end by themselves, within "+silenceFor.String(), "reason", failed.text)
+		h.log.Warn("Alertmanager refuses to list its silences; any silences from an earlier leader will expire within "+silenceFor.String(), "reason", failed.text)
 		return found, nil
 	}
 	if failed != nil {
@@ -97,7 +97,7 @@ func (h *hook) listSilences(ctx context.Context) (map[string][]silence, *sendErr
 		}
 	}
 	if err != nil && ctx.Err() == nil {
-		h.log.Warn("cannot read all silences of Alertmanager: those of an earlier leader may last until they end by themselves", "error", err)
+		h.log.Warn("cannot read all silences from Alertmanager; silences from an earlier leader may stay active until they expire", "error", err)
 	}
 	return found, nil
 }

@@ -80,10 +80,10 @@ func (r *Renewal) renewIfDue(ctx context.Context, now time.Time) (next time.Dura
 	}
 	renewed, err := ParseCertificates(issued)
 	if err != nil {
-		return retryInterval, fmt.Errorf("the new certificate: %w", err)
+		return retryInterval, fmt.Errorf("parse the new certificate: %w", err)
 	}
 	if !key.PublicKey.Equal(renewed[0].PublicKey) || !renewed[0].NotAfter.After(present[0].NotAfter) {
-		return retryInterval, fmt.Errorf("the new certificate is for another key, or does not last longer than %s", present[0].NotAfter.Format(time.RFC3339))
+		return retryInterval, fmt.Errorf("the new certificate is for another key, or expires no later than the current certificate (%s)", present[0].NotAfter.Format(time.RFC3339))
 	}
 	if err := WriteFile(r.CertificateFile, issued, 0o644); err != nil {
 		return retryInterval, err

@@ -62,7 +62,7 @@ func (a *Agent) readActionsDir(s *source) {
 	case !named && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)):
 		return
 	case errors.Is(err, fs.ErrNotExist):
-		s.invalid("actions_dir", "there is no folder %s; make it, or correct the path", f.path)
+		s.invalid("actions_dir", "there is no folder %s; create it, or correct the path", f.path)
 		return
 	case err != nil:
 		s.invalid("actions_dir", "%v", err)
@@ -84,7 +84,7 @@ func (a *Agent) addActions(f *folder) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(places)) {
 		if _, twice := a.Actions[name]; twice {
-			f.invalid("actions."+name, "the action is also given by %s; remove one of them", places[name])
+			f.invalid("actions."+name, "the action is also defined by %s; remove one of them", places[name])
 		} else {
 			a.Actions[name] = f.action(name)
 		}
@@ -125,7 +125,7 @@ func (f *folder) sort(file string) error {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%s is a link to nothing; correct or remove it", path)
+		return fmt.Errorf("%s is a broken symbolic link; correct or remove it", path)
 	case err != nil || info.IsDir():
 		return err
 	case !info.Mode().IsRegular():
@@ -145,9 +145,9 @@ func (f *folder) sort(file string) error {
 	}
 	switch {
 	case !actionName.MatchString(name):
-		return fmt.Errorf("%s: %+q is not a valid name of an action; rename the file, with letters, digits, '.', '_' and '-'", path, name)
+		return fmt.Errorf("%s: %+q is not a valid action name; rename the file, using only letters, digits, '.', '_' and '-'", path, name)
 	case into[name] != "":
-		return fmt.Errorf("%s: the action %s is also given by %s; remove one of them", path, name, into[name])
+		return fmt.Errorf("%s: the action %s is also defined by %s; remove one of them", path, name, into[name])
 	}
 	into[name] = path
 	return nil
@@ -198,11 +198,11 @@ func (f *folder) complete(s *source, name string, c *Command) {
 	program := f.programs[name]
 	switch {
 	case s.given("command") && program != "" && !c.names(program):
-		s.invalid("command", "the action is also given by %s; remove one of them, or name it in the command as ./%s", program, filepath.Base(program))
+		s.invalid("command", "the action is also defined by %s; remove one of them, or refer to that file in the command as ./%s", program, filepath.Base(program))
 	case s.given("command"):
 		checkCommand(s, "command", c.Command)
 	case program == "":
-		s.problems = append(s.problems, fmt.Errorf("%s has no command, and there is no executable file %s or %[2]s.sh beside it; "+
+		s.problems = append(s.problems, fmt.Errorf("%s has no command, and there is no executable file %s or %[2]s.sh in the same folder; "+
 			"run chmod +x on that file, or write for example command: [/path/to/program, argument]", s.file, name))
 	}
 }

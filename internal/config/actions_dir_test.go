@@ -73,18 +73,18 @@ func TestAWrongFolderIsRefusedWithPlaceAndCure(t *testing.T) {
 		then  func(dir string) error
 		want  string
 	}{
-		{more: "actions: {a: {command: [a]}}", files: files{"a.sh": "#!"}, want: "the.yaml:3:11: actions.a: the action is also given by DIR/a.sh"},
-		{files: files{"a": "#!", "a.sh": "#!"}, want: "DIR/a.sh: the action a is also given by DIR/a;"},
-		{files: files{"a": "#!", "a.yaml": "command: [b]"}, want: "DIR/a.yaml:1:1: command: the action is also given by DIR/a;"},
+		{more: "actions: {a: {command: [a]}}", files: files{"a.sh": "#!"}, want: "the.yaml:3:11: actions.a: the action is also defined by DIR/a.sh"},
+		{files: files{"a": "#!", "a.sh": "#!"}, want: "DIR/a.sh: the action a is also defined by DIR/a;"},
+		{files: files{"a": "#!", "a.yaml": "command: [b]"}, want: "DIR/a.yaml:1:1: command: the action is also defined by DIR/a;"},
 		{files: files{"a.sh": "echo", "a.yaml": "effect: none"}, want: "run chmod +x"},
 		{files: files{"a": "#!", "a.yaml": "efect: none"}, want: "DIR/a.yaml:1:1: "},
 		{files: files{"a": "#!", "a.yaml": "user: a\neffect: bounce"}, want: "DIR/a.yaml:2:1: effect: must be one of"},
 		{files: files{"a.yaml": "command: []"}, want: "command: is empty"},
 		{files: files{"a": "#!", "a.yaml": strings.Repeat("# long\n", 10_000)}, want: "DIR/a.yaml"},
 		{files: files{"a": "#!", "a.yaml.txt": "effect: stop"}, want: "rename it to a.yaml"},
-		{files: files{"a copy.sh": "#!"}, want: "is not a valid name of an action"},
+		{files: files{"a copy.sh": "#!"}, want: "is not a valid action name"},
 		{more: "actions_dir: other", want: "actions_dir: there is no folder"},
-		{then: func(dir string) error { return os.Symlink("gone", dir+"/a") }, want: "DIR/a is a link to nothing"},
+		{then: func(dir string) error { return os.Symlink("gone", dir+"/a") }, want: "DIR/a is a broken symbolic link"},
 		{files: files{"a": "#!"}, then: func(dir string) error { return os.Chmod(dir, 0o777|os.ModeSticky) }, want: "run chmod go-w DIR"},
 		{files: files{"a": "#!"}, then: func(dir string) error { return os.Chmod(filepath.Dir(dir), 0o775) }, want: "run chmod go-w"},
 		{files: files{"a": "#!"}, then: func(dir string) error { return os.Chmod(dir+"/a", 0o775) }, want: "run chmod go-w DIR/a"},
@@ -138,8 +138,8 @@ func TestAReloadNamesWhatNeedsARestart(t *testing.T) {
 		"actions: {a: {command: [b]}}\nlog: {level: debug}\nsecrets: {s: {env: S}}\n" + store: "",
 		action + "data_dir: /b\ndatastore: {driver: service, unit: u, before_stop: a}":        "data_dir datastore.unit",
 		action:                                   "datastore",
-		"datastore: {driver: service}":           "the action a is gone, but stays datastore.before_stop until a restart; keep it, or restart the agent",
-		action + store + "probe: {command: [a]}": "probe: a reload cannot add or remove it beside a datastore; restart the agent",
+		"datastore: {driver: service}":           "the action a was removed, but datastore.before_stop uses it until the agent restarts; restore the action, or restart the agent",
+		action + store + "probe: {command: [a]}": "probe: a reload cannot add or remove this key while a datastore is configured; restart the agent",
 	} {
 		keys, err := started.ReloadAs(load(next))
 		got := strings.Join(keys, " ")

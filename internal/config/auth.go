@@ -86,12 +86,12 @@ func (a Auth) check(s *source, t TLS) {
 		if network, err := parseNetwork(text); err != nil {
 			s.invalid(fmt.Sprintf("auth.trusted_proxies[%d]", i), "%q is not a network; write for example 10.1.2.0/24 or 10.1.2.3", text)
 		} else if network.Bits() == 0 {
-			s.invalid(fmt.Sprintf("auth.trusted_proxies[%d]", i), "%s is every address: each caller could say that it comes from another one", text)
+			s.invalid(fmt.Sprintf("auth.trusted_proxies[%d]", i), "%s matches every address, so any client could forge its address; list only your proxies", text)
 		}
 	}
 	for key, given := range map[string]bool{"auth.oidc": a.OIDC.Issuer != "", "auth.jwt": len(a.JWT) > 0} {
 		if given && !t.Used() {
-			s.invalid(key, "is set, but nobody logs in without TLS; set tls.cert_file, tls.key_file and tls.ca_file")
+			s.invalid(key, "is set, but logging in requires TLS; set tls.cert_file, tls.key_file and tls.ca_file")
 		}
 	}
 	records := a.Records()
@@ -108,10 +108,10 @@ func (a Auth) check(s *source, t TLS) {
 		}
 		checkIssuer(s, key+".issuer", program.Issuer)
 		if program.Audience == "" {
-			s.invalid(key+".audience", "is empty: tokens for others would be accepted")
+			s.invalid(key+".audience", "is empty, so tokens issued for other services would be accepted; set the audience")
 		}
 		if len(program.Claims) == 0 {
-			s.invalid(key+".claims", "has no claim: everybody who gets a token from the issuer would be accepted")
+			s.invalid(key+".claims", "is empty, so anybody with a token from the issuer could log in; add a claim such as sub")
 		}
 	}
 }
@@ -137,8 +137,8 @@ func checkIssuer(s *source, key, issuer string) {
 	u, ok := webURL(issuer)
 	switch {
 	case !ok || u.User != nil || u.RawQuery != "" || u.Fragment != "":
-		s.invalid(key, "%q is not the URL of an issuer; write for example https://login.example.org", hideSecrets(issuer))
+		s.invalid(key, "%q is not a valid issuer URL; write for example https://login.example.org", hideSecrets(issuer))
 	case u.Scheme != "https" && !loopback(u.Hostname()):
-		s.invalid(key, "%s does not begin with https://: others could answer in its place", issuer)
+		s.invalid(key, "%s does not begin with https://, so an attacker could impersonate the issuer; use an https:// URL", issuer)
 	}
 }

@@ -66,10 +66,10 @@ func (a *Agent) check(s *source) {
 	for _, replica := range a.Replicas {
 		switch u, ok := webURL(replica); {
 		case !ok || u.Path != "" && u.Path != "/":
-			s.invalid("replicas", "%q is not a valid URL of a replica; write for example %score-1:16016", hideSecrets(replica), a.TLS.Scheme())
+			s.invalid("replicas", "%q is not a valid replica URL; write for example %score-1:16016", hideSecrets(replica), a.TLS.Scheme())
 		case u.Scheme+"://" == a.TLS.Scheme() || a.TLS.Mode == TLSOptional:
 		case a.TLS.Used():
-			s.invalid("replicas", "%q has no TLS, but tls is set; write https://%s", hideSecrets(replica), u.Host)
+			s.invalid("replicas", "%q does not use TLS, but the tls section is set; write https://%s", hideSecrets(replica), u.Host)
 		default:
 			s.invalid("replicas", "%q needs TLS; set tls.cert_file, tls.key_file and tls.ca_file", hideSecrets(replica))
 		}
@@ -85,7 +85,7 @@ func (a *Agent) check(s *source) {
 	for name, command := range a.Actions {
 		key := "actions." + name
 		if !actionName.MatchString(name) {
-			s.invalid(key, "%q is not a valid name of an action; use letters, digits, '.', '_' and '-'%s", name, prefixHint(name))
+			s.invalid(key, "%q is not a valid action name; use letters, digits, '.', '_' and '-'%s", name, prefixHint(name))
 		}
 		checkCommand(s, key, command.Command)
 		command.checkSettings(s, key+".")
@@ -94,11 +94,11 @@ func (a *Agent) check(s *source) {
 		}
 	}
 	if effects > maxEffects {
-		s.invalid("actions", "%d actions declare an effect; at most %d may", effects, maxEffects)
+		s.invalid("actions", "%d actions declare an effect; the limit is %d", effects, maxEffects)
 	}
 	for name, secret := range a.Secrets {
 		if !actionName.MatchString(name) {
-			s.invalid("secrets."+name, "%q is not a valid name of a secret; use letters, digits, '.', '_' and '-'", name)
+			s.invalid("secrets."+name, "%q is not a valid secret name; use letters, digits, '.', '_' and '-'", name)
 		}
 		secret.check(s, "secrets."+name, name)
 	}
@@ -137,7 +137,7 @@ func (c Command) checkSettings(s *source, prefix string) {
 // checkNoPort checks an agent that is reached only through its connection to a replica.
 func (a *Agent) checkNoPort(s *source) {
 	if len(a.Replicas) == 0 {
-		s.invalid("api.listen", "none needs replicas to connect to; write for example replicas: [%score-1:16016]", a.TLS.Scheme())
+		s.invalid("api.listen", "is none, so the agent needs replicas to connect to; write for example replicas: [%score-1:16016]", a.TLS.Scheme())
 	}
 	if len(a.Etcd.Endpoints) > 0 {
 		s.invalid("etcd.endpoints", "an agent with api.listen: none registers through the replicas; remove etcd.endpoints")
@@ -166,11 +166,11 @@ func (c Secret) check(s *source, key, name string) {
 	}
 	switch {
 	case given != 1:
-		s.invalid(key, "needs one of file, env and credential; write for example {file: /etc/replicante/%s}", name)
+		s.invalid(key, "needs exactly one of the keys file, env and credential; write for example {file: /etc/replicante/%s}", name)
 	case c.File != "" && !filepath.IsAbs(c.File):
 		s.invalid(key+".file", "is not an absolute path")
 	case strings.ContainsAny(c.Credential, "/") || c.Credential == "." || c.Credential == "..":
-		s.invalid(key+".credential", "is not the name of a credential; write the ID of LoadCredential=ID:PATH")
+		s.invalid(key+".credential", "is not a valid credential name; write the ID from LoadCredential=ID:PATH")
 	}
 }
 
@@ -182,7 +182,7 @@ func prefixHint(name string) string {
 	if prefix == "" || !actionName.MatchString(short) {
 		return ""
 	}
-	return "; write " + short + ": a playbook uses it as action: " + short
+	return "; write " + short + " here, and in playbooks write action: " + short
 }
 
 func checkCommand(s *source, key string, command []string) {
@@ -207,7 +207,7 @@ func (a API) check(s *source, t TLS) {
 	host, port, splits := splitListen(a.Listen)
 	switch {
 	case a.Listen == ListenNone:
-		s.invalid("api.listen", "none is for agents; a replica needs an address, for example 127.0.0.1:16016")
+		s.invalid("api.listen", "only an agent can use the value none; a replica needs an address, for example 127.0.0.1:16016")
 	case !splits:
 		s.invalid("api.listen", "%q is not a valid address; write for example 127.0.0.1:16016", a.Listen)
 	case !a.Insecure && !loopback(host) && !t.Used():
@@ -217,7 +217,7 @@ func (a API) check(s *source, t TLS) {
 		s.invalid("api.listen", "%s can be reached from other machines, and tls.mode: optional accepts connections without TLS; "+
 			"remove tls.mode, or set api.insecure: true as long as the network is trusted", a.Listen)
 	case a.Advertise == "":
-		s.invalid("api.advertise", "is missing; set the URL under which others reach %s, for example %sthis-machine:%s", a.Listen, t.Scheme(), port)
+		s.invalid("api.advertise", "is missing; set the URL that other machines use to reach %s, for example %sthis-machine:%s", a.Listen, t.Scheme(), port)
 	}
 	for _, host := range a.Hosts {
 		if !hostName.MatchString(host) {
@@ -234,11 +234,11 @@ func (a API) check(s *source, t TLS) {
 	case u.Scheme == "http" && t.Scheme() == "https://":
 		s.invalid("api.advertise", "%s does not begin with https://, but the program serves TLS", a.Advertise)
 	case everywhere(u.Hostname()):
-		s.invalid("api.advertise", "nobody can reach %s: %s stands for every address of a machine; write the name or the address under "+
-			"which others reach this machine, for example %sthis-machine:%s", a.Advertise, u.Hostname(), t.Scheme(), cmp.Or(port, "16016"))
+		s.invalid("api.advertise", "nobody can reach %s: %s is a wildcard address; write the name or address "+
+			"that others use to reach this machine, for example %sthis-machine:%s", a.Advertise, u.Hostname(), t.Scheme(), cmp.Or(port, "16016"))
 	case loopback(u.Hostname()) && splits && !loopback(host):
-		s.invalid("api.advertise", "no other machine can reach %s: %s is a loopback address; write the name or the address under which "+
-			"others reach this machine, for example %sthis-machine:%s, or listen on loopback only", a.Advertise, u.Hostname(), t.Scheme(), port)
+		s.invalid("api.advertise", "no other machine can reach %s: %s is a loopback address; write the name or address that "+
+			"others use to reach this machine, for example %sthis-machine:%s, or listen on loopback only", a.Advertise, u.Hostname(), t.Scheme(), port)
 	}
 }
 
@@ -280,7 +280,7 @@ func (e Etcd) check(s *source) {
 	for _, endpoint := range e.Endpoints {
 		u, ok := webURL(endpoint)
 		if !ok || u.Path != "" || u.RawQuery != "" {
-			s.invalid("etcd.endpoints", "%q is not a valid URL of etcd; write for example http://etcd-1:2379", hideSecrets(endpoint))
+			s.invalid("etcd.endpoints", "%q is not a valid etcd URL; write for example http://etcd-1:2379", hideSecrets(endpoint))
 			continue
 		}
 		if u.User != nil {
@@ -318,7 +318,7 @@ func (c Store) check(s *source) {
 		s.missing("store.url")
 		return
 	}
-	unused := "store.url has no tls=true"
+	unused := "store.url does not contain tls=true"
 	if c.UsesTLS() {
 		unused = ""
 	}
@@ -364,13 +364,13 @@ func (p *Probe) checkVariables(s *source, path string, secrets map[string]Secret
 	for key, variables := range map[string]map[string]string{path + ".env": p.Env, path + ".secrets": p.Secrets} {
 		for name := range variables {
 			if !variableName.MatchString(name) {
-				s.invalid(key, "%q is not a valid name of a variable; use letters, digits and '_'", name)
+				s.invalid(key, "%q is not a valid variable name; use letters, digits and '_'", name)
 			}
 		}
 	}
 	for variable, name := range p.Secrets {
 		if _, known := secrets[name]; !known { // do not quote the value, which may be a password
-			s.invalid(path+".secrets", "%s must be the name of an entry of secrets, not a value", variable)
+			s.invalid(path+".secrets", "%s must name an entry in the secrets section, not contain the secret itself", variable)
 		}
 	}
 }

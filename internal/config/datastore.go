@@ -110,17 +110,17 @@ func (d *Datastore) check(s *source, a *Agent) {
 	d.checkConnection(s)
 	for _, word := range d.Allow {
 		if !slices.Contains(allowable, word) {
-			s.invalid("datastore.allow", "must have only %s, not %q", strings.Join(allowable, ", "), word)
+			s.invalid("datastore.allow", "may contain only %s, not %q", strings.Join(allowable, ", "), word)
 		}
 	}
 	if d.Unit != "" && !unitName.MatchString(d.Unit) {
-		s.invalid("datastore.unit", "%q is not the name of a unit; write for example redis-server", d.Unit)
+		s.invalid("datastore.unit", "%q is not a valid systemd unit name; write for example redis-server", d.Unit)
 	}
 	d.checkPackages(s)
 	if s.given("datastore.primary") && d.Primary != "in_place" && d.Primary != PrimaryElected {
 		s.invalid("datastore.primary", "must be in_place or elected, not %q", d.Primary)
 	} else if d.Primary == PrimaryElected && d.Driver != "service" {
-		s.invalid("datastore.primary", "the driver %s reports the facts itself, and knows who takes over; elected is for the driver service", d.Driver)
+		s.invalid("datastore.primary", "the driver %s detects which member takes over; the value elected is allowed only with driver: service", d.Driver)
 	} else if d.Primary != "" && d.Replace.HandOver != "" {
 		s.invalid("datastore.primary", "contradicts replace.hand_over; remove one of them")
 	}
@@ -128,7 +128,7 @@ func (d *Datastore) check(s *source, a *Agent) {
 		if _, known := a.Actions[name]; name != "" && !known {
 			s.invalid("datastore."+key, "there is no action %q; add it to actions, or to actions.d", name)
 		} else if len(a.Actions[name].Args) > 0 {
-			s.invalid("datastore."+key, "action %s declares args, which only a step can give it; name an action without args", name)
+			s.invalid("datastore."+key, "action %s declares args, which only a playbook step can pass; name an action without args", name)
 		}
 	}
 }
@@ -180,13 +180,13 @@ func (d *Datastore) checkConnection(s *source) {
 func (d *Datastore) checkPackages(s *source) {
 	for _, name := range d.Packages {
 		if !packageName.MatchString(name) {
-			s.invalid("datastore.packages", "%q is not the name of a package; write for example [redis-server, redis-tools]", name)
+			s.invalid("datastore.packages", "%q is not a valid package name; write for example [redis-server, redis-tools]", name)
 		}
 	}
 	switch {
 	case d.Allows("upgrade") && d.Replace.Upgrade == "" && len(d.Packages) == 0:
-		s.invalid("datastore.allow", "upgrade needs to know what to install; set datastore.packages, or replace.upgrade")
+		s.invalid("datastore.allow", "the upgrade action needs a list of packages to install; set datastore.packages, or replace.upgrade")
 	case d.Allows("patch") && d.Replace.Patch == "" && d.Packages == nil:
-		s.invalid("datastore.allow", "patch needs to know what to leave out; set datastore.packages, to [none] if the datastore is not from a package")
+		s.invalid("datastore.allow", "the patch action needs a list of packages to skip; set datastore.packages (write [none] if the datastore was not installed from packages)")
 	}
 }

@@ -39,7 +39,7 @@ func (s *source) decode(root reflect.Value, limit int, fileOnly bool) map[string
 	var scalars map[string]any
 	switch {
 	case len(documents) > 1:
-		reader.Add(documents[1], yamltree.CodeBadValue, "a second document starts here; a configuration file has only one")
+		reader.Add(documents[1], yamltree.CodeBadValue, "a second document starts here; a configuration file may contain only one")
 	case len(documents) == 1:
 		scalars = d.structure(documents[0], root, fileOnly)
 		reader.CheckTexts(documents[0])
@@ -107,7 +107,7 @@ func (d *decoder) named(object *yamltree.Object, key string, earlier []string) (
 		case !slices.Contains(object.Keys(), name):
 		case value.Given():
 			object.Expect(name)
-			d.Add(object.Key(name), yamltree.CodeDuplicate, "means the same as %s, which is given too; remove it", written)
+			d.Add(object.Key(name), yamltree.CodeDuplicate, "means the same as %s, which is also set; remove one of them", written)
 		default:
 			value, written = object.Get(name), name
 		}
@@ -193,7 +193,7 @@ func (d *decoder) structures(v yamltree.Value, target reflect.Value) {
 
 // notAValue rejects a secret whose value is written in the config file. The usual type error would quote the secret.
 func (d *decoder) notAValue(v yamltree.Value, name string) {
-	d.Add(v, yamltree.CodeWrongType, "must say where the value is, not what it is; write for example {file: /etc/replicante/%s}", name)
+	d.Add(v, yamltree.CodeWrongType, "must give the location of the secret, not the secret itself; write for example {file: /etc/replicante/%s}", name)
 }
 
 // scalar reads a string, a duration, a boolean or a list of strings into target.

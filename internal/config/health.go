@@ -89,7 +89,7 @@ var factKeys = []struct {
 // compile compiles the expressions of the health section. v is the YAML value that h was decoded from.
 func (h *Health) compile(d *decoder, v yamltree.Value) {
 	if len(h.Readings) > maxReadings || len(h.Attributes) > maxAttributes {
-		d.Add(v, yamltree.CodeTooLarge, "must not be more than %d readings and %d attributes", maxReadings, maxAttributes)
+		d.Add(v, yamltree.CodeTooLarge, "may contain at most %d readings and %d attributes", maxReadings, maxAttributes)
 		return
 	}
 	origins := map[string]expr.Origin{}
@@ -98,7 +98,7 @@ func (h *Health) compile(d *decoder, v yamltree.Value) {
 			origins[name] = reading.origin()
 		} else {
 			d.Add(d.keys[v.Child("readings").Child(name).Path()], yamltree.CodeBadValue,
-				"%q is not a valid name of a reading; use small letters, digits and '_', and no word of the language such as list or in", name)
+				"%q is not a valid reading name; use lower-case letters, digits and '_', and avoid reserved words such as 'list' and 'in'", name)
 		}
 	}
 	reader := &expr.Reader{Scope: expr.NewReadingScope(origins), YAML: d.Reader, Newer: d.Reader}
@@ -132,7 +132,7 @@ func (a *Agent) reporter() string {
 	case a.Datastore.Driver != "service":
 		return "the driver " + a.Datastore.Driver
 	case a.Health == nil || a.Health.Status == "":
-		return "without health.status, the driver service"
+		return "without health.status, the service driver"
 	}
 	return ""
 }
@@ -176,7 +176,7 @@ func (h *Health) check(s *source, a *Agent) {
 	}
 	for _, key := range factKeys {
 		if path := "health." + key.name; reporter != "" && !key.beside && s.given(path) {
-			s.invalid(path, "%s reports the facts itself; beside it, health can have only status, unsafe_to_stop and attributes", reporter)
+			s.invalid(path, "%s reports the facts itself, so health can define only the facts status, unsafe_to_stop and attributes; remove this key", reporter)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(h.Readings)) {
@@ -189,7 +189,7 @@ var headerName = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 func (r Reading) check(s *source, key string, secrets map[string]Secret) {
 	sources := slices.DeleteFunc([]string{"url", "command", "file"}, func(source string) bool { return !s.given(key + "." + source) })
 	if len(sources) != 1 {
-		s.invalid(key, `needs one of url, command and file; write for example {url: "http://127.0.0.1:8080/health"}`)
+		s.invalid(key, `needs exactly one of the keys url, command and file; write for example {url: "http://127.0.0.1:8080/health"}`)
 		return
 	}
 	own := map[string][]string{"url": {"headers", "user", "password", "token", "tls", "any_code"}, "command": {"env", "secrets", "any_code"}}
@@ -223,11 +223,11 @@ func (r Reading) checkRequest(s *source, key string) {
 	r.TLS.check(s, key+".tls")
 	for name, value := range r.Headers {
 		if !headerName.MatchString(name) || strings.ContainsAny(value, "\r\n") {
-			s.invalid(key+".headers", "%q is not a valid name of a header, or its value has several lines", name)
+			s.invalid(key+".headers", "%q is not a valid header name, or its value has several lines", name)
 		}
 	}
 	if (r.User != "") != (r.Password != nil) || r.Password != nil && r.Token != nil {
-		s.invalid(key, "logs in either with user and password, or with token")
+		s.invalid(key, "has incomplete or conflicting credentials; set both user and password, or only token")
 	}
 	if r.Password != nil {
 		r.Password.check(s, key+".password", "password")

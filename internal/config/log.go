@@ -13,7 +13,7 @@ func (l Log) Logger(name string, w io.Writer) hclog.Logger {
 		TimeFormat: "2006-01-02T15:04:05.000Z07:00",
 	})
 	for _, warning := range l.Warnings {
-		log.Warn("the configuration has a value that is probably not what was meant; correct it", "problem", warning)
+		log.Warn("a configuration value is probably a mistake; correct it", "problem", warning)
 	}
 	return log
 }

@@ -79,7 +79,7 @@ func checkHooks(s *source, hooks []Hook) {
 		h, key := &hooks[i], fmt.Sprintf("notify[%d]", i)
 		checkID(s, key+".name", h.Name)
 		if names[h.Name] {
-			s.invalid(key+".name", "another hook has the name %s already; write another one", h.Name)
+			s.invalid(key+".name", "another hook is already named %s; choose a different name", h.Name)
 		}
 		names[h.Name] = true
 		h.check(s, key)
@@ -111,7 +111,7 @@ func (h *Hook) check(s *source, key string) {
 	}
 	for _, event := range h.Events {
 		if event != string(record.EventScheduleNotStarted) && !slices.Contains(record.EventTypes, record.EventType(event)) {
-			s.invalid(key+".events", "%q is not a type of events; docs/reference/events.md lists them, for example run.finished", event)
+			s.invalid(key+".events", "%q is not an event type; use a type from docs/reference/events.md, such as run.finished", event)
 		} else if h.Format == formatPagerDuty && !slices.Contains(defaultEvents, event) {
 			s.invalid(key+".events", "incidents are opened and resolved by run.finished, run.waiting and schedule.not_started, not by %s", event)
 		}
@@ -120,16 +120,16 @@ func (h *Hook) check(s *source, key string) {
 	case h.Format == formatSlack && h.SecretFile != "":
 		s.invalid(key+".secret_file", "is not used for Slack, whose URL is the secret; remove it")
 	case h.Format == formatAlertmanager && h.SecretFile != "":
-		s.invalid(key+".secret_file", "is not used for Alertmanager; a user and a password can be part of its URL")
+		s.invalid(key+".secret_file", "is not used for Alertmanager; put the user name and password in the URL instead")
 	case h.Format == formatPagerDuty && h.SecretFile == "":
-		s.invalid(key+".secret_file", "is missing; write the path of a file with the integration key of PagerDuty")
+		s.invalid(key+".secret_file", "is missing; write the path of a file with the PagerDuty integration key")
 	case h.SecretFile == "" && h.Format != formatSlack && h.Format != formatAlertmanager:
-		s.invalid(key+".secret_file", "is missing; write the path of a file with the secret by which the receiver knows that events are from here")
+		s.invalid(key+".secret_file", "is missing; write the path of a file with the secret for signing events")
 	}
 	if h.Format == formatAlertmanager {
 		h.checkSilences(s, key)
 	} else if len(h.Matchers) > 0 {
-		s.invalid(key+".matchers", "is for the format alertmanager only; remove it")
+		s.invalid(key+".matchers", "applies only to the alertmanager format; remove it")
 	}
 }
 
@@ -139,13 +139,13 @@ var labelName = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]*$`)
 // checkSilences validates an Alertmanager hook. It rejects matchers that would silence too many alerts, or none.
 func (h *Hook) checkSilences(s *source, key string) {
 	if len(h.Events) > 0 {
-		s.invalid(key+".events", "is not for Alertmanager: nodes are silenced while their batch is open; remove it")
+		s.invalid(key+".events", "does not apply to an Alertmanager hook, which silences nodes while their batch is open; remove it")
 	}
 	byNode := false
 	for label, value := range h.Matchers {
 		byNode = byNode || strings.Contains(value, "{node}")
 		if !labelName.MatchString(label) {
-			s.invalid(key+".matchers", "%q is not a valid name of a label", label)
+			s.invalid(key+".matchers", "%q is not a valid label name", label)
 		}
 		if _, err := regexp.Compile(strings.NewReplacer("{node}", "(n)", "{cluster}", "c").Replace(value)); err != nil {
 			s.invalid(key+".matchers", "the value of %s is not a regular expression: %v", label, err)

@@ -32,7 +32,7 @@ func Reload(ctx context.Context, hangups <-chan os.Signal, log hclog.Logger, rea
 		reloadFiles()
 		configured, err := read()
 		if err != nil {
-			log.Error("configuration cannot be read again; the earlier one stays in use", "error", err)
+			log.Error("cannot reload the configuration; the previous configuration stays in use", "error", err)
 			continue
 		}
 		log.SetLevel(hclog.LevelFromString(configured.Level))
@@ -49,17 +49,17 @@ func (a *Agent) ReloadAs(next *Agent) (restart []string, err error) {
 	if a.Datastore != nil {
 		for key, name := range a.Datastore.actions() {
 			if _, known := next.Actions[name]; name != "" && !known {
-				err = errors.Join(err, fmt.Errorf("the action %s is gone, but stays datastore.%s until a restart; keep it, or restart the agent", name, key))
+				err = errors.Join(err, fmt.Errorf("the action %s was removed, but datastore.%s uses it until the agent restarts; restore the action, or restart the agent", name, key))
 			}
 		}
 		if (a.Probe == nil) != (next.Probe == nil) {
-			err = errors.Join(err, errors.New("probe: a reload cannot add or remove it beside a datastore; restart the agent"))
+			err = errors.Join(err, errors.New("probe: a reload cannot add or remove this key while a datastore is configured; restart the agent"))
 		}
 	}
 	if next.Health != nil && a.Datastore.driver() != next.Datastore.driver() {
-		err = errors.Join(err, errors.New("health: it is written for another datastore.driver than the agent has; restart the agent"))
+		err = errors.Join(err, errors.New("health: this section cannot be reloaded because datastore.driver has changed; restart the agent"))
 	} else if a.Datastore != nil && a.ReadingsReport() != next.ReadingsReport() {
-		err = errors.Join(err, errors.New("health.status: a reload cannot add or remove it beside the driver service; restart the agent"))
+		err = errors.Join(err, errors.New("health.status: a reload cannot add or remove this key while the service driver is in use; restart the agent"))
 	}
 	return changedKeys("", reflect.ValueOf(*a), reflect.ValueOf(*next)), err
 }

@@ -50,7 +50,7 @@ func (t TLS) files() Files { return Files{t.CertFile, t.KeyFile, t.CAFile} }
 func (t TLS) check(s *source) {
 	if !t.Used() {
 		if t.Mode != TLSRequired {
-			s.invalid("tls.mode", "is set, but no certificate is; set tls.cert_file, tls.key_file and tls.ca_file")
+			s.invalid("tls.mode", "is set, but no certificate is configured; set tls.cert_file, tls.key_file and tls.ca_file")
 		}
 		return
 	}

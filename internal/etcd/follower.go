@@ -23,7 +23,7 @@ var (
 	errStreamBroken      = errors.New("the watch stream broke")
 	errStreamSilent      = errors.New("the watch stream does not answer")
 	errRevisionDecreased = errors.New("etcd's revision decreased: its data was restored or replaced")
-	errOtherCluster      = errors.New("another etcd cluster answers")
+	errOtherCluster      = errors.New("the response came from a different etcd cluster")
 )
 
 // Batch is a set of changes to the followed keys. If Complete is true, it is a snapshot: Events has a put for every key that exists

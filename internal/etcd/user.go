@@ -26,11 +26,11 @@ type User struct {
 func EnsureUser(ctx context.Context, client *clientv3.Client, u User) error {
 	if u.Role != RootRole {
 		if err := ensureRole(ctx, client, u.Role, u.Prefix); err != nil {
-			return fmt.Errorf("role %s of etcd: %w", u.Role, err)
+			return fmt.Errorf("set up etcd role %s: %w", u.Role, err)
 		}
 	}
 	if err := ensureUser(ctx, client, u); err != nil {
-		return fmt.Errorf("user %s of etcd: %w", u.Name, err)
+		return fmt.Errorf("set up etcd user %s: %w", u.Name, err)
 	}
 	return nil
 }

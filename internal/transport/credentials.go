@@ -109,14 +109,14 @@ func (c *Credentials) Reload() {
 	if err != nil {
 		if c.failed != err.Error() {
 			c.failed = err.Error()
-			c.log.Warn("the files for TLS cannot be used; their previous content stays in use until they can be read again", "error", err)
+			c.log.Warn("the TLS files cannot be used; their previous content stays in use until they can be read again", "error", err)
 		}
 		return
 	}
 	c.failed = ""
 	if before := c.current.Load(); fresh != before {
 		c.current.Store(fresh)
-		c.log.Info("the files for TLS were read again", "cert_file", c.files.CertFile, "ca_file", c.files.CAFile, "expires", fresh.expires())
+		c.log.Info("the TLS files were read again", "cert_file", c.files.CertFile, "ca_file", c.files.CAFile, "expires", fresh.expires())
 	}
 }
 
@@ -204,7 +204,7 @@ func readPEM(name string) ([]byte, error) {
 	defer func() { _ = file.Close() }()
 	content, err := ReadAll(file, maxPEM)
 	if errors.Is(err, ErrTooLarge) {
-		return nil, fmt.Errorf("%s is no PEM file: it has more than %d bytes", name, maxPEM)
+		return nil, fmt.Errorf("%s is too large for a PEM file: it has more than %d bytes", name, maxPEM)
 	}
 	if bytes.HasPrefix(content, []byte("\xff\xfe")) || bytes.HasPrefix(content, []byte("\xfe\xff")) {
 		return nil, fmt.Errorf("%s is saved as UTF-16; save it as UTF-8", name)
@@ -239,7 +239,7 @@ func (m *material) takeRoots(name string) error {
 func (m *material) takePair(files TLSFiles) error {
 	pair, err := tls.X509KeyPair(m.contents[0], m.contents[1])
 	if err != nil {
-		return fmt.Errorf("%s and %s are no certificate with its key: %w", files.CertFile, files.KeyFile, err)
+		return fmt.Errorf("%s and %s are not a valid certificate and key pair: %w", files.CertFile, files.KeyFile, err)
 	}
 	m.certificates = []tls.Certificate{pair}
 	for _, raw := range pair.Certificate {
@@ -270,7 +270,7 @@ func (m *material) takeSelf(files TLSFiles) error {
 	m.self = peer
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		if _, err := m.prove(m.chain, usage); err != nil {
-			return fmt.Errorf("others that trust the roots in %s refuse the certificate in %s: %w", files.CAFile, files.CertFile, err)
+			return fmt.Errorf("peers that trust the roots in %s would reject the certificate in %s: %w", files.CAFile, files.CertFile, err)
 		}
 	}
 	return nil

@@ -42,7 +42,7 @@ func FindRoot(ctx context.Context, address string, wanted func(*x509.Certificate
 				root = certificate
 				return nil
 			}
-			return errors.New("it belongs to another installation than the token: its certificate has another root")
+			return errors.New("the server belongs to another installation: its root certificate does not match the token")
 		},
 	}}
 	conn, err := dialer.DialContext(ctx, "tcp", address)

@@ -401,9 +401,9 @@ func TestCredentialsSayWhatIsWrongWithTheirFiles(t *testing.T) {
 	for want, files := range map[string]transport.TLSFiles{
 		"no such file":                                {CAFile: "/no/such/file"},
 		"has no certificate in PEM format":            {CAFile: good().KeyFile},
-		"are no certificate with its key":             {CertFile: good().CertFile, KeyFile: good().KeyFile, CAFile: good().CAFile},
+		"are not a valid certificate and key pair":    {CertFile: good().CertFile, KeyFile: good().KeyFile, CAFile: good().CAFile},
 		"does not say of which replica or node it is": trusting(prod.Files(t, t.TempDir(), transport.Peer{})),
-		"others that trust the roots": func() transport.TLSFiles {
+		"peers that trust the roots": func() transport.TLSFiles {
 			files := trusting(good())
 			files.CAFile = other.Files(t, t.TempDir(), transport.Peer{}).CAFile
 			return files

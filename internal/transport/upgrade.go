@@ -90,7 +90,7 @@ func Upgrade(w http.ResponseWriter, r *http.Request, protocol string, serve func
 		defer func() {
 			if panicked := recover(); panicked != nil { // as in an HTTP handler, a panic ends only the connection
 				_ = conn.Close()
-				server.ErrorLog.Printf("a panic served %s: %v\n%s", conn.RemoteAddr(), panicked, debug.Stack())
+				server.ErrorLog.Printf("panic while serving %s: %v\n%s", conn.RemoteAddr(), panicked, debug.Stack())
 			}
 		}()
 		if client != nil && !client.until.IsZero() { // the client must authenticate again when its certificate expires

@@ -49,7 +49,7 @@ func (p *Private) Dial(ctx context.Context, _ string) (net.Conn, error) {
 func (p *Private) Wait(ctx context.Context) error {
 	select {
 	case <-p.etcd.Server.StopNotify():
-		return errors.New("the embedded etcd has ended")
+		return errors.New("the embedded etcd has stopped")
 	case <-ctx.Done():
 		return nil
 	}

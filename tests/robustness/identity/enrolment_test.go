@@ -47,7 +47,7 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 	for _, test := range []struct{ token, want string }{
 		{in.token("node", "enroll-token", "--node", "other"), "the token does not enrol this node"},
 		{"rpl_guessed." + pin, "the token does not enrol this node"},
-		{secret + "." + strings.Repeat("A", len(pin)), "belongs to another installation than the token"},
+		{secret + "." + strings.Repeat("A", len(pin)), "its root certificate does not match the token"},
 		{secret, "is not an enrolment token"},
 		{token, "node late of cluster test has a certificate until "},
 		{token, "the token does not enrol this node"},
