@@ -149,7 +149,7 @@ func (a *Agent) stop(ctx context.Context, id string, t *task, p *actionProcesses
 		}
 		if !warned && (err != nil || time.Since(start) > a.cfg.KillGrace+killTimeout) {
 			warned = true
-			a.log.Warn("processes of an action do not end; the action is not over before they have", "action", id,
+			a.log.Warn("an action's processes have not exited; the action cannot finish until they exit", "action", id,
 				"processes", describe(left), "error", err)
 			if t != nil {
 				a.showWait(t, "its processes do not end, although they were killed: "+describe(left))

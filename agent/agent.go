@@ -217,7 +217,7 @@ func (a *Agent) Open(ctx context.Context) error {
 	}
 	if a.cfg.hasMachine() && a.cfg.MachineID == "" {
 		if a.cfg.MachineID, err = machineID("/", filepath.Join(a.cfg.DataDir, journalFile)); err != nil {
-			a.log.Warn("this machine cannot be told from a clone of it", "error", err)
+			a.log.Warn("this machine cannot be distinguished from its clones", "error", err)
 		}
 	}
 	if err := a.recover(ctx); err != nil {
@@ -289,7 +289,7 @@ func (a *Agent) recover(ctx context.Context) error {
 	})
 	for _, e := range running {
 		if err := a.stopRemaining(ctx, e); err != nil {
-			return fmt.Errorf("stop what still runs of action %s: %w", e.Action.ID, err)
+			return fmt.Errorf("stop the remaining processes of action %s: %w", e.Action.ID, err)
 		}
 	}
 	changes := make([]change, 0, len(open))

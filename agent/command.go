@@ -199,8 +199,8 @@ func (a *Agent) waitForRest(ctx context.Context, t *task, e *runningCommand) boo
 			text = err.Error()
 		}
 		if e.left == "" {
-			a.log.Info("command of an action has exited, but what it started is still running", "action", t.id, "processes", text)
-			a.showWait(t, "the command has exited, but what it started is still running: "+text)
+			a.log.Info("command of an action has exited, but processes that it started are still running", "action", t.id, "processes", text)
+			a.showWait(t, "the command has exited, but processes that it started are still running: "+text)
 		}
 		e.left = text
 		if !retry.Sleep(ctx, wait) {

@@ -78,7 +78,7 @@ func TestNoRequestIsConfirmedThatTheJournalCouldNotStore(t *testing.T) {
 	_, cancelErr := s.Cancel(t.Context(), at, queued, wire.CancelRequest{})
 	_, forbidErr := s.Cancel(t.Context(), at, unseen, wire.CancelRequest{})
 	for want, err := range map[string]error{"write action " + refused: postErr, "write term 2": termErr,
-		"write the cancel of action " + queued: cancelErr, "write the cancel of action " + unseen: forbidErr} {
+		"write the cancellation of action " + queued: cancelErr, "write the cancellation of action " + unseen: forbidErr} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want the error %q; got %v", want, err)
 		}

@@ -49,9 +49,9 @@ func openBoltJournal(dir string) (*boltJournal, error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, FreelistType: bbolt.FreelistMapType})
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil, fmt.Errorf("open %s: %w: stop it, or give this agent another data directory", path, ErrJournalInUse)
+		return nil, fmt.Errorf("open %s: %w: stop that agent, or give this agent another data directory", path, ErrJournalInUse)
 	case errors.Is(err, bolterrors.ErrInvalid), errors.Is(err, bolterrors.ErrChecksum), errors.Is(err, bolterrors.ErrVersionMismatch):
-		return nil, fmt.Errorf("open %s: %w: move the damaged file away to start a new journal; what was in flight is then unknown", path, err)
+		return nil, fmt.Errorf("open %s: %w: move the damaged file away to start a new journal; the outcome of actions in flight will be unknown", path, err)
 	case err != nil:
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}

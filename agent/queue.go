@@ -167,7 +167,7 @@ func (a *Agent) cancel(id string, request wire.CancelRequest) (ended <-chan stru
 	e := *t.entry
 	e.fail(code, "the action was cancelled before it started")
 	if err := a.journal.write(change{put: &e}); err != nil {
-		return nil, fmt.Errorf("write the cancel of action %s to the journal: %w", id, err)
+		return nil, fmt.Errorf("write the cancellation of action %s to the journal: %w", id, err)
 	}
 	a.conclude(t, &e)
 	return nil, nil
@@ -185,7 +185,7 @@ func (a *Agent) forbid(id string, request wire.CancelRequest) error {
 	e := &entry{Action: wire.Action{ID: id, Metadata: request.Metadata, CreatedTime: now, ScheduledTime: &now}}
 	e.fail(wire.CodeNeverStarted, "the action was cancelled before this agent received it")
 	if err := a.journal.write(change{put: e}); err != nil {
-		return fmt.Errorf("write the cancel of action %s to the journal: %w", id, err)
+		return fmt.Errorf("write the cancellation of action %s to the journal: %w", id, err)
 	}
 	return nil
 }

@@ -100,7 +100,7 @@ func (a *Agent) warnOfSecrets() {
 	all := readSecrets(a.Setup().Secrets)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if err := all[name].err; err != nil {
-			a.log.Warn("a secret cannot be used now; actions that need it fail until it can", "name", name, "error", err)
+			a.log.Warn("a secret cannot be used now; actions that need the secret will fail until it is fixed", "name", name, "error", err)
 		}
 	}
 }

@@ -39,6 +39,6 @@ func (a *Agent) noteServed() {
 	err := atomicfile.Write(filepath.Join(a.cfg.DataDir, servedFile), []byte(a.servedAs()), 0o600)
 	a.servedSaved = err == nil
 	if err != nil && first {
-		a.log.Warn("the agent cannot save that its node has been healthy, and tries again", "error", err)
+		a.log.Warn("cannot record that the node has been healthy; trying again", "error", err)
 	}
 }

@@ -41,7 +41,7 @@ var actionName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,126}[A-Za-z0-
 func (s *Setup) check() error {
 	for name, command := range s.Actions {
 		if !actionName.MatchString(name) {
-			return fmt.Errorf("%q is not a valid name of an action: use letters, digits, '.', '_' and '-'", name)
+			return fmt.Errorf("%q is not a valid action name: use letters, digits, '.', '_' and '-'", name)
 		}
 		if len(command.Command) == 0 || command.Command[0] == "" {
 			return fmt.Errorf("action %s has no command", name)
@@ -69,7 +69,7 @@ func (a *Agent) warnOfCommands() {
 			err = fmt.Errorf("%s %s", command.Command[0], why)
 		}
 		if err != nil {
-			a.log.Warn("the command of an action cannot be started now; the action fails until it can", "name", name, "error", err)
+			a.log.Warn("the command of an action cannot be started now; the action will fail until the cause is fixed", "name", name, "error", err)
 		}
 	}
 }

@@ -258,7 +258,7 @@ func TestAClockThatIsBehindThatOfTheLeaderBeforeIsReportedAtTheTakeover(t *testi
 			h.log = hclog.New(&hclog.LoggerOptions{Output: &log})
 			h.lead()
 			h.kill()
-			if said := strings.Contains(log.String(), "is behind that of the leader before"); said != reported {
+			if said := strings.Contains(log.String(), "is behind the previous leader's clock"); said != reported {
 				t.Errorf("with a clock that was %s ahead it logs %q", ahead, log.String())
 			}
 		})

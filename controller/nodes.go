@@ -50,7 +50,7 @@ func (t *term) forget(ctx context.Context, actor string, node record.NodeKey, wr
 	}
 	for _, r := range t.runners.All() {
 		if err := t.runners.WriteOff(ctx, actor, node, r); err != nil {
-			return fmt.Errorf("write off what run %s has on node %s: %w", r.ID(), node.Node, err)
+			return fmt.Errorf("write off the actions of run %s on node %s: %w", r.ID(), node.Node, err)
 		}
 	}
 	about := written.About(record.AuditTarget{Cluster: node.Cluster, Node: node.Node})

@@ -77,14 +77,14 @@ func UseToken(ctx context.Context, s Store, term int64, id string, node record.N
 			return err
 		}
 		if !token.Enrols(node, at) {
-			return fmt.Errorf("it cannot be used: %w", ErrConflict)
+			return fmt.Errorf("the token cannot enrol this node: %w", ErrConflict)
 		}
 		a := Admission{Node: node}
 		if err := a.readIn(tx); err != nil {
 			return err
 		}
 		if a.distrusts(&token) {
-			return fmt.Errorf("it was made before the node was disabled: %w", ErrConflict)
+			return fmt.Errorf("the token was created before the node was disabled: %w", ErrConflict)
 		}
 		if err := a.enrol(tx, &token, at); err != nil {
 			return err

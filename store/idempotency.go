@@ -102,7 +102,7 @@ func (w Once[T]) replay(ctx context.Context) (value T, found bool, err error) {
 	}
 	value, err = w.Replay(ctx, done)
 	if err != nil {
-		return value, true, fmt.Errorf("repeat the answer to idempotency key %s: %w", w.Request.Key, err)
+		return value, true, fmt.Errorf("replay the response for idempotency key %s: %w", w.Request.Key, err)
 	}
 	return value, true, nil
 }

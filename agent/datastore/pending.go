@@ -82,7 +82,7 @@ func (f *pendingFile) load() (pendingWork, error) {
 		return pendingWork{}, fmt.Errorf("%s is damaged; check that no hand-over has left writes or failover paused, then remove the file", f.path)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return pendingWork{}, fmt.Errorf("read what is left to do from %s: %w", f.path, err)
+		return pendingWork{}, fmt.Errorf("read pending work from %s: %w", f.path, err)
 	}
 	f.cached = &stored
 	return stored, nil

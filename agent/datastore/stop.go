@@ -140,7 +140,7 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 			return nil
 		}
 		status, _ = w.server.check(ctx)
-		return errors.New("it is not well")
+		return errors.New("the node is unhealthy or unsafe to stop")
 	})
 	if err := cmp.Or(ctx.Err(), w.refusal(ctx, &status)); err != nil {
 		return status, err

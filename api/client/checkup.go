@@ -52,7 +52,7 @@ func (c *Client) Ready(ctx context.Context, server string) (ready Readiness, err
 	}
 	var health struct{ Name, Version string }
 	if err := decode(r, got, body, &health); err != nil {
-		return ready, fmt.Errorf("its answer is not one of a control plane: %w", err)
+		return ready, fmt.Errorf("the response is not from a control plane: %w", err)
 	}
 	ready.Name, ready.Version = health.Name, health.Version
 	return ready, nil

@@ -226,7 +226,7 @@ func (c *Client) call(ctx context.Context, r request, answer any) error {
 			return errorOf(got, body)
 		}
 		if err := decode(r, got, body, answer); err != nil {
-			return fmt.Errorf("the answer of %s (%s) is not one of a control plane: %w", server, got.Status, err)
+			return fmt.Errorf("the response of %s (%s) is not from a control plane: %w", server, got.Status, err)
 		}
 		return nil
 	})

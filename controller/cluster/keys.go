@@ -276,7 +276,7 @@ func (v *Inventory) refuse(update *membership.Update) {
 		if !refusal.Over && len(others) < maxRefused {
 			others = append(others, agent)
 			if !slices.Contains(before[known.Key()], agent) {
-				v.Log.Warn("two agents want to be one node: the registered one stays; stop the other one, or give it another node id",
+				v.Log.Warn("two agents claim the same node: the registered one stays; stop the other one, or give it another node id",
 					"cluster", known.ClusterID, "node", known.NodeID, "registered", record.AgentAddress(known.AgentURL), "machine", known.Machine, "machine_id", known.MachineID,
 					"refused", record.AgentAddress(agent.AgentURL), "refused_machine", agent.Machine, "refused_machine_id", agent.MachineID)
 			}

@@ -213,7 +213,7 @@ func TestANodeThatTheStoreRefusesIsSavedWithoutItsFacts(t *testing.T) {
 			t.Errorf("want only refused nodes saved without their facts; got %+v", n)
 		}
 	}
-	if writes > 50 || strings.Count(log.String(), "cannot be stored; its facts are dropped") != 2 {
+	if writes > 50 || strings.Count(log.String(), "cannot store a node's record; dropping its facts") != 2 {
 		t.Errorf("%d writes:\n%s", writes, log.String())
 	}
 }

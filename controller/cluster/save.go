@@ -98,7 +98,7 @@ func (v *Inventory) saveBatch(ctx context.Context, batch []record.Node) error {
 		return v.saveBatch(ctx, batch[half:])
 	}
 	bare := batch[0]
-	v.Log.Error("what is known of a node cannot be stored; its facts are dropped", "cluster", bare.ClusterID, "node", bare.NodeID, "error", err)
+	v.Log.Error("cannot store a node's record; dropping its facts", "cluster", bare.ClusterID, "node", bare.NodeID, "error", err)
 	bare.DropFacts("the facts of the node cannot be stored: " + err.Error())
 	if err := v.Store.SaveNodes(ctx, v.Term, []record.Node{bare}); !errors.Is(err, store.ErrNotStorable) {
 		return err
@@ -147,7 +147,7 @@ func (v *Inventory) Expire(ctx context.Context, capacity *Capacity) error {
 			err := v.Forget(ctx, key, nil, nil)
 			switch {
 			case err == nil, errors.Is(err, store.ErrNotFound):
-				v.Log.Info("forgot a node that had no key for too long", "cluster", key.Cluster, "node", key.Node)
+				v.Log.Info("forgot a node whose agent was unregistered for too long", "cluster", key.Cluster, "node", key.Node)
 			case ctx.Err() != nil:
 				return nil
 			case errors.Is(err, store.ErrStaleTerm):

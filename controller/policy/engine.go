@@ -92,7 +92,7 @@ func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.Run
 	spec = spec.WithParams(run.Params)
 	where, err := Where(spec, run.Where)
 	if err != nil {
-		return nil, fmt.Errorf("load the where of run %s: %w", run.ID, err)
+		return nil, fmt.Errorf("load the where expression of run %s: %w", run.ID, err)
 	}
 	l, err := ledger.Load(run, spec, nodes, known)
 	if err != nil {

@@ -231,7 +231,7 @@ func (r *Runner) stampIfFinished(ctx context.Context, run *record.Run) (bool, er
 		case ctx.Err() != nil:
 			return true, nil
 		case !errors.Is(err, store.ErrUnavailable):
-			return true, fmt.Errorf("stamp the records of run %s: %w", r.id, err)
+			return true, fmt.Errorf("set the finish time on the records of run %s: %w", r.id, err)
 		case !backoff.Wait(ctx):
 			return true, nil
 		}

@@ -36,7 +36,7 @@ func Load(certificateFile, keyFile string) (*Authority, error) {
 	own, ok := chain[0].PublicKey.(*ecdsa.PublicKey)
 	switch {
 	case !chain[0].IsCA:
-		return nil, fmt.Errorf("the first certificate of %s is not that of an authority", certificateFile)
+		return nil, fmt.Errorf("the first certificate of %s is not a CA certificate", certificateFile)
 	case !ok || !own.Equal(&key.PublicKey):
 		return nil, fmt.Errorf("%s is not the key of the first certificate of %s", keyFile, certificateFile)
 	}
@@ -50,7 +50,7 @@ func loadKey(path string) (*ecdsa.PrivateKey, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, fmt.Errorf("read %s: there is no key in PEM", path)
+		return nil, fmt.Errorf("read %s: no PEM key found", path)
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {

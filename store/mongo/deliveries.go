@@ -119,7 +119,7 @@ func (s *database) Deliveries(ctx context.Context, hook string, page store.Page)
 	list := "deliveries of " + hook
 	after, ok, err := store.ParseCursor(list, page.Cursor)
 	if err != nil {
-		return nil, "", fmt.Errorf("list what hooks have to be told: %w", err)
+		return nil, "", fmt.Errorf("list pending hook deliveries: %w", err)
 	}
 	where := bson.D{}
 	if hook != "" {
@@ -132,7 +132,7 @@ func (s *database) Deliveries(ctx context.Context, hook string, page store.Page)
 		return store.Position{List: list, Key: deliveryID(last.RunID, last.Hook)}
 	})
 	if err != nil {
-		return nil, "", fmt.Errorf("list what hooks have to be told: %w", err)
+		return nil, "", fmt.Errorf("list pending hook deliveries: %w", err)
 	}
 	return found, next, nil
 }

@@ -114,7 +114,7 @@ func (s *Store) watch(ctx context.Context) (opened bool, err error) {
 	// After a majority read, the session's operation time is the time of the last commit that the read could see.
 	err = s.events.FindOne(mongo.NewSessionContext(ctx, session), byID("")).Err()
 	if err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
-		return false, fmt.Errorf("find where to begin: %w", translate(err))
+		return false, fmt.Errorf("find the start time for the change stream: %w", translate(err))
 	}
 	begin := session.OperationTime()
 	stream, err := s.events.Watch(ctx, mongo.Pipeline{

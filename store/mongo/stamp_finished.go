@@ -35,7 +35,7 @@ func (s *Store) StampFinished(ctx context.Context, term int64, runID string) err
 	// A refusal means that the run has changed, so read it again.
 	err := s.writeOrExplain(ctx, func() error { return s.stamp(ctx, term, runID) }, func(context.Context) error { return nil })
 	if err != nil {
-		return fmt.Errorf("stamp run %s: %w", runID, err)
+		return fmt.Errorf("set the finish time of run %s: %w", runID, err)
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ func (s *database) stampRecords(ctx context.Context, stamps []runStamp) error {
 	}
 	for collection, models := range updates {
 		if _, err := collection.BulkWrite(ctx, models); err != nil {
-			return fmt.Errorf("stamp %s: %w", collection.Name(), err)
+			return fmt.Errorf("set the finish time in collection %s: %w", collection.Name(), err)
 		}
 	}
 	return nil

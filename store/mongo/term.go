@@ -125,6 +125,6 @@ func (s *database) killEarlier(ctx context.Context, sessions []sessionID) {
 	step, cancel := context.WithTimeout(ctx, beginTermTimeout)
 	defer cancel()
 	if err := s.killSessions(step, sessions); err != nil {
-		s.log.Warn("cannot kill the sessions of an earlier leader; what they left open may block this leader for a minute: let all replicas use the same MongoDB user, or grant it killAnySession", "error", err)
+		s.log.Warn("cannot kill the sessions of an earlier leader; their open transactions may block this leader for a minute: let all replicas use the same MongoDB user, or grant it killAnySession", "error", err)
 	}
 }

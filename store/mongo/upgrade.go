@@ -69,7 +69,7 @@ func (s *Store) convertFirstFormat(ctx context.Context, term int64) error {
 
 // takeStep applies one migration step.
 func (s *Store) takeStep(ctx context.Context, term int64, schema int, step store.Step) error {
-	s.log.Info("changing the records of the store", "schema", schema, "step", step.Name)
+	s.log.Info("migrating the store's records", "schema", schema, "step", step.Name)
 	for collection, change := range step.Changes {
 		if err := s.changeAll(ctx, term, s.db.Collection(collection), change); err != nil {
 			return fmt.Errorf("change collection %s for schema %d: %w", collection, schema, err)

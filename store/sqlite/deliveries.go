@@ -42,7 +42,7 @@ func (w *writer) commitDeliveries(committed []record.Delivery) error {
 			err = w.putDelivery(store.CommittedDelivery(stored, delivery))
 		}
 		if err != nil {
-			return fmt.Errorf("what hook %s has to be told: %w", delivery.Hook, err)
+			return fmt.Errorf("save the delivery to hook %s: %w", delivery.Hook, err)
 		}
 	}
 	return nil
@@ -99,7 +99,7 @@ func (s *Store) Deliveries(ctx context.Context, hook string, page store.Page) ([
 		where.and("hook = ?", hook)
 	}
 	var found []record.Delivery
-	err := s.read(ctx, "list what hooks have to be told", "SELECT doc FROM deliveries_data WHERE "+where.String()+" ORDER BY run_id, hook LIMIT ?",
+	err := s.read(ctx, "list pending hook deliveries", "SELECT doc FROM deliveries_data WHERE "+where.String()+" ORDER BY run_id, hook LIMIT ?",
 		append(where.args, limitOf(page)), appendJSON(&found))
 	found, next := trim(found, page, func(last record.Delivery) string { return formatCursor("deliveries "+hook, last.RunID, last.Hook) })
 	return found, next, err

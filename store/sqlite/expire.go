@@ -29,7 +29,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 // expire deletes all expired records, unless ctx ends first.
 func (s *Store) expire(ctx context.Context) error {
 	for more := true; more; {
-		err := s.write(ctx, "delete what has expired", func(w *writer) error {
+		err := s.write(ctx, "delete expired records", func(w *writer) error {
 			term, err := w.term()
 			if err != nil {
 				return err

@@ -112,7 +112,7 @@ func openOrCreate(path string) (*os.File, error) {
 		}
 	}
 	if err != nil && !errors.Is(err, os.ErrPermission) { // root in a container may lack the permission to chown
-		return nil, errors.Join(fmt.Errorf("give %s the owner of its directory: %w", path, err), created.Close())
+		return nil, errors.Join(fmt.Errorf("change the owner of %s to match its directory: %w", path, err), created.Close())
 	}
 	return created, nil
 }
@@ -127,7 +127,7 @@ func (f *file) checkInPlace() error {
 	case err != nil:
 		return fmt.Errorf("find %s: %w: %w", f.path, store.ErrUnavailable, err)
 	case !os.SameFile(found, f.identity):
-		return fmt.Errorf("%s was replaced while it was in use: stop this replica, see that the right file is there, and start it: %w",
+		return fmt.Errorf("%s was replaced while it was in use: stop this replica, check that the right file is there, and start it: %w",
 			f.path, store.ErrUnusable)
 	}
 	return nil

@@ -62,7 +62,7 @@ func (st *stamping) once(ctx context.Context) (done bool, err error) {
 
 // step calls do() with the stored run, inside a transaction. It fails if the run is unfinished or a later term has claimed it.
 func (st *stamping) step(ctx context.Context, do func(w *writer, run record.Run) error) error {
-	return st.store.write(ctx, "stamp run "+st.runID, func(w *writer) error {
+	return st.store.write(ctx, "set the finish time of run "+st.runID, func(w *writer) error {
 		run, err := w.head(st.runID)
 		switch {
 		case err != nil:

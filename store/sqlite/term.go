@@ -23,7 +23,7 @@ func (s *Store) Init(ctx context.Context) error {
 	}
 	if err == nil {
 		if err := markUsed(s.path); err != nil { // the store works without the marker file, and the next Init retries
-			s.log.Warn("cannot note that the store is in use, so its loss may go unnoticed", "error", err)
+			s.log.Warn("cannot record that the store is in use, so its loss may go unnoticed", "error", err)
 		}
 	}
 	return s.wrap("set up the store", err)

@@ -34,7 +34,7 @@ func (s *Store) Upgrade(ctx context.Context, term int64, schema int) (record.Ter
 			steps = append(steps, w.settings.StepTo(upgraded.Schema))
 		}
 		for _, step := range steps {
-			s.log.Info("changing the records of the store", "schema", upgraded.Schema, "step", step.Name)
+			s.log.Info("migrating the store's records", "schema", upgraded.Schema, "step", step.Name)
 			for collection, change := range step.Changes {
 				if err := w.changeAll(ctx, collection, change); err != nil {
 					return fmt.Errorf("%s: %w", collection, err)

@@ -60,7 +60,7 @@ func tokenIn(data string) (record.Token, error) {
 		err = os.WriteFile(file, text, 0o600)
 	}
 	if err != nil {
-		return record.Token{}, fmt.Errorf("keep the token: %w", err)
+		return record.Token{}, fmt.Errorf("save the token: %w", err)
 	}
 	token := record.Token{Name: name, Kind: record.TokenAPI, Hash: access.HashToken(strings.TrimSpace(string(text))), CreatedTS: record.Now()}
 	token.ID, token.ExpireTS = access.TokenID(token.Hash), token.CreatedTS.Add(life)

@@ -23,11 +23,11 @@ func storeExamples(ctx context.Context, plane *client.Client, data string) error
 	}
 	stored, err := plane.Playbooks(ctx)
 	if err != nil {
-		return fmt.Errorf("see whether there are playbooks: %w", err)
+		return fmt.Errorf("check for existing playbooks: %w", err)
 	}
 	written, err := plane.Audit(ctx, client.AuditFilter{Limit: 1})
 	if err != nil {
-		return fmt.Errorf("see whether anything was written: %w", err)
+		return fmt.Errorf("check for existing audit entries: %w", err)
 	}
 	if len(stored)+len(written) == 0 {
 		files, err := exampleFiles()
@@ -39,7 +39,7 @@ func storeExamples(ctx context.Context, plane *client.Client, data string) error
 		}
 	}
 	if err := os.WriteFile(done, nil, 0o600); err != nil {
-		return fmt.Errorf("note that the example playbooks are stored: %w", err)
+		return fmt.Errorf("record that the example playbooks are stored: %w", err)
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func storeLabels(ctx context.Context, plane *client.Client, data string) error {
 		return fmt.Errorf("store the labels of the simulated clusters: %w", err)
 	}
 	if err := os.WriteFile(done, nil, 0o600); err != nil {
-		return fmt.Errorf("note that the labels of the simulated clusters are stored: %w", err)
+		return fmt.Errorf("record that the labels of the simulated clusters are stored: %w", err)
 	}
 	return nil
 }

@@ -27,17 +27,17 @@ func (o *ownStore) alone(token record.Token, data string) *replica.Alone {
 func (o *ownStore) accept(term record.Term) error {
 	switch {
 	case term.CreatedBy != record.CreatedByDev && !(o.unmarked && term.CreatedBy == ""):
-		return fmt.Errorf("it was not created by replicore dev (installation %s, term %d), and belongs to replicas that lead it: "+
+		return fmt.Errorf("it was not created by replicore dev (installation %s, term %d), and belongs to other replicas: "+
 			"name a file that does not exist yet, or a MongoDB without the database %s", term.Installation, term.Term, database)
 	case o.installation == term.Installation:
 		return nil
 	}
 	unlock, err := lockFile(filepath.Join(os.TempDir(), "replicore-dev-"+filepath.Base(term.Installation)+".lock"))
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return fmt.Errorf("another replicore dev uses it: end that one, or name another store (%w)", err)
+		return fmt.Errorf("another replicore dev uses it: stop that process, or name another store (%w)", err)
 	}
 	if err != nil {
-		return fmt.Errorf("take it for this process: %w", err)
+		return fmt.Errorf("lock the store for this process: %w", err)
 	}
 	o.release()
 	o.installation, o.unlock = term.Installation, unlock

@@ -32,7 +32,7 @@ func (n *Node) checkAddress(ctx context.Context) {
 		}
 		changed := n.setWarning(&n.urlWarning, warning)
 		if changed && err != nil {
-			n.config.Log.Warn("the agent does not reach itself at api.advertise: where the control plane does not either, no action reaches the "+
+			n.config.Log.Warn("the agent does not reach itself at api.advertise: if the control plane cannot reach that address either, no action reaches the "+
 				"node; correct api.advertise, unless only this machine cannot reach it there", "url", n.config.URL, "error", err)
 		} else if err == nil {
 			n.config.Log.Info("the agent reaches itself at api.advertise", "url", n.config.URL)

@@ -13,7 +13,7 @@ import (
 var (
 	errNotAccepted = errors.New("the primary store cannot be taken")
 	// errNotAlone means that another process has become leader on a store that this replica must use exclusively.
-	errNotAlone = errors.New("another process has begun to lead with the primary store: end it, or give one of the two another store")
+	errNotAlone = errors.New("another process has become leader on the same primary store: stop that process, or give each process its own store")
 )
 
 // laterTermEvery is how often a replica with Config.Alone checks for a later term.

@@ -88,7 +88,7 @@ func OpenStore(c config.Core, options store.Config, credentials *transport.Crede
 // Connect returns a client of the configured etcd. It calls onError, which may be nil, for every call that fails.
 func Connect(c config.Etcd, credentials *transport.Credentials, onError func(method, code string)) (*clientv3.Client, error) {
 	if len(c.Endpoints) == 0 {
-		return nil, errors.New("the configuration has no etcd.endpoints: the replica embeds its etcd, which needs no care")
+		return nil, errors.New("the configuration has no etcd.endpoints: the replica embeds its etcd, which needs no maintenance")
 	}
 	password, err := c.Password()
 	if err != nil {

@@ -21,7 +21,7 @@ func (r *Replica) openHooks() (*notify.Hooks, error) {
 	}
 	hooks, err := notify.New(config)
 	if err != nil {
-		return nil, fmt.Errorf("use the hooks of notify: %w", err)
+		return nil, fmt.Errorf("set up the notification hooks: %w", err)
 	}
 	return hooks, nil
 }

@@ -99,7 +99,7 @@ func (r *Replica) checkInstallation(ctx context.Context) error {
 	}
 	err = otherInstallation(r.config.Etcd.Prefix, bound, term.Installation)
 	if !r.elsewhere.Swap(true) {
-		r.log.Error("this replica does not belong to its installation: it cannot lead, and reads from it are those of another store", "error", err)
+		r.log.Error("this replica does not belong to its installation: it cannot lead, and it serves reads from a different store", "error", err)
 	}
 	return err
 }

@@ -512,7 +512,7 @@ func notAlone(t *testing.T, i *installation) {
 	if _, err := memory.BeginTerm(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-r.done; err == nil || !strings.Contains(err.Error(), "another process has begun to lead") {
+	if err := <-r.done; err == nil || !strings.Contains(err.Error(), "another process has become leader") {
 		t.Errorf("it ended with %v", err)
 	}
 	r.done <- nil

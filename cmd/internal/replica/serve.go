@@ -116,7 +116,7 @@ func (r *Replica) reportNoToken(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	if known, err := store.Access(ctx, r.store); err == nil && len(known.Tokens) == 0 {
-		r.log.Warn("nobody can log in: there is no token; to make one for the first administrator, run replicore init again if it has made this installation, or else: replicore auth bootstrap --config FILE")
+		r.log.Warn("nobody can log in: there is no token; to make one for the first administrator, run replicore init again if that command created this installation, or else: replicore auth bootstrap --config FILE")
 	}
 }
 

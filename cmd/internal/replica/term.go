@@ -85,6 +85,6 @@ func (r *Replica) raiseTerm(ctx context.Context, higher *controller.HigherTermEr
 	ctx, cancel := context.WithTimeout(ctx, beginAttemptTimeout)
 	defer cancel()
 	if _, err := r.store.BeginTerm(ctx, higher.Term); err != nil && ctx.Err() == nil {
-		r.log.Warn("cannot raise the store's term above the one that an agent knows", "term", higher.Term, "error", err)
+		r.log.Warn("cannot raise the store's term above the term that an agent reported", "term", higher.Term, "error", err)
 	}
 }

@@ -311,7 +311,7 @@ func (m *Manager) ReleaseOrphans(ctx context.Context, open []record.Run) error {
 		}
 	}
 	if err := m.Keep(ctx, orphans, false); err != nil && ctx.Err() == nil && !errors.Is(err, run.ErrClosed) {
-		m.Log.Warn("runs of a campaign that is gone cannot be made to expire", "error", err)
+		m.Log.Warn("cannot enable expiry for runs whose campaign no longer exists", "error", err)
 	}
 	return nil
 }

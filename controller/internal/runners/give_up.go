@@ -68,7 +68,7 @@ func (p *Pool) leave(ctx context.Context, id string, err error) {
 	p.mu.Lock()
 	p.left[id] = &record.RejectedError{Code: record.CodeNotStorable, Data: record.Document{"run": id, "error": err.Error()}}
 	p.mu.Unlock()
-	p.config.Log.Error("a run can neither be advanced nor ended; this leader leaves it alone, and others of its cluster may wait for it: "+
+	p.config.Log.Error("a run can neither be advanced nor ended; this leader skips it, and other runs on its cluster may wait for it: "+
 		"see \"a run that cannot be stored\" in docs/troubleshooting.md", "run", id, "error", err)
 	p.recordLeft(ctx, id, record.CodeNotStorable, err)
 }
@@ -138,7 +138,7 @@ func (p *Pool) leaveUnknown(ctx context.Context, id string) (bool, error) {
 	p.mu.Lock()
 	p.left[id] = rejected
 	p.mu.Unlock()
-	p.config.Log.Error("this version does not know all that a run needs, and leaves it alone; upgrade this replica, or let another lead",
+	p.config.Log.Error("skipping a run that needs features this version lacks; upgrade this replica, or let another replica lead",
 		"run", id, "cluster", run.Cluster, "error", unknown)
 	if w := run.Waiting; w == nil || w.For != record.WaitLeader || w.Data["code"] != record.CodeUnknownFeature { // skip the write if an earlier leader has already recorded this reason
 		p.recordLeft(ctx, id, record.CodeUnknownFeature, unknown)
@@ -153,6 +153,6 @@ func (p *Pool) recordLeft(ctx context.Context, id, code string, reason error) {
 		"code": code, "error": record.CleanText(reason.Error(), record.MaxReason)}}
 	err := store.RetryUnavailable(ctx, func() error { return p.shared.Store.SetWaiting(ctx, p.shared.Term.Term, id, wait) })
 	if err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrNotFound) {
-		p.config.Log.Warn("cannot record in a run that this leader leaves it alone", "run", id, "error", err)
+		p.config.Log.Warn("cannot record that this leader is skipping a run", "run", id, "error", err)
 	}
 }

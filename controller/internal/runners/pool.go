@@ -130,7 +130,7 @@ func (p *Pool) supervise(ctx context.Context, r *run.Runner) error {
 			p.leave(ctx, r.ID(), err)
 			return nil
 		default:
-			p.config.Log.Warn("the last commit of a run is refused, or it is in doubt whether it is stored; claiming and reading the run again",
+			p.config.Log.Warn("the last commit of a run was refused or may not have been stored; claiming and reading the run again",
 				"run", r.ID(), "error", err)
 		}
 		if !backoff.Wait(ctx) {

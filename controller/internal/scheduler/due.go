@@ -55,7 +55,7 @@ func (s *Scheduler) decide(ctx context.Context, schedule *record.Schedule, at ti
 		case ctx.Err() != nil || errors.Is(err, store.ErrStaleTerm):
 			return nil, "", err
 		case !errors.Is(err, store.ErrUnavailable):
-			s.Log.Warn("cannot decide about a due time of a schedule; trying again", "schedule", schedule.Name, "due", at, "error", err)
+			s.Log.Warn("cannot process a schedule's due time; trying again", "schedule", schedule.Name, "due", at, "error", err)
 			return nil, "", nil
 		}
 		if !backoff.Wait(ctx) {

@@ -90,9 +90,9 @@ func (s *Scheduler) saveSent(ctx context.Context, schedule record.Schedule, sent
 			s.update(schedule)
 			return nil
 		case errors.Is(err, store.ErrNotFound), errors.Is(err, store.ErrStaleTerm), ctx.Err() != nil:
-			return fmt.Errorf("save what hooks were told of: %w", err)
+			return fmt.Errorf("save the schedule's notification state: %w", err)
 		case !errors.Is(err, store.ErrConflict):
-			s.Log.Error("it cannot be stored that hooks were told of a schedule", "schedule", schedule.Name, "error", err)
+			s.Log.Error("cannot save the notification state of a schedule", "schedule", schedule.Name, "error", err)
 			s.update(schedule)
 			return nil
 		}

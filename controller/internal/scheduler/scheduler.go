@@ -99,7 +99,7 @@ func (s *Scheduler) Set(all []record.Schedule) {
 func (s *Scheduler) Put(schedule record.Schedule) {
 	times, err := playbook.TimesOf(&schedule.Spec)
 	if err != nil {
-		s.Log.Error("a schedule cannot be read; this leader leaves it alone", "schedule", schedule.Name, "error", err)
+		s.Log.Error("a schedule cannot be read; this leader skips it", "schedule", schedule.Name, "error", err)
 		s.Remove(schedule.Name)
 		return
 	}
@@ -279,7 +279,7 @@ func (s *Scheduler) expire(ctx context.Context, entry *scheduled) error {
 	case errors.Is(err, store.ErrStaleTerm):
 		return fmt.Errorf("delete schedule %s: %w", schedule.Name, err)
 	case ctx.Err() == nil && !errors.Is(err, store.ErrNotFound):
-		s.Log.Warn("a schedule that is over cannot be deleted; trying again", "schedule", schedule.Name, "error", err)
+		s.Log.Warn("cannot delete a schedule that has ended; trying again", "schedule", schedule.Name, "error", err)
 	}
 	return nil
 }
@@ -393,7 +393,7 @@ func (s *Scheduler) save(ctx context.Context, decided record.Schedule, due []tim
 		case errors.Is(err, store.ErrStaleTerm), ctx.Err() != nil:
 			return fmt.Errorf("save schedule %s: %w", decided.Name, err)
 		case !errors.Is(err, store.ErrConflict):
-			s.Log.Error("what became of the due times of a schedule cannot be stored", "schedule", decided.Name, "error", err)
+			s.Log.Error("cannot store the outcomes of a schedule's due times", "schedule", decided.Name, "error", err)
 			s.update(next)
 			return nil
 		}

@@ -92,7 +92,7 @@ func (s *Starter) nodesLeft(ctx context.Context, old *record.Run, revision int64
 	nodes, _, err := s.store.RunNodes(ctx, old.ID, nil, store.Page{})
 	taken, unlisted := s.takenSince(ctx, old, revision)
 	if err = cmp.Or(err, unlisted); err != nil {
-		return nil, nil, fmt.Errorf("find what run %s has left: %w", old.ID, err)
+		return nil, nil, fmt.Errorf("find the remaining nodes of run %s: %w", old.ID, err)
 	}
 	present := map[string]bool{} // has an entry for each enabled node
 	for _, n := range s.fleet.Inventory.EnabledNodes(old.Cluster) {
