@@ -12,7 +12,7 @@ import (
 // Approval makes a run or a stage wait until a person approves or confirms it.
 type Approval struct {
 	Message   *Message      // nil if there is no message
-	Timeout   time.Duration // 0: no limit
+	Timeout   time.Duration // 0 means no limit
 	OnTimeout ApprovalTimeout
 	// Confirmation is true if the playbook uses the key "confirmation". Anyone who may control the run can then answer, including
 	// its requester.

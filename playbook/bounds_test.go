@@ -122,7 +122,7 @@ func TestNoExpressionTakesMuchMemory(t *testing.T) {
 		_, err = condition.Bool(vars)
 		runtime.ReadMemStats(&after)
 		made := (after.TotalAlloc - before.TotalAlloc) >> 20
-		if made > 1280 { // total allocation; -race adds about 50%
+		if made > 1280 { // the limit is in MiB, and allows for about 50% more allocation under -race
 			t.Errorf("%.80s: allocated %d MiB", text, made)
 		}
 		var message string

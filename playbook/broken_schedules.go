@@ -24,7 +24,7 @@ func (s *Spec) Misfits(schedule *record.ScheduleSpec) record.Problems {
 func (p *Playbook) BrokenSchedules(schedules []record.Schedule, before func() (*Spec, int64)) record.Problems {
 	type cause struct {
 		problem string
-		fitted  bool // the schedule fits the previous revision
+		fitted  bool // true if the schedule fits the previous revision
 	}
 	broken := map[cause][]string{}
 	var fitted *Spec

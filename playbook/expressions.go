@@ -64,7 +64,8 @@ func newScope(params []Param, stages []expr.Stage) *expr.Scope {
 // useScope sets what the expressions of the current document can refer to. Call it after advise().
 func (w *walk) useScope(scope *expr.Scope) {
 	w.exprs = &expr.Reader{Scope: scope, YAML: w.Reader, Newer: w.Reader}
-	if w.stored { // a stored document must still load, so newer checks only warn
+	// A stored document must still load, so the checks that later versions added produce only warnings.
+	if w.stored {
 		w.exprs.Newer = w.advice
 	}
 }

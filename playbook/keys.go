@@ -26,14 +26,14 @@ const (
 	kindCluster  = "Cluster"
 	kindCampaign = "Campaign"
 
-	maxLine        = 256  // characters in a name or a similar short value
-	maxDescription = 4096 // characters
+	maxLine        = 256  // maximum number of characters in a name or a similar short value
+	maxDescription = 4096 // maximum number of characters in a description
 	maxName        = 63
 	maxParams      = 100
 	maxStages      = 100
-	maxSteps       = 100 // per stage
-	maxBatch       = 100 // entries of a batch list
-	maxParts       = 20  // per check
+	maxSteps       = 100 // maximum number of steps per stage
+	maxBatch       = 100 // maximum number of entries in a list of batch sizes
+	maxParts       = 20  // maximum number of parts per check
 	maxAttempts    = 100
 	maxCount       = 1_000_000 // more nodes than any cluster has, but small enough that Amount.Of cannot overflow
 

@@ -10,7 +10,7 @@ import (
 const (
 	maxRevision  = 1 << 31
 	maxClusterID = 253
-	maxPatterns  = 100 // cluster patterns per freeze
+	maxPatterns  = 100 // maximum number of cluster patterns per freeze
 	maxWindows   = 20
 )
 

@@ -10,12 +10,12 @@ import (
 
 // The protections that a playbook with earlier defaults may lack. The codes are stable.
 const (
-	LacksLimit    = "lacks_limit"    // batches open no matter how many nodes are down
+	LacksLimit    = "lacks_limit"    // a batch starts regardless of how many nodes are down
 	LacksCopies   = "lacks_copies"   // a batch may take every healthy copy of a shard
 	LacksLasting  = "lacks_lasting"  // a node that has passed its health check may be down when the run ends
 	LacksRecovery = "lacks_recovery" // a node that was not HEALTHY before its batch does not have to recover
 	LacksSettle   = "lacks_settle"   // a node passes after a single healthy status check
-	LacksEnd      = "lacks_end"      // a guard that is not true in time pauses the run, instead of failing it
+	LacksEnd      = "lacks_end"      // if a guard times out, the run pauses instead of failing
 	LacksNodes    = "lacks_nodes"    // a node whose facts change during the run may be missed by all stages
 )
 
@@ -47,7 +47,8 @@ func (p *Playbook) KeepDefaults(replaced record.Document) error {
 	if err != nil {
 		return err
 	}
-	spec.warnings = p.Spec.warnings // unlike the warnings from Load, these have line numbers
+	// Keep the original warnings. Unlike the warnings from Load, they have line numbers.
+	spec.warnings = p.Spec.warnings
 	p.Spec = spec
 	return nil
 }

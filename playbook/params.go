@@ -284,7 +284,8 @@ func (p Param) read(text string) (any, error) {
 // readValue reads one YAML or JSON value. Pass untyped=true if the nested values have no declared types.
 func readValue(text string, untyped bool) (any, error) {
 	reader, roots := yamltree.Parse("", []byte(text), record.MaxPlaybookText)
-	reader.Newer = reader.Fresh() // skip the checks that later versions added, because the text may be a stored value; CheckGiven runs them on new input
+	// The text may be a stored value, so skip the checks that later versions added. CheckGiven applies them to new input.
+	reader.Newer = reader.Fresh()
 	if len(roots) == 1 && untyped {
 		reader.CheckUntyped(roots[0])
 	}

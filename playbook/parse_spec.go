@@ -20,7 +20,7 @@ func (w *walk) playbook(root yamltree.Value) (p *Playbook, name yamltree.Value) 
 	}
 	w.constant(o, "apiVersion")
 	if !w.kind(o) {
-		return p, name // not a playbook at all: its keys are not checked
+		return p, name // the document is not a playbook, so its keys are not checked
 	}
 	if v := o.Get("metadata"); v.Given() {
 		name = w.metadata(v, p)
@@ -67,7 +67,8 @@ func (w *walk) spec(v yamltree.Value) *Spec {
 	defer o.End()
 	w.advise()
 	w.lacks = map[string][]int{}
-	if w.stored { // a stored document must still load, so newer checks only warn
+	// A stored document must still load, so the checks that later versions added produce only warnings.
+	if w.stored {
 		w.Newer = w.advice
 	}
 	spec.Defaults = o.Int("defaults")

@@ -41,7 +41,7 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 	if s.Health == nil && o.Given("min_healthy_copies") {
 		w.Add(o.Key("min_healthy_copies"), yamltree.CodeBadValue, "requires a health check, but the stage has health: none, which says that its steps take no copy out of service")
 	}
-	names = map[string]int{} // from here on, the names of the steps
+	names = map[string]int{} // from here on, the map contains step names
 	steps := func(key string) (steps []Step) {
 		o.List(key, func(_ int, v yamltree.Value) {
 			steps = append(steps, w.step(v, index, names, s.Health))

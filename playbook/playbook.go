@@ -27,7 +27,7 @@ type Playbook struct {
 	// Text is the document as written, including comments. It is empty if that text is not valid without the rest of the file.
 	Text string
 
-	namesDefaults bool // the text sets spec.defaults
+	namesDefaults bool // true if the text sets spec.defaults
 }
 
 // Spec is what a playbook does.
@@ -55,15 +55,15 @@ type Spec struct {
 type MembershipPolicy struct {
 	Added   AddedPolicy
 	Removed RemovedPolicy
-	Grace   time.Duration // how long a node may be gone before it counts as removed; 0: not given
+	Grace   time.Duration // how long a node may be gone before it counts as removed; 0 if not set
 }
 
 // Stage is a set of nodes that go through Steps in batches.
 type Stage struct {
 	Name           string
-	Targets        *Expr   // a condition for each node; nil: all nodes
-	OrderBy        *Expr   // a value for each node, ordered by Compare; nil: by node id
-	Groups         *Groups // nil: all nodes of the stage are one group
+	Targets        *Expr   // a condition that selects the nodes; nil selects all nodes
+	OrderBy        *Expr   // the sort key of each node (see Compare); if nil, nodes are sorted by ID
+	Groups         *Groups // if nil, all nodes of the stage form one group
 	Guard          *Guard  // nil if the stage has no guard
 	Pick           *Pick   // nil if the stage takes all its targets
 	AllowEmpty     bool
@@ -74,14 +74,14 @@ type Stage struct {
 	MinHealthyCopies int
 	Approval         *Approval     // nil if the stage needs no approval
 	Steps            []Step        // at least one
-	Health           *Health       // nil: no check
-	BatchPause       time.Duration // between two batches
+	Health           *Health       // nil if the stage has no health check
+	BatchPause       time.Duration // the pause between two batches
 	OnFailure        OnFailure
 	Rollback         []Step
-	Always           bool      // the stage runs at the end of the run, regardless of the outcome
+	Always           bool      // true if the stage runs at the end of the run, regardless of the outcome
 	Run              *ChildRun // only in a campaign, instead of Steps
 
-	paces []pace // see Spec.WithParams
+	paces []pace // the stage's references to params; see Spec.WithParams
 }
 
 // OnlySleeps reports whether all steps of the stage are sleeps.
@@ -113,7 +113,7 @@ type Step struct {
 	OnUnknown OnUnknown
 	WaitFor   *WaitFor      // nil if the step does not wait
 	Sleep     time.Duration // if not 0, the step has neither Action nor WaitFor
-	Always    bool          // the step runs even if an earlier step failed
+	Always    bool          // true if the step runs even if an earlier step failed
 	LostAfter time.Duration // how long to wait for an unresponsive agent; 0 means the default
 }
 

@@ -14,9 +14,9 @@ import (
 type walk struct {
 	*yamltree.Reader
 	exprs    *expr.Reader // compiles the expressions of the current document
-	rollback bool         // one of the stages read so far has rollback steps
-	stored   bool         // the document was applied before
-	version  int          // the current document's version of the defaults
+	rollback bool         // true if one of the stages read so far has rollback steps
+	stored   bool         // true if the document was applied before
+	version  int          // the version of the defaults that the current document uses
 
 	params []Param // the current playbook's params
 	paces  []pace  // the current stage's references to params

@@ -77,7 +77,8 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 // datastoreBesideAgent opens the configured datastore for a command such as "check", which runs outside the agent's service.
 // It returns nil if no datastore is configured. The caller closes the datastore.
 func datastoreBesideAgent(c config.Agent) (*datastore.Datastore, error) {
-	if os.Getenv("CREDENTIALS_DIRECTORY") == "" { // outside the unit, root can read the running agent's credentials
+	// systemd sets this variable only inside the service. Fall back to the running agent's credentials, which root can read.
+	if os.Getenv("CREDENTIALS_DIRECTORY") == "" {
 		_ = os.Setenv("CREDENTIALS_DIRECTORY", "/run/credentials/repliagent.service")
 	}
 	_, store, err := agentConfig(c, nil, hclog.NewNullLogger())

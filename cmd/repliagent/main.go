@@ -123,7 +123,7 @@ func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan 
 	configured.OnStart = func(action wire.Action) { systemd.SetStatus("running action " + action.Kind) }
 	configured.OnEnd = func() { systemd.SetStatus("idle") }
 	configured.OnEnd()
-	var listener net.Listener // nil: the agent has no port
+	var listener net.Listener // nil if the agent has no port
 	address, url := c.API.Listen, wire.NoPort
 	if address != config.ListenNone {
 		if listener, err = net.Listen("tcp", address); err != nil {
@@ -159,7 +159,8 @@ func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan 
 	work.Go(func() error { return n.Run(ctx) })
 	work.Go(func() error { return reaper.Run(ctx) })
 	r := &reloader{load: load, started: c, node: n, store: store, reaper: reaper, log: log}
-	go config.Reload(ctx, hangups, log, r.reload, func() { own.peers.Reload(); own.etcd.Reload() }) // not awaited, so a hung disk cannot delay shutdown
+	// Nothing waits for this goroutine, so a hung disk cannot delay the shutdown.
+	go config.Reload(ctx, hangups, log, r.reload, func() { own.peers.Reload(); own.etcd.Reload() })
 	for _, one := range []*transport.Credentials{own.peers, own.etcd} {
 		work.Go(func() error {
 			one.Watch(ctx)

@@ -123,7 +123,8 @@ func TestRunWithLimitsAsksEachAgentOnceForEachBatch(t *testing.T) {
 	if l == nil || l.PlainMS <= 0 || l.LimitsMS <= l.PlainMS || l.AskingMS <= 0 {
 		t.Fatalf("want times for all three, and limits slower than none; got %s", out)
 	}
-	if l.Asked < 61 || l.Asked >= 2*61 { // once for each of 60 batches and once for the groups, plus repeats on a busy machine
+	// Expect one request for each of the 60 batches, and one to form the groups. A busy machine may repeat some requests.
+	if l.Asked < 61 || l.Asked >= 2*61 {
 		t.Errorf("each agent was asked %v times", l.Asked)
 	}
 }

@@ -134,7 +134,8 @@ the key on the node, and the key stays there.`,
 			if err != nil {
 				return err
 			}
-			if len(hosts) == 0 && !node { // an agent needs no host, because replicas verify its node name
+			// An agent's certificate needs no host name, because replicas verify the node name instead.
+			if len(hosts) == 0 && !node {
 				return errors.New("--host is missing\n  Give each name or address that clients use to reach the replica")
 			}
 			subject := ca.Subject{Path: peer.URI().Path, Hosts: hosts}

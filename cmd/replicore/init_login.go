@@ -82,7 +82,8 @@ func (i *initialiser) addContext(ctx context.Context, core *config.Core, s store
 	if err != nil {
 		return err
 	}
-	roots, err := filepath.Abs(filepath.Join(filepath.Dir(path), name+".crt")) // a copy, because only root can read /etc/replicante
+	// The user gets a copy of the root certificate, because only root can read /etc/replicante.
+	roots, err := filepath.Abs(filepath.Join(filepath.Dir(path), name+".crt"))
 	if err != nil {
 		return err
 	}

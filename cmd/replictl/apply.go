@@ -84,7 +84,8 @@ func (f *applyFlags) read(t *tool, args []string) (none *files.Set, _ error) {
 	if f.prune != (len(f.labels) > 0) {
 		return none, exit.Usagef("--prune and --label must be used together; give both, as in --prune --label repo=dba")
 	}
-	f.from.Recursive = f.from.Recursive || f.prune // otherwise a document whose file has moved into a subfolder would be pruned
+	// --prune implies -R. Otherwise, moving a file into a subfolder would delete the file's documents from the server.
+	f.from.Recursive = f.from.Recursive || f.prune
 	return files.Read(t.Console, f.from, args)
 }
 
@@ -176,7 +177,8 @@ func (t *tool) validateFiles(ctx context.Context, found []client.File, offline b
 	}
 	items, err := c.Validate(ctx, found)
 	var answer *client.Error
-	if errors.As(err, &answer) { // the API's message is worded for apply, but validate never stores anything
+	// Remove the part of the message that makes sense only for "replictl apply". Validation never stores anything.
+	if errors.As(err, &answer) {
 		answer.Message = strings.TrimSuffix(answer.Message, "; nothing was stored")
 	}
 	return items, err

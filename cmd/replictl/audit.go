@@ -23,7 +23,7 @@ func (t *tool) audit() *cobra.Command {
 			if err := setPeriod(&period, since, "", now); err != nil {
 				return err
 			}
-			if !period.Since.Equal(now) { // --since 0 lists all
+			if !period.Since.Equal(now) { // with --since 0, there is no time limit
 				filter.Since = period.Since
 			}
 			c, err := t.conn.Client()
@@ -35,7 +35,8 @@ func (t *tool) audit() *cobra.Command {
 					return err
 				}
 			}
-			if cmd.Flags().Changed("cluster") { // ignore the context's cluster: most denied requests name no cluster, and would be hidden
+			// Filter only by an explicit --cluster. Most denied requests have no cluster, so the context's cluster would hide them.
+			if cmd.Flags().Changed("cluster") {
 				filter.Cluster = t.settings.Cluster
 			}
 			limit := t.limitOf(cmd, filter.Limit)

@@ -79,7 +79,8 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 
 	d.ok("auth", "bind", "admin", "--token", "team", "--clusters", "demo")
 	t.Setenv("RCTL_TOKEN", d.ok("auth", "token", "create", "team"))
-	d.fails(exit.Error, "--cluster", "auth", "can-i", "start") // unlike run start, can-i does not default to the only cluster
+	// Unlike "run start", "auth can-i" needs --cluster even if there is only one cluster.
+	d.fails(exit.Error, "--cluster", "auth", "can-i", "start")
 	t.Setenv("RCTL_CLUSTER", "demo")
 	if can, does := d.run("auth", "can-i", "audit"), d.run("audit"); can.code != does.code {
 		t.Errorf("can-i audit: %+v; audit: %+v", can, does)

@@ -22,7 +22,7 @@ import (
 // the result of get.
 type kind[Item, Document any] struct {
 	name  string        // such as freeze
-	names lookup.Source // for completion
+	names lookup.Source // provides the names for shell completion
 
 	listHelp string
 	list     func(*client.Client, context.Context) ([]Item, error)

@@ -127,7 +127,7 @@ func (t *tool) logout() *cobra.Command {
 			if kept.Token == "" {
 				return fmt.Errorf("nobody is logged in: the context has no token")
 			}
-			t.settings.Token = kept.Token // not the token in RCTL_TOKEN
+			t.settings.Token = kept.Token // use the context's token, even if RCTL_TOKEN is set
 			c, err := t.conn.Client()
 			if err != nil {
 				return err

@@ -148,7 +148,8 @@ func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Pl
 		}
 		t.NoteLines(start.OfCampaign(&plan))
 	} else {
-		if err == nil { // otherwise the start request reports the error or the warnings
+		// If planning failed, print nothing here. The request that starts the run will report the error or the warnings.
+		if err == nil {
 			t.Warn(plan.Warnings)
 		}
 		nodes, err := c.Nodes(ctx, start.Cluster)

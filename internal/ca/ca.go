@@ -32,7 +32,7 @@ const (
 
 // Authority issues certificates.
 type Authority struct {
-	chain []*x509.Certificate // its own certificate first, the root last
+	chain []*x509.Certificate // starts with the authority's own certificate, and ends with the root
 	key   *ecdsa.PrivateKey
 }
 

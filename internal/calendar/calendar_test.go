@@ -93,7 +93,8 @@ func TestTimeZonesAreThoseOfTheProgram(t *testing.T) {
 		if err := os.WriteFile(dir+"/Europe/Rome", []byte(utcPlus9), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		again := exec.Command(os.Args[0], "-test.run=^TestTimeZonesAreThoseOfTheProgram$") // Go reads the variable once
+		// The test needs a new process, because Go reads the environment variable only once.
+		again := exec.Command(os.Args[0], "-test.run=^TestTimeZonesAreThoseOfTheProgram$")
 		again.Env = append(os.Environ(), "ZONEINFO="+dir)
 		if out, err := again.CombinedOutput(); err != nil {
 			t.Errorf("%v: %s", err, out)

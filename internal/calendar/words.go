@@ -37,7 +37,7 @@ func (c *Cron) daysInWords() string {
 	if set := members(c.spec.Month, 1, 12); len(set) < 12 {
 		months = and(ranges(set, func(month int) string { return time.Month(month).String() }))
 	}
-	var weekdays []int // from Monday on, so that Friday to Sunday is a range
+	var weekdays []int // starts with Monday, so that Friday to Sunday is one range
 	for day := 1; day <= 7; day++ {
 		if c.spec.Dow&(1<<(day%7)) != 0 {
 			weekdays = append(weekdays, day)

@@ -35,11 +35,11 @@ func checkPlace(command []string, at int) error {
 	if strings.ContainsFunc(command[at], unicode.IsSpace) {
 		return errors.New("cannot be in a word with spaces, which is probably a script; " + viaShell)
 	}
-	wrapped := false // a wrapper such as sudo was seen, so any later word may name a program
-	inShell := false // the last wrapper was a shell
+	wrapped := false // true after a wrapper such as sudo, when any later word may be a program name
+	inShell := false // true if the last wrapper was a shell
 	for i, word := range command[:at] {
 		name := filepath.Base(word)
-		isZero := inShell && i > 2 && scriptFlag.MatchString(command[i-2]) // the $0 of sh -c SCRIPT sh
+		isZero := inShell && i > 2 && scriptFlag.MatchString(command[i-2]) // true for the word after "sh -c SCRIPT", which becomes $0
 		if isZero || i > 0 && !wrapped && !shell.MatchString(name) {
 			continue
 		}

@@ -54,7 +54,8 @@ func (r Run) Refusal(c record.Command) *record.RejectedError {
 		return r.Rejection(record.CodeHeld, record.Document{"hold": r.Hold.Data(), "verb": string(c.Verb)})
 	case !campaign && c.All:
 		return r.Rejection(record.CodeNotForCampaign, record.Document{"what": "all", "campaign": false})
-	case campaign && (c.OverrideLimit || len(c.Override) > 0): // rules block child runs, so they must be overridden on the child run
+	// A rule blocks a child run rather than its campaign, so the operator must override the rule on the child run.
+	case campaign && (c.OverrideLimit || len(c.Override) > 0):
 		return r.Rejection(record.CodeNotForCampaign, record.Document{"what": "override_limit"})
 	}
 	return refuse(c)

@@ -60,8 +60,8 @@ func (r Run) OffersFor(node string) []record.Command {
 
 // Children counts the unfinished child runs of a campaign.
 type Children struct {
-	Moving     int // runs that "pause --all" would pause
-	PausedWith int // runs that "resume --all" would resume
+	Moving     int // the number of runs that "pause --all" would pause
+	PausedWith int // the number of runs that "resume --all" would resume
 }
 
 // Children counts the open child runs of the clusters in r.Nodes.

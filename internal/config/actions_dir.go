@@ -54,7 +54,9 @@ func (a *Agent) readActionsDir(s *source) {
 		path = filepath.Join(beside, path)
 	}
 	f := &folder{source: s, path: filepath.Clean(path), owners: []uint32{0, uint32(os.Geteuid())}, programs: map[string]string{}, settings: map[string]string{}}
-	if info, err := os.Stat(s.file); err == nil { // trust the config file's owner, who can define commands anyway; root may be checking the file for that user
+	// Trust the owner of the config file, who can define commands anyway. The owner may differ from the current user,
+	// for example when root checks the file.
+	if info, err := os.Stat(s.file); err == nil {
 		f.owners = append(f.owners, ownerOf(info))
 	}
 	names, err := f.list()
@@ -164,7 +166,8 @@ func (f *folder) action(name string) Command {
 		if len(s.problems) == 0 {
 			f.complete(s, name, &c)
 		}
-		for _, warning := range s.warnings { // treat warnings as errors: no earlier version read these files, so compatibility is no concern
+		// Treat warnings as errors. This breaks no existing setup, because earlier versions did not read these files.
+		for _, warning := range s.warnings {
 			s.problems = append(s.problems, errors.New(warning))
 		}
 		f.problems = append(f.problems, s.problems...)

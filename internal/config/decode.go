@@ -33,7 +33,8 @@ func (s *source) decode(root reflect.Value, limit int, fileOnly bool) map[string
 	}
 	reader, documents := yamltree.Parse(s.file, data, limit)
 	reader.FullPaths = true
-	reader.Newer = reader.Fresh() // checks added in later versions only warn, so that existing files still load
+	// The checks that later versions added produce only warnings, so that existing files still load.
+	reader.Newer = reader.Fresh()
 	d := decoder{Reader: reader, keys: map[string]yamltree.Value{}}
 	s.keys = d.keys
 	var scalars map[string]any

@@ -79,7 +79,7 @@ func (r *Reading) origin() expr.Origin {
 var factKeys = []struct {
 	name   string
 	kind   expr.Kind
-	beside bool // the key may be combined with a driver or a probe
+	beside bool // true if the key may be combined with a driver or a probe
 }{
 	{"status", expr.ForStatus, true}, {"unsafe_to_stop", expr.ForObjection, true},
 	{"role", expr.ForText, false}, {"shards", expr.ForShards, false}, {"min_healthy_copies", expr.ForCount, false},

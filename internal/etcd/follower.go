@@ -114,7 +114,7 @@ func (f *Follower) session(ctx context.Context, deliver func(Batch) error) error
 
 	silence := time.NewTimer(f.silenceTimeout())
 	defer silence.Stop()
-	asked := false // a progress request is outstanding
+	asked := false // true while a progress request is in flight
 	for {
 		select {
 		case <-ctx.Done():

@@ -45,7 +45,8 @@ func ensureUser(ctx context.Context, client *clientv3.Client, u User) error {
 	case err != nil:
 		return err
 	case u.Password != "":
-		if _, err := client.Authenticate(ctx, u.Name, u.Password); err != nil { // also fails while auth is disabled, when the password cannot be checked
+		// The login also fails while authentication is disabled, because etcd cannot check the password then.
+		if _, err := client.Authenticate(ctx, u.Name, u.Password); err != nil {
 			if _, err := client.UserChangePassword(ctx, u.Name, u.Password); err != nil {
 				return err
 			}

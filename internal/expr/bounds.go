@@ -110,7 +110,8 @@ func makers(checked *ast.AST) map[int64]bool {
 			accumulators[x.AsComprehension().AccuVar()] = true
 		}
 	}))
-	growing := map[int64]bool{} // the operations that append to a macro's result; skipped, because the final result is measured
+	// This set contains the operations that append to a macro's result. They are skipped, because the final result is measured.
+	growing := map[int64]bool{}
 	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		if x.Kind() == ast.CallKind && x.AsCall().FunctionName() == operators.Add {
 			args := x.AsCall().Args()
@@ -141,7 +142,7 @@ func hasVariables(x ast.Expr) bool {
 // measured wraps a subexpression, and fails if its result is too large. The measurement itself counts towards the cost.
 type measured struct {
 	interpreter.InterpretableV2
-	sum bool // the subexpression is an addition
+	sum bool // true if the subexpression is an addition
 }
 
 func (m *measured) Exec(frame *interpreter.ExecutionFrame) ref.Val {

@@ -213,7 +213,8 @@ func (c comparison) whyImpossible() string {
 	}
 	name := strings.ToUpper(strings.TrimSpace(c.with))
 	message := "there is no status " + yamltree.Quote(c.with)
-	of, selected := strings.CutSuffix(c.left, ".status") // false for a macro variable that iterates over statuses
+	// The suffix is missing if c.left is a macro variable that iterates over statuses.
+	of, selected := strings.CutSuffix(c.left, ".status")
 	meant := otherStatuses[strings.NewReplacer(" ", "_", "-", "_").Replace(name)]
 	switch {
 	case name == "" && selected:

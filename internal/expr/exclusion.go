@@ -129,7 +129,8 @@ func (c *caseFinder) both(first, second []Case) []Case {
 	return all
 }
 
-// test converts a simple condition, without && or ||, to a test. The test holds if the condition has the wanted value.
+// test converts the condition x, which contains no && or ||, to a struct of type "test". If the argument "want" is false, the
+// result represents the negation of x.
 func (e *Expr) test(x ast.Expr, want bool) test {
 	t := test{part: e.unparse(x), values: []string{"true"}, not: !want, fact: e.changingFact(x)}
 	switch x.Kind() {

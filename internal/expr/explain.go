@@ -216,7 +216,8 @@ func (x *explainer) size(condition ast.CallExpr, vars cel.Activation) bool {
 		if !ok || !ok2 {
 			return false
 		}
-		atLimit := (function == operators.Greater || function == operators.LessEquals) == (i == 0) // one more item would change the result
+		// atLimit is true if, at the limit, one more item would change the result of the comparison.
+		atLimit := (function == operators.Greater || function == operators.LessEquals) == (i == 0)
 		what := isTrue
 		if have < limit || have == limit && atLimit {
 			what = isFalse

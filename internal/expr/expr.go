@@ -64,7 +64,7 @@ type Expr struct {
 	runtime  bool
 	before   bool
 	compared []comparison
-	readings bool // the expression uses an agent's readings, so every missing value is an absent fact
+	readings bool // true if the expression uses an agent's readings, so every missing value is an absent fact
 
 	env   *cel.Env
 	parts sync.Map // caches the programs of subexpressions by AST ID, for Explain

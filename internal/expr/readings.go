@@ -41,7 +41,8 @@ func NewReadingScope(readings map[string]Origin) *Scope {
 
 func readingShape(name string, origin Origin) *shape {
 	s := &shape{}
-	add := func(field string, t *types.Type) { // unlike in node facts, an empty string counts as present
+	// In a reading, an empty string counts as present. In the facts of a node, it does not.
+	add := func(field string, t *types.Type) {
 		s.add(field, t, nil, notNil, func(map[string]any) (any, error) { return nil, &absent{fact: name + "." + field} })
 	}
 	add("text", cel.StringType)

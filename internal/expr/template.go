@@ -72,8 +72,8 @@ func (t *Template) resolve(v Vars, within *Steps) (record.Document, []record.Sec
 
 // resolution is the state of one evaluation of a template. All expressions in the template share its limits.
 type resolution struct {
-	left    int    // what is left of maxValue
-	within  *Steps // nil: no shared budget
+	left    int    // the remaining part of the size limit maxValue
+	within  *Steps // nil if there is no shared budget
 	secrets []record.SecretRef
 }
 
@@ -85,7 +85,7 @@ type part interface {
 type (
 	literal    struct{ value any }
 	whole      struct{ expr *Expr }
-	textPart   []any // string, *Expr or *secret
+	textPart   []any // each item is a string, an *Expr or a *secret
 	listPart   []part
 	objectPart map[string]part
 )

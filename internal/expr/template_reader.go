@@ -50,7 +50,8 @@ func (r *Reader) part(v yamltree.Value, stage int, pointer string, t *Template) 
 		return literal{v.Decode()}
 	}
 	if len(t.exprs)+t.secrets == before {
-		plain, _ := built.resolve(nil, &resolution{}) // it has no expressions, but $${ becomes ${
+		// The template has no expressions, but resolving it still unescapes $${ to ${.
+		plain, _ := built.resolve(nil, &resolution{})
 		return literal{plain}
 	}
 	return built

@@ -23,8 +23,8 @@ var impure = []string{"net", "os", "log", "syscall", "context", "database/sql", 
 
 // allowedImpure are the exceptions, each with its reason.
 var allowedImpure = map[string][]string{
-	"internal/expr":     {"sync"},  // it makes its CEL environment once
-	"internal/calendar": {"embed"}, // its database of time zones is part of the program
+	"internal/expr":     {"sync"},  // the package uses sync to create its CEL environment only once
+	"internal/calendar": {"embed"}, // the package embeds the time zone database
 }
 
 // clock lists the functions of package time that read the clock or wait.

@@ -19,7 +19,7 @@ const (
 // level is an object or a list that encloses the current position.
 type level struct {
 	object bool
-	value  bool            // in an object: the next string is a value, not a key
+	value  bool            // true if the next string in an object is a value, not a key
 	first  int             // the index in walk.keys of this level's first key
 	many   map[string]bool // the keys seen so far, once there are more than fewKeys
 	index  int             // in a list: the index of the current item

@@ -139,7 +139,9 @@ func (Any) jsonSchema() map[string]any { return map[string]any{} }
 func (t OneOf) jsonSchema() map[string]any {
 	var alternatives, days []any
 	for _, one := range t {
-		if _, isDuration := one.(Duration); isDuration { // add both duration patterns; the one with days goes last, to keep the positions in released schemas
+		// A duration has two patterns. The pattern that allows days goes last, so that the other alternatives keep the positions
+		// that they have in released schemas.
+		if _, isDuration := one.(Duration); isDuration {
 			one, days = Text{Pattern: duration.Plain}, []any{Text{Pattern: duration.Long}.jsonSchema()}
 		}
 		alternatives = append(alternatives, one.jsonSchema())

@@ -68,7 +68,7 @@ type List struct {
 	Of    Type
 	Items string
 	Most  int
-	Empty bool // an empty list is allowed too
+	Empty bool // true if an empty list is allowed too
 }
 
 // Map is a mapping with user-defined keys.

@@ -61,7 +61,7 @@ type view struct {
 	Menu           []entry
 	Query          string
 	Found          []found       // the search results
-	Searched       bool          // the page shows search results
+	Searched       bool          // true if the page shows search results
 	Outline        []heading     // the document's headings
 	Moved          []moved       // headings that have moved to other pages
 	Body           template.HTML // safe, because goldmark does not pass raw HTML through

@@ -15,7 +15,7 @@ func TestABrowserThatLeavesDoesNotKeepOthersFromLoggingIn(t *testing.T) {
 	issuer = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = fmt.Fprintf(w, `{"issuer": %q, "authorization_endpoint": "%s/authorize", "token_endpoint": "%s/token", "jwks_uri": "%s/keys"}`,
-			issuer.URL, issuer.URL, issuer.URL, issuer.URL) // the client has gone if this fails
+			issuer.URL, issuer.URL, issuer.URL, issuer.URL) // fails only if the client has disconnected
 	}))
 	defer issuer.Close()
 	provider := openid.NewProvider(openid.ProviderConfig{Issuer: issuer.URL, ClientID: "us", HTTP: issuer.Client()})

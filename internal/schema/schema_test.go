@@ -80,7 +80,7 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`must be exclusive with maintenance`, `must both have pick`, `has no meaning in maintenance`, `without before in maintenance`,
 	`this step only waits`, `param \w+ (allows|must have the type|may be left out|has no bounds)`, `may be over before this step begins`,
 	`needs either choices or pattern`, `is not in the command`, `which is not declared`, `has the choice`, `\$\{args\.\w+\} cannot be`, `declares args`,
-	`has a pattern of more than \d+ bytes`, // a schema counts characters
+	`has a pattern of more than \d+ bytes`, // JSON Schema counts characters, not bytes
 	`a binding is for one`, `is not a valid pattern`,
 	`api\.listen: (is )?none`, `only an agent can use`, `would run commands for whoever`, `needs TLS; set`, `but the tls section is set`,
 	`another hook is already named`, `is not an event type`, `is not a network`, `not by \S+$`, `is not used for (Slack|Alertmanager)`, `secret_file: is missing`,

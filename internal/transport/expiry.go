@@ -63,7 +63,8 @@ func (c *Credentials) noteExpired(conn net.Conn) {
 		secured = either.secured
 	}
 	var refused *tls.CertificateVerificationError
-	if secured == nil || !errors.As(secured.Handshake(), &refused) { // Handshake repeats its first error
+	// Calling Handshake again returns the error of the first handshake.
+	if secured == nil || !errors.As(secured.Handshake(), &refused) {
 		return
 	}
 	chain := refused.UnverifiedCertificates

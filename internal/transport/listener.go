@@ -83,7 +83,7 @@ func (l *boundedListener) observe(c net.Conn, state http.ConnState) {
 		return
 	}
 	if state == http.StateNew {
-		return // admit has already marked the connection idle
+		return // admit() has already marked the connection as idle
 	}
 	conn.turn.leave(true)
 	l.mu.Lock()

@@ -22,7 +22,7 @@ func TestACertificateNamesAtMostOnePeer(t *testing.T) {
 		"redis-1.orders.node.prod":                                                         node,
 		"spiffe://prod/node/orders/redis-1 https://redis-1:16018 redis-2.orders.node.prod": node,
 		"core-1.example.com":                                                               {},
-		"Core-1.controller.prod":                                                           {}, // the same DNS name as core-1's
+		"Core-1.controller.prod":                                                           {}, // rejected, because DNS names ignore case and this name would match core-1
 		"a.redis-1.orders.node.prod":                                                       {},
 		"redis-1.orders.node.prod.example.com":                                             {},
 		"core-1.controller.prod core-2.controller.prod":                                    {},

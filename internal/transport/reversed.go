@@ -26,7 +26,8 @@ const (
 
 func reversedProtocols() *http.Protocols {
 	var protocols http.Protocols
-	protocols.SetUnencryptedHTTP2(true) // TLS, if any, began before the upgrade
+	// If the connection uses TLS, TLS was set up before the upgrade, so HTTP/2 must not add it again.
+	protocols.SetUnencryptedHTTP2(true)
 	return &protocols
 }
 

@@ -29,8 +29,8 @@ type ServerConfig struct {
 	MaxConnections int
 	// HeaderTimeout and BodyTimeout limit how long a client may take to send a request's header and body.
 	HeaderTimeout, BodyTimeout time.Duration
-	// WriteTimeout limits how long a client may take to read each chunk of a response, of up to maxWrite bytes. The response as a
-	// whole has no time limit.
+	// WriteTimeout limits how long a client may take to read one chunk of a response. A chunk contains at most maxWrite bytes.
+	// The response as a whole has no time limit.
 	WriteTimeout time.Duration
 	// IdleTimeout is how long a connection is kept between two requests.
 	IdleTimeout time.Duration
@@ -157,13 +157,15 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		r = r.WithContext(s.config.TLS.withPeer(r.Context(), w))
 	}
 	if r.Body != nil && r.Body != http.NoBody {
-		out.extend() // reading the body may write "100 Continue"
+		// Extend the write deadline, because reading the body may send "100 Continue".
+		out.extend()
 		received := newBody(r, out.control, &s.config, s.room)
 		defer received.release()
 		r.Body = http.MaxBytesReader(w, received, s.config.MaxBody)
 	}
 	s.config.Handler.ServeHTTP(out, r)
-	out.extend() // buffered data is flushed after the handler returns
+	// Extend the write deadline, because buffered data is flushed after the handler returns.
+	out.extend()
 }
 
 // responseWriter gives each chunk of a response its own write deadline.

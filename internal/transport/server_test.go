@@ -253,7 +253,7 @@ func TestAnAnswerThatIsReadSlowlyArrivesWhole(t *testing.T) {
 			if got += n; err != nil && got < size {
 				t.Fatalf("after %d bytes: %v", got, err)
 			}
-			time.Sleep(5 * time.Second / 8) // 4 KiB, which is how much one read of a pipe gets
+			time.Sleep(5 * time.Second / 8) // the delay per 4 KiB, which is how much one read from the pipe returns
 		}
 	})
 }

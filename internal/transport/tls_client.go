@@ -102,7 +102,7 @@ type target struct {
 	address  string
 	expected Peer
 	material *material
-	plain    bool      // fall back to a plain connection if the server has no TLS
+	plain    bool      // if true, fall back to a plain connection if the server has no TLS
 	replaced time.Time // when the expected node was replaced; zero if it never was
 }
 
@@ -235,7 +235,7 @@ func (t *target) config() *tls.Config {
 	peer.Installation = m.self.Installation
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, GetClientCertificate: m.clientCertificate, ClientSessionCache: sessionsOf{m.sessions, t.String()},
-		ServerName:         peer.DNSName(), // so that one server can have the certificates of many nodes
+		ServerName:         peer.DNSName(), // lets a server that holds the certificates of many nodes choose the right one
 		InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			found, err := m.prove(state.PeerCertificates, x509.ExtKeyUsageServerAuth)

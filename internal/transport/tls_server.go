@@ -46,7 +46,7 @@ func (l *eitherListener) Accept() (net.Conn, error) {
 type eitherConn struct {
 	net.Conn
 	config  *tls.Config
-	decided bool // set by the first read; nothing is written before that read
+	decided bool // true after the first read; nothing is written before that read
 	secured *tls.Conn
 }
 

@@ -12,7 +12,7 @@ type text struct {
 	content string
 	starts  []int // where each line starts, in bytes
 
-	loneTags map[[2]int]bool // by line and column; nil until loneTagAt needs them
+	loneTags map[[2]int]bool // keyed by line and column; nil until loneTagAt needs them
 }
 
 func newText(content string) *text {

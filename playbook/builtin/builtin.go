@@ -25,7 +25,7 @@ var files embed.FS
 func All() []record.Playbook { return builtins() }
 
 var builtins = sync.OnceValue(func() (all []record.Playbook) {
-	names, _ := fs.Glob(files, "*/*.yaml") // the pattern is valid
+	names, _ := fs.Glob(files, "*/*.yaml") // cannot fail, because the pattern is valid
 	for _, file := range names {
 		text, _ := files.ReadFile(file)
 		parsed, err := playbook.Parse(file, []byte(strings.Replace(string(text), "name: "+record.BuiltinPrefix, "name: ", 1)))

@@ -73,7 +73,8 @@ func TestGeneratedClientsStartARun(t *testing.T) {
 		}
 		describe(t, p, filepath.Join(dir, "openapi.json"))
 		run(t, dir, nil, "go", "tool", "ogen", "--target", "api", "--package", "api", "openapi.json")
-		if out := run(t, dir, nil, "go", "run", ".", p.URL, p.CAFile, p.Token, "ogen", "demo"); !strings.HasSuffix(out, "ogen planned, DONE\n") { // go may first list what it downloads
+		// Compare only the end of the output, because "go run" may first list the modules that it downloads.
+		if out := run(t, dir, nil, "go", "run", ".", p.URL, p.CAFile, p.Token, "ogen", "demo"); !strings.HasSuffix(out, "ogen planned, DONE\n") {
 			t.Error(out)
 		}
 	})

@@ -52,7 +52,7 @@ const MaxLag = 3 * time.Second
 type Fleet struct {
 	testenv.Installation
 	Lab    *Lab
-	Agents map[string]*cluster.Member // by server name, which is also the node ID
+	Agents map[string]*cluster.Member // keyed by server name, which is also the node ID
 
 	manager *httptest.Server
 	timing  string // extra keys for each agent's datastore section, each preceded by a comma

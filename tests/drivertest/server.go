@@ -37,7 +37,7 @@ type Server struct {
 	Revive func()
 
 	log     string
-	mu      sync.Mutex // no other lock is taken under it
+	mu      sync.Mutex // no other lock is acquired while mu is held
 	process *cluster.Process
 	stopped func() // called once, after the next Stop
 }

@@ -72,7 +72,7 @@ type trial struct {
 	writer    *Writer
 	run       string
 	starts    map[string]string // the start ids before the run
-	primaries []*Server         // before the run
+	primaries []*Server         // the servers that were primaries before the run
 	elections int
 	begun     int // how many nodes the run had restarted before a fault
 }

@@ -14,7 +14,7 @@ type Writer struct {
 	stop    context.CancelFunc
 	work    sync.WaitGroup
 
-	mu    sync.Mutex // no other lock is taken under it
+	mu    sync.Mutex // no other lock is acquired while mu is held
 	acked []ack      // oldest first
 }
 

@@ -72,7 +72,7 @@ func Log(t testing.TB, name string, copies ...io.Writer) hclog.Logger {
 
 // Link is the network between one client and the members.
 type Link struct {
-	mu     sync.Mutex    // no other lock is taken under it
+	mu     sync.Mutex    // no other lock is acquired while mu is held
 	healed chan struct{} // closed while the link works
 	conns  map[*conn]bool
 }

@@ -46,9 +46,9 @@ type test struct {
 	pkg, name string
 	file      string // relative to the working directory
 	lane      string
-	raced     bool // its package runs under the race detector
-	shortened bool // its package does less under -short
-	waits     bool // its package mostly waits, and uses little CPU
+	raced     bool // true if the package is tested with the race detector
+	shortened bool // true if -short shortens the package's tests
+	waits     bool // true if the package's tests mostly wait, and use little CPU
 }
 
 // compiledIn reports whether the test is compiled with the given lane's build tags.

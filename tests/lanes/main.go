@@ -109,7 +109,8 @@ func packagesOf(tests []test) (packages []string) {
 func goTest(lane string, chosen, all []test, goFlags []string) *exec.Cmd {
 	args, packages := []string{"-json", "-vet=off"}, packagesOf(chosen)
 	if lane == race {
-		args = append(args, "-exec=env CGO_ENABLED=0") // for the programs that tests build. With -exec, go test caches no result
+		// CGO_ENABLED=0 applies to the programs that the tests build. Note that -exec disables the caching of test results.
+		args = append(args, "-exec=env CGO_ENABLED=0")
 	}
 	if slices.ContainsFunc(all, func(t test) bool {
 		return slices.Contains(packages, t.pkg) && t.compiledIn(lane) && !slices.Contains(chosen, t)

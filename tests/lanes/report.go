@@ -27,7 +27,7 @@ type report struct {
 	// output buffers the output of running tests, by package and test name. Output from outside any test uses the empty name.
 	output   map[string]map[string][]string
 	passed   int
-	skipped  map[string]int // by reason
+	skipped  map[string]int // keyed by reason
 	failures []failure
 	// timed has the last event of each package whose result did not come from the cache.
 	timed []event

@@ -50,7 +50,7 @@ func testGalera(t *testing.T) {
 		}
 	}
 
-	x.run("bootstrap", nil, record.RunFailed) // the cluster is running
+	x.run("bootstrap", nil, record.RunFailed) // the run fails, because the cluster is already running
 	x.checkDone("position", 0)
 
 	// Only db-2 gets the last rows. Then db-2 crashes, so its grastate.dat has no position.

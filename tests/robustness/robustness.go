@@ -54,9 +54,9 @@ type Config struct {
 type Summary struct {
 	Seed       uint64               `json:"seed"`
 	Seconds    float64              `json:"seconds"`
-	Faults     map[string]int       `json:"faults"`              // by kind
+	Faults     map[string]int       `json:"faults"`              // keyed by kind
 	Missed     int                  `json:"missed"`              // faults that found nothing to break, or came too late
-	Runs       map[string]int       `json:"runs"`                // by final state
+	Runs       map[string]int       `json:"runs"`                // keyed by final state
 	Campaigns  int                  `json:"campaigns,omitempty"` // included in Runs
 	Children   int                  `json:"children,omitempty"`  // included in Runs
 	Holds      int                  `json:"holds,omitempty"`     // included in Runs

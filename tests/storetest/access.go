@@ -87,7 +87,7 @@ func touchedTokensKeepTheLatestUse(t *testing.T, backend Backend) {
 	before := access(t, s, record.Access{})
 	must(t, s.TouchTokens(ctx, nil))
 	must(t, s.TouchTokens(ctx, map[string]time.Time{"a": *startPlus(2 * time.Second), "b": *startPlus(time.Second), "gone": start}))
-	must(t, s.TouchTokens(ctx, map[string]time.Time{"a": *startPlus(time.Second), "b": *startPlus(2 * time.Second)})) // by another replica
+	must(t, s.TouchTokens(ctx, map[string]time.Time{"a": *startPlus(time.Second), "b": *startPlus(2 * time.Second)})) // simulates a call from another replica
 	after := access(t, s, before)
 	same(t, "revision", after.Revision, before.Revision)
 	for _, touched := range after.Tokens {

@@ -207,7 +207,7 @@ func newLeaderSeesOrRefuses(t *testing.T, backend Backend) {
 		var group errgroup.Group
 		var wrote error
 		group.Go(func() error {
-			time.Sleep(time.Duration(round-12) * 200 * time.Microsecond) // for different interleavings
+			time.Sleep(time.Duration(round-12) * 200 * time.Microsecond) // vary the delay, so that the calls interleave differently
 			wrote = write()
 			return nil
 		})

@@ -46,7 +46,7 @@ func deliveriesFollowTheirEvents(t *testing.T, backend Backend) {
 	addEvents(&next, 3)
 	next.Deliveries = []record.Delivery{newDelivery("a", next)}
 	must(t, s.Commit(ctx, term, next))
-	must(t, s.Commit(ctx, term, next)) // repeated
+	must(t, s.Commit(ctx, term, next)) // repeating the commit must change nothing
 	want.Until = next.Run.Seq
 	same(t, "after a commit", read("a"), want)
 

@@ -203,7 +203,7 @@ func statsCoverTheLastRuns(t *testing.T, backend Backend) {
 	term := beginTerm(t, s)
 	var ids []string
 	for minute, change := range []func(*record.Commit){
-		func(c *record.Commit) { end(&c.Run, record.RunDone, time.Second) }, // beyond the limit
+		func(c *record.Commit) { end(&c.Run, record.RunDone, time.Second) }, // the limit excludes this run
 		func(c *record.Commit) { end(&c.Run, record.RunDone, 10*time.Minute) },
 		func(c *record.Commit) { end(&c.Run, record.RunDone, 14*time.Minute) },
 		func(c *record.Commit) { end(&c.Run, record.RunDone, time.Minute); c.Run.Nodes = []string{nodeName(0)} },
@@ -223,7 +223,7 @@ func statsCoverTheLastRuns(t *testing.T, backend Backend) {
 			c.Run.Cluster, c.Run.Stages[0].Pass = "secret", record.PassRetry
 			failAt(&c.Nodes[2], "restart")
 		},
-		func(c *record.Commit) { failAt(&c.Nodes[0], "drain") }, // has not ended
+		func(c *record.Commit) { failAt(&c.Nodes[0], "drain") }, // this run has not ended
 		func(c *record.Commit) { end(&c.Run, record.RunFailed, time.Minute); c.Run.Playbook.Name = "other" },
 	} {
 		ids = append(ids, createAt(t, s, term, minute, 3, change).ID)

@@ -19,10 +19,10 @@ type Memory struct {
 	term        *record.Term // nil before Init
 	runs        map[string]*memoryRun
 	keys        map[string]memoryKey
-	playbooks   map[string][]record.Playbook // by name, by revision
+	playbooks   map[string][]record.Playbook // the revisions of each playbook, keyed by its name
 	nodes       map[record.NodeKey]record.Node
 	tables      map[store.Table]memoryTable
-	audit       map[string]memoryAudit // by ID
+	audit       map[string]memoryAudit // keyed by ID
 	interceptor func(op string, do func() error) error
 }
 

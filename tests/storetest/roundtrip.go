@@ -134,7 +134,7 @@ func randomValuesSurvive(t *testing.T, backend Backend) {
 			next.Nodes[i] = drawn[record.RunNode](t)
 			next.Nodes[i].RunID, next.Nodes[i].Cluster, next.Nodes[i].Node = node.RunID, node.Cluster, node.Node
 		}
-		if next.Run.FinishTS == nil && first.Run.FinishTS != nil { // reopened
+		if next.Run.FinishTS == nil && first.Run.FinishTS != nil { // the commit reopens a finished run
 			for i := range next.Nodes {
 				next.Nodes[i].FinishTS = nil
 			}

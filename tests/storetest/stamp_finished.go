@@ -162,7 +162,7 @@ func commitDuringStamp(t *testing.T, backend Backend) {
 		var group errgroup.Group
 		group.Go(func() error { return s.StampFinished(ctx, term, ended.ID) })
 		group.Go(func() error {
-			time.Sleep(time.Duration(round) * 200 * time.Microsecond) // for different interleavings
+			time.Sleep(time.Duration(round) * 200 * time.Microsecond) // vary the delay, so that the calls interleave differently
 			return s.Commit(ctx, term, commit)
 		})
 		must(t, group.Wait())

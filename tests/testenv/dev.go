@@ -16,8 +16,8 @@ import (
 // Dev is a "replicore dev" process with its data directory. A test can kill and restart it.
 type Dev struct {
 	Plane
-	Programs string // directory
-	Data     string // directory
+	Programs string // the directory that contains the programs
+	Data     string // the data directory
 	URL      string
 	CAFile   string
 	Token    string

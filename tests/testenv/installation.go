@@ -132,7 +132,7 @@ func (in Installation) showLogs() {
 	if keep == "" {
 		return
 	}
-	logs, _ := filepath.Glob(filepath.Join(in.Dir, "*.log")) // the pattern is valid
+	logs, _ := filepath.Glob(filepath.Join(in.Dir, "*.log")) // cannot fail, because the pattern is valid
 	for _, log := range logs {
 		text, err := os.ReadFile(log)
 		in.Must(err)

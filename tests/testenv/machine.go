@@ -79,7 +79,7 @@ func Boot(t testing.TB, root string) (result, all string) {
 		boot.Env = append(os.Environ(), "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1")
 		boot.Cancel = func() error { return boot.Process.Signal(os.Interrupt) }
 		output, _ = boot.CombinedOutput()
-		rebooted = boot.ProcessState.ExitCode() == 133 // systemd-nspawn(1)
+		rebooted = boot.ProcessState.ExitCode() == 133 // systemd-nspawn exits with 133 when the container reboots
 	}
 
 	text, err := os.ReadFile(filepath.Join(root, "root/result"))

@@ -44,7 +44,8 @@ func (w Within) For(t testing.TB, what string, try func() error) {
 	t.Helper()
 	begun := time.Now()
 	for {
-		late := time.Since(begun) > time.Duration(w) // checked first, so that one last try starts after the timeout
+		// Check the time before the attempt, so that one last attempt starts after the timeout.
+		late := time.Since(begun) > time.Duration(w)
 		err := try()
 		if err == nil {
 			return

@@ -41,7 +41,7 @@ type FleetConfig struct {
 	Prefix    string   // the installation's key prefix in etcd
 	Dir       string
 	Version   string
-	TLS       bool // use mutual TLS between the agents and the control plane
+	TLS       bool // if true, use mutual TLS between the agents and the control plane
 	// Command is the program for the action external.agent.replicante.io/command. If it is empty, that action is not defined.
 	Command string
 	// Replicas are the URLs of the replicas through which the nodes register. If it is empty, the fleet writes the nodes' keys
@@ -61,7 +61,7 @@ type FleetConfig struct {
 
 // Fleet tells a control plane how to reach a running fleet.
 type Fleet struct {
-	URL       string   `json:"url"` // <url>/agents/<node> is a node's agent, and <url>/starts counts the started actions
+	URL       string   `json:"url"` // a node's agent is at <url>/agents/<node>; <url>/starts returns the number of started actions
 	Endpoints []string `json:"endpoints"`
 	Prefix    string   `json:"prefix"`
 	Cluster   string   `json:"cluster"`
@@ -71,7 +71,7 @@ type Fleet struct {
 	// Certificates are for the control plane that uses the fleet. They are nil without TLS.
 	Certificates *Certificates `json:"certificates,omitempty"`
 
-	parts []string // the URLs of the fleet's processes; they replace the URL field if the agents have no port
+	parts []string // the URLs of the fleet's processes, used instead of the field URL if the agents have no port
 }
 
 // Starts counts the actions that a fleet's agents have started.
@@ -216,7 +216,8 @@ func newFleet(ctx context.Context, c FleetConfig) (*fleet, error) {
 }
 
 func (f *fleet) start(action wire.Action) {
-	term, _ := strconv.ParseInt(action.Metadata[wire.MetaTerm], 10, 64) // actions of the bare fan-out have no term
+	// The term is 0 if the benchmark sent the action directly, without a control plane.
+	term, _ := strconv.ParseInt(action.Metadata[wire.MetaTerm], 10, 64)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.starts++

@@ -141,13 +141,15 @@ func Run(ctx context.Context, c Config) (result Result, err error) {
 		Membership: config.Membership{Grace: 30 * time.Second, ForgetAfter: 72 * time.Hour},
 	}
 	if files := c.Fleet.Certificates; files != nil {
-		core.TLS = config.TLS{CertFile: files.CertFile, KeyFile: files.KeyFile, CAFile: files.CAFile, Mode: config.TLSOptional} // the benchmark has no token
+		// TLS is optional here, because the benchmark has no token to log in with.
+		core.TLS = config.TLS{CertFile: files.CertFile, KeyFile: files.KeyFile, CAFile: files.CAFile, Mode: config.TLSOptional}
 	}
 	credentials, err := replica.NewCredentials(core, c.Log)
 	if err != nil {
 		return Result{}, err
 	}
-	c.agents = agentclient.New(agentclient.Config{TLS: credentials.Peers, DialTimeout: actionTimeout}) // agents and control plane share the processors
+	// The dial timeout is long, because the agents and the control plane compete for the same processors.
+	c.agents = agentclient.New(agentclient.Config{TLS: credentials.Peers, DialTimeout: actionTimeout})
 	defer c.agents.Close()
 	serving, ended := make(chan string, 1), make(chan error, 1)
 	replicaCtx, stop := context.WithCancel(ctx)

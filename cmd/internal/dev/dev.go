@@ -45,7 +45,7 @@ const (
 // Config says what the installation consists of.
 type Config struct {
 	Agents int
-	Fleet  bool   // adds the simulated clusters
+	Fleet  bool   // if true, the simulated clusters are added
 	Data   string // the data directory; if empty, a temporary directory is used
 	Listen string // must be a loopback address
 	Store  string // URL of a primary store; "" for an embedded one

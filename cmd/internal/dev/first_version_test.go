@@ -65,7 +65,8 @@ func TestADirectoryOfTheFirstVersionIsContinued(t *testing.T) {
 	withDev(t, dev.Config{Agents: 12, Data: data}, func(plane *client.Client) {
 		var runs []record.Run
 		converted := func(run record.Run) bool { return run.Stages[0].PassNumber > 0 }
-		wait.Until(t, "the runs are converted", func() bool { // the replica serves before it leads
+		// The test has to wait, because the replica serves requests before it becomes the leader and converts the runs.
+		wait.Until(t, "the runs are converted", func() bool {
 			var err error
 			if runs, err = plane.Runs(t.Context(), client.RunFilter{}); err != nil {
 				t.Fatal(err)

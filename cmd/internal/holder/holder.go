@@ -77,7 +77,8 @@ type Holder struct {
 func (h *Holder) Acquire(ctx context.Context, ask record.HoldRequest, timeout time.Duration, noWait bool, announce func(record.HoldStatus) error) (record.HoldStatus, error) {
 	ask.Holder = h.Name
 	var last record.HoldStatus
-	for lasts := maxGrantAge; ; lasts *= 2 { // doubled so that the loop ends even if the control plane is slow
+	// The maximum age of a grant doubles with each attempt, so that the loop ends even if the control plane is slow.
+	for lasts := maxGrantAge; ; lasts *= 2 {
 		status, err := h.acquire(ctx, ask, timeout, noWait)
 		if err == nil && status.RunID != last.RunID {
 			err = announce(status)

@@ -18,7 +18,7 @@ func ConnectRelays(urls []string, tls *transport.Credentials) func(ctx context.C
 type relays struct {
 	urls []string
 	tls  *transport.Credentials
-	next int // 0 before the first connection
+	next int // the index of the next URL, modulo len(urls); 0 before the first connection
 }
 
 // connect connects to the next replica in turn. It starts at a random one, so that nodes spread over the replicas.

@@ -70,7 +70,7 @@ func TestAnAgentWithTLSWorksForReplicasOfItsInstallationOnly(t *testing.T) {
 	handler := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	go func() { served <- node.Serve(ctx, listener, handler, 1, nil, own, hclog.NewNullLogger()) }()
 	for name, test := range map[string]struct {
-		credentials *transport.Credentials // nil: no certificate
+		credentials *transport.Credentials // nil if the client has no certificate
 		get, post   int                    // expected HTTP status, or 0 if the connection must fail
 	}{
 		"a replica":                         {prod.Credentials(t, prod.Controller("core-1")), 200, 200},

@@ -46,7 +46,8 @@ func (r *Replica) etcdState(ctx context.Context) record.EtcdState {
 // certificates lists the certificates that the replica uses or trusts, without duplicates. If the built-in CA cannot be read, it
 // returns that error together with the other certificates.
 func (r *Replica) certificates() (list []record.Certificate, err error) {
-	const maxRoots = 4 // larger files are public CA bundles, in which some root is always about to expire
+	// A file with more root certificates than maxRoots is a public CA bundle, in which some root is always about to expire.
+	const maxRoots = 4
 	var seen []*x509.Certificate
 	add := func(file string, certificates ...*x509.Certificate) {
 		for _, c := range certificates {

@@ -11,7 +11,8 @@ import (
 )
 
 func TestWhatCannotBeStoredInMongoDBIsRefusedWhereItEnters(t *testing.T) {
-	set := testenv.MongoSet(t, 1) // before etcdtest.Start changes the working directory
+	// This call must come first, because etcdtest.Start changes the working directory.
+	set := testenv.MongoSet(t, 1)
 	cluster := etcdtest.Start(t, 1)
 	etcd, _ := etcdtest.Dial(t, cluster)
 	i := &installation{t: t, cluster: cluster, etcd: etcd, prefix: "/entry"}

@@ -269,7 +269,7 @@ func otherNodesAgent(t *testing.T, i *installation, r *running, url string) {
 
 // hostileKeys registers nodes with malformed keys or malformed agent responses, next to the valid node "a".
 func hostileKeys(t *testing.T, i *installation, r *running) {
-	answers := map[string]string{ // by the path of the agent's URL
+	answers := map[string]string{ // keyed by the path of the agent's URL
 		"nul": `{"node_status":"HEALTHY","attributes":{"a\u0000b":1}}`, "deep": `{"node_status":"HEALTHY","attributes":` + nested(250) + `}`,
 		"huge": `{"node_status":"HEALTHY","attributes":{"n":1e400}}`, "twice": `{"node_status":"HEALTHY","attributes":{"n":1,"n":2}}`, "raw": "{\"node_status\":\"HEALTHY\",\"role\":\"\xff\"}",
 	}
@@ -320,7 +320,7 @@ func hostileKeys(t *testing.T, i *installation, r *running) {
 // hostilePayloads runs an action on agents whose responses cannot be stored. Each such node must fail with that reason. Both this
 // run and the next run must still finish.
 func hostilePayloads(t *testing.T, i *installation, r *running) {
-	ends := map[string]string{ // by node
+	ends := map[string]string{ // keyed by node
 		"nul": `"payload":{"a\u0000b":1}`, "deep": `"payload":` + nested(1200), "huge": `"payload":{"n":1e400}`, "twice": `"payload":{"n":1,"n":2}`, "raw": "\"payload\":{\"a\":\"\xff\"}",
 		"large": `"payload":{"a":"` + strings.Repeat("x", 1<<20) + `"}`, "good": `"payload":{"$a.b":[1],"":2},"stdout_tail":"a\u0000b"`,
 	}

@@ -69,7 +69,7 @@ type lateStore struct {
 	end        func()                         // stops the background work, and waits for it
 
 	mu   sync.Mutex
-	last map[string]chan struct{} // by run ID; closed when the run's latest commit is stored
+	last map[string]chan struct{} // keyed by run ID; closed when the run's latest commit is stored
 }
 
 func newLateStore(s store.Store) *lateStore {

@@ -69,7 +69,7 @@ func falseAlarm(t *testing.T, i *installation) {
 	if nodes, err = second.plane.RunNodes(t.Context(), run.ID, nil, 0); err != nil || len(nodes[0].Actions) != 1 || nodes[0].Actions[0].Term != 1 {
 		t.Errorf("actions: %+v, %v", nodes[0].Actions, err)
 	}
-	first.ready() // now as a follower
+	first.ready() // the first replica is now a follower
 	if term, err := memory.Term(t.Context()); err != nil || term.Term != 2 {
 		t.Errorf("the term is %d, %v: there was more than one election", term.Term, err)
 	}

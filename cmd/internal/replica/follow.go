@@ -25,7 +25,7 @@ func (r *Replica) followLeaders(ctx context.Context) error {
 			if leader.Instance != r.instance {
 				r.history.follows(leader)
 				r.storePrepared.Store(r.checkStore(ctx))
-				_ = r.checkInstallation(ctx) // it logs the problem, and /readyz reports it
+				_ = r.checkInstallation(ctx) // checkInstallation logs the error, and /readyz reports it
 			}
 		}
 		select {

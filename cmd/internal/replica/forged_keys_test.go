@@ -133,7 +133,8 @@ func TestForgedKeysMakeNodesUnreachableAndNothingElse(t *testing.T) {
 	}
 	nodes := make([]record.Node, len(asked))
 	var asking sync.WaitGroup
-	for i, of := range asked { // one check per node, because a shared round does not wait for slow responses
+	// Each node gets its own status check, because a check of several nodes does not wait for slow responses.
+	for i, of := range asked {
 		asking.Go(func() { nodes[i] = inventory.NewStatusCheck(of.Cluster).Round(t.Context(), []string{of.Node})[0] })
 	}
 	asking.Wait()

@@ -38,8 +38,9 @@ func boundInstallation(ctx context.Context, client *clientv3.Client, prefix stri
 	return string(answer.Kvs[0].Value), nil
 }
 
-// bindInstallation verifies that etcd is bound to the store that the term record came from. If etcd is still unbound, the function
-// binds it, but only if the argument "bind" is true or the store has never had a leader.
+// bindInstallation verifies that etcd and the primary store belong together: etcd must contain the store's ID, term.Installation.
+// If etcd contains no ID yet, the function writes the ID, provided that the store has never had a leader or the argument "bind"
+// is true.
 func bindInstallation(ctx context.Context, client *clientv3.Client, prefix string, term record.Term, bind bool) error {
 	bound, err := boundInstallation(ctx, client, prefix)
 	if err != nil {
@@ -61,7 +62,8 @@ func bindInstallation(ctx context.Context, client *clientv3.Client, prefix strin
 		if err != nil {
 			return fmt.Errorf("put %s in etcd: %w", key, err)
 		}
-		if bound, err = boundInstallation(ctx, client, prefix); err != nil { // another replica may have been faster
+		// Read the key again, because another replica may have written it first.
+		if bound, err = boundInstallation(ctx, client, prefix); err != nil {
 			return err
 		}
 	}

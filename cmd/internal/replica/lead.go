@@ -54,7 +54,8 @@ func (r *Replica) lead(ctx context.Context, l *election.Leadership) (err error) 
 	entry.termBegan(term.Term)
 
 	err = r.control(ctx, term, entry.gained)
-	if schema := r.commonSchema(); errors.Is(err, errUpgrade) && schema > term.Schema { // check again, because an older replica may have joined
+	// Compute the common schema again, because a replica of an older version may have joined in the meantime.
+	if schema := r.commonSchema(); errors.Is(err, errUpgrade) && schema > term.Schema {
 		if _, failed := r.upgradeStore(ctx, term.Term, schema); failed != nil {
 			return failed
 		}
@@ -70,7 +71,7 @@ func (r *Replica) lead(ctx context.Context, l *election.Leadership) (err error) 
 // steps down.
 func (r *Replica) control(ctx context.Context, term record.Term, ready func(openRuns int)) error {
 	if r.config.Agents == nil {
-		defer r.agents.Close() // only a leader needs its idle connections
+		defer r.agents.Close() // only the leader needs to keep connections to the agents
 	}
 	c := controller.New(controller.Config{
 		Store: r.store, Agents: tracedAgents{countedAgents{r.agents.Refusing(r.refuseDisabled), r.metrics}, r.tracer}, Watch: r.watchNodes, Log: r.config.Log.Named("controller"),

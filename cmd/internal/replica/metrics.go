@@ -24,17 +24,17 @@ type metrics struct {
 	leading, term            prometheus.Gauge
 	takeovers                prometheus.Counter
 	takeover                 prometheus.Histogram
-	takeoverPhases           *prometheus.HistogramVec // phase
-	losses                   *prometheus.CounterVec   // reason
-	ended                    *prometheus.CounterVec   // state
-	rollbacks                *prometheus.CounterVec   // state
-	commits                  *prometheus.CounterVec   // result
+	takeoverPhases           *prometheus.HistogramVec // labelled by phase
+	losses                   *prometheus.CounterVec   // labelled by reason
+	ended                    *prometheus.CounterVec   // labelled by state
+	rollbacks                *prometheus.CounterVec   // labelled by state
+	commits                  *prometheus.CounterVec   // labelled by result
 	commit                   prometheus.Histogram
-	dispatches               *prometheus.CounterVec // result
-	storeErrors              *prometheus.CounterVec // call, kind
-	etcdErrors               *prometheus.CounterVec // call, code
-	schedules                *prometheus.CounterVec // state, reason
-	notifySent, notifyFailed *prometheus.CounterVec // hook
+	dispatches               *prometheus.CounterVec // labelled by result
+	storeErrors              *prometheus.CounterVec // labelled by call and kind
+	etcdErrors               *prometheus.CounterVec // labelled by call and code
+	schedules                *prometheus.CounterVec // labelled by state and reason
+	notifySent, notifyFailed *prometheus.CounterVec // labelled by hook
 	playbooks                *playbookMetrics
 }
 

@@ -52,7 +52,7 @@ type playbookMetrics struct {
 	unavailable func() bool
 
 	// Locks are taken in this order: scraping, mu. A commit takes only mu, so it never waits for a read.
-	scraping sync.Mutex            // guards the following
+	scraping sync.Mutex            // guards the fields below
 	term     weak.Pointer[leading] // a weak pointer, so that an ended term can be garbage collected
 	listed   time.Time             // when the playbooks were last listed
 	known    map[string]*measuredPlaybook
@@ -96,7 +96,8 @@ func (m *playbookMetrics) Collect(out chan<- prometheus.Metric) {
 		m.term, m.listed, m.known = weak.Make(term), time.Time{}, map[string]*measuredPlaybook{}
 	}
 	if !m.unavailable() {
-		_ = m.refresh(s) // the figures stay as they were, and replicante_store_errors_total counts the failure
+		// If the refresh fails, the metrics keep their previous values, and replicante_store_errors_total counts the failure.
+		_ = m.refresh(s)
 	}
 	ran := slices.DeleteFunc(slices.Collect(maps.Values(m.known)), func(p *measuredPlaybook) bool { return p.last.IsZero() })
 	slices.SortFunc(ran, func(a, b *measuredPlaybook) int {

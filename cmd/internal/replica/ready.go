@@ -35,7 +35,8 @@ func (r *Replica) NotReady(ctx context.Context) []string {
 		return []string{"the primary store or etcd: no answer yet"}
 	}
 	if time.Since(r.readiness.askedAt) >= readyCacheTTL {
-		r.readiness.reasons = r.ask(context.WithoutCancel(ctx)) // other requests share this result
+		// Ignore the cancellation of this request, because other requests share the result.
+		r.readiness.reasons = r.ask(context.WithoutCancel(ctx))
 		r.readiness.askedAt = time.Now()
 	}
 	reasons := slices.Clone(r.readiness.reasons)

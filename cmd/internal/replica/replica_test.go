@@ -37,7 +37,8 @@ import (
 )
 
 func TestReplica(t *testing.T) {
-	written := writtenBefore(t, "sqlite.sql") // before etcdtest.Start changes the working directory
+	// This call must come first, because etcdtest.Start changes the working directory.
+	written := writtenBefore(t, "sqlite.sql")
 	cluster := etcdtest.Start(t, 1)
 	cases := []struct {
 		name string
@@ -592,7 +593,7 @@ func fileRemoved(t *testing.T, i *installation) {
 	if err := os.Rename(path+".away", path); err != nil {
 		t.Fatal(err)
 	}
-	r.ready() // leads again
+	r.ready() // the replica is the leader again
 }
 
 // leads reports whether the replica says that it leads.

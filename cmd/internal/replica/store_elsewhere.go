@@ -50,7 +50,8 @@ func (r *Replica) stepDownForStore(ctx context.Context, stepDown context.CancelC
 		case at < 0:
 			readySince = time.Time{}
 		case readySince.IsZero():
-			readySince = time.Now() // a store that recovers may answer the other replica first
+			// Do not step down yet. The store may be recovering, and may simply have answered the other replica first.
+			readySince = time.Now()
 		case time.Since(readySince) > answerTimeout:
 			stepDown(fmt.Errorf("%w: it answers %s", errStoreElsewhere, others[at].Name))
 			return

@@ -25,7 +25,8 @@ import (
 // The test moves MongoDB and the replica to a new CA. It cuts all connections after each step, so that new connections must use
 // the current files.
 func TestCertificatesAndRootsForMongoDBAreReplacedWithoutARestart(t *testing.T) {
-	program := testenv.Mongod(t) // before etcdtest.Start changes the working directory
+	// This call must come first, because etcdtest.Start changes the working directory.
+	program := testenv.Mongod(t)
 	old, next := transporttest.NewAuthority(t, "old"), transporttest.NewAuthority(t, "next")
 	both := bytes.Join([][]byte{old.PEM(), next.PEM()}, nil)
 	server, ours := t.TempDir(), t.TempDir()

@@ -50,7 +50,7 @@ type storeMonitor struct {
 	call func(ctx context.Context) error
 	log  hclog.Logger
 
-	mu          sync.Mutex // no other lock is taken under it
+	mu          sync.Mutex // no other lock is acquired while mu is held
 	since       time.Time  // time of the first failure since the last successful check, or zero
 	unavailable bool
 	cause       error

@@ -16,7 +16,8 @@ import (
 )
 
 func TestRunsWaitForAMongoDBThatIsKilledOrHangs(t *testing.T) {
-	set := testenv.MongoSet(t, 1) // before etcdtest.Start changes the working directory
+	// This call must come first, because etcdtest.Start changes the working directory.
+	set := testenv.MongoSet(t, 1)
 	cluster := etcdtest.Start(t, 1)
 	cases := map[string]struct{ away, back func(t *testing.T) }{
 		"killed": {func(*testing.T) { set.Kill(0) }, func(t *testing.T) { set.Start(t, 0); set.Primary(t) }},

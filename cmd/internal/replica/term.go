@@ -81,7 +81,8 @@ func (r *Replica) tryBeginTerm(ctx context.Context, l *election.Leadership) (rec
 // because another replica would continue from the stored term, and could reuse the agent's term.
 func (r *Replica) raiseTerm(ctx context.Context, higher *controller.HigherTermError) {
 	r.raisedTerm[higher.Node] = true
-	r.termFloor.Store(max(r.termFloor.Load(), higher.Term)) // in case the store is unavailable now
+	// Also keep the term in memory, in case the store is unavailable now.
+	r.termFloor.Store(max(r.termFloor.Load(), higher.Term))
 	ctx, cancel := context.WithTimeout(ctx, beginAttemptTimeout)
 	defer cancel()
 	if _, err := r.store.BeginTerm(ctx, higher.Term); err != nil && ctx.Err() == nil {

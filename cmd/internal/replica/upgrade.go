@@ -42,7 +42,8 @@ func (r *Replica) stepDownToUpgrade(ctx context.Context, schema int, stepDown co
 func (r *Replica) commonSchema() int {
 	common := r.schema
 	for _, other := range r.candidate.Others() {
-		common = min(common, max(other.Schema, 1)) // early versions do not announce their schema
+		// Early versions do not announce their schema, so they count as schema 1.
+		common = min(common, max(other.Schema, 1))
 	}
 	return common
 }

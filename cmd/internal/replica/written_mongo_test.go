@@ -18,7 +18,8 @@ import (
 
 func TestAMongoDBThatAnEarlierVersionHasWrittenIsContinued(t *testing.T) {
 	written := writtenBefore(t, "mongo.json")
-	set := testenv.MongoSet(t, 1) // before etcdtest.Start changes the working directory
+	// This call must come first, because etcdtest.Start changes the working directory.
+	set := testenv.MongoSet(t, 1)
 	cluster := etcdtest.Start(t, 1)
 	etcd, _ := etcdtest.Dial(t, cluster)
 	client, err := mongo.Connect(options.Client().ApplyURI(set.URL))

@@ -301,7 +301,7 @@ data_dir: %s
 	m := in.adopt(configured)
 	if noPort {
 		m.URL, m.Serves = "", func(context.Context) error { return m.Printed("node registered") }
-		m.Use(in.Programs) // earlier versions need a port
+		m.Use(in.Programs) // use the current version, because earlier agents cannot run without a port
 	}
 	return m, m.Launch()
 }

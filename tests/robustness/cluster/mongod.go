@@ -40,7 +40,7 @@ type Mongod struct {
 	program string
 	dir     string
 	args    []string
-	user    string   // USER:PASSWORD@ for withClient
+	user    string   // the credentials that withClient uses, in the form USER:PASSWORD@
 	secured sync.Map // the open TLS connections, as net.Conn keys
 	*Process
 }

@@ -19,7 +19,7 @@ func TestOperatorsStopRepeatAndUndoRuns(t *testing.T) {
 		name string
 		test func(o *operator)
 	}{
-		{"AnObjectionIsOverridden", overridden}, // in the cluster of objectingNode
+		{"AnObjectionIsOverridden", overridden}, // this scenario uses the cluster that contains objectingNode
 		{"AChangeIsRolledBackAndRetried", rolledBackAndRetried},
 		{"ARollbackFails", rollbackFails},
 		{"AllStagesAreRolledBack", allStagesRolledBack},

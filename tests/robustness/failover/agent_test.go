@@ -174,7 +174,8 @@ func journalDeleted(in *installation) {
 		in.T.Errorf("it was started %d times", times)
 	}
 	if run.Unsettled != 1 {
-		in.T.Errorf("%d actions are unsettled", run.Unsettled) // only the deleted journal could prove that the action has ended
+		// The action must stay unsettled, because the only proof that it has ended was in the deleted journal.
+		in.T.Errorf("%d actions are unsettled", run.Unsettled)
 	}
 	resolved, err := in.Client.Command(in.T.Context(), run.ID, record.Command{Verb: record.VerbResolve, Node: node, State: record.NodeDone, Reason: "checked"})
 	if err != nil || resolved.Unsettled != 0 || resolved.Counts[record.NodeDone] != len(in.Nodes) {

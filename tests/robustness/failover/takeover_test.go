@@ -109,7 +109,7 @@ func median(took []time.Duration) time.Duration {
 type electionView struct {
 	mu      sync.Mutex
 	keys    map[string]election.Leader
-	deleted map[string]time.Time // by instance
+	deleted map[string]time.Time // keyed by instance
 }
 
 func watchElection(t *testing.T, endpoint string) *electionView {

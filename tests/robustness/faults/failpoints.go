@@ -60,7 +60,7 @@ func (p *Processes) breakAtPoint(ctx context.Context, f Fault, members ...*clust
 			if stopped {
 				defer m.Thaw()
 				findCtx, cancel := context.WithTimeout(ctx, 4*p.LeaseTTL)
-				_, _ = p.Installation.Leader(findCtx) // the frozen replica does not respond
+				_, _ = p.Installation.Leader(findCtx) // wait for a new leader; the frozen replica cannot respond
 				cancel()
 			}
 			retry.Sleep(ctx, f.Lasts)

@@ -16,9 +16,9 @@ const (
 	Kill          Action = "kill"       // SIGKILL
 	Terminate     Action = "terminate"  // SIGTERM
 	Freeze        Action = "freeze"     // SIGSTOP, then SIGCONT
-	Disconnect    Action = "disconnect" // from a peer
-	KillAtPoint   Action = "kill at"    // a failpoint
-	StopAtPoint   Action = "stop at"    // a failpoint
+	Disconnect    Action = "disconnect" // disconnects the target from a peer
+	KillAtPoint   Action = "kill at"    // kills the target at a failpoint
+	StopAtPoint   Action = "stop at"    // freezes the target at a failpoint
 	SlowProbe     Action = "slow probe of"
 	Sicken        Action = "sicken node of"    // the probe reports UNHEALTHY
 	StepClock     Action = "step clock of"     // the clock is set back when the fault ends

@@ -17,7 +17,7 @@ var ErrMissed = errors.New("missed")
 
 // Result summarises the injected faults, and any misbehaviour that they revealed.
 type Result struct {
-	Injected map[string]int // by kind
+	Injected map[string]int // keyed by kind
 	Missed   int            // faults that found nothing to break, or came too late
 	Wrong    []string       // descriptions of misbehaviour by the programs
 }

@@ -22,7 +22,7 @@ type kind struct {
 type track struct {
 	name     string
 	kinds    []kind
-	min, max time.Duration // between one fault and the next
+	min, max time.Duration // the bounds of the interval between two faults
 }
 
 // points are all failpoints of a leader.
@@ -100,7 +100,7 @@ func machineTracks() []track {
 		{FillDisk, Node, "", 5 * s, 15 * s}, {Hang, BusyNode, "", 0, 0}, {TakeMemory, BusyNode, "", 0, 0}, {StepClock, Node, "", 5 * s, 15 * s},
 	}
 	return []track{
-		{"control plane", controlPlane, 8 * s, 16 * s}, // runs continue in between
+		{"control plane", controlPlane, 8 * s, 16 * s}, // the interval lets the runs make progress between faults
 		{"nodes 1", nodes, 3 * s, 10 * s},
 		{"nodes 2", nodes, 3 * s, 10 * s},
 		{"network", []kind{

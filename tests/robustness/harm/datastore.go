@@ -173,7 +173,7 @@ func (d *Datastore) Advance(to time.Duration) {
 
 func (d *Datastore) advanceNode(i int) {
 	n, state := &d.nodes[i], Running
-	if d.now == n.stopAt { // a restart ends the following faults
+	if d.now == n.stopAt { // a restart ends any crash, hang or sickness of the node
 		n.crash, n.hang, n.sickness = min(n.crash, d.now), min(n.hang, d.now), min(n.sickness, d.now)
 	}
 	switch restarts := n.stopAt <= d.now && d.now < n.startAt; {
@@ -284,8 +284,8 @@ func (d *Datastore) Off(name string) bool {
 type Report struct {
 	State  State
 	For    time.Duration // how long the node has been in State
-	Sick   bool          // the node serves requests, but reports that it is unhealthy
-	Silent bool          // the node's agent does not respond
+	Sick   bool          // true if the node serves requests, but reports that it is unhealthy
+	Silent bool          // true if the node's agent does not respond
 	Starts int
 	Role   string // PRIMARY if the node is the primary of any shard
 	Copies []Copy

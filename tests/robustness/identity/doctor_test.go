@@ -41,7 +41,7 @@ func TestTheDoctorFindsWhatBreaksInAnInstallation(t *testing.T) {
 	prints(1, "doctor", "node_unreachable")
 	wait.For(t, "node get says that the certificate has expired", func() error {
 		for _, server := range in.Servers() {
-			_, _ = status(agent, server+"/healthz") // an agent keeps trying
+			_, _ = status(agent, server+"/healthz") // simulate an agent that keeps trying to connect
 		}
 		if got := in.Do("node", "get", away); !strings.Contains(got, "its certificate expired at") {
 			return fmt.Errorf("it prints %s", got)

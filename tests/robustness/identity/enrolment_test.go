@@ -66,7 +66,8 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 	restart()
 
 	in.change(agent, "", "")
-	in.issue(in.Peers, "test/late", "--node", "--ttl", "1m") // backdated by some minutes, so two thirds of its lifetime are over
+	// The certificate is backdated by a few minutes, so two thirds of its lifetime have already passed.
+	in.issue(in.Peers, "test/late", "--node", "--ttl", "1m")
 	restart()
 	wait.For(in.T, "its certificate is renewed", func() error {
 		now, err := ca.ParseCertificates([]byte(in.read(certificate)))

@@ -15,7 +15,7 @@ type guide struct {
 	controlPlane []walkthrough.Step // installs the control plane, and logs in
 	token        walkthrough.Step   // creates a token for redis-1, and copies it to that machine
 	installAgent walkthrough.Step
-	enrol        []string           // on redis-1, once its agent is configured; the last command starts the agent
+	enrol        []string           // the commands to run on redis-1 once its agent is configured; the last one starts the agent
 	run          []walkthrough.Step // runs a playbook
 
 	upgrade       []string // upgrades one replica: install, restart, check
@@ -23,7 +23,7 @@ type guide struct {
 	backup        []string
 	restore       []string
 	replaceMember []string // replaces an etcd member
-	adoptEtcd     []string // after etcd was set up again
+	adoptEtcd     []string // the commands to run after etcd has been rebuilt
 }
 
 func readGuide() (guide, error) {

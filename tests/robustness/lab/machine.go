@@ -27,7 +27,7 @@ type Machine struct {
 	Address string
 
 	lab     *Lab
-	closed  bool             // the firewall drops inbound connections, even after a reboot
+	closed  bool             // true if the firewall drops inbound connections, even after a reboot
 	process *cluster.Process // systemd-nspawn
 	init    int              // process id of its systemd
 }

@@ -66,7 +66,8 @@ func (s *Site) loseWhatFollowsADump(t *testing.T) error {
 		return err
 	}
 	dumped := time.Now()
-	for range 2 { // so that the agents know a higher term than the first leader after the restore
+	// Raise the term, so that the agents have seen a higher term than the first leader after the restore will have.
+	for range 2 {
 		leader, err := s.leader(ctx)
 		if err != nil {
 			return err

@@ -25,7 +25,7 @@ type Config struct {
 	Programs string // directory with the programs, for the administrator
 	Tools    string // directory with the test builds (see WithClocks), mongodump and mongorestore
 	Mongod   string // path of mongod
-	NoNodes  bool   // install only the control plane; the nodes' host names still resolve
+	NoNodes  bool   // if true, install only the control plane; the nodes' host names still resolve
 }
 
 // Prepared returns a Config with the directories that the Makefile passes in environment variables.

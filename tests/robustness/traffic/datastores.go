@@ -27,7 +27,7 @@ type Datastores struct {
 
 	mu     sync.Mutex
 	byNode map[string]*datastore
-	taking map[string]func() // see onTake
+	taking map[string]func() // the callbacks that onTake has registered, keyed by node
 }
 
 type datastore struct {
@@ -45,7 +45,7 @@ func startDatastores(config *cluster.Config) (*Datastores, error) {
 		return nil, fmt.Errorf("listen for the datastores: %w", err)
 	}
 	d := &Datastores{listener: listener, since: time.Now(), byNode: map[string]*datastore{}, taking: map[string]func(){}}
-	members := map[string][]string{} // by cluster
+	members := map[string][]string{} // keyed by cluster
 	for i := range config.Agents {
 		name := ""
 		if config.ClusterOf != nil {

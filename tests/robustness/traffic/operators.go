@@ -43,9 +43,9 @@ type Operators struct {
 	installation *cluster.Installation
 	datastores   *Datastores
 	clusters     []string
-	clients      map[string]*client.Client // by cluster
+	clients      map[string]*client.Client // keyed by cluster
 	approver     *client.Client            // a second user, because users cannot approve their own runs
-	playbooks    map[string][]string       // by cluster
+	playbooks    map[string][]string       // keyed by cluster
 	seed         uint64
 	extra        chan struct{}
 
@@ -146,7 +146,7 @@ func Playbooks() []client.File {
 func playbooksIn(dir string) []client.File {
 	entries, err := playbookFiles.ReadDir(dir)
 	if err != nil {
-		panic(err) // the files are embedded
+		panic(err) // cannot happen, because the files are embedded
 	}
 	var files []client.File
 	for _, e := range entries {

@@ -14,7 +14,7 @@ func wanted(approval any) bool { return approval != nil && approval != "none" }
 func (h *history) approvals() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
-		approved := map[string]bool{} // by stage name; the empty name stands for the whole run
+		approved := map[string]bool{} // keyed by stage name; the empty name stands for the whole run
 		for _, e := range h.eventsOf[r.ID] {
 			switch e.Type {
 			case "run.approved":

@@ -49,7 +49,7 @@ type opening struct {
 // openings calls see() for each batch that takes healthy nodes out of service. It skips rollbacks and cleanups, because limits do
 // not apply to them.
 func (h *history) openings(see func(o opening)) {
-	busy := map[string][]span{} // by cluster
+	busy := map[string][]span{} // keyed by cluster
 	for i := range h.Runs {
 		r := &h.Runs[i]
 		if _, known := busy[r.Cluster]; !known {
@@ -105,7 +105,7 @@ func (r *Run) protected(spec *StageSpec) bool {
 // downNodes checks that no batch takes a healthy node if too many nodes would then be out of service. The limit is max_unavailable,
 // counted across the cluster. A stage without max_unavailable has defaultLimit in each group, or no limit with on_failure: continue.
 func (h *history) downNodes() {
-	known := map[string]int{} // by cluster
+	known := map[string]int{} // keyed by cluster
 	for i := range h.Known {
 		known[h.Known[i].Cluster]++
 	}
@@ -170,7 +170,7 @@ func (h *history) defaultLimit(o opening) int {
 // copies checks that each batch leaves every shard enough healthy copies. A shard needs at least one, or more if the stage or the
 // datastore says so. A shard never needs all of its copies.
 func (h *history) copies() {
-	clusters := map[string]string{} // by node
+	clusters := map[string]string{} // keyed by node
 	for i := range h.Known {
 		clusters[h.Known[i].Node] = h.Known[i].Cluster
 	}

@@ -60,7 +60,7 @@ type Execution struct {
 	Start        time.Time
 	End          *time.Time // nil if the command was killed
 	Code         int
-	Hostile      bool // the command wrote a payload that cannot be stored
+	Hostile      bool // true if the command wrote a payload that cannot be stored
 }
 
 // ProbeResult is a status that a node's probe reported, taken from the probe's own log.
@@ -88,8 +88,8 @@ type StoredStatus struct {
 	Node, Cluster string
 	TS            time.Time // by the clock of the store
 	Status        string
-	Present       bool // the node had a key in etcd
-	Out           bool // the node is disabled, or has never been HEALTHY
+	Present       bool // true if the node had a key in etcd
+	Out           bool // true if the node is disabled, or has never been HEALTHY
 }
 
 // Run is a document in the collection "playbook_runs".

@@ -247,7 +247,7 @@ func (h *history) terms() {
 			last = a.Term
 		}
 	}
-	latest := map[string]*Execution{} // by node
+	latest := map[string]*Execution{} // keyed by node
 	for i := range h.Executions {
 		x := &h.Executions[i]
 		if a := h.actions[x.Action]; a != nil && x.Term < a.Term {

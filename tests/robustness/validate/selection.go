@@ -145,7 +145,8 @@ func (h *history) picks() {
 				continue
 			}
 			most, least := picked(spec.Pick)
-			if r.Counts["FAILED"]+r.Counts["UNKNOWN"] > 0 { // failed nodes are tolerated only if the stage still reached the full number
+			// A stage may have failed nodes only if the full number of picked nodes still succeeded.
+			if r.Counts["FAILED"]+r.Counts["UNKNOWN"] > 0 {
 				least = most
 			}
 			done := map[string]bool{}
@@ -187,7 +188,7 @@ func picked(pick any) (most, least int) {
 // maxUnavailable checks max_unavailable across all runs of a cluster that set it. Together they must not work on more nodes at once
 // than the highest of their limits allows. Nodes that may already have been down do not count.
 func (h *history) maxUnavailable() {
-	known := map[string]int{} // by cluster
+	known := map[string]int{} // keyed by cluster
 	for i := range h.Known {
 		known[h.Known[i].Cluster]++
 	}

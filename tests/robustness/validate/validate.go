@@ -98,12 +98,12 @@ func Validate(evidence Evidence) []Violation {
 type history struct {
 	Evidence
 	runs       map[string]*Run
-	nodesOf    map[string][]*Node       // by run
-	eventsOf   map[string][]*Event      // by run
-	batchesOf  map[string][]*batch      // by run
-	actions    map[string]*action       // by ID
-	executions map[string][]*Execution  // by action
-	probesOf   map[string][]ProbeResult // by node
+	nodesOf    map[string][]*Node       // keyed by run
+	eventsOf   map[string][]*Event      // keyed by run
+	batchesOf  map[string][]*batch      // keyed by run
+	actions    map[string]*action       // keyed by ID
+	executions map[string][]*Execution  // keyed by action
+	probesOf   map[string][]ProbeResult // keyed by node
 	statusesOf map[nodeKey][]StoredStatus
 	rule       string
 	violations []Violation

@@ -251,7 +251,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 		}},
 		{"paused runs", "a command started", func(e *Evidence) {
 			e.action("a-1-2-1").StartTS = at(430)
-			e.executionOf("a-1-2-1").move(130) // to 450
+			e.executionOf("a-1-2-1").move(130) // the command now starts at 450
 		}},
 		{"paused runs", "a command was running", func(e *Evidence) { e.executionOf("a-1-2-1").End = ptr(at(420)) }},
 		{"requested once", "an acknowledged run does not exist", func(e *Evidence) { e.Requests = append(e.Requests, Request{"fourth", "d"}) }},

@@ -78,7 +78,7 @@ func Run(ctx context.Context, h *holder.Holder, r Request) (code int, err error)
 func execute(h *holder.Holder, r Request, runID string) (code int, killed bool) {
 	cmd := exec.Command(r.Command[0], r.Command[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	config, _ := filepath.Abs(r.Config) // the file has just been read
+	config, _ := filepath.Abs(r.Config) // the path is valid, because the file has just been read
 	cmd.Env = append(r.Env, envRun+"="+runID, EnvConfig+"="+config)
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGHUP)

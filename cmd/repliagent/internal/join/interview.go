@@ -329,7 +329,7 @@ func speaksTLS(ctx context.Context, address string) (speaks bool) {
 		speaks = true
 		return errors.New("that is all")
 	}}}
-	_, _ = dialer.DialContext(ctx, "tcp", address) // it always fails
+	_, _ = dialer.DialContext(ctx, "tcp", address) // always fails, because the callback above aborts the handshake
 	return speaks
 }
 

@@ -96,7 +96,8 @@ func reach(ctx context.Context, args []string, token string) (*plane, error) {
 	if p.root, err = FindRoot(ctx, replicas, pin); err != nil {
 		return nil, err
 	}
-	roots, err := os.CreateTemp("", "replicante-root-") // credentials are read from files
+	// The root certificate goes into a temporary file, because TLS credentials are loaded from files.
+	roots, err := os.CreateTemp("", "replicante-root-")
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,8 @@ func (t *terminal) askSecret(ctx context.Context, question string) (string, erro
 	}
 	hidden := *shown
 	hidden.Lflag &^= unix.ECHO
-	if err := unix.IoctlSetTermios(fd, unix.TCSETS, &hidden); err != nil { // before the prompt, because a script may answer instantly
+	// Turn off the echo before printing the prompt, because a script may answer instantly.
+	if err := unix.IoctlSetTermios(fd, unix.TCSETS, &hidden); err != nil {
 		return "", err
 	}
 	defer func() { _ = unix.IoctlSetTermios(fd, unix.TCSETS, shown) }()

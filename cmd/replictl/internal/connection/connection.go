@@ -23,7 +23,7 @@ type Connection struct {
 	Settings     *settings.Settings
 	Console      *console.Console
 	RetryTimeout time.Duration  // how long failed requests are retried; 0 uses the client's default
-	Stream       Stream         // set it before the client follows a stream
+	Stream       Stream         // must be set before the client follows a stream
 	Connected    *client.Client // nil until Client has succeeded
 }
 

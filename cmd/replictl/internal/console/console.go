@@ -21,9 +21,9 @@ import (
 type Terminal struct {
 	In       io.Reader
 	Out, Err io.Writer
-	Asks     bool              // the session is interactive, so replictl may prompt the user
-	Draws    bool              // Out is a terminal that supports cursor movement
-	DrawsErr bool              // Err is a terminal that supports cursor movement
+	Asks     bool              // true if the session is interactive, so replictl may prompt the user
+	Draws    bool              // true if Out is a terminal that supports cursor movement
+	DrawsErr bool              // true if Err is a terminal that supports cursor movement
 	Size     func() (int, int) // columns and lines
 	Now      func() time.Time  // nil means the real clock
 }
@@ -132,7 +132,8 @@ func (c *Console) PrintDocument(manifest record.Manifest, source string) error {
 	if source == "" {
 		return layout.WriteYAML(c.Out, manifest)
 	}
-	if c.Draws && !strings.HasSuffix(source, "\n") { // only on a terminal: an added line break could change the last YAML value
+	// Add the final line break only on a terminal. In a file, the line break could change the last YAML value.
+	if c.Draws && !strings.HasSuffix(source, "\n") {
 		source += "\n"
 	}
 	_, err := io.WriteString(c.Out, source)

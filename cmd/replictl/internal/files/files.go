@@ -56,7 +56,8 @@ func (s *Set) visit(path string) bool {
 	if err == nil {
 		resolved, err = filepath.Abs(resolved)
 	}
-	if err != nil { // it is a pipe, or the read will report the error
+	// Either the path is a pipe, or reading the file will report the error later.
+	if err != nil {
 		return true
 	}
 	first := !s.seen[resolved]
@@ -97,7 +98,7 @@ func splitNames(value string) ([]string, error) {
 	}
 	names, err := csv.NewReader(strings.NewReader(value)).Read()
 	if err != nil {
-		return []string{value}, nil // the read will report the error
+		return []string{value}, nil // reading the file will report the error later
 	}
 	if slices.Contains(names, "") {
 		return nil, exit.Usagef("--file has an empty value in %q; give a value, or omit the flag", value)
@@ -130,7 +131,7 @@ func (s *Set) readNamed(name string, recursive bool) error {
 		return err
 	}
 	skipped := slices.DeleteFunc(found.below, func(path string) bool {
-		entries, _ := os.ReadDir(path) // only for a hint
+		entries, _ := os.ReadDir(path) // errors are ignored, because the entries are used only for a hint
 		return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.IsDir() || isDocument(e.Name()) })
 	})
 	if len(skipped) > 0 && s.console.ForPeople() {
@@ -155,7 +156,7 @@ func (s *Set) readNamed(name string, recursive bool) error {
 // fileHint returns a "did you mean" hint for a path that does not exist, or "" if no file has a similar name.
 func fileHint(path string) string {
 	folder, name := filepath.Split(path)
-	entries, _ := os.ReadDir(filepath.Clean(folder)) // only for a hint
+	entries, _ := os.ReadDir(filepath.Clean(folder)) // errors are ignored, because the entries are used only for a hint
 	var names []string
 	for _, entry := range entries {
 		if isDocument(entry.Name()) {

@@ -29,8 +29,8 @@ type Table struct {
 // Style holds the options for printing a list.
 type Style struct {
 	Width     int  // maximum line width; 0 is unlimited
-	Wide      bool // print all columns, and ignore Width
-	Names     bool // only the names of the items
+	Wide      bool // if true, print all columns, and ignore Width
+	Names     bool // if true, print only the names of the items
 	NoHeaders bool
 }
 

@@ -13,7 +13,7 @@ import (
 // Started shows a run that was just started, and what it waits for. Its suggestions take at most width columns.
 func Started(run *record.Run, width int) string {
 	out := fmt.Sprintf("run %s of %s revision %d on %s: %s\n", run.ID, run.Playbook.Name, run.Playbook.Revision, Place(run.Cluster), run.State)
-	if run.Error != nil { // it ended at once
+	if run.Error != nil { // the run ended immediately
 		out += layout.Lines(Message("  ", run.Error.Explained())...)
 	}
 	if !hasBegun(run) && run.Waiting != nil {

@@ -16,7 +16,8 @@ func Playbooks(items []record.Playbook) layout.Listing {
 	as := layout.Table{Columns: "PLAYBOOK\tREVISION\tVERSION\tAPPLIED\tSOURCE", Text: "SOURCE"}
 	kinds := slices.ContainsFunc(items, func(p record.Playbook) bool { return record.IsCampaign(p.Spec) })
 	if kinds {
-		as.Columns += "\tKIND" // last, because scripts select the other columns by position
+		// KIND is the last column, because scripts select the other columns by position.
+		as.Columns += "\tKIND"
 	}
 	return layout.List(as, items, func(p *record.Playbook) []string {
 		row := []string{p.Name, strconv.FormatInt(p.Revision, 10), layout.Dash(p.Version), layout.When(&p.CreatedTS), layout.Dash(sourceText(p.Source))}

@@ -14,8 +14,8 @@ import (
 // Consecutive SKIPPED or NOT_REACHED nodes share one line if their state and reason are the same.
 type EventPrinter struct {
 	To       io.Writer
-	Campaign bool           // the events belong to a campaign, so print "cluster" instead of "node"
-	OneLine  bool           // keep the whole message on the event's line, for scripts
+	Campaign bool           // true if the events belong to a campaign, so print "cluster" instead of "node"
+	OneLine  bool           // if true, keep the whole message on the event's line, for scripts
 	kept     []record.Event // events that will share the next line
 }
 

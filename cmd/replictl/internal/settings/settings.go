@@ -24,8 +24,8 @@ var Formats = []string{"table", "wide", "name", "json", "yaml"}
 type Settings struct {
 	Servers                   []string
 	Token, Cluster, CAFile    string
-	ClusterGiven              bool // Cluster comes from --cluster
-	AllClusters               bool // --all-clusters is given; Cluster is empty
+	ClusterGiven              bool // true if Cluster comes from --cluster
+	AllClusters               bool // true if --all-clusters is given; Cluster is empty
 	Format                    string
 	LogLevel, LogFormat       string
 	ContextName, ContextsFile string
@@ -129,7 +129,7 @@ func (s *Settings) readContext(v *layers, flags *pflag.FlagSet, file contexts.Fi
 	s.ContextName = v.text("context")
 	if s.ContextName == "" {
 		var servers []string
-		if v.IsSet("server") { // not just the flag's default
+		if v.IsSet("server") { // true only if the user chose a server; the flag's default does not count
 			servers = v.servers()
 		}
 		s.ContextName = defaultContext(file, servers)

@@ -21,7 +21,8 @@ func (w *watcher) offerConfirmation(ctx context.Context) {
 		w.live = &console.Live{Out: w.live.Out, Size: w.Size}
 	}
 	w.NoteWrapped(render.Question(w.RunID, wait))
-	if w.askWhile(ctx, wait) != nil || w.movedOn(ctx, wait) { // check again: a command without a stage could confirm a later wait
+	// After the prompt, check that the run is still at the same wait. Otherwise, the command could confirm a later wait.
+	if w.askWhile(ctx, wait) != nil || w.movedOn(ctx, wait) {
 		w.read(ctx)
 		return
 	}

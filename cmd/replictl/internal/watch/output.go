@@ -46,10 +46,10 @@ func Output(ctx context.Context, conn *connection.Connection, runID, node string
 // logPrinter prints the output of commands to standard output, and its own remarks to standard error.
 type logPrinter struct {
 	*console.Console
-	printed  bool // a message has arrived
-	openLine bool // the output does not end with a line break
-	returned bool // the output ends with a carriage return
-	broken   bool // the interruption of the stream has been reported
+	printed  bool // true if a message has arrived
+	openLine bool // true if the output does not end with a line break
+	returned bool // true if the output ends with a carriage return
+	broken   bool // true if the interruption of the stream has been reported
 }
 
 func (p *logPrinter) print(m record.Output) error {

@@ -31,7 +31,7 @@ type Request struct {
 	RunID        string
 	After        int64         // show only events with a higher sequence number
 	Timeout      time.Duration // 0 means no timeout
-	UntilBlocked bool          // also stop when the run cannot continue without an operator
+	UntilBlocked bool          // if true, also stop when the run cannot continue without an operator
 }
 
 // watcher shows one run. Only the goroutine that calls watch() uses its fields.
@@ -45,7 +45,7 @@ type watcher struct {
 	shown     render.View
 	lastSeq   int64        // the seq of the last event received
 	asked     *record.Wait // the last confirmation for which the user was prompted
-	stale     bool         // events have arrived since the run was read
+	stale     bool         // true if events have arrived since the run was read
 	factsRead time.Time    // when ReadFacts was last called
 	drawn     time.Time    // when the run was last drawn; the zero time forces a redraw
 }
@@ -149,7 +149,7 @@ func (w *watcher) watch(ctx context.Context, stream *connection.Stream) (record.
 		}
 	}
 	*stream = connection.Stream{
-		Interrupted: func(err error) { _ = send(func() { w.streamInterrupted(err) }) }, // it fails only if the watch is ending
+		Interrupted: func(err error) { _ = send(func() { w.streamInterrupted(err) }) }, // send fails only if the watch is ending
 		Waiting:     func(message string) { _ = send(func() { w.streamWaits(message) }) },
 	}
 	after := w.lastSeq
@@ -235,11 +235,11 @@ func (w *watcher) read(ctx context.Context) {
 		return
 	}
 	w.shown.Run = run
-	_ = ReadNodes(ctx, w.client, &w.shown) // the next read tries again
+	_ = ReadNodes(ctx, w.client, &w.shown) // after an error, the next refresh tries again
 	if w.live == nil {
 		return
 	}
-	_ = ReadWork(ctx, w.client, &w.shown) // the next read tries again
+	_ = ReadWork(ctx, w.client, &w.shown) // after an error, the next refresh tries again
 	isNew := func(n record.RunNode) bool { _, known := w.shown.Roles[n.Node]; return !known }
 	if w.Now().Sub(w.factsRead) >= factsInterval || slices.ContainsFunc(w.shown.Working, isNew) {
 		ReadFacts(ctx, w.client, &w.shown)
