@@ -239,7 +239,7 @@ func TestAChildThatPeopleRepairCountsAsRepaired(t *testing.T) {
 		h.begin(`stages: [{name: a, max_failures: 3, run: {playbook: test}}]`)
 		h.want(6*time.Minute+moment, "RUNNING: FAILED FAILED FAILED RUNNING")
 		h.broken()
-		h.tell(h.cluster("k1").Child().RunID, record.Command{Verb: record.VerbRetry}) // while the campaign runs
+		h.tell(h.cluster("k1").Child().RunID, record.Command{Verb: record.VerbRetry}) // the child is retried while the campaign is still running
 		h.want(time.Hour, "FAILED: DONE FAILED FAILED DONE")
 		h.tell(h.cluster("k2").Child().RunID, record.Command{Verb: record.VerbRetry})
 		h.tell(h.cluster("k3").Child().RunID, record.Command{Verb: record.VerbResolve, Node: "k3.2", State: record.NodeDone, Reason: "by hand"})
@@ -508,7 +508,7 @@ func disturbCampaign(h *campaigns, random *rand.Rand) {
 			if len(children) > 0 {
 				try(children[random.IntN(len(children))].ID, record.Command{Verb: record.Verb(oneOf("pause", "cancel"))})
 			}
-		case 4: // only the node's key shows the change
+		case 4: // change a node's status, but only in its etcd key
 			change := h.key(h.nodes[random.IntN(4)])
 			change.Node.Status = oneOf("HEALTHY", "UNHEALTHY")
 			h.join <- membership.Update{Changes: []membership.Change{change}}

@@ -339,7 +339,7 @@ func (h *installation) lead() int64 {
 		h.t.Fatal(err)
 	}
 	h.leadAs(term)
-	wait.Until(h.t, "the leader takes commands", func() bool { // claims that fail are repeated
+	wait.Until(h.t, "the leader takes commands", func() bool { // the leader may first have to retry a failed claim
 		_, err := h.current.Command(h.t.Context(), record.Request{}, "nosuch", record.Command{})
 		return !errors.Is(err, controller.ErrNotLeading)
 	})

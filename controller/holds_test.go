@@ -409,7 +409,7 @@ func TestAHoldThatOnlyItsAgentRemembersKeepsItsNodeUntilAPersonReleasesIt(t *tes
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		const lost = "has left service for a hold that the control plane has lost; make sure that its work has ended, then run: replictl node release"
 		h.leaveFor("node-1", "lost-1")
-		h.leaveFor("node-2", "lost-2") // limits do not block a hold on a node that is already out of service
+		h.leaveFor("node-2", "lost-2") // no limit applies to a hold on a node that is already out of service
 		h.pass(5 * time.Second)
 		h.kill()
 		h.lead()
@@ -526,7 +526,7 @@ func TestARestoredHoldThatMayHaveBeenGrantedSinceDoesNotLetItsNodeRejoin(t *test
 		h.witness, h.keys = &notebook{}, map[string][]string{"node-1": {record.ActionLeave, record.ActionRejoin}}
 		h.lead()
 		waiting := h.hold("ann", "node-1")
-		waiting.dead = true // the hold was granted after the backup
+		waiting.dead = true // simulate a hold that was granted after the backup
 		h.pass(5 * time.Second)
 		later := h.hold("bo", "node-2")
 		later.dead = true
@@ -568,7 +568,7 @@ func TestANodeHoldsItselfOnlyIfItsClusterAllowsIt(t *testing.T) {
 		h.setDown("node-2", true)
 		silent := h.hold("c/node-2", "node-2", record.HoldRequest{ByNode: true})
 		h.pass(time.Minute)
-		h.want(silent, record.RunFailed, "did not answer") // its datastore may still be serving
+		h.want(silent, record.RunFailed, "did not answer") // the node's datastore may still be serving
 		h.setDown("node-2", false)
 		h.granted("c/node-1", "node-1", record.HoldRequest{ByNode: true})
 	})
@@ -611,7 +611,7 @@ func TestAHoldOnANodeThatWentDownBlocksTheStopOfAnOpenBatch(t *testing.T) {
 		run := h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunRunning).ID
 		h.report("node-2", "UNAVAILABLE", "", "")
 		h.granted("ann", "node-2")
-		h.report("node-2", "HEALTHY", "SECONDARY", "") // its holder may stop it again
+		h.report("node-2", "HEALTHY", "SECONDARY", "") // the holder may stop the node again
 		h.pass(70 * time.Minute)
 		h.wantRun(run, record.RunRunning, "step restart on node node-1 is blocked", "held by ann")
 	})

@@ -66,5 +66,5 @@ func TestNodesWithLargeArgumentsAreCommittedInParts(t *testing.T) {
 	if err := s.Init(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	largeArguments(t, s, 12) // more than one commit may hold
+	largeArguments(t, s, 12) // the arguments do not fit in a single commit
 }

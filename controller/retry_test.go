@@ -56,9 +56,9 @@ func TestAFailedCanaryIsRetriedToItsEnd(t *testing.T) {
 		h.onceEach()
 		_, byNode := h.fleet.starts()
 		for _, name := range h.nodes {
-			want := 6 // three steps of each run
+			want := 6 // each run has three steps
 			if name == "node-3" {
-				want = 7 // and the attempt that failed
+				want = 7 // the failed attempt also counts
 			}
 			if byNode[name] != want {
 				t.Errorf("%s started %d actions, not %d", name, byNode[name], want)

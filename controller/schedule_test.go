@@ -519,7 +519,7 @@ func TestAClockThatIsSetStartsNoRunTwice(t *testing.T) {
 		h.kill()
 		h.lead()
 		defer func() { h.kill() }()
-		step.Store(int64(50 * time.Minute)) // at 00:00; the scheduler notices the jump within a minute
+		step.Store(int64(50 * time.Minute)) // the clock jumps at 00:00, and the scheduler notices within a minute
 		time.Sleep(9 * time.Minute)
 		h.wantResults("")
 		time.Sleep(2 * time.Minute)
@@ -527,7 +527,7 @@ func TestAClockThatIsSetStartsNoRunTwice(t *testing.T) {
 		step.Store(int64(0))
 		time.Sleep(time.Hour)
 		h.wantResults("01:00 STARTED")
-		step.Store(int64(30 * time.Minute)) // at 01:11
+		step.Store(int64(30 * time.Minute)) // the clock jumps again at 01:11
 		time.Sleep(10 * time.Minute)
 		h.wantResults("01:00 STARTED")
 		h.kill()

@@ -11,7 +11,7 @@ import (
 
 // Stats counts what a leader works on.
 type Stats struct {
-	Runs map[record.RunState]int // runs that have not ended, by their committed state
+	Runs map[record.RunState]int // the number of unfinished runs in each committed state
 	// Campaigns are counted apart from Runs, but their children count as Runs. WaitingChildren is the number of children that wait
 	// for a person.
 	Campaigns       map[record.RunState]int

@@ -51,7 +51,7 @@ type term struct {
 	over chan struct{}                        // closed when the term accepts no more work
 	fail context.CancelCauseFunc              // ends the term with an error
 
-	setAsideMu sync.Mutex              // no other lock is taken under it
+	setAsideMu sync.Mutex              // no other lock is taken while setAsideMu is held
 	setAside   map[record.NodeKey]bool // nodes whose higher terms are ignored; the value is true once that has been logged
 }
 

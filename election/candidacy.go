@@ -23,7 +23,9 @@ type candidacy struct {
 	lease   clientv3.LeaseID
 	created int64
 	pause   time.Duration // the interval for polling etcd while the watch is silent
-	noticed chan struct{} // wakes the candidacy when a peer is found dead; the watch may be stuck on a dead etcd member
+	// The channel noticed wakes the candidacy when a peer is found dead. The watch alone is not enough, because it may be stuck on a
+	// dead etcd member.
+	noticed chan struct{}
 }
 
 // position is where a candidacy is in the queue.

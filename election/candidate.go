@@ -29,8 +29,8 @@ import (
 // Leader is the value of an election key. Term is 0 until the leader has announced it.
 type Leader struct {
 	Name      string `json:"name"`
-	Advertise string `json:"advertise"` // URL of its API
-	Instance  string `json:"instance"`  // differs between two processes of one replica
+	Advertise string `json:"advertise"` // the URL of the replica's API
+	Instance  string `json:"instance"`  // a unique ID for each process of the replica
 	Term      int64  `json:"term"`
 	Version   string `json:"version,omitempty"` // the program's version; older versions omit it
 	Schema    int    `json:"schema,omitempty"`  // the latest store schema that the replica supports

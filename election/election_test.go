@@ -378,7 +378,7 @@ func handover(t *testing.T, e *elections) {
 		e.queued(3)
 		stopped := i%2 == 1
 		if stopped {
-			l.by.cancel() // SIGTERM
+			l.by.cancel() // simulate a SIGTERM
 		} else {
 			l.end <- nil
 		}

@@ -47,7 +47,7 @@ type failureDetector struct {
 	log    hclog.Logger
 	tls    *transport.Credentials
 
-	name, instance string // identify this replica
+	name, instance string // the name and instance ID of this replica
 	silence        time.Duration
 
 	mu       sync.Mutex // no other lock is taken while mu is held

@@ -65,7 +65,7 @@ const (
 // caller makes presence calls to one peer.
 type caller struct {
 	peer    peer
-	own     string // our instance
+	own     string // the instance ID of this replica
 	tls     *transport.Credentials
 	silence time.Duration // how long heartbeats may be missing before the peer counts as silent
 	address string        // the address at which the peer first answered; all later calls go there

@@ -24,7 +24,7 @@ type entry struct {
 	created int64
 	lease   clientv3.LeaseID
 	leader  Leader
-	valid   bool // the value could be read
+	valid   bool // true if the key's value could be decoded
 }
 
 func newQueue() *queue { return &queue{changed: make(chan struct{})} }

@@ -19,10 +19,10 @@ const (
 type keyValue struct {
 	mu      sync.Mutex // no other lock is taken while mu is held
 	node    Node
-	since   time.Time   // when the field node last changed
+	since   time.Time   // when the field `node` last changed
 	next    *Node       // the delayed update, or nil
 	timer   *time.Timer // fires at the end of the quiet period; nil if no update is delayed
-	updated func()      // called with mu held after the field node has changed
+	updated func()      // called with mu held after the field `node` has changed
 }
 
 // urgent reports whether the new value n differs from the key's value in a way that must be written immediately. Setting or clearing

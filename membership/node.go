@@ -24,7 +24,7 @@ import (
 type Node struct {
 	NodeID       string         `json:"node_id"`
 	ClusterID    string         `json:"cluster_id"`
-	AgentURL     string         `json:"agent_url"` // may have a path
+	AgentURL     string         `json:"agent_url"` // the URL may include a path
 	JournalID    string         `json:"journal_id,omitempty"`
 	Attributes   map[string]any `json:"attributes,omitempty"`
 	StoreID      string         `json:"store_id,omitempty"`
@@ -39,7 +39,7 @@ type Node struct {
 	StartTS      time.Time      `json:"start_ts,omitzero"`  // when the agent started
 	StartID      string         `json:"start_id,omitempty"` // changes with each start of the datastore; empty if unknown
 	BootID       string         `json:"boot_id,omitempty"`  // changes with each boot of the machine; empty if unknown
-	NoProbe      bool           `json:"no_probe,omitempty"` // without a probe, HEALTHY means only that the agent responds
+	NoProbe      bool           `json:"no_probe,omitempty"` // true if the agent has no probe; HEALTHY then means only that the agent responds
 	// Effects maps actions to their declared effect: none, restart, reboot or stop. To keep the key small, configured commands are
 	// listed by name rather than by full kind, and the test actions are omitted.
 	Effects map[string]string `json:"effects,omitempty"`

@@ -157,7 +157,7 @@ func follow(f etcd.Follower, deliver func(etcd.Batch)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
 	following.Go(func() {
-		_ = f.Run(ctx, func(batch etcd.Batch) error { // does not fail
+		_ = f.Run(ctx, func(batch etcd.Batch) error { // the callback never returns an error
 			deliver(batch)
 			return nil
 		})
@@ -287,7 +287,8 @@ func (g *registration) put(ctx context.Context, lease clientv3.LeaseID) (again b
 	}
 	g.sent, g.revision = value, 0
 	changes := []clientv3.Op{clientv3.OpPut(r.key, string(value), clientv3.WithLease(lease))}
-	if !g.held || g.refused { // an earlier process of this agent may have been refused, too
+	// Delete this agent's refusal key. Do so on the first put too, because an earlier process of this agent may have been refused.
+	if !g.held || g.refused {
 		changes = append(changes, clientv3.OpDelete(refusedKey(r.key, &r.self)))
 	}
 	put, err := r.client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(r.key), "=", seen)).Then(changes...).Commit()

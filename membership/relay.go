@@ -229,7 +229,7 @@ type relaySession struct {
 	lines       *bufio.Scanner
 	readTimeout time.Duration        // how long to wait for the agent's next line
 	interval    func() time.Duration // returns the heartbeat interval; if nil, the agent uses a third of its lease_ttl
-	left        bool                 // the agent has asked to remove its key
+	left        bool                 // true if the agent has asked to remove its key
 	writing     sync.Mutex
 }
 
@@ -275,7 +275,8 @@ func (s *relaySession) refuse(err error) error {
 // another relay.
 func (s *relaySession) report(problem string, away bool) {
 	var answer relayAnswer
-	if s.timed == nil { // in a tunnel, this is the only response to the first line, so it must schedule the heartbeat
+	// In a tunnel, the agent gets no other response to its first line, so this response must schedule the next heartbeat.
+	if s.timed == nil {
 		answer = s.next()
 	}
 	answer.Registered, answer.Problem = problem == "", problem

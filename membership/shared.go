@@ -89,7 +89,8 @@ func (s *shared) hold(ctx context.Context, lease *sharedLease) {
 		close(lease.begun)
 		<-held.Done()
 		s.forget(lease)
-		lease.end(etcd.ErrLeaseLeft) // do not revoke: after a late renewal, the keys can still move to a new lease
+		// Do not revoke the lease. If its renewal was only late, the keys still exist and can move to a new lease.
+		lease.end(etcd.ErrLeaseLeft)
 		return context.Cause(held)
 	})
 	if lease.held == nil {

@@ -120,8 +120,8 @@ func badValues(t *testing.T, k *nodeKeys) {
 	if unreadable := p.reasons(); unreadable["good"] == nil || unreadable["early"] == nil {
 		t.Errorf("nothing says why nodes are gone: %v", unreadable)
 	}
-	k.put("good", "{\"role\":\"\xff\"}") // still not readable
-	k.put("early", node("another"))      // names another node
+	k.put("good", "{\"role\":\"\xff\"}") // the value is still invalid
+	k.put("early", node("another"))      // the value contains the ID of another node
 	k.put("end", node("end"))
 	p.shows(map[string]membership.Node{"end": node("end")})
 	k.put("good", node("good"))
@@ -223,7 +223,7 @@ func silentConnection(t *testing.T, k *nodeKeys) {
 	defer running.Wait()
 	defer cancel()
 	var following, completes, delivered atomic.Int64
-	const followers = 12 // spread over the three members
+	const followers = 12 // the followers are spread over the three etcd members
 	for range followers {
 		follower := etcd.Follower{Client: client, Key: k.prefix, Prefix: true, SilenceTimeout: 250 * time.Millisecond,
 			Log: etcdtest.Log(t, "follower")}
@@ -246,7 +246,8 @@ func silentConnection(t *testing.T, k *nodeKeys) {
 		})
 	}
 	wait.Until(t, "all follow", func() bool { return following.Load() == followers })
-	for i, name := range []string{"a", "b"} { // twice, in case the first connection has no follower
+	// Do this twice, because the first connection may have no follower.
+	for i, name := range []string{"a", "b"} {
 		before := completes.Load()
 		link.Stall() // nothing is closed; one member just does not answer
 		k.put(name, node(name))

@@ -137,7 +137,7 @@ func End(now time.Time, zone *time.Location) time.Time {
 type source struct {
 	day        int
 	kind, name string
-	index      int // distinguishes periods, because windows have no name
+	index      int // tells periods apart, because a window has no name
 }
 
 // builder collects lines.

@@ -45,11 +45,11 @@ func (c *Collision) kind() [3]string { return [3]string{c.Cause, c.Outcome, c.Wi
 type finding struct {
 	cause, outcome, with string
 	window               string // the owner of the closed window: cluster, playbook or campaign
-	either               bool   // either of the two runs may come first
+	either               bool   // true if either of the two runs may come first
 
 	shares   string    // another schedule whose run waits for the same window or freeze
 	until    time.Time // zero if the wait lasts until another run ends
-	varies   bool      // the wait ends earlier in some of the clusters
+	varies   bool      // true if the wait ends earlier in some of the clusters
 	clusters names
 }
 

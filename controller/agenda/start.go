@@ -223,7 +223,8 @@ func (p place) meetOthers(closed *finding, deadline time.Time) bool {
 		}
 		if other.at.Equal(p.at) && other.begins.Equal(p.at) {
 			back := finding{cause: CauseSchedule, outcome: First, with: p.Name}
-			if p.mode != single || other.mode != single { // whichever run commits first comes first
+			// The order of the two runs is unknown if either belongs to a campaign: the run that is stored first goes first.
+			if p.mode != single || other.mode != single {
 				back, met.either = other.behind(p), true
 				back.either = true
 			}

@@ -68,15 +68,15 @@ type target struct {
 	class    *class
 	playbook string
 	spec     *playbook.Spec
-	later    bool // the playbook starts in a later campaign stage, at an unknown time
+	later    bool // true if the playbook starts in a later campaign stage, at an unknown time
 }
 
 // mode is how a schedule starts its playbook.
 type mode int
 
 const (
-	single  mode = iota // as a run in one cluster
-	spreads             // in all its clusters at once, through an implicit campaign
+	single  mode = iota // the playbook runs in one cluster
+	spreads             // the playbook runs in all its clusters at once, through an implicit campaign
 	staged              // the playbook is itself a campaign
 )
 
@@ -134,7 +134,8 @@ func newForecast(w *World) *forecast {
 			all.add(&Cluster{Cluster: record.Cluster{Name: s.Spec.Cluster}})
 		}
 		f.eachTarget(s, all, func(cluster string, t target) {
-			if known := uses[cluster]; len(known) == 0 || known[len(known)-1].schedule != s { // only a cluster's first stage counts
+			// If several stages target the same cluster, record only the first stage.
+			if known := uses[cluster]; len(known) == 0 || known[len(known)-1].schedule != s {
 				s.clusters.add(cluster)
 				uses[cluster], keys[cluster] = append(known, use{s, t}), fmt.Append(keys[cluster], s.Name, " ", t.playbook, t.later, ",")
 			}

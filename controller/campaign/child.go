@@ -221,7 +221,7 @@ func (e *Engine) sync(n *ledger.Node) {
 func (e *Engine) dropOrders(n *ledger.Node) {
 	child := *n.Child()
 	child.Order, child.Then, child.PausedWith = "", "", false
-	child.Orders++ // makes onResult ignore a late result
+	child.Orders++ // onResult will now ignore a late result of the previous order
 	e.ledger.SetChild(n, child)
 }
 

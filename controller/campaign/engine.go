@@ -30,7 +30,7 @@ type Fleet interface {
 type Start struct {
 	Playbook                      string
 	Revision                      int64
-	Params                        record.Document // only for WouldWait
+	Params                        record.Document // used only by WouldWait
 	Where                         string
 	Own                           string
 	OverrideFreeze, OverrideLimit bool
@@ -43,8 +43,8 @@ type Inputs struct {
 	Results      []Result
 	Findings     []Findings
 	Commands     []policy.Command
-	RulesChanged bool // a freeze or a cluster document has changed
-	Released     bool // all children are now allowed to expire
+	RulesChanged bool // true if a freeze or a cluster document has changed
+	Released     bool // true if all children are now allowed to expire
 }
 
 // Order is an instruction for a child, such as start or pause. Execute it once, using Child.RunID and Child.Orders as its
@@ -60,8 +60,8 @@ type Order struct {
 type Result struct {
 	Order
 	Run      *record.Run   // the child afterwards; nil if it does not exist
-	Deferred bool          // nothing was done: the cluster could not begin after all, or the order was withdrawn
-	Refusal  *record.Error // nothing was done, and retrying would not help
+	Deferred bool          // true if nothing was done, because the cluster could not begin or the order was withdrawn
+	Refusal  *record.Error // set if the order was refused and a retry would not help
 }
 
 // Effects lists the work that the runner must do after it has stored the commit from the same Apply.
@@ -281,7 +281,8 @@ func (e *Engine) end() {
 		outcome, why = record.RunFailed, &record.Error{Code: record.CodeClustersFailed, Data: failures(failed)}
 	case len(left) > 0:
 		outcome, why = record.RunFailed, &record.Error{Code: record.CodeClustersLeft, Data: record.Document{"clusters": int64(len(left))}}
-	default: // includes the case that operators have repaired all failed clusters
+	default:
+		// A failed campaign also ends as DONE if operators have repaired all its failed clusters.
 		outcome, why = record.RunDone, nil
 	}
 	for st := e.ledger.Stage(); st != nil; st = e.ledger.Stage() {

@@ -20,7 +20,7 @@ type Review struct {
 // Findings is the result of a Review.
 type Findings struct {
 	Review
-	changed bool          // an action with an effect has run
+	changed bool          // true if an action with an effect has run
 	canary  bool          // see record.Child
 	watch   *record.Watch // nil if the playbook has no health check
 }

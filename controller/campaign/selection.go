@@ -122,7 +122,7 @@ type selection struct {
 	fresh   []*ledger.Node // known clusters that have no entry for the stage yet
 	added   []string       // clusters that the run does not know yet
 	resumed int            // the number of clusters with an unfinished entry from before a retry
-	matched bool           // whether targets matches any cluster with nodes, whatever that cluster's state
+	matched bool           // true if `targets` matches at least one cluster that has nodes, in any state
 }
 
 func (s *selection) empty() bool { return len(s.fresh)+len(s.added)+s.resumed == 0 }

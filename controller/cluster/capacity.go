@@ -23,11 +23,11 @@ type Capacity struct {
 
 // clusterState holds the queue and the locks of one cluster.
 type clusterState struct {
-	places     []*place // by queued_ts and id
+	places     []*place // sorted by queued_ts and ID
 	locks      map[string]*lock
 	waiters    []*waiter            // in the order in which they began to wait
 	freed      map[string]time.Time // when each node was last unlocked
-	turnsSince time.Time            // when holds last got a turn
+	turnsSince time.Time            // the last time that it was the turn of the waiting holds
 }
 
 // run receives notifications from a Capacity. Its methods must not block.

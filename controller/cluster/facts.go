@@ -58,7 +58,8 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	n.StartID, n.BootID = record.CleanText(info.StartID, record.MaxName), record.CleanText(info.BootID, record.MaxName)
 	n.NoProbe, n.Upkeep = info.NoProbe, upkeepOf(info.Upkeep)
 	takeSafety(n, info.UnsafeToStop, info.MinHealthyCopies, info.Hangs)
-	if info.JournalID != "" { // prefer the agent's value, because a third party may have written the key
+	// Prefer the journal ID in the agent's response, because a third party may have written the etcd key.
+	if info.JournalID != "" {
 		n.JournalID = record.CleanText(info.JournalID, record.MaxName)
 	}
 	attributes := map[string]any{}

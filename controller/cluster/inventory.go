@@ -52,14 +52,14 @@ type Inventory struct {
 	acted   atomic.Pointer[time.Time] // see Acted
 
 	mu         sync.Mutex
-	nodes      map[string]map[string]*record.Node // by cluster, by node
+	nodes      map[string]map[string]*record.Node // keyed by cluster name, then by node ID
 	unreadable map[record.NodeKey]string          // the reason why a node's key is unreadable or ignored
 	kinds      []string                           // the most recently seen list of actions; nodes with an equal list share it to save memory
 	effects    map[string]record.Effect           // the most recently seen effects of actions, also shared between nodes
 	took       map[record.NodeKey]time.Duration   // how long a status check waits for a slow or unresponsive agent
 	due        map[record.NodeKey]time.Time       // when Refresh polls an agent next; zero during the query
 	dirty      map[record.NodeKey]struct{}
-	save       chan struct{} // holds one signal
+	save       chan struct{} // buffers one signal
 	writing    chan struct{} // a lock that is held while nodes are written to the store
 	ready      chan struct{} // closed by the first complete snapshot
 	once       sync.Once

@@ -144,7 +144,8 @@ func (v *Inventory) appear(fresh record.Node, now time.Time) *record.Node {
 	v.followKey(fresh.Key(), fresh.Status != "" && !fresh.NoLease, fresh.AgentURL != known.AgentURL)
 	fresh.Present, fresh.ObservedTS, fresh.Kinds = true, known.ObservedTS, v.sharedKinds(fresh.Kinds)
 	fresh.Refused, fresh.Effects = known.Refused, v.sharedEffects(fresh.Effects)
-	remember(&fresh, known) // must precede the copy of the old status, so that a key without a status does not clear remembered facts
+	// Call remember() before the old status is copied below. Otherwise an etcd key without a status would clear the remembered facts.
+	remember(&fresh, known)
 	switch {
 	case fresh.Status != "":
 		fresh.ObservedTS = &now

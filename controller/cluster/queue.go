@@ -124,7 +124,8 @@ func (c *Capacity) restore(r *record.Run) {
 	state := c.of(r.Cluster)
 	p := newPlace(r, r.CreatedTS)
 	p.admitted, p.needs, p.yields, p.touched = r.State != record.RunPending, r.NeedsOperator(), yields(r), r.Touched()
-	p.unbroken = p.admitted && p.hold == nil // block holds until the runner reports otherwise
+	// Assume that an admitted run must not overlap with a hold, until its runner reports otherwise.
+	p.unbroken = p.admitted && p.hold == nil
 	if r.QueuedTS != nil {
 		p.queued = *r.QueuedTS
 	}

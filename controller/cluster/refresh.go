@@ -74,7 +74,8 @@ func (v *Inventory) takeDue() []record.Node {
 func (v *Inventory) askLater(key record.NodeKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if at, known := v.due[key]; known && at.IsZero() { // otherwise the agent's address has changed meanwhile
+	// The due time is zero during a query. If it is no longer zero, the agent's address has changed meanwhile.
+	if at, known := v.due[key]; known && at.IsZero() {
 		v.due[key] = time.Now().Add(refreshEvery)
 	}
 }

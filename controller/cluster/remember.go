@@ -49,7 +49,8 @@ func clusterNeed(now, before *record.Node) int {
 		return 0
 	case now.Status == record.StatusHealthy:
 		return now.MinHealthyCopies
-	case len(now.LastShards) > 0: // the reported number is only a default for shards, which the probe cannot list now
+	case len(now.LastShards) > 0:
+		// Keep the previous number. The probe cannot list the shards now, so it reports only their default.
 		return before.MinHealthyCopies
 	}
 	return cmp.Or(now.MinHealthyCopies, before.MinHealthyCopies)

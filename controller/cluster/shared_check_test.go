@@ -57,7 +57,7 @@ func TestConcurrentChecksOfAClusterShareTheirQueries(t *testing.T) {
 func TestALaterCallerDoesNotGetTheResponseToAnEarlierQuery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := checkOf(slowAgents{"prompt": time.Millisecond, "slow": 5 * time.Second}).inventory
-		v.nodes["c"]["slow"].Present = false // so that its query outlasts the round
+		v.nodes["c"]["slow"].Present = false // this makes the round end before the slow node has responded
 		first := v.Share("c")
 		defer first.Leave()
 		if n := first.Round(t.Context()).Nodes[1]; n.Status != record.StatusUnreachable {

@@ -5,7 +5,7 @@ import "github.com/replicante-io/playbooks/record"
 // Stats counts the known nodes of a cluster.
 type Stats struct {
 	Status  map[record.Status]int
-	Present int // with a live key
+	Present int // the number of nodes that have a key in etcd
 	// OutOfService counts the nodes that are locked by a run or are not HEALTHY.
 	OutOfService int
 }

@@ -33,7 +33,7 @@ type StatusCache struct {
 	// spawn starts work that ends with the term, or reports that the term is over.
 	spawn func(work func(context.Context) error) bool
 
-	mu       sync.Mutex // no other lock is taken under it
+	mu       sync.Mutex // no other lock is taken while mu is held
 	clusters map[string]*cachedCluster
 }
 
@@ -154,7 +154,8 @@ func (c *StatusCache) ask(ctx context.Context, cached *cachedCluster, due []reco
 		round.Add(1)
 		c.limiter.Do(ctx, n.ClusterID, func() {
 			defer round.Done()
-			asking, cancel := context.WithTimeout(ctx, timeoutOf(&n)+callMargin) // otherwise askNode would retry for as long as this process cannot make calls
+			// Without this timeout, askNode would keep retrying for as long as this process is unable to call agents.
+			asking, cancel := context.WithTimeout(ctx, timeoutOf(&n)+callMargin)
 			defer cancel()
 			c.inventory.askNode(asking, &n, new(atomic.Pointer[time.Time]))
 			c.answered(cached, &n)

@@ -129,7 +129,7 @@ func (c *StatusCheck) send(ctx context.Context, names []string) (nodes []record.
 			continue
 		}
 		queries[i] = &query{node: nodes[i], created: time.Now(), done: make(chan struct{})}
-		timeout := time.Duration(0) // no limit, because a single node delays no others
+		timeout := time.Duration(0) // a query to a single node needs no timeout, because it delays no other node
 		if len(nodes) > 1 {
 			timeout = v.lateAfter(&nodes[i])
 		}
@@ -142,7 +142,8 @@ func (c *StatusCheck) send(ctx context.Context, names []string) (nodes []record.
 	}
 	round.Wait()
 	for i, q := range queries {
-		if c.open[nodes[i].NodeID] == q { // an earlier round's query is already late, unless its agent could not be called
+		// A query from an earlier round is usually late already. This call waits only if the query could not be sent at first.
+		if c.open[nodes[i].NodeID] == q {
 			q.await(v.lateAfter(&nodes[i]))
 		}
 	}

@@ -72,7 +72,8 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 			return time.Time{}, err
 		}
 	}
-	if still { // the run's next event wakes the queue earlier
+	// A long delay is safe here, because the run's next event wakes the queue.
+	if still {
 		return time.Now().Add(silenceFor), nil
 	}
 	next := time.Now().Add(extend)

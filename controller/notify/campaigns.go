@@ -41,7 +41,8 @@ func (h *hook) addsToCampaign(e *record.Event) bool {
 		if !waitsForPerson(e) {
 			return resolves
 		}
-		return e.Data["for"] != string(record.WaitPause) && e.Data["for"] != string(record.WaitApproval) // child.waiting reports these two
+		// The event child.waiting already reports a pause or a pending approval.
+		return e.Data["for"] != string(record.WaitPause) && e.Data["for"] != string(record.WaitApproval)
 	}
 	return false
 }

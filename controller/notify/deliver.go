@@ -111,7 +111,8 @@ func (q *queue) refused(ctx context.Context, e *entry, d *record.Delivery, seq i
 func (q *queue) nextEvent(ctx context.Context, d *record.Delivery, run *record.Run) (*record.Event, error) {
 	// Start one event early, because that event may show whether the run was waiting for an operator. If it does not, assume a wait.
 	after, filter := max(d.Seq-1, 0), eventFilter{hook: q.hook, run: run, waits: true}
-	for limit := 2; after < d.Until; limit = maxEvents { // start small, because usually the very next event matches
+	// Read only two events at first, because the very next event usually matches.
+	for limit := 2; after < d.Until; limit = maxEvents {
 		events, err := q.n.store.Events(ctx, d.RunID, after, limit)
 		if err != nil {
 			return nil, err

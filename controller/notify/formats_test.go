@@ -134,7 +134,7 @@ func TestBothSecretsSignWhileOneReplacesTheOther(t *testing.T) {
 
 // alertmanager is a fake Alertmanager that stores silences.
 type alertmanager struct {
-	ahead time.Duration // how far its clock is ahead
+	ahead time.Duration // how far the fake's clock is ahead of the leader's
 
 	mu       sync.Mutex
 	silences []map[string]any

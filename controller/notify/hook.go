@@ -34,10 +34,11 @@ type Hook struct {
 	URLFile, SecretFile string
 	CAFile              string             // the root certificates for verifying the receiver; the system's by default
 	On                  []record.EventType // the event types to send
-	Clusters            []string           // patterns
-	Children            bool               // also send the events of runs that campaigns start
+	Clusters            []string           // patterns for cluster names
+	Children            bool               // if true, the hook also receives the events of a campaign's child runs
 	Addresses           []netip.Prefix     // the allowed networks; by default, all except refusedByDefault
-	Matchers            map[string]string  // a silence's regexp for each label, with {cluster} and {node}; DefaultMatchers by default
+	// Matchers maps each label of a silence to a regexp, which may contain {cluster} and {node}. The default is DefaultMatchers.
+	Matchers map[string]string
 }
 
 // DefaultMatchers match the labels that the Prometheus inventory puts on node targets.
@@ -126,9 +127,11 @@ func (h *hook) alsoGets(e *record.Event) bool {
 		return slices.Contains(h.On, record.EventRunFinished)
 	case record.EventMaintenanceExited:
 		return e.Data["was_stuck"] == true && slices.Contains(h.On, record.EventRunFinished)
-	case record.EventChildWaiting: // unless the hook gets the child's own event
+	case record.EventChildWaiting:
+		// A hook that follows child runs already receives the child's own event.
 		return slices.Contains(h.On, record.EventRunWaiting) && !h.followsChildren()
-	case record.EventBatchUnhealthy: // no reason to page: either the batch recovers or its node fails
+	case record.EventBatchUnhealthy:
+		// This event need not page anyone, because either the batch recovers or its node fails.
 		return h.Format != FormatPagerDuty && (slices.Contains(h.On, record.EventRunWaiting) || slices.Contains(h.On, record.EventBatchChecking))
 	}
 	return false

@@ -34,26 +34,28 @@ type queue struct {
 
 	mu      sync.Mutex // no other lock is taken while mu is held
 	runs    map[string]*entry
-	more    bool          // the store has runs that are not in the queue
-	reading bool          // a worker is loading runs from the store
-	silent  bool          // some entry has noAnswer set
+	more    bool          // true if the store contains runs that are not in the queue
+	reading bool          // true while a worker is loading runs from the store
+	silent  bool          // true if any entry has noAnswer set
 	hold    time.Time     // the receiver has asked for no requests before this time
 	changed chan struct{} // closed, and replaced, when there may be something to do
 
-	finding sync.Mutex           // held while silences are listed; lock it before mu
-	earlier map[string][]silence // earlier leaders' silences by run, until the run's entry takes them; nil until listed
+	finding sync.Mutex // held while silences are listed; lock it before mu
+	// The field earlier contains the silences that previous leaders created, keyed by run ID. It is nil until the silences have been
+	// listed. Each run's entry takes its own silences out of this map.
+	earlier map[string][]silence
 }
 
 // entry is the delivery state of one run in a queue.
 type entry struct {
 	run         string
 	due         time.Time
-	busy        bool // a worker is processing the entry
-	again       bool // new events arrived while the entry was busy
+	busy        bool // true while a worker is processing the entry
+	again       bool // true if new events arrived while the entry was busy
 	backoff     *retry.Backoff
 	begun       time.Time // when this leader created the entry
 	since       time.Time // when the next event began to wait; zero if none waits or it is unknown
-	noAnswer    bool      // the last attempt got no response; retry as soon as another run gets one
+	noAnswer    bool      // true if the last attempt got no response; any response for another run then triggers a retry
 	early       int       // the number of consecutive retries that skipped the backoff (see maxEarly)
 	undelivered bool
 	doubtUntil  time.Time // keep polling until this time, because a commit's result is unknown

@@ -132,7 +132,8 @@ func (r *receiver) keepPartsPrivate() {
 
 // redact replaces the private strings in text.
 func (r *receiver) redact(text string) string {
-	longest := slices.SortedFunc(slices.Values(r.private), func(a, b string) int { return len(b) - len(a) }) // longest first, as one may contain another
+	// Sort the longest strings first, because one private string may contain another.
+	longest := slices.SortedFunc(slices.Values(r.private), func(a, b string) int { return len(b) - len(a) })
 	for _, private := range longest {
 		text = strings.ReplaceAll(text, private, "…")
 	}

@@ -39,7 +39,7 @@ type message struct {
 // use the same id.
 type sendError struct {
 	text     string
-	answered bool          // the receiver is reachable
+	answered bool          // true if the receiver is reachable
 	status   int           // the HTTP status, or 0 without a response
 	wait     time.Duration // the delay from Retry-After
 }
@@ -130,7 +130,7 @@ func (h *hook) setGone(url string) {
 
 // refusalOf converts a non-2xx response to a sendError.
 func refusalOf(response *http.Response, to *receiver) *sendError {
-	answer, _ := transport.ReadAll(response.Body, maxAnswer) // the status is enough
+	answer, _ := transport.ReadAll(response.Body, maxAnswer) // a read error is ignored, because the HTTP status is enough
 	refusal := &sendError{text: fmt.Sprintf("it answers %d %s", response.StatusCode, http.StatusText(response.StatusCode)), answered: true,
 		status: response.StatusCode}
 	switch response.StatusCode {

@@ -75,7 +75,8 @@ func (e *stepper) watchAction(n *ledger.Node) {
 	switch due := e.ledger.Due(new(ledger.ActionDeadline(a))); {
 	case e.ledger.Due(choose.SilenceEnd(e.view, n)):
 		e.giveUp(n, record.CodeAgentLost, record.Document{"lost_after": choose.SilenceEnd(e.view, n).Sub(e.view.Silent[n].Since).String()})
-	case a.State == record.ActionCancelling && due && !e.ledger.Run.Kill && choose.SilenceEnd(e.view, n) != nil: // the action may have ended in time
+	case a.State == record.ActionCancelling && due && !e.ledger.Run.Kill && choose.SilenceEnd(e.view, n) != nil:
+		// Keep waiting for the silent agent, because it may still report that the action ended in time.
 		e.ledger.AwaitStop(n, choose.SilenceEnd(e.view, n))
 	case a.State == record.ActionCancelling && e.ledger.Run.Kill && a.CancelUntil.After(*e.ledger.After(2 * ledger.StopTimeout)):
 		e.ledger.AwaitStop(n, e.ledger.After(ledger.StopTimeout))
@@ -113,7 +114,8 @@ func (e *stepper) endAction(n *ledger.Node, end Ended) {
 		e.orders.send(n)
 	}
 	if end.Replayed && e.ledger.Run.RestoredTS == nil {
-		defer e.restored() // the replay reveals a restore that the leader had not noticed
+		// A replayed result shows that the store was restored from a backup, which the leader had not noticed.
+		defer e.restored()
 	}
 	e.checkGone(n)
 	if n.Switched() {

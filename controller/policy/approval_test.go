@@ -35,7 +35,7 @@ func TestTimeInWhichNobodyLedCountsForNoApproval(t *testing.T) {
   stages: [{name: a, health: none, approval: {timeout: 10m}, steps: [{name: one, action: x}]}]
 `)
 	w.pass(9 * time.Minute)
-	w.now = w.now.Add(5 * time.Hour) // nobody leads
+	w.now = w.now.Add(5 * time.Hour) // there is no leader during this time
 	w.crash()
 	w.pass(30 * time.Second)
 	w.ended(record.RunPendingApprove)

@@ -14,8 +14,8 @@ import (
 // batches holds the in-memory state of the open stage's batches.
 type batches struct {
 	groups    []*group // in the same order as ledger.Groups
-	selecting bool     // a group needs facts for its next batch
-	guardSeen bool     // this leader has evaluated the guard to false
+	selecting bool     // true if a group needs facts for its next batch
+	guardSeen bool     // true once this leader has seen the guard fail
 }
 
 // group is a group of the open stage.
@@ -25,11 +25,11 @@ type group struct {
 	// The state of the group's next batch.
 	locking   int      // the number of nodes in the lock request in flight
 	blocked   []string // the nodes of a lock request that another run has blocked
-	refusedAt int      // the value of refusals.changes when the cluster last could not spare a node
+	refusedAt int      // the value of refusals.changes when a limit last refused this group's batch
 	notAfter  *any     // see choose.TurnVerdict
 
 	// The state of the open batch's health check.
-	polled  bool                  // this leader has received facts for the check
+	polled  bool                  // true once this leader has received facts for the check
 	verdict *choose.HealthVerdict // the final verdict, kept if applying it takes several commits
 }
 
@@ -83,10 +83,11 @@ func (e *stager) tryBatch(g *group) bool {
 	case choose.CalendarOpen:
 		g.blocked = nil // the group gives up its at_once slot, and followCalendar sets its wait
 	case choose.MaintenanceAtRest:
-		e.batches.selecting = true // a wait for the guard keeps its deadline
+		e.batches.selecting = true // if the stage is waiting for its guard, this flag preserves the deadline
 		e.facts.cancel(key)
 	case choose.StatusChecked:
-		e.batches.selecting = e.batches.selecting || e.ledger.StageWait(record.WaitGuard) != nil // keeps the deadline of the guard's wait, even after a leader change
+		// If the stage is waiting for its guard, preserve the deadline of that wait, even after a leader change.
+		e.batches.selecting = e.batches.selecting || e.ledger.StageWait(record.WaitGuard) != nil
 		e.checkStatuses()
 	case choose.StillHealthy:
 		moved := e.awaitRecovery(b.Lasting)
@@ -173,7 +174,7 @@ func (e *stager) awaitNodes(g *group, key FactKey, b *choose.BatchVerdict) bool 
 		}
 		return false
 	}
-	e.facts.cancel(key) // the next try asks other nodes
+	e.facts.cancel(key) // the next attempt needs facts about different nodes
 	if b.Err != nil {
 		e.failStage(b.Err)
 	}
@@ -221,7 +222,9 @@ func (e *stager) lock(g *group, b *choose.BatchVerdict) bool {
 
 func (e *stager) onLockAnswer(in LockAnswer) {
 	maps.Copy(e.view.Holders, in.Holders)
-	if len(in.Locked) > 0 { // from now on, the cluster reports only on nodes locked by unsettled actions
+	// After granting a lock, the cluster only sends updates about nodes that are locked by unsettled actions. Forget the other lock
+	// holders, whose entries would become stale.
+	if len(in.Locked) > 0 {
 		maps.DeleteFunc(e.view.Holders, func(_ string, holder reservation.Holder) bool { return !holder.Unsettled })
 	}
 	for _, n := range e.ledger.Named(in.Locked) {

@@ -30,11 +30,11 @@ type refusals struct {
 // cycle is the state of one Apply.
 type cycle struct {
 	effects        Effects
-	entries        int // nodes that entered a batch, plus steps that start
+	entries        int // the number of nodes that entered a batch, plus the number of starting steps
 	starts         []*start
 	reserved       int            // the bytes that the prepared actions will add to the commit
 	steps          playbook.Steps // the cost budget for evaluating `when` and `args`
-	awaitsStatuses bool           // a decision waits for a status check of all nodes
+	awaitsStatuses bool           // true if a decision is waiting for a status check of all nodes
 }
 
 // Records returns all records as of the last Apply. The caller must not change them.
@@ -114,7 +114,8 @@ func (e *core) reportPause(err *record.Error, data record.Document) {
 func (e *core) stopAsking() {
 	e.giveBack(e.ledger.DropChosen())
 	e.cycle.effects.WithdrawLocks = true
-	clear(e.view.Holders) // the cluster no longer reports when these nodes are free
+	// Forget the locks of other runs. Once the lock requests are withdrawn, this run is not told when those locks are released.
+	clear(e.view.Holders)
 	e.ledger.DropStageWait(record.WaitGuard)
 	e.invalidateStatuses()
 	e.facts.cancelIf(func(r FactRequest) bool { return r.Key.Purpose != ForRemoval || e.ledger.Ended() })

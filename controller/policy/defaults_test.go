@@ -198,7 +198,7 @@ func TestARunDoesNotEndDoneWhileWhatItHasDoneIsDown(t *testing.T) {
 	if w.run.State != record.RunRunning || w.run.Waiting == nil || w.run.Waiting.Node != "node-1" {
 		t.Fatalf("the run is %s, waiting %+v", w.run.State, w.run.Waiting)
 	}
-	w.tellStatus("node-1", record.StatusHealthy) // a replica that had lost its primary for some seconds
+	w.tellStatus("node-1", record.StatusHealthy) // the node recovers, like a replica that briefly lost its primary
 	w.ended(record.RunDone)
 }
 
@@ -518,7 +518,7 @@ func TestNodesAreWatchedForLongerOnceOneWentDownLate(t *testing.T) {
 	}
 	w.observe()
 	w.pass(4 * time.Second)
-	w.tellStatus("node-1", record.StatusUnavailable) // 10 s after its restart began
+	w.tellStatus("node-1", record.StatusUnavailable) // the node goes down 10 s after its restart began
 	w.tellStatus("node-1", record.StatusHealthy)
 	if took := pass("node-2"); took < 14*time.Second || took > 25*time.Second {
 		t.Errorf("node-2 was watched for %s", took)
@@ -531,7 +531,8 @@ func TestNodesAreWatchedForLongerOnceOneWentDownLate(t *testing.T) {
 	if wait == nil || wait.Until == nil {
 		t.Fatalf("node-3 is not checked\n%s", w.story())
 	}
-	w.pass(wait.Until.Sub(w.now) - 10*time.Second) // healthy for longer than the settle time, but not for as long as node-2 was watched
+	// At the deadline, node-3 will have been healthy for longer than the settle time, but for less time than the run watched node-2.
+	w.pass(wait.Until.Sub(w.now) - 10*time.Second)
 	w.observe()
 	w.tellStatus("node-3", record.StatusHealthy)
 	for range 10 {

@@ -52,7 +52,7 @@ type FactKey struct {
 // FactRequest polls agents for facts until it is cancelled. The first poll is immediate, and Every is the delay after each answer.
 type FactRequest struct {
 	Key   FactKey
-	All   bool // every known node of the cluster, instead of Nodes
+	All   bool // if true, every known node of the cluster is queried and Nodes is ignored
 	Nodes []string
 	Every time.Duration
 	// Last is true for the final poll after a deadline has passed.

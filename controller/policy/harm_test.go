@@ -41,8 +41,8 @@ func TestARunDoesNoHarmToADatastore(t *testing.T) {
 // scenario is a datastore, a playbook that restarts it, and what goes wrong meanwhile.
 type scenario struct {
 	layout      harm.Layout
-	shardless   bool // the probes report a role, but no shards
-	declares    bool // the agents declare the effects of their actions
+	shardless   bool // true if the probes report a role, but no shards
+	declares    bool // true if the agents declare the effects of their actions
 	spec        string
 	maintenance string // the switch that the playbook sets: harm.Failover, alerts or none
 	mishaps     []mishap

@@ -15,7 +15,8 @@ import (
 // again. ledger.ForgiveAbsence extends a deadline that is nearly due, and restarts the settle time.
 func (e *stager) checkHealth(g *group) bool {
 	members := g.PassedNodes()
-	if step := choose.LostStep(e.Records(), members[0]); step >= 0 { // a run that repeats lost steps has only one node
+	// Checking the first member is enough, because a run that repeats lost steps has only one node.
+	if step := choose.LostStep(e.Records(), members[0]); step >= 0 {
 		e.facts.cancel(e.stageKey(ForGate, g))
 		e.ledger.SetGroupWait(g.Group, nil)
 		e.ledger.SkipTo(members[0], step)

@@ -191,7 +191,7 @@ func TestResolvedNodeIsNotWaitedFor(t *testing.T) {
 	w.now = w.now.Add(time.Minute)
 	w.first(policy.Tick{}) // the action times out
 	w.now = w.now.Add(20 * time.Second)
-	w.first(policy.Tick{}) // the wait for the action to stop times out
+	w.first(policy.Tick{}) // the action does not stop before the stop timeout
 	w.want("node-1", record.NodeUnknown)
 	if w.run.Waiting != nil && w.run.Waiting.For == record.WaitAgent {
 		t.Errorf("node-1 is UNKNOWN, node-2 is %s, and the run waits for %+v", w.nodes["node-2"].State, w.run.Waiting)
@@ -240,7 +240,7 @@ func TestTheTimeoutForFactsStartsAgainAfterADecision(t *testing.T) {
 	w := newWorld(t, 1, strings.Replace(oneStep, "      steps", "      order_by: 'node.role'\n      health: none\n      steps", 1))
 	w.others["node-1"] = reservation.Holder{RunID: "run-0", Unsettled: true}
 	w.apply(policy.Admit{})
-	w.observe() // no role
+	w.observe() // the node reports no role
 	if w.run.Waiting == nil || w.run.Waiting.For != record.WaitFacts {
 		t.Fatalf("waiting %+v", w.run.Waiting)
 	}
@@ -306,7 +306,7 @@ func TestWaitForAnUnsettledActionIsOverAfterATakeover(t *testing.T) {
 	if len(w.orders) != 1 {
 		t.Fatalf("orders %v", w.orders)
 	}
-	delete(w.others, "node-1") // while nobody leads
+	delete(w.others, "node-1") // the lock is released while there is no leader
 	w.crash()
 	w.pass(30 * time.Second)
 	if w.run.Waiting != nil && w.run.Waiting.For == record.WaitUnsettled {

@@ -35,7 +35,8 @@ func (e *stepper) restored() {
 	}
 	err := &record.Error{Code: record.CodeRestored}
 	e.pauseNow(err)
-	if e.ledger.Run.Error == nil { // a queued run pauses as it begins
+	// A queued run does not pause until it begins, so record the error now.
+	if e.ledger.Run.Error == nil {
 		e.ledger.SetError(err)
 	}
 	e.doubtMaintenance()

@@ -125,7 +125,8 @@ func (e *stepper) setMaintenance(state record.MaintenanceState) {
 	alreadyOn := state == record.MaintenanceAlreadyOn || m.AlreadyOn && (state == record.MaintenanceOff || state == record.MaintenanceEntering)
 	e.ledger.SetMaintenance(record.Maintenance{State: state, Since: e.ledger.Now, AlreadyOn: alreadyOn, Error: m.Error, Lost: m.Lost, LostTS: m.LostTS,
 		Released: m.Released})
-	e.giveBack(e.ledger.DropChosen()) // a task would unlock the chosen nodes
+	// Release the nodes that were chosen for a batch, because a maintenance task would remove their locks.
+	e.giveBack(e.ledger.DropChosen())
 	e.clearTasks()
 	e.attendMembers()
 }
@@ -231,7 +232,8 @@ func (e *stepper) taskSettled(n *ledger.Node, writtenOff bool) {
 	e.ledger.SetPart(n, part)
 	switch {
 	case on && a.Stage == record.StageEnter:
-		if e.ledger.MaintenanceIs(record.MaintenanceAlreadyOn) { // this run's late action had turned maintenance on
+		// Maintenance seemed to have been turned on by someone else, but the cause was this run's own late action.
+		if e.ledger.MaintenanceIs(record.MaintenanceAlreadyOn) {
 			e.setMaintenance(record.MaintenanceOn)
 		}
 	case e.ledger.Ended() || !e.ledger.Begun():

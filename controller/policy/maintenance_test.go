@@ -219,7 +219,7 @@ func TestMaintenanceEndsAtOnceWhenAnotherNodeGoesDown(t *testing.T) {
 
 func TestMaintenanceEndsWhenTheAgentOfAnActionDies(t *testing.T) {
 	w := maintained(t, 2, inMaintenance+twoSteps(""))
-	w.checks = basicChecks // a new leader would not know of the silence yet
+	w.checks = basicChecks // a new leader would not know yet that the agent is silent
 	if w.apply(policy.AgentSilent{Node: w.does("enter a")}); w.orders["node-2"].Action.Step != "exit" {
 		t.Fatalf("it acts on %v\n%s", acting(w), w.story())
 	}

@@ -114,7 +114,7 @@ func TestASilentAgentGetsItsLostAfterWhateverEndsMeanwhile(t *testing.T) {
 	w := replicated(t, 1, rolled("health: none"))
 	w.admit()
 	w.does("a")
-	w.checks = basicChecks // a new leader would not know of the silence
+	w.checks = basicChecks // a new leader would not know that the agent is silent
 	w.apply(policy.AgentSilent{Node: "node-1", Reason: "no route"})
 	w.says("node-1", func(n *record.Node) { n.Present, n.Status = false, record.StatusUnreachable })
 	w.members(true)

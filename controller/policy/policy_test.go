@@ -130,7 +130,7 @@ func TestResumeAcceptsNoFailuresThatItsPauseWasNotFor(t *testing.T) {
 		if w.run.State != record.RunPaused || w.run.Error == nil {
 			t.Fatalf("the run is %s, error %v", w.run.State, w.run.Error)
 		}
-		w.apply(command(record.VerbResume)) // now the operator has been told
+		w.apply(command(record.VerbResume)) // this time the operator has seen the error before resuming
 		w.work()
 		w.want("node-2", record.NodeDone)
 	}

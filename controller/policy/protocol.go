@@ -118,7 +118,7 @@ type Command struct {
 	record.Command
 	Actor     string
 	Also      []string // see record.Request.Also
-	Anonymous bool     // the installation has no login, so actors cannot be told apart
+	Anonymous bool     // true if the installation has no login, so actors cannot be told apart
 	Caller    record.Caller
 	Revisions map[string]int64      // playbook revisions for the child runs of a retried campaign; nil keeps the current ones
 	Request   *record.RequestRecord // committed with the command's changes

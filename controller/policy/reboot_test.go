@@ -97,7 +97,7 @@ func TestANewBootIDSettlesARebootWhileTheDatastoreIsStopped(t *testing.T) {
 
 func TestAMachineHasTheWholeTimeoutOfItsStepToBoot(t *testing.T) {
 	w := rebooting(t, "")
-	w.checks = basicChecks // a new leader would not know of the silence
+	w.checks = basicChecks // a new leader would not know that the agent is silent
 	n := w.known["node-1"]
 	n.Present, n.Status = false, record.StatusUnreachable
 	w.known["node-1"] = n

@@ -77,7 +77,8 @@ func (e *Engine) putNodeBack(n *ledger.Node) {
 	if n.Worked() || len(n.PassedStages()) > 0 {
 		state = record.NodeWaiting
 	}
-	if entry := n.LastEntry(); entry != nil && e.ledger.IsCurrent(entry) { // the run was paused
+	// The node's entry is still current if the run was only paused.
+	if entry := n.LastEntry(); entry != nil && e.ledger.IsCurrent(entry) {
 		e.ledger.Requeue(n, e.ledger.StepToRetry(n, entry), cause)
 	}
 	e.ledger.SetNode(n, state, cause)

@@ -148,7 +148,7 @@ func TestWhatARollbackDidNotReachIsNotDoneAgainByARetry(t *testing.T) {
 		w.end(node, record.ActionDone, "")
 	}
 	w.end("node-3", record.ActionFailed, "exit")
-	w.end("node-3", record.ActionDone, "") // its rollback
+	w.end("node-3", record.ActionDone, "") // the rollback of node-3 succeeds
 	kill := command(record.VerbCancel)
 	kill.Kill = true
 	w.apply(kill)

@@ -59,7 +59,7 @@ func TestANodeThatWasLockedIsAskedForAgain(t *testing.T) {
 		w.known[name] = n
 	}
 	w.apply(policy.Admit{})
-	w.observe() // the turn of node-1, which is locked
+	w.observe() // node-1 is next, but it is locked
 	n := w.known["node-1"]
 	n.Role = "node-3" // now node-2 comes first
 	w.known["node-1"] = n

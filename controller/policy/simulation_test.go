@@ -340,7 +340,7 @@ func TestAPlanStopsNowhereBehindAGuardThatKeepsTheRun(t *testing.T) {
 		{"", true},
 		{`guard: 'nodes.exists(n, n.status == "UNREACHABLE")'`, true},
 		{`guard: 'nodes.all(n, n.status != "UNREACHABLE")'`, false},
-		{`guard: 'nodes.all(n, n.status != "UNREACHABLE")', targets: 'node.role == "PRIMARY"'`, true}, // its targets are decided first
+		{`guard: 'nodes.all(n, n.status != "UNREACHABLE")', targets: 'node.role == "PRIMARY"'`, true}, // `targets` is evaluated before the guard
 	} {
 		w := newWorld(t, 2, "  stages: [{name: s, steps: [{name: t, action: x/t}], "+c.stage+"}]\n")
 		for name := range w.known {

@@ -29,7 +29,7 @@ func TestASleepEndsOnTimeWhoeverLeadsAndThroughAPause(t *testing.T) {
 	w.ended(record.RunPaused)
 	w.pass(10 * time.Minute)
 	w.apply(command(record.VerbResume))
-	w.now = w.now.Add(40*time.Minute - time.Second) // nobody leads
+	w.now = w.now.Add(40*time.Minute - time.Second) // there is no leader during this time
 	w.crash()
 	w.wantSent("drain")
 	w.pass(time.Second)

@@ -51,7 +51,8 @@ func (e *stepper) runSteps(n *ledger.Node) {
 	entry := n.LastEntry()
 	for step := e.ledger.Step(n); step != nil; step = e.ledger.Step(n) {
 		if !e.mayStart(n) {
-			if entry.Held { // keep checking a blocked stop step while maintenance is off
+			// If a safety check has blocked the step, keep repeating that check while maintenance is off.
+			if entry.Held {
 				e.stops.clearance(n)
 			}
 			return

@@ -153,7 +153,7 @@ func TestASilentAgentIsAwaitedForLostAfter(t *testing.T) {
 	} {
 		w := maintained(t, 1, today+"  stages: [{name: s, steps: [{name: a, action: x/a, "+keys+"}]}]\n")
 		w.observe()
-		w.checks = basicChecks // a new leader would not know of the silence yet
+		w.checks = basicChecks // a new leader would not know yet that the agent is silent
 		w.apply(policy.AgentSilent{Node: "node-1"})
 		for until := w.now.Add(timeout); w.now.Before(until); w.pass(10 * time.Second) {
 			if wait := w.run.Waiting; wait.For != record.WaitAgent || !wait.Until.Equal(until) {

@@ -20,7 +20,7 @@ var stopKey = FactKey{Purpose: ForStop}
 // stops is the engine's in-memory state about the nodes at their stop step.
 type stops struct {
 	asked    map[*ledger.Node]bool // the waiting nodes; false if the open request does not cover the node
-	answered bool                  // the open request has been answered at least once
+	answered bool                  // true if the open request has been answered at least once
 	locked   map[string]reservation.Holder
 	cleared  map[*ledger.Node]*choose.Facts // the nodes that passed the safety checks in this Apply, with the facts that were checked
 	// lifted is a wait that ended when the run exited maintenance. If the same wait recurs, it keeps its deadline.
@@ -91,7 +91,8 @@ func (e *stepper) advanceStops() (moved bool) {
 		}
 	}
 	e.askStops(ask)
-	if slices.ContainsFunc(slices.Collect(maps.Values(waits)), choose.AwaitsRepair) { // the recovery timeout runs here too, as between batches
+	// The recovery timeout applies while a step is blocked, just as it does between batches.
+	if slices.ContainsFunc(slices.Collect(maps.Values(waits)), choose.AwaitsRepair) {
 		moved = e.awaitRecovery(choose.Lasting(e.Records())) || moved
 	}
 	return e.setStopWaits(waits) || moved

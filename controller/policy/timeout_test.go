@@ -19,7 +19,7 @@ func TestARunThatTakesTooLongPauses(t *testing.T) {
 	w.pass(time.Hour) // in the queue
 	w.apply(policy.Admit{})
 	w.pass(20 * time.Minute)
-	w.now = w.now.Add(5 * time.Hour) // nobody leads
+	w.now = w.now.Add(5 * time.Hour) // there is no leader during this time
 	w.crash()
 	w.end("node-1", record.ActionDone, "")
 	w.pass(6 * time.Hour) // the run waits for an approval

@@ -168,7 +168,8 @@ func TestANodeThatARunGivesBackIsAskedForAtOnce(t *testing.T) {
 		t.Fatalf("asked %+v", again)
 	}
 	before = w.requests()[0].ID
-	w.apply(policy.Unlocked{Nodes: []string{"node-1"}}) // a different node, and the agents are already being polled
+	// Unlocking another node must not replace the request, because the agents are already being polled.
+	w.apply(policy.Unlocked{Nodes: []string{"node-1"}})
 	if w.requests()[0].ID != before {
 		t.Errorf("what was being asked is asked again")
 	}
@@ -210,7 +211,7 @@ func TestToActOnWhatIsOutAlreadyIsFree(t *testing.T) {
 	for name := range w.known {
 		w.known[name] = healthy(w, name)
 	}
-	w.status("node-1", record.StatusUnhealthy) // the primary
+	w.status("node-1", record.StatusUnhealthy) // node-1 is the primary
 	w.members(true)
 	w.apply(policy.Admit{})
 	w.observe()

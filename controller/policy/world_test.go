@@ -32,10 +32,10 @@ type world struct {
 	t      tb
 	now    time.Time
 	spec   *playbook.Spec
-	run    record.Run                // as committed
-	nodes  map[string]record.RunNode // as committed
+	run    record.Run                // the committed run record
+	nodes  map[string]record.RunNode // the committed node records
 	known  map[string]record.Node
-	facts  map[string]record.Node // as the engine knows them
+	facts  map[string]record.Node // the facts that the engine has received
 	forgot []string               // nodes forgotten under this leader; their late answers are dropped
 	engine *watchedEngine
 	checks checkLevel
@@ -45,9 +45,9 @@ type world struct {
 	events   []record.Event
 	started  map[string]bool // the IDs of all actions ever ordered
 	rejected *record.RejectedError
-	resolved bool                          // an operator may have changed final states
-	retried  bool                          // a retry may have changed final states
-	killed   bool                          // the run was cancelled with kill, or while it was failing, since its last retry
+	resolved bool                          // true if an operator may have changed final states
+	retried  bool                          // true if a retry may have changed final states
+	killed   bool                          // true if, since its last retry, the run was killed or was cancelled while failing
 	behind   time.Duration                 // how much the leader's clock is behind the times of the records
 	peer     *world                        // another run of the cluster; nil for none
 	shown    map[string]reservation.Holder // this run's locks, as last reported to the peer
@@ -83,7 +83,7 @@ type outstanding struct {
 	orders map[string]order // by node
 	asked  map[policy.FactKey]policy.FactRequest
 	locked map[string]bool // nodes that are locked for the run
-	queued bool            // the run has a place in the queue of the cluster, which it has not left
+	queued bool            // true while the run is in the cluster's queue
 	wake   *time.Time
 	more   bool                          // the engine wants to continue at once
 	others map[string]reservation.Holder // nodes that other runs have locked
@@ -232,7 +232,8 @@ func (w *world) load(claim bool) {
 		w.readBack()
 	}
 	engine := watch(w.t, w.fresh(claim))
-	engine.checksSharing = w.checks == basicChecks || w.checks == allChecks && tracing != nil // too slow for every test
+	// The sharing check is too slow to run in every test.
+	engine.checksSharing = w.checks == basicChecks || w.checks == allChecks && tracing != nil
 	others := w.others
 	w.engine, w.outstanding = engine, nothing()
 	if others != nil {
@@ -265,7 +266,7 @@ func (w *world) fresh(claim bool) *policy.Engine {
 		nodes = append(nodes, copied(w.nodes[name]))
 	}
 	run := w.run
-	run.Playbook = record.PlaybookCopy{} // it never changes
+	run.Playbook = record.PlaybookCopy{} // the playbook never changes
 	run = copied(run)
 	run.Playbook = w.run.Playbook
 	engine, err := policy.Load(policy.Config{Grace: 30 * time.Second, Claimed: claim, Restored: claim && w.restored, Refused: w.refused, CommitBytes: w.bytes, Freezes: w.freezes(), Cluster: w.cluster}, run, w.spec, nodes,
@@ -323,7 +324,7 @@ func (w *world) resumed() {
 		}
 		answers := other.execute(effects)
 		for _, request := range effects.RequestFacts {
-			if request.Key.Purpose == policy.ForLasting { // the nodes are still as this leader knows them
+			if request.Key.Purpose == policy.ForLasting { // give the new leader the same facts that the current leader has
 				in := w.answer(request)
 				for i := range in.Nodes {
 					if known, ok := w.facts[in.Nodes[i].NodeID]; ok {
@@ -662,7 +663,8 @@ func (w *world) check() {
 		if inFlight > 1 {
 			w.t.Fatalf("%s has %d actions in flight", n.Node, inFlight)
 		}
-		if inFlight > 0 && n.Actions[len(n.Actions)-1].Pass == record.PassMaintenance { // any node may run it, even while the run is paused
+		// Any node may run a maintenance action, even while the run is paused.
+		if inFlight > 0 && n.Actions[len(n.Actions)-1].Pass == record.PassMaintenance {
 			inFlight = 0
 			if w.run.State == record.RunPaused {
 				acting--

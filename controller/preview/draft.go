@@ -26,7 +26,7 @@ type draft struct {
 	latest    map[nodeInStage]position // the position of each node in its last batch of a stage
 	failed    map[string]bool          // by node
 	args      int                      // the size of all arguments so far, in bytes
-	ending    bool                     // the run exists, and has already failed or been cancelled
+	ending    bool                     // true if the run exists and has already failed or been cancelled
 }
 
 type stageID struct {

@@ -37,7 +37,7 @@ type Simulation struct {
 	started []policy.ActionOrder // actions that have not ended
 	locked  map[string]bool
 	steps   int
-	idle    int // steps since the last change
+	idle    int // the number of simulation steps since the last change
 }
 
 // New starts a preview of the run that a commit would create. The argument known holds the current facts of the nodes. The cluster
@@ -96,12 +96,13 @@ func assumedStage(s *playbook.Stage, defaults int, limited bool, h horizon) play
 	stage := playbook.Stage{
 		Name: s.Name, Always: s.Always, Targets: s.Targets, AllowEmpty: s.AllowEmpty, Groups: s.Groups, Pick: s.Pick, OrderBy: h.known(s.OrderBy),
 		Batch: s.Batch, MinHealthyCopies: s.MinHealthyCopies, MaxFailures: s.MaxFailures, OnFailure: playbook.FailureContinue,
-		Steps: assumedSteps(s.Steps, h), BatchPause: min(s.BatchPause, time.Minute), // a long pause would count as endless
+		Steps: assumedSteps(s.Steps, h), BatchPause: min(s.BatchPause, time.Minute), // the simulation would treat a long pause as endless
 	}
-	if s.Guard != nil { // an empty guard always passes, but still makes groups share their facts
+	// Replace the guard with an empty guard. It always passes, but the groups still share their facts as in a real run.
+	if s.Guard != nil {
 		stage.Guard = &playbook.Guard{Check: &playbook.Check{}}
 	}
-	if limited { // the lower of the two limits shapes the batches
+	if limited { // the lower of the two limits determines the batch size
 		stage.MaxUnavailable = s.MaxUnavailable
 	}
 	switch health := s.Health; {

@@ -33,8 +33,8 @@ type news struct {
 	children []record.Run
 	result   *campaign.Result
 	findings *campaign.Findings
-	kept     *int64 // set when a call of Keep has finished; becomes keeping.done
-	err      error  // ends the runner
+	kept     *int64 // set when a call of Keep has finished; the runner copies it to keeping.done
+	err      error  // if set, the runner ends with this error
 }
 
 // keeping tracks the calls of Keep, which protect a campaign's children from expiring or release them.

@@ -75,8 +75,8 @@ type dispatcher struct {
 	// sent is true once the agent may have received the action.
 	sent       bool
 	accepted   bool
-	existed    bool                    // the agent already had an action with this ID before the first request
-	identified bool                    // the agent has confirmed that it belongs to the node
+	existed    bool                    // true if the agent already had an action with this ID before the first request
+	identified bool                    // true once the agent has confirmed that it belongs to the node
 	report     func(policy.Input) bool // sends an input to the run; returns false if the dispatcher should stop
 	higherTerm func(term int64) bool   // reports that the agent has seen a higher term; returns false if the leader ignores it
 

@@ -22,7 +22,7 @@ var ErrClosed = errors.New("the runner has ended")
 type post struct {
 	input  policy.Input
 	answer chan answer // nil or buffered
-	news   *news       // for a campaign; may be nil
+	news   *news       // set only for a campaign, and may be nil
 }
 
 type answer struct {
@@ -37,7 +37,7 @@ type mailbox struct {
 	queue   []post
 	merged  merged
 	closed  bool
-	arrived chan struct{} // holds one signal
+	arrived chan struct{} // buffers one signal
 	room    chan struct{} // closed when the queue was drained
 }
 

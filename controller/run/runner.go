@@ -84,7 +84,7 @@ type Runner struct {
 
 	// Only the goroutine of Run uses the following fields.
 	engine   *policy.Engine
-	ended    bool // the run's end has been reported to cluster.Capacity
+	ended    bool // true once the run's end has been reported to cluster.Capacity
 	stamped  bool
 	dispatch map[string]dispatched // by node
 	asking   map[policy.FactKey]context.CancelFunc
@@ -134,7 +134,9 @@ func (r *Runner) Run(ctx context.Context) error {
 	if r.isCampaign {
 		return r.runCampaign(ctx, run, nodes)
 	}
-	if run.Parent != nil { // the previous runner may have stored a commit without getting the store's response
+	// Send the child's state to its campaign. The previous runner may have stored a commit, but never reported it because the store's
+	// response was lost.
+	if run.Parent != nil {
 		r.ChildCommitted(Snapshot(run))
 	}
 	config, rules := r.policy, r.Shared.Rules(r.cluster)

@@ -138,7 +138,7 @@ func groupOf(answer wire.ExecAnswer) record.ExecGroup {
 type execAnswers struct {
 	mu     sync.Mutex
 	groups map[execKey]*record.ExecGroup
-	output int // bytes in all groups
+	output int // the total size of the output of all groups, in bytes
 }
 
 // execKey holds the fields by which responses are grouped.

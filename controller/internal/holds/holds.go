@@ -67,7 +67,8 @@ func (m *Manager) Acquire(ctx context.Context, request record.Request, node reco
 	}
 	defer done()
 	if outer, inside := m.encloses(node, ask.Inside); inside {
-		if !ask.Reboot || outer.Hold == nil || !outer.Hold.Command { // only a hold that wraps a single command may be released by the reboot
+		// A reboot may release the enclosing hold only if that hold was taken for a single command.
+		if !ask.Reboot || outer.Hold == nil || !outer.Hold.Command {
 			return outer, nil
 		}
 		return m.askAgain(ctx, outer.Hold, outer.Hold.HoldTerms, true, written)

@@ -20,7 +20,7 @@ type Cache struct {
 	log     hclog.Logger
 	changed func()
 
-	mu       sync.RWMutex // no other lock is taken under it
+	mu       sync.RWMutex // no other lock is taken while mu is held
 	freezes  map[string]choose.Freeze
 	clusters map[string]*playbook.Cluster
 }

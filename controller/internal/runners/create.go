@@ -16,8 +16,8 @@ import (
 
 // CreateOptions are the options of Create.
 type CreateOptions struct {
-	FailIfBusy bool // refuse the run instead of queueing it behind another run
-	AwaitPlace bool // return only after the run has begun, or knows what it waits for
+	FailIfBusy bool // if true, the run is refused instead of being queued behind another run
+	AwaitPlace bool // if true, the call returns only after the run has begun or has recorded why it waits
 }
 
 // Create queues and stores a new run, and starts its runner. If the cluster is free, the commit that creates the run also admits it.

@@ -24,7 +24,7 @@ const (
 // whose records were refused. If that does not help, it ends the run.
 type refusals struct {
 	policy.Refused
-	failures int // unexplained store errors
+	failures int // the number of unexplained store errors
 	last     time.Time
 }
 

@@ -82,7 +82,7 @@ func (p *Pool) All() []*run.Runner {
 type claimed struct {
 	run   record.Run
 	nodes []record.RunNode // sorted by name
-	isNew bool             // this leader has just created the run, so there is nothing to take over
+	isNew bool             // true if this leader has just created the run, so there is nothing to take over
 	spec  *playbook.Spec   // nil if not parsed yet
 }
 

@@ -44,7 +44,7 @@ type noteStore interface {
 type Witness struct {
 	notes   noteStore
 	term    record.Term
-	changed chan struct{} // holds one signal
+	changed chan struct{} // buffers one signal
 
 	mu   sync.Mutex
 	note note

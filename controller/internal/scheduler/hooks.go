@@ -49,7 +49,8 @@ func (s *Scheduler) notifyHooks(ctx context.Context, entry *scheduled) error {
 		}
 		s.mu.Unlock()
 		var sent []notification
-		failed := map[string]bool{} // by hook; after a failure, later results wait so that they arrive in order
+		// After a hook has failed, skip its remaining results for now, so that the hook receives them in order.
+		failed := map[string]bool{}
 		for _, n := range left {
 			failed[n.hook] = failed[n.hook] || !s.Notifier.TellSchedule(ctx, n.hook, &schedule, &n.result)
 			if !failed[n.hook] {

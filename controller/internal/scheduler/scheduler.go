@@ -53,7 +53,7 @@ type Scheduler struct {
 	// changed wakes Run when a schedule has to be considered again.
 	changed chan struct{}
 
-	mu        sync.Mutex // no other lock is taken under it
+	mu        sync.Mutex // no other lock is taken while mu is held
 	schedules map[string]*scheduled
 	deciding  map[string]bool // clusters for which fireAll is running
 	left      map[string]int  // the number of runs that have left the queue, by cluster
@@ -63,8 +63,8 @@ type Scheduler struct {
 type scheduled struct {
 	record    record.Schedule
 	times     calendar.Times
-	notifying bool     // a goroutine is sending the results to hooks
-	firing    bool     // a goroutine is handling the due times
+	notifying bool     // true while a goroutine is sending the results to hooks
+	firing    bool     // true while a goroutine is handling the due times
 	later     *waiting // nil unless the next try is postponed
 }
 

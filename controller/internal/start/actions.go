@@ -34,7 +34,7 @@ type actionUse struct {
 func actionUses(spec *playbook.Spec, full map[string]string) []actionUse {
 	var uses []actionUse
 	stages := spec.Stages
-	if m := spec.Maintenance; m != nil { // any node may have to run these
+	if m := spec.Maintenance; m != nil { // any node may have to run the maintenance steps
 		stages = slices.Concat(stages, []playbook.Stage{{Name: m.Enter.Name, Steps: m.Enter.Steps}, {Name: m.Exit.Name, Steps: m.Exit.Steps}})
 	}
 	for _, everywhere := range []bool{true, false} {
@@ -221,7 +221,7 @@ func meantAction(action string, answers map[string][]string) string {
 
 func nearestAction(action string, answers map[string][]string) string {
 	var names []string
-	kinds := map[string]string{} // by name
+	kinds := map[string]string{} // maps an action's name to its kind
 	for _, kind := range sortedKinds(answers) {
 		if name := actionName(kind); kind != action && kinds[name] == "" {
 			names = append(names, name)

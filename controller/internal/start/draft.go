@@ -15,7 +15,7 @@ import (
 
 // Draft is a run that has not been stored yet.
 type Draft struct {
-	Commit *record.Commit // creates the run
+	Commit *record.Commit // the commit that creates the run
 	Spec   *playbook.Spec
 	Nodes  []record.Node // the enabled nodes of the cluster; nil for a campaign
 

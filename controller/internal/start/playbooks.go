@@ -17,7 +17,7 @@ type Playbooks struct {
 	store         store.Store
 	knownToOthers func(context.Context, record.Documents) error
 
-	mu    sync.Mutex                  // no other lock is taken under it
+	mu    sync.Mutex                  // no other lock is taken while mu is held
 	specs map[revision]*playbook.Spec // the revisions that campaigns use
 }
 

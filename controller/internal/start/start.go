@@ -59,7 +59,8 @@ func (s *Starter) prepare(ctx context.Context, req Request) (*Draft, error) {
 	}
 	isCampaign := d.Spec.IsCampaign() || req.spreads()
 	d.freezeOverridden, err = s.checkFreeze(req.RunRequest)
-	if err != nil && !req.dryRun && !isCampaign && req.Hold == nil { // a campaign skips frozen clusters, and a hold waits
+	// A freeze does not reject a campaign or a hold. A campaign skips frozen clusters, and a hold waits for the freeze to end.
+	if err != nil && !req.dryRun && !isCampaign && req.Hold == nil {
 		return nil, err
 	}
 	var problems record.Problems

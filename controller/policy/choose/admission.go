@@ -56,7 +56,7 @@ type shortage struct {
 	node    *ledger.Node
 	rule    record.Rule // limit, copies or failover
 	limit   int
-	ofGroup bool // the limit is the group's, not the cluster's
+	ofGroup bool // true for a group's limit, false for the cluster's limit
 	shard   string
 	primary *ledger.Node
 }

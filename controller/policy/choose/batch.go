@@ -14,7 +14,7 @@ type Condition int
 // The conditions for opening a batch, in the order in which Batch checks them. Conditions that need no request to an agent come first.
 const (
 	PauseOver         Condition = iota // batch_pause has passed
-	NodesLeft                          // the group has pending nodes, and pick wants more
+	NodesLeft                          // the group has pending nodes, and the stage's `pick` is not reached yet
 	CalendarOpen                       // no freeze is in effect, and a window is open
 	MaintenanceAtRest                  // the run is not entering or exiting maintenance, and no pause is pending
 	WorthTrying                        // no lock request is under way, and something has changed since the last refusal
@@ -24,7 +24,7 @@ const (
 	GuardHolds                         // the guards of the stage and of the cluster are true on fresh facts
 	FactsKnown                         // the facts for order_by, health and max_unavailable have arrived
 	NodesReady                         // at least one of the next nodes is ready, and none of them has timed out
-	Spared                             // the limit, copies and failover rules allow the first selected node
+	Spared                             // the safety rules (`limit`, `copies`, `failover`) allow the first selected node
 	NotHeld                            // no other run is known to work on the selected nodes
 	AllMet
 )
@@ -64,9 +64,9 @@ func Batch(v *View, g *ledger.Group, try Try) BatchVerdict {
 // Try holds the engine's in-memory state for a group's next batch.
 type Try struct {
 	Wanted   int    // LeftToPick, minus the nodes that other groups are about to take
-	Locking  bool   // a lock request is under way
-	Refused  bool   // the last lock request was refused, and the reason still applies
-	NotAfter *any   // see TurnVerdict
+	Locking  bool   // true while a lock request is in flight
+	Refused  bool   // true if the last lock request was refused, and the reason still applies
+	NotAfter *any   // an upper bound on order_by; see TurnVerdict.NotAfter
 	Seen     *Facts // the answer to an earlier Ask, or nil
 }
 

@@ -19,7 +19,7 @@ var wholeClusterCopy = []record.Shard{{ID: wholeCluster}}
 type shard struct {
 	copies  int
 	healthy int
-	serving int // includes the healthy copies
+	serving int // the number of copies that serve clients, including the healthy copies
 	needs   int // the required number of healthy copies according to the probes, or 0 if they report none
 }
 

@@ -18,7 +18,7 @@ const maxDone = 20
 type Ending struct {
 	State   record.NodeState
 	Cause   *record.Error
-	Failure bool // Cause is also the node's error
+	Failure bool // true if Cause is also the node's error
 	// Entry is the final state of the node's open entry, or "" if it has none.
 	Entry      record.NodeStageState
 	EntryCause *record.Error
@@ -122,7 +122,8 @@ func WhyUntouched(r *ledger.Records, n *ledger.Node) *record.Error {
 			return change.Cause
 		}
 	}
-	for i := range r.Spec.Stages { // a stage without targets keeps no record of the nodes that it did not pick
+	// A stage without `targets` does not record which nodes it did not pick, so derive the cause from the playbook.
+	for i := range r.Spec.Stages {
 		if stage := &r.Spec.Stages[i]; stage.Pick != nil && stage.Targets == nil && !n.Newcomer {
 			return NotPicked(stage.Name)
 		}

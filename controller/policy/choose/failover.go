@@ -66,7 +66,8 @@ func findFailovers(v *View) (f failovers) {
 	if len(dead) == 0 {
 		return f
 	}
-	led, live := map[string]bool{}, map[string]int{} // the map led has a key for each shard with a known primary, dead or alive
+	// The map `led` contains a key for each shard whose primary is known, even if that primary is dead.
+	led, live := map[string]bool{}, map[string]int{}
 	for _, n := range v.Nodes {
 		for _, id := range eligibleFor(n) {
 			if mayBeLive(n) {

@@ -54,9 +54,9 @@ func TraitsOf(r *ledger.Records) Traits {
 
 // How long a holder may be silent before it counts as dead.
 const (
-	waitingSilence = 15 * time.Second // before the hold is granted
-	commandSilence = 30 * time.Second // while the holder's command runs
-	rebootSilence  = 15 * time.Minute // after the holder's command has requested a reboot
+	waitingSilence = 15 * time.Second // applies before the hold is granted
+	commandSilence = 30 * time.Second // applies while the holder's command runs
+	rebootSilence  = 15 * time.Minute // applies after the holder's command has requested a reboot
 )
 
 // ReturnTimeout is how long a node may take to become healthy after its release. After that, the hold is overdue.

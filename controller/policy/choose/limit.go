@@ -22,7 +22,8 @@ const defaultWaitTimeout = time.Hour
 func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) reservation.Request {
 	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen), Idle: !TakesOut(v.StageSpec())}
 	request.Yields = mayBlock(v.Records) && !request.Idle
-	request.Unbroken = mayBlock(v.Records) && v.Spec.Maintenance != nil || v.Together() != nil // applies to all stages that run together, since the first may have had no batch
+	// If stages run together, each of them sets Unbroken, because the first stage may have ended without requesting any lock.
+	request.Unbroken = mayBlock(v.Records) && v.Spec.Maintenance != nil || v.Together() != nil
 	if admits(v) {
 		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {
 			fit, _ := admitted(v, g, v.Named(ids), locked)

@@ -146,7 +146,7 @@ func (c *comparer) compare(a, b any) int {
 // orderMemo caches a node's order_by value for one set of facts.
 type orderMemo struct {
 	by          *playbook.Expr
-	observation int // Facts.number; a pointer would keep all the facts in memory
+	observation int // the value of Facts.number; a pointer to the Facts would keep them in memory
 	value       any
 	err         error
 }

@@ -29,7 +29,8 @@ const (
 func Run(r *ledger.Records) RunMove {
 	pausing := r.Run.State == record.RunPausing && !r.Run.AfterTogether
 	switch {
-	case len(r.Run.PutBack) > 0: // first, because everything below counts failed nodes
+	case len(r.Run.PutBack) > 0:
+		// This case must come first, because the cases below count the failed nodes.
 		return PutBack
 	case r.Run.State == record.RunPendingApprove:
 		return AwaitRunApproval

@@ -21,8 +21,8 @@ type selection struct {
 	queue     []candidate  // sorted by ID; valid until the next selection
 	gone      *ledger.Node // the pending node whose etcd key has been gone longest
 	firstHold *record.Hold // the first hold on a pending node
-	notAfter  *any         // see TurnVerdict
-	byFacts   bool         // order_by reads facts, so all candidates are polled
+	notAfter  *any         // an upper bound on order_by; see TurnVerdict.NotAfter
+	byFacts   bool         // true if order_by reads facts, in which case all candidates are polled
 	seen      *Facts
 	rank      func(*ledger.Node) int // breaks ties in order_by; if nil, ties are broken by node ID
 }

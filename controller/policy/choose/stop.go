@@ -26,7 +26,8 @@ func AtStop(v *View, n *ledger.Node) bool {
 	if step == nil || step.Always {
 		return false
 	}
-	if step.IsHold() { // a hold may be granted long after its previous step
+	// Always check again before a hold step, because the hold may be granted long after the previous step.
+	if step.IsHold() {
 		return true
 	}
 	effect, guessed := EffectOf(step, &n.Fact)
@@ -96,9 +97,9 @@ type Stops struct {
 	seen        *Facts
 	locked      map[string]reservation.Holder
 	admissions  map[*ledger.Group]*admission
-	downOutside bool              // limits block a step only if there is a hold, or an unhealthy node outside all batches
+	downOutside bool              // true if a hold exists, or a node outside all batches is unhealthy; otherwise no limit applies
 	out         []reservation.Out // the nodes that are out, if they exceed an explicit max_unavailable
-	guard       *playbook.Guard   // the first guard that is false; the field why gives the reason
+	guard       *playbook.Guard   // the first guard that is false; the reason is in the field `why`
 	why         *record.Error
 }
 

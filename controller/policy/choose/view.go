@@ -75,7 +75,7 @@ type View struct {
 	Locked     map[*ledger.Node]bool         // nodes that this run has locked
 	Holders    map[string]reservation.Holder // locks of other runs, by node ID
 	Silent     map[*ledger.Node]Silence      // nodes whose agents stopped answering during an action
-	Blocked    map[*ledger.Node]string       // what running actions wait for, as their agents say
+	Blocked    map[*ledger.Node]string       // what each running action is waiting for, according to its agent
 	// LookedAfter is the number of batches that had opened at the last status check of all nodes, or NotChecked.
 	LookedAfter int
 

@@ -38,7 +38,7 @@ type ActionEnd struct {
 	StdoutTail     string
 	StderrTail     string
 	Error          *record.Error
-	Unsettled      bool // the action is UNKNOWN, and may still be running
+	Unsettled      bool // true if the action is UNKNOWN and may still be running
 	Replayed       bool // see record.Action
 	Digest         record.Digest
 	Warning        string

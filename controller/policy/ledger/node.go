@@ -22,8 +22,8 @@ type Node struct {
 
 	index    int              // see PerNode
 	reported record.NodeState // the state that the last event reported
-	entered  bool             // the node has entered a batch, and no event has reported that yet
-	dirty    bool             // the record is in the next commit
+	entered  bool             // true if the node has entered a batch, and no event has reported that yet
+	dirty    bool             // true if the next commit must include the record
 }
 
 // PerNode keeps a value for each node of one ledger, faster than a map. The zero value is ready to use.

@@ -92,7 +92,7 @@ func (r *Records) sharing(stage string) iter.Seq[*record.RunStage] {
 // Budget counts the nodes of a stage over all passes that share its max_failures.
 type Budget struct {
 	Total    int
-	Failed   int // FAILED or UNKNOWN
+	Failed   int // the number of FAILED or UNKNOWN nodes
 	Allowed  int // the failures that max_failures allows
 	Accepted int // the failures that an operator has accepted
 }
