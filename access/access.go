@@ -22,7 +22,7 @@ const (
 	Write   Permission = "write"  // apply playbooks; apply and delete schedules and freezes; suspend schedules
 	Forget  Permission = "forget" // forget, disable and enable nodes
 	Enroll  Permission = "enroll" // create enrolment tokens for nodes
-	Grant   Permission = "grant"  // manage other tokens, and bindings
+	Grant   Permission = "grant"  // manage bindings, and the tokens that are not for enrolment
 	Audit   Permission = "audit"  // read the audit log
 	// Describe allows applying and deleting cluster documents, whose rules affect every playbook.
 	Describe Permission = "describe"

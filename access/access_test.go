@@ -102,10 +102,10 @@ func TestARoleIsForItsClustersAndPlaybooks(t *testing.T) {
 		{"orders*", "*", access.Read, access.Target{Cluster: "orders-eu*", Playbook: "campaign"}, true},
 		{"", "", access.Read, access.Target{}, false},
 
-		{"orders*", "*", access.Write, access.Target{Playbook: "restart"}, false}, // other clusters run this playbook too
+		{"orders*", "*", access.Write, access.Target{Playbook: "restart"}, false}, // a write would also affect the other clusters that use this playbook
 		{"*", "re*", access.Write, access.Target{Playbook: "restart"}, true},
 		{"*", "re*", access.Write, access.Target{Playbook: "backup"}, false},
-		{"orders*", "*", access.Write, access.Target{Cluster: "orders-*"}, true}, // a freeze
+		{"orders*", "*", access.Write, access.Target{Cluster: "orders-*"}, true}, // the target is a freeze
 		{"orders*", "*", access.Write, access.Target{Cluster: "*"}, false},
 		{"orders*", "*", access.Grant, access.Target{}, false},
 		{"*", "*", access.Grant, access.Target{}, true},

@@ -130,7 +130,7 @@ type Agent struct {
 	execs         atomic.Int32 // the number of read-only commands that still have a process
 
 	wasHealthy  atomic.Bool
-	servedSaved bool // servedFile has been written; needs no lock because probes never overlap
+	servedSaved bool // true once servedFile is written; the field needs no lock because probes never overlap
 
 	// change is the lock that serializes updates to actions and terms, so that each update is in the journal before it becomes
 	// visible. Lock a.change before a.mu.
@@ -318,7 +318,8 @@ func (a *Agent) stopRemaining(ctx context.Context, e *entry) error {
 	if !startsProcesses(e.Action.Kind) {
 		return nil
 	}
-	if e.Process != nil && e.Process.Daemon && !e.Process.runs() { // the command has exited, so the remaining processes are the server
+	// The command that starts the daemon has exited. The remaining processes belong to the daemon, so they must keep running.
+	if e.Process != nil && e.Process.Daemon && !e.Process.runs() {
 		removeFiles(a.cfg.DataDir, e.Action.ID)
 		return nil
 	}

@@ -125,7 +125,8 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 		if t == nil {
 			e.command.Env = append(e.command.Env, envExec+"=1")
 		}
-		if configured.Daemon { // drop the action's ID, or the server would count as a process of the action
+		// Remove the action's ID from the environment. Otherwise the daemon would count as a process of the action.
+		if configured.Daemon {
 			e.command.Env = slices.DeleteFunc(e.command.Env, func(variable string) bool { return strings.HasPrefix(variable, envActionID+"=") })
 		}
 		e.command.SysProcAttr = attributes

@@ -253,7 +253,8 @@ func TestAKillStopsTheRunningActionAndTheNextOneStarts(t *testing.T) {
 // The test uses ptrace to keep a process from exiting even after SIGKILL. This simulates a process that is stuck on a dead disk.
 func TestAnActionWhoseProcessSurvivesAKillShowsThatAndDoesNotEnd(t *testing.T) {
 	t.Parallel()
-	runtime.LockOSThread() // the tracer is a thread, which ends with this goroutine
+	// Lock the thread, because ptrace makes a single thread the tracer. The thread exits when this goroutine ends.
+	runtime.LockOSThread()
 	file := filepath.Join(t.TempDir(), "pid")
 	s := serve(t, agent.Config{DataDir: t.TempDir(), KillGrace: time.Millisecond, Actions: map[string]agent.Command{
 		"hang": sh(`trap '' TERM; sleep 1000 & echo $! >` + file + `; wait`)}})

@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 	}
 	flag.Parse()
 	if checks := flag.Lookup("rapid.checks"); checks.Value.String() == checks.DefValue {
-		_ = checks.Value.Set("6") // each check starts several processes
+		_ = checks.Value.Set("6") // run few checks, because each check starts several processes
 	}
 	os.Exit(m.Run())
 }
@@ -302,8 +302,8 @@ func TestAnActionNeverStartsTwice(t *testing.T) {
 		defer cancel()
 		l := launch(t, dir)
 		defer func() { l.crash() }()
-		var known []string             // every ID that a POST or cancel named
-		forbidden := map[string]bool{} // cancelled before any POST
+		var known []string             // every ID that was used in a POST or in a cancel request
+		forbidden := map[string]bool{} // the IDs that were cancelled before they were posted
 		ended := map[string]wire.State{}
 		check := func() {
 			counts, _ := starts(dir)

@@ -68,7 +68,8 @@ func (a *Agent) digest(setup *Setup, kind string) wire.Digest {
 		shapes, files = append(shapes, part.Shape), append(files, part.Files)
 	}
 	digest := wire.Digest{Action: sumOf(actions), Program: sumOf(programs), Shape: sumOf(shapes)}
-	if strings.Join(files, "") != "" { // otherwise leave Files empty, so that the digest is comparable with the digests of older agents
+	// If there are no file hashes, leave Files empty, so that the digest is comparable with the digests of older agents.
+	if strings.Join(files, "") != "" {
 		digest.Files = sumOf(files)
 	}
 	return digest
@@ -118,7 +119,7 @@ func programFiles(command []string) []string {
 	tried, interpreted := 0, false
 	for i, argument := range command {
 		words := []string{argument}
-		if interpreted && strings.HasPrefix(command[i-1], "-") && strings.HasSuffix(command[i-1], "c") { // sh -c '/path/script argument'
+		if interpreted && strings.HasPrefix(command[i-1], "-") && strings.HasSuffix(command[i-1], "c") { // the command has the form sh -c '/path/script argument'
 			words, interpreted = strings.FieldsFunc(argument, func(r rune) bool { return strings.ContainsRune(" \t\n;&|()'\"", r) }), false
 		}
 		for _, word := range words {

@@ -202,7 +202,7 @@ func (f *facts) refresh(ctx context.Context) {
 		if setup.Probe != nil || f.agent.cfg.ShutdownFile != "" {
 			due = time.After(cmp.Or(max(setup.ProbeInterval, 0), defaultProbeInterval))
 		}
-		_, _, _ = f.probed(ctx) // it fails only when the agent stops
+		_, _, _ = f.probed(ctx) // the call fails only when the agent stops
 		select {
 		case <-ctx.Done():
 		case <-f.reloaded:

@@ -14,7 +14,7 @@ import (
 type memoryJournal struct {
 	name    string
 	mu      sync.Mutex
-	actions map[string]*entry // nil once purged
+	actions map[string]*entry // the value is nil for a purged action
 	ended   []*entry          // oldest first
 }
 

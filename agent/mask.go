@@ -18,7 +18,7 @@ const (
 	// maxEscapes limits how many levels of nested JSON escaping are searched for secrets. longestEscape is the maximum length of a
 	// single byte after such escaping.
 	maxEscapes    = 3
-	longestEscape = 9 // \\\\u000a
+	longestEscape = 9 // the length of \\\\u000a, a newline that was escaped three times
 )
 
 // mask lists the strings to hide in a command's output: the value of each secret, and each line of a multi-line secret.

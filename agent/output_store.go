@@ -42,7 +42,7 @@ type outputStore struct {
 	ttl     time.Duration
 	log     hclog.Logger
 
-	mu      sync.Mutex // guards the fields below and every keptOutput; lock Agent.change first
+	mu      sync.Mutex // guards the fields below and every keptOutput; must be taken after Agent.change
 	byID    map[string]*keptOutput
 	byAge   []*keptOutput // the oldest first
 	size    int64

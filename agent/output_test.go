@@ -71,7 +71,7 @@ func onDisk(t *testing.T, dataDir string) string {
 	var all strings.Builder
 	files, _ := filepath.Glob(filepath.Join(dataDir, "output", "*"))
 	for _, file := range files {
-		raw, _ := os.ReadFile(file) // it may have expired just now
+		raw, _ := os.ReadFile(file) // ignore the error, because the file may have just expired
 		all.Write(raw)
 	}
 	return all.String()

@@ -84,7 +84,7 @@ func (p ProbeCommand) Probe(ctx context.Context) (Info, error) {
 // Printed is the raw output of a command. Secrets are not masked.
 type Printed struct {
 	Stdout  string
-	TooMuch bool            // Stdout is incomplete: see MaxProbeOutput
+	TooMuch bool            // true if the output exceeded MaxProbeOutput, so Stdout is incomplete
 	Stderr  string          // only the tail
 	Exit    *exec.ExitError // nil after success
 }
@@ -133,7 +133,7 @@ func killLeftovers(session int, deadline time.Time) {
 	time.AfterFunc(time.Until(deadline), func() {
 		// If a process with this PID exists, the old session has ended and the PID has been reused.
 		if _, err := readStatus(session); err != nil {
-			_ = killSession(session) // it fails only without /proc
+			_ = killSession(session) // the call fails only if /proc is unavailable
 		}
 	})
 }

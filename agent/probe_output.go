@@ -55,7 +55,8 @@ func InfoOf(facts map[string]any, secrets Secrets) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	keys := map[string]json.RawMessage{} // mask values but not top-level keys, because a password could be "role"
+	// Mask only the values. Masking the top-level keys would corrupt the output if a password equals a key such as "role".
+	keys := map[string]json.RawMessage{}
 	_ = json.Unmarshal(raw, &keys)
 	for key, value := range keys {
 		keys[key] = secrets.mask.payload(value)

@@ -103,7 +103,7 @@ func killSession(session int) error {
 	const mostRounds = 100 // ends the loop if an unkillable process keeps forking
 	_ = syscall.Kill(-session, syscall.SIGKILL)
 	killed := map[int]uint64{}
-	for range mostRounds { // a process may fork before it is killed
+	for range mostRounds { // repeat, because a process may fork before it is killed
 		all, err := processes()
 		if err != nil {
 			return err

@@ -195,7 +195,7 @@ func TestTheBoundsHoldWithSecretsToo(t *testing.T) {
 		t.Errorf("a payload that grows from %d bytes: %s %s with %d bytes", len(numbers), state.Phase, state.Error, len(state.Payload))
 	}
 
-	const most = 100 // the limit in package playbook
+	const most = 100 // must equal the limit in the playbook package
 	var named []wire.SecretRef
 	for i := range most + 1 {
 		named = append(named, wire.SecretRef{Name: "pin", Path: "/a", At: i * len("${secret('pin')}")})

@@ -30,7 +30,8 @@ func (a *Agent) work() {
 		state := t.run(ctx, t)
 		a.facts.invalidate()
 		a.finish(t, state)
-		if _, builtin := a.cfg.Builtins[t.kind]; builtin { // the next probe starts any work that the action left pending
+		// Probe soon after a built-in action, because the probe starts any work that the action left pending.
+		if _, builtin := a.cfg.Builtins[t.kind]; builtin {
 			a.facts.probeSoon()
 		}
 		ended := []any{"action", t.id, "phase", state.Phase, "error", hclog.Fmt("%s", state.Error)}

@@ -274,7 +274,8 @@ type ownTokenInput struct {
 
 func (r *accessRoutes) createOwnToken(ctx context.Context, in *ownTokenInput) (*oneOutput[record.Token], error) {
 	caller := auth.CallerOf(ctx)
-	if !auth.InBrowser(caller) { // otherwise a token could be used to create a token that expires later
+	// Require a browser session. Otherwise a caller could use one token to create another token that expires later.
+	if !auth.InBrowser(caller) {
 		return nil, auth.ErrNoPerson
 	}
 	return r.saveToken(ctx, record.Token{Name: record.LoginName, User: caller.Name, Groups: caller.Groups, Hash: in.Body.Hash, Kind: in.Body.Kind,

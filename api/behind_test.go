@@ -119,7 +119,7 @@ func TestAllViewersShareOneReadOfTheNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &slowNodes{Store: storetest.NewMemory()}
 		surveyor := view.NewSurveyor(slow)
-		for range 16 { // 80 s
+		for range 16 { // the loop takes 80 s of simulated time
 			for range 20 {
 				go func() {
 					if _, err := surveyor.Survey(t.Context()); err != nil {

@@ -96,7 +96,8 @@ func (r *checkupRoutes) ask(ctx context.Context, other election.Leader) (state r
 	if err != nil {
 		return state, err
 	}
-	auth.PassOn(request.Header, record.Caller{Name: r.Name, Kind: record.CallerAnonymous}, r.Name) // replicas may read everything
+	// Send the request as this replica, because a replica may read everything.
+	auth.PassOn(request.Header, record.Caller{Name: r.Name, Kind: record.CallerAnonymous}, r.Name)
 	answer, err := r.leader.client.Do(request)
 	if err != nil {
 		return state, err

@@ -38,7 +38,8 @@ func (l *leadership) leaderFor(r *http.Request) (election.Leader, *Failure) {
 	}
 	leader, known := l.Leader()
 	if !known || leader.Advertise == "" || leader.Instance == l.Instance && l.Instance != "" {
-		return leader, l.noLeader(r.Context()) // this replica may also have been elected without having taken over yet
+		// This case includes a replica that has won the election but has not taken over yet.
+		return leader, l.noLeader(r.Context())
 	}
 	return leader, nil
 }

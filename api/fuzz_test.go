@@ -72,7 +72,7 @@ func FuzzRequests(f *testing.F) {
 		if err != nil {
 			return
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // ends streams
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // the timeout ends streaming responses
 		defer cancel()
 		r.Body, r.ContentLength, r.RemoteAddr = httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body)).Body, int64(len(body)), "192.0.2.1:1"
 		w := httptest.NewRecorder()

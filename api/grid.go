@@ -122,8 +122,8 @@ func hasTag(header, tag string) bool {
 }
 
 const (
-	maxAttributes = 32   // per grid; agents may report any number
-	nodesAtOnce   = 5000 // per read of the store
+	maxAttributes = 32   // the most attributes in a grid; agents may report any number
+	nodesAtOnce   = 5000 // the number of nodes that one store query reads
 )
 
 // attributes returns a column for each node attribute whose value is a string, a number or a boolean. Reading the nodes takes a lot
@@ -137,7 +137,8 @@ func (r *gridRoutes) attributes(ctx context.Context, id string, grid *live.Grid)
 		return nil, err
 	}
 	columns, err, _ := r.columns.Do(run.Cluster+"/"+grid.Revision, func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit.ReadTimeout) // other callers still need the result if the first disconnects
+		// Ignore this caller's cancellation, because other callers may be waiting for the same result.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit.ReadTimeout)
 		defer cancel()
 		return r.readAttributes(ctx, run.Cluster, grid.Nodes)
 	})

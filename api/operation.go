@@ -21,7 +21,7 @@ import (
 // problem+json responses, and audits refused requests.
 func register[I, O any](s *server, op huma.Operation, needs right[I], answer func(context.Context, *I) (*O, error)) {
 	op.Path = "/api/v1" + op.Path
-	op.MaxBodyBytes = MaxBody + 1 // the server's limit is reached first
+	op.MaxBodyBytes = MaxBody + 1 // add 1, so that a large body hits the server's own limit first
 	op.BodyReadTimeout = writeTimeout
 	op.Middlewares = append(op.Middlewares, compressAnswers)
 	writes, audited := op.Metadata[writes] != nil, op.Metadata[audited] != nil
@@ -52,7 +52,8 @@ func register[I, O any](s *server, op huma.Operation, needs right[I], answer fun
 		}
 		failure := problem.Of(ctx, err, s.Log)
 		switch {
-		case failure == auth.ErrManyLogins: // the failed logins before the rate limit are already in the audit log
+		// Do not audit a rate-limited request. The failed logins that triggered the limit are already in the audit log.
+		case failure == auth.ErrManyLogins:
 		case failure.Status == http.StatusForbidden:
 			s.gate.RecordRefusal(ctx, op.OperationID, needs.about(ctx, input), record.AuditDenied, failure)
 		case audited && failure.Status < http.StatusInternalServerError: // a write that fails with 5xx may still have been executed

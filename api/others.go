@@ -106,7 +106,8 @@ func (o *Others) ask(ctx context.Context, other election.Leader, text []byte) (r
 		return nil, err
 	}
 	request.Header.Set("Content-Type", "application/yaml")
-	auth.PassOn(request.Header, record.Caller{Name: o.Name, Kind: record.CallerAnonymous}, o.Name) // replicas may read everything
+	// Send the request as this replica, because a replica may read everything.
+	auth.PassOn(request.Header, record.Caller{Name: o.Name, Kind: record.CallerAnonymous}, o.Name)
 	answer, err := o.client.Do(request)
 	if err != nil {
 		return nil, err

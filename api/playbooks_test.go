@@ -140,7 +140,7 @@ func TestAnApplyInDoubtIsAnsweredUnderItsKey(t *testing.T) {
 
 func TestAnApplyThatAnotherLeaderCarriedOutMeanwhileGetsItsAnswer(t *testing.T) {
 	p, h := leading(t)
-	earlier := p.Replica("core-1") // another process
+	earlier := p.Replica("core-1") // simulates another process
 	other := false
 	p.Intercept(func(op string, do func() error) error {
 		if op == "Apply" && !other {

@@ -50,7 +50,7 @@ func (s *server) relay(w http.ResponseWriter, r *http.Request) {
 func (s *server) acceptUpgrade(r *http.Request, protocol string) (transport.ServeUpgraded, *Failure) {
 	caller := auth.CallerOf(r.Context())
 	peer, proven := transport.PeerOf(r.Context())
-	unproven := caller.Kind == record.CallerAnonymous // no login is required
+	unproven := caller.Kind == record.CallerAnonymous // true if the server requires no login
 	var serve transport.ServeUpgraded
 	var err error
 	switch {

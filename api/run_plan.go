@@ -120,7 +120,8 @@ func (p *runPlans) get(ctx context.Context, c controller, run *record.Run, fresh
 		room = p.known
 	}
 	plan, err, _ := p.flights.Do(fmt.Sprint(position, fresh), func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // other callers still need the result if the first disconnects
+		// Ignore this caller's cancellation, because other callers may be waiting for the same result.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)
 		defer cancel()
 		waiting, stop := context.WithTimeout(ctx, limit.ReadTimeout)
 		defer stop()

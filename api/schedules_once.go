@@ -77,7 +77,7 @@ func (r *documentRoutes) storeLater(ctx context.Context, later *LaterRun, writte
 	if later.IfBusy == "queue" {
 		schedule.Spec.IfRunning = record.IfRunningQueue
 	}
-	r.naming.Lock() // so that two requests never get the same name
+	r.naming.Lock() // the lock keeps two requests from getting the same name
 	defer r.naming.Unlock()
 	if schedule.Name, err = r.freeName(ctx, later); err != nil {
 		return "", err
@@ -154,7 +154,7 @@ func whereOf(start *record.RunRequest) string {
 
 // freeName returns an unused name for the schedule of a request, such as restart-20261229-0300.
 func (r *documentRoutes) freeName(ctx context.Context, later *LaterRun) (string, error) {
-	const most = 63 // the length of a DNS label
+	const most = 63 // the maximum length of a DNS label
 	at := later.At.Format("-20060102-1504")
 	for n := 1; ; n++ {
 		end := at

@@ -23,7 +23,7 @@ type openStream struct {
 	once    sync.Once
 	mu      sync.Mutex    // guards the recorder
 	written chan struct{} // holds a signal after a write
-	accepts chan struct{} // writes block until this is closed
+	accepts chan struct{} // each write blocks until this channel is closed
 	close   context.CancelFunc
 	ended   chan struct{}
 }

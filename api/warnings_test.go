@@ -67,7 +67,7 @@ func TestApplyingChangesTheDefaultsOnlyIfTheTextNamesThem(t *testing.T) {
 	for _, step := range []struct {
 		name, text string
 		revision   int64
-		defaults   any // as stored
+		defaults   any // the defaults in their stored form
 		warned     bool
 	}{
 		{"the same text", apitest.Playbook, 1, nil, true},

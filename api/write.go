@@ -31,7 +31,7 @@ const maxKey = 200
 type leadership struct {
 	*Config
 	controller func() controller // returns nil while this replica does not lead
-	client     *http.Client      // for forwarded writes
+	client     *http.Client      // forwards write requests to the leader
 	rights     *auth.Rights
 	uploads    *upload.Checker
 }

@@ -100,7 +100,8 @@ func convertEntry(e, last object) (inBatch bool) {
 	case e["next_ts"] != nil:
 		e["state"] = string(record.NodeStageBackoff)
 		wait(record.WaitRetry, last["finish_ts"], e["next_ts"])
-	default: // includes a node past its last step, which the leader then moves to the health check
+	// The default case includes a node that has finished its last step. The leader later moves that node to the health check.
+	default:
 		e["state"] = string(record.NodeStageReady)
 	}
 	nameCause(e, nil)
@@ -164,7 +165,8 @@ func (f *firstFormat) run(r record.Document) record.Document {
 	}
 	if record.RunState(text(r["state"])).Final() {
 		changes["end_ts"] = r["finish_ts"]
-		if r["sealed"] == true && number(r["unsettled"]) == 0 { // otherwise the leader still has work to do for the run
+		// Set the field "stamped" only if the leader has no work left to do for the run.
+		if r["sealed"] == true && number(r["unsettled"]) == 0 {
 			changes["stamped"] = true
 		}
 	}

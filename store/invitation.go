@@ -24,8 +24,8 @@ var (
 // presents an invitation.
 type Admission struct {
 	Invitation record.Token
-	Node       record.NodeKey // the node that the machine becomes
-	Repeated   bool           // the machine has joined with this invitation before
+	Node       record.NodeKey // the node identity that the machine receives
+	Repeated   bool           // true if the machine has joined with this invitation before
 	// The stored records of that node. Each field is nil if there is no such record.
 	Known     *record.Node
 	Disabled  *record.DisabledNode
@@ -111,7 +111,8 @@ func Join(ctx context.Context, s Store, term int64, id, hash string, guest recor
 		if err := a.refusal(at); err != nil {
 			return err
 		}
-		if token.Node == "" && a.Known != nil && a.Known.Present { // the node is running, so this may be a clone of its machine
+		// The node is already running, so the joining machine may be a clone of the node's machine.
+		if token.Node == "" && a.Known != nil && a.Known.Present {
 			return ErrNameTaken
 		}
 		if err := a.enrol(tx, &token, at); err != nil {

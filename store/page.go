@@ -9,7 +9,7 @@ import (
 // Page selects one page of a list. Cursor is "" for the first page, and otherwise the cursor that came with the previous page. An
 // invalid cursor causes ErrConflict.
 type Page struct {
-	Limit  int // 0: everything
+	Limit  int // 0 means no limit
 	Cursor string
 }
 
@@ -37,7 +37,7 @@ func ParseCursor(list, cursor string) (after Position, ok bool, err error) {
 }
 
 func (p Position) cursor() string {
-	text, _ := json.Marshal(p) // cannot fail for strings and numbers
+	text, _ := json.Marshal(p) // encoding strings and numbers cannot fail
 	return base64.RawURLEncoding.EncodeToString(text)
 }
 

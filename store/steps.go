@@ -17,7 +17,7 @@ var Steps []Step
 
 // Step migrates all records of a store from one schema to the next.
 type Step struct {
-	Name string // what changes, for the log
+	Name string // describes the change in the log
 	// Changes maps a collection's name to its migration. The terms record cannot be migrated this way.
 	Changes map[string]Change
 }

@@ -36,7 +36,7 @@ func (t Table) key(parts ...string) Key { return Key{t, parts} }
 
 // Query selects records of a table, in the order of their keys. Empty fields select all.
 type Query struct {
-	Call         string // names the read in metrics
+	Call         string // the metrics label for this read
 	Table        Table
 	Name, After  string     // Name selects one key, and After selects all greater keys; both need single-part keys
 	ExpiresAfter *time.Time // only for tokens
@@ -48,7 +48,7 @@ type Decode func(into any) error
 
 // Write is one transaction over tables.
 type Write struct {
-	Call string // names the write in metrics
+	Call string // the metrics label for this write
 	Term int64
 	// Do is the body of the transaction. It may be retried, and each attempt starts without the writes of earlier attempts. If Do
 	// returns an error, nothing is written.

@@ -14,7 +14,7 @@ import (
 type event struct {
 	*record.Event
 	values        // the event's data
-	campaign bool // the event belongs to a campaign, so its nodes are clusters
+	campaign bool // true if the event belongs to a campaign, whose "nodes" are clusters
 }
 
 // ForEvent returns a copy of the event with data.message set to the text of its error code or wait. An event that has neither is
@@ -72,7 +72,7 @@ func (e event) message() string {
 		return ""
 	case e.Type == record.EventScheduleNotStarted:
 		return scheduleReasonText(failure)
-	case e.Step != "": // the event names the step, so its message does not
+	case e.Step != "": // the event already contains the step's name, so the message omits it
 		return Error(failure)
 	default:
 		return nodeErrorText(failure)

@@ -243,7 +243,7 @@ func explainError(e *record.Error) draft {
 	switch {
 	case e.Message != "": // the first release stored the message itself
 		return draft{Explanation: *ExplainLine(e.Message)}
-	case explain == nil && v.text("message") != "": // an agent's own code
+	case explain == nil && v.text("message") != "": // the error code was defined by the agent
 		explain = explainers[record.CodeFailed]
 	case explain == nil:
 		return draft{Explanation: record.Explanation{Headline: Error(e)}}

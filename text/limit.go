@@ -102,7 +102,8 @@ func outText(out values) string {
 // limitWaitText describes a wait until fewer nodes are out of service, or until more copies are healthy.
 func limitWaitText(w *record.Wait, v values) string {
 	text := heldText(v) + Error(&record.Error{Code: v.text("code"), Data: w.Data})
-	if w.Until == nil { // no deadline, because only open batches block the run and they end by themselves
+	// The wait has no deadline if the run is waiting only for batches in progress, because those batches end by themselves.
+	if w.Until == nil {
 		return text + "; the run continues by itself once that has changed"
 	}
 	if v.text("goes_on_ts") != "" {

@@ -55,7 +55,8 @@ func (v values) agentCause() string {
 	if at == "" {
 		return Shorten(why)
 	}
-	if i := strings.LastIndex(why, " ("+at); i >= 0 && strings.HasSuffix(why, ")") { // errors of the agents' client already end with the URL
+	// An error from the agent client already ends with the URL.
+	if i := strings.LastIndex(why, " ("+at); i >= 0 && strings.HasSuffix(why, ")") {
 		why = why[:i]
 	}
 	return strings.TrimSpace(Shorten(why) + " (" + at + ")")

@@ -107,7 +107,7 @@ func (d *Datastore) afterStart(ctx context.Context, call *agent.Call) error {
 	const timeout = 10 * time.Minute
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	status, _ := d.server.check(ctx) // an error shows as the status UNKNOWN
+	status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
 	todo, err := d.pending.read()
 	if err != nil || !todo.AfterStart || todo.Finish || todo.Stop.pending(status.StartID) || status.Status != wire.StatusHealthy {
 		return err
@@ -174,7 +174,7 @@ func (w *work) restartServer(ctx context.Context) error {
 	if name := w.file.Replace.Restart; name != "" {
 		return w.call.Command(ctx, name)
 	}
-	status, _ := w.server.check(ctx) // an error shows as the status UNKNOWN
+	status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
 	return w.server.with(func(d driver.Driver) error {
 		if restarter, ok := d.(driver.Restarter); ok && (status.answers() || w.file.Unit == "") {
 			w.call.Say("asking %s for a restart", w.file.Address)

@@ -38,7 +38,8 @@ func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
 			line("Caveat", caveat.Code+": "+caveat.Message)
 		}
 	}
-	if d.file.Replace.Restart == "" && !d.file.Allows("restart", "upgrade", "reboot") { // otherwise the caveats above already cover the unit
+	// If one of these actions is allowed, the caveats above already report a wrong unit.
+	if d.file.Replace.Restart == "" && !d.file.Allows("restart", "upgrade", "reboot") {
 		if why := d.machineCheck.wrongUnit(ctx, &status); why != "" {
 			problems = append(problems, errors.New(why))
 		}

@@ -120,7 +120,8 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 		}
 		t.Warnings = append(t.Warnings, caveat.Message)
 	}
-	own, _ := machine.Listener(d.file.Address) // with a manager such as Patroni, this is the manager's PID and not status.PID
+	// If a manager such as Patroni listens at the address, the PID is the manager's and differs from status.PID.
+	own, _ := machine.Listener(d.file.Address)
 	t.Unit, t.Packages = d.unitOf(ctx, own), d.apt.Family(ctx, programOf(own), programOf(status.PID))
 	return t, nil
 }

@@ -40,7 +40,7 @@ func (w *work) prepareUpgrade(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	status, _ := w.server.check(ctx) // an error shows as the status UNKNOWN
+	status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
 	payload["needed"], payload["versions"] = len(plan.Changes) > 0 || w.checkVersion(plan, &status, &status) != nil, plan.Versions
 	return w.call.SetPayload(payload)
 }
@@ -82,10 +82,12 @@ func (w *work) upgrade(ctx context.Context) error {
 		w.call.Say("there is nothing to install")
 		return w.install(ctx, plan) // there is nothing to install; this call only sets the payload
 	}
-	if err := w.apt.Download(ctx, plan); err != nil { // apt's cache may have been cleaned since prepare_upgrade; refill it before the stop
+	// Download again before the server stops, because apt's cache may have been cleaned since prepare_upgrade.
+	if err := w.apt.Download(ctx, plan); err != nil {
 		return err
 	}
-	if len(plan.Changes) > 0 { // a restart by an earlier attempt does not count, because it came before these changes
+	// If packages are about to change, the server needs another restart even if an earlier attempt has restarted it.
+	if len(plan.Changes) > 0 {
 		if err := w.pending.change(func(p *pendingWork) { p.Stop, p.Upgrade = nil, plan.Changes }); err != nil {
 			return err
 		}

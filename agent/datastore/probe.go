@@ -27,10 +27,12 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	status.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: status.PendingRestart, Caveats: d.caveats(ctx, &status),
 		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
 		UnfinishedPackages: d.dpkg.Unfinished(ctx)}
-	if todo, _ := d.pending.read(); todo.Stop.pending(status.StartID) { // settle() reports a read error
+	// Ignore a read error here, because settle() reports it.
+	if todo, _ := d.pending.read(); todo.Stop.pending(status.StartID) {
 		status.Upkeep.LeftFor = todo.Stop.RunID
 	}
-	if status.Loss != "" && !d.stopsInPlace(&status) { // a hand-over removes the risk, no matter who performs it
+	// Stopping this server before a hand-over could lose data, so report the stop as unsafe.
+	if status.Loss != "" && !d.stopsInPlace(&status) {
 		status.MarkUnsafe("%s", status.Loss)
 	}
 	if status.hangs {
@@ -64,7 +66,7 @@ func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.
 			if err := d.finishNotes(ctx, func(text string) { d.log.Warn(text) }); err != nil {
 				status.Degrade(wire.StatusUnhealthy, "%s", err)
 			} else {
-				status, _ = d.server.check(ctx) // an error shows as the status UNKNOWN
+				status, _ = d.server.check(ctx) // if the check fails, the status is UNKNOWN
 			}
 		}
 	}

@@ -202,7 +202,8 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
-	for try := range 2 { // the first try may have used a stale connection from before a restart
+	// Try twice, because the first try may use a stale connection from before a restart.
+	for try := range 2 {
 		if (s.down || try > 0) && s.refuses(ctx) {
 			return s.unavailable(), nil
 		}
@@ -229,7 +230,8 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 	asking, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	if f, err = s.driver.Status(asking); err != nil || f.Status != wire.StatusHealthy { // needs no lock, because renew() never replaces the driver if there is a probe
+	// Reading s.driver needs no lock here, because renew() never replaces the driver if there is a probe.
+	if f, err = s.driver.Status(asking); err != nil || f.Status != wire.StatusHealthy {
 		return f, err
 	}
 	if f.Info, err = s.probe(ctx); err != nil {

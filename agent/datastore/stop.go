@@ -40,7 +40,7 @@ const (
 // recovered completes the work that an earlier attempt left pending, such as an interrupted hand-over. It returns the resulting
 // status.
 func (w *work) recovered(ctx context.Context) (serverStatus, error) {
-	status, _ := w.server.check(ctx) // an error shows as the status UNKNOWN
+	status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
 	todo, err := w.pending.read()
 	if err != nil || !todo.Finish || !status.answers() || todo.Stop.pending(status.StartID) {
 		return status, err
@@ -184,7 +184,7 @@ func (w *work) beforeStop(ctx context.Context, name string, objected bool) (stat
 func (w *work) await(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
 	said, saidAt := "", time.Time{}
 	for {
-		status, _ := w.server.check(ctx) // an error shows as the status UNKNOWN
+		status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
 		waitsFor, err := check(&status)
 		if waitsFor == "" || err != nil {
 			return status, err

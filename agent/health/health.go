@@ -117,7 +117,8 @@ func (sc *statusCheck) info() (agent.Info, error) {
 // Beside returns a probe that combines the readings with the result of the given probe.
 func (h *Health) Beside(probe func(context.Context) (agent.Info, error)) func(context.Context) (agent.Info, error) {
 	return func(ctx context.Context) (agent.Info, error) {
-		own := h.checkStatus(ctx) // read first, so that a slow reading does not make the probe's facts stale
+		// Take the readings before the probe runs, so that a slow reading does not make the probe's facts stale.
+		own := h.checkStatus(ctx)
 		info, err := probe(ctx)
 		return own.addTo(info), err
 	}

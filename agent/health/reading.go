@@ -23,8 +23,8 @@ import (
 type reading struct {
 	config.Reading
 	name         string
-	json, fields bool        // whether any expression may need the text parsed in this form
-	blocked      atomic.Bool // an earlier read of the file is still blocked
+	json, fields bool        // whether any expression may need the text parsed as JSON or as fields, respectively
+	blocked      atomic.Bool // true while an earlier read of the file is still blocked
 }
 
 // result is the outcome of one reading in one status check.
@@ -179,7 +179,8 @@ func (r *reading) read(ctx context.Context) (map[string]any, error) {
 func readFile(path string) (map[string]any, error) {
 	info, err := os.Stat(path)
 	switch missing := errors.Is(err, fs.ErrNotExist); {
-	case missing && strings.ContainsAny(path, "*?[{$"): // probably meant as a pattern, so exists=false could be wrong
+	// The user probably meant the path as a pattern. Files may match that pattern, so reporting exists=false would be misleading.
+	case missing && strings.ContainsAny(path, "*?[{$"):
 		return nil, errors.New("file takes one path, and no pattern or variable as in " + path + "; use a command such as find instead")
 	case missing:
 		return map[string]any{"exists": false}, errors.New("there is no file " + path)

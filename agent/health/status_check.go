@@ -28,7 +28,7 @@ type statusCheck struct {
 // fact is the result of an expression.
 type fact struct {
 	config.Fact
-	value   any    // in the form of a probe's output
+	value   any    // has the same format as a value in a probe's output
 	unknown string // why there is no value, or ""
 	mistake bool   // true if the expression failed, unless the cause was a missing value
 }

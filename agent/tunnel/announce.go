@@ -63,7 +63,7 @@ func (h *Hub) announcement() []byte {
 	for _, r := range h.config.Replicas() {
 		a.Replicas = append(a.Replicas, r.Advertise)
 	}
-	encoded, _ := json.Marshal(a) // cannot fail for strings and numbers
+	encoded, _ := json.Marshal(a) // encoding strings and numbers cannot fail
 	return encoded
 }
 

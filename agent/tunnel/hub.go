@@ -54,7 +54,7 @@ type Hub struct {
 	running sync.WaitGroup
 
 	agents, arriving, linked atomic.Int64 // the numbers of agent connections, unregistered tunnels and incoming links
-	cutOff                   atomic.Bool  // the leader does not reach this replica
+	cutOff                   atomic.Bool  // true if the leader cannot reach this replica
 
 	mu      sync.Mutex // no other lock is taken while mu is held
 	tunnels map[address]*tunnel

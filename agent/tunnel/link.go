@@ -199,7 +199,8 @@ func (l *link) exchange(ctx context.Context, call *message) *message {
 	}
 	select {
 	case answer := <-waiting:
-		if answer.Status == 0 && !answer.Away { // a replica that has lost etcd drops its agents, so do not blame the agent
+		// A replica that loses its etcd connection disconnects its agents. In that case, attribute the failure to the replica.
+		if answer.Status == 0 && !answer.Away {
 			_, elects := l.hub.replica(l.instance)
 			answer.Away = !elects
 		}
@@ -249,10 +250,12 @@ func (h *Hub) serveLink(serving context.Context, conn *transport.Upgraded, from 
 		}
 	}
 	answered := false
-	_ = c.run(func(call *message) error { // the other replica reports link failures
+	// Ignore the error, because the other replica reports a failed link.
+	_ = c.run(func(call *message) error {
 		switch {
 		case call.Ping:
-			if answered { // only the second ping proves that our responses arrive
+			// Do not count the first ping. Only a later ping proves that the other replica receives this replica's responses.
+			if answered {
 				h.pinged(from)
 			}
 			answered = true

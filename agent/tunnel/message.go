@@ -24,8 +24,8 @@ const (
 // message is a request to an agent, its answer, or a control message of the link. It is sent as a line of JSON, followed by Size bytes.
 type message struct {
 	ID     uint64 `json:"id,omitempty"`     // pairs a request with its response
-	Ping   bool   `json:"ping,omitempty"`   // answered with a ping
-	Cancel bool   `json:"cancel,omitempty"` // the sender no longer waits for the response
+	Ping   bool   `json:"ping,omitempty"`   // true for a ping, which the receiver answers with another ping
+	Cancel bool   `json:"cancel,omitempty"` // true if the sender no longer waits for the response
 
 	address
 	Method string `json:"method,omitempty"`
@@ -132,7 +132,7 @@ func (c *channel) write() {
 // send adds a message to the next batch. If it returns false, no part of the message is sent.
 func (c *channel) send(m *message) bool {
 	m.Size = len(m.body)
-	line, _ := json.Marshal(m) // cannot fail for strings and numbers
+	line, _ := json.Marshal(m) // encoding strings and numbers cannot fail
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for len(c.batch) > maxBatch && m.Size > 0 && !c.closed {

@@ -65,8 +65,8 @@ type replica struct {
 	balancer  string
 	agents    *client.Client
 	kill      func()
-	mute      atomic.Bool // drop the replica's writes to links
-	hung      atomic.Bool // drop the replica's writes to tunnels
+	mute      atomic.Bool // if true, the data that the replica writes to a link is dropped
+	hung      atomic.Bool // if true, the data that the replica writes to a tunnel is dropped
 }
 
 func (p *plane) replica(name string) *replica {

@@ -95,7 +95,8 @@ func (h *Hub) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body != nil {
 		defer func() { _ = r.Body.Close() }()
 		var err error
-		if call.body, err = io.ReadAll(io.LimitReader(r.Body, maxBody)); err != nil { // the agent's own size limit is far lower
+		// This limit cannot truncate a valid request, because the agent's own size limit is far lower.
+		if call.body, err = io.ReadAll(io.LimitReader(r.Body, maxBody)); err != nil {
 			return nil, fmt.Errorf("%w: %w", wire.ErrNotSent, err)
 		}
 	}

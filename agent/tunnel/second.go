@@ -58,7 +58,7 @@ func (h *Hub) invite(ctx context.Context, to address) (*transport.Upgraded, erro
 	h.invited[ticket] = arrived
 	h.mu.Unlock()
 	defer h.redeem(ticket)
-	body, _ := json.Marshal(invitation{Ticket: ticket, Instance: h.config.Instance}) // cannot fail for strings
+	body, _ := json.Marshal(invitation{Ticket: ticket, Instance: h.config.Instance}) // encoding strings cannot fail
 	answer, err := h.call(ctx, &message{address: to, Method: http.MethodPost, Path: pathSecond, body: body})
 	if err != nil {
 		return nil, err

@@ -27,7 +27,7 @@ type session struct {
 	announced  chan announcement // holds the latest announcement
 	registered context.Context   // ends with the registration
 	unregister context.CancelCauseFunc
-	dismissed  atomic.Bool // the relay has answered with a problem, or does not answer
+	dismissed  atomic.Bool // true if the relay has answered with a problem, or does not answer
 	answers    *io.PipeReader
 	answering  *io.PipeWriter
 

@@ -68,7 +68,8 @@ func (h *Hub) hold(ctx context.Context, conn *transport.Upgraded, number int64, 
 		h.tunnels[at] = t // the tunnel must be reachable before the node's key points to it
 		return nil
 	})
-	<-conn.Closed() // after a move, the agent still finishes the requests in flight here
+	// Wait for the connection to close. An agent that has moved to another replica still finishes its in-flight requests here.
+	<-conn.Closed()
 	return err
 }
 

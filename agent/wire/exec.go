@@ -21,8 +21,8 @@ type ExecRequest struct {
 // ExecAnswer is the response to POST /exec. It has either ExitCode or Error.
 type ExecAnswer struct {
 	ExitCode  *int   `json:"exit_code,omitempty"`
-	Error     *Error `json:"error,omitempty"`  // the command was not started, or was stopped
-	Stdout    string `json:"stdout,omitempty"` // up to the first MaxExecOutput bytes
+	Error     *Error `json:"error,omitempty"`  // set if the command was not started, or was stopped
+	Stdout    string `json:"stdout,omitempty"` // truncated to MaxExecOutput bytes
 	Stderr    string `json:"stderr,omitempty"`
 	Truncated bool   `json:"truncated,omitempty"`
 }

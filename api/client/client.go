@@ -38,7 +38,7 @@ type Error struct {
 	Code     string    `json:"code"`
 	Message  string    `json:"detail"`
 	Problems []Problem `json:"problems"`
-	TooOld   bool      `json:"-"` // the replica's version does not support this call
+	TooOld   bool      `json:"-"` // true if the replica's version does not support this call
 	// Explanation is the message split into headline, cause and advice. It is set only for rejected starts and commands.
 	Explanation *record.Explanation `json:"explanation,omitempty"`
 }
@@ -144,7 +144,7 @@ type request struct {
 	timeout      time.Duration // the timeout of each attempt, or 0 for the default
 	// want lists the JSON keys that the response must have. If the list is empty, the response must be 204 No Content.
 	want    []string
-	outside bool // the path is outside /api/v1, and needs no token
+	outside bool // true if the path is outside /api/v1 and needs no token
 }
 
 // get reads one object. The argument want lists the JSON keys that the response must have.
@@ -380,7 +380,7 @@ func (c *Client) noServer(server string, err error) error {
 func explained(err error) error {
 	var failed *url.Error
 	if errors.As(err, &failed) {
-		err = failed.Err // without the method and the URL
+		err = failed.Err // drop the method and the URL from the error
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):

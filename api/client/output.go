@@ -104,7 +104,8 @@ func (c *Client) streamOutput(ctx context.Context, server string, r request, del
 	lines.Buffer(nil, maxOutputMessage)
 	var kind, data string
 	for silent.Reset(outputSilence); lines.Scan(); silent.Reset(outputSilence) {
-		silent.Stop() // deliver may block for a long time, for example on a pager
+		// Stop the timer, because deliver() may block for a long time, for example while it writes to a pager.
+		silent.Stop()
 		switch name, value, _ := strings.Cut(lines.Text(), ": "); {
 		case name == "event":
 			kind = value

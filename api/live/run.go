@@ -30,7 +30,7 @@ type Run struct {
 	states   []byte // one byte per node, in the order of r.grid
 	batch    []int  // each node's last batch as an index into r.batches, or noBatch
 	batches  []Batch
-	head     []byte    // the run as JSON
+	head     []byte    // the run record, encoded as JSON
 	complete time.Time // all changes up to this time have been published
 	over     bool
 	err      error

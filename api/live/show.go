@@ -25,9 +25,9 @@ type show struct {
 	head   []byte     // s.latest as JSON, in the form that readers get
 	shown  []byte     // the last value of s.head that was published
 	at     time.Time  // when s.shown was published
-	stale  bool       // events have arrived since s.latest was read
-	behind bool       // retry soon, because the last read failed or was stale, or publishing s.head was postponed
-	gone   bool       // the run has expired from the store
+	stale  bool       // true if events have arrived since s.latest was read
+	behind bool       // true if a retry is due, because the last read failed or was stale, or s.head is still unpublished
+	gone   bool       // true if the run has expired from the store
 
 	// mark and markSeq record when the run was read, and its seq at that time. Once all events up to s.markSeq have been applied,
 	// the node states are known to be current as of s.mark.

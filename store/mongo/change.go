@@ -17,7 +17,7 @@ type change struct {
 	runID  string // empty if the change does not concern a run
 	term   int64
 	fenced bool // if true, the change is refused unless its term is the latest
-	shared bool // the change may share a transaction with other changes
+	shared bool // true if the change may share a transaction with other changes
 	// inDoubt is true once an attempt has reached its commit. A later attempt may then be refused because the change is already stored.
 	inDoubt bool
 }
@@ -25,7 +25,7 @@ type change struct {
 // documents holds the writes of one or more changes, grouped so that each collection needs only one command.
 type documents struct {
 	newRuns, newNodes, events []any
-	runs                      []mongo.WriteModel // updates to runs; the transaction is refused if an update matches no run
+	runs                      []mongo.WriteModel // updates of run records; the transaction is refused if an update matches no record
 	nodes                     []encodedDocument
 	requests                  encodedRequests
 	deliveries                []record.Delivery

@@ -87,7 +87,8 @@ func (s *Store) create(ctx context.Context, term int64, create record.Commit) er
 	}
 	c.newRuns, c.nodes, c.fenced = []any{raw}, nil, true
 	return s.writeOrExplain(ctx, func() error { return s.write(ctx, c) }, func(ctx context.Context) error {
-		requestErr := s.explainRequests(ctx, create.Requests) // must precede the read of the run; Store.commit explains why
+		// This call must come before the run is read. Store.commit explains why.
+		requestErr := s.explainRequests(ctx, create.Requests)
 		stored, err := s.runVersion(ctx, run.ID)
 		if err == nil && stored.CommitID == create.ID && c.inDoubt {
 			return errAlreadyApplied // an earlier attempt of this call was applied, but its response was lost
@@ -132,7 +133,9 @@ func (s *Store) commit(ctx context.Context, term int64, commit record.Commit) er
 	}
 	decidedOn := bson.D{{Key: "_id", Value: run.ID}, {Key: "term", Value: term}, {Key: "rev", Value: run.Rev - 1}, {Key: "commit_id", Value: after}}
 	filter := decidedOn
-	if run.FinishTS == nil { // assume that the run is unfinished; the rare commit that reopens a run is refused and retried below
+	// Assume that the stored run is unfinished too. In the rare case that a commit reopens a finished run, the commit is refused and
+	// retried below.
+	if run.FinishTS == nil {
 		filter = append(filter, bson.E{Key: "finish_ts", Value: nil})
 	}
 	c.runs = updateOne(filter, update)

@@ -123,7 +123,8 @@ var encoders = sync.Pool{New: func() any {
 // encode converts a value to BSON. Errors wrap ErrNotStorable. The argument "what" names the document in error messages.
 func encode(what string, value any) (bson.Raw, error) {
 	e := encoders.Get().(*encoder)
-	if err := e.Encode(value); err != nil { // e is stuck in the middle of a document, so do not return it to the pool
+	// After an error the encoder is stuck in the middle of a document, so do not return the encoder to the pool.
+	if err := e.Encode(value); err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", what, store.ErrNotStorable, err)
 	}
 	raw := e.out.Bytes()

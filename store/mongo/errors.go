@@ -21,7 +21,7 @@ const (
 
 	codeBadValue             = 2
 	codeUnauthorized         = 13
-	codeOverflow             = 15 // nested too deep
+	codeOverflow             = 15 // a document is nested too deeply
 	codeAuthenticationFailed = 18
 	codeIllegalOperation     = 20
 	codeInvalidBSON          = 22
@@ -91,7 +91,8 @@ func unavailable(err error) bool {
 	var selection topology.ServerSelectionError
 	var connection topology.ConnectionError
 	var write mongo.WriteException
-	var pool interface{ Retryable() bool } // the failure of another operation has cleared the pool
+	// This interface matches the error that the driver returns after another failed operation has cleared the connection pool.
+	var pool interface{ Retryable() bool }
 	switch {
 	case errors.Is(err, context.Canceled), mongo.IsTimeout(err), mongo.IsNetworkError(err),
 		errors.Is(err, mongo.ErrClientDisconnected), errors.As(err, &selection), errors.As(err, &connection), errors.As(err, &pool) && pool.Retryable():

@@ -186,7 +186,7 @@ func TestAPrimaryWithoutRoomIsWaitedFor(t *testing.T) {
 	if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "is full, make room on it") {
 		t.Errorf("a commit on a full disk: %v", err)
 	}
-	if _, err := s.Term(ctx); !errors.Is(err, store.ErrUnavailable) { // Term writes too, so it must fail
+	if _, err := s.Term(ctx); !errors.Is(err, store.ErrUnavailable) { // Term() also performs a write, so it must fail
 		t.Errorf("reading the term on a full disk: %v", err)
 	}
 	full("off")

@@ -60,7 +60,7 @@ func answerHello(conn net.Conn, document []byte) {
 		}
 		code, body := uint32(message), make([]byte, 5) // flags, and the kind of the section
 		if binary.LittleEndian.Uint32(header[12:]) == query {
-			code, body = reply, make([]byte, 20) // flags, cursor, first and number of documents
+			code, body = reply, make([]byte, 20) // the header fields: flags, cursor ID, starting position, document count
 			body[16] = 1
 		}
 		body = append(body, document...)

@@ -43,7 +43,8 @@ func (s *database) schema(term record.Term) []collectionSchema {
 	expiry := index{
 		name: "expiry", keys: bson.D{{Key: "finish_ts", Value: 1}}, expires: expireAfter(term.FinishedTTLSeconds), partial: bson.D{finished},
 	}
-	runExpiry := expiry // a run must not expire before its records get their finish_ts, or the records would never expire
+	// A run must not expire before finish_ts is set on its related records. Otherwise those records would never expire.
+	runExpiry := expiry
 	runExpiry.partial, runExpiry.earlier = bson.D{finished, {Key: "open", Value: false}}, &expiry
 	open := bson.D{{Key: "open", Value: true}}
 	return []collectionSchema{
@@ -157,7 +158,8 @@ func (s *database) createCollection(ctx context.Context, want collectionSchema) 
 	for _, d := range differences {
 		switch {
 		case d.missing != nil:
-			if d.replaces { // if this is interrupted, the next Init finds the index missing
+			// An interruption after the drop is harmless, because the next Init creates the missing index.
+			if d.replaces {
 				if err := want.collection.Indexes().DropOne(ctx, d.missing.name); err != nil {
 					return fmt.Errorf("drop the earlier index %s of collection %s: %w", d.missing.name, name, err)
 				}
@@ -171,7 +173,7 @@ func (s *database) createCollection(ctx context.Context, want collectionSchema) 
 			return fmt.Errorf("%w: %s", store.ErrUnusable, d.text)
 		}
 	}
-	if len(missing) > 0 { // this creates the collection too
+	if len(missing) > 0 { // creating an index also creates its collection
 		if err := createIndexes(ctx, want.collection, missing...); err != nil {
 			return fmt.Errorf("create the indexes of collection %s: %w", name, err)
 		}
@@ -209,7 +211,7 @@ func indexModel(want index) mongo.IndexModel {
 type difference struct {
 	text     string // the problem and its remedy
 	missing  *index
-	replaces bool // an earlier version's index must be dropped first
+	replaces bool // true if an earlier version's index must be dropped first
 	expiry   *existingIndex
 	want     index
 }

@@ -49,7 +49,8 @@ func (s *Store) Write(ctx context.Context, write store.Write) error {
 
 // writeFenced runs do() in a transaction that is refused unless the given term is the latest.
 func (s *Store) writeFenced(ctx context.Context, term int64, shared bool, do func(*tx) error) error {
-	var running sync.Mutex // keeps do() from running after this call returns, even if a shared transaction continues
+	// This mutex keeps do() from running after this call has returned, even if a shared transaction is still in progress.
+	var running sync.Mutex
 	defer running.Lock()
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()

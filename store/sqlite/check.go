@@ -25,7 +25,7 @@ func checkDirectory(path string) string {
 	case !info.IsDir():
 		return fmt.Sprintf("%s is not a directory: name another place for the file", dir)
 	}
-	const writable = 2 // access(2)'s W_OK
+	const writable = 2 // the W_OK flag of access(2)
 	if err := syscall.Access(dir, writable); err != nil {
 		return fmt.Sprintf("the directory %s is not writable by the user of this program: let that user write there", dir)
 	}

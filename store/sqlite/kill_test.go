@@ -88,11 +88,11 @@ func TestEveryAcknowledgedCommitSurvivesAKill(t *testing.T) {
 		for n := 0; lines.Scan(); n++ {
 			if strings.HasPrefix(lines.Text(), "failed") {
 				t.Error(lines.Text())
-			} else if len(lines.Text()) == len(uuid.Nil.String()) { // the kill may have cut a line
+			} else if len(lines.Text()) == len(uuid.Nil.String()) { // the last line may be incomplete, because the child was killed
 				acknowledged = append(acknowledged, lines.Text())
 			}
 			if n == 150*round {
-				_ = child.Process.Kill() // keep reading the output from before the kill
+				_ = child.Process.Kill() // the loop continues, to read what the child has already printed
 			}
 		}
 		_ = child.Wait()

@@ -188,7 +188,7 @@ func (s *Store) NodeFailures(ctx context.Context, runID string, limit int) ([]re
 
 // NodeInRuns reads the records of one node in some runs.
 func (s *Store) NodeInRuns(ctx context.Context, node string, runIDs []string) ([]record.RunNode, error) {
-	ids, _ := json.Marshal(runIDs) // cannot fail for strings
+	ids, _ := json.Marshal(runIDs) // encoding strings cannot fail
 	var nodes []record.RunNode
 	err := s.read(ctx, "read node "+node+" of several runs",
 		"SELECT doc FROM playbook_run_agents_data WHERE run_id IN (SELECT value FROM json_each(?)) AND node = ?", []any{string(ids), node}, appendJSON(&nodes))

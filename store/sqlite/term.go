@@ -22,7 +22,8 @@ func (s *Store) Init(ctx context.Context) error {
 		err = f.exclusively(ctx, func() error { return f.init(ctx, s.settings) })
 	}
 	if err == nil {
-		if err := markUsed(s.path); err != nil { // the store works without the marker file, and the next Init retries
+		// A failure is not fatal, because the store works without the marker file and the next Init tries again.
+		if err := markUsed(s.path); err != nil {
 			s.log.Warn("cannot record that the store is in use, so its loss may go unnoticed", "error", err)
 		}
 	}

@@ -24,7 +24,7 @@ import (
 type Apt struct {
 	Systemd *units.Manager
 	Dir     string                // holds the log, the pin file and the filtered package lists
-	Run     func(*exec.Cmd) error // runs a child of this process
+	Run     func(*exec.Cmd) error // runs a command as a child of this process
 	// Action is needed by the methods that wait or change the machine.
 	Action action
 	// SkipFailedSources makes Update skip sources that cannot be refreshed, instead of failing. Plans then ignore those sources.

@@ -55,7 +55,8 @@ func readPackages(lines []string) database {
 		}
 		status, name := fields[0], fields[1]
 		if other, twice := all[name]; !twice || other.configured { // if a package has two architectures, keep the unconfigured one
-			all[name] = installed{fields[2], fields[3], status[0] == 'h', strings.ContainsAny(status[1:2], "iWt")} // the states W and t count as configured, because they only wait for triggers
+			// The dpkg states W and t count as configured, because a package in these states only waits for triggers.
+			all[name] = installed{fields[2], fields[3], status[0] == 'h', strings.ContainsAny(status[1:2], "iWt")}
 		}
 	}
 	return all
@@ -90,7 +91,8 @@ func (a *Apt) soundPackages(ctx context.Context) (database, error) {
 		if unfinished == "" {
 			return all, nil
 		}
-		if heldLock(locks) == "" { // otherwise another dpkg has begun meanwhile
+		// Fail only if no lock is held. A held lock means that another dpkg process has just started and is still installing.
+		if heldLock(locks) == "" {
 			return nil, fmt.Errorf("an earlier installation is not finished: %s. Run dpkg --configure -a and apt-get -f install on the node, and retry the run",
 				unfinished)
 		}

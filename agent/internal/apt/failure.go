@@ -9,7 +9,7 @@ import (
 
 // failure is the error of a failed apt or dpkg command.
 type failure struct {
-	end     error // such as "exit status 100"
+	end     error // how the command ended, such as "exit status 100"
 	printed string
 }
 

@@ -45,7 +45,7 @@ type Facts struct {
 	Booted      *time.Time
 	NeedsReboot string     // why a reboot is needed, or ""
 	Started     *time.Time // when the process started; nil if unknown
-	Outdated    string     // names the files that were replaced since the process started, or is ""
+	Outdated    string     // lists the files that were replaced since the process started; empty if there are none
 }
 
 // keepFor is how long a Watch caches its facts. Reading the memory map of a large process takes milliseconds.
@@ -106,7 +106,7 @@ func Some(names []string) string {
 
 func runningKernel() string {
 	var name unix.Utsname
-	_ = unix.Uname(&name) // it fails only for a bad pointer
+	_ = unix.Uname(&name) // the call fails only for a bad pointer
 	return unix.ByteSliceToString(name.Release[:])
 }
 

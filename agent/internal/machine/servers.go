@@ -38,7 +38,8 @@ func Servers() ([]Server, error) {
 	}
 	started := map[int]uint64{}
 	for _, p := range all {
-		stat, _ := p.Stat() // if the process has just ended, it has no sockets either
+		// Ignore the error, because a process that has just ended has no sockets.
+		stat, _ := p.Stat()
 		started[p.PID] = stat.Starttime
 	}
 	slices.SortFunc(all, func(a, b procfs.Proc) int { return cmp.Or(cmp.Compare(started[a.PID], started[b.PID]), a.PID-b.PID) })
@@ -91,7 +92,7 @@ func tcpListeners(fs procfs.FS) (map[string]netip.AddrPort, error) {
 		return nil, err
 	}
 	//lint:ignore SA1019 as above
-	v6, _ := fs.NetTCP6() // IPv6 may be off
+	v6, _ := fs.NetTCP6() // ignore the error, because IPv6 may be disabled
 	const listens = 0x0a
 	sockets := map[string]netip.AddrPort{}
 	for _, socket := range append(v4, v6...) {

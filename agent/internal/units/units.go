@@ -63,8 +63,8 @@ func (m *Manager) Close() {
 // Unit is the state of a service.
 type Unit struct {
 	Loaded       bool
-	Active, Sub  string // such as active and running
-	Busy         bool   // the unit has a pending job, such as a restart
+	Active, Sub  string // the unit's state and substate, such as "active" and "running"
+	Busy         bool   // true if the unit has a pending job, such as a restart
 	InvocationID string // changes with each start
 	Group        string // the unit's cgroup, or ""
 	PID          int    // the main process, or 0
@@ -187,7 +187,8 @@ func (m *Manager) Reboot(ctx context.Context) error {
 // minutes for the command before killing it.
 func (m *Manager) Launch(ctx context.Context, name, description, log string, argv, environment []string) error {
 	const shutdownTimeout = 30 * time.Minute
-	const ignoreFailure = false // go-systemd calls this argument uncleanIsFailure, but to systemd it means "ignore failure", like a "-" prefix
+	// The go-systemd library calls this argument uncleanIsFailure, but systemd reads it as "ignore failure", like a "-" prefix.
+	const ignoreFailure = false
 	value := func(name string, v any) dbus.Property { return dbus.Property{Name: name, Value: godbus.MakeVariant(v)} }
 	return m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		_, err := conn.StartTransientUnitContext(ctx, name, "fail", []dbus.Property{

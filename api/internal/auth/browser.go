@@ -183,7 +183,8 @@ func (b *Browser) loginFailed(ctx context.Context, err error) *problem.Failure {
 	}
 	b.Log.Info("login refused", "address", CallerOf(ctx).Address, "error", err)
 	b.RecordRefusal(ctx, "login", record.AuditTarget{}, record.AuditDenied, errLoginRefused)
-	if refused := new(openid.RefusedError); errors.As(err, &refused) { // the browser already knows this reason from the provider
+	// It is safe to show the reason, because the provider has already sent it to the browser.
+	if refused := new(openid.RefusedError); errors.As(err, &refused) {
 		return problem.New(errLoginRefused.Status, errLoginRefused.Code, refused.Error())
 	}
 	return errLoginRefused

@@ -39,10 +39,10 @@ type Directory struct {
 	log      hclog.Logger
 	own      record.Access // tokens and bindings that are valid without being in the store
 	current  atomic.Pointer[accessList]
-	tried    atomic.Bool   // the first read of the store has finished, successfully or not
+	tried    atomic.Bool   // true once the first read of the store has finished, successfully or not
 	changed  chan struct{} // signals that this replica has stored a change
 	refusals chan record.AuditEntry
-	lost     atomic.Int64 // refusals that were not stored
+	lost     atomic.Int64 // the number of refusals that were not stored
 
 	reading          sync.Mutex // held while the store is read; taken before mu
 	readAt, failedAt time.Time  // when the last successful read began, and when the last read failed

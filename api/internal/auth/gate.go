@@ -121,7 +121,8 @@ func (g *Gate) Admit(r *http.Request) (*http.Request, *problem.Failure) {
 	}
 	tooMany := g.CountRefusal(r.Context())
 	if tooMany {
-		if r.Header.Get("Authorization") == "" { // do not lock out a browser just because a faulty program uses the same address
+		// Do not rate-limit a request without a token. Otherwise a faulty program could lock out the browsers that share its address.
+		if r.Header.Get("Authorization") == "" {
 			return r, failure
 		}
 		return r, ErrManyLogins
@@ -137,7 +138,8 @@ func (g *Gate) identify(r *http.Request) (record.Caller, *problem.Failure) {
 	if g.Login == LoginNone {
 		if text := r.Header.Get(headerCaller); text != "" && r.Header.Get(HeaderForwarded) != "" {
 			if passedOn, failure := decodeCaller(text); failure == nil {
-				address = passedOn.Address // not verified, but forging an address is pointless while logins are off
+				// The forwarded address is not verified. With logins disabled, a caller gains nothing by forging it.
+				address = passedOn.Address
 			}
 		}
 		return record.Caller{Name: address, Kind: record.CallerAnonymous, Address: address}, nil

@@ -139,7 +139,8 @@ func (r *Rights) Reader(ctx context.Context) store.Reader {
 		return store.Reader{}
 	}
 	reader := store.Reader{Sees: r.Sees(ctx), For: access.Reading(CallerOf(ctx), r.Directory.bindings())}
-	for i := range reader.For { // add the pattern "?" so that the store also finds campaigns, whose cluster is the single character "*"
+	// Add the pattern "?", so that the store also finds campaigns. A campaign's cluster is the single character "*".
+	for i := range reader.For {
 		reader.For[i].Clusters = append(slices.Clip(reader.For[i].Clusters), "?")
 	}
 	return reader

@@ -199,7 +199,8 @@ func (x *exam) judgeReplicas(answers []answer, leader string) {
 			}
 		}
 	}
-	if len(answers) == 1 && x.Store.Kind == "mongodb" && leader != "" { // with SQLite, a single replica is the only option
+	// Warn about a single replica only with MongoDB, because SQLite does not support more than one replica.
+	if len(answers) == 1 && x.Store.Kind == "mongodb" && leader != "" {
 		x.Findings.Add(record.FindingSingleReplica, record.Case{Name: x.Replica})
 	}
 }

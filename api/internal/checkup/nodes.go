@@ -152,7 +152,8 @@ func (x *exam) judgeCluster(cluster string, members []member) {
 	for _, datastore := range datastores {
 		switch first := datastore[0]; {
 		case first.node == largest[0].node:
-		case len(datastore) > 1 || len(largest) == 1: // a single node of another datastore is probably a mistake, but several are deliberate
+		// A single node with a different datastore is probably a mistake. Several such nodes are probably intended.
+		case len(datastore) > 1 || len(largest) == 1:
 			several = true
 		default:
 			x.foreign(cluster, first, largest[0])

@@ -94,7 +94,8 @@ func (b *Reads) cutOldest() {
 	}
 	oldest := b.answers[0]
 	_ = oldest.control.SetWriteDeadline(time.Unix(1, 0))
-	b.answers = append(b.answers[1:], oldest) // so that the next waiter aborts a different response
+	// Move the response to the end of the list, so that the next waiting request aborts a different response.
+	b.answers = append(b.answers[1:], oldest)
 }
 
 // Leave releases a request's slot.

@@ -33,7 +33,9 @@ func newAxis(whole period, lulls []lull, edges []time.Time) *axis {
 	var long []period
 	for _, l := range lulls {
 		least := minIdleCut
-		if !l.idle { // steps may have run here, because successful steps emit no events; do not compress those steps
+		// A successful step emits no event, so steps may have run during this period. Compress only the longest part in which no step
+		// starts or ends.
+		if !l.idle {
 			l.period, least = longestBetween(l.period, edges), minBusyCut
 		}
 		if l.length() >= least {

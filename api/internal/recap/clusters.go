@@ -273,7 +273,8 @@ func rankClusters(nodes []record.RunNode, open map[string]*record.Run, turns map
 	for i := range nodes {
 		n, s := &nodes[i], &all[i]
 		s.node, s.Cluster, s.State, s.Activity = n, n.Node, n.State, string(n.State)
-		if !n.State.Final() && !n.Followed() { // the map turns was read separately, so it may be newer or older than this record
+		// The variable `turns` was read separately, so it may be newer or older than this record.
+		if !n.State.Final() && !n.Followed() {
 			s.turn = turns[n.Node]
 		}
 		if entry := n.LastEntry(); entry != nil {

@@ -14,7 +14,7 @@ import (
 
 const (
 	maxDigests   = 16   // the number of runs whose digests are cached
-	eventsAtOnce = 2000 // per read of the store
+	eventsAtOnce = 2000 // the number of events that one store query reads
 	// A digest keeps only the latest commands, the longest waits, and the longest periods without events.
 	maxCommands = 200
 	maxWaits    = 200
@@ -41,11 +41,11 @@ type digest struct {
 type effort struct {
 	name       string
 	state      record.NodeState
-	first      time.Time     // when work first began; valid if the field begun is true
+	first      time.Time     // when work on the node first began; valid only if `begun` is true
 	since      time.Time     // when the node entered its current state
 	busy       time.Duration // the working time before the current state
 	begun      bool
-	hadFailure bool // the node or one of its attempts has failed
+	hadFailure bool // true if the node or one of its attempts has failed
 }
 
 func (e *effort) took(now time.Time) time.Duration {
@@ -161,7 +161,8 @@ type keptDigest struct {
 }
 
 func (all *digests) of(run *record.Run) *keptDigest {
-	key := fmt.Sprint(run.ID, run.RestoredTS) // a restore of the store reuses event numbers, so it needs a new digest
+	// The key includes the restore time, because event numbers are reused after the store is restored from a backup.
+	key := fmt.Sprint(run.ID, run.RestoredTS)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	kept := &keptDigest{key: key, turn: make(limit.Slots, 1)}

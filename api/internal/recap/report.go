@@ -18,9 +18,9 @@ import (
 
 // The size limits of a report.
 const (
-	maxListed   = 100 // nodes or clusters
-	maxOutputs  = 10  // failed nodes with their output
-	outputLines = 15  // for each of stdout and stderr
+	maxListed   = 100 // the most nodes or clusters that a report lists
+	maxOutputs  = 10  // the most failed nodes whose output a report shows
+	outputLines = 15  // the most lines that a report shows of stdout, and of stderr
 	firstEvents = 100
 	lastEvents  = 200
 )

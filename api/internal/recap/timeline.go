@@ -154,7 +154,8 @@ func (d *digest) lanes(query LaneQuery, now time.Time) ([]TimelineLane, int) {
 	}
 	usual := median(took)
 	rank := func(e *effort) int {
-		atWork := e.state == record.NodeRunning && len(selected) > query.Limit // running nodes would otherwise end up on the last page
+		// If there are several pages, rank the running nodes higher, so that they do not end up on the last page.
+		atWork := e.state == record.NodeRunning && len(selected) > query.Limit
 		return slices.Index([]bool{e.state.Failed(), e.hadFailure, isSlow(e.took(now), usual), atWork, e.begun, true}, true)
 	}
 	slices.SortStableFunc(selected, func(a, b *effort) int { return cmp.Or(rank(a)-rank(b), a.first.Compare(b.first)) })

@@ -33,13 +33,13 @@ const (
 type eventStream struct {
 	streams  *Streams
 	id       string // the run's ID
-	campaign bool   // the run is a campaign
+	campaign bool   // true if the run is a campaign
 	reader   reader
 	sender
 
 	seq      int64            // the seq of the last event that was sent
 	last     record.EventType // the type of the last event that was sent
-	finished bool             // the run may have finished, so reread it when e.seq reaches e.end
+	finished bool             // true if the run may have finished; the run is then reread when e.seq reaches e.end
 	end      int64            // the run's seq at the last read
 	waiting  *record.Wait     // the last wait that was sent to the client
 }

@@ -95,7 +95,8 @@ func (l *liveStream) sendBeat() error {
 		now.Term, now.Leader = leader.Term, leader.Name
 	}
 	if now.Waiting != nil && now.Waiting.Since.Before(now.CompleteTS) {
-		now.CompleteTS = now.Waiting.Since // since then, the data has come from the leader's memory
+		// Since the wait for the store began, the data has come only from the leader's memory.
+		now.CompleteTS = now.Waiting.Since
 	}
 	if now.Term == l.last.Term && now.Leader == l.last.Leader && (now.Waiting == nil) == (l.last.Waiting == nil) && time.Since(l.beaten) < beatInterval {
 		return nil

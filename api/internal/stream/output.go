@@ -193,8 +193,8 @@ func (o *outputStream) run(ctx context.Context, beat func() error, send func(rec
 
 // plainOutput formats output messages as plain text.
 type plainOutput struct {
-	named    bool // each attempt begins with a line that names it
-	openLine bool // the text so far does not end with a line break
+	named    bool // if true, a heading line precedes the output of each attempt
+	openLine bool // true if the text so far does not end with a line break
 }
 
 func (p *plainOutput) format(m *record.Output) string {

@@ -30,7 +30,7 @@ const (
 type nodeOutput struct {
 	streams  *Streams
 	request  *OutputRequest
-	revisits bool // the run may act on the node again after it is done
+	revisits bool // true if the run may return to the node after the node is done
 	messages chan<- record.Output
 
 	node   record.RunNode      // the result of the last read
@@ -236,7 +236,8 @@ func (n *nodeOutput) explainNotFound() (note *record.Error, known bool) {
 		return nil, !n.request.Follow
 	case action.Error != nil && (action.Error.Code == record.CodeRejected || action.Error.Code == record.CodeUnreachable):
 		return nil, true // the action never ran
-	case action.JournalID == "": // third-party agents answer 404 to every path that they do not know
+	// An agent without a journal ID is a third-party agent. Its 404 response means that it does not support the output endpoint.
+	case action.JournalID == "":
 		return &record.Error{Code: record.OutputUnsupported}, true
 	}
 	return &record.Error{Code: record.OutputNotKept}, true

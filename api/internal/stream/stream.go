@@ -26,8 +26,8 @@ import (
 )
 
 const (
-	maxStreams = 512 // open streams
-	maxReplays = 8   // concurrent reads of old events; leaves most read slots to other requests
+	maxStreams = 512 // the most streams that may be open at once
+	maxReplays = 8   // limits concurrent reads of old events, so that other requests get most of the read slots
 	streamPage = 100 // the number of events per read, and the size of a follower's buffer
 )
 

@@ -36,11 +36,11 @@ type Stored struct {
 	Revision int64
 	Same     bool
 	Lacks    []record.Error // the current defaults that a stored playbook lacks
-	NewText  bool           // a playbook's comments or layout differ
+	NewText  bool           // true if a playbook's comments or layout differ
 
 	was      DocumentVersion
 	next     record.Manifest // the document as apply would store it
-	readable bool            // the caller may read the stored document
+	readable bool            // true if the caller may read the stored document
 }
 
 // Before compares each document of an upload with its stored version.

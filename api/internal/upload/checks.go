@@ -77,7 +77,8 @@ func (c *Checker) childParamsInHours(ctx context.Context, up *Upload, campaign *
 			continue
 		}
 		spec, err := c.specOf(ctx, up, stage.Run.Playbook, 0)
-		if errors.Is(err, store.ErrNotFound) || errors.As(err, new(record.Problems)) { // reported by checkChild, or when the run starts
+		// These errors are reported elsewhere, either by checkChild or when the run starts.
+		if errors.Is(err, store.ErrNotFound) || errors.As(err, new(record.Problems)) {
 			continue
 		} else if err != nil {
 			return err

@@ -76,7 +76,8 @@ func (c *Checker) brokenSchedules(ctx context.Context, up *Upload, warnings map[
 	for name, p := range up.Parsed {
 		broken := p.BrokenSchedules(starts[name], func() (*playbook.Spec, int64) {
 			latest, err := c.Store.Playbook(ctx, name, 0)
-			if err != nil || latest.Digest == RevisionOf(p).Digest { // still warn, but do not suggest that the schedule use the stored revision
+			// If no different revision can be read from the store, the warning does not suggest a revision for the schedule.
+			if err != nil || latest.Digest == RevisionOf(p).Digest {
 				return nil, 0
 			}
 			spec, _ := playbook.Load(latest.Spec)

@@ -72,7 +72,7 @@ func (r *Runs) StoreWait() *record.Wait {
 type committed struct {
 	Memory
 	run     record.Run
-	delayed bool // the run's next commit is waiting for the store
+	delayed bool // true if the run's next commit is waiting for the store
 }
 
 // committedRun returns nil if this replica does not have the run in memory.

@@ -78,7 +78,8 @@ func (e *etcd) identify(ctx context.Context) (own *pb.StatusResponse, startID st
 		if unknown != nil {
 			return nil, "", unknown
 		}
-		if err == nil { // ask again on the same connection, to rule out that the ID belongs to a newer process
+		// Repeat the request on the same connection. A response proves that etcd did not restart while the start ID was being read.
+		if err == nil {
 			var same *session
 			if own, same, err = e.own.status(ctx); same != s {
 				return nil, "", cmp.Or(err, errors.New("it has closed the connection"))

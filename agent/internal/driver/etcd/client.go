@@ -126,7 +126,8 @@ func (c *client) call(ctx context.Context, method string, request, answer any) (
 	if c.config.User == "" || !slices.ContainsFunc(wantsLogin, func(want error) bool { return errors.Is(err, want) }) {
 		return s, err
 	}
-	ctx, cancel := driver.PeerContext(ctx) // a lagging member blocks the request until it has applied the login
+	// Set a timeout, because a lagging member blocks the request until that member has applied the login.
+	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	if err := c.logIn(ctx, s); err != nil {
 		return s, err

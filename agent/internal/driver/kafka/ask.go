@@ -31,7 +31,7 @@ type partition struct {
 	Number, Leader   int32
 	Replicas, InSync []int32
 	MinInSync        int
-	Moving           bool    `json:",omitempty"` // a reassignment is in progress
+	Moving           bool    `json:",omitempty"` // true if a reassignment is in progress
 	Adding           []int32 `json:",omitempty"` // the replicas that the reassignment adds
 }
 

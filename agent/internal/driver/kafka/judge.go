@@ -167,10 +167,10 @@ func (q *quorumHealth) judge(n *node, f *driver.Facts) {
 // returns the broker's shards. Partitions that have the same set of replicas form one shard.
 func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f *driver.Facts) []agent.Shard {
 	var (
-		behind  []*partition // this broker is out of sync, or the partition has no leader
-		moving  []*partition // a reassignment is in progress
-		atRisk  []*partition // too few other replicas are in sync now
-		noSpare []*partition // too few other replicas exist, so waiting does not help
+		behind  []*partition // partitions that have no leader, or for which this broker is out of sync
+		moving  []*partition // partitions that are being reassigned
+		atRisk  []*partition // partitions with too few other replicas in sync now
+		noSpare []*partition // partitions with too few other replicas in total, so waiting does not help
 	)
 	needs, missing := map[string]int{}, map[int32]bool{}
 	for i := range held {

@@ -127,7 +127,8 @@ func start(in *drivertest.Lab, version string, roles ...string) *lab {
 	l.Cleanup(l.client.Close)
 	l.admin = kadm.NewClient(l.client)
 	l.until("all brokers are there", func(ctx context.Context) error {
-		cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, l.client) // kadm would answer from its cache
+		// Send the request directly, because kadm would answer from its cache.
+		cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, l.client)
 		if err == nil && len(cluster.Brokers) < len(principals) {
 			err = errors.New("some are missing")
 		}
@@ -159,7 +160,7 @@ func (l *lab) until(what string, try func(context.Context) error) {
 	wait.For(l, what, func() error {
 		ctx, cancel := context.WithTimeout(l.Context(), 20*time.Second)
 		defer cancel()
-		time.Sleep(200 * time.Millisecond) // only to save CPU time
+		time.Sleep(200 * time.Millisecond) // this sleep only saves CPU time
 		return try(ctx)
 	})
 }

@@ -34,7 +34,7 @@ func (l *lab) record(name string, d driver.Driver, holds func(driver.Facts) bool
 		}
 		return nil
 	})
-	a.Node = new(*a.Node) // the driver caches the original
+	a.Node = new(*a.Node) // make a copy, because the driver caches the original
 	a.Node.PID, a.Node.StartID = 100, "start-1"
 	for i := range a.Cluster.Brokers {
 		b := &a.Cluster.Brokers[i]

@@ -145,7 +145,8 @@ func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
 	t.Log("the member refuses to call an election")
 	notes = restarted()
 	lift = l.refuse(s, "replSetStepUp", 0)
-	l.do(s, &root, "replSetFreeze", 600, nil) // otherwise the primary's step-down would get this member elected
+	// Freeze this member, so that it is not elected when the primary steps down.
+	l.do(s, &root, "replSetFreeze", 600, nil)
 	finishSays(notes, "replSetStepUp", refusedByServer)
 	lift()
 	if !strings.Contains(primary.Log(), "Handing off election") {

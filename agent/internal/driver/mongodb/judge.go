@@ -291,8 +291,8 @@ func (s *set) checkStepDown(candidates []member, results []error) error {
 
 // stopPlan says what Prepare has to do before the member stops.
 type stopPlan struct {
-	returns bool // the member should be the primary after its restart
-	freeze  bool // the member must be kept from winning an election before it stops
+	returns bool // true if the member should be the primary after its restart
+	freeze  bool // true if the member must not win an election before it stops
 }
 
 // planStop decides how to prepare a stop. It refuses to stop a primary that could hand over.

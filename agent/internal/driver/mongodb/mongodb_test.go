@@ -64,7 +64,7 @@ func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool)
 		if f, err = l.status(d); err == nil && !holds(f) {
 			err = fmt.Errorf("the facts are %+v", f)
 		}
-		time.Sleep(100 * time.Millisecond) // only to save CPU time
+		time.Sleep(100 * time.Millisecond) // this sleep only saves CPU time
 		return err
 	})
 	return f
@@ -132,7 +132,7 @@ func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
 	staysSecondary := func() {
 		t.Helper()
 		before, _ := l.Elections(ctx)
-		time.Sleep(2 * electionTimeout) // no election may happen in this time
+		time.Sleep(2 * electionTimeout) // wait long enough for an unwanted election to happen
 		if now, _ := l.Elections(ctx); now != before {
 			t.Fatalf("want no election; got %d", now-before)
 		}

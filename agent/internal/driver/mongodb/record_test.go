@@ -24,7 +24,7 @@ func (l *lab) record(name string, d driver.Driver, holds func(driver.Facts) bool
 	m := d.(*mongodb)
 	var a answers
 	wait.For(l, name, func() (err error) {
-		time.Sleep(200 * time.Millisecond) // only to save CPU time
+		time.Sleep(200 * time.Millisecond) // this sleep only saves CPU time
 		ctx, cancel := context.WithTimeout(l.Context(), 5*time.Second)
 		defer cancel()
 		if a, err = m.ask(ctx); err == nil && !holds(judge(a, m.config)) {

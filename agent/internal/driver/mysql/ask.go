@@ -20,14 +20,14 @@ type answers struct {
 	Replicas []member `json:",omitempty"` // the connected replicas
 
 	// For a replica:
-	Sources        []reply  `json:",omitempty"` // its source, the source of that server, and so on up to the primary
+	Sources        []reply  `json:",omitempty"` // this server's chain of sources, with the primary last
 	Hops           []hop    `json:",omitempty"` // Hops[i] measures the replication from Sources[i]
-	Connected      []member `json:",omitempty"` // the other replicas that are connected to its source
+	Connected      []member `json:",omitempty"` // the other replicas that are connected to this server's source
 	ConnectedError string   `json:",omitempty"` // why the source could not list its replicas
 	Siblings       []reply  `json:",omitempty"` // the replicas in Connected, and the replicas that were connected recently
 
 	// For a Galera node:
-	Nodes   []reply     `json:",omitempty"` // the other nodes of its component that have an address
+	Nodes   []reply     `json:",omitempty"` // the other nodes of this Galera component, except nodes without an address
 	NodeLag measuredLag `json:",omitzero"`
 }
 

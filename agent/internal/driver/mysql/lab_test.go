@@ -337,7 +337,7 @@ func (w *watcher) sees(texts ...string) (f driver.Facts) {
 			return err
 		}
 		if slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(describe(f), text) }) {
-			time.Sleep(100 * time.Millisecond) // only to save CPU time
+			time.Sleep(100 * time.Millisecond) // this sleep only saves CPU time
 			return fmt.Errorf("it sees %s", describe(f))
 		}
 		return nil

@@ -45,7 +45,7 @@ type mysql struct {
 	clients driver.Pool[*sql.DB]
 
 	// Only Status and Joining use the remaining fields, and they never run concurrently.
-	trackers      [longestChain]driver.LagTracker[position] // for this server, for its source, and so on up the chain
+	trackers      [longestChain]driver.LagTracker[position] // one tracker for each server in the replication chain, starting with this server
 	galeraTracker driver.LagTracker[int64]
 	component     component
 	history       history

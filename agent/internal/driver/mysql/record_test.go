@@ -53,7 +53,7 @@ func (w *watcher) record(name string, texts ...string) {
 	var a answers
 	facts := func() string { return describe(judge(a, m.options(), &m.history, time.Now())) }
 	wait.For(l, name, func() (err error) {
-		time.Sleep(100 * time.Millisecond) // only to save CPU time
+		time.Sleep(100 * time.Millisecond) // this sleep only saves CPU time
 		ctx, cancel := context.WithTimeout(l.Context(), 4*time.Second)
 		defer cancel()
 		if a, err = m.ask(ctx, time.Now()); err != nil {

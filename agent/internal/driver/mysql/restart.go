@@ -21,7 +21,8 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	if err != nil {
 		return err
 	}
-	if own.number("uptime") == 0 && !retry.Sleep(ctx, time.Second) { // start IDs are whole seconds, so the next start must fall in a later second
+	// A start ID has a resolution of one second. If the server has just started, wait, so that the next start gets a different ID.
+	if own.number("uptime") == 0 && !retry.Sleep(ctx, time.Second) {
 		return ctx.Err()
 	}
 	if own.isGalera() {
@@ -39,7 +40,8 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 		if err != nil {
 			return err
 		}
-		asking, cancel := context.WithTimeout(ctx, 2*time.Second) // the deadline of ctx can be hours away
+		// Use a short timeout, because the deadline of ctx can be hours away.
+		asking, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		replicas = m.askReplicas(asking, connected)
 	}
@@ -47,7 +49,7 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	if err := own.controlThreads(ctx, "START", was.Threads); err != nil {
 		return fmt.Errorf("replication could not be started after the start; see repliagent check: %w", err)
 	}
-	text, _ := json.Marshal(was) // cannot fail for strings and booleans
+	text, _ := json.Marshal(was) // encoding strings and booleans cannot fail
 	return notes.Set(noteBefore, string(text))
 }
 

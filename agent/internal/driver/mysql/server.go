@@ -150,7 +150,7 @@ type reply struct {
 	member
 	Server  *server `json:",omitempty"` // nil if Error is set
 	Error   string  `json:",omitempty"`
-	Refused bool    `json:",omitempty"` // the connection was refused, so nothing listens at the address
+	Refused bool    `json:",omitempty"` // true if the connection was refused, which means that nothing listens at the address
 }
 
 // err returns an error if the server could not be read, or if a server_id was expected and the server has a different ID.

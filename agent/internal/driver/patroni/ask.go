@@ -107,9 +107,11 @@ func (p *patroni) findBehind(ctx context.Context, c *cluster, replicas []*member
 // measure returns the lag of a streaming replica. It also returns an error unless the lag is known to be within max_lag.
 func (p *patroni) measure(ctx context.Context, c *cluster, m *member) (*agent.Lag, error) {
 	leader, address := c.leader.status, m.URL
-	now, fresh := m.status, true // the first try needs no new request; with earlier samples it usually succeeds
+	// The first try reuses the status that was already fetched. That try usually succeeds if the lag tracker has earlier samples.
+	now, fresh := m.status, true
 	if m == c.self {
-		address, fresh = p.api.own+"/patroni", now.applied(leader.Log.Written) // this member's lag is published, so do not use a stale position
+		// The agent reports this member's own lag, so fetch a new position unless the known position has already reached the leader's.
+		address, fresh = p.api.own+"/patroni", now.applied(leader.Log.Written)
 	}
 	lag, behind, err := p.known[m.Name].lag.Measure(ctx, p.config.MaxLag, driver.Measurement[int64]{
 		History: leader.System + "/" + strconv.Itoa(leader.Timeline), Position: leader.Log.Written, Asked: c.asked,

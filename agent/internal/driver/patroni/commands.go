@@ -37,7 +37,8 @@ func (p *patroni) HandOver(ctx context.Context, notes driver.Notes) error {
 		return errors.Join(fmt.Errorf("switch over to %s: %w", to, err), notes.Set(noteAsked, ""))
 	}
 	unfinished := driver.Await(ctx, returnTimeout, func(ctx context.Context) error { return p.Finish(ctx, notes) })
-	if own, _ := p.api.ownStatus(ctx); err != nil && own != nil && own.isPrimary() { // if the role has moved, only the response was lost
+	// If this member is no longer the primary, the switchover succeeded despite the error, and only the response was lost.
+	if own, _ := p.api.ownStatus(ctx); err != nil && own != nil && own.isPrimary() {
 		return fmt.Errorf("switch over to %s: %w", to, err)
 	}
 	return unfinished
@@ -125,7 +126,8 @@ func (p *patroni) Restart(ctx context.Context) error {
 		if err != nil || conditions == nil {
 			return err
 		}
-		result = p.api.post(ctx, "/restart", conditions) // uses ctx, because Patroni responds only after the restart, however long that takes
+		// This request has no timeout apart from ctx, because Patroni responds only after the restart has finished.
+		result = p.api.post(ctx, "/restart", conditions)
 		switch refused, ok := errors.AsType[*refusal](result); {
 		case !ok:
 		case refused.text == "postgres is still starting", refused.text == "restart already in progress":

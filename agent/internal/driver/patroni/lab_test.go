@@ -158,7 +158,7 @@ func (n *node) command(method, path, body string) {
 func (n *node) awaitAPI(path string) {
 	n.lab.Helper()
 	wait.For(n.lab, n.Name+" passes "+path, func() error {
-		time.Sleep(200 * time.Millisecond) // only to save processor time
+		time.Sleep(200 * time.Millisecond) // this sleep only saves CPU time
 		_, err := n.call(n.lab.Context(), http.MethodGet, path, "")
 		return err
 	})

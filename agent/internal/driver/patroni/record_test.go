@@ -32,7 +32,7 @@ func (n *node) record(name string) {
 	}
 	var a *answers
 	wait.For(l, "the state "+name, func() (err error) {
-		time.Sleep(200 * time.Millisecond) // only to save processor time
+		time.Sleep(200 * time.Millisecond) // this sleep only saves CPU time
 		// Use a new driver for each try, because a recording does not include the vanished members that a driver remembers.
 		if a, err = n.driver().Driver.(*patroni).ask(l.Context()); err != nil {
 			return err

@@ -111,7 +111,8 @@ func (p *postgresql) measureSenders(ctx context.Context, primary *server, asked 
 			History: primary.history(), Position: primary.Flushed, Asked: asked,
 			Applied: func(ctx context.Context) (applied func(int64) bool, err error) {
 				if now == nil {
-					now = primary // the first try needs no new query; with earlier samples it usually succeeds
+					// The first try reuses the state that was already queried. That try usually succeeds if the lag tracker has earlier samples.
+					now = primary
 				} else {
 					now, err = readServer(ctx, p.servers.Get(primary.Address))
 				}

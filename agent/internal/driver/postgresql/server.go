@@ -197,7 +197,9 @@ func (s *server) applied(position int64, maxLag time.Duration) bool {
 	case s.Flushed < position || s.Paused:
 		return false
 	case position%page == 0 && (s.Waits == "RecoveryWalStream" || s.Major == 12 && s.Waits == "RecoveryWalAll"):
-		return true // between commits a primary flushes whole pages, and the last page may end in the middle of a record
+		// The standby has replayed as much as it can. Between commits a primary flushes whole pages, so the last page may end in the
+		// middle of a record.
+		return true
 	}
 	return s.delay() > 0 && (s.Waits == waitsForDelay || s.ReplayedAge != nil && *s.ReplayedAge <= (s.delay()+maxLag).Seconds())
 }

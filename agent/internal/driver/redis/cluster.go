@@ -122,7 +122,8 @@ func judgeCluster(c *cluster, f *driver.Facts) (missing int) {
 	} else if c.state != "ok" {
 		f.Degrade(wire.StatusUnhealthy, "cluster_state is %s, so clients get CLUSTERDOWN", c.state)
 	}
-	if f.Role == record.RolePrimary && c.self.has("slave") { // right after a start, INFO reports a replica as a master until its first cron tick
+	// Right after a start, INFO wrongly reports a replica as a master, until the server's periodic task has run once.
+	if f.Role == record.RolePrimary && c.self.has("slave") {
 		f.Role, f.Duty, f.Loss = roleSecondary, driver.None, ""
 		f.Shards[0].Role, f.Shards[0].Lag = roleSecondary, nil
 		f.Degrade(wire.StatusUnhealthy, "it is not connected to its primary yet")

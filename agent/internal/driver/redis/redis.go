@@ -69,7 +69,8 @@ func newClient(c driver.Config, login driver.Login) *goredis.Client {
 		Addr: login.Address, Username: login.User, Password: login.Password, Protocol: 2, DisableIdentity: true,
 		Dialer:     func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) },
 		MaxRetries: 2, MinRetryBackoff: -1, MaxRetryBackoff: -1, DialerRetries: 1, DialerRetryTimeout: time.Millisecond, ContextTimeoutEnabled: true, ReadTimeout: 30 * time.Second,
-		PoolSize:                 1000, // large, because go-redis dials only once a second after this many failed dials in a row
+		// The pool is large because go-redis slows down to one dial per second after PoolSize consecutive dials have failed.
+		PoolSize:                 1000,
 		MaxIdleConns:             2,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
@@ -102,7 +103,8 @@ const (
 // It does not run CONFIG REWRITE, which could overwrite the change in redis.conf that the restart is meant to apply.
 func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
 	var own *server
-	err := driver.Await(ctx, time.Hour, func(ctx context.Context) (err error) { // the run does not delay the stop of a JOINING server, so wait here
+	// Wait here while the server is JOINING, because a run does not wait before it stops such a server.
+	err := driver.Await(ctx, time.Hour, func(ctx context.Context) (err error) {
 		if own, err = readInfo(ctx, r.own()); err != nil {
 			return nil // waiting would not fix this error
 		}

@@ -41,7 +41,7 @@ func (w Watcher) Await(what string, check func(driver.Facts) bool) (f driver.Fac
 		if f, err = w.Status(ctx); err != nil || check(f) {
 			return err
 		}
-		time.Sleep(100 * time.Millisecond) // only to save processor time
+		time.Sleep(100 * time.Millisecond) // this sleep only saves CPU time
 		return fmt.Errorf("it is %+v", f)
 	})
 	return f
