@@ -13,8 +13,8 @@ const (
 	CodeCancelled    = "cancelled"     // An operator cancelled the run. The run's own error has the same code.
 	CodeFailed       = "failed"        // The agent reported a failure without a code.
 	CodeLost         = "lost"          // The action was running when its agent stopped.
-	CodeNeverStarted = "never_started" // The action never started. Its agent stopped while it was queued, or the agent received the cancellation first.
-	CodeRejected     = "rejected"      // The agent does not know the action, or cannot read its arguments. The step is not tried again.
+	CodeNeverStarted = "never_started" // The action never started. The agent stopped while the action was queued, or the agent received the cancellation first.
+	CodeRejected     = "rejected"      // The agent has no action with this name, or cannot read the arguments. The step is not tried again.
 	CodeUnreachable  = "unreachable"   // The agent does not answer, or belongs to another node. Nothing was sent.
 	CodeUnknown      = "unknown"       // It is unknown how, or whether, the action ended.
 
@@ -33,26 +33,26 @@ const (
 	CodeBadArgs = "bad_args"
 	// The step's payload or arguments would make the node's record larger than 1 MiB. They are left out, and the step is not tried again.
 	CodeRecordTooLarge = "record_too_large"
-	// The primary store rejected a record. If it was a node's record, it is stored without payload and output. If it was the run's
+	// The primary store rejected a record. A node's record is then stored without payload and output. If the store rejected the run's
 	// own record, the run ends, provided that the store accepts the final state.
 	CodeNotStorable = "record_not_storable"
 
-	CodeForgotten      = "forgotten"       // The agent does not know an action that it had accepted.
+	CodeForgotten      = "forgotten"       // The agent has no record of an action that it accepted earlier.
 	CodeJournalChanged = "journal_changed" // The agent has lost its journal.
-	CodeTermRefused    = "term_refused"    // The agent refuses the leader, because the agent has recorded a higher term than any election can have reached.
+	CodeTermRefused    = "term_refused"    // The agent refuses the leader's requests, because the agent has recorded an impossibly high election term.
 	CodeConflict       = "conflict"        // The agent has another action with this id.
 )
 
 // Errors of nodes.
 const (
 	CodeHealthTimeout  = "health_timeout"  // The node did not pass its health check in time after its steps.
-	CodeHealthLost     = "health_lost"     // The node passed a stage, and did not stay `HEALTHY`. Data: stage, timeout, status, status_reason, restarted.
+	CodeHealthLost     = "health_lost"     // The node passed a stage, but did not stay `HEALTHY`. Data: stage, timeout, status, status_reason, restarted.
 	CodeNoEffect       = "no_effect"       // The condition in the step's `wait_for` was not met within the step's `timeout`. Data: step, wait_for, timeout, why.
 	CodeUnsettled      = "unsettled"       // An earlier action may still be running on the node.
 	CodeRollbackFailed = "rollback_failed" // A stage could not be rolled back on the node. Data: stage, error.
 	CodeCleanupFailed  = "cleanup_failed"  // A stage with `always` failed on the node. Data: stage, error.
 
-	// The step was not started. The node does not report the `start_id` or `boot_id` that its `wait_for` needs. Data: step, wait_for, fact.
+	// The step was not started. The node does not report the `start_id` or `boot_id` that the step's `wait_for` needs. Data: step, wait_for, fact.
 	CodeCannotObserve = "cannot_observe"
 )
 
@@ -61,7 +61,7 @@ const (
 // These errors can appear on a node, a stage or a run.
 const (
 	CodeExpression  = "expression_error" // An expression failed for a reason other than a missing fact. Data: part and check (of a health check).
-	CodeFactsAbsent = "facts_absent"     // An expression needs a fact that the node has not reported for two minutes, although its agent answers.
+	CodeFactsAbsent = "facts_absent"     // An expression needs a fact that has been missing for two minutes, although the node's agent answers.
 	CodeUndecidable = "undecidable"      // An expression needs a fact from a node that has been unreachable or down for `membership.grace`.
 )
 
@@ -81,7 +81,7 @@ const (
 
 	// A hold has ended early. Data: why (`gave_up`, `silent` or `superseded`).
 	CodeHoldWithdrawn = "hold_withdrawn"
-	// The run timed out while it waited for the cluster to be able to spare a node.
+	// The run timed out while a safety rule prevented it from stopping the next node.
 	// Data: stage, timeout, on_timeout, why (`max_unavailable`, `copies`, `failover` or `unsafe_to_stop`).
 	CodeLimitTimeout = "limit_timeout"
 	// A stage with `pick` cannot get enough nodes. Data: at_least, picked (the most that it can get), nodes (of the stage), failed.
@@ -117,13 +117,13 @@ const (
 	// A stage restarts nodes that report no `start_id`, so the run cannot confirm that they restarted.
 	// Data: stage, count, nodes, settle.
 	CodeUnseenStart = "unseen_start"
-	// A shard needs all of its copies. The run takes its nodes out of service one at a time, and the shard is unavailable each time.
+	// A shard needs all of its copies. The run stops these copies one at a time, and the shard is unavailable each time.
 	// Data: stage, shard (empty for the cluster), copies, needs, count (of such shards).
 	CodeNoSpareCopy = "no_spare_copy"
 	// Stopping a node will interrupt clients, and waiting would not avoid the interruption.
 	// Data: node, why, others (some more nodes), count.
 	CodeDowntime = "downtime"
-	// A primary with replicas cannot hand its role over, so the built-in playbooks leave it out. Data: node, why, others (some more nodes), count.
+	// A primary has replicas, but cannot hand its role over to any of them. The built-in playbooks skip this primary. Data: node, why, others (some more nodes), count.
 	CodeNoHandOver = "no_hand_over"
 	// A hold is refused because the node is a primary, and its agent's configuration does not allow a hand-over.
 	// Data: node, why.
@@ -158,12 +158,12 @@ const (
 const (
 	CauseNoStage       = "no_stage"       // No stage selected the node.
 	CauseNotPicked     = "not_picked"     // The stage had picked enough other nodes. Data: stage.
-	CauseRecovered     = "recovered"      // The node was down when it entered its batch, and has recovered since. It now waits until the cluster can spare it.
+	CauseRecovered     = "recovered"      // The node was down when it entered its batch, and has recovered since. The run waits until it is safe to stop the node.
 	CauseRoleChanged   = "role_changed"   // The node's role has changed, so it no longer matches the stage's `targets`. Data: stage, role.
-	CauseFailedBefore  = "failed_before"  // The node failed in an earlier stage, where `pick` replaced it. Data: stage.
+	CauseFailedBefore  = "failed_before"  // The node failed in an earlier stage, and that stage's `pick` chose another node instead. Data: stage.
 	CauseSubset        = "subset"         // The run was limited to other nodes. Data: where, named (how many), error.
-	CauseRunFailed     = "run_failed"     // The run failed before it finished the node.
-	CauseRunCancelled  = "run_cancelled"  // The run was cancelled before it finished the node.
+	CauseRunFailed     = "run_failed"     // The run failed before it finished its work on the node.
+	CauseRunCancelled  = "run_cancelled"  // The run was cancelled before it finished its work on the node.
 	CauseBeforeStep    = "before_step"    // The run ended before this step started on the node. Data: stage, step.
 	CauseBeforeHealth  = "before_health"  // The run ended before the node's health check. Data: stage.
 	CauseBetween       = "between_stages" // The node has passed a stage, and waits for its next one. Data: after.
@@ -220,15 +220,15 @@ const (
 	CodeUnknownNodes     = "unknown_nodes"      // The request names nodes that the cluster does not have. Data: cluster, nodes (some), count.
 	CodeNoneSelected     = "none_selected"      // No node matches the request's `where` and `nodes`. Data: cluster, where, of.
 	CodeFrozen           = "frozen"             // The cluster is frozen. Data: cluster, freeze, why, until.
-	CodeClusterBusy      = "cluster_busy"       // Another run occupies the cluster, and the request has `if_busy: fail`. Data: cluster, run.
+	CodeClusterBusy      = "cluster_busy"       // Another run is using the cluster, and the request has `if_busy: fail`. Data: cluster, run.
 	CodeWrongState       = "wrong_state"        // The state of the run or node does not allow the command. Data: verb, state, allowed.
 	CodeNothingToRetry   = "nothing_to_retry"   // No node of the run can be retried. Data: run, state, unsettled, failed (if the retry was limited to failed nodes).
 	CodeNodePresent      = "node_present"       // A node cannot be forgotten while its agent is registered. Data: cluster, node.
 	CodeHeld             = "held"               // An existing hold on the node prevents the request. Data: hold, verb, count (if the node has too many holds).
 	CodeNotHeld          = "not_held"           // There is no hold to release. Data: cluster, node.
-	CodeHoldNotAllowed   = "hold_not_allowed"   // A node asked to hold itself, but the cluster's document does not set `nodes_may_hold`. Data: cluster, node.
+	CodeHoldNotAllowed   = "hold_not_allowed"   // A node requested a hold on itself, but the cluster's document does not set `nodes_may_hold`. Data: cluster, node.
 	CodeNoHolder         = "no_holder"          // Only a hold can have `wait_for: release`. Data: playbook.
-	CodeNoBootID         = "no_boot_id"         // The hold is meant to end with a reboot, but the reboot would go undetected because the node is unreachable or reports no `boot_id`. Data: node, status.
+	CodeNoBootID         = "no_boot_id"         // The hold should end with a reboot, but the reboot could not be detected. The node is unreachable or reports no `boot_id`. Data: node, status.
 	CodeNotSupported     = "not_supported"      // This version does not support the request. Data: verb.
 	CodeNotLeading       = "no_leader"          // No replica is the leader at the moment. Try again. The message says why the answering replica is not ready.
 
@@ -247,19 +247,19 @@ const (
 	// refusal cannot be overridden.
 	// Data: node, why, others (some more nodes), count.
 	CodeUnsupported = "unsupported"
-	// The request names disabled nodes.
+	// Some of the nodes in the request are disabled.
 	// Data: cluster, disabled (some, with `node`, `reason`, `by`), count.
 	CodeNodesDisabled = "nodes_disabled"
 	// The request's `where` expression needs facts that a node does not report. The response names the node and the facts.
 	// Data: cluster, where, undecided (some, with `node`, `error`, `status`, `status_reason`), count.
 	CodeNodesUndecided = "nodes_undecided"
-	// Agents of the cluster do not know an action of the playbook. No run was created.
+	// The playbook uses an action that is missing on some agents of the cluster. No run was created.
 	// Data: cluster, unknown (each with `action`, `stage`, `step`, `nodes`, `count`, `of`), known.
 	CodeUnknownAction = "unknown_action"
-	// An agent's config file does not allow an argument of a step. No run was created.
+	// A step passes an argument that an agent's config file does not allow. No run was created.
 	// Data: node, stage, step, error.
 	CodeArgumentRefused = "argument_refused"
-	// The document or run needs a feature that some replicas or agents lack. The message names the ones to upgrade.
+	// The document or run needs a feature that some replicas or agents lack. The message says which of them to upgrade.
 	// Data: run, playbook, revision, replicas, feature and unknown (of agents).
 	CodeUnknownFeature = "unknown_feature"
 	// A node named in the request cannot be retried. The node is done, was removed, may still be running an action, or did not fail

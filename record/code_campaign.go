@@ -2,7 +2,7 @@ package record
 
 // Errors and causes of campaigns.
 //
-// In a campaign's run, the field `node` names a cluster.
+// In a campaign's run, the field `node` contains the name of a cluster.
 const (
 	CodeChildFailed    = "child_failed"     // The cluster's run did not end `DONE`. Data: run, state, error.
 	CodeChildRefused   = "child_refused"    // The cluster's run could not be started or retried. Data: playbook, error.
@@ -11,9 +11,9 @@ const (
 	CodeClustersFailed = "clusters_failed"  // Clusters have failed. Data: failed, named, stage and max_failures (if a stage's limit was exceeded).
 	CodeClustersLeft   = "clusters_left"    // The campaign reached its end with clusters that are not done. Data: clusters.
 	CodeNoRight        = "no_right"         // The caller who started the campaign lacks the permission to start this run. Data: caller, cluster, playbook.
-	CodeNotForCampaign = "not_for_campaign" // The request uses an option that campaigns do not support, or that only campaigns support. Data: what, campaign (true for a campaign).
+	CodeNotForCampaign = "not_for_campaign" // An option does not fit the kind of run. Some options are only for campaigns, and others are only for playbooks. Data: what, campaign (true for a campaign).
 
-	// Another open campaign will reach one of this run's clusters later. This is only a warning.
+	// Another unfinished campaign will reach one of this run's clusters later. This is only a warning.
 	// Data: campaign, run, stage (for the first cluster), named, clusters (how many).
 	CodeOpenCampaign = "open_campaign"
 

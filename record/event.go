@@ -24,10 +24,10 @@ const (
 	EventRunPaused EventType = "run.paused"
 	// The run was resumed. Data: reason.
 	EventRunResumed EventType = "run.resumed"
-	// The run was started with an override of freezes.
+	// The run was started with `--override-freeze`, so it ignores freezes.
 	// Data: reason, freeze and why and until (of the freeze in force, if any).
 	EventFreezeOverridden EventType = "run.freeze_overridden"
-	// An operator overrode the limit. From now on, the run continues no matter how many nodes are down.
+	// An operator overrode the limit on unavailable nodes. From now on, the run continues no matter how many nodes are down.
 	// Data: reason.
 	EventLimitOverridden EventType = "run.limit_overridden"
 	// An operator overrode safety rules. From now on, the listed rules do not block the run.
@@ -108,7 +108,7 @@ const (
 	// The agent was asked to stop the action after a timeout or `run cancel --kill`, but does not support stopping actions.
 	// Data: action.
 	EventActionCannotStop EventType = "action.cannot_stop"
-	// An `UNKNOWN` action no longer counts as running. Its agent reported its end, or its node rebooted or was forgotten.
+	// An `UNKNOWN` action no longer counts as running. Either the agent reported that the action ended, or the node rebooted or was forgotten.
 	// Data: action, state, rebooted, code (such as `lost` or `node_forgotten`, unless it is `DONE`).
 	EventActionSettled EventType = "action.settled"
 
@@ -127,7 +127,7 @@ const (
 	EventMaintenanceExiting EventType = "maintenance.exiting"
 	// Maintenance is off. Data: was_stuck (after `maintenance.stuck`).
 	EventMaintenanceExited EventType = "maintenance.exited"
-	// Somebody else has ended maintenance. The run enters it again before its next step.
+	// Somebody else has ended maintenance. The run enters maintenance again before its next step.
 	EventMaintenanceSwitchedOff EventType = "maintenance.switched_off"
 	// The node was disabled or forgotten, so the `exit` steps do not run on it. The node may still be in maintenance.
 	EventMaintenanceReleased EventType = "maintenance.released"

@@ -9,7 +9,7 @@ type WaitReason string
 // the form "Meaning. Cure: what an operator does. Data: key, key.". The commands in the comments are replictl subcommands.
 const (
 	// The run is outside the time windows of the playbook or the cluster.
-	// Cure: Wait for the next window, or cancel the run. `until` shows when the window opens. If that time surprises you, check the
+	// Cure: Wait for the next window, or cancel the run. The field `until` shows when the window opens. If that time surprises you, check the
 	// window's time zone. `run resume --override window` lifts the cluster's windows.
 	WaitWindow WaitReason = "window"
 	// The run is paused, or waits between two batches.
@@ -21,7 +21,7 @@ const (
 	// Cure: `node get` shows what the node reports. Repair the probe or the datastore. The run waits 2 minutes, or for
 	// `membership.grace` if the node is down or unreachable.
 	WaitFacts WaitReason = "facts"
-	// An agent does not answer while it is running an action, or when its node is next in turn.
+	// An agent does not answer. Either the agent is running an action, or its node is the next one in the run.
 	// Cure: Start the agent. The run waits for `membership.grace`, or for the step's `lost_after` if an action is running.
 	WaitAgent WaitReason = "agent"
 	// A batch has not passed its health check.
@@ -50,7 +50,7 @@ const (
 	// begun, cancel it first.
 	// Data: freeze, why (its reason).
 	WaitFreeze WaitReason = "freeze"
-	// A node is gone, is locked by another run, or cannot be spared by the cluster.
+	// A node is gone, is locked by another run, or cannot be stopped safely.
 	// Cure: If the node is gone, start its agent. If it is locked, wait for the other run's batch to end. Otherwise [repair a node,
 	// or override the rule](runs.md#when-these-rules-block-a-run).
 	// Data: code (with [its data](codes.md#why-a-run-waits-for-a-node); also `data_loss`, `shared_machine` or `unsupported`), step (if one
@@ -60,11 +60,11 @@ const (
 	// Cure: Start or repair the datastore or machine within the step's `timeout`.
 	// Data: step, wait_for, error (why not), in_doubt (the action was cut off).
 	WaitEffect WaitReason = "effect"
-	// A step sleeps.
+	// A step is waiting for its `sleep` time to pass.
 	// Cure: Wait, or cancel the run.
 	// Data: step, sleep.
 	WaitSleep WaitReason = "sleep"
-	// A node has passed a stage, but has since restarted or stopped being `HEALTHY`. In a campaign, `node` names a cluster that has
+	// A node has passed a stage, but has since restarted or stopped being `HEALTHY`. In a campaign, the field `node` contains a cluster that has
 	// lost a healthy node.
 	// Cure: Repair the node before the deadline in `until`. In a campaign, `run pause` suspends the deadline, and `run resolve`
 	// accepts the cluster as it is. If the campaign's change caused the problem, cancel the campaign.
@@ -83,7 +83,7 @@ const (
 	// Cure: Check on the node whether the command is still running. Let it finish, or use `run resolve`.
 	// Data: actions (how many, if the run has ended).
 	WaitUnsettled WaitReason = "unsettled"
-	// The stages listed in `together` must all end before the run pauses or is cancelled. `stage` names the last of these stages.
+	// The stages listed in `together` must all end before the run pauses or is cancelled. The field `stage` contains the last of them.
 	// Cure: Wait. `run resume` withdraws a pause, and `run cancel --kill` ends the run at once.
 	// Data: together (all of them), then (the next state).
 	WaitTogether WaitReason = "together"
@@ -96,15 +96,15 @@ const (
 	// Cure: If a step fails, `run logs` shows why. Fix the cause, or end maintenance by hand. If a node is down, repair or disable it.
 	// Data: maintenance (the state), wait_for (not true yet), rounds (that failed), node and error (of the last failure).
 	WaitMaintenance WaitReason = "maintenance"
-	// None of the campaign's remaining clusters can begin now. `node` names the cluster that can begin soonest.
+	// None of the campaign's remaining clusters can begin now. The field `node` contains the cluster that can begin soonest.
 	// Cure: Wait. `plan` shows what blocks each cluster.
 	// Data: clusters (how many), for (`queue`, `window` or `freeze`), about (the data of that wait).
 	WaitCluster WaitReason = "cluster"
-	// A campaign waits for child runs that need an operator, or that have to end first. `node` names the cluster of one such run.
+	// A campaign waits for child runs that need an operator, or that have to end first. The field `node` contains the cluster of one such run.
 	// Cure: `run get` lists these runs first. Approve or resume them, or repair their clusters and retry the campaign.
 	// Data: run, needs (`pause` or `approval`), clusters (how many), max_failures (if the waiting runs use up this limit), then.
 	WaitChild WaitReason = "child"
-	// A campaign is waiting between two stages, for the time set in `wait_after`. `stage` names the next stage.
+	// A campaign is waiting between two stages, for the time set in `wait_after`. The field `stage` contains the next stage.
 	// Cure: Wait.
 	// Data: after, wait_after.
 	WaitAfter WaitReason = "wait_after"
@@ -113,7 +113,7 @@ const (
 	// Data: hold (also in the waits of other runs).
 	WaitHold WaitReason = "hold"
 	// This leader cannot continue the run.
-	// Cure: For `unknown_feature`, upgrade all replicas. For `not_storable`, remove the cause that the log names, and restart the leader.
+	// Cure: For `unknown_feature`, upgrade all replicas. For `not_storable`, remove the cause shown in the log, and restart the leader.
 	// Data: code.
 	WaitLeader WaitReason = "leader"
 )
