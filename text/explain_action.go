@@ -114,7 +114,7 @@ func explainTermRefused(v values) draft {
 		why = "The leader has term {term}, which is too far above the agent's last term, {agent_term}."
 	}
 	return v.headline("the agent refuses this leader").cause(why, whetherSent(v)).
-		advice(`Give the agent a new journal. See "a term that was driven up" in docs/troubleshooting.md.`)
+		advice(`Give the agent a new journal, as the manual describes under Troubleshooting.`)
 }
 
 func whetherSent(v values) string {

@@ -145,7 +145,7 @@ func (c *Checker) keepDefaults(ctx context.Context, up *Upload) error {
 			continue
 		}
 		if err := p.KeepDefaults(latest.Spec); err != nil {
-			return fmt.Errorf("keep the defaults of playbook %s: %w", p.Name, err)
+			return fmt.Errorf("could not carry over the defaults of playbook %s: %w", p.Name, err)
 		}
 		up.Playbooks[i].Spec = p.Document
 		up.Playbooks[i].SetDigest()

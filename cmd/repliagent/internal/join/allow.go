@@ -41,7 +41,7 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 	}
 	if trial.InPlace && i.Primary == "" && i.interactive && store.Allows("restart", "upgrade", "reboot") {
 		i.say("This primary cannot hand its role over. If it stops in place, nothing can be written until it is back.\n" +
-			"Say yes only if nothing fails over by itself. Otherwise runs leave it out.")
+			"Answer yes only if the cluster has no automatic failover. If you answer no, a run will skip this primary.")
 		inPlace, err := i.confirm(ctx, "Allow stopping the primary in place?")
 		if inPlace {
 			store.Primary = "in_place"
