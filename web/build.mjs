@@ -1,4 +1,5 @@
-// Bundles src into dist, which is committed: building the programs needs no npm. With --test it bundles the tests instead.
+// Bundles src into dist. dist is committed, so building the Go programs needs no npm.
+// With --test, the script bundles the tests instead.
 import {build} from 'esbuild'
 import {copyFile, mkdir, readdir, readFile, writeFile} from 'node:fs/promises'
 
@@ -12,7 +13,7 @@ if (process.argv.includes('--test')) {
   await mkdir(dist, {recursive: true})
   const minified = {...options, outdir: dist, minify: true, legalComments: 'none', metafile: true}
   const results = await Promise.all([
-    build({...minified, entryPoints: {app: 'src/main.tsx'}, splitting: true, chunkNames: '[name]', publicPath: '/assets'}), // also rare.js, and chunk.js with what both use
+    build({...minified, entryPoints: {app: 'src/main.tsx'}, splitting: true, chunkNames: '[name]', publicPath: '/assets'}), // also writes rare.js, and chunk.js with the shared code
     build({...minified, entryPoints: {editor: 'src/editor/codemirror.ts', style: 'src/style.css'}}),
   ])
   await writeFile(dist + '/licenses.txt', await licenses(results.flatMap(({metafile}) => Object.keys(metafile.inputs))))

@@ -4,7 +4,7 @@ import {writeFile} from 'node:fs/promises'
 import {text} from 'node:stream/consumers'
 
 function simplify(key, value) {
-  // The description allows null for every list, because a slice of Go can be nil. The page takes lists as lists.
+  // The OpenAPI description allows null for every list, because a Go slice can be nil. The page's types leave the null out.
   if (key === 'type' && Array.isArray(value)) return value.find((type) => type !== 'null')
   // A reference with a description of its own would become a second type.
   return value?.$ref ? {$ref: value.$ref} : value
@@ -15,7 +15,7 @@ const definitions = JSON.parse(description, simplify).components.schemas
 const types = await compile({type: 'object', definitions}, 'Description', {
   bannerComment: '// Generated from /openapi.json by make web. Do not edit.',
   unreachableDefinitions: true,
-  additionalProperties: false, // else a field that no longer exists would still compile
+  additionalProperties: false, // otherwise, code that uses a removed field would still compile
   ignoreMinAndMaxItems: true,
   style: {semi: false, singleQuote: true, bracketSpacing: false},
 })

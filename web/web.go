@@ -1,5 +1,5 @@
-// Package web is the page with which people watch and operate runs: what esbuild makes of src, embedded. It has no data of its own: the page
-// asks the API, which knows who is calling.
+// Package web serves the page on which people watch and operate runs. It embeds the files that esbuild builds from src.
+// These files contain no data: the page gets its data from the API, which authenticates the caller.
 package web
 
 import (
@@ -22,26 +22,28 @@ var dist embed.FS
 
 const (
 	index = "index.html"
-	// AssetPath is where the files are that the page consists of.
+	// AssetPath is the URL prefix of the page's scripts, styles and images.
 	AssetPath = "/assets/"
 )
 
-// importers are the scripts that name other files, each after those that it names.
+// importers are the scripts that refer to other assets.
+// A script's hash depends on the hashes of its imports, so list the imports first.
 var importers = []string{"rare.js", "app.js"}
 
-// policy lets the page load and call nothing but its own server, and run no script that is not a file of it.
+// policy is the Content-Security-Policy. The page may contact only its own server, and run only script files from that server.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; " +
 	"frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// file is one file, as it is sent.
+// file is an embedded file that is ready to be served.
 type file struct {
 	mediaType string
 	body      []byte
-	gzipped   func() []byte // compresses when it is first asked for
+	gzipped   func() []byte // compresses the body on first use
 	hash      string
 }
 
-// Handler serves the page at every path, and its files under AssetPath. Their names have their hashes, so that browsers keep them for ever.
+// Handler serves the assets under AssetPath, and the page at every other path.
+// An asset's name contains its hash, so browsers can cache the asset forever.
 func Handler() http.Handler { return handler() }
 
 // handler reads the files once for all servers of a process.
@@ -82,7 +84,7 @@ func newHandler() http.Handler {
 			http.NotFound(w, r)
 			return
 		}
-		// While replicas are upgraded, one may have sent the page and another is asked for its files.
+		// During a rolling upgrade, a page from another replica may ask for a different version of the asset. Cache only an exact match.
 		w.Header().Set("Cache-Control", "no-cache")
 		if hash == f.hash {
 			w.Header().Set("Cache-Control", "public, max-age=31536000, immutable")
@@ -91,7 +93,7 @@ func newHandler() http.Handler {
 	})
 }
 
-// read returns a file in which other files have their names with hashes.
+// read loads an embedded file, and uses rename to replace the asset names in it with their hashed names.
 func read(name string, rename *strings.Replacer) *file {
 	embedded, err := dist.ReadFile("dist/" + name)
 	if err != nil {
@@ -101,8 +103,8 @@ func read(name string, rename *strings.Replacer) *file {
 	sum := sha256.Sum256(body)
 	return &file{mediaType: mime.TypeByExtension(path.Ext(name)), body: body, hash: hex.EncodeToString(sum[:6]), gzipped: sync.OnceValue(func() []byte {
 		var zipped bytes.Buffer
-		writer, _ := gzip.NewWriterLevel(&zipped, gzip.BestCompression) // a level that exists
-		_, _ = writer.Write(body)                                       // into memory
+		writer, _ := gzip.NewWriterLevel(&zipped, gzip.BestCompression) // fails only for an invalid level
+		_, _ = writer.Write(body)                                       // writing to memory cannot fail
 		_ = writer.Close()
 		return zipped.Bytes()
 	})}

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/web"
 )
 
-// maxPage is what the page may weigh, compressed: it is also used over a telephone at night.
+// maxPage limits the compressed size of the page, because on-call operators also load it over a mobile network.
 const maxPage = 100 << 10
 
 func get(t *testing.T, path string, headers ...string) *http.Response {
@@ -68,7 +68,7 @@ func TestTheEditorIsAFileOfItsOwnThatIsKept(t *testing.T) {
 	}
 }
 
-// TestScriptsNameEachOtherByTheirHashes: under two names, a browser would run a script twice.
+// A browser would run a script twice if it were imported both with and without its hash.
 func TestScriptsNameEachOtherByTheirHashes(t *testing.T) {
 	for _, name := range []string{"app", "chunk", "rare", "editor"} {
 		if plain := regexp.MustCompile(`/assets/\w+\.js`).FindString(body(t, get(t, "/assets/"+name+".js"))); plain != "" {

@@ -12,12 +12,12 @@ import (
 	"github.com/chromedp/chromedp/kb"
 )
 
-// document returns one document of a file.
+// document returns one YAML document for a multi-document file.
 func document(kind, name, spec string) string {
 	return fmt.Sprintf("---\napiVersion: replicante.io/v1\nkind: %s\nmetadata: {name: %s}\nspec: {%s}\n", kind, name, spec)
 }
 
-// nextWeek are schedules, of which three starts collide: one with a freeze, one with a window, and one with another start.
+// nextWeek returns schedules with three colliding starts. They collide with a freeze, a window and another start.
 func nextWeek() string {
 	at := func(days, hour int) string {
 		return time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, days).Add(time.Duration(hour) * time.Hour).Format(time.RFC3339)
@@ -81,7 +81,7 @@ func TestNextWeekAndARevisionAreReviewed(t *testing.T) {
 		tab.await("it has half of the width", "document.querySelector('aside .output').clientWidth > innerWidth / 2")
 	})
 
-	// The tab fails the test if the browser has refused anything.
+	// openTab fails the test if the page violates the policy.
 	t.Run("typing over a selection stays within the content security policy", func(t *testing.T) {
 		tab := openTab(t, browser, in.url("/playbooks/rolling-restart/edit"))
 		shift := chromedp.KeyModifiers(chromedp.ModifierShift)

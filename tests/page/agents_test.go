@@ -28,22 +28,22 @@ import (
 type simulated struct {
 	cluster, name string
 	primary       bool
-	// unhealthy is why the node is not healthy; "" if it is.
+	// unhealthy is the reason why the node is unhealthy. It is empty for a healthy node.
 	unhealthy string
-	// journal is the directory of the agent's journal; "" keeps it in memory.
+	// journal is the directory of the agent's journal. If it is empty, the journal stays in memory.
 	journal string
 	version string // of the datastore; 7.2.4 by default
 	zone    string
 	silent  bool // its agent refuses every request
-	// shards give the node its role, if there are any.
+	// shards determine the node's role, unless the list is empty.
 	shards []agent.Shard
 	upkeep *record.Upkeep // the driver, and what the node needs
 }
 
-// primaryOf returns a shard whose writes a node takes.
+// primaryOf returns a shard for which the node is the primary.
 func primaryOf(shard string) agent.Shard { return agent.Shard{ID: shard, Role: record.RolePrimary} }
 
-// copyOf returns a shard that a node copies, so many seconds behind.
+// copyOf returns a shard for which the node is a secondary. The lag is in seconds.
 func copyOf(shard string, lag float64) agent.Shard {
 	return agent.Shard{ID: shard, Role: "SECONDARY", Lag: &agent.Lag{Value: lag, Unit: "seconds"}}
 }
@@ -68,7 +68,7 @@ func (n simulated) info() agent.Info {
 	return info
 }
 
-// agents are those of simulated nodes. Unlike the nodes of replibench, these can have any name and health.
+// agents runs the agents of simulated nodes. Unlike the nodes of replibench, these nodes can have any name and health.
 type agents struct {
 	t *testing.T
 
@@ -79,7 +79,7 @@ type agents struct {
 	running map[string]*agent.Agent // by the index of the node
 }
 
-// installWith starts an installation that also has these nodes, and waits until it knows them.
+// installWith starts an installation with these additional nodes, and waits until they are registered.
 func installWith(t *testing.T, nodes []simulated, flags ...string) (*installation, *agents) {
 	t.Helper()
 	endpoint := testenv.FreeAddress(t)
@@ -96,7 +96,7 @@ func installWith(t *testing.T, nodes []simulated, flags ...string) (*installatio
 	})
 	server := httptest.NewServer(mux)
 	t.Cleanup(func() {
-		in.Kill() // its requests would keep the server open
+		in.Kill() // the replica's requests would keep the server open
 		server.Close()
 		for _, running := range a.running {
 			_ = running.Close()
@@ -119,7 +119,7 @@ func installWith(t *testing.T, nodes []simulated, flags ...string) (*installatio
 		for _, s := range info.Shards {
 			shards = append(shards, membership.Shard{ID: s.ID, Role: s.Role, Lag: (*membership.Lag)(s.Lag), MinHealthyCopies: s.MinHealthyCopies})
 		}
-		key, _ := json.Marshal(membership.Node{NodeID: node.name, ClusterID: node.cluster, AgentURL: server.URL + "/" + strconv.Itoa(i), // of our own
+		key, _ := json.Marshal(membership.Node{NodeID: node.name, ClusterID: node.cluster, AgentURL: server.URL + "/" + strconv.Itoa(i), // marshalling this type cannot fail
 			JournalID: started.JournalID(), Kinds: started.Kinds(), StartTS: time.Now().UTC(), Shards: shards, Attributes: info.Attributes, Upkeep: info.Upkeep,
 			Status: info.Status, StatusReason: info.Reason, Role: info.Role, StoreID: info.StoreID, StoreVersion: info.StoreVersion})
 		puts = append(puts, clientv3.OpPut("/replicante/clusters/"+node.cluster+"/nodes/"+node.name, string(key), clientv3.WithLease(lease.ID)))
@@ -154,14 +154,15 @@ func (a *agents) node(i int) simulated {
 	return a.nodes[i]
 }
 
-// change changes what the agent of a node answers. Its key stays, as it does for minutes when only the lag changes.
+// change modifies the facts that a node's agent reports, without updating the node's etcd key.
+// A real agent also leaves its key unchanged for minutes if only the lag changes.
 func (a *agents) change(i int, change func(*simulated)) {
 	a.changing.Lock()
 	defer a.changing.Unlock()
 	change(&a.nodes[i])
 }
 
-// start starts the agent of a node. One that runs already is stopped first, with its actions.
+// start starts a node's agent. If the agent is already running, start first stops it and its actions.
 func (a *agents) start(i int) *agent.Agent {
 	a.t.Helper()
 	a.mu.Lock()

@@ -37,22 +37,23 @@ func openBrowser(t *testing.T) context.Context {
 	return browser
 }
 
-// tab is a page that somebody uses.
+// tab is a browser tab that a test controls.
 type tab struct {
 	t   *testing.T
 	ctx context.Context
-	// clicks counts the calls of click and clickOn. A test that presses the mouse in another way adds to it.
+	// clicks counts the calls of click and clickOn. A test that clicks in another way must increment it.
 	clicks int
 }
 
-// watching notes what the browser has refused by the policy of the page, what went wrong in its scripts, and when the nodes of a run were drawn.
+// watching is a script that records Content-Security-Policy violations, script errors, and the time when a run's nodes were first
+// drawn.
 const watching = `window.__wrong = [];
 new MutationObserver(() => { if (document.querySelector('canvas')?.width > 300) window.__drawn ??= performance.now() }).observe(document, {subtree: true, childList: true, attributeFilter: ['width']});
 addEventListener('securitypolicyviolation', (e) => __wrong.push('policy: ' + e.violatedDirective + ' ' + e.blockedURI + ' ' + e.sample));
 addEventListener('error', (e) => __wrong.push('error: ' + e.message));
 addEventListener('unhandledrejection', (e) => __wrong.push('rejection: ' + e.reason));`
 
-// openTab opens a page. At the end of the test nothing may have gone wrong in it.
+// openTab opens a URL in a new tab. The test fails if the page has recorded a script error or a policy violation by the end.
 func openTab(t *testing.T, browser context.Context, url string, options ...chromedp.ContextOption) *tab {
 	t.Helper()
 	ctx, end := chromedp.NewContext(browser, options...)
@@ -79,7 +80,7 @@ func (tab *tab) visit(url string) {
 	tab.do(chromedp.Navigate(url))
 }
 
-// visitRun opens the page of a run, and returns after how many milliseconds its nodes were drawn.
+// visitRun opens the page of a run, and returns the milliseconds until its nodes were drawn.
 func (tab *tab) visitRun(url string) float64 {
 	tab.t.Helper()
 	tab.visit(url)
@@ -96,7 +97,7 @@ func (tab *tab) do(actions ...chromedp.Action[chromedp.Void]) {
 	}
 }
 
-// eval is the value of a JavaScript expression.
+// eval evaluates a JavaScript expression in the tab.
 func eval[T any](tab *tab, expression string) T {
 	tab.t.Helper()
 	ctx, cancel := context.WithTimeout(tab.ctx, wait.Timeout)
@@ -106,7 +107,7 @@ func eval[T any](tab *tab, expression string) T {
 		if err == nil {
 			return value
 		}
-		if !strings.Contains(err.Error(), "navigated or closed") || ctx.Err() != nil { // else the next page is there at once
+		if !strings.Contains(err.Error(), "navigated or closed") || ctx.Err() != nil { // after a navigation, retry on the new page
 			tab.t.Fatalf("%s: %v", expression, err)
 		}
 	}
@@ -114,7 +115,7 @@ func eval[T any](tab *tab, expression string) T {
 
 var patience = flag.Duration("patience", wait.Timeout, "how long to wait for the page; a short one makes a test fail sooner")
 
-// await waits until a JavaScript expression is true. what says what is waited for.
+// await waits until a JavaScript expression is true. The argument what describes the condition in a failure message.
 func (tab *tab) await(what, expression string) {
 	tab.t.Helper()
 	wait.Within(*patience).Until(tab.t, what, func() bool {
@@ -122,18 +123,19 @@ func (tab *tab) await(what, expression string) {
 	})
 }
 
-// awaitText waits until the page shows a text, whatever its case: styles change that.
+// awaitText waits until the page shows a text. It ignores case, because CSS capitalizes some texts.
 func (tab *tab) awaitText(text string) {
 	tab.t.Helper()
 	tab.await("the text "+quote(text), "document.body.innerText.toLowerCase().includes("+quote(strings.ToLower(text))+")")
 }
 
 func quote(text string) string {
-	quoted, _ := json.Marshal(text) // a text
+	quoted, _ := json.Marshal(text) // marshalling a string cannot fail
 	return string(quoted)
 }
 
-// found is an element that a person finds by its text, as a JavaScript expression: the last one, as dialogs are over what was there before.
+// found returns a JavaScript expression that finds the last visible element whose text has the given prefix.
+// If a dialog is open, the expression searches only the dialog.
 func found(selector, text string) string {
 	return fmt.Sprintf(`[...(document.querySelector('dialog[open]') ?? document).querySelectorAll(%s)].findLast((e) => !e.disabled && e.getClientRects().length && e.innerText.trim().startsWith(%s))`,
 		quote(selector), quote(text))
@@ -145,7 +147,7 @@ func (tab *tab) click(text string) {
 	tab.clickOn(text, found("button, a, summary, tr[data-row], label", text))
 }
 
-// clickOn presses the element that a JavaScript expression finds. text names it.
+// clickOn clicks the element that a JavaScript expression finds. The text names the element in a failure message.
 func (tab *tab) clickOn(text, element string) {
 	tab.t.Helper()
 	tab.clicks++
@@ -154,7 +156,7 @@ func (tab *tab) clickOn(text, element string) {
 		at := eval[[]float64](tab, `(() => { const e = `+element+`; sessionStorage.setItem('pressed', 'no'); e.addEventListener('click', () => sessionStorage.setItem('pressed', 'yes'), {capture: true, once: true});
 			e.scrollIntoView({block: 'center'}); const r = e.getBoundingClientRect(); return [r.left + Math.min(r.width / 2, 40), r.top + r.height / 2] })()`)
 		tab.do(chromedp.MouseClickXY(at[0], at[1]))
-		return !eval[bool](tab, "sessionStorage.getItem('pressed') === 'no'") // what came in just then may have moved it
+		return !eval[bool](tab, "sessionStorage.getItem('pressed') === 'no'") // new data may have moved the element just before the click
 	})
 }
 
@@ -174,7 +176,7 @@ func (tab *tab) press(key string) {
 	tab.do(chromedp.KeyEvent(key))
 }
 
-// shoot writes a picture of what the tab shows.
+// shoot saves a screenshot of the tab.
 func (tab *tab) shoot(path string) {
 	tab.t.Helper()
 	ctx, cancel := context.WithTimeout(tab.ctx, wait.Timeout)

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// TestACampaignIsRunFromThePage: from the labels of clusters, over a cluster that fails, to the retry with a mended playbook.
+// The test selects clusters by label and starts a campaign. One cluster fails, and the test retries it with a fixed playbook.
 func TestACampaignIsRunFromThePage(t *testing.T) {
 	t.Parallel()
 	etcd := testenv.FreeAddress(t)

@@ -9,13 +9,14 @@ import (
 	"strings"
 )
 
-// widths are those of a phone, a tablet and a laptop.
+// widths are the screen widths of a phone, a tablet and a laptop.
 var widths = []int64{390, 1024, 1440}
 
-// longName returns a name of 63 characters, the most that a name may have. A browser finds no place in its padding to break the line.
+// longName pads a prefix to the maximum name length of 63 characters. A browser finds no line break opportunity in the padding.
 func longName(prefix string) string { return prefix + strings.Repeat("w", 63-len(prefix)) }
 
-// tooWide lists what has to be scrolled sideways: the page, a dialog, a panel or a table. Code and the navigation may scroll.
+// tooWide is a script that lists the pages, dialogs, panels and tables that scroll sideways.
+// Code and the navigation are allowed to scroll.
 const tooWide = `new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn))).then(() =>
 	[document.documentElement, ...document.querySelectorAll('dialog[open], aside, .table')].filter((box) => box.getClientRects().length && box.scrollWidth > box.clientWidth + 1).map((box) => {
 		const edge = box.getBoundingClientRect().left + box.clientWidth + 1
@@ -24,11 +25,11 @@ const tooWide = `new Promise((drawn) => requestAnimationFrame(() => requestAnima
 		return box.localName + '.' + box.className + ' by ' + (box.scrollWidth - box.clientWidth) + ' px: ' + culprit?.outerHTML.slice(0, 200)
 	}))`
 
-// checkWidths reports at which widths the screen is wider than the window. The window then has its earlier size again.
+// checkWidths fails the test if the screen overflows the window at any of the widths. It then restores the window's size.
 func (tab *tab) checkWidths(screen string) {
 	tab.t.Helper()
 	before := eval[[]int64](tab, "[innerWidth, innerHeight]")
-	// Each change of the size takes time, so the check ends with the window's own width if that is among them.
+	// Resizing is slow. If the window's current width is in the list, check it last to save one resize.
 	order := slices.Clone(widths)
 	if own := slices.Index(order, before[0]); own >= 0 {
 		order = append(slices.Delete(order, own, own+1), before[0])
@@ -44,7 +45,7 @@ func (tab *tab) checkWidths(screen string) {
 	}
 }
 
-// inClicks reports if a task takes more than so many clicks. Typing is free, and so is fill.
+// inClicks fails the test if a task takes more clicks than allowed. Typing and fill do not count.
 func (tab *tab) inClicks(most int, task func()) {
 	tab.t.Helper()
 	before := tab.clicks

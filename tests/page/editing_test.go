@@ -15,19 +15,19 @@ import (
 
 const upgrade = "upgrade-of-the-orders-database-with-a-name-of-sixty-three-chars"
 
-// inEditor finds an element of the editor, which has a root of its own.
+// inEditor returns a JavaScript expression that finds an element in the editor's shadow root.
 func inEditor(selector string) string {
 	return "document.querySelector('.code').shadowRoot.querySelector(" + quote(selector) + ")"
 }
 
-// typeAfter clicks behind the line of the editor that contains a text, and types there.
+// typeAfter finds the editor line that contains a text, and types at the end of that line.
 func (tab *tab) typeAfter(line, keys string) {
 	tab.t.Helper()
 	element := "[..." + inEditor(".cm-content") + ".querySelectorAll('.cm-line')].find((e) => e.innerText.includes(" + quote(line) + "))"
 	tab.await("the line "+line, element)
 	at := eval[[]float64](tab, "((e) => { e.scrollIntoView({block: 'center'}); const r = e.getBoundingClientRect(); return [r.right - 20, r.top + 8] })("+element+")")
 	tab.do(chromedp.MouseClickXY(at[0], at[1]))
-	if rest, isNewLine := strings.CutPrefix(keys, kb.Enter); isNewLine { // press would also send the character, which a browser does not once the key is handled
+	if rest, isNewLine := strings.CutPrefix(keys, kb.Enter); isNewLine { // press would also send the character, unlike a browser after a handled key
 		if _, err := chromedp.Call(tab.ctx, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: "rawKeyDown", Key: "Enter", WindowsVirtualKeyCode: 13}); err != nil {
 			tab.t.Fatal(err)
 		}
@@ -41,7 +41,7 @@ func (tab *tab) awaitInEditor(text string) {
 	tab.await("in the editor: "+text, inEditor(".cm-content")+".innerText.includes("+quote(text)+")")
 }
 
-// complete takes the completion that begins with a text, once it is the first.
+// complete waits until the first completion begins with the given text, and accepts it.
 func (tab *tab) complete(offer string) {
 	tab.t.Helper()
 	option := inEditor(".cm-tooltip-autocomplete:not(.cm-tooltip-autocomplete-disabled) [aria-selected]")
@@ -50,7 +50,7 @@ func (tab *tab) complete(offer string) {
 	tab.do(chromedp.MouseClickXY(at[0], at[1]))
 }
 
-// problemAt is the problem that is shown at a field.
+// problemAt returns a JavaScript expression for the error shown at a field.
 func problemAt(label string) string {
 	return "(" + found("label", label) + ".closest('.field').querySelector('.problem')?.innerText ?? '')"
 }
@@ -60,7 +60,7 @@ func (tab *tab) awaitProblem(label, want string) {
 	tab.await("the problem of "+label+": "+want, problemAt(label)+".includes("+quote(want)+")")
 }
 
-// look checks a screen, and writes a picture of it to the directory LOOKS if that is set.
+// checkScreen checks the current screen. If SCREEN_SHOTS names a directory, it saves a screenshot there.
 func (tab *tab) look(screen string) {
 	tab.t.Helper()
 	tab.checkWithAxe(screen)
@@ -71,7 +71,7 @@ func (tab *tab) look(screen string) {
 }
 
 func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
-	// Not beside other tests: on a busy machine the keys come before the editor offers its completions.
+	// This test is not parallel. On a busy machine, the keys would arrive before the editor offers its completions.
 	in := install(t)
 	in.Do("apply", "-f", "testdata/upgrade.yaml", "-f", "testdata/nightly.yaml")
 	browser := openBrowser(t)

@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// fleetPlaybook has each hundredth node fail, and stands still between its stages.
+// fleetPlaybook fails on every hundredth node, and waits between its stages.
 const fleetPlaybook = `apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: upgrade}
@@ -39,7 +39,7 @@ spec:
       steps: [{name: one, action: agent.replicante.io/test.success}]
 `
 
-// TestThePageShowsAFleetAsReplictlDoes follows a run over FLEET simulated nodes from a replica that does not lead, while the leader is killed.
+// The test follows a run from a follower replica while the leader is killed. FLEET sets the number of simulated nodes.
 func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 	nodes := 2000
 	if text := os.Getenv("FLEET"); text != "" {
@@ -78,7 +78,7 @@ func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 	tab.await("the second stage waits", "document.querySelector('.sentence').innerText.includes('approv')")
 	compare("between the stages", runOf(t, in.Do("run", "get", run, "-o", "json")).Counts)
 	for _, replica := range in.Replicas {
-		if replica != leader && replica != follower { // it has not shown the run before
+		if replica != leader && replica != follower { // this replica has not served the run yet
 			other := openTab(t, browser, replica.URL)
 			other.awaitText("approve or reject it")
 			t.Logf("while the run waits, the first grid comes after %.0f ms", other.visitRun(replica.URL+"/runs/"+run))
@@ -97,7 +97,7 @@ func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 	}
 }
 
-// startFleet registers simulated nodes. Flags are those of replibench fleet.
+// startFleet registers simulated nodes. The flags go to replibench fleet.
 func startFleet(t *testing.T, flags ...string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))

@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 )
 
-// historyPlaybook fails at the node that its param names. Its name and that of its step are as long as can be.
+// historyPlaybook fails on the node that its param names. The playbook and its step have names of maximum length.
 var historyPlaybook = fmt.Sprintf(`apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: %s}
@@ -62,7 +62,7 @@ func TestHistoryIsFoundAndTeaches(t *testing.T) {
 		tab.checkWithAxe(screen)
 	}
 
-	// Last week's runs of a cluster take two clicks.
+	// Finding last week's runs of a cluster takes two clicks.
 	tab.visit(in.url("/runs"))
 	tab.await("all runs have ended", rows(4)+" && document.querySelectorAll('tr .state:is(.good, .bad)').length === 4")
 	tab.inClicks(2, func() {
@@ -93,7 +93,7 @@ func TestHistoryIsFoundAndTeaches(t *testing.T) {
 	tab.click("Today")
 	tab.await("the runs since midnight", "location.search === '?since=today' && !document.querySelector('[aria-busy=true], .problem')")
 
-	// How long runs take, and which fail, is on the playbook.
+	// The playbook's screen shows how long its runs take, and which runs failed.
 	tab.visit(in.url("/playbooks/" + name))
 	for _, text := range []string{"of the last 3 runs", "usual duration", "67 %", "2 of 3 runs"} {
 		tab.awaitText(text)

@@ -14,10 +14,10 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
-// installation is a replicore dev with its data, which can be killed and started again.
+// installation is a replicore dev process with its data directory. A test can kill and restart it.
 type installation struct{ *testenv.Dev }
 
-// install starts an installation with 12 nodes, in which some examples are stored. Flags are those of replicore dev.
+// install starts an installation with 12 nodes, and applies some example playbooks. The flags go to replicore dev.
 func install(t *testing.T, flags ...string) *installation {
 	t.Helper()
 	in := &installation{testenv.StartDev(t, append([]string{"--agents", "12"}, flags...)...)}
@@ -28,7 +28,7 @@ func install(t *testing.T, flags ...string) *installation {
 
 var link = regexp.MustCompile(`https://\S+/#code=\S+`)
 
-// link is what the installation has printed for a browser.
+// link returns the login link that the installation printed.
 func (in *installation) link() string {
 	in.T.Helper()
 	found := link.FindString(in.Output())
@@ -50,7 +50,7 @@ func (in *installation) replictlAs(token string, args ...string) string {
 	return printed.Stdout
 }
 
-// run is what replictl knows of a run.
+// run holds the fields that the tests read from replictl run get.
 type run struct {
 	ID     string
 	State  string

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// large is a control plane with one run of many nodes, whose states change all the time.
+// large is a fake control plane with one run of many nodes, whose states change constantly.
 type large struct {
 	nodes    int
 	clusters int
@@ -52,7 +52,7 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/api/v1/status":
 		answer(map[string]any{"replica": "core-1", "version": "test", "ts": time.Now(), "leader": map[string]any{"name": "core-1", "term": 1}})
 	case "/api/v1/clusters":
-		clusters := make([]any, max(1, l.clusters)) // without any, the page would ask for the first node
+		clusters := make([]any, max(1, l.clusters)) // without a cluster, the page would ask for the first node
 		for i := range clusters {
 			clusters[i] = map[string]any{"cluster_id": fmt.Sprintf("shop-%04d", i), "nodes": 5, "present": 5, "unhealthy": i % 250 / 249, "description": "orders of a web shop",
 				"labels": map[string]string{"engine": []string{"redis", "postgres"}[i%2], "env": "production", "tier": fmt.Sprint(i % 5)}}
@@ -91,13 +91,13 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// stream has 5,000 nodes a second change.
+// stream sends 5,000 node changes per second.
 func (l *large) stream(w http.ResponseWriter, r *http.Request) {
 	l.streams.Add(1)
 	defer l.streams.Add(-1)
 	w.Header().Set("Content-Type", "text/event-stream")
 	send := func(event string, data any) {
-		text, _ := json.Marshal(data) // of our own
+		text, _ := json.Marshal(data) // marshalling the test's data cannot fail
 		_, _ = fmt.Fprintf(w, "event: %s\ndata: %s\n\n", event, text)
 		_ = http.NewResponseController(w).Flush()
 	}
@@ -125,7 +125,7 @@ func (l *large) stream(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// TestThePageShows50000NodesAsTheyChange. How long it takes is only logged: the machine may be busy.
+// The test only logs its timings, because the machine may be busy.
 func TestThePageShows50000NodesAsTheyChange(t *testing.T) {
 	plane := &large{nodes: 50_000}
 	server := httptest.NewServer(plane)
@@ -146,7 +146,7 @@ func TestThePageShows50000NodesAsTheyChange(t *testing.T) {
 	}
 }
 
-// TestThePageFilters5000Clusters. How long it takes is only logged: the machine may be busy.
+// The test only logs its timings, because the machine may be busy.
 func TestThePageFilters5000Clusters(t *testing.T) {
 	server := httptest.NewServer(&large{clusters: 5000})
 	t.Cleanup(server.Close)
@@ -162,7 +162,7 @@ func TestThePageFilters5000Clusters(t *testing.T) {
 	tab.awaitText("2,500 of 5,000")
 }
 
-// TestManyTabsLeaveConnectionsForEachOther: a browser has six to a server, and each stream takes one.
+// A browser opens at most six connections to a server, and each stream occupies one connection.
 func TestManyTabsLeaveConnectionsForEachOther(t *testing.T) {
 	plane := &large{nodes: 1000}
 	server := httptest.NewServer(plane)

@@ -11,7 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// TestAnInstallationIsManagedFromThePage: nodes, playbooks, schedules, freezes and who may do what.
+// The test covers nodes, playbooks, schedules, freezes and access control.
 func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 	t.Parallel()
 	in := install(t)
@@ -34,7 +34,7 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 		tab.click("Create")
 		tab.awaitText("No role is bound to tokens of this name")
 		token := eval[string](tab, "document.querySelector('.secret pre').innerText.trim()")
-		tab.press("\x1b") // it could not be shown again
+		tab.press("\x1b") // Escape must not close the dialog, because the token is shown only once
 		tab.click("Close")
 		tab.click("Give a role")
 		tab.fill("To", "token")

@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// nightDocuments are what happens during a night: %s is when a schedule is due, and %s when a freeze ends.
+// nightDocuments set up one night's events. The first %s is the due time of a schedule, and the second is the end of a freeze.
 const nightDocuments = `apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: compact}
@@ -57,7 +57,7 @@ func (in *installation) begin(args ...string) string {
 	return runOf(in.T, in.Do(append([]string{"run", "start", "-o", "json"}, args...)...)).ID
 }
 
-// part is the text of the section with a heading, as a JavaScript expression.
+// part returns a JavaScript expression for the text of the section with the given heading.
 func part(heading string) string {
 	return found("section", heading) + `.innerText.replace(/\s+/g, ' ')`
 }
@@ -196,7 +196,7 @@ func TestANightOnThePage(t *testing.T) {
 	})
 }
 
-// TestNowIsReadableWith1000Clusters: the few that have trouble are not lost among them.
+// The few clusters with problems must stand out among the healthy clusters.
 func TestNowIsReadableWith1000Clusters(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(&large{clusters: 1000})

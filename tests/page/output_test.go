@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// outputPlaybook has one batch. Its nodes with a real agent run upgradeScript, and the others count.
+// outputPlaybook has one batch. Nodes with a real agent run upgradeScript, and simulated nodes print a counter.
 const outputPlaybook = `apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: upgrade}
@@ -46,7 +46,7 @@ echo 'no space left on device' >&2
 exit 3
 `
 
-// startUpgradeAgent starts a repliagent without a port for a node of the cluster demo, with its files in dir. stop ends it.
+// startUpgradeAgent starts a repliagent for a node of the cluster demo. The agent opens no port, and keeps its files in dir.
 func startUpgradeAgent(t *testing.T, in *installation, node, dir string) (stop func()) {
 	t.Helper()
 	issue := exec.Command(filepath.Join(testenv.Programs(t), "replicore"), "ca", "issue", "demo/"+node, "--node", "--host", "127.0.0.1", "--dir", filepath.Join(in.Data, "ca"), "--out", dir)
@@ -84,8 +84,8 @@ func clickFirstCell(tab *tab) {
 	})
 }
 
-// TestAnOperatorSeesWhyANodeFailsWhileItsCommandRuns: in two clicks; then the output is searched, wrapped, downloaded and seen beside that
-// of its batch.
+// The operator reaches the output in two clicks.
+// The test then searches, wraps and downloads the output, and shows it beside the rest of the batch.
 func TestAnOperatorSeesWhyANodeFailsWhileItsCommandRuns(t *testing.T) {
 	t.Parallel()
 	dir, node := t.TempDir(), longName("db-17")

@@ -12,7 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// TestAnOperatorHandlesRunsFromThePageAlone: from a link to the end of a run, without a terminal.
+// The operator gets from the login link to the end of a run without a terminal.
 func TestAnOperatorHandlesRunsFromThePageAlone(t *testing.T) {
 	t.Parallel()
 	in := install(t)
@@ -49,7 +49,7 @@ func TestAnOperatorHandlesRunsFromThePageAlone(t *testing.T) {
 	}
 }
 
-// state is that the page shows a run in a state.
+// state returns a JavaScript expression that is true if the page shows the run in the given state.
 func state(words string) string {
 	return "document.querySelector('.sentence .state')?.innerText.trim() === " + quote(words)
 }
@@ -95,7 +95,7 @@ func TestAStageIsApprovedAndANodeRetriedFromThePage(t *testing.T) {
 	tab.press("\r")
 	tab.awaitText("Is the canary well?")
 
-	// Who has requested the run is offered what they may do.
+	// The run's requester sees only the commands that they may give.
 	bob := openTab(t, browser, in.url(eval[string](tab, "location.pathname")), chromedp.WithNewBrowserContext())
 	bob.fill("Token", token)
 	bob.click("Log in with the token")
@@ -124,7 +124,7 @@ func TestAStageIsApprovedAndANodeRetriedFromThePage(t *testing.T) {
 	tab.awaitText("work / break, attempt 2")
 }
 
-// TestThePageIsLiveAgainAfterItsReplicaWasKilled: the page says so meanwhile, and nobody has to reload it.
+// The page reports the outage, and recovers without a reload.
 func TestThePageIsLiveAgainAfterItsReplicaWasKilled(t *testing.T) {
 	t.Parallel()
 	in := install(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// awaitCard waits until the card of a node shows all of some texts. The line that leads to a card counts as part of it.
+// awaitCard waits until a node's card shows all the given texts. Text on the line to the card also counts.
 func (tab *tab) awaitCard(node string, texts ...string) {
 	tab.t.Helper()
 	card := "((card) => card.closest('li') ?? card)(" + found(".node-card", node) + ").innerText"
@@ -47,7 +47,7 @@ func TestAClusterIsAPicture(t *testing.T) {
 		tab.await("both copy from db-1", `document.querySelectorAll('[title="copies from db-1"]').length === 2`)
 	})
 
-	// The node's key does not change, so only its agent knows the lag.
+	// The node's etcd key does not change, so only its agent knows the lag.
 	agents.change(lagging, func(n *simulated) { n.shards = []agent.Shard{copyOf("data", 412)} })
 	agents.change(silent, func(n *simulated) { n.silent = true })
 	tab.awaitCard("db-2", "412 s behind")

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// TestALinkLogsInWhoeverOpensIt, also where somebody else is logged in, and where the page is open already.
+// A login link also works if somebody else is logged in, or if the page is already open.
 func TestALinkLogsInWhoeverOpensIt(t *testing.T) {
 	t.Parallel()
 	in := install(t)
@@ -34,7 +34,7 @@ func TestALinkLogsInWhoeverOpensIt(t *testing.T) {
 	other.await("bob is logged in again", is("bob"))
 }
 
-// TestOnAPhoneEverythingIsInSight: no text is cut off, and the navigation shows where the reader is.
+// No text is cut off, and the navigation shows the current screen.
 func TestOnAPhoneEverythingIsInSight(t *testing.T) {
 	t.Parallel()
 	in := install(t)
@@ -59,7 +59,7 @@ func TestOnAPhoneEverythingIsInSight(t *testing.T) {
 	}
 }
 
-// TestNobodyStartsAnotherPlanThanTheySaw: where the cluster has changed since, the new plan is shown first.
+// If the cluster has changed since the user saw the plan, the page shows the new plan before it starts the run.
 func TestNobodyStartsAnotherPlanThanTheySaw(t *testing.T) {
 	t.Parallel()
 	in := install(t)
@@ -78,7 +78,7 @@ func TestNobodyStartsAnotherPlanThanTheySaw(t *testing.T) {
 	tab.awaitIn("dialog", "replictl run start rolling-restart")
 }
 
-// history is a control plane with many runs.
+// history is a fake control plane with many runs.
 type history struct {
 	large
 	runs atomic.Int64
@@ -100,7 +100,7 @@ func (h *history) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	newest := int(h.runs.Load())
 	if cursor := r.URL.Query().Get("cursor"); cursor != "" {
-		newest, _ = strconv.Atoi(cursor) // the page gives what it was given
+		newest, _ = strconv.Atoi(cursor) // the page sends back a cursor from this server
 	}
 	items, next := []any{}, max(newest-100, 0)
 	for i := newest; i > next; i-- {
@@ -114,7 +114,7 @@ func (h *history) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(answer)
 }
 
-// schedules have started a run that failed, and one that goes on while the next one was skipped.
+// schedules lists two schedules. The last run of one has failed. The other has a run in progress, and skipped its next start.
 const schedules = `{"next_cursor": "", "items": [
 	{"name": "nightly", "spec": {"playbook": "backup", "cluster": "orders"}, "last_run_id": "r1", "last_run_state": "FAILED", "results": [{"state": "STARTED", "run_id": "r1"}]},
 	{"name": "hourly", "spec": {"playbook": "compact", "cluster": "orders"}, "last_run_id": "r2", "last_run_state": "RUNNING",
@@ -130,7 +130,7 @@ func TestAScheduleSaysHowItsLastRunEnded(t *testing.T) {
 	tab.awaitText("run r2 was in the way")
 }
 
-// TestNoRunIsMissingBetweenNewAndOlderOnes, however many have come since the older ones were read.
+// The list has no gap, however many runs were added after the older pages were loaded.
 func TestNoRunIsMissingBetweenNewAndOlderOnes(t *testing.T) {
 	t.Parallel()
 	plane := &history{}

@@ -15,8 +15,9 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// startBlockedCampaign returns a campaign of which billing is done, cache has failed, search hangs in a command, ledger is frozen, mail is outside
-// its window, orders is behind a paused run, and users waits for its turn.
+// startBlockedCampaign starts a campaign with a cluster in each situation.
+// Cluster billing is done, cache has failed, and search hangs in a command.
+// Cluster ledger is frozen, mail is outside its window, orders is queued behind a paused run, and users waits for its turn.
 func startBlockedCampaign(t *testing.T) (in *installation, campaign string) {
 	t.Helper()
 	var nodes []simulated
@@ -121,7 +122,7 @@ func TestAnOperatorFindsWhatBlocksACampaignAndReportsAFailure(t *testing.T) {
 				t.Fatalf("want %q, and the failed node first; got\n%s", want, printed)
 			}
 		}
-		// Safari takes only a write that begins during the click.
+		// Safari allows a clipboard write only during the click.
 		eval[bool](tab, `((write) => navigator.clipboard.write = (items) => {
 			if (window.event?.type !== 'click') __wrong.push('the clipboard was written after the click')
 			return write(items).then(async () => { window.__copied = await (await items[0].getType('text/plain')).text() })

@@ -18,7 +18,8 @@ import (
 	"github.com/chromedp/chromedp/kb"
 )
 
-// TestARunIsFollowedApprovedAndRetried does three tasks on one cluster of 40 nodes, and then looks at a run with long names and large batches.
+// TestARunIsFollowedApprovedAndRetried does three tasks on a cluster of 40 nodes.
+// It then checks a run with long names and large batches.
 func TestARunIsFollowedApprovedAndRetried(t *testing.T) {
 	t.Parallel()
 	in := install(t, "--agents", "40")
@@ -40,14 +41,14 @@ func TestARunIsFollowedApprovedAndRetried(t *testing.T) {
 	t.Run("long names and large batches", func(t *testing.T) { lookAtAWideRun(owner.within(t)) })
 }
 
-// within is the same tab for a subtest.
+// within returns a copy of the tab that reports failures to a subtest.
 func (tab *tab) within(t *testing.T) *tab {
 	same := *tab
 	same.t = t
 	return &same
 }
 
-// lookAtRun checks the widths and the accessibility of what the tab shows. If RUN_SHOTS names a directory, it writes pictures there.
+// checkRunScreen checks the screen's widths and accessibility. If RUN_SHOTS names a directory, it saves screenshots there.
 func (tab *tab) lookAtRun(screen string) {
 	tab.t.Helper()
 	tab.checkWidths(screen)
@@ -63,13 +64,13 @@ func (tab *tab) lookAtRun(screen string) {
 	}
 }
 
-// awaitIn waits until the element that a selector finds has a text, whatever its case and white space.
+// awaitIn waits until the element that matches a selector contains a text. It ignores case and collapses white space.
 func (tab *tab) awaitIn(selector, text string) {
 	tab.t.Helper()
 	tab.await(selector+" has "+quote(text), fmt.Sprintf(`document.querySelector(%s).innerText.replace(/\s+/g, ' ').toLowerCase().includes(%s)`, quote(selector), quote(strings.ToLower(text))))
 }
 
-// shiftClick presses the mouse with Shift at the point that a JavaScript expression returns for an element e.
+// shiftClick shift-clicks an element. The JavaScript expression point computes the position from the element e and its rectangle r.
 func (tab *tab) shiftClick(selector, point string) {
 	tab.t.Helper()
 	tab.await(selector, "document.querySelector("+quote(selector)+")")
@@ -189,7 +190,8 @@ func approveAfterSeeing(in *installation, tab *tab) {
 	}
 }
 
-// wideRun is a control plane with one run that has the longest names, and waits for the approval of two batches of 500 nodes.
+// wideRun is a fake control plane with one run.
+// The run has names of maximum length, and two batches of 500 nodes that await approval.
 type wideRun struct{ large }
 
 // numbered is a name of 63 characters.

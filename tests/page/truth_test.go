@@ -59,7 +59,7 @@ func seeWhatIsWrong(tab *tab) {
 	tab.lacks("about ", "max_failures")
 }
 
-// lacks reports if the screen has one of these texts.
+// lacks fails the test if the screen shows any of these texts.
 func (tab *tab) lacks(texts ...string) {
 	tab.t.Helper()
 	shown := eval[string](tab, "document.querySelector('main').innerText")
@@ -125,7 +125,7 @@ func compareCounts(in *installation, tab *tab, id string) {
 }
 
 func takeBackAResume(in *installation, tab *tab, id string) {
-	// A later attempt that is turned away says nothing about an earlier one.
+	// If the server refuses a retry, the result of the first attempt is still unknown.
 	eval[bool](tab, `(window.realFetch = fetch, window.sent = 0, window.fetch = (path, how) => !path.endsWith('/resume') ? realFetch(path, how) :
 		sent++ ? Promise.resolve(Response.json({detail: 'too many requests'}, {status: 429})) : Promise.reject(new TypeError()), true)`)
 	tab.click("Resume")
@@ -136,7 +136,7 @@ func takeBackAResume(in *installation, tab *tab, id string) {
 	tab.click("Dismiss")
 	eval[bool](tab, "(window.fetch = realFetch, true)")
 
-	// The network loses the command, or its answer: the page cannot know which. The look at the run afterwards is answered late.
+	// The network loses the command or its response, and the page cannot tell which. The following refresh of the run is delayed.
 	eval[bool](tab, `(window.realFetch = fetch, window.late = Promise.withResolvers(), window.fetch = (path, how) => path.endsWith('/resume') ? Promise.reject(new TypeError()) :
 		path.endsWith(`+quote(id)+`) ? (window.asked = true, late.promise.then(() => realFetch(path, how)).finally(() => window.answered = true)) : realFetch(path, how), true)`)
 	tab.click("Resume")
@@ -164,7 +164,7 @@ func takeBackAResume(in *installation, tab *tab, id string) {
 	tab.awaitIn("#person", "paused two-stages")
 	tab.clickOn("Runs", found("nav a", "Runs"))
 	tab.awaitText("failing-node")
-	// The next read is held while a minute passes. It comes later than a retry would.
+	// Block the next read while a minute passes. Any retry would have been sent before that read.
 	eval[bool](tab, `(window.realFetch = fetch, window.late = Promise.withResolvers(), window.asked = false, window.fetch = (path, how) =>
 		how.method === 'GET' && path.includes('/runs') ? (window.asked = true, late.promise.then(() => realFetch(path, how))) : realFetch(path, how), true)`)
 	tab.await("the next read", "window.asked")

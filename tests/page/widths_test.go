@@ -83,7 +83,7 @@ func TestNoScreenIsWiderThanItsWindow(t *testing.T) {
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.size(widths[0], 400) // a low window is drawn faster
 	tab.awaitText("Needs a person")
-	// A screen is checked once it shows a text, and again after each click, once it shows the text after that.
+	// Each entry has a path and a text to wait for, then pairs of a click and a text. The screen is checked after each text appears.
 	screens := [][]string{
 		{"/", "Approve or reject it"},
 		{"/?all=clusters", "SCHEDULE", "Jump to", "Go to Runs"},
@@ -132,7 +132,8 @@ func TestNoScreenIsWiderThanItsWindow(t *testing.T) {
 	}
 }
 
-// move shows a screen as the browser's Back button does, without loading the page again. It passes an empty screen, so nothing of the last one stays.
+// move navigates without a page load, as the browser's Back button does.
+// It goes through an empty screen to clear the previous content.
 func (tab *tab) move(path string) {
 	tab.t.Helper()
 	if strings.HasPrefix(path, "/docs/") {

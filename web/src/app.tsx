@@ -64,7 +64,7 @@ export function App(): JSX.Element {
   )
 }
 
-/** Shown is the screen of the address. */
+/** Shown renders the screen that matches the current URL. */
 function Shown(): JSX.Element {
   const found = screenFor(path.value)
   const reads = useMaySomewhere({permission: 'read'}, 5000)

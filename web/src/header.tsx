@@ -10,7 +10,7 @@ import {path} from './router'
 import {screenFor, screens} from './screens'
 import {span, Time} from './ui/time'
 
-/** Header says where the reader is, and always how current the page is. */
+/** Header shows the navigation, and whether the data on the screen is current. */
 export function Header({help, jump}: {help: () => void; jump: () => void}): JSX.Element {
   return (
     <>
@@ -32,7 +32,7 @@ export function Header({help, jump}: {help: () => void; jump: () => void}): JSX.
   )
 }
 
-/** Screens are those that the caller may use. Where there is no room for all, the current one is in sight. */
+/** Screens links to the screens that the caller may use. If the links overflow, it scrolls the current link into view. */
 function Screens(): JSX.Element {
   const here = screenFor(path.value)?.screen
   const isRefused: Record<string, boolean> = {start: useMaySomewhere({permission: 'start'}) === false, audit: useMaySomewhere({permission: 'audit'}) === false}
@@ -55,7 +55,7 @@ function Screens(): JSX.Element {
   )
 }
 
-/** Currency is how old the data on the screen is, if it is not live. */
+/** Freshness shows "live", "reconnecting", or the age of stale data. */
 function Currency(): JSX.Element {
   const age = staleness.value
   const trouble = unreachableSince.value ? 'reconnecting' : age ? span(age) + ' old' : ''
@@ -66,7 +66,7 @@ function Currency(): JSX.Element {
   )
 }
 
-/** Trouble is what keeps the page, or all runs, from going on. */
+/** Trouble shows a banner if the server is unreachable, the store is down, or there is no leader. */
 function Trouble(): JSX.Element | null {
   const away = status.value?.store_unavailable
   if (unreachableSince.value)

@@ -4,7 +4,7 @@ import {nameOf} from './api/access'
 import {logIn, problemFrom} from './api/client'
 import {begin, caller, linkCode, provider, refused} from './data/status'
 
-/** LinkForOther asks somebody who is logged in, and has opened a link that logs in, who they want to be. */
+/** LinkForOther appears when a logged-in user opens a login link. It asks whether to use the link or keep the current login. */
 export function LinkForOther(): JSX.Element | null {
   const [problem, setProblem] = useState('')
   if (!linkCode.value) return null
@@ -30,7 +30,7 @@ export function LinkForOther(): JSX.Element | null {
   )
 }
 
-/** Login asks who is there. */
+/** Login shows the login form. */
 export function Login(): JSX.Element {
   const [token, setToken] = useState('')
   const [problem, setProblem] = useState(refused.value)

@@ -1,6 +1,6 @@
 import {batch, signal} from '@preact/signals'
 
-// What is shown is in the address, so that a link shows somebody else the same.
+// The URL holds the state of the view, so that a shared link opens the same view.
 
 export const path = signal(location.pathname)
 export const query = signal(new URLSearchParams(location.search))
@@ -27,7 +27,7 @@ export function go(to: string): void {
   scrollTo(0, 0)
 }
 
-/** setQuery changes what the screen shows; an empty value removes its name. */
+/** setQuery updates the URL's query parameters. An empty value removes the parameter. */
 export function setQuery(values: Record<string, string | undefined>): void {
   const next = new URLSearchParams(query.peek())
   for (const [name, value] of Object.entries(values)) value ? next.set(name, value) : next.delete(name)
@@ -36,7 +36,7 @@ export function setQuery(values: Record<string, string | undefined>): void {
   changed()
 }
 
-/** match returns the parts of the path that a pattern such as /runs/:id names, or undefined. */
+/** match matches a path against a pattern such as /runs/:id. It returns the named segments, or undefined if the path does not match. */
 export function match(pattern: string, given: string): Record<string, string> | undefined {
   const parts = given.replace(/\/$/, '').split('/')
   const wanted = pattern.replace(/\/$/, '').split('/')
@@ -57,7 +57,7 @@ function decode(text: string): string {
   }
 }
 
-/** followLinks has links to screens shown without loading the page again. */
+/** followLinks intercepts clicks on links to screens, and navigates without reloading the page. */
 export function followLinks(isScreen: (path: string) => boolean): void {
   addEventListener('popstate', visited)
   document.addEventListener('click', (event) => {

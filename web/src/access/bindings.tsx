@@ -33,11 +33,11 @@ function whom(binding: Binding): string {
 interface Props {
   bindings: Binding[]
   again: () => void
-  /** Called with a user who was given a role, and has no provider to log in at. */
+  /** Called after a user gets a role, if there is no OpenID provider. That user needs a token to log in. */
   needsToken: (user: string) => void
 }
 
-/** Bindings are who has which role, as far as the caller may grant it. */
+/** Bindings lists who has which role. It shows only the bindings that the caller may grant. */
 export function Bindings({bindings, again, needsToken}: Props): JSX.Element {
   const [binding, setBinding] = useState(false)
   const [removing, setRemoving] = useState<Binding>()

@@ -8,7 +8,7 @@ import {CommandLine} from '../ui/command_line'
 
 const whom = ({ask}: CanAnswer): string => ask?.join(' or ') ?? 'an admin'
 
-/** Missing says why buttons are not there: which role the reader lacks for what they do, and who can give it. */
+/** Missing explains why buttons are hidden. It names the role that the user lacks, and who can grant it. */
 export function Missing({to, ...right}: Right & {to: string}): JSX.Element | null {
   const may = useMaySomewhere(right)
   const answer = useLoaded(`missing ${may} ${JSON.stringify(right)}`, async () => (may === false ? askRight(right) : undefined), 0).value.value
@@ -21,7 +21,7 @@ export function Missing({to, ...right}: Right & {to: string}): JSX.Element | nul
   )
 }
 
-/** NoRole stands in the place of a screen for somebody who may read nothing. It goes once they may. */
+/** NoRole replaces the screen for a user without any read permission. It disappears when the user gets a role. */
 export function NoRole(): JSX.Element {
   const answer = useLoaded('no role', () => askRight({permission: 'read'}), 0).value.value
   const who = caller.value

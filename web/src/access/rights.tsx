@@ -22,7 +22,7 @@ export interface Held {
   does: string
   /** In all clusters, with all playbooks. */
   everywhere: boolean
-  /** Where, if not everywhere. */
+  /** The bindings that grant the permission. */
   by: Binding[]
   roles: string[]
 }
@@ -39,13 +39,13 @@ export async function readHeld(bindings: Binding[]): Promise<Held[]> {
 
 const isEverywhere = (binding: Binding): boolean => binding.clusters.includes('*') && binding.playbooks.includes('*')
 
-/** scopeOf says what a binding is for. */
+/** scopeOf describes the clusters and playbooks that a binding covers. */
 export function scopeOf({clusters, playbooks}: Pick<Binding, 'clusters' | 'playbooks'>): string {
   const of = (kind: string, patterns: string[]): string => (patterns.includes('*') ? `all ${kind}` : `${kind} ${patterns.join(', ')}`)
   return `${of('clusters', clusters)}, ${of('playbooks', playbooks)}`
 }
 
-/** Rights are what the caller may do. */
+/** Rights lists the caller's permissions. */
 export function Rights({who, held}: {who: Who; held: Held[]}): JSX.Element {
   if (who.kind === 'anonymous') return <p class="warning">This control plane has no login: everybody who reaches it may do everything.</p>
   if (held.every((one) => one.everywhere)) return <p>You may do everything, in all clusters and with all playbooks.</p>

@@ -2,13 +2,13 @@ import type {ComponentChildren, JSX} from 'preact'
 import {useEffect, useRef, useState} from 'preact/hooks'
 import {Dialog} from '../ui/dialog'
 
-/** A token is made here, and only its hash is sent: the control plane never learns it. */
+/** Secret is a token that the browser generates. The request that creates the token sends only its hash to the control plane. */
 export interface Secret {
   text: string
   hash: string
 }
 
-/** canMakeSecrets is false where the page was loaded without TLS: such pages get no hashes from the browser. */
+/** canMakeSecrets is false if the page was loaded without TLS, because browsers offer SHA-256 only in a secure context. */
 export const canMakeSecrets = globalThis.isSecureContext
 
 /** newSecret makes a token of 256 random bits. */
@@ -26,11 +26,11 @@ interface Props {
   close: () => void
 }
 
-/** ShownOnce is a dialog with a token that was just made. Nobody can see it again: Escape does not close it. */
+/** ShownOnce shows a new token in a dialog. The token cannot be shown again, so Escape does not close the dialog. */
 export function ShownOnce({title, text, children, close}: Props): JSX.Element {
   const [copied, setCopied] = useState(false)
   const content = useRef<HTMLDivElement>(null)
-  useEffect(() => content.current!.closest('dialog')!.setAttribute('closedby', 'none'), []) // else browsers close it when Escape is pressed twice
+  useEffect(() => content.current!.closest('dialog')!.setAttribute('closedby', 'none'), []) // otherwise a second Escape closes the dialog
   return (
     <Dialog title={title} close={() => {}}>
       <div class="secret" ref={content}>

@@ -23,7 +23,7 @@ function stateOf(token: Token): State {
   return Date.parse(token.expire_ts) > now.value ? 'valid' : 'expired'
 }
 
-/** bearerOf is who has a token. */
+/** bearerOf returns the node, user or program that owns a token. */
 function bearerOf(token: Token): string | undefined {
   return token.kind === 'enroll' ? (token.node ?? 'any node') : (token.user ?? token.name)
 }
@@ -39,7 +39,7 @@ interface Props {
   newcomer: string | undefined
 }
 
-/** Tokens are all that were accepted, for who may make others. */
+/** Tokens lists the stored tokens. It is shown only to users who may create tokens. */
 export function Tokens({bindings, newcomer}: Props): JSX.Element {
   const tokens = useAll<Token>('/tokens')
   const everything = query.value.get('tokens') === 'all'
@@ -170,7 +170,7 @@ interface Made {
   expire: string
 }
 
-/** hasRole: users may also have roles by their groups, which only a login tells. */
+/** hasRole reports whether a binding names the token or its user. It ignores groups, which are known only after a login. */
 function hasRole({name, user}: Made, bindings: Binding[]): boolean {
   return bindings.some((binding) => (user ? binding.user === user : binding.token === name))
 }

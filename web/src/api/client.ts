@@ -6,9 +6,9 @@ import {problemFrom, problemOf} from './problem'
 export * from './problem'
 
 export const readTimeout = 10_000
-export const writeTimeout = 35_000 // more than a replica takes
+export const writeTimeout = 35_000 // longer than a replica may take to respond
 
-/** loggedOut is true once an answer said that the browser has no valid login. */
+/** loggedOut becomes true when the server rejects a request as unauthenticated. */
 export const loggedOut = signal(false)
 
 export type Query = Record<string, string | number | undefined>
@@ -19,7 +19,7 @@ export function pathWith(path: string, query: Query = {}): string {
   return text ? `${path}?${text}` : path
 }
 
-/** call makes one request. A body that is a text is YAML; any other is sent as JSON. */
+/** call sends one request. It sends a string body as YAML, and any other body as JSON. */
 export async function call<T>(method: string, path: string, timeout: number, body?: unknown, headers: Record<string, string> = {}, stop?: AbortSignal): Promise<T> {
   const isText = typeof body === 'string'
   let answer: Response
@@ -47,17 +47,17 @@ export async function call<T>(method: string, path: string, timeout: number, bod
   }
 }
 
-/** read gets something of the API; path is below /api/v1. */
+/** read sends a GET request. The path is relative to /api/v1. */
 export function read<T>(path: string, query?: Query): Promise<T> {
   return call<T>('GET', pathWith('/api/v1' + path, query), readTimeout)
 }
 
-/** ask posts what changes nothing, such as the request for a plan. */
+/** ask sends a POST request that has no side effects, such as a request for a plan. */
 export function ask<T>(path: string, body: unknown): Promise<T> {
   return call<T>('POST', '/api/v1' + path, writeTimeout, body)
 }
 
-/** logIn has the browser logged in with a token, or with the code of a link, which stands for one. */
+/** logIn logs the browser in with a token, or with the one-time code of a login link. */
 export function logIn(by: {token: string} | {code: string}): Promise<void> {
   return call<void>('POST', '/login/token', readTimeout, by)
 }

@@ -39,7 +39,9 @@ export interface Action {
 
 export interface Digest {
   action?: string
+  files?: string
   program?: string
+  shape?: string
 }
 
 export interface Error {

@@ -10,10 +10,10 @@ export interface OutputQuery {
   tail?: number
 }
 
-/** A stream that says nothing for so long is broken: it has a beat every 5 s. */
+/** The server sends a heartbeat every 5 s. A stream counts as broken after this many milliseconds without data. */
 const silence = 15_000
 
-/** readOutput hands over the messages of one stream as they arrive. It throws a Problem unless the stream was complete. */
+/** readOutput passes the messages of one stream to take as they arrive. It throws a Problem if the stream ends early. */
 export async function readOutput(query: OutputQuery, cursors: string[], follow: boolean, stop: AbortSignal, take: (messages: Output[]) => void): Promise<void> {
   const given = new URLSearchParams([...query.nodes.map((node) => ['node', node]), ...cursors.map((cursor) => ['cursor', cursor])])
   for (const [name, value] of Object.entries({follow, action: query.action, last_stage: query.lastStage, tail: query.tail})) if (value) given.set(name, String(value))
@@ -35,7 +35,7 @@ export async function readOutput(query: OutputQuery, cursors: string[], follow: 
       rest = events.pop()!
       take(events.filter((event) => event.startsWith('data: ')).map((event) => JSON.parse(event.slice('data: '.length))))
       if (events.some((event) => event.startsWith('event: end'))) {
-        await reader.read() // up to its end, so that the connection can be used again
+        await reader.read() // drain the body, so that the connection can be reused
         return
       }
     }
@@ -49,7 +49,7 @@ export async function readOutput(query: OutputQuery, cursors: string[], follow: 
   }
 }
 
-/** downloadPath is where the output of a node is as a file; with action, that of one attempt. */
+/** downloadPath returns the URL that downloads a node's output. If action is set, the download has only that attempt. */
 export function downloadPath(run: string, node: string, action?: string): string {
   return `/api/v1/runs/${encodeURIComponent(run)}/nodes/${encodeURIComponent(node)}/output${action ? '?action=' + encodeURIComponent(action) : ''}`
 }

@@ -8,7 +8,7 @@ export interface Explained {
 
 export const headlineOf = (of: Explained | undefined): string => of?.explanation?.headline ?? of?.message ?? ''
 
-/** Problem is an answer of the API that is not a success, or none at all (status 0). */
+/** Problem is a failed API request. Its status is 0 if there was no response. */
 export class Problem extends Error {
   constructor(
     readonly status: number,
@@ -20,7 +20,7 @@ export class Problem extends Error {
     super(message)
   }
 
-  /** passes is true where the same request may succeed in a moment: nobody leads, a replica is busy, the network is gone. */
+  /** isTransient is true if a retry may succeed soon: there is no leader, a replica is busy, or the network is down. */
   get passes(): boolean {
     return this.status === 0 || this.status === 503
   }
@@ -31,12 +31,12 @@ export async function problemOf(answer: Response): Promise<Problem> {
     const body: Partial<Failure> = await answer.json()
     return new Problem(answer.status, body.code ?? '', body.detail ?? answer.statusText, body.problems ?? [], body.explanation)
   } catch {
-    if ([502, 503, 504].includes(answer.status)) return problemFrom(answer) // of a proxy that reaches no replica
+    if ([502, 503, 504].includes(answer.status)) return problemFrom(answer) // a proxy could not reach any replica
     return new Problem(answer.status, '', `the server answered ${answer.status} ${answer.statusText}`)
   }
 }
 
-/** problemFrom is what a call that threw has come to. */
+/** problemFrom converts any error that a request throws into a Problem. */
 export function problemFrom(error: unknown): Problem {
   if (error instanceof Problem) return error
   const late = error instanceof DOMException && error.name === 'TimeoutError'

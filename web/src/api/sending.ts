@@ -2,25 +2,28 @@ import {signal} from '@preact/signals'
 import {call, Problem, problemFrom, readTimeout, writeTimeout} from './client'
 import type {Status} from './types'
 
-/** How long a write is repeated while no replica can carry it out. */
+/** How long a write is retried while no replica can handle it, in milliseconds. */
 export const patience = 30_000
 
-/** Sending carries out what a person has confirmed: once, however often it is sent, and only until they take it back. */
+/**
+ * Sending sends a command that the user has confirmed. It retries until the user cancels or retryTimeout passes.
+ * All attempts share an idempotency key, so the command takes effect at most once.
+ */
 export class Sending {
-  /** Why the last attempt failed, while another one follows. */
+  /** The error of the last attempt. It is empty unless the write is being retried. */
   readonly delay = signal('')
-  /** True from the first attempt that was sent, until an answer says what became of it. */
+  /** True if a request was sent, and no response has said whether it took effect. */
   inDoubt = false
 
   private readonly key = crypto.randomUUID?.() ?? Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) => n.toString(16)).join('-')
   private readonly stopping = new AbortController()
 
-  /** stop ends the attempt that is under way, and allows no other. */
+  /** stop aborts the request in flight, and prevents further attempts. */
   stop(): void {
     this.stopping.abort()
   }
 
-  /** write repeats a request while no replica can carry it out, or it is not known whether one has. path is below /api/v1. */
+  /** write sends a request, and retries it after transient errors, including a lost response. The path is relative to /api/v1. */
   write = async <T>(method: string, path: string, body?: unknown): Promise<T> => {
     const end = Date.now() + patience
     try {
@@ -32,7 +35,7 @@ export class Sending {
           if (!problem.passes || this.stopping.signal.aborted) throw problem
           this.delay.value = problem.message
           await new Promise((resolve) => setTimeout(resolve, pause))
-          if (Date.now() > end) throw problem // after the pause: a laptop that wakes up sends nothing
+          if (Date.now() > end) throw problem // checked after the pause, so that a laptop sends nothing when it wakes from sleep
         }
       }
     } finally {
@@ -40,7 +43,10 @@ export class Sending {
     }
   }
 
-  /** attempt sends only if a leader is there. A browser cannot tell whether a request that failed has arrived, and a server that hangs would keep it for later. */
+  /**
+   * attempt checks that there is a leader before it sends the request.
+   * A browser cannot tell whether a failed request has arrived, and a hung server could execute the request much later.
+   */
   private async attempt<T>(method: string, path: string, body: unknown): Promise<T> {
     const {signal: stop} = this.stopping
     const {leader} = await call<Status>('GET', '/api/v1/status', readTimeout, undefined, {}, stop)

@@ -1,5 +1,5 @@
 // The types of the API, under the names that the page uses. They are generated from /openapi.json.
-// Only what the description leaves open is written here: the specs of documents.
+// Only the specs of documents are written by hand, because /openapi.json does not describe them.
 
 import type * as api from './generated'
 
@@ -23,7 +23,7 @@ export type List<T> = With<api.ListRun, 'items', T[]>
 /** Column has a value for each node of a grid. */
 export type Column<T = string> = With<api.ColumnString, 'values', T[]>
 
-/** Status is also updated from live streams, which tell only the name and the term of the leader. */
+/** Status has only the name and the term of the leader, because live streams update it and send no other fields. */
 export type Status = With<api.Status, 'leader', Pick<api.Leader, 'name' | 'term'>>
 
 export type Counts = api.Run['counts']
@@ -54,7 +54,7 @@ export interface Param {
   max?: string | number
 }
 
-/** StageSpec is a stage as its playbook has it. */
+/** StageSpec is the definition of a stage in its playbook. */
 export interface StageSpec {
   name: string
   approval?: unknown

@@ -6,7 +6,7 @@ import {pairs} from '../ui/facts'
 import {Message} from '../ui/message'
 import {Table} from '../ui/table'
 
-/** taken is how many clusters get a run. */
+/** taken counts the clusters that would get a run. */
 function taken(campaign: CampaignPlan): number {
   return new Set(campaign.stages.flatMap((stage) => stage.clusters.map((one) => one.cluster))).size
 }
@@ -17,7 +17,7 @@ export function concerned(campaign: CampaignPlan): string {
   return (nodes ? count(nodes, 'node') + ' in ' : '') + count(taken(campaign), 'cluster')
 }
 
-/** CampaignPlanView is what a campaign would do; children are what to do about it. */
+/** CampaignPlanView shows the plan of a campaign. The children prop holds the buttons, such as Start. */
 export function CampaignPlanView({plan, campaign, children}: {plan: Plan; campaign: CampaignPlan; children: ComponentChildren}): JSX.Element {
   return (
     <section class="plan">
@@ -48,7 +48,7 @@ export function CampaignPlanView({plan, campaign, children}: {plan: Plan; campai
 
 const shownNames = 10
 
-/** LeftOut names all clusters that get no run for a reason. A long list is folded. */
+/** LeftOut lists the clusters that get no run, after the reason. A long list is collapsed. */
 function LeftOut({why, clusters = []}: {why: string; clusters: string[] | undefined}): JSX.Element | null {
   if (clusters.length === 0) return null
   const text = `${why} ${count(clusters.length, 'cluster')}`
@@ -61,7 +61,7 @@ function LeftOut({why, clusters = []}: {why: string; clusters: string[] | undefi
   )
 }
 
-/** PlannedClusters is what a stage of a campaign would do. */
+/** PlannedClusters shows the plan for one stage of a campaign. */
 export function PlannedClusters({stage}: {stage: CampaignStage}): JSX.Element {
   return (
     <>

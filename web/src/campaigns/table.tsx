@@ -32,7 +32,7 @@ interface Props {
   selected: string | undefined
 }
 
-/** CampaignTable has the clusters of a campaign in the server's order: the obstacles first. */
+/** CampaignTable lists the clusters of a campaign. The server puts the clusters that hold up the campaign first. */
 export function CampaignTable({run, stage, states, choice, open, selected}: Props): JSX.Element {
   const first = firstOf('from')
   const ofStage = states.length > 0 || query.value.has('stage') ? stage : undefined
@@ -68,7 +68,7 @@ export function CampaignTable({run, stage, states, choice, open, selected}: Prop
   )
 }
 
-/** Standing says of one cluster what its row says. */
+/** Standing shows the state and the message of one cluster in a campaign. */
 export function Standing({run, cluster}: {run: Run; cluster: string}): JSX.Element {
   const row = useLast(useClusters(run, {cluster}).value.value?.items[0])
   return (

@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import type {Offer} from '../api/types'
 
-/** isVariant tells whether a command for a campaign is also for its open children, or uses the latest revisions. */
+/** isVariant reports whether a command also applies to a campaign's open child runs, or uses the latest playbook revisions. */
 export const isVariant = (offer: Offer): boolean => Boolean(offer.all || offer.latest)
 
 /** flagsOf returns the flags of replictl for a variant. */

@@ -2,7 +2,7 @@ import type {JSX} from 'preact'
 import type {Cluster} from '../api/types'
 import {Mark} from '../ui/mark'
 
-/** Health says how the nodes of a cluster are. It is green only if every node is healthy. */
+/** Health summarizes the health of a cluster's nodes. It is green only if every node is healthy. */
 export function Health({of: {nodes, present, unhealthy = 0, disabled = 0}}: {of: Cluster}): JSX.Element {
   const n = (number: number): string => number.toLocaleString('en')
   if (nodes === 0) return <Mark like="SKIPPED">no nodes</Mark>

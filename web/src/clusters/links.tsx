@@ -7,7 +7,7 @@ export function pathOf(cluster: string): string {
   return '/clusters/' + encodeURIComponent(cluster)
 }
 
-/** LabelLinks each lead to the clusters that have the label, among those that within selects. */
+/** LabelLinks shows each label as a link to the list of clusters. The link filters by that label and by the terms in within. */
 export function LabelLinks({of = {}, within = []}: {of: Labels | undefined; within?: Term[]}): JSX.Element {
   return (
     <>
@@ -20,7 +20,7 @@ export function LabelLinks({of = {}, within = []}: {of: Labels | undefined; with
   )
 }
 
-/** Scope names a cluster, or those of patterns and labels. It links to them where a screen shows just these. */
+/** Scope describes the clusters that the patterns and the selector match. It is a link if some screen shows exactly those clusters. */
 export function Scope({patterns, selector}: {patterns: string[]; selector?: Labels}): JSX.Element {
   const text = scopeOf(patterns, selector)
   if (patterns.includes('*')) return <a href={pathWith('/clusters', {selector: selectorText(selector ?? {})})}>{text}</a>

@@ -5,7 +5,7 @@ import {lookOf, Sign, wordsOf} from '../ui/state'
 import {Ago} from '../ui/time'
 import {lagOf, statusOf} from './statuses'
 
-/** Cards has what all cards of one picture share. */
+/** Cards is the state that all node cards of one picture share. */
 export interface Cards {
   nodes: Map<string, PictureNode>
   /** The nodes of the run's next batch. */
@@ -14,7 +14,7 @@ export interface Cards {
   open: (node: string) => void
 }
 
-/** needs has the words for the keys of a picture's needs. */
+/** needs gives the colour and the label for each key of Picture.needs. */
 export const needs: Record<string, [tone: string, words: string]> = {
   behind: ['warn', 'behind'],
   silent: ['odd', 'not answering'],
@@ -32,7 +32,7 @@ export function Version({of, older}: {of: string | undefined; older: boolean | u
   return older ? <span class="older">{of} older</span> : <>{of}</>
 }
 
-/** roleOf is the role of a node, or what it has instead of one. */
+/** roleOf returns a node's role. Without a role, it returns the last known role or a count of the node's shards. */
 export function roleOf({role, last_role, leads, copies = 0}: PictureNode): string {
   if (role) return role.toLowerCase()
   return last_role ? 'was ' + last_role.toLowerCase() : leads ? `primary of ${leads}` : copies ? count(copies, 'shard') : ''
@@ -41,7 +41,7 @@ export function roleOf({role, last_role, leads, copies = 0}: PictureNode): strin
 interface Props {
   name: string
   cards: Cards
-  /** The lag stands on the line above the card. */
+  /** True if a line connects the card to its primary. The lag is then shown on that line. */
   linked?: boolean
 }
 

@@ -28,7 +28,7 @@ interface Props {
 
 const pathOfNode = (node: Node): string => `${pathOf(node.cluster_id)}/nodes/${encodeURIComponent(node.node_id)}`
 
-/** NodePanel is what is known of a node, and what can be done about it. */
+/** NodePanel shows a node's facts, history and commands. */
 export function NodePanel({node, again, close}: Props): JSX.Element {
   const args = ['--cluster', node.cluster_id]
   const {upkeep, present} = node
@@ -112,7 +112,7 @@ const disable: Command = {name: 'disable', title: 'Disable', method: 'POST', pat
 const enable: Command = {name: 'enable', title: 'Enable', method: 'POST', path: '/enable', danger: false}
 const forget: Command = {name: 'forget', title: 'Forget', method: 'DELETE', path: '', danger: true}
 
-/** commandsFor are those that a node takes as it is. */
+/** commandsFor returns the commands that apply to a node in its current state. */
 const commandsFor = (node: Node): Command[] => [node.disabled ? enable : disable, ...(node.present ? [] : [forget])]
 
 function Commands({node, again}: {node: Node; again: () => void}): JSX.Element | null {

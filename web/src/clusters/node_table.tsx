@@ -20,7 +20,7 @@ interface Props {
   selected: string | undefined
 }
 
-/** NodeTable is for finding nodes of a cluster. */
+/** NodeTable lists the nodes of a cluster, with search and a status filter. */
 export function NodeTable({cluster, nodes, versions = [], partial, selected}: Props): JSX.Element {
   const inOrderOfNames = query.value.get('order') === 'name'
   const text = query.value.get('find') ?? ''
@@ -80,7 +80,7 @@ export function NodeTable({cluster, nodes, versions = [], partial, selected}: Pr
 
 const texts = new WeakMap<PictureNode, string>()
 
-/** textOf is what is searched of a node. */
+/** textOf returns the text that a search matches against. */
 function textOf(node: PictureNode): string {
   let text = texts.get(node)
   if (text === undefined) {

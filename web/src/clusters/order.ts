@@ -6,7 +6,7 @@ const natural = new Intl.Collator('en', {numeric: true})
 
 let last: {names: string[]; places: number[]} = {names: [], places: []}
 
-/** byName puts node-2 before node-10. That takes long for many nodes, and is done once as long as they are the same. */
+/** byName sorts node-2 before node-10. Natural sorting is slow for many nodes, so the order is cached until the names change. */
 export function byName(nodes: Node[]): Node[] {
   if (nodes.length !== last.names.length || nodes.some((node, i) => node.node_id !== last.names[i])) {
     const names = nodes.map((node) => node.node_id)
@@ -15,7 +15,7 @@ export function byName(nodes: Node[]): Node[] {
   return last.places.map((place) => nodes[place]!)
 }
 
-/** byStatus are the nodes in each status, in the order given; what needs a person comes first, as does a status that is not known here. */
+/** byStatus groups nodes by status, and keeps their order within a group. Unknown statuses and those that need attention come first. */
 export function byStatus(nodes: Node[]): [string, Node[]][] {
   const groups = new Map<string, Node[]>()
   for (const node of nodes) {

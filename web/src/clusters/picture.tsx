@@ -9,13 +9,13 @@ import {pathOf} from './links'
 import {needs, type Cards} from './node_card'
 import {shapes} from './shapes'
 
-/** usePicture follows a cluster. While another request is answered, the last picture stays. */
+/** usePicture polls the picture of a cluster. When the request changes, it keeps the previous picture until the new one arrives. */
 export function usePicture(cluster: string, request: PictureRequest, every = 2500): [Picture | undefined, Loaded<Picture>] {
   const loaded = useLoaded(JSON.stringify([cluster, request, every]), () => ask<Picture>(pathOf(cluster) + '/picture', request), every)
   return [useLast(loaded.value.value), loaded]
 }
 
-/** useKeptUp reads a picture again soon after its run has moved, at most twice a second. */
+/** useKeptUp reloads a picture soon after the run's seq changes, at most twice a second. */
 export function useKeptUp(again: () => void, seq: number): void {
   const timer = useRef(0)
   useEffect(() => {
@@ -35,7 +35,7 @@ export function useKeptUp(again: () => void, seq: number): void {
 
 interface Props extends Omit<Cards, 'nodes'> {
   picture: Picture
-  /** Stands between the heading and the nodes. */
+  /** Rendered between the heading and the nodes. */
   children?: ComponentChildren
 }
 

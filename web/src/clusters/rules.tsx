@@ -3,7 +3,7 @@ import type {ClusterSpec} from '../api/types'
 import {Window} from '../schedules/times'
 import {Facts} from '../ui/facts'
 
-/** checksOf returns the expressions of a guard, as a document or a plan has them. */
+/** checksOf returns the expressions of a guard. It accepts the format of a document and the format of a plan. */
 function checksOf(guard: unknown): string[] {
   if (guard === undefined || guard === null) return []
   if (typeof guard !== 'object') return [String(guard)]
@@ -12,7 +12,7 @@ function checksOf(guard: unknown): string[] {
   return typeof check === 'object' ? Object.entries(check).map(([name, text]) => `${name}: ${text}`) : checksOf(check)
 }
 
-/** Rules are those of a cluster, from its document or from a plan. */
+/** Rules shows a cluster's windows, limit and guard. They come from the Cluster document or from a plan. */
 export function Rules({of: {windows = [], max_unavailable: limit, guard}}: {of: ClusterSpec}): JSX.Element {
   const opening = windows.map((window, i) => <Window key={i} of={window} opening />)
   const checks = checksOf(guard).map((check, i) => (

@@ -11,7 +11,7 @@ import {Message} from '../ui/message'
 import {State} from '../ui/state'
 import {Drawing, useKeptUp, usePicture} from './picture'
 
-/** The screen of a larger run has only its cells. */
+/** A run with more nodes than this shows only the grid, without the picture of the cluster. */
 const maxNodes = 16
 
 /** nextOf returns the nodes of the next batch of each group. */
@@ -28,11 +28,14 @@ interface Props {
   open: (node: string) => void
 }
 
-/** RunPicture is a run in the picture of its cluster. A run that had ended before it was opened has none: the cluster has changed since. */
+/**
+ * RunPicture shows a run's progress in the picture of its cluster.
+ * It shows nothing if the run ended before the screen was opened, because the cluster may have changed since.
+ */
 export function RunPicture(props: Props): JSX.Element | null {
   const {run} = props
   const [opened, setOpened] = useState(!isFinal(run))
-  if (!opened && !isFinal(run)) setOpened(true) // it is retried
+  if (!opened && !isFinal(run)) setOpened(true) // the run is being retried
   return opened && !run.campaign && total(run.counts) <= maxNodes ? <Marked {...props} /> : null
 }
 
@@ -44,12 +47,12 @@ function Marked({run, plan, selected, open}: Props): JSX.Element | null {
 
 interface LineProps {
   id: string
-  /** Reads the picture again. It is absent if the picture has no marks. */
+  /** Reloads the picture. It is undefined if the picture does not show the run's progress on each node. */
   again: (() => void) | undefined
   setNext: (nodes: string[]) => void
 }
 
-/** RunLine is the run that moves through a cluster, on the screen of that. */
+/** RunLine summarizes the current run on the screen of its cluster. */
 export function RunLine({id, ...rest}: LineProps): JSX.Element {
   const live = useMemo(() => new Live(id), [id])
   useEffect(() => live.start(), [live])

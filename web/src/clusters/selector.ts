@@ -7,13 +7,13 @@ export interface Term {
   negated: boolean
 }
 
-/** termsOf reads a selector as the server does, such as engine=redis,env!=staging. It is undefined if a part is no term. */
+/** termsOf parses a selector such as engine=redis,env!=staging, as the server does. It returns undefined if the selector is invalid. */
 export function termsOf(selector: string): Term[] | undefined {
   const parts = selector.split(',').filter((part) => part.trim()).map((part) => /^\s*([^\s!=]+)\s*(!?)==?(.*)$/.exec(part))
   return parts.includes(null) ? undefined : parts.map((part) => ({name: part![1]!, negated: part![2] === '!', value: part![3]!.trim()}))
 }
 
-/** narrowed is a selector of these terms, and of one more label. */
+/** narrowed returns a selector with the given terms plus name=value. Earlier terms about that name are dropped. */
 export function narrowed(terms: Term[], name: string, value: string): string {
   const others = terms.filter((term) => term.name !== name).map((term) => `${term.name}${term.negated ? '!' : ''}=${term.value}`)
   return [...others, `${name}=${value}`].join()
@@ -25,14 +25,14 @@ export function selectorText(selector: Labels): string {
     .join()
 }
 
-/** selects tells whether all terms hold for the labels. As on the server, a missing label is an empty text. */
+/** selects reports whether the labels match all terms. As on the server, a missing label counts as an empty string. */
 export function selects(terms: Term[], labels: Labels = {}): boolean {
   return terms.every(({name, value, negated}) => ((Object.hasOwn(labels, name) ? labels[name] : '') === value) !== negated)
 }
 
 export const isPattern = (cluster: string): boolean => /[*?]/.test(cluster)
 
-/** matches tells whether one of the patterns stands for a name. In a pattern, * stands for any characters and ? for one. */
+/** matches reports whether a name matches any of the patterns. In a pattern, * matches any characters and ? matches one character. */
 export function matches(patterns: string[], name: string): boolean {
   return patterns.some((pattern) => {
     let [p, n, star, taken] = [0, 0, -1, 0]

@@ -10,7 +10,7 @@ interface Props {
   cards: Cards
 }
 
-/** More copies than this do not fit side by side: they share a box, and one line. */
+/** At most this many secondaries fit side by side. If there are more, they share one box with one line to the primary. */
 const maxBranches = 4
 
 function Tree({shard, named, cards}: {shard: PictureShard; named: boolean; cards: Cards}): JSX.Element {

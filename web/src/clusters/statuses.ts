@@ -1,6 +1,6 @@
 import type {Node, Shard} from '../api/types'
 
-/** statusOf is DISABLED for a node that an operator keeps out, whatever its agent says. */
+/** statusOf returns DISABLED for a disabled node, and otherwise the status that the agent reports. */
 export function statusOf(node: Node): string {
   return node.disabled ? 'DISABLED' : node.status
 }
@@ -11,7 +11,7 @@ export function lagOf({lag}: Pick<Shard, 'lag'>): string {
   return lag ? `${lag.value.toLocaleString('en', {maximumFractionDigits: lag.value < 100 ? 1 : 0})} ${symbols[lag.unit] ?? lag.unit}` : ''
 }
 
-/** greatestLag is that of the shard which is furthest behind; with several units, that of the first one. */
+/** greatestLag returns the largest lag among a node's shards. It compares only the lags that have the same unit as the first. */
 export function greatestLag(node: Node): string {
   const behind = (node.shards ?? []).filter((shard) => shard.lag)
   const same = behind.filter((shard) => shard.lag!.unit === behind[0]!.lag!.unit)

@@ -7,17 +7,17 @@ import {current, gone, isGone} from './freshness'
 import type {Loaded} from './load'
 
 const pageSize = 1000
-/** A long list is read again after so many times as long as it took: reading it is not all that the replica does. */
+/** The pause between two reads is at least this many times the duration of a read, so that a long list cannot overload the replica. */
 const rest = 10
 
-/** All is a list of which every page is read, so that it can be searched and put in order here. */
+/** All reads every page of a list, so that the browser can search and sort the whole list. */
 class All<T> implements Loaded<T[]> {
   value = signal<T[] | undefined>()
   problem = signal<Problem | undefined>()
-  /** While the list is read for the first time, value has its beginning. */
+  /** True until the first read is complete. Meanwhile, value holds only the first page. */
   partial = signal(true)
   private timer = 0
-  private round = 0 // of the latest read: answers of earlier ones are dropped
+  private round = 0 // numbers the reads, so that responses to earlier reads can be dropped
 
   constructor(
     private path: string,
@@ -49,7 +49,7 @@ class All<T> implements Loaded<T[]> {
       this.problem.value = undefined
       const took = performance.now() - began
       pause = Math.max(this.every, rest * took)
-      current(this, took, pause + 2 * took) // its beginning is as old
+      current(this, took, pause + 2 * took) // the first page was fetched when the read began
     } catch (error) {
       if (round !== this.round) return
       this.problem.value = problemFrom(error)
@@ -64,7 +64,7 @@ class All<T> implements Loaded<T[]> {
       if (!document.hidden) this.again()
     }
     document.addEventListener('visibilitychange', shown)
-    const unwatch = onZoneChange(this.again) // sentences have times
+    const unwatch = onZoneChange(this.again) // messages contain formatted times
     this.again()
     return () => {
       unwatch()

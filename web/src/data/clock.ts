@@ -1,6 +1,6 @@
 import {signal} from '@preact/signals'
 
-/** now is the time, to the second, for what is shown as an age. */
+/** now is the current time, updated every second. Ages such as "5 min ago" depend on it. */
 export const now = signal(Date.now())
 
 setInterval(() => {
@@ -8,12 +8,12 @@ setInterval(() => {
 }, 1000)
 document.addEventListener('visibilitychange', () => (now.value = Date.now()))
 
-/** utc is whether times are shown in UTC, else in the time zone of the browser. */
+/** utc is true if times are shown in UTC, and false if they are shown in the browser's time zone. */
 export const utc = signal(kept('times') === 'utc')
 
 utc.subscribe((value) => keep('times', value ? 'utc' : 'local'))
 
-/** onZoneChange calls changed whenever the reader chooses the other zone, until the returned function is called. */
+/** onZoneChange calls changed whenever the user switches between UTC and local time. It returns a function that unsubscribes. */
 export function onZoneChange(changed: () => void): () => void {
   let known = utc.peek()
   return utc.subscribe((value) => {
@@ -22,7 +22,7 @@ export function onZoneChange(changed: () => void): () => void {
   })
 }
 
-/** kept is a setting of this browser; one that refuses to keep any has none. */
+/** kept reads a setting from local storage. It returns null if the setting is missing or the browser blocks the storage. */
 export function kept(name: string): string | null {
   try {
     return localStorage.getItem(name)
@@ -35,6 +35,6 @@ export function keep(name: string, value: string): void {
   try {
     localStorage.setItem(name, value)
   } catch {
-    // the setting is as it was the next time
+    // The browser blocks the storage, so the change lasts only until the next page load.
   }
 }

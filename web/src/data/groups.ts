@@ -1,7 +1,7 @@
 import type {Batch, Column, Stage} from '../api/types'
 import type {RunNodes} from './nodes'
 
-/** NodeGroup is nodes that belong together, by their places. */
+/** NodeGroup is a labelled set of nodes. Its places are indexes into the run's list of nodes. */
 export interface NodeGroup {
   label: string
   places: number[]
@@ -9,7 +9,7 @@ export interface NodeGroup {
 
 const natural = new Intl.Collator('en', {numeric: true})
 
-/** byColumn groups nodes by their values, in the order of compare; those without one are last. */
+/** byColumn groups nodes by their value in a column, and sorts the groups with compare. Nodes without a value come last. */
 function byColumn<T>(column: Column<T>, compare: (a: T, b: T) => number, label: (value: T) => string, none: string): NodeGroup[] {
   const groups = column.values.map((value) => ({value, label: label(value), places: [] as number[]}))
   const rest: number[] = []
@@ -25,7 +25,7 @@ export function byAttribute(column: Column): NodeGroup[] {
   return byColumn(column, natural.compare, String, 'without a value')
 }
 
-/** byBatch follows the run: the batches as they were opened, then the nodes that wait for theirs. */
+/** byBatch groups nodes by batch, in the run's order. Nodes that have no batch yet come last. */
 export function byBatch(column: Column<Batch>, stages: Stage[]): NodeGroup[] {
   const at = (batch: Batch): number =>
     stages.findIndex((stage) => stage.name === batch.stage && stage.pass === batch.pass && stage.pass_number === batch.pass_number)

@@ -1,14 +1,15 @@
-/** Place is where a row stands in a history: a later row is greater. */
+/** Place returns the sort key of a row in a history. A newer row has a greater key. */
 export type Place<T> = (row: T) => string
 
-/** placeAt is the place of what happened at a time; id tells those of one moment apart. */
+/** placeAt builds a sort key from a timestamp. The id breaks ties. */
 export function placeAt(ts: string, id: string): string {
   return String(Date.parse(ts)).padStart(15, '0') + id
 }
 
 /**
- * joined puts the newest page, which was just read, before the rows that were read earlier. What both have is as the page says: a row that the page would
- * have, and has not, no longer fits. It is undefined where rows may be missing between the two.
+ * joined merges the newest page of a list with the rows that were read earlier.
+ * The page replaces all earlier rows in its range, so a row that no longer matches the filter disappears.
+ * The result is undefined if there may be a gap between the page and the earlier rows.
  */
 export function joined<T>(page: {items: T[]; next_cursor: string}, past: T[], place: Place<T>): T[] | undefined {
   const last = page.items.at(-1)

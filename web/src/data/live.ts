@@ -9,9 +9,9 @@ import {restamp} from './stamp'
 import {heard} from './status'
 import {streamPlace} from './stream_place'
 
-/** A stream that says nothing for so long is broken: it has a beat every 5 s. */
+/** The server sends a heartbeat every 5 s. A stream counts as broken after this many milliseconds without data. */
 const silence = 12_000
-/** How often a run is looked at that has ended, or for which there is no stream. */
+/** How often to poll a run that has ended or has no stream, in milliseconds. */
 const lookEvery = 3000
 const firstPause = 100
 const maxPause = 1500
@@ -24,19 +24,19 @@ interface Snapshot {
 }
 
 interface Beat {
-  /** Both are absent while nobody leads. */
+  /** term and leader are absent while there is no leader. */
   term?: number
   leader?: string
   ts: string
-  /** Nothing that happened until then is missing in what was sent. */
+  /** The stream has delivered every change up to this time. */
   complete_ts?: string
 }
 
-/** Live is a run as it goes on, with the states of all its nodes. It connects again until it is stopped. */
+/** Live follows a run and the states of all its nodes over a stream. It keeps reconnecting until it is stopped. */
 export class Live {
   readonly run = signal<Run | undefined>()
   readonly nodes = signal<RunNodes | undefined>()
-  /** Grows whenever states have changed. */
+  /** Incremented whenever the states of nodes change. */
   readonly changes = signal(0)
   readonly problem = signal<Problem | undefined>()
 
@@ -47,13 +47,13 @@ export class Live {
   private watchdog = 0
   private pause = firstPause
   private stopped = false
-  private queue: Promise<void> = Promise.resolve() // messages are taken in their order
+  private queue: Promise<void> = Promise.resolve() // processes messages in order
 
   constructor(private id: string) {}
 
   start(): () => void {
     document.addEventListener('visibilitychange', this.visibility)
-    const unwatch = onZoneChange(this.visibility) // its sentences have times
+    const unwatch = onZoneChange(this.visibility) // the run's messages contain formatted times
     this.connect()
     return () => {
       this.stopped = true
@@ -64,7 +64,7 @@ export class Live {
     }
   }
 
-  /** look reads the run itself: after a command, and while there is no stream. */
+  /** refresh fetches the run with a plain request. It is called after a command, and while there is no stream. */
   look = async (): Promise<void> => {
     try {
       const run = await read<Run>('/runs/' + encodeURIComponent(this.id))
@@ -92,9 +92,9 @@ export class Live {
 
   private connect(): void {
     if (this.stopped || document.hidden || this.source) return
-    const place = streamPlace() // the snapshot does not wait for it
+    const place = streamPlace() // not awaited, so that the first snapshot is not delayed
     this.leavePlace = () => void place.then((leave) => leave?.())
-    if (!this.nodes.peek()) this.names = this.readNames() // while the stream begins
+    if (!this.nodes.peek()) this.names = this.readNames() // in parallel with opening the stream
     const source = new EventSource(`/api/v1/runs/${encodeURIComponent(this.id)}/live`)
     this.source = source
     this.watch()
@@ -112,7 +112,7 @@ export class Live {
       })
     on('snapshot', async (data: Snapshot) => {
       const leaves = async (): Promise<void> => {
-        if (!(await place) && this.source === source) this.retry(lookEvery) // other tabs have the streams; the names may wait for this connection
+        if (!(await place) && this.source === source) this.retry(lookEvery) // no free slot; close now, because readNames may need this connection
       }
       await Promise.all([this.takeSnapshot(data), leaves()])
       this.pause = firstPause
@@ -135,7 +135,7 @@ export class Live {
 
   private readNames(): Promise<Grid> {
     const names = read<Grid>(`/runs/${encodeURIComponent(this.id)}/grid`)
-    names.catch(() => {}) // whoever waits for them is told
+    names.catch(() => {}) // takeSnapshot still gets the error when it awaits the names
     return names
   }
 
@@ -159,7 +159,7 @@ export class Live {
     this.watchdog = window.setTimeout(() => void this.failed(), silence)
   }
 
-  /** failed connects again, and reads the run meanwhile: that also says why there is no stream. */
+  /** failed schedules a reconnect, and fetches the run meanwhile. Unlike the stream, that request reveals the cause of the failure. */
   private async failed(): Promise<void> {
     this.retry(this.pause)
     this.pause = Math.min(2 * this.pause, maxPause)
@@ -168,7 +168,7 @@ export class Live {
     if (loggedOut.peek() || status === 404 || status === 403) this.close()
   }
 
-  /** retry connects again after a pause; of a run that has ended only once that goes on. */
+  /** retry reconnects after a pause. If the run has ended, retry polls instead, and reconnects only when the run is active again. */
   private retry(pause = firstPause, ended = false): void {
     this.close()
     if (this.stopped || document.hidden) return

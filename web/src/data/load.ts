@@ -6,7 +6,7 @@ import {current, gone, isGone} from './freshness'
 
 export interface Loaded<T> {
   value: ReadonlySignal<T | undefined>
-  /** Why the last attempt failed. What was read before stays. */
+  /** Why the last attempt failed. A failure does not clear value. */
   problem: ReadonlySignal<Problem | undefined>
   again: () => void
 }
@@ -15,7 +15,7 @@ class Poll<T> implements Loaded<T> {
   value: Signal<T | undefined> = signal()
   problem: Signal<Problem | undefined> = signal()
   private timer = 0
-  private round = 0 // of the latest read: answers of earlier ones are dropped
+  private round = 0 // numbers the reads, so that responses to earlier reads can be dropped
   private failures = 0
 
   constructor(
@@ -37,7 +37,7 @@ class Poll<T> implements Loaded<T> {
     this.value.value = value
     this.problem.value = undefined
     this.failures = 0
-    if (this.every > 0) current(this, 0, this.every) // what is read once is shown with its time, or never changes
+    if (this.every > 0) current(this, 0, this.every) // data that is read only once is immutable, or is shown with its timestamp
     this.next(this.every)
   }
 
@@ -57,7 +57,7 @@ class Poll<T> implements Loaded<T> {
       if (!document.hidden) this.again()
     }
     document.addEventListener('visibilitychange', shown)
-    const unwatch = onZoneChange(this.again) // sentences have times
+    const unwatch = onZoneChange(this.again) // messages contain formatted times
     this.again()
     return () => {
       unwatch()
@@ -69,14 +69,17 @@ class Poll<T> implements Loaded<T> {
   }
 }
 
-/** useLoaded reads something now, and again every so many milliseconds while the page is visible; 0: until it has succeeded once. what says what is read. */
+/**
+ * useLoaded calls get now, and then polls while the page is visible. `every` is the interval in milliseconds.
+ * With an interval of 0, polling stops after the first success. Loading starts over when the key `what` changes.
+ */
 export function useLoaded<T>(what: string, get: () => Promise<T>, every: number): Loaded<T> {
   const poll = useMemo(() => new Poll(get, every), [what])
   useEffect(() => poll.start(), [poll])
   return poll
 }
 
-/** useLast is a value, and while there is none, the last one: what is shown stays until the next one is read. */
+/** useLast returns the most recent value that was not undefined. The screen can then keep its old data while new data loads. */
 export function useLast<T>(value: T | undefined): T | undefined {
   const last = useRef(value)
   last.current = value ?? last.current

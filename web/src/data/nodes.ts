@@ -1,10 +1,10 @@
 import type {Counts} from '../api/types'
 
-/** Legend says what the bytes of the states stand for, by their place. */
+/** Legend describes one node state. A node's state byte is an index into a list of these entries. */
 export interface Legend {
   state: string
   final: boolean
-  /** A person has to look at the node. */
+  /** True if a node in this state needs an operator's attention. The API defines the name of this field. */
   unwell: boolean
 }
 
@@ -23,7 +23,7 @@ export class RunNodes {
     return this.legend[this.states[i]!] ?? unknown
   }
 
-  /** apply changes states in place, and returns where. */
+  /** apply updates the states in place, and returns the indexes that changed. */
   apply(changes: [number, number][]): number[] {
     const places: number[] = []
     for (const [i, state] of changes) {
@@ -44,7 +44,7 @@ export class RunNodes {
     return counts
   }
 
-  /** choose returns the places of the nodes in these states, or in any, whose names contain a text. */
+  /** choose returns the indexes of the nodes that are in one of the states and whose name contains text. An empty list allows any state. */
   choose(states: string[], text: string): number[] {
     const wanted = new Uint8Array(256)
     for (let byte = 0; byte < 256; byte++) wanted[byte] = states.length === 0 || states.includes((this.legend[byte] ?? unknown).state) ? 1 : 0

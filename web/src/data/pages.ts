@@ -6,16 +6,16 @@ import {useLoaded, type Loaded} from './load'
 
 export interface Pages<T> {
   newest: Loaded<List<T>>
-  /** Without gaps, the newest first; undefined until the first page is there. */
+  /** The rows without gaps, newest first. It is undefined until the first page has loaded. */
   rows: T[] | undefined
-  /** older reads the next page; undefined where there is none. */
+  /** older loads the next page. It is undefined on the last page. */
   older: (() => Promise<void>) | undefined
-  /** newer goes back to the newest rows, where so many have come that they do not follow on those that are shown. */
+  /** newer jumps back to the newest rows. It is set only if so many rows were added that a gap separates them from the rows shown. */
   newer: (() => void) | undefined
   problem: string | undefined
 }
 
-/** usePages is a history, of which new rows come first. Older pages are read when they are asked for. */
+/** usePages polls the first page of a list that is sorted newest first. It loads older pages on request. */
 export function usePages<T>(path: string, query: Query, place: Place<T>, every: number): Pages<T> {
   const what = pathWith(path, query)
   const newest = useLoaded(what, () => read<List<T>>(path, query), every)

@@ -6,12 +6,12 @@ import {scopeOf} from '../clusters/selector'
 export const openStates = ['PENDING_APPROVE', 'PENDING', 'RUNNING', 'PAUSING', 'PAUSED', 'CANCELLING', 'ROLLING_BACK']
 export const runStates = [...openStates, 'DONE', 'FAILED', 'CANCELLED']
 
-/** All states of nodes, in the order in which the page shows them: what needs a person comes first. */
+/** All node states, in display order. States that need attention come first. */
 export const nodeStates = [
-  'UNHEALTHY', 'UNAVAILABLE', 'UNREACHABLE', // of clusters
+  'UNHEALTHY', 'UNAVAILABLE', 'UNREACHABLE', // statuses that a node has outside a run
   'FAILED', 'UNKNOWN', 'ROLLBACK_FAILED', 'RUNNING', 'WAITING', 'ADDED', 'PENDING', 'INCOMPLETE', 'NOT_REACHED', 'CANCELLED', 'ROLLED_BACK',
   'REMOVED', 'SKIPPED', 'DONE',
-  'NOT_IN_CLUSTER', 'LEAVING', 'JOINING', 'DISABLED', 'HEALTHY', // of clusters
+  'NOT_IN_CLUSTER', 'LEAVING', 'JOINING', 'DISABLED', 'HEALTHY', // statuses that a node has outside a run
 ]
 
 /** Nodes in these states need a person. */
@@ -31,7 +31,7 @@ export function count(n: number, one: string): string {
 
 export const isCampaign = (playbook: {spec: {kind?: string}}): boolean => playbook.spec.kind === 'Campaign'
 
-/** unitOf is what a run goes through. */
+/** unitOf returns the word for a run's targets: "cluster" for a campaign, and otherwise "node". */
 export const unitOf = (run: Run): string => (run.campaign ? 'cluster' : 'node')
 
 export const capital = (word: string): string => word[0]!.toUpperCase() + word.slice(1)
@@ -39,10 +39,10 @@ export const capital = (word: string): string => word[0]!.toUpperCase() + word.s
 /** placeOf names the cluster of a run, or the clusters that a campaign may take. */
 export const placeOf = (run: Run): string => (run.campaign ? scopeOf([run.cluster], run.campaign.selector) : run.cluster)
 
-/** needsApproval: the run, or a stage of it, waits for somebody's decision. */
+/** needsApproval reports whether the run or one of its stages waits for an approval or a confirmation. */
 export const needsApproval = (run: Run): boolean => run.activity === 'NEEDS_APPROVAL' || needsConfirmation(run)
 
-/** needsConfirmation: that decision is one which an operator makes, even the requester. */
+/** needsConfirmation reports whether the run waits for a confirmation. Any operator may confirm, including the requester. */
 export const needsConfirmation = (run: Run): boolean => run.activity === 'NEEDS_CONFIRMATION'
 
 /** openStage is the stage that the run is in. */

@@ -2,7 +2,7 @@ import {withoutCodes} from './terminal'
 
 const pad = (n: number): string => String(n).padStart(2, '0')
 
-/** stamp is a time with its date, if that is not today's. With full, it always has its date and its zone. */
+/** stamp formats a time, and omits the date if it is today. With full, it always includes the date and the time zone. */
 export function stamp(ts: string | number, inUTC: boolean, full = false): string {
   const at = new Date(ts)
   const parts = inUTC
@@ -22,24 +22,24 @@ function zone(at: Date, inUTC: boolean): string {
   return `UTC${offset < 0 ? '−' : '+'}${pad(Math.floor(Math.abs(offset) / 60))}:${pad(Math.abs(offset) % 60)}`
 }
 
-/** A time as the server writes it, between words. One in quotes or in a file name is somebody's own text. */
+/** Matches a timestamp in a server message. It skips timestamps in quotes or file names, because those come from a user. */
 const serverTime = /(?<=^|[\s(])\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ(?=$|[\s)]|[,;:.](?:\s|$))/g
-/** A duration as the server writes it, between words. */
+/** Matches a duration such as 2m0s in a server message. */
 const serverSpan = /(?<=^|\s)(?:(\d+)h(?=\d+m))?(?:(\d+)m)?(\d+)s(?=$|[\s)]|[,;:.](?:\s|$))/g
 
-/** spans rewrites durations such as 2m0s as the page shows all others: 2 min. */
+/** spans rewrites durations in the page's format: 2m0s becomes 2 min. */
 export const spans = (text: string): string =>
   text.replace(serverSpan, (_, h, m, s) => [+h && h + ' h', +m && m + ' min', +s && s + ' s'].filter(Boolean).join(' ') || '0 s')
 
 const sentences = new Set(['message', 'consequence', 'detail', 'headline', 'advice'])
-/** Below these keys is what people or agents wrote. */
+/** Users or agents wrote the values under these keys, so their times are not reformatted. */
 const verbatim = new Set(['args', 'payload', 'attributes', 'approval'])
-/** What is below these keys is edited, or sent back: each of its characters counts. */
+/** The values under these keys are edited or sent back to the server, so they must not change at all. */
 const exact = new Set(['spec', 'text', 'params', 'labels'])
 
 /**
- * restamp rewrites the times in the sentences of an answer as the page shows all others, and prefers sentences without command lines.
- * It drops the colours and links that programs print for terminals. It changes the answer in place.
+ * restamp prepares a response for display, in place. It rewrites the times and durations in messages in the page's format.
+ * It replaces a message with its brief form, which has no replictl command. It also strips terminal escape codes.
  */
 export function restamp<T>(answer: T, inUTC: boolean, isOurs = true): T {
   if (typeof answer !== 'object' || answer === null) return answer

@@ -4,15 +4,15 @@ import {nameOf} from '../api/access'
 import type {Run, Status, Who} from '../api/types'
 import {keep, kept} from './clock'
 
-// Who leads, and whether this page reaches its replica at all.
+// Tracks the login, the current leader, and whether the page can reach its replica.
 
 export const status = signal<Status | undefined>()
 export const caller = signal<Who | undefined>()
 
-/** unreachableSince is since when no replica has answered this page, undefined while one does. */
+/** unreachableSince is the time at which the server stopped responding. It is undefined while the server responds. */
 export const unreachableSince = signal<number | undefined>()
 
-/** heard records what a stream has said about who leads. */
+/** heard records the leader that a stream's heartbeat reports. */
 export function heard(term: number | undefined, leader: string | undefined): void {
   unreachableSince.value = undefined
   const known = status.peek()
@@ -20,7 +20,7 @@ export function heard(term: number | undefined, leader: string | undefined): voi
   status.value = {...known, leader: term && leader ? {name: leader, term} : undefined}
 }
 
-/** isOwn: the caller has asked for the run, and so cannot approve it. */
+/** isOwn reports whether the caller requested the run, and therefore cannot approve it. */
 export function isOwn(run: Run): boolean {
   const who = caller.value
   return who !== undefined && who.kind !== 'anonymous' && [run.requested_by, ...(run.also_requested_by ?? [])].includes(nameOf(who))
@@ -47,25 +47,28 @@ async function look(): Promise<void> {
   if (!document.hidden) timer = window.setTimeout(look, pause)
 }
 
-/** login is where the browser stands: undefined until that is known. */
+/** login says whether the browser is logged in. It is undefined until that is known. */
 export const login = signal<'in' | 'out' | undefined>()
 export const provider = signal(false)
-/** linkCode is the code of a link that logs its reader in, until it is used. */
+/** linkCode holds the one-time code of a login link until the code is used. */
 export const linkCode = signal('')
 
 export const isIn = computed(() => login.value === 'in' && !loggedOut.value)
 
-/** begin finds out whether the browser is logged in, and follows who leads from then on. A browser that was logged in is taken for it until then. */
+/**
+ * begin checks whether the browser is logged in, and then starts polling the status.
+ * Until the server responds, it assumes that an earlier login is still valid.
+ */
 export async function begin(): Promise<void> {
   linkCode.value ||= new URLSearchParams(location.hash.slice(1)).get('code') ?? ''
   if (!linkCode.value && kept('login') === 'in') login.value = 'in'
-  if (location.hash) history.replaceState(null, '', location.pathname + location.search) // a code stays in no history
+  if (location.hash) history.replaceState(null, '', location.pathname + location.search) // keep the login code out of the browser's history
   for (let pause = 250; ; pause = Math.min(2 * pause, 2000)) {
     try {
       const state = await loginState()
       provider.value = state.provider
       let logged = state.logged_in
-      if (linkCode.value && isThisMachine()) logged = (await useCode()) || logged // who opens a link wants to be who it is for
+      if (linkCode.value && isThisMachine()) logged = (await useCode()) || logged // the link replaces any current login
       unreachableSince.value = undefined
       loggedOut.value = false
       login.value = logged ? 'in' : 'out'
@@ -79,7 +82,10 @@ export async function begin(): Promise<void> {
   if (login.value === 'in') await look()
 }
 
-/** isThisMachine: a link from elsewhere could log somebody in as another without their knowing; such a link is asked about. */
+/**
+ * isThisMachine reports whether the page comes from localhost. Only then does a login link work without a confirmation.
+ * On other hosts, a link from a stranger could silently log the user in as somebody else.
+ */
 function isThisMachine(): boolean {
   return ['localhost', '127.0.0.1', '[::1]'].includes(location.hostname)
 }
@@ -98,10 +104,10 @@ async function useCode(): Promise<boolean> {
 }
 
 addEventListener('hashchange', () => {
-  if (location.hash.startsWith('#code=')) location.reload() // a link was opened where the page is open already
+  if (location.hash.startsWith('#code=')) location.reload() // a login link was opened in a tab that already shows the page
 })
 
-/** refused is why the link did not log in. */
+/** refused is the error message of a failed login by link. */
 export const refused = signal('')
 
 document.addEventListener('visibilitychange', () => {

@@ -1,9 +1,9 @@
-// A browser opens at most six connections to one server that speaks HTTP/1.1, for all tabs together. Streams hold theirs, so only some tabs
-// may have one: the others look from time to time.
+// A browser opens at most six HTTP/1.1 connections to a server, across all tabs. Each stream occupies one connection.
+// The tabs therefore share a few slots for streams, and a tab without a slot polls instead.
 
 const places = 3
 
-/** streamPlace returns what gives the place back, or undefined where other tabs have all places. */
+/** acquireStreamSlot takes a slot, and returns a function that releases it. It returns undefined if all slots are taken. */
 export async function streamPlace(): Promise<(() => void) | undefined> {
   if (!navigator.locks) return () => {}
   for (let i = 0; i < places; i++) {

@@ -2,7 +2,7 @@ import {useEffect, useState} from 'preact/hooks'
 import {ask, problemFrom, type Problem} from '../api/client'
 import type {CheckedDraft, Draft} from '../api/types'
 
-/** How long nobody must have typed before a text is checked, and how long to wait after the server could not answer. */
+/** The pause in typing that triggers a check, and the delay before a failed check is retried. Both are in milliseconds. */
 const restTime = 350
 const retryTime = 3000
 
@@ -15,7 +15,7 @@ export interface Check {
   again: () => void
 }
 
-/** useCheck has the server check a text whenever it has rested. */
+/** useCheck asks the server to validate the text whenever the user pauses typing. */
 export function useCheck(text: string): Check {
   const [answer, setAnswer] = useState<{text: string; round: number; checked?: CheckedDraft; problem?: Problem}>()
   const [round, setRound] = useState(0)

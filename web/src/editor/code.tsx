@@ -8,14 +8,14 @@ const editorFile: string = '/assets/editor.js'
 
 interface Props {
   text: string
-  /** undefined while those of this text are not known: the earlier ones stay. */
+  /** The notes for the current text. While this is undefined, the editor keeps the previous notes. */
   notes: Note[] | undefined
   changed: (text: string) => void
   saved: () => void
   editor: RefObject<Editor | null>
 }
 
-/** Code is the editor of a text. If its file cannot be loaded, it is a plain field. */
+/** Code shows the text editor. It falls back to a plain textarea if the editor's script cannot be loaded. */
 export function Code(props: Props): JSX.Element {
   const {text, notes, changed, editor} = props
   const host = useRef<HTMLDivElement>(null)

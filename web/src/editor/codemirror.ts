@@ -1,4 +1,4 @@
-// The editor. It is a file of its own, which is loaded when a text is edited, and shares no code with the rest of the page.
+// The editor is a separate bundle that is loaded on demand. It shares no code with the rest of the page.
 
 import {acceptCompletion, autocompletion, type CompletionSource} from '@codemirror/autocomplete'
 import {defaultKeymap, history, historyKeymap, indentWithTab, isolateHistory} from '@codemirror/commands'
@@ -64,7 +64,7 @@ export function mount(host: HTMLElement, {text, label, knows, changed, saved}: O
       EditorView.updateListener.of((update) => update.docChanged && !replacing && changed(update.state.doc.toString())),
     ],
   })
-  // The page sees only the host, and would take what is typed for its own keys.
+  // The page's key handler sees only the shadow host, not a text field, so it would treat typed characters as shortcuts.
   host.addEventListener('keydown', (event) => event.ctrlKey || event.metaKey || event.stopPropagation())
   return {
     setText: (text) => {
@@ -83,7 +83,10 @@ export function mount(host: HTMLElement, {text, label, knows, changed, saved}: O
   }
 }
 
-/** typeOverSelection does not leave that to Chromium, which would keep the colour of the old text in a style attribute. The Content-Security-Policy refuses those. */
+/**
+ * typeOverSelection replaces the selection with the typed text.
+ * Chromium's default handling would preserve the old colour in a style attribute, which the Content-Security-Policy forbids.
+ */
 function typeOverSelection({inputType, data}: InputEvent, view: EditorView): boolean {
   if (inputType !== 'insertText' || data === null || view.state.selection.main.empty) return false
   view.dispatch(view.state.replaceSelection(data), {userEvent: 'input.type', scrollIntoView: true})
@@ -93,15 +96,18 @@ function typeOverSelection({inputType, data}: InputEvent, view: EditorView): boo
 function completions(knows: Knowledge): CompletionSource {
   return async ({state, pos, explicit}) => {
     const found = await suggest(state.doc.toString(), pos, knows)
-    // Without a word, only a value is offered unasked: Enter on an empty line must make a new line.
+    // Before a word is typed, open the list automatically only for a value. Enter on an empty line must still insert a new line.
     if (!found || !(found.word || explicit || state.sliceDoc(pos - 2, pos) === ': ')) return null
-    // Nor is a value offered that is complete.
+    // Do not suggest a value that is already typed in full.
     if (!explicit && found.options.some(({label, apply}) => label === found.word && !apply)) return null
     return {from: pos - found.word.length, options: found.options}
   }
 }
 
-/** indentAfter is the indentation of a new line: that of the key before it, and one level more if that key has no value yet. */
+/**
+ * indentAfter returns the indentation for a new line.
+ * It aligns with the previous key, or goes one level deeper if that key has no value.
+ */
 function indentAfter(line: string): number {
   const [, spaces, dashes, rest] = /^( *)((?:- +)*)(.*)/.exec(line)!
   const content = rest!.replace(/(?:^|\s+)#.*/, '').trimEnd()
@@ -116,7 +122,7 @@ function offsetOf(text: Text, line: number, column: number): number {
 
 const setNotes = StateEffect.define<Note[]>()
 
-/** notes move with the text until the next ones come. */
+/** notes holds the decorations. They move with each edit until the next check replaces them. */
 const notes = StateField.define<DecorationSet>({
   create: () => Decoration.none,
   update(shown, {effects, changes, newDoc}) {
@@ -127,8 +133,9 @@ const notes = StateField.define<DecorationSet>({
 })
 
 /**
- * decorations underline the word at the place of each note, and show the messages below their lines. These are generated content, not widgets:
- * a character that is typed just before a block widget would replace the line break.
+ * decorations underlines the word that each note points at, and shows the message below the line.
+ * The messages are CSS generated content.
+ * With a block widget, a character typed just before the widget would replace the line break.
  */
 function decorations(text: Text, all: Note[]): Range<Decoration>[] {
   const underlines: Range<Decoration>[] = []

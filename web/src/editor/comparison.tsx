@@ -9,7 +9,7 @@ import {readStored, type Stored} from './subject'
 /** How many playbooks of one text are compared. */
 const maxCompared = 20
 
-/** Comparison is what a text changes: in the document that is edited, or else in each stored playbook that it names. */
+/** Comparison shows a diff against the stored document. For a new text, it shows a diff for each playbook in the text. */
 export function Comparison({text, stored, checked}: {text: string; stored: Stored | undefined; checked: CheckedDraft | undefined}): JSX.Element {
   const playbooks = checked?.documents.filter((document) => document.text) ?? []
   return (

@@ -22,7 +22,7 @@ export function Verdict({checked, isCurrent, problem}: Check): JSX.Element {
   return <Mark like="DONE">{notes.length > 0 ? `valid, with ${count(notes.length, 'warning')}` : 'no problems'}</Mark>
 }
 
-/** Findings lists what a check has found. Each place leads to its line. */
+/** Findings lists the problems and warnings of a check. Clicking a line number moves the cursor there. */
 export function Findings({check: {checked, problem}, goTo}: {check: Check; goTo: (line: number, column: number) => void}): JSX.Element {
   return (
     <>

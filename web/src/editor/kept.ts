@@ -1,11 +1,11 @@
 import {useEffect, useState} from 'preact/hooks'
 import {caller} from '../data/status'
 
-// What somebody has typed and not applied is kept in the browser, under their name.
+// Drafts that have not been applied are saved in local storage, separately for each user.
 
 const keyOf = (what: string): string => `draft/${caller.value?.kind ?? ''}/${caller.value?.name ?? ''}/${what}`
 
-/** kept returns what is kept under a name. */
+/** kept returns the draft that is saved under a key. */
 export function kept<T>(what: string): T | undefined {
   try {
     return JSON.parse(localStorage.getItem(keyOf(what)) ?? 'null') ?? undefined
@@ -14,7 +14,7 @@ export function kept<T>(what: string): T | undefined {
   }
 }
 
-/** keep keeps a value, or forgets it if it is undefined. It returns false if the browser has no room or does not allow it. */
+/** keep saves a value, or deletes it if it is undefined. It returns false if the storage is full or blocked. */
 export function keep(what: string, value: unknown): boolean {
   try {
     if (value === undefined) localStorage.removeItem(keyOf(what))
@@ -25,7 +25,10 @@ export function keep(what: string, value: unknown): boolean {
   }
 }
 
-/** useKept is a state that survives a reload, and that tabs share. If it cannot be kept, isSafe is false and the browser asks before it leaves. */
+/**
+ * useKept returns state that survives a reload and is shared between tabs.
+ * If the state cannot be saved, isSafe is false and the browser warns the user before leaving the page.
+ */
 export function useKept<T>(what: string): [value: T | undefined, set: (value: T | undefined) => void, isSafe: boolean] {
   const [{value, isSafe}, setState] = useState(() => ({value: kept<T>(what), isSafe: true}))
   useEffect(() => {

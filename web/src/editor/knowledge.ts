@@ -3,7 +3,7 @@ import type {Cluster, KnownAction, List, Playbook} from '../api/types'
 import {count} from '../data/runs'
 import type {Knowledge, Schema, Suggestion} from './suggestions'
 
-/** Playbooks name the commands of agents without this. */
+/** Playbooks omit this prefix when they name an agent's command. */
 const commandPrefix = 'external.agent.replicante.io/'
 
 const readers: Record<Parameters<Knowledge['names']>[0], () => Promise<Suggestion[]>> = {
@@ -23,7 +23,7 @@ async function readSchema(kind: string): Promise<Schema> {
   return answer.json()
 }
 
-/** newKnowledge reads each thing when it is first needed. After a failure it reads it again the next time. */
+/** newKnowledge loads schemas and names on first use, and caches them. It does not cache failures. */
 export function newKnowledge(): Knowledge {
   const known = new Map<string, Promise<unknown>>()
   const once = <T>(what: string, get: () => Promise<T>): Promise<T | undefined> => {

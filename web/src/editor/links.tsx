@@ -7,7 +7,7 @@ function Unapplied({what}: {what: string}): JSX.Element | null {
   return kept(what) ? <span class="tag">draft</span> : null
 }
 
-/** EditLink leads to the editor of a document. It says if this browser has a draft of it. */
+/** EditLink links to the editor of a document. It shows a tag if this browser has a saved draft. */
 export function EditLink({kind, name}: {kind: Kind; name: string}): JSX.Element {
   return (
     <a class="button" href={pathOf(kind, name) + '/edit'}>
@@ -16,12 +16,12 @@ export function EditLink({kind, name}: {kind: Kind; name: string}): JSX.Element 
   )
 }
 
-/** EditPlaybook is EditLink for who may apply the playbook. */
+/** EditPlaybook links to the editor of a playbook, if the user may apply that playbook. */
 export function EditPlaybook({name}: {name: string}): JSX.Element | null {
   return useMay({permission: 'write', playbook: name}) ? <EditLink kind="playbook" name={name} /> : null
 }
 
-/** NewLink leads to the editor for new documents of any kind, for who may apply some. */
+/** NewLink links to the editor for new documents, if the user may apply any document. */
 export function NewLink({label = 'Open the editor'}: {label?: string}): JSX.Element | null {
   if (!useMaySomewhere({permission: 'write'})) return null
   return (

@@ -6,18 +6,18 @@ export const item = '-'
 export interface Place {
   /** The keys from the top of the document down to the mapping or value at the cursor. */
   path: string[]
-  /** key: a key may be typed here, or an item of a list. */
+  /** 'key' means that a key or a list item may be typed at the cursor. */
   wants: 'key' | 'value'
-  /** What has been typed of it. */
+  /** The part of the key or value that is already typed. */
   word: string
   /** The keys that the mapping has before the cursor. */
   given: string[]
 }
 
 interface Level {
-  /** Its column, or -1 between brackets. */
+  /** The column at which the level begins, or -1 inside brackets. */
   indent: number
-  /** item for a list; undefined while a mapping between braces waits for a key. */
+  /** The current key. It is `item` in a list, and undefined while a mapping in braces has no key yet. */
   key: string | undefined
   given: string[]
 }
@@ -26,7 +26,7 @@ const blockKey = /^(?:"([^"]*)"|'([^']*)'|([^\s'"#{[][^:#]*?))\s*:(?:\s+|$)/
 const flowToken = /\s+|#.*|"(?:[^"\\]|\\.)*"?|'[^']*'?|[{}[\],]|:(?=\s|$)|(?:[^\s{}[\],:]|:(?=\S))+/g
 const word = /^[\w./-]*$/
 
-/** placeAfter returns the place at the end of the beginning of a document, or undefined in a comment, a quoted text or an expression. */
+/** placeAfter locates the cursor, given the text before it. It returns undefined inside a comment, a quoted string or an expression. */
 export function placeAfter(before: string): Place | undefined {
   const levels: Level[] = []
   const lines = before.split('\n')
@@ -77,7 +77,7 @@ function name(level: Level, key: string | undefined): void {
   if (key !== undefined) level.given.push(key)
 }
 
-/** followBrackets follows the rest of a line in flow style. It returns the word at its end, if one may be typed there. */
+/** followBrackets scans the rest of a line in flow style. It returns the last word, or undefined if no word can be completed there. */
 function followBrackets(levels: Level[], rest: string): string | undefined {
   let scalar = ''
   let last = ''

@@ -3,28 +3,28 @@ import type {Playbook} from '../api/types'
 import {textOf} from '../playbooks/text'
 import {exactly, lines} from '../playbooks/yaml'
 
-/** The kinds of stored documents that can be edited, as addresses name them. */
+/** The kinds of stored documents that can be edited, spelled as in URLs. */
 export type Kind = 'playbook' | 'schedule' | 'freeze'
 
 /** Stored is the latest revision of a document. */
 export interface Stored {
   text: string
   revision: number
-  /** The text was made from the values: it has no comments. */
+  /** True if the text was generated from the stored values, and so has no comments. */
   isMade: boolean
 }
 
 /** Draft is a text that has not been applied. */
 export interface Draft {
   text: string
-  /** The stored text from which it began. */
+  /** The stored text that the draft is based on. */
   base: string
   ts: number
 }
 
 export const pathOf = (kind: Kind, name: string): string => `/${kind}s/${encodeURIComponent(name)}`
 
-/** Where documents are written that are not stored yet. */
+/** The path of the editor for new documents. */
 export const newPath = '/playbooks/-/new'
 
 export function manifest(kind: string, metadata: object, spec: object): string {
@@ -36,11 +36,11 @@ export async function readStored(kind: Kind, name: string): Promise<Stored> {
   const stored = (await readExactly(pathOf(kind, name))) as Playbook
   const {revision, labels} = stored
   if (kind === 'playbook') return {text: textOf(stored).join('\n') + '\n', revision, isMade: !stored.text}
-  const {cron, suspended: _, ...spec} = stored.spec as {cron?: string; suspended?: boolean} // without suspended, a schedule keeps its state
+  const {cron, suspended: _, ...spec} = stored.spec as {cron?: string; suspended?: boolean} // omit suspended, so that applying the text neither suspends nor resumes a schedule
   return {text: manifest(kind === 'freeze' ? 'Freeze' : 'Schedule', {name, ...(labels && {labels})}, {...spec, ...(cron && {cron})}), revision, isMade: true}
 }
 
-/** readExactly reads an answer whose numbers will be applied again, and so must not be rounded. */
+/** readExactly fetches JSON without rounding its numbers, because the user will apply them again. */
 async function readExactly(path: string): Promise<unknown> {
   try {
     const answer = await fetch('/api/v1' + path, {signal: AbortSignal.timeout(10_000), cache: 'no-cache'})

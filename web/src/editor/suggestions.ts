@@ -1,6 +1,6 @@
 import {item, placeAfter} from './place'
 
-/** Schema is what suggestions use of a JSON Schema. */
+/** Schema is the subset of JSON Schema that suggestions use. */
 export interface Schema {
   type?: string
   description?: string
@@ -17,11 +17,11 @@ export interface Suggestion {
   apply?: string
   detail?: string
   info?: string
-  /** Those with more come first. */
+  /** Suggestions with a higher boost come first. */
   boost?: number
 }
 
-/** Knowledge is what the server knows. What cannot be read is left out. */
+/** Knowledge provides schemas and names from the server. A failed request gives an empty result. */
 export interface Knowledge {
   schema: (kind: string) => Promise<Schema | undefined>
   /** The names of actions, playbooks or clusters. */
@@ -30,7 +30,7 @@ export interface Knowledge {
 
 const kinds = ['Playbook', 'Campaign', 'Schedule', 'Freeze', 'Cluster']
 
-/** suggest returns what may be typed at an offset of a text, and the word before the offset that it replaces. */
+/** suggest returns the completions at an offset of the text, and the partly typed word that they would replace. */
 export async function suggest(text: string, offset: number, knows: Knowledge): Promise<{word: string; options: Suggestion[]} | undefined> {
   const marker = /^---(?:[ \t].*)?$/m
   const before = text.slice(0, offset).split(marker).at(-1)!

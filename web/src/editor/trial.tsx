@@ -12,7 +12,7 @@ import {CommandLine} from '../ui/command_line'
 import {Problems} from '../ui/problems'
 import type {Check} from './check'
 
-/** TrialInput is what a text is planned with. */
+/** TrialInput holds the form values for planning a draft. */
 export interface TrialInput {
   playbook?: string
   cluster?: string
@@ -25,7 +25,7 @@ interface Props {
   check: Check
   input: TrialInput
   setInput: (input: TrialInput) => void
-  /** It grows each time that a plan is asked for from outside. */
+  /** The parent increments this to request a plan. */
   asked: number
 }
 

@@ -16,7 +16,7 @@ import {useKept} from './kept'
 import {firstPlaybook, pathOf, type Draft, type Stored} from './subject'
 import {Trial, type TrialInput} from './trial'
 
-/** The most that the server takes, in bytes. */
+/** The largest file that the server accepts, in bytes. */
 const maxFile = 1 << 20
 
 type Pane = 'Check' | 'Compare' | 'Plan'
@@ -32,7 +32,7 @@ interface Props {
   hasPlan: boolean
 }
 
-/** Workbench is the editor, with what can be learned about its text before it is applied. */
+/** Workbench shows the editor beside panes that check, compare and plan the text before it is applied. */
 export function Workbench({heading, what, stored, readAgain, hasPlan}: Props): JSX.Element {
   const [draft, setDraft, isSafe] = useKept<Draft>(what)
   const base = stored?.text ?? firstPlaybook
@@ -178,7 +178,7 @@ export function Workbench({heading, what, stored, readAgain, hasPlan}: Props): J
   )
 }
 
-/** screenOf is where the first of some applied documents can be seen. */
+/** screenOf returns the URL to open after an apply, given the first document and the number of documents. */
 function screenOf({kind, name, revision, created}: Applied, applied: number): string {
   if (kind === 'Cluster') return '/clusters/' + encodeURIComponent(name)
   if (kind === 'Schedule' || kind === 'Freeze') return pathWith('/schedules', {[kind.toLowerCase()]: name})

@@ -10,7 +10,7 @@ import {Fold} from '../ui/fold'
 import {Table} from '../ui/table'
 import {Ago} from '../ui/time'
 
-/** needs has for each need what is said of one node, of several, and in a list of clusters. */
+/** needs has three labels for each need: singular, plural, and a short form for the list of clusters. */
 export const needs: Record<string, [one: string, many: string, short: string]> = {
   version: ['runs an older version', 'run an older version', 'older'],
   restart: ['needs a restart', 'need a restart', 'to restart'],
@@ -20,12 +20,12 @@ export const needs: Record<string, [one: string, many: string, short: string]> =
 
 export const nameOf = ({datastore = '', version = ''}: {datastore?: string; version?: string}): string => `${datastore} ${version}`.trim()
 
-/** showing is the address that lists some nodes of the clusters that the filter selects. */
+/** showing returns the URL that lists the given nodes. It keeps the current filter on clusters. */
 export const showing = (nodes: Query): string => pathWith('/clusters', {find: query.value.get('find') ?? '', selector: query.value.get('selector') ?? '', ...nodes})
 
 const shownVersions = 12
 
-/** Overview counts the nodes by need and by version. Each count leads to its nodes, and back again. */
+/** Overview counts the nodes by need and by version. Clicking a count lists its nodes, and clicking again closes the list. */
 export function Overview({of, asked}: {of: Behind; asked: Query}): JSX.Element {
   const datastores = [...new Set(of.versions.map((use) => use.datastore))].map((name) => of.versions.filter((use) => use.datastore === name))
   const link = (to: Query, chosen: boolean) => ({href: showing(chosen ? {} : to), 'aria-current': chosen || undefined})
@@ -60,12 +60,12 @@ export function Overview({of, asked}: {of: Behind; asked: Query}): JSX.Element {
   )
 }
 
-/** Versions are those of one cluster. */
+/** Versions lists the datastore versions in one cluster. */
 export function Versions({of}: {of: VersionUse[]}): JSX.Element {
   return <>{of[0]?.datastore} {of.slice(0, 3).map((use, i) => <span key={i} class={use.older ? 'older' : 'soft'}>{use.version} </span>)}{of.length > 3 && '…'}</>
 }
 
-/** Nodes lists the nodes that were asked for, below the runs that would mend them. */
+/** Nodes lists the selected nodes, below buttons for the runs that would bring them up to date. */
 export function Nodes({of: {nodes, total, remedies}, asked}: {of: Behind; asked: Query}): JSX.Element {
   const place = (node: BehindNode): string => pathWith(pathOf(node.cluster_id), {node: node.node_id})
   const may = useMaySomewhere({permission: 'start'})
@@ -101,7 +101,7 @@ export function Nodes({of: {nodes, total, remedies}, asked}: {of: Behind; asked:
   )
 }
 
-/** Cure leads to the plan of a remedy, and says what that leaves out. */
+/** Cure links to the plan of a remedy, and says how many clusters the remedy leaves out. */
 function Cure({of, may, main}: {of: Remedy; may: boolean | undefined; main: boolean}): JSX.Element {
   const {start, action} = of
   const to = of.version ? ' to ' + nameOf(of) : ''

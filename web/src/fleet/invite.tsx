@@ -23,14 +23,17 @@ interface Invitation {
   cluster: string
   node: string
   expire: string
-  /** The nodes of the cluster before it. */
+  /** The nodes that the cluster had before the invitation. */
   before: Node[]
 }
 
 const nodesOf = (cluster: string): Promise<Node[]> =>
   read<List<Node>>(pathOf(cluster) + '/nodes', {limit: 1000}).then(({items}) => items, (error) => (problemFrom(error).status === 404 ? [] : Promise.reject(error)))
 
-/** InviteButton gives the line with which a node joins a cluster, to who may do that. Without a cluster, it asks for one. */
+/**
+ * InviteButton creates the command with which a node joins a cluster. It is hidden unless the user may enrol nodes.
+ * If no cluster is given, the dialog asks for a name.
+ */
 export function InviteButton({cluster}: {cluster?: string}): JSX.Element | null {
   const [asking, setAsking] = useState(false)
   const [made, setMade] = useState<Invitation>()
@@ -51,13 +54,13 @@ export function InviteButton({cluster}: {cluster?: string}): JSX.Element | null 
   )
 }
 
-/** first is the invitation of an empty installation. It stays on the screen when that is no longer empty, until the reader goes on. */
+/** first is the invitation for the first node. It stays on the screen after that node joins, until the user follows a link. */
 const first = signal<Invitation>()
 
-/** awaitsFirstNode tells whether FirstNode takes the place of a screen. */
+/** awaitsFirstNode reports whether to show FirstNode instead of the normal screen. */
 export const awaitsFirstNode = (clusters: Cluster[] | undefined): boolean => Boolean(first.value ?? clusters?.every((one) => one.nodes === 0))
 
-/** FirstNode leads from an empty installation to its first node. */
+/** FirstNode guides the user through adding the first node to an empty installation. */
 export function FirstNode(): JSX.Element {
   const may = useMaySomewhere({permission: 'enroll'})
   const lacks = useLoaded('authority ' + may, async () => may && ask(pathOf('any') + '/invitations/consequence', {}), 0).problem.value?.code === 'no_authority'
@@ -109,7 +112,7 @@ export function FirstNode(): JSX.Element {
   )
 }
 
-/** Arrivals waits for the nodes of an invitation. Leave is called when the reader takes a next step. */
+/** Arrivals lists the nodes that have joined since the invitation. It calls leave when the user follows one of its links. */
 function Arrivals({of: {cluster, node, before, expire}, leave}: {of: Invitation; leave?: () => void}): JSX.Element {
   const known = useLoaded('arrivals ' + cluster, () => nodesOf(cluster), 2000).value.value ?? []
   const starts = new Map(before.map((one) => [one.node_id, one.start_ts]))

@@ -12,7 +12,7 @@ interface Props {
   usualMs: number | undefined
 }
 
-/** Bars has a bar for each run, the oldest on the left. Its height is the duration, and its colour and sign are the end. */
+/** Bars draws a bar for each run, oldest on the left. The height shows the duration, and the colour and icon show the result. */
 export function Bars({runs, usualMs}: Props): JSX.Element {
   const [pointed, point] = useState<string>()
   const shown = runs.find((run) => run.id === pointed) ?? runs[0]!
@@ -63,13 +63,13 @@ export function Bars({runs, usualMs}: Props): JSX.Element {
   )
 }
 
-/** outline says how long a run took, and what makes that hard to compare. */
+/** outline gives a run's duration, and any reason why it may differ from other runs, such as a retry. */
 function outline(run: RunSummary): string {
   const took = durationOf(run)
   return [took === undefined ? 'never began' : 'took ' + roughly(took), run.retried && 'retried', run.subset && 'some nodes only', `revision ${run.revision}`].filter(Boolean).join(', ')
 }
 
-/** moveFocus lets the arrow keys go through the bars, which are one stop of Tab together. */
+/** moveFocus moves between the bars with the arrow keys. The whole chart is a single tab stop. */
 function moveFocus(event: KeyboardEvent): void {
   const bars = [...(event.currentTarget as HTMLElement).querySelectorAll('a')]
   const at = bars.indexOf(event.target as HTMLAnchorElement)

@@ -10,7 +10,7 @@ import {query, setQuery} from '../router'
 import {Moment} from '../ui/moment'
 import {wordsOf} from '../ui/state'
 
-/** The filters have the same names in the address, in the API and, with a dash, in replictl. */
+/** The filters have the same names in the URL and in the API. The flags of replictl use a dash instead of an underscore. */
 const names = ['search', 'cluster', 'playbook', 'state', 'requested_by', 'reason', 'since', 'until', 'campaign', 'children'] as const
 
 export type Filter = Record<(typeof names)[number], string>
@@ -23,10 +23,10 @@ const midnight = computed(() => {
   return new Date(utc.value ? at.setUTCHours(0, 0, 0, 0) : at.setHours(0, 0, 0, 0)).toISOString()
 })
 
-/** forAPI resolves "today", which only the browser can. */
+/** forAPI replaces "today" with a timestamp, because only the browser knows the user's time zone. */
 export const forAPI = (filter: Filter): Filter => (filter.since === 'today' ? {...filter, since: midnight.value} : filter)
 
-/** argsOf is the command that lists the same runs. */
+/** argsOf returns the replictl arguments that list the same runs. */
 export function argsOf(filter: Filter): string[] {
   return ['run', 'list', ...names.flatMap((name) => (!filter[name] ? [] : name === 'children' ? ['--children'] : ['--' + name.replace('_', '-'), filter[name]])), ...(filter.cluster ? [] : ['--all-clusters'])]
 }
@@ -37,7 +37,7 @@ const periods = [
   ['7d', 'Last 7 days'],
 ] as const
 
-/** RunFilter is the form that finds runs. What it holds is in the address. */
+/** RunFilter is the search form for runs. It keeps its values in the URL. */
 export function RunFilter({filter}: {filter: Filter}): JSX.Element {
   const clusters = useLoaded('names of clusters', () => read<List<Cluster>>('/clusters'), 0).value.value?.items.map((one) => one.cluster_id) ?? []
   const playbooks = useLoaded('names of playbooks', () => read<List<Playbook>>('/playbooks', {limit: 1000}), 0).value.value?.items.map((one) => one.name) ?? []
@@ -112,12 +112,12 @@ function Choice({name, value, options, words = String}: {name: string; value: st
   )
 }
 
-/** A field takes effect after so many milliseconds without typing. */
+/** A field takes effect after this many milliseconds without typing. */
 const typingPause = 250
 
-/** Field filters by a part of a text, and suggests whole ones. */
+/** Field filters by a substring, and suggests complete values. */
 function Field({name, label, hint, value, options = []}: {name: string; label: string; hint: string; value: string; options: string[] | undefined}): JSX.Element {
-  const [typed, setTyped] = useState<string>() // what the address does not have yet
+  const [typed, setTyped] = useState<string>() // input that is not in the URL yet
   const timer = useRef(0)
   useEffect(() => () => clearTimeout(timer.current), [])
   const apply = (text: string): void => {

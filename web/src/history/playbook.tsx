@@ -11,12 +11,12 @@ import {wordsOf} from '../ui/state'
 import {Bars} from './bars'
 import {percent, roughly} from './figures'
 
-/** PlaybookHistory shows how long the last runs of a playbook took, and what failed. The query of the address may name a cluster. */
+/** PlaybookHistory shows how long the last runs of a playbook took, and what failed. The URL's query can limit it to one cluster. */
 export function PlaybookHistory({name, campaign}: {name: string; campaign?: boolean}): JSX.Element {
   const cluster = query.value.get('cluster') ?? ''
   const loaded = useLoaded(`stats ${name} ${cluster}`, () => read<PlaybookStats>(`/playbooks/${encodeURIComponent(name)}/stats`, {cluster}), 15_000)
   const stats = loaded.value.value
-  const [seen] = useState(() => new Set<string>()) // the choice keeps the other clusters while one is chosen
+  const [seen] = useState(() => new Set<string>()) // keeps the other clusters in the dropdown while one is selected
   for (const one of [cluster, ...(stats?.runs.map((run) => run.cluster) ?? [])]) if (one) seen.add(one)
   const runs = (state?: string): string => pathWith('/runs', {playbook: name, cluster, state, children: cluster || campaign ? undefined : 'true'})
   return (
@@ -96,7 +96,7 @@ interface Ranked {
   last: LastFailure
 }
 
-/** So many rows of a ranking are shown at first. */
+/** The number of rows that a ranking shows at first. */
 const few = 3
 
 /** Ranking lists what failed most. Each row links to its latest failure. */

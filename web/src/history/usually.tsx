@@ -6,7 +6,7 @@ import {useLoaded} from '../data/load'
 import {count, isFinal} from '../data/runs'
 import {comparison, isLate, roughly} from './figures'
 
-/** Usually compares a run under way with the earlier runs of its playbook on its cluster. A retry is comparable with none of them. */
+/** Usually compares an active run's duration with earlier runs of the same playbook and cluster. Retried runs are not comparable. */
 export function Usually({run}: {run: Run}): JSX.Element | null {
   const isUnderWay = run.start_ts && !isFinal(run) && !run.stages.some((stage) => stage.pass === 'retry')
   return isUnderWay ? <Compared run={run} since={Date.parse(run.start_ts!)} /> : null

@@ -3,7 +3,7 @@ import {Ago, Time} from '../ui/time'
 
 const day = 86_400_000
 
-/** When is an age within the last day, and a date before that. */
+/** When shows a time in the last 24 hours as an age, and an older time as a date. */
 export function When({ts}: {ts: string}): JSX.Element {
   return Date.now() - Date.parse(ts) < day ? <Ago ts={ts} /> : <Time ts={ts} />
 }

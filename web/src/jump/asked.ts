@@ -4,7 +4,7 @@ import {visits} from '../router'
 
 const asked = signal<{command: string; visit: number} | undefined>()
 
-/** askFor has the screen that was just visited open the dialog of a command, once it can. Nothing is carried out without that dialog. */
+/** askFor tells the newly opened screen to show a command's dialog when it is ready. The user must still confirm the command. */
 export function askFor(command: string): void {
   asked.value = {command, visit: visits.peek()}
 }

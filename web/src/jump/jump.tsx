@@ -6,7 +6,7 @@ import {askFor} from './asked'
 import {wordsOf} from './rank'
 import {useTargets, type Target} from './targets'
 
-/** jumped counts the jumps. Each shows its screen anew, so that a form begins with what its new address says. */
+/** jumped counts the jumps. Each jump remounts the screen, so that forms take their initial values from the new URL. */
 export const jumped = signal(0)
 
 /** Jump finds nodes, clusters, playbooks, runs and commands by what the reader types. */
@@ -35,7 +35,7 @@ export function Jump({help, close}: {help: () => void; close: () => void}): JSX.
 
   useLayoutEffect(() => dialog.current!.showModal(), [])
   useEffect(() => void document.getElementById('jump-' + at)?.scrollIntoView({block: 'nearest'}), [at, text])
-  // Enter can come before the answers. It then waits for them, unless the reader has chosen a row.
+  // If the user presses Enter before the results arrive, wait for the results, unless a row is already selected.
   useEffect(() => {
     if (!entered || (pending && chosen === undefined)) return
     setEntered(false)

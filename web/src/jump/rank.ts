@@ -4,7 +4,7 @@ export const wordsOf = (text: string): string[] => text.toLowerCase().split(/[\s
 /** Ranks of a name, the best first. */
 export const [equal, begins, contains, elsewhere] = [0, 1, 2, 3]
 
-/** rankOf says how well the words fit a name; they may also be in the rest. It is undefined if a word is in neither. */
+/** rankOf rates how well the words match a name. Each word must occur in name or in rest. Otherwise the result is undefined. */
 export function rankOf(words: string[], name: string, rest = ''): number | undefined {
   const lower = name.toLowerCase()
   const all = lower + ' ' + rest.toLowerCase()
@@ -14,13 +14,16 @@ export function rankOf(words: string[], name: string, rest = ''): number | undef
   return words.some((word) => lower.includes(word)) ? contains : elsewhere
 }
 
-/** rankOfCommand puts a command before all names if its verb was typed first: "start rolling" does not mean the playbook rolling-restart. */
+/**
+ * rankOfCommand ranks a command above all names if the search begins with its verb.
+ * For example, "start rolling" finds the command "Start rolling-restart" before the playbook itself.
+ */
 export function rankOfCommand(words: string[], name: string): number | undefined {
   const rank = rankOf(words, name.replace(/^Go to /, ''), 'go to')
   return rank !== undefined && words.length > 1 && name.toLowerCase().startsWith(words[0]!) ? rank - elsewhere - 1 : rank
 }
 
-/** best returns the items that fit, the best first. Equal ones keep their order. */
+/** best returns the matching items, best first. Items of equal rank keep their order. */
 export function best<T>(items: T[], rank: (item: T) => number | undefined, most: number): {item: T; rank: number}[] {
   return items
     .flatMap((item) => {

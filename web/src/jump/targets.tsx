@@ -19,7 +19,7 @@ import {State} from '../ui/state'
 import {Ago} from '../ui/time'
 import {begins, best, elsewhere, equal, rankOf, rankOfCommand} from './rank'
 
-/** Target is something that the reader can jump to: an address, perhaps with the dialog of a command there, or an action. */
+/** Target is a search result. It either opens a URL (to), optionally with a command's dialog, or calls a function (act). */
 export interface Target {
   id: string
   name: string
@@ -33,7 +33,7 @@ export interface Target {
 export interface Group {
   title: string
   targets: Target[]
-  /** More fit than are shown. */
+  /** True if there are more matches than the group shows. */
   more?: boolean
 }
 
@@ -51,7 +51,7 @@ const rankOfRun = (words: string[], run: Run): number | undefined => {
   return rank === undefined ? undefined : Math.max(rank, begins) // a playbook of that name comes first
 }
 
-/** useTargets finds what fits the words, the group with the best target first. pending is true while answers for these words are missing. */
+/** useTargets searches for the words, and puts the group with the best match first. pending is true while requests are in flight. */
 export function useTargets(words: string[], help: () => void): {groups: Group[]; pending: boolean; problem: string | undefined} {
   const typed = words.join(' ')
   const [settled, setSettled] = useState(typed)
@@ -77,7 +77,8 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
     [open.value.value, recent.value.value, foundRuns],
   )
 
-  // Only the server knows which commands a run takes from this reader. It is asked about the run on the screen, or those named after a verb.
+  // Only the server knows which commands this user may give a run. If the search begins with a verb, ask about the matching runs.
+  // Otherwise, ask about the run on the screen.
   const here = match('/runs/:id', path.value)?.id
   const candidates = runs.filter((run) => (hasVerb ? mayTake(run, first) && rankOfRun(others, run) !== undefined : run.id === here))
   const commanded = best(candidates, (run) => (run.id === here ? 0 : 1), most).map(({item}) => item)
@@ -181,7 +182,7 @@ async function findRuns(typed: string): Promise<Run[]> {
   return typed.length < 3 ? [] : (await read<List<Run>>('/runs', {search: typed, children: 'true', limit: most + 1})).items
 }
 
-/** mayTake leaves out the runs that cannot take a verb, of which this is the beginning. */
+/** mayTake reports whether a command could apply to the run. The verb may be only partly typed. */
 function mayTake(run: Run, verb: string): boolean {
   if (isFinal(run)) return run.state !== 'DONE' && 'retry'.startsWith(verb)
   if ('approve'.startsWith(verb) || 'reject'.startsWith(verb)) return needsApproval(run)

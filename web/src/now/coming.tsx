@@ -8,7 +8,7 @@ import {Part} from './part'
 
 const hours = 12
 
-/** NextHours are the starts by schedules that are due soon, and the freezes that begin or end meanwhile. */
+/** NextHours lists the scheduled starts of the next hours, and the freezes that begin or end in that time. */
 export function NextHours(): JSX.Element {
   const agenda = useAgenda(hours)
   if (!agenda.value.value) return agenda.problem.value ? <Problems of={[agenda]} /> : <></>
@@ -40,7 +40,7 @@ export function NextHours(): JSX.Element {
   )
 }
 
-/** comingOf leaves the windows out. A freeze that is in effect stands at its end. */
+/** comingOf returns the agenda's lines in time order, without windows. An active freeze is listed at the time when it ends. */
 function comingOf({days, until_ts}: Agenda): AgendaLine[] {
   return days
     .flatMap((day) => day.lines)

@@ -1,20 +1,20 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useState} from 'preact/hooks'
 
-/** shown is how many rows a part has at first: a long one must not push the others out of sight. */
+/** shown limits the rows that a part has at first, so that a long list does not push the other parts off the screen. */
 const shown = 8
 
 interface Props<T> {
-  /** Of a list of runs: the summary links to it. */
+  /** The anchor that the summary links to. Only lists of runs have an id. */
   id?: string
   title: string
   rows: T[]
-  /** The key n goes through its rows. */
+  /** True if the rows need attention. The shortcut n moves through such rows. */
   needs?: boolean
   children: (rows: T[]) => ComponentChildren
 }
 
-/** Part is a titled list of Now. */
+/** Part is a titled list on the Now screen. */
 export function Part<T>({id, title, rows, needs, children}: Props<T>): JSX.Element {
   const [all, setAll] = useState(false)
   return (

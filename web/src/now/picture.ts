@@ -1,8 +1,8 @@
 import type {Cluster, ClusterFreeze, Run} from '../api/types'
 
-// What Now shows, and in which order.
+// Selects and sorts the runs and clusters of the Now screen.
 
-/** unknownOf is on how many nodes of a run a step has ended in an unknown way, or may still be running. */
+/** unknownOf counts the nodes of a run on which a step has an unknown result or may still be running. */
 export const unknownOf = (run: Run): number => Math.max(run.unsettled ?? 0, run.counts.UNKNOWN ?? 0)
 
 export const needsPerson = (run: Run): boolean => Boolean(run.needs_person)
@@ -14,7 +14,11 @@ const inLine = (a: Run, b: Run): number => Date.parse(a.queued_ts ?? a.created_t
 
 export type Sorted = Record<'person' | 'failed' | 'running' | 'waiting' | 'queued', Run[]>
 
-/** sorted divides runs by what they do; each is in one list at most. A campaign in the list stands for its open children. Failures count since a time. */
+/**
+ * sorted puts each run into at most one list, by its activity.
+ * A listed campaign hides its open child runs, unless they have unknown results.
+ * A run that ended before `since` is left out, unless it needs a person.
+ */
 export function sorted(open: Run[], ended: Run[], since: number): Sorted {
   const ids = new Set(open.map((run) => run.id))
   const own = open.filter((run) => !run.parent || !ids.has(run.parent.run_id) || unknownOf(run) > 0).sort(inLine)
@@ -26,16 +30,16 @@ export function sorted(open: Run[], ended: Run[], since: number): Sorted {
   return lists
 }
 
-/** Tile is a cluster with all that happens there. */
+/** Tile is a cluster with its active freezes and open runs. */
 export interface Tile {
   cluster: Cluster
   /** The freezes in effect now. */
   freezes: ClusterFreeze[]
-  /** Its open runs, those that have begun first. */
+  /** The cluster's open runs, with queued runs last. */
   runs: Run[]
 }
 
-/** The kinds of tiles, the most urgent first. A tile can be of several. */
+/** The kinds of tiles, most urgent first. A tile can belong to several kinds. */
 export const kinds = {
   unhealthy: (tile: Tile): boolean => Boolean(tile.cluster.unhealthy),
   busy: (tile: Tile): boolean => tile.runs.length > 0,
@@ -43,7 +47,7 @@ export const kinds = {
   quiet: (tile: Tile): boolean => !tile.cluster.unhealthy && tile.runs.length + tile.freezes.length === 0,
 }
 
-/** tilesOf returns a tile for each cluster, the most urgent first. Otherwise they keep their order. */
+/** tilesOf returns a tile for each cluster, most urgent first. Equally urgent clusters keep their order. */
 export function tilesOf(clusters: Cluster[], open: Run[]): Tile[] {
   const runs = new Map<string, Run[]>()
   for (const run of open.toSorted((a, b) => +isQueued(a) - +isQueued(b) || inLine(a, b))) {

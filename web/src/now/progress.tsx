@@ -4,7 +4,7 @@ import {isFinal, total} from '../data/runs'
 import {countsOf} from '../run/figures'
 import {Bar} from '../ui/progress'
 
-/** StageBar is how far a run is: in its open stage, between its stages, or else as a whole. */
+/** StageBar shows the progress of a run's open stage. Between stages it counts stages, and otherwise all nodes of the run. */
 export function StageBar({run}: {run: Run}): JSX.Element {
   const between = Boolean(run.start_ts && run.progress && !run.progress.stage) && !isFinal(run) // the next stage has not chosen its nodes
   const counts = between ? stagesOf(run) : countsOf(run)

@@ -17,10 +17,10 @@ import {Part} from './part'
 import {needsPerson, unknownOf} from './picture'
 import {StageBar} from './progress'
 
-/** maxNamed is up to how many runs their unknown nodes are named: that takes a request for each. */
+/** A list with more runs than this does not name the nodes with unknown results, because that takes one request per run. */
 const maxNamed = 20
 
-/** Runs is one list of runs on Now. All have the same columns, so that they line up. */
+/** Runs is one list of runs on the Now screen. All these lists have the same columns, so that they line up. */
 export function Runs({id, title, runs, open = []}: {id: string; title: string; runs: Run[]; open?: Run[]}): JSX.Element | null {
   const needs = id === 'person'
   if (runs.length === 0) return null
@@ -80,7 +80,7 @@ function ToDo({run, named}: {run: Run; named: boolean}): JSX.Element {
   )
 }
 
-/** Unknown links to the first nodes of a run whose end is unknown. */
+/** Unknown links to the first few nodes whose result is unknown. */
 function Unknown({run}: {run: Run}): JSX.Element {
   const nodes = useLoaded(`unknown ${run.id} ${run.counts.UNKNOWN}`, () => read<List<RunNode>>(`/runs/${run.id}/nodes`, {state: 'UNKNOWN', limit: 3}), 0)
   const names = nodes.value.value?.items.map(({node}) => node) ?? []

@@ -2,7 +2,7 @@ import type {JSX} from 'preact'
 import {lookOf, Sign} from '../ui/state'
 import {kinds, type Sorted, type Tile} from './picture'
 
-/** Summary is the whole screen in a few numbers. Each counts the list that it links to; only trouble has a colour. */
+/** Summary shows a count for each list on the screen, as a link to that list. Only counts of problems are coloured. */
 export function Summary({lists, tiles}: {lists: Sorted; tiles: Tile[]}): JSX.Element {
   const unhealthy = tiles.reduce((sum, tile) => sum + (tile.cluster.unhealthy ?? 0), 0)
   const numbers: [id: string, like: string, n: number, one: string, many?: string][] = [

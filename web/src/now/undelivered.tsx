@@ -9,7 +9,7 @@ import {Foreseen} from '../ui/foreseen'
 import {Table} from '../ui/table'
 import {Ago} from '../ui/time'
 
-/** Undelivered are the notifications that hooks did not take for a day. There is nothing to see where there are none. */
+/** Undelivered lists the notifications that could not be delivered within a day. It renders nothing if there are none. */
 export function Undelivered(): JSX.Element | null {
   const all = useLoaded('notifications', () => read<List<Delivery>>('/notifications', {limit: 1000}), 30_000)
   const [again, setAgain] = useState<Delivery>()

@@ -5,7 +5,7 @@ import type {Action} from '../api/types'
 import {Feed, NodeOutput} from './feed'
 import {matchesOf, Tools, Trouble, useSettings, Viewer} from './viewer'
 
-/** AttemptOutput is what one attempt prints, while it does. If the replica cannot be asked, it is what the run has stored. */
+/** AttemptOutput streams the output of one attempt. If streaming fails, it shows the tail that is stored with the run. */
 export function AttemptOutput({run, node, action}: {run: string; node: string; action: Action}): JSX.Element {
   const output = useMemo(() => new NodeOutput(false), [action.id])
   const feed = useMemo(() => new Feed({run, nodes: [node], action: action.id}, [output]), [output])

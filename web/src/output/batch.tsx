@@ -13,16 +13,19 @@ import {State} from '../ui/state'
 import {Feed, NodeOutput} from './feed'
 import {matchesOf, Tools, Trouble, useSettings, Viewer, type Settings} from './viewer'
 
-/** How many nodes are shown at a time, and how many bytes of each attempt that lie before that moment. */
+/** How many nodes are shown at a time, and how many bytes of earlier output are loaded for each attempt. */
 const columns = 8
 const tail = 256 << 10
 
-/** showBatchOf shows the output of the last batch that a node was in, in the place of the node's panel. */
+/** showBatchOf closes a node's panel, and shows the output of the node's last batch. */
 export function showBatchOf(node: string): void {
   setQuery({output: 'batch:' + node, node: undefined})
 }
 
-/** BatchOutput has a column for each node of a batch: of those that run, or of the one that the address names. It asks no agent until it is opened. */
+/**
+ * BatchOutput shows the output of several nodes side by side: either the running nodes, or the batch that the URL names.
+ * It sends no requests to agents until the user opens it.
+ */
 export function BatchOutput({live, run}: {live: Live; run: Run}): JSX.Element | null {
   const chosen = query.value.get('output')
   const nodes = live.nodes.value
@@ -46,7 +49,7 @@ interface Props {
   nodes: RunNodes
 }
 
-/** Running shows the nodes that run. Those that end stay until another one begins, and all stay while Follow is off. */
+/** Running shows the running nodes. A finished node stays until another node starts. While Follow is off, the columns do not change. */
 function Running(props: Props): JSX.Element {
   const {live, run, nodes} = props
   const settings = useSettings()
@@ -78,7 +81,7 @@ function OneBatch({node, ...props}: Props & {node: string}): JSX.Element {
   )
 }
 
-/** Columns read the output of all their nodes over one connection: a browser has only six. */
+/** Columns reads the output of all its nodes over one connection, because a browser allows only six connections per server. */
 function Columns({live, run, nodes, names, settings, first = 0}: Props & {names: string[]; settings: Settings; first?: number}): JSX.Element {
   const [chosenPage, setPage] = useState(Math.floor(first / columns))
   const page = Math.min(chosenPage, Math.ceil(names.length / columns) - 1)

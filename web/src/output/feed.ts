@@ -5,15 +5,15 @@ import type {Output} from '../api/types'
 import {streamPlace} from '../data/stream_place'
 import {Log} from './log'
 
-/** How often output is asked for while other streams of the browser have all places. */
+/** How often to poll for output while all stream slots are taken, in milliseconds. */
 const lookEvery = 1500
 const firstPause = 200
 const maxPause = 3000
 
-/** NodeOutput is what has arrived of one node. */
+/** NodeOutput holds the output received from one node. */
 export class NodeOutput {
   readonly log = new Log()
-  /** Grows when anything here has changed, once for each frame at most. */
+  /** Incremented after any change, at most once per animation frame. */
   readonly changes = signal(0)
   cursor = ''
   /** Why the output of the last attempt cannot be read. */
@@ -22,7 +22,7 @@ export class NodeOutput {
   ended = false
   private frame = 0
 
-  /** named: each attempt has a heading, and a line about its failure. */
+  /** If named is true, each attempt gets a heading, and a failed attempt also gets a line with its error. */
   constructor(private named: boolean) {}
 
   take({type, cursor, attempt, stream, text, note}: Output): void {
@@ -47,20 +47,20 @@ export class NodeOutput {
   }
 }
 
-/** Feed reads the output of some nodes over one connection, and continues where that breaks. Hidden tabs read nothing. */
+/** Feed reads the output of several nodes over one connection, and resumes after a disconnect. It pauses while the tab is hidden. */
 export class Feed {
   readonly problem = signal<Problem | undefined>()
   /** The server has answered. */
   readonly begun = signal(false)
   private reading: AbortController | undefined
 
-  /** outputs are those of the nodes of the query, in their order. */
+  /** outputs must have one entry for each node of the query, in the same order. */
   constructor(
     private query: OutputQuery,
     private outputs: NodeOutput[],
   ) {}
 
-  /** start reads what there is, and with follow what comes. It returns what stops it. */
+  /** start reads the existing output. With follow, it keeps reading new output. It returns a function that stops the feed. */
   start(follow: boolean): () => void {
     const restart = (): void => {
       this.reading?.abort()
@@ -98,7 +98,7 @@ export class Feed {
   }
 }
 
-/** mayPass is true for the problems after which a feed connects again. A proxy answers 502 or 504 for a replica that restarts. */
+/** shouldReconnect reports whether a problem may be temporary. A proxy returns 502 or 504 while a replica restarts. */
 export function mayPass(problem: Problem): boolean {
   return problem.passes || problem.status > 500
 }

@@ -1,8 +1,8 @@
-// The text of an output, in blocks: only the last one changes, and the browser lays out only those in sight.
+// Output is stored in blocks to keep rendering fast. Only the last block changes, and the browser lays out only the visible blocks.
 
 import {withoutCodes} from '../data/terminal'
 
-/** Kind is a stream of the command, or a line of ours: the name of an attempt, or a remark. */
+/** Kind says where text comes from. A command prints stdout and stderr, and the page adds headings and remarks. */
 export type Kind = 'stdout' | 'stderr' | 'heading' | 'remark'
 
 export interface Piece {
@@ -10,7 +10,7 @@ export interface Piece {
   text: string
 }
 
-/** Block is some lines. It is replaced, never changed. */
+/** Block is an immutable group of lines. */
 export interface Block {
   id: number
   pieces: Piece[]
@@ -56,25 +56,25 @@ export class Log {
     }
   }
 
-  /** endLine ends the last line, if it is open. */
+  /** endLine appends a line break if the last line has none. */
   endLine(): void {
     const last = this.blocks.at(-1)?.pieces.at(-1)
     if (last && !last.text.endsWith('\n')) this.append(last.kind, '\n')
   }
 
-  /** line adds a line of its own. */
+  /** line appends the text on a separate line. */
   line(kind: Kind, text: string): void {
     this.endLine()
     this.append(kind, text + '\n')
   }
 }
 
-/** A block ends with a line, unless that is very long. */
+/** isFull reports whether to start a new block. Blocks end at a line break, unless the line is very long. */
 function isFull({pieces, lines, size}: Block): boolean {
   return size >= 2 * blockSize || ((lines >= blockLines || size >= blockSize) && pieces.at(-1)!.text.endsWith('\n'))
 }
 
-/** plain is a text without control characters. Of a line that is written again after a carriage return, the last state stays. */
+/** plain strips control characters. If carriage returns overwrite a line, as in a progress bar, it keeps the last version. */
 export function plain(text: string): string {
   text = withoutCodes(text)
   if (!text.includes('\r')) return text
@@ -83,13 +83,13 @@ export function plain(text: string): string {
 
 const shown = new WeakMap<Block, Piece[]>()
 
-/** piecesOf are the pieces of a block as they are shown. */
+/** piecesOf returns the pieces of a block without control characters. The result is cached. */
 export function piecesOf(block: Block): Piece[] {
   if (!shown.has(block)) shown.set(block, block.pieces.map(({kind, text}) => ({kind, text: plain(text)})))
   return shown.get(block)!
 }
 
-/** patternOf finds a text, whatever its case. Splitting by it puts the matches at the odd places. */
+/** patternOf returns a case-insensitive pattern for a literal text. String.split with this pattern puts the matches at odd indexes. */
 export function patternOf(text: string): RegExp | undefined {
   return text ? new RegExp('(' + text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&') + ')', 'gi') : undefined
 }

@@ -3,14 +3,14 @@ import {useLayoutEffect, useMemo, useRef, useState} from 'preact/hooks'
 import {mayPass, type Feed, type NodeOutput} from './feed'
 import {matchesIn, patternOf, piecesOf, type Block} from './log'
 
-/** Matches are marked up to so many before and after the present one. */
+/** About this many matches are highlighted before and after the current match. */
 const marked = 500
 
 /** Settings say how one or several outputs are shown. */
 export interface Settings {
   search: string
   pattern: RegExp | undefined
-  /** The number of the present match among those of all outputs, from 0. */
+  /** The index of the current match, counted from 0 across all outputs. */
   match: number
   follow: boolean
   wrap: boolean
@@ -23,14 +23,14 @@ export function useSettings(): Settings {
   return {...chosen, pattern, change: (changes) => set((before) => ({...before, ...changes}))}
 }
 
-/** matchesOf counts the matches in an output. Whoever calls it is drawn again when that changes. */
+/** matchesOf counts the matches in an output. The calling component renders again when the output changes. */
 export function matchesOf(output: NodeOutput, pattern: RegExp | undefined): number {
   if (!pattern) return 0
   void output.changes.value
   return output.log.blocks.reduce((sum, block) => sum + matchesIn(block, pattern), 0)
 }
 
-/** Tools are the controls of one or several outputs, which have so many matches together. */
+/** Tools shows the search field and the options for one or more outputs. matches is the total across those outputs. */
 export function Tools({settings, matches, children}: {settings: Settings; matches: number; children?: ComponentChildren}): JSX.Element {
   const {search, match, follow, wrap, change} = settings
   const step = (by: number): void => change({match: matches && (Math.min(match, matches) + by + matches) % matches, follow: false})
@@ -89,11 +89,11 @@ interface Props {
   settings: Settings
   /** How many matches the outputs before this one have. */
   before?: number
-  /** What is said while there is no text. */
+  /** The placeholder to show while there is no output. */
   empty: string
 }
 
-/** Viewer shows an output as text: nothing in it has an effect here. */
+/** Viewer shows output as plain text. It does not interpret HTML or terminal codes. */
 export function Viewer({label, output, settings: {pattern, match, follow, wrap, change}, before = 0, empty}: Props): JSX.Element {
   const changes = output.changes.value
   const box = useRef<HTMLDivElement>(null)
@@ -135,7 +135,10 @@ export function Viewer({label, output, settings: {pattern, match, follow, wrap, 
   )
 }
 
-/** Lines are a block. present is the number of the present match in it, or -1. A lazy one is laid out only while it is in sight. */
+/**
+ * Lines renders one block. `present` is the index of the current match in the block, or -1.
+ * A lazy block is laid out only while it is visible.
+ */
 function Lines({block, pattern, present, lazy}: {block: Block; pattern: RegExp | undefined; present: number; lazy: boolean}): JSX.Element {
   return useMemo(() => {
     let number = 0

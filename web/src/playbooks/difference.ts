@@ -3,12 +3,12 @@ export interface Line {
   text: string
 }
 
-/** What differs is compared line by line up to this many pairs of lines; above it, all of it counts as replaced. */
+/** Limits the cost of a diff. If it would compare more pairs of lines than this, the whole changed section counts as replaced. */
 const maxPairs = 4_000_000
 
 const signed = (sign: Line['sign'], texts: string[]): Line[] => texts.map((text) => ({sign, text}))
 
-/** difference is how one text becomes another, with the lines that stay. */
+/** difference returns a line diff of two texts, including the unchanged lines. */
 export function difference(before: string[], after: string[]): Line[] {
   let start = 0
   while (start < before.length && start < after.length && before[start] === after[start]) start++
@@ -25,7 +25,7 @@ export function difference(before: string[], after: string[]): Line[] {
 function middle(before: string[], after: string[]): Line[] {
   const width = after.length + 1
   if (before.length * after.length > maxPairs) return [...signed('-', before), ...signed('+', after)]
-  const common = new Uint32Array((before.length + 1) * width) // of what follows a place in both
+  const common = new Uint32Array((before.length + 1) * width) // for each i and j, the length of the subsequence from there on
   for (let i = before.length - 1; i >= 0; i--) {
     for (let j = after.length - 1; j >= 0; j--) {
       common[i * width + j] = before[i] === after[j] ? common[(i + 1) * width + j + 1]! + 1 : Math.max(common[(i + 1) * width + j]!, common[i * width + j + 1]!)

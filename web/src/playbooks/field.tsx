@@ -12,13 +12,13 @@ interface Props {
   problem?: string
   placeholder?: string
   type?: 'datetime-local'
-  /** The only values, each with its text. */
+  /** The allowed values with their labels. They turn the field into a dropdown. */
   choices?: [string, string][]
-  /** Values that are offered, each with its text. */
+  /** Suggested values with their labels. The user may also type another value. */
   offers?: [string, string][]
 }
 
-/** Field is one value of a form, with what to enter and what is wrong with it. */
+/** Field is a form input with its label, hint and validation error. */
 export function Field({label, value, set, required, autofocus, hint, problem, placeholder, type, choices, offers}: Props): JSX.Element {
   const id = useId()
   const shared = {value, autofocus, 'aria-required': required, 'aria-invalid': problem ? true : undefined, 'aria-describedby': id}

@@ -14,33 +14,36 @@ export interface Refusal {
 
 type Values = Record<string, string>
 
-/** own is a value by its name, also if that is one such as constructor. */
+/** own looks up a value, and ignores inherited properties, because a param may be named "constructor". */
 const own = (values: Values, name: string): string => (Object.hasOwn(values, name) ? values[name]! : '')
 
-/** givenParams are the values that are not empty. They stay texts: the server reads them by their types. */
+/** givenParams returns the non-empty values. They remain strings, and the server parses each by the type of its param. */
 export function givenParams(params: Param[], values: Values): Values {
   return Object.fromEntries(params.map(({name}) => [name, own(values, name)]).filter(([, value]) => value))
 }
 
-/** paramArgs are values as replictl takes them. */
+/** paramArgs formats the values as -p flags for replictl. */
 export function paramArgs(values: Values): string[] {
   return Object.entries(values).flatMap(([name, value]) => ['-p', `${name}=${value}`])
 }
 
-/** atField is a message of the server without the name of its field. */
+/** atField rewords a server message for display below its field, without the field's name. */
 export function atField(message: string): string {
   const text = message.replace(/^(?:param )?[\w[\]]+: /, '').replace(/^is required\b.*/, 'give a value')
   return text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith('?') ? '' : '.')
 }
 
-/** isAbout reports whether a problem is about the field of a param. Those of a campaign's children have such paths too, but name their stage first. */
+/**
+ * isAbout reports whether a problem belongs to the field of a param. It checks the message instead of the path.
+ * Problems with the params of a campaign's child runs have the same paths, but their messages begin with the stage.
+ */
 const isAbout = (name: string, {message}: {message: string}): boolean => message.startsWith(`param ${name}: `)
 
 interface Props {
   of: Param[]
   values: Values
   set: (name: string, value: string) => void
-  /** Each of its problems stays at its field until the value changes. */
+  /** The last refusal. Each problem is shown at its field until the user changes the value. */
   refusal: Pick<Refusal, 'params'> & {problem: Pick<Problem, 'details'>} | undefined
 }
 
@@ -81,7 +84,7 @@ const types: Record<string, string> = {
   map: 'A mapping such as {a: 1}',
 }
 
-/** rulesOf says which values a param takes. It is empty if that is any text. */
+/** rulesOf describes the values that a param accepts. It returns '' if the param accepts any string. */
 function rulesOf({type, min, max, pattern}: Param): string {
   const range = min !== undefined && max !== undefined ? `${min} to ${max}` : min !== undefined ? `at least ${min}` : max !== undefined ? `at most ${max}` : ''
   const unit = (type === 'string' ? ' character' : type === 'list' ? ' item' : '').replace(/.$/, (max ?? min) === 1 ? '$&' : '$&s')
@@ -89,7 +92,7 @@ function rulesOf({type, min, max, pattern}: Param): string {
   return `${types[type] ?? type}${range && `, ${range}${unit}`}${pattern ? `${range && ','} that matches ${pattern}` : '.'}` // a full stop would seem part of a pattern
 }
 
-/** Refused is what a refusal says that is not shown at the field of a param. */
+/** Refused shows why the server refused a request. It omits the problems that are already shown at a field. */
 export function Refused({by, params}: {by: Problem; params: Param[]}): JSX.Element | null {
   const others = by.details.filter((detail) => !params.some(({name}) => isAbout(name, detail)))
   if (by.details.length > 0 && others.length === 0) return null

@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import type {Source} from '../api/types'
 
-/** Where hosts show a file of a commit. */
+/** For each Git host, the URL segment between the repository and the commit in a link to a file. */
 const files: [RegExp, string][] = [
   [/^github\.com$/, '/blob/'],
   [/gitlab/, '/-/blob/'],
@@ -9,7 +9,10 @@ const files: [RegExp, string][] = [
   [/^codeberg\.org$|gitea|forgejo/, '/src/commit/'],
 ]
 
-/** addressOf is where a browser shows a source, as far as that follows from it. Only web addresses are followed: sources are what somebody wrote. */
+/**
+ * addressOf returns the URL of a source file, or of its repository if the file's URL cannot be derived.
+ * It returns only HTTP and HTTPS URLs, because the source is untrusted input.
+ */
 export function addressOf(source: Source): string | undefined {
   const repository = (source.repository ?? '').replace(/^(?:ssh:\/\/)?git@([^:/]+)[:/]/, 'https://$1/').replace(/\.git$/, '')
   if (!/^https?:\/\//.test(repository) || !URL.canParse(repository)) return undefined

@@ -5,13 +5,13 @@ import {useMaySomewhere} from '../data/rights'
 interface Props {
   playbook?: string
   cluster?: string
-  /** What else the run is to be started with, as the address of the screen has it. */
+  /** Further query parameters that prefill the start screen. */
   query?: Record<string, string | undefined>
-  /** The words of a link in a text; without it, it is a button. */
+  /** If set, the link is inline text with this label. Otherwise it is styled as a button. */
   inText?: string
 }
 
-/** StartLink leads to the plan of a run, for who may start one with this playbook, or in this cluster. */
+/** StartLink links to the start screen. It is hidden unless the user may start runs with the given playbook and cluster. */
 export function StartLink({playbook, cluster, query, inText}: Props): JSX.Element | null {
   if (!useMaySomewhere({permission: 'start', playbook, cluster})) return null
   return (

@@ -4,15 +4,15 @@ import type {Playbook} from '../api/types'
 import {difference, type Line} from './difference'
 import {lines} from './yaml'
 
-/** Unchanged lines around a change that are shown. */
+/** The number of context lines around a change. */
 const around = 3
 
-/** linesOf divides a text at the line breaks that editors know. */
+/** linesOf splits a text at LF, CRLF and CR. */
 export function linesOf(text: string): string[] {
   return text.replace(/(?:\r\n?|\n)$/, '').split(/\r\n?|\n/)
 }
 
-/** textOf is a revision as it was applied, or else its values. */
+/** textOf returns a revision's original text. If no text is stored, it generates YAML from the revision's values. */
 export function textOf(revision: Playbook): string[] {
   return revision.text ? linesOf(revision.text) : valuesOf(revision)
 }
@@ -26,7 +26,7 @@ function valuesOf({name, version, source, labels, spec: {kind = 'Playbook', ...s
   })
 }
 
-/** RevisionText is a revision, or what differs from another one. If one has no text, their values are compared. */
+/** RevisionText shows a revision, or a diff of two revisions. If either has no stored text, it compares YAML generated from both. */
 export function RevisionText({of, before}: {of: Playbook; before: Playbook | undefined}): JSX.Element {
   const without = [before, of].find((one) => one && !one.text)
   const write = without ? valuesOf : textOf
@@ -46,7 +46,7 @@ export function RevisionText({of, before}: {of: Playbook; before: Playbook | und
   )
 }
 
-/** Difference shows the lines that differ between two texts, with the numbers that they have in the later one. */
+/** Difference shows a diff of two texts. The line numbers refer to the newer text. */
 export function Difference({before, after, between}: {before: string[]; after: string[]; between: string}): JSX.Element {
   const all = useMemo(() => {
     let number = 0
@@ -76,7 +76,7 @@ export function Difference({before, after, between}: {before: string[]; after: s
   )
 }
 
-/** What cannot be seen, or ends a line for YAML but not here. */
+/** Matches invisible characters, and characters that YAML treats as a line break but this view does not. */
 const unseen = /((?!\t)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}])/u
 
 function LineOf({sign, text, number}: {sign: Line['sign'] | ''; text: string; number: number | undefined}): JSX.Element {
@@ -93,11 +93,11 @@ function LineOf({sign, text, number}: {sign: Line['sign'] | ''; text: string; nu
 interface Part {
   from: number
   to: number
-  /** With the lines around a change. */
+  /** True if the part is a change with its context lines. */
   changed: boolean
 }
 
-/** parts are what changed, and what did not and is left out. */
+/** parts splits a diff into changed ranges, which are shown, and unchanged ranges, which are collapsed. */
 function parts(all: Line[]): Part[] {
   const shown = new Uint8Array(all.length)
   all.forEach((line, i) => line.sign !== ' ' && shown.fill(1, Math.max(0, i - around), i + around + 1))
@@ -106,7 +106,7 @@ function parts(all: Line[]): Part[] {
   while (to < all.length) {
     const from = to
     while (to < all.length && shown[to] === shown[from]) to++
-    found.push({from, to, changed: shown[from] === 1 || to - from === 1}) // one line takes no more room than saying so
+    found.push({from, to, changed: shown[from] === 1 || to - from === 1}) // collapsing a single line would save no room
   }
   return found
 }

@@ -1,10 +1,10 @@
-// Plain text is what every reader of YAML takes for the same text: it begins with a letter, or is a duration, a percentage or a version.
+// Matches strings that every YAML parser reads correctly without quotes: words, durations, percentages and versions.
 const plain = /^(?:[A-Za-z/$][^\p{C}\p{Zl}\p{Zp}]*|(?:\d+(?:ms|s|m|h))+|\d+%|\d+\.\d+\.\d+[\w.-]*)$/u
 const special = /^(?:true|false|yes|no|on|off|null|y|n)$|: |:$| #| $/i
-/** What cannot be seen, or seems to end a line. */
+/** Matches invisible characters and line separators. */
 const unseen = /[\p{C}\p{Zl}\p{Zp}]/gu
 
-/** What says what an object is comes first; other names are in the order of the alphabet. */
+/** These keys identify an object, so they come first. Other keys follow in alphabetical order. */
 const leading = ['apiVersion', 'kind', 'metadata', 'name', 'version', 'description', 'type', 'action', 'playbook', 'cluster', 'clusters', 'cron', 'at', 'time_zone', 'from', 'to']
 
 /** Exact is a number that JavaScript would write differently, such as 1.0 or 9007199254740993. */
@@ -16,14 +16,14 @@ class Exact {
   }
 }
 
-/** exactly is a reviver for JSON.parse with which lines writes numbers as they were read. */
+/** exactly is a reviver for JSON.parse. It preserves the spelling of numbers, so that lines() writes them unchanged. */
 export function exactly(_: string, value: unknown, context?: {source?: string}): unknown {
   return typeof value === 'number' && context?.source && context.source !== String(value) ? new Exact(context.source) : value
 }
 
 const isScalar = (value: unknown): boolean => typeof value !== 'object' || value === null || value instanceof Exact
 
-/** scalar is a text, number, bool or null. Characters that cannot be seen are escaped, so that nothing looks like what it is not. */
+/** scalar formats a string, number, boolean or null. It escapes invisible characters, so that they cannot disguise a value. */
 function scalar(value: unknown): string {
   if (typeof value !== 'string' || (plain.test(value) && !special.test(value))) return String(value)
   return JSON.stringify(value).replace(unseen, escaped)
@@ -34,14 +34,14 @@ function escaped(char: string): string {
   return code.length > 4 ? '\\U' + code.padStart(8, '0') : '\\u' + code.padStart(4, '0')
 }
 
-/** isBlock: a text of several lines, which can be written as it is. */
+/** isBlock reports whether a value is a multi-line string that can be written as a YAML literal block. */
 function isBlock(value: unknown): value is string {
   return typeof value === 'string' && value.trimEnd().includes('\n') && !/^\s|\n\n$|[ \t]$/.test(value) && value.replaceAll('\n', '').search(unseen) < 0
 }
 
 const isEmpty = (value: object): boolean => Object.keys(value).length === 0
 
-/** lines are those of a JSON value as YAML. */
+/** lines formats a JSON value as lines of YAML. */
 export function lines(value: unknown): string[] {
   if (isScalar(value)) return [scalar(value)]
   if (isEmpty(value as object)) return [Array.isArray(value) ? '[]' : '{}']
@@ -58,7 +58,7 @@ export function lines(value: unknown): string[] {
     .flatMap((name) => after(scalar(name) + ':', (value as Record<string, unknown>)[name]))
 }
 
-/** after is a value behind its name. */
+/** after formats a value after its key or list dash. */
 function after(name: string, value: unknown): string[] {
   if (isBlock(value)) return [`${name} |${value.endsWith('\n') ? '' : '-'}`, ...value.replace(/\n$/, '').split('\n').map(indented)]
   const written = lines(value)

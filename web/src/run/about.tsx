@@ -8,7 +8,7 @@ import {pairs} from '../ui/facts'
 import {Fold} from '../ui/fold'
 import {Ago, Lasting, Time} from '../ui/time'
 
-/** Byline says who has asked for the run, when, why, and with what. */
+/** Byline shows who requested the run, when and why, and the run's overrides and params. */
 export function Byline({run}: {run: Run}): JSX.Element {
   const overridden = [...(run.override ?? []), run.override_limit && 'limits', run.override_freeze && 'freezes'].filter(Boolean) as string[]
   return (
@@ -90,7 +90,7 @@ export function About({run}: {run: Run}): JSX.Element {
   )
 }
 
-/** LeftOut are the nodes that were disabled when the run was created, as the event of that says. */
+/** LeftOut lists the nodes that were disabled when the run was created. It reads them from the run's first event. */
 function LeftOut({run}: {run: Run}): JSX.Element | null {
   const isAny = Boolean(run.counts.SKIPPED)
   const created = useLoaded(`created ${run.id} ${isAny}`, async () => (isAny ? read<List<Event>>(`/runs/${run.id}/events`, {after: 0, limit: 1}) : undefined), 0)
@@ -104,7 +104,7 @@ function LeftOut({run}: {run: Run}): JSX.Element | null {
   )
 }
 
-/** queryOf is how a run was started, for the screen that starts runs. */
+/** queryOf returns the query parameters that prefill the start screen with this run's settings. */
 function queryOf({params = {}, where, nodes}: Run): Record<string, string | undefined> {
   const texts = Object.entries(params).map(([name, value]) => ['p.' + name, typeof value === 'string' ? value : JSON.stringify(value)])
   return {...Object.fromEntries(texts), where, nodes: nodes?.join()}

@@ -38,7 +38,7 @@ export function WhatWillHappen({run, ahead: {plan, problem, request}}: {run: Run
 
 const isEmpty = (plan: Plan): boolean => plan.stages.length + (plan.campaign?.stages.length ?? 0) === 0
 
-/** RestOfRun has the stages of a run's plan, and what may hold them. */
+/** RestOfRun shows the remaining stages of a run, and warnings about anything that may delay them. */
 export function RestOfRun({run, plan}: {run: Run; plan: Plan}): JSX.Element {
   const open = openStage(run)
   return (
@@ -59,7 +59,7 @@ export function RestOfRun({run, plan}: {run: Run; plan: Plan}): JSX.Element {
 
 const shownChanges = 8
 
-/** ChangeList says what is different from when the run was requested. */
+/** ChangeList lists what has changed since the run was requested. */
 export function ChangeList({changes: {items, total}}: {changes: Changes}): JSX.Element {
   const list = (from: number, to?: number): JSX.Element => (
     <ul>

@@ -13,7 +13,7 @@ import type {Ahead} from './plan'
 import {readStageGrid} from './stage_nodes'
 import {StageState} from './stages'
 
-/** Approval is what a person has to know to approve: what has changed, what will happen, and how the stage before went. */
+/** Approval shows an approver what has changed, what will happen, and how the previous stage went. */
 export function Approval({run, live, fresh, known}: {run: Run; live: Live; fresh: Ahead; known: Ahead}): JSX.Element {
   const plan = fresh.plan ?? known.plan
   const before = run.stages.findLast((stage) => hasBegun(stage) && stage.total > 0)
@@ -51,7 +51,7 @@ export function Approval({run, live, fresh, known}: {run: Run; live: Live; fresh
 
 const shownNodes = 3
 
-/** Result is how a stage went, with the output of its first nodes. Those that have failed come first. */
+/** Result shows the outcome of a stage, with the output of a few nodes. Failed nodes come first. */
 function Result({run, stage, nodes}: {run: Run; stage: Stage; nodes: RunNodes}): JSX.Element {
   const records = useLoaded(`result ${run.id} ${nodes.revision}`, async () => {
     const {revision, states, batches} = await readStageGrid(run, stage)

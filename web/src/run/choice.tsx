@@ -12,7 +12,7 @@ const undoneStates = [...failedStates, 'NOT_REACHED', 'INCOMPLETE', 'CANCELLED',
 
 /** Choice is the nodes that the reader has chosen for a retry. */
 export interface Choice {
-  /** False unless the run takes a retry from this reader now. */
+  /** True if this user can retry the run now. */
   possible: boolean
   names: ReadonlySet<string>
   /** allows tells whether a node in this state of the run can be chosen. */
@@ -21,7 +21,7 @@ export interface Choice {
   clear: () => void
 }
 
-/** useChoice forgets the choice when the run no longer takes a retry. */
+/** useChoice holds the selected nodes. It clears the selection when the run can no longer be retried. */
 export function useChoice(run: Run, offers: Offer[]): Choice {
   const [names, setNames] = useState<ReadonlySet<string>>(new Set())
   const possible = offers.some((offer) => offer.verb === 'retry' && offer.nodes > 0)
@@ -42,12 +42,12 @@ export function useChoice(run: Run, offers: Offer[]): Choice {
   }, [possible, names, states])
 }
 
-/** useBoxes is the column of a table in which nodes are chosen, if any can be. Shift takes all rows since the last click. */
+/** useBoxes returns a table column of checkboxes, or no column if a retry is not possible. Shift-click selects a range. */
 export function useBoxes<T>(run: Run, choice: Choice, rows: T[], nodeOf: (row: T) => {node: string; state: string}): Column<T>[] {
   const [last, setLast] = useState<T>()
   if (!choice.possible) return []
   const click = (event: MouseEvent, row: T): void => {
-    event.stopPropagation() // it does not open the row
+    event.stopPropagation() // do not open the row
     const [from, to] = [rows.indexOf(row), rows.indexOf(event.shiftKey && last !== undefined && rows.includes(last) ? last : row)].sort((a, b) => a - b)
     const range = rows.slice(from, to! + 1).map(nodeOf).filter(({state}) => choice.allows(state))
     choice.set(range.map(({node}) => node), !choice.names.has(nodeOf(row).node))

@@ -32,19 +32,19 @@ function nameOf(offer: Offer): string {
   return offer.kill ? 'Stop and cancel' : (titles[offer.verb] ?? offer.verb)
 }
 
-/** endsSomething: it cannot be taken back. */
+/** endsSomething reports whether a command ends the run, which cannot be undone. */
 const endsSomething = (offer: Offer): boolean => offer.verb === 'cancel' || offer.verb === 'reject'
 
-/** answers: it says yes to the playbook's question. */
+/** answers reports whether a command gives an approval or a confirmation. */
 const answers = (offer: Offer): boolean => offer.verb === 'approve' || offer.verb === 'confirm'
 
-/** goesOn: it is what the run waits for. */
+/** goesOn reports whether a command continues the run without overriding a rule. */
 const goesOn = (offer: Offer): boolean => ['approve', 'confirm', 'resume', 'retry'].includes(offer.verb) && !offer.override
 
-/** plain is the same command without a variant, if the run takes it. */
+/** plain returns the basic form of a variant command, if the server offers that form. */
 const plain = (offers: Offer[], variant: Offer): Offer | undefined => offers.find((offer) => offer.verb === variant.verb && !offer.override && !offer.failed && !isVariant(offer))
 
-/** buttonOf is the text of a button. A retry says how many nodes it takes. */
+/** buttonOf returns a button's label. The label of a retry includes the number of nodes. */
 function buttonOf(offer: Offer, run: Run): string {
   if (offer.verb !== 'retry' || offer.nodes === 0 || offer.override) return nameOf(offer)
   const n = offer.nodes.toLocaleString('en')
@@ -60,7 +60,7 @@ interface Props {
   ahead: Ahead
 }
 
-/** Commands are the buttons for the commands that the server offers. The smaller of two retries comes first, and an override last. */
+/** Commands shows a button for each command that the server offers. "Retry failed" precedes "Retry all", and overrides come last. */
 export function Commands({live, run, offers, choice, ahead}: Props): JSX.Element {
   const [chosen, setChosen] = useState<{offer: Offer; nodes?: string[]}>()
   const buttons = offers.filter((offer) => !offer.kill && !offer.override && (!isVariant(offer) || !plain(offers, offer)))
@@ -127,7 +127,7 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
   const [varies, setVaries] = useState(false)
   const fresh = useAhead(run, {fresh: true, needed: answers(offer)})
   const kill = offer.kill ? undefined : offers.find((other) => other.kill)
-  const variant = useLast(offers.find((other) => isVariant(other) && other.verb === offer.verb && !offer.override)) // a choice that was made must not vanish
+  const variant = useLast(offers.find((other) => isVariant(other) && other.verb === offer.verb && !offer.override)) // keep the user's choice even if the offer disappears
   const given = kills && kill ? kill : varies && variant ? variant : offer
   const some = offer.failed || nodes !== undefined // the other offers are for all nodes
   const concerned = count((some ? offer : given).nodes, unitOf(run))
@@ -185,7 +185,7 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
 const withLatest = (run: Run, concerned: string): string =>
   run.campaign ? `the campaign continues with the latest revisions, and new runs do the nodes that are not done in ${concerned}` : `a new run of the latest revision takes ${concerned}, each from its first step`
 
-/** plannedFor says how many nodes the approval of a stage concerns, if the plan knows. The server's offer counts all that are left. */
+/** plannedFor counts the nodes of the stage to approve, if the plan has them. The offer's own count includes all remaining nodes. */
 function plannedFor(offer: Offer, run: Run, {plan}: Ahead): string | undefined {
   const stage = answers(offer) && run.stages.findLast(({name}) => name === offer.stage)
   const nodes = stage ? plannedNodes(plan, stage) : 0

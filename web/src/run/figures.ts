@@ -1,10 +1,10 @@
-// How far a stage is, as figures and words.
+// Computes and describes the progress of a stage.
 
 import type {Counts, Run, Stage, StageSpec} from '../api/types'
 
 type Named = Pick<Stage, 'name' | 'pass'> & {pass_number?: number}
 
-/** keyOf names a stage of one pass in the address. */
+/** keyOf identifies a stage and its pass in the URL. */
 export function keyOf({name, pass, pass_number = 1}: Named): string {
   return pass === 'main' ? name : `${name}/${pass}/${pass_number}`
 }
@@ -18,20 +18,23 @@ export const hasBegun = (stage: Stage): boolean => Boolean(stage.start_ts) || st
 
 export const awaitsApproval = (stage: Stage): boolean => stage.waiting?.for === 'approval'
 
-/** shownActivity tells a run or a cluster that is blocked from a node that waits for its next stage. The server calls both WAITING. */
+/**
+ * shownActivity renames WAITING to STALLED for a blocked run or cluster, which gets a warning colour.
+ * The server also uses WAITING for a node between two stages, which is normal.
+ */
 export const shownActivity = (activity: string): string => (activity === 'WAITING' ? 'STALLED' : activity)
 
-/** shownState is what a run does, as the server says. */
+/** shownState returns the state to display for a run. It prefers the activity that the server reports. */
 export const shownState = (run: Run): string => (run.state === 'PENDING' ? 'QUEUED' : shownActivity(run.activity ?? run.state))
 
-/** retryOf is the later pass that has taken up what a stage left undone. */
+/** retryOf returns the latest retry of a stage, if a retry has begun. */
 export const retryOf = (run: Run, stage: Stage): Stage | undefined =>
   stage.pass === 'rollback' ? undefined : run.stages.slice(run.stages.indexOf(stage) + 1).findLast((later) => later.name === stage.name && later.pass === 'retry' && hasBegun(later))
 
 /** failuresOf counts the nodes that have failed in a stage. */
 export const failuresOf = ({counts = {}}: Stage): number => (counts.FAILED ?? 0) + (counts.UNKNOWN ?? 0)
 
-/** What it is called when a node has passed, by the first word of a name. Among several steps, the earlier line wins. */
+/** Maps the first word of a stage or step name to the word for its finished nodes. If several steps match, the earlier entry wins. */
 const participles = Object.entries({
   upgrade: 'upgraded',
   downgrade: 'downgraded',
@@ -46,14 +49,17 @@ const participles = Object.entries({
   repair: 'repaired',
 })
 
-/** participleOf is the word for the nodes that have passed a stage. A step that only some nodes take does not name it. */
+/** participleOf returns the word for the nodes that have passed a stage, such as "restarted". It ignores conditional steps. */
 export function participleOf(stage: Named, spec: StageSpec | undefined): string {
   if (stage.pass === 'rollback') return 'rolled back'
   const of = (names: string[]): string | undefined => participles.find(([verb]) => names.some((name) => name.split(/[-_]/)[0] === verb))?.[1]
   return of([stage.name]) ?? of((spec?.steps ?? []).filter((step) => !step.when).map((step) => step.name)) ?? 'done'
 }
 
-/** countsOf returns the server's counts of a stage, or without one of what the run is at. Nothing runs in a pause. */
+/**
+ * countsOf returns the node counts of a stage, or by default of the run's current position.
+ * In a paused run, RUNNING nodes count as PAUSED.
+ */
 export function countsOf(run: Run, stage?: Stage): Counts {
   const counts: Counts = {...((stage ?? run).progress ?? stage ?? run).counts}
   if (standsStill(run) && counts.RUNNING) {
@@ -63,12 +69,14 @@ export function countsOf(run: Run, stage?: Stage): Counts {
   return counts
 }
 
-/** standsStill tells whether nothing is in flight. The children of a paused campaign may go on. */
+/** standsStill reports whether the run is paused with nothing in flight. The child runs of a paused campaign may still be working. */
 export const standsStill = (run: Run): boolean => run.state === 'PAUSED' && !run.campaign
 
 /**
- * timeLeft estimates the milliseconds that the open stage needs for its batches, from those that have ended. Time in which it stood still does not count.
- * There is no estimate for a run that fails, waits for more than a pause, or whose batch takes much longer than the others.
+ * timeLeft estimates the milliseconds until the open stage ends, from the duration of its finished batches.
+ * Time in which the stage was held up does not count.
+ * There is no estimate if the run is failing, or waits for anything but a pause between batches.
+ * Nor is there an estimate if the current batch takes much longer than the others.
  */
 export function timeLeft(run: Run, stage: Stage, batches: number, now: number): number | undefined {
   if (run.campaign || run.outcome || (run.activity && run.waiting?.for !== 'pause') || stage.state !== 'RUNNING' || !stage.start_ts || !run.update_ts) return undefined
@@ -82,7 +90,7 @@ export function timeLeft(run: Run, stage: Stage, batches: number, now: number): 
   return Math.max((worked / behind) * (batches - behind), pausesLeft(stage, batches, Date.parse(run.update_ts)))
 }
 
-/** pausesLeft is the least time that the pauses between the further batches take, while groups are in such a pause. */
+/** pausesLeft returns the minimum total time of the remaining pauses between batches. It returns 0 unless a group is pausing now. */
 function pausesLeft(stage: Stage, batches: number, now: number): number {
   const groups = (stage.groups ?? []).filter((group) => group.state !== 'IDLE' || group.waiting)
   const pause = groups.find(({waiting}) => waiting?.for === 'pause' && waiting.until)?.waiting
@@ -91,7 +99,7 @@ function pausesLeft(stage: Stage, batches: number, now: number): number {
   return Math.max(0, end - now) + (Math.ceil((batches - stage.batch) / groups.length) - 1) * (end - Date.parse(pause.since))
 }
 
-/** roughly is a duration, no more exact than an estimate can be. */
+/** roughly formats an estimated duration with coarse rounding. */
 export function roughly(ms: number): string {
   const seconds = ms / 1000
   if (seconds < 57.5) return `${Math.max(5, Math.round(seconds / 5) * 5)} s`

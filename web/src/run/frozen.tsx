@@ -4,7 +4,7 @@ import type {Cluster, List, Run} from '../api/types'
 import {useLoaded} from '../data/load'
 import {Time} from '../ui/time'
 
-/** Frozen warns of the freezes that will hold a run if it goes on now. */
+/** Frozen warns about active freezes that would block the run if it continued now. */
 export function Frozen({run}: {run: Run}): JSX.Element {
   const cluster = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 0).value.value?.items.find(({cluster_id}) => cluster_id === run.cluster)
   const holding = run.override_freeze ? [] : (cluster?.freezes ?? [])

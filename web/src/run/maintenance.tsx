@@ -12,7 +12,7 @@ const sentences: Record<string, string> = {
   LEFT_ON: 'Maintenance was left on',
 }
 
-/** Maintenance says whether the run has its cluster in maintenance, and what to do if it cannot end that. */
+/** Maintenance shows whether the run has put its cluster in maintenance, and what to do if the run could not exit maintenance. */
 export function Maintenance({run}: {run: Run}): JSX.Element | null {
   const m = run.maintenance
   if (!m) return null

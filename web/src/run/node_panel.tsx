@@ -19,7 +19,7 @@ import {Problems} from '../ui/problems'
 import {State} from '../ui/state'
 import {Lasting, Time} from '../ui/time'
 
-/** NodePanel is all that is known of one node in the run, or of one cluster in a campaign, beside the run. */
+/** NodePanel is the side panel with the details of one node of a run, or one cluster of a campaign. */
 export function NodePanel({live, run, node, close}: {live: Live; run: Run; node: string; close: () => void}): JSX.Element {
   const path = `/runs/${run.id}/nodes/${encodeURIComponent(node)}`
   const record = useLoaded(path + isFinal(run), () => read<RunNode>(path), isFinal(run) ? 0 : 2000)
@@ -93,7 +93,7 @@ function Attempts({run, node: {node, state, stages = [], actions = []}}: {run: R
   )
 }
 
-/** Attempt is open while it is the latest one, or the reader has opened it. Its output is read only then. */
+/** Attempt shows one attempt of a step. The latest attempt starts expanded. Output is loaded only while an attempt is expanded. */
 function Attempt({run, node, action, latest}: {run: string; node: string; action: Action; latest: boolean}): JSX.Element {
   const [open, setOpen] = useState(latest)
   useLayoutEffect(() => setOpen(latest), [latest])
@@ -184,7 +184,7 @@ function Retry({run, live, node, offer, latest: offered, again, close}: CommandP
   )
 }
 
-/** Resolve asks how the node ended, after somebody has looked at it. */
+/** Resolve asks the operator to check the node, and to record the result as DONE or FAILED. */
 function Resolve({run, live, node, offer, again, close}: CommandProps): JSX.Element {
   const [state, setState] = useState(offer.state ?? '')
   return (

@@ -28,7 +28,7 @@ interface Props {
   open: (node: string) => void
 }
 
-/** How often the nodes are chosen and grouped again while their states change. */
+/** How often the nodes are filtered and grouped again while their states change, in milliseconds. */
 const groupEvery = 1000
 
 const rank = (state: string): number => (nodeStates.indexOf(state === 'PAUSED' ? 'RUNNING' : state) + nodeStates.length + 1) % (nodeStates.length + 1)
@@ -143,13 +143,13 @@ function All(props: Props & {all: RunNodes; view: View; version: number}): JSX.E
 type Attributes = Record<string, Column>
 const none: Attributes = {}
 
-/** useAttributes are those of the nodes, by name. They are read once the nodes are shown, which does not depend on them. */
+/** useAttributes loads the nodes' attributes, keyed by attribute name. The grid is drawn without waiting for them. */
 function useAttributes(run: Run, nodes: RunNodes): Attributes {
   const grid = useLoaded(`attributes ${run.id} ${nodes.revision}`, () => read<NodeGrid>(`/runs/${run.id}/grid`, {attributes: 'true'}), 0)
   return grid.value.value?.attributes ?? none
 }
 
-/** useGroups are the members of a view in the order that is asked for. */
+/** useGroups groups the nodes of a view by state, batch or attribute, as order says. */
 function useGroups({run, stage, plan}: Props, {nodes, batches: ofStage}: View, members: number[], attributes: Attributes, order: string, changes: number): NodeGroup[] {
   const ofRun = order === 'batch' && !stage
   const opened = ofRun ? run.stages.reduce((sum, stage) => sum + stage.batch, 0) : 0
@@ -182,7 +182,7 @@ function withPlanned(opened: NodeGroup[], planned: {label: string; names: string
   return [...opened, ...groups, {label: 'in no batch yet', places: [...left.values()]}]
 }
 
-/** useSlowly follows the changes of states, not more often than once a second. */
+/** useSlowly returns the run's change counter, throttled to one update per second. */
 function useSlowly(live: Live): number {
   const [seen, setSeen] = useState(0)
   useEffect(() => {

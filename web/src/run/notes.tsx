@@ -9,7 +9,7 @@ import {Ago} from '../ui/time'
 import {Message} from '../ui/message'
 import {Maintenance} from './maintenance'
 
-/** Notes add to the sentence about a run: what holds it, what has started it, and its maintenance. */
+/** Notes shows details below a run's message, such as its warnings, its parent campaign and its maintenance. */
 export function Notes({run}: {run: Run}): JSX.Element {
   return (
     <>
@@ -43,7 +43,7 @@ export function Notes({run}: {run: Run}): JSX.Element {
   )
 }
 
-/** Waits says for how long a run has waited, and that nobody has to push it. */
+/** Waits says how long a run has waited, and that the run will continue automatically. */
 function Waits({wait}: {wait: Run['waiting']}): JSX.Element {
   return (
     <p class="soft">
@@ -52,7 +52,7 @@ function Waits({wait}: {wait: Run['waiting']}): JSX.Element {
   )
 }
 
-/** Hint is what the reader has to know to go on: who paused the run, or who has to approve it. */
+/** Hint says who paused the run, or who has to approve it. */
 function Hint({run}: {run: Run}): JSX.Element | null {
   const last = run.last_command
   if (run.state.startsWith('PAUS') && last?.verb === 'pause')

@@ -4,19 +4,19 @@ import {query, setQuery} from '../router'
 /** pageSize is how many clusters, lanes or events are shown at a time. */
 export const pageSize = 100
 
-/** firstOf is how many rows the address passes over, under a name. */
+/** firstOf reads the offset of a page's first row from the named query parameter. */
 export const firstOf = (name: string, otherwise = 0): number => Math.max(0, parseInt(query.value.get(name) ?? `${otherwise}`) || 0)
 
 interface Props {
   title: string
   total: number
-  /** The name of first in the address. */
+  /** The query parameter that stores the offset of the first row. */
   name: string
   first: number
   finds?: boolean
 }
 
-/** Paged is the heading of a long list, with the choice of its page. */
+/** Paged shows the heading of a long list, with a page selector. */
 export function Paged({title, total, name, first, finds}: Props): JSX.Element {
   const find = query.value.get('find') ?? ''
   return (

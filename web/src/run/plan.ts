@@ -5,19 +5,19 @@ import {useLast, useLoaded} from '../data/load'
 import {isFinal, needsApproval, openStage, total} from '../data/runs'
 import {keyOf} from './figures'
 
-/** The plan of a run with more nodes costs the leader seconds. While such a run works, it is read only when somebody asks. */
+/** Planning more nodes than this takes the leader seconds. While such a large run is working, its plan is loaded only on request. */
 const manyNodes = 5000
 const readEvery = 5000
 
 export interface Ahead {
-  /** Without what has begun since it was read. */
+  /** The plan, without the work that has begun since the plan was loaded. */
   plan: Plan | undefined
   problem: Problem | undefined
   /** Set while the plan is read only on request. */
   request: (() => void) | undefined
 }
 
-/** useAhead follows what a run will still do. With fresh, the leader asks all agents each time. */
+/** useAhead polls the plan for the rest of a run. With fresh, the leader queries all agents for each plan. */
 export function useAhead(run: Run, {fresh = false, needed = true} = {}): Ahead {
   const [requested, setRequested] = useState(false)
   const large = total(run.counts) > manyNodes
@@ -37,7 +37,7 @@ export function useAhead(run: Run, {fresh = false, needed = true} = {}): Ahead {
   return {plan, problem: loaded.problem.value, request: wanted || isFinal(run) ? undefined : () => setRequested(true)}
 }
 
-/** notBegun returns a plan without the stages that have ended, and the batches that have opened. */
+/** notBegun removes the finished stages and the opened batches from a plan. */
 function notBegun(plan: Plan, run: Run): Plan {
   const records = new Map(run.stages.map((stage) => [keyOf(stage), stage]))
   const stages = plan.stages.flatMap((stage) => {
@@ -50,7 +50,7 @@ function notBegun(plan: Plan, run: Run): Plan {
   return {...plan, stages, campaign: plan.campaign && {stages: plan.campaign.stages.filter(({name}) => records.get(name)?.state === 'PENDING')}}
 }
 
-/** plannedBatches are the names in each batch that a stage will still open. A campaign has all its clusters in one. */
+/** plannedBatches returns the node names of each remaining batch of a stage. For a campaign, it returns one batch with all clusters. */
 export function plannedBatches(plan: Plan | undefined, stage: Stage): {label: string; group?: string | undefined; names: string[]}[] {
   const clusters = plan?.campaign?.stages.find(({name}) => name === stage.name)?.clusters
   if (clusters?.length) return [{label: 'planned', names: clusters.map(({cluster}) => cluster)}]
@@ -58,7 +58,7 @@ export function plannedBatches(plan: Plan | undefined, stage: Stage): {label: st
   return batches.map(({group, batch, nodes}) => ({label: `${group ? group + ', ' : ''}batch ${batch}, planned`, group, names: nodes.map(({node}) => node)}))
 }
 
-/** batchesOf is how many batches a stage takes in all. Only the plan knows: primaries and limits split batches. */
+/** batchesOf returns a stage's total number of batches. A running stage needs the plan, because primaries and limits split batches. */
 export const batchesOf = (plan: Plan | undefined, stage: Stage): number | undefined =>
   stage.state !== 'RUNNING' ? stage.batch : plan && stage.batch + plannedBatches(plan, stage).length
 

@@ -7,10 +7,10 @@ import {Bar, Numbers} from '../ui/progress'
 import {countsOf, hasBegun, nameOf, participleOf, progressOf, retryOf, timeLeft} from './figures'
 import {batchesOf, plannedNodes} from './plan'
 
-/** wholeRun stands in the address in the place of a stage. */
+/** wholeRun is the value of the URL's stage parameter that selects the whole run. */
 export const wholeRun = '*'
 
-/** A cluster in either state may be waiting, which its row says. */
+/** The labels for a campaign's clusters. They avoid "running", because a cluster in either state may be waiting. */
 const ofClusters = {RUNNING: 'begun', PENDING: 'not begun'}
 
 interface Props {
@@ -19,12 +19,12 @@ interface Props {
   stage: Stage | undefined
   spec: StageSpec | undefined
   plan: Plan | undefined
-  /** The reader has chosen what is shown, so it does not follow the run. */
+  /** True if the user has selected a stage or the whole run. The view then stops following the current stage. */
   pinned: boolean
   states: string[]
 }
 
-/** Progress says how far a stage is, or the whole run. */
+/** Progress shows the progress of a stage, or of the whole run. */
 export function Progress({run, stage, spec, plan, pinned, states}: Props): JSX.Element {
   const counts = !stage ? run.counts : hasBegun(stage) ? countsOf(run, stage) : {PENDING: plannedNodes(plan, stage)}
   const [first, ...rest] = progressOf(counts, stage ? participleOf(stage, spec) : 'done', stage && timeLeft(run, stage, batchesOf(plan, stage) ?? stage.batches, now.value))

@@ -7,7 +7,7 @@ import {RunNodes} from '../data/nodes'
 import {hasBegun, keyOf, standsStill} from './figures'
 import {plannedBatches} from './plan'
 
-/** outside is the byte of a node that a stage is not for. */
+/** outside is the state byte of a node that the stage does not target. */
 export const outside = 254
 
 export function readStageGrid(run: Run, {name, pass, pass_number}: Stage): Promise<StageGrid> {
@@ -21,17 +21,19 @@ export interface View {
 }
 
 /**
- * Tracker keeps the states of the nodes in a stage that has begun. It reads them once, and then infers them from the live stream, which has
- * only states in the whole run. It reads again whenever the result differs from the counts of the stage.
+ * Tracker tracks the state of each node within a stage that has begun.
+ * The live stream reports only each node's state in the whole run.
+ * Tracker therefore fetches the stage's states once, and infers later changes from the stream.
+ * It fetches them again whenever its counts differ from the stage's counts.
  */
 class Tracker {
-  /** Grows when a read has ended, and when the next one may begin. */
+  /** Incremented when a read ends, and again when the next read may begin. */
   readonly news = signal(0)
   states: Uint8Array | undefined
   batches: Column<Batch> | undefined
-  /** The states in the run that are taken in. */
+  /** The run-wide states that have already been processed. */
   private seen = new Uint8Array()
-  /** The counts for which the last read was made, and how many batches had opened then. */
+  /** The stage's signature and batch number at the last read. */
   private readFor = ''
   private readBatch = -1
   private latest!: {run: Run; stage: Stage; all: RunNodes}
@@ -94,7 +96,10 @@ function byteOf({legend}: RunNodes, state: string): number {
   return at < 0 ? 255 : at
 }
 
-/** useView returns the nodes as a stage has them, or as the run has them if there is no stage. While another view is read, the last one stays. */
+/**
+ * useView returns the node states of a stage, or of the whole run if stage is undefined.
+ * It keeps the previous view while a new view loads.
+ */
 export function useView(run: Run, all: RunNodes, stage: Stage | undefined, plan: Plan | undefined, wantsBatches: boolean): View | undefined {
   const key = stage && keyOf(stage)
   const begun = stage && hasBegun(stage)

@@ -16,14 +16,14 @@ const shownGroups = 12
 
 interface Props {
   run: Run
-  /** What is said of the whole run is not repeated. */
+  /** The message at the top of the screen. A stage does not repeat that message. */
   said: string
   shown: Stage | undefined
   plan: Plan | undefined
   specOf: (name: string) => StageSpec | undefined
 }
 
-/** Stages are those of the run in their order, with their groups and batches. A click shows the nodes of one. */
+/** Stages lists the run's stages with their groups and batches. Clicking a stage shows its nodes. */
 export function Stages({run, said, shown, plan, specOf}: Props): JSX.Element {
   const nodes = (stage: Stage): JSX.Element | null => {
     if (!hasBegun(stage)) return null
@@ -57,7 +57,7 @@ export function Stages({run, said, shown, plan, specOf}: Props): JSX.Element {
   )
 }
 
-/** continuedIn is the retry of a stage that did not end well. */
+/** continuedIn returns the retry of a stage that was not completed or had failures. */
 const continuedIn = (run: Run, stage: Stage): Stage | undefined => (stage.state !== 'DONE' || failuresOf(stage) > 0 ? retryOf(run, stage) : undefined)
 
 /** StageState is green only if nothing has failed in the stage. */
@@ -104,7 +104,7 @@ function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'pla
   )
 }
 
-/** toCome says what a stage that has not begun will take. */
+/** toCome describes the planned nodes and batches of a stage that has not begun. */
 function toCome(run: Run, stage: Stage, plan: Plan | undefined, spec: StageSpec | undefined): string {
   const nodes = plannedNodes(plan, stage)
   const planned = nodes ? `will take ${count(nodes, unitOf(run))}${run.campaign ? '' : ' in ' + batchesText(plannedBatches(plan, stage).length)}` : ''

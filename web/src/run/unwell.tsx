@@ -18,7 +18,7 @@ interface Props {
   selected: string | undefined
 }
 
-/** Unwell are the nodes that a person has to look at, and why. */
+/** FailedNodes lists the nodes that failed or have an unknown result, with their errors. */
 export function Unwell({run, choice, open, selected}: Props): JSX.Element | null {
   const number = unwellStates.reduce((sum, state) => sum + (run.counts[state] ?? 0), 0)
   if (number === 0 && !run.unsettled) return null

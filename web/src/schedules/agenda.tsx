@@ -8,7 +8,7 @@ import {Banner} from '../ui/banner'
 import {Time} from '../ui/time'
 import {Clock, Collisions, shownZone} from './times'
 
-/** useAgenda reads the next two weeks, or so many hours. */
+/** useAgenda polls the agenda for the given number of hours, or by default for two weeks. */
 export const useAgenda = (hours?: number): Loaded<Agenda> => useLoaded('agenda', () => read<Agenda>('/agenda', {hours, time_zone: shownZone()}), 15_000)
 
 const named = (date: string, parts: Intl.DateTimeFormatOptions): string => new Date(date).toLocaleDateString('en-GB', {...parts, timeZone: 'UTC'})
@@ -117,7 +117,7 @@ export function whereOf({clusters = [], total}: AgendaLine): string {
   return total === 0 ? 'no known cluster' : total > clusters.length ? count(total, 'cluster') : clusters.join(', ')
 }
 
-/** Line is what a line of the agenda says. */
+/** Line describes one entry of the agenda: a start, a window or a freeze. */
 export function Line({of}: {of: AgendaLine}): JSX.Element {
   const {kind, ts, end_ts, name, times, reason} = of
   const end = end_ts && <Clock ts={end_ts} on={ts} />

@@ -17,10 +17,10 @@ import {Confirm} from '../ui/confirm'
 import {Time} from '../ui/time'
 import {Collisions, shownZone, useExplained} from './times'
 
-// Forms that write a freeze or a schedule. What is typed into them is kept until it is applied.
+// Forms that create a freeze or a schedule. The browser saves their input until the user applies it.
 
 interface Props {
-  /** The names that are in use: a form replaces nothing. */
+  /** The names that are in use. The form rejects them, so that it never overwrites a document. */
   taken: string[]
   applied: (name: string) => void
   close: () => void
@@ -94,7 +94,7 @@ const usualTimes: [string, string][] = [
   ['0 4 1 * *', 'the first of each month at 04:00'],
 ]
 
-/** ScheduleForm has a playbook started at set times. */
+/** ScheduleForm creates a schedule, which starts a playbook at set times. */
 export function ScheduleForm({taken, applied, close}: Props): JSX.Element {
   const [input = {}, setInput] = useKept<ScheduleInput>('form/schedule')
   const known = useClusters()
@@ -149,7 +149,10 @@ export function ScheduleForm({taken, applied, close}: Props): JSX.Element {
   )
 }
 
-/** typedValue is a number or a bool if YAML writes that as it was typed. The server reads any other text by the type of its param. */
+/**
+ * typedValue converts input to a boolean or a number, if that keeps its spelling in YAML.
+ * Other input remains a string, which the server parses by the type of the param.
+ */
 function typedValue({type}: Param, text: string): unknown {
   if (type === 'bool') return text === 'true'
   return (type === 'int' || type === 'float') && /^-?[\d.]+$/.test(text) && String(Number(text)) === text ? Number(text) : text
@@ -158,13 +161,13 @@ function typedValue({type}: Param, text: string): unknown {
 interface Form {
   text: string
   check: Check
-  /** Those that the server has found. */
+  /** The problems that the server has found. */
   problems: Finding[]
   /** The form itself has found a problem. */
   isRefused: boolean
   isTried: boolean
   setTried: () => void
-  /** problemAt is what is wrong at a path. An empty field has no problem until the form is sent. */
+  /** problemAt returns the error for the field at a path. An empty field shows no error until the form is submitted. */
   problemAt: (path: string, value: string | undefined) => string | undefined
 }
 
@@ -239,7 +242,7 @@ function DocumentForm({title, action, form, fields, consequence, done, close, ch
   )
 }
 
-/** More are fields that few need. It is open at first if one of them has a value. */
+/** More is a collapsible section for rarely used fields. It starts expanded if one of the fields has a value. */
 function More({isOpen, summary, children}: {isOpen: boolean; summary: string; children: ComponentChildren}): JSX.Element {
   const [atFirst] = useState(isOpen)
   return (
@@ -262,13 +265,13 @@ function concerned(known: Cluster[], patterns: string[]): string {
   return `${count(found.length, 'cluster')} with ${count(found.reduce((sum, one) => sum + one.nodes, 0), 'node')}`
 }
 
-/** momentOf is the value of a field for a time, in UTC. The field is in the zone in which the page shows times. */
+/** momentOf converts the value of a time field from the page's time zone to a UTC timestamp. */
 function momentOf(typed: string | undefined): string | undefined {
   const at = new Date((typed ?? '') + (utc.value ? 'Z' : ''))
   return typed && !Number.isNaN(at.getTime()) ? at.toISOString().replace('.000', '') : undefined
 }
 
-/** freeName makes a name of some words that is not in use. */
+/** freeName turns some words into a document name. It appends a number if the name is taken. */
 function freeName(words: string, taken: string[]): string {
   const stem = words.toLowerCase().replace(/[^a-z0-9]+/g, '-').slice(0, 56).replace(/^-|-$/g, '') || 'unnamed'
   let name = stem

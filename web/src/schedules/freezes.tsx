@@ -14,9 +14,9 @@ import {Panel} from '../ui/panel'
 import {Ago, Time} from '../ui/time'
 import {Clock, Window} from './times'
 
-/** Holds says whether a freeze holds now, and when that changes. */
+/** FreezeState shows whether a freeze is in effect, and when it next begins or ends. */
 export function Holds({now}: Freeze): JSX.Element | null {
-  if (!now) return null // of an older replica
+  if (!now) return null // older replicas do not send this field
   if (now.holds)
     return (
       <>
@@ -41,7 +41,7 @@ function Change({word, ts}: {word: string; ts: string}): JSX.Element {
   )
 }
 
-/** Period is when a freeze holds. */
+/** Period shows the times at which a freeze is in effect. */
 export function Period({spec}: Freeze): JSX.Element {
   const parts: ComponentChildren[] = (spec.windows ?? []).map((window, i) => <Window key={i} of={window} />)
   if (spec.from || spec.to)

@@ -27,7 +27,7 @@ interface Props {
   close: () => void
 }
 
-/** SchedulePanel is what a schedule does, what became of its last due times, and what can be done about it. */
+/** SchedulePanel shows a schedule's settings, recent results and commands. */
 export function SchedulePanel({schedule, again, close}: Props): JSX.Element {
   const {spec} = schedule
   const path = '/schedules/' + encodeURIComponent(schedule.name)
@@ -106,7 +106,7 @@ function Commands({schedule, again}: {schedule: Schedule; again: () => void}): J
   const mayWrite = useMay({permission: 'write', cluster, playbook})
   const mayStart = useMay({permission: 'start', cluster, playbook})
   const [verb, setVerb] = useState<Verb>()
-  const mayDelete = mayWrite || (schedule.spec.at && mayStart) // who may start a run may revoke it
+  const mayDelete = mayWrite || (schedule.spec.at && mayStart) // permission to start is enough to delete a one-time schedule
   if (!mayDelete) return mayWrite === undefined ? <div class="commands" /> : null
   const command = '/schedules/' + encodeURIComponent(schedule.name) + (verb === 'delete' ? '' : '/' + verb)
   return (

@@ -12,7 +12,7 @@ import {Ago} from '../ui/time'
 /** shownZone is the time zone in which the page shows times. */
 export const shownZone = (): string => (utc.value ? 'UTC' : Intl.DateTimeFormat().resolvedOptions().timeZone)
 
-/** Clock is a minute with its day. The day is left out if it is that of on. */
+/** Clock shows a date and a time to the minute. It omits the date if `ts` and `on` fall on the same day. */
 export function Clock({ts, on}: {ts: string; on?: string}): JSX.Element {
   const timeZone = shownZone()
   const year = Math.abs(Date.parse(ts) - Date.now()) > 180 * 86_400_000 ? 'numeric' : undefined
@@ -31,13 +31,13 @@ interface Times {
   for?: string
 }
 
-/** useExplained asks the server what an expression means. It is undefined for one that is not valid. */
+/** useExplained asks the server to describe a cron expression. It returns undefined if the expression is invalid. */
 export function useExplained({cron, time_zone, for: length}: Times, every: number): ExplainedCron | undefined {
   const query = {cron, time_zone, for: length}
   return useLoaded(JSON.stringify(query), () => read<ExplainedCron>('/cron', query), every).value.value
 }
 
-/** Cron is when something is due: in words if there are any, and else as it was written. */
+/** Cron describes a schedule's times in words. If the server has no description, it shows the cron expression. */
 export function Cron({cron, at, time_zone = 'UTC', words}: Times & {at?: string; words: string | undefined}): JSX.Element {
   if (at)
     return (
@@ -54,7 +54,7 @@ export function Cron({cron, at, time_zone = 'UTC', words}: Times & {at?: string;
   )
 }
 
-/** Window is a window in words. With opening, it also says when that opens or closes next. */
+/** Window describes a window in words. With opening, it also says when the window next opens or closes. */
 export function Window({of, opening}: {of: Times; opening?: boolean}): JSX.Element {
   const {words, for: length = of.for, next_ts, closes_ts} = useExplained(of, opening ? 30_000 : 0) ?? {}
   return (
@@ -69,10 +69,10 @@ export function Window({of, opening}: {of: Times; opening?: boolean}): JSX.Eleme
   )
 }
 
-/** lookOfAll is the state that collisions look like. The worst one is the first. */
+/** collisionState returns the state whose colour and icon represent the collisions. The first collision in the list is the worst. */
 export const lookOfAll = (collisions: Collision[]): string => (collisions[0]?.outcome === 'skipped' ? 'FAILED' : 'BACKOFF')
 
-/** Collisions say what will really happen at a start, or at so many. */
+/** Collisions explains why scheduled starts will be delayed or skipped. `starts` is the number of starts that the entry covers. */
 export function Collisions({of = [], starts = 1}: {of: Collision[] | undefined; starts?: number}): JSX.Element {
   return (
     <>

@@ -56,7 +56,7 @@ function You({who, held}: Self): JSX.Element {
   )
 }
 
-/** Others are who else has access: tokens are for who may grant everything. */
+/** Others shows who else has access. It lists tokens only if the caller may grant roles for all clusters and playbooks. */
 function Others({tokens}: {tokens: boolean}): JSX.Element {
   const bindings = useLoaded('bindings', () => read<List<Binding>>('/bindings'), 10_000)
   const [newcomer, setNewcomer] = useState<string>()

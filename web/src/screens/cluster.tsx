@@ -30,7 +30,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
   const large = isLong(stored ?? [])
   const [picture, drawn] = usePicture(cluster, large && open ? {node: open} : {}, large ? 10_000 : undefined)
   const [next, setNext] = useState<string[]>([])
-  // Any replica lists the stored nodes. Their fresh facts need the leader.
+  // Any replica can list the stored nodes, but only the leader has their current facts.
   const fresh = drawn.problem.value ? undefined : picture
   const nodes = useMemo(() => {
     const newer = new Map(fresh?.nodes.map((node) => [node.node_id, node]))

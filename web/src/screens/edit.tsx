@@ -8,7 +8,7 @@ import {Problems} from '../ui/problems'
 
 const slash = <span class="soft">/</span>
 
-/** Drafts are kept by caller, so the editor waits until that is known. */
+/** Drafts are saved per user, so the editor waits until the user is known. */
 const waiting = <p class="soft">Reading…</p>
 
 export function Edit({kind, name}: {kind: Kind; name: string}): JSX.Element {

@@ -11,7 +11,7 @@ import {schedules} from './schedules'
 import type {Screen} from './screen'
 import {start} from './start'
 
-/** All screens, in the order of the navigation. A new one is a file, and a line here. */
+/** All screens, in the order of the navigation. To add a screen, create its file and list the screen here. */
 export const screens: Screen[] = [now, runs, run, start, clusters, cluster, playbooks, playbook, schedules, ...laterScreens]
 
 export function screenFor(path: string): {screen: Screen; named: Record<string, string>} | undefined {

@@ -6,7 +6,10 @@ import type {Screen} from './screen'
 
 type Rare = typeof import('./rare')
 
-/** later shows a screen of rare.ts once that is loaded. If the replica was upgraded since the page was loaded, the two do not fit together. */
+/**
+ * later loads rare.ts on demand, and shows one of its screens.
+ * It asks for a page reload if the bundle does not match the page, which happens after an upgrade of the replica.
+ */
 function later(show: (rare: Rare, named: Record<string, string>) => JSX.Element): Screen['view'] {
   return ({named}) => {
     const {value, problem} = useLoaded('rare', () => import('./rare'), 0)

@@ -28,7 +28,7 @@ function Now(): JSX.Element {
   const past = ended.value.value?.items ?? []
   useMemo(() => knowRuns(open ?? []), [open])
   const tiles = useMemo(() => clusters.value.value && tilesOf(clusters.value.value, open ?? []), [clusters.value.value, open])
-  const lists = sorted(open ?? [], [...new Map([...(unknown.value.value ?? []), ...past].map((run) => [run.id, run])).values()], Date.now() - day) // past is more recent
+  const lists = sorted(open ?? [], [...new Map([...(unknown.value.value ?? []), ...past].map((run) => [run.id, run])).values()], Date.now() - day) // past comes last and wins, because it is polled more often
   if (awaitsFirstNode(clusters.value.value) && !open?.length && !past.length) return <><h1>Now</h1><FirstNode /></>
   return (
     <>

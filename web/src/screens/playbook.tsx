@@ -25,7 +25,7 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
   const revisions = usePages<Playbook>(`/playbooks/${encodeURIComponent(name)}/revisions`, {limit: 20}, (one) => String(one.revision), 10_000)
   const newest = revisions.rows?.[0]
   const number = Number(query.value.get('revision')) || newest?.revision || 0
-  const against = Number(query.value.get('against') ?? (query.value.has('revision') ? 0 : Math.max(0, number - 1))) // at first, the latest change
+  const against = Number(query.value.get('against') ?? (query.value.has('revision') ? 0 : Math.max(0, number - 1))) // by default, compare with the previous revision
   const [historyFirst] = useState(query.value.has('cluster')) // a link to the history of a cluster
   const shown = useRevision(name, number)
   const before = useRevision(name, against)
@@ -114,7 +114,7 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
   )
 }
 
-/** Applied says who applied a revision, when, and from where. Earlier versions did not store who. */
+/** Applied says who applied a revision, when, and from which source. Revisions stored by earlier versions have no author. */
 function Applied({applied_by, created_ts, source, labels}: Playbook): JSX.Element {
   return (
     <p class="soft">
@@ -125,7 +125,7 @@ function Applied({applied_by, created_ts, source, labels}: Playbook): JSX.Elemen
   )
 }
 
-/** useRevision reads a revision once; 0 is none. */
+/** useRevision loads a revision once. It loads nothing if revision is 0. */
 function useRevision(name: string, revision: number): Loaded<Playbook | undefined> {
   return useLoaded(`playbook ${name} ${revision}`, async () => (revision ? read<Playbook>('/playbooks/' + encodeURIComponent(name), {revision}) : undefined), 0)
 }

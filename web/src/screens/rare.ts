@@ -1,4 +1,4 @@
-// The screens that nobody needs at night. They are a file of their own, which keeps the first load small.
+// The screens that are not needed during an incident. They form a separate bundle, which keeps the first load small.
 
 export {Access} from './access'
 export {Audit} from './audit'

@@ -35,7 +35,7 @@ const views = [['', 'Overview'], ['timeline', 'Timeline'], ['details', 'Details'
 
 function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
   const live = useMemo(() => new Live(named.id!), [named.id])
-  useLayoutEffect(() => live.start(), [live]) // before the first paint, which takes as long as the server does
+  useLayoutEffect(() => live.start(), [live]) // connect before the first paint, so that the request and the paint overlap
   const run = live.run.value
   const problem = live.problem.value
   if (!run) return problem ? <Problems of={[{value: live.run, problem: live.problem, again: live.look}]} /> : <p class="soft">Reading the run…</p>

@@ -23,7 +23,7 @@ import type {Screen} from './screen'
 
 function Runs(): JSX.Element {
   const filter = filterInAddress()
-  const isSearch = Boolean(filter.search || filter.requested_by || filter.reason) // which costs the store more
+  const isSearch = Boolean(filter.search || filter.requested_by || filter.reason) // a search is expensive for the store, so it is polled less often
   const pages = usePages<Run>('/runs', {...forAPI(filter), limit: 100}, (run) => placeAt(run.created_ts, run.id), isSearch ? 15_000 : 5000)
   const last = useLast(pages.rows) // the list does not blink while somebody types
   const rows = pages.newest.problem.value ? pages.rows : last

@@ -38,7 +38,7 @@ function Schedules(): JSX.Element {
   const freeze = freezes.value.value?.find((one) => one.name === query.value.get('freeze'))
   const open = (chosen: {schedule?: string; freeze?: string}): void => setQuery({schedule: undefined, freeze: undefined, ...chosen})
   const close = (): void => open({})
-  const mayWrite = useMaySomewhere({permission: 'write'}) && caller.value !== undefined // forms are kept by caller
+  const mayWrite = useMaySomewhere({permission: 'write'}) && caller.value !== undefined // form input is saved per user
   const mayStart = useMaySomewhere({permission: 'start'})
   const [form, setForm] = useState<'schedule' | 'freeze'>()
   useAsked(mayWrite && freezes.value.value && schedules.value.value ? ['freeze', 'schedule'] : [], (kind) => setForm(kind as typeof form))
@@ -72,7 +72,7 @@ function Schedules(): JSX.Element {
         <Form
           taken={ofForm.value.value?.map((one) => one.name) ?? []}
           applied={(name) => {
-            schedules.again() // a freeze changes their collisions
+            schedules.again() // a freeze changes the collisions of schedules
             freezes.again()
             open({[form]: name})
           }}
@@ -133,7 +133,10 @@ function NextStart({spec, waiting, next_ts}: Schedule): JSX.Element {
   return <Ago ts={next_ts} />
 }
 
-/** Starts is what a schedule starts and when, what is in the way of its next start, and why the last one has not happened. Brief is one line. */
+/**
+ * Starts describes a schedule: what it starts and when, what blocks the next start, and why the last start did not happen.
+ * With brief, it shows a single line.
+ */
 function Starts({of: {name, spec, words, results, waiting, warnings = [], collisions}, brief}: {of: Schedule; brief: boolean}): JSX.Element {
   const notes = [waiting ? waiting.message : results?.[0]?.reason?.message, ...warnings.filter(({code}) => code !== 'collision').map(({message}) => message)]
   return (

@@ -2,12 +2,12 @@ import type {ComponentType} from 'preact'
 
 /** Screen is one view of the page. */
 export interface Screen {
-  /** Where it is, such as /runs/:id; what is named there is given to view. */
+  /** The URL pattern, such as /runs/:id. The view receives the named segments. */
   path: string
   title: string
-  /** In the navigation. */
+  /** True if the screen appears in the navigation. */
   listed?: boolean
-  /** The permission without which it is of no use. */
+  /** The navigation hides the screen from users without this permission. */
   needs?: 'start' | 'audit'
   view: ComponentType<{named: Record<string, string>}>
 }

@@ -18,7 +18,7 @@ import {Said} from '../ui/said'
 import {Time} from '../ui/time'
 import type {Screen} from './screen'
 
-/** The form has the values of params as texts. */
+/** Request is a run request as the form builds it, with all params as strings. */
 interface Request extends RunRequest {
   cluster: string
   revision: number
@@ -31,11 +31,11 @@ async function startable(): Promise<{items: Playbook[]}> {
   return {items: lists.flatMap((list) => list.items)}
 }
 
-/** A plan asks the agents of its nodes. Up to this many, it is made as soon as the form is complete. */
+/** Planning queries every node's agent. For at most this many nodes, the page plans automatically once the form is complete. */
 const fewNodes = 200
 const typingPause = 400
 
-/** Lifted is what a start overrides: the freeze of its plan, the rule of its plan, both or nothing. */
+/** Lifted says which of the plan's obstacles a start overrides: a freeze, a rule, both or neither. */
 interface Lifted {
   freeze?: boolean
   rule?: PlanOverride
@@ -46,9 +46,9 @@ function Start(): JSX.Element {
   const clusters = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 0)
   const [planned, setPlanned] = useState<{of: string; plan: Plan; changed?: boolean}>()
   const [refusal, setRefusal] = useState<Refusal>()
-  const [tries, setTries] = useState(0) // presses of Plan that made none
+  const [tries, setTries] = useState(0) // counts the clicks on Plan that produced no plan
   const [planning, setPlanning] = useState(false)
-  const [starting, setStarting] = useState<{plan: Plan; lifted: Lifted}>() // only while that plan is shown
+  const [starting, setStarting] = useState<{plan: Plan; lifted: Lifted}>() // the dialog is open only while this plan is shown
 
   const given = new URLSearchParams(query.value)
   const only = clusters.value.value?.items
@@ -56,11 +56,11 @@ function Start(): JSX.Element {
   const campaign = playbook !== undefined && isCampaign(playbook)
   if (!campaign && !given.get('cluster') && only?.length === 1) given.set('cluster', only[0]!.cluster_id)
   const several = campaign || isPattern(given.get('cluster') ?? '')
-  const [hadPattern] = useState(isPattern(given.get('cluster') ?? '')) // its field stays while it is edited
+  const [hadPattern] = useState(isPattern(given.get('cluster') ?? '')) // keeps the pattern field from turning into a dropdown during an edit
   const params = playbook?.spec.params ?? []
   const request = playbook && requestOf(playbook, given)
   const what = JSON.stringify(request ?? null)
-  const plan = planned?.of === what ? planned.plan : undefined // of what is asked for now, or of nothing
+  const plan = planned?.of === what ? planned.plan : undefined // ignore a plan for earlier form values
   const refused = refusal?.of === what ? refusal.problem : undefined
   const badWhere = refused?.code === 'bad_where' ? refused : undefined
   const [isPartial] = useState(given.has('where') || given.has('nodes'))
@@ -81,7 +81,7 @@ function Start(): JSX.Element {
     return made
   }
 
-  /** begin asks whether to start, once it is known that the plan is still what would happen. */
+  /** begin plans again, and opens the confirmation dialog only if the plan has not changed. */
   const begin = async (lifted: Lifted): Promise<void> => {
     const made = await makePlan(plan)
     if (made && !made.changed) setStarting({plan: made.plan, lifted})
@@ -92,7 +92,7 @@ function Start(): JSX.Element {
     if (!request?.cluster || !(await makePlan())) setTries(tries + 1)
   }
 
-  // A link to some nodes is followed for its plan, however many they are.
+  // If the user followed a link that selects nodes, make the first plan automatically, even for a large cluster.
   const nodes = only?.reduce((sum, one) => sum + (several || one.cluster_id === request?.cluster ? one.nodes : 0), 0) ?? Infinity
   const isCheap = nodes <= fewNodes || (isPartial && asks.current === 0)
   const isDue = Boolean(request?.cluster) && params.every((one) => !one.required || request!.params[one.name]) && isCheap && !plan && !refused && !planning
@@ -103,7 +103,7 @@ function Start(): JSX.Element {
 
   const choose = (name: string): void => {
     const next = playbooks.value.value?.items.find((one) => one.name === name)
-    const otherKind = playbook && next && isCampaign(next) !== campaign // what limits one kind means something else to the other
+    const otherKind = playbook && next && isCampaign(next) !== campaign // the filters mean different things for a playbook and a campaign
     setRefusal(undefined)
     setQuery({playbook: name, ...(otherKind ? {nodes: undefined, where: undefined, cluster: isPattern(given.get('cluster') ?? '') ? undefined : query.value.get('cluster') ?? undefined} : {})})
   }
@@ -193,7 +193,10 @@ function Start(): JSX.Element {
   )
 }
 
-/** workOf is the part of a plan that must not change between reading it and starting. What a cluster waits for may change, unless a start could override it. */
+/**
+ * workOf returns the part of a plan that must not change between the user's review and the start.
+ * It includes a wait only if the start could override that wait.
+ */
 function workOf({stages, campaign, freeze, override}: Plan): string {
   return JSON.stringify([freeze?.name, override?.rule, campaign?.stages.map((stage) => ({...stage, clusters: stage.clusters.map((one) => [one.cluster, one.params, one.nodes, one.selected])})) ?? stages])
 }
@@ -205,7 +208,7 @@ function requestOf(playbook: Playbook, given: URLSearchParams): Request {
   const nodes = (given.get('nodes') ?? '').split(',').map((name) => name.trim()).filter(Boolean)
   return {
     playbook: playbook.name,
-    revision: playbook.revision, // what is planned is what is started
+    revision: playbook.revision, // start the same revision that was planned
     cluster: given.get('cluster') || (isCampaign(playbook) ? '*' : ''),
     params,
     ...(where && !isCampaign(playbook) ? {where} : {}),

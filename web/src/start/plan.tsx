@@ -7,18 +7,18 @@ import {Said} from '../ui/said'
 import {Time} from '../ui/time'
 import {batchesText, PlannedStage} from './stage'
 
-/** namesOf are the first names of a list, and how many more there are. */
+/** namesOf lists the first few names, and counts the rest. */
 function namesOf(names: string[]): string {
   const shown = 5
   return names.slice(0, shown).join(', ') + (names.length > shown ? ` and ${names.length - shown} more` : '')
 }
 
-/** touched is how many nodes a plan does something on. */
+/** touched counts the nodes that a plan acts on. */
 export function touched(plan: Plan): number {
   return new Set(plan.stages.flatMap((stage) => stage.batches.flatMap((batch) => batch.nodes.map((node) => node.node)))).size
 }
 
-/** PlanView is what a run would do; children are what to do about it. */
+/** PlanView shows the plan of a run. The children prop holds the buttons, such as Start. */
 export function PlanView({plan, children}: {plan: Plan; children: ComponentChildren}): JSX.Element {
   const rules = plan.cluster_rules
   const batches = plan.stages.reduce((sum, stage) => sum + stage.batches.length, 0)
@@ -60,7 +60,7 @@ export function PlanView({plan, children}: {plan: Plan; children: ComponentChild
   )
 }
 
-/** PlanWarnings are what may hold a run, or surprise whoever starts or approves it. */
+/** PlanWarnings lists anything that may delay a run, or surprise the person who starts or approves it. */
 export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
   const rules = plan.cluster_rules
   const warnings = [

@@ -7,7 +7,7 @@ import {Message} from '../ui/message'
 
 type Batch = PlanStage['batches'][number]
 
-/** How many batches, nodes of a batch, and nodes with arguments of their own are shown at first; and how many more with each click. */
+/** How many batches, nodes per batch and per-node arguments are shown at first. `more` is the number of items that each click adds. */
 const firstBatches = 48
 const firstNodes = 24
 const shownArgs = 20
@@ -15,7 +15,7 @@ const more = 500
 
 export const batchesText = (n: number): string => (n === 1 ? '1 batch' : `${n.toLocaleString('en')} batches`)
 
-/** PlannedStage is what a stage would do: its commands, and its nodes in batches. Begun is true if other batches of it have opened. */
+/** PlannedStage shows a stage's steps and planned batches. `begun` is true if the stage has already opened earlier batches. */
 export function PlannedStage({stage, begun}: {stage: PlanStage; begun?: boolean}): JSX.Element {
   const nodes = stage.batches.reduce((sum, batch) => sum + batch.nodes.length, 0)
   const later = stage.at_run_time?.some((key) => key !== 'order_by')
@@ -46,14 +46,14 @@ export function PlannedStage({stage, begun}: {stage: PlanStage; begun?: boolean}
   )
 }
 
-/** actionName is the name of an action without its namespace, if that is one of the agent's own. */
+/** actionName strips the agent's standard namespaces from the name of an action. */
 const actionName = (action: string): string => action.replace(/^(external\.)?agent\.replicante\.io\//, '')
 
 function argsText(args: unknown): string {
   return Object.entries(args ?? {}).map(([name, value]) => `${name}=${typeof value === 'string' && /^\S+$/.test(value) ? value : JSON.stringify(value)}`).join(' ')
 }
 
-/** Step is a command with its arguments, and the nodes that take it if not all do. */
+/** Step shows a step's action and arguments. If some nodes skip the step, it says which nodes run it. */
 function Step({step, batches}: {step: PlanStep; batches: Batch[]}): JSX.Element {
   const nodes = batches.flatMap((batch) => batch.nodes)
   const parts = nodes.flatMap(({node, steps}) => steps.filter((one) => one.step === step.name).map((one) => ({node, ...one})))
@@ -95,7 +95,7 @@ function Step({step, batches}: {step: PlanStep; batches: Batch[]}): JSX.Element 
 
 const isPrimary = (node: Batch['nodes'][number]): boolean => node.role === 'PRIMARY'
 
-/** Batches are in the order in which they open. The last one is always shown: the primary usually is there. */
+/** Batches lists the batches in the order in which they open. It always shows the last batch, which usually contains the primary. */
 function Batches({batches}: {batches: Batch[]}): JSX.Element {
   const [most, setMost] = useState(firstBatches)
   const hidden = batches.length - most - 1
@@ -115,7 +115,7 @@ function Batches({batches}: {batches: Batch[]}): JSX.Element {
   )
 }
 
-/** BatchItem names the first nodes of a batch. Of a large one, it names the primaries first. */
+/** BatchItem lists the first nodes of a batch. In a large batch, it lists the primaries first. */
 function BatchItem({batch}: {batch: Batch}): JSX.Element {
   const [most, setMost] = useState(firstNodes)
   const nodes = batch.nodes.length > firstNodes ? batch.nodes.toSorted((a, b) => Number(isPrimary(b)) - Number(isPrimary(a))) : batch.nodes

@@ -5,14 +5,14 @@ import type {Report, Run} from '../api/types'
 import {Dialog} from '../ui/dialog'
 import {notice} from '../ui/notice'
 
-/** CopyReport copies the server's report of a run. If the browser has no clipboard for the page, or refuses it, it shows the text. */
+/** CopyReport copies a run's report to the clipboard. If the clipboard is unavailable, it shows the report in a dialog. */
 export function CopyReport({run}: {run: Run}): JSX.Element {
   const [copied, setCopied] = useState(false)
   const [shown, show] = useState('')
   const copy = async (): Promise<void> => {
     const text = read<Report>(`/runs/${run.id}/report`).then((report) => report.markdown)
     try {
-      // Safari takes only a write that begins during the click, so the clipboard gets the promise of the text.
+      // Safari allows a clipboard write only during the click, so pass a promise instead of awaiting the text.
       await navigator.clipboard.write([new ClipboardItem({'text/plain': text.then((markdown) => new Blob([markdown], {type: 'text/plain'}))})])
       setCopied(true)
       setTimeout(() => setCopied(false), 3000)

@@ -111,7 +111,7 @@ function Lines({label, rows}: {label: string; rows: Line[]}): JSX.Element {
   )
 }
 
-/** Events are a page of the run's events; at first the newest, while it goes on. Each is read once. */
+/** Events shows one page of the run's events. For an active run, it starts on the newest page. Polling fetches only new events. */
 function Events({run}: {run: Run}): JSX.Element {
   const follows = useMemo(() => !isFinal(run), [])
   const first = firstOf('event', follows ? Math.floor((run.seq - 1) / pageSize) * pageSize : 0)

@@ -1,4 +1,4 @@
-/** Cells is how the nodes of a grid are laid out, in pixels: group by group, each from the left. */
+/** Cells is the layout of a grid, in pixels. Each group of nodes begins on a new row. */
 export interface Cells {
   width: number
   height: number
@@ -15,7 +15,10 @@ const maxHeight = 420
 const mostNames = 150
 export const labelHeight = 22
 
-/** cellsFor are as large as fit: with names where there are few, of three pixels where there are 50,000. Longest is the length of the longest name. */
+/**
+ * cellsFor returns the layout with the largest cells that fit.
+ * A few nodes get cells with names, and 50,000 nodes get three pixels each. `longest` is the length of the longest name.
+ */
 export function cellsFor(groups: number[], labelled: boolean, width: number, longest = 14): Cells {
   const nodes = groups.reduce((sum, n) => sum + n, 0)
   const lay = (size: number, height: number, names: boolean): Cells => {
@@ -36,7 +39,7 @@ export function cellsFor(groups: number[], labelled: boolean, width: number, lon
   return lay(3, 3, false)
 }
 
-/** cellAt is the group, and the place in it, of the cell at a point; undefined where there is none. */
+/** cellAt finds the cell at a point. It returns the cell's group and its index in the group, or undefined if no cell is there. */
 export function cellAt(cells: Cells, groups: number[], x: number, y: number): [group: number, at: number] | undefined {
   const group = cells.tops.findLastIndex((top) => top <= y)
   const column = Math.floor(x / cells.width)

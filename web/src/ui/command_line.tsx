@@ -1,12 +1,12 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 
-/** quoted is an argument as a shell reads it. */
+/** quoted quotes an argument for a shell, if necessary. */
 export function quoted(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
 }
 
-/** CommandLine is the call of replictl that does the same, to copy. */
+/** CommandLine shows the equivalent replictl command, with a copy button. */
 export function CommandLine({args}: {args: string[]}): JSX.Element {
   const [copied, setCopied] = useState(false)
   const parts = ['replictl', ...args.map(quoted)]

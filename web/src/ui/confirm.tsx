@@ -22,7 +22,7 @@ interface Props {
   consequence: ComponentChildren
   /** What the button does, in one or two words. */
   action: string
-  /** danger: it cannot be taken back. */
+  /** True if the command cannot be undone. */
   danger?: boolean
   reason?: 'optional' | 'required' | 'none'
   line: (reason: string) => string[]
@@ -31,7 +31,7 @@ interface Props {
   children?: ComponentChildren
 }
 
-/** Confirm asks before anything is changed. However it is closed, nothing is sent afterwards. */
+/** Confirm is the dialog that confirms and sends a change. Closing the dialog in any way stops all retries. */
 export function Confirm({title, facts, consequence, action, danger, reason: wanted = 'optional', line, send, close, children}: Props): JSX.Element {
   const command = useMemo(() => new Sending(), [])
   const [reason, setReason] = useState('')
@@ -50,7 +50,7 @@ export function Confirm({title, facts, consequence, action, danger, reason: want
 
   const write: Sending['write'] = async <T,>(method: string, path: string, body?: unknown) => {
     const answer = await command.write<T>(method, path, body)
-    unanswered.current = '' // before its sender leaves the screen
+    unanswered.current = '' // clear it now, because send may navigate away and unmount the dialog
     return answer
   }
   const submit = async (event: Event): Promise<void> => {

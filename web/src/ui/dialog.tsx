@@ -1,10 +1,10 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useLayoutEffect, useRef} from 'preact/hooks'
 
-/** Dialog is open as long as it exists. Escape closes it. */
+/** Dialog is a modal dialog that is open while it is mounted. Escape closes it. */
 export function Dialog({title, close, children}: {title: string; close: () => void; children: ComponentChildren}): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null)
-  // Before the next frame: until the dialog is modal, a second click reaches what is behind it.
+  // Open the dialog before the next frame. Until it is modal, a second click could reach the page behind it.
   useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null
     dialog.current?.showModal()

@@ -1,6 +1,6 @@
 import type {ComponentChildren, JSX} from 'preact'
 
-/** Facts are names with values. Those without a value are left out. */
+/** Facts shows a list of names and values. It omits entries without a value. */
 export function Facts({of}: {of: [string, ComponentChildren][]}): JSX.Element {
   return (
     <dl class="facts">
@@ -16,7 +16,7 @@ export function Facts({of}: {of: [string, ComponentChildren][]}): JSX.Element {
   )
 }
 
-/** pairs are the entries of a map as one text: zone=a rack=7. */
+/** pairs formats a map as one string, such as "zone=a rack=7". */
 export function pairs(map: Record<string, unknown> | undefined): string {
   return Object.entries(map ?? {})
     .map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`)

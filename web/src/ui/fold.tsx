@@ -8,7 +8,7 @@ export function Fold({children}: {children: ComponentChildren}): JSX.Element {
   const [isCut, setCut] = useState(false)
   useLayoutEffect(() => {
     const box = text.current!
-    const sizes = new ResizeObserver(() => requestAnimationFrame(() => setCut(box.scrollHeight > box.clientHeight + 1))) // the button changes the size again
+    const sizes = new ResizeObserver(() => requestAnimationFrame(() => setCut(box.scrollHeight > box.clientHeight + 1))) // deferred, because adding the button resizes the box again
     sizes.observe(box)
     return () => sizes.disconnect()
   }, [children])

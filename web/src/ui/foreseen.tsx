@@ -5,17 +5,17 @@ import {useLast, useLoaded} from '../data/load'
 import {Message} from './message'
 
 interface Props {
-  /** The path of the command, and what is sent with it as far as it matters. */
+  /** The command's API path. The body needs only the fields that affect the consequence. */
   path: string
   body?: unknown
 }
 
-/** Foreseen is what a command would do if it were given now, as the server says. While the next answer is awaited, the last one stays. */
+/** Foreseen asks the server what a command would do now, and shows the answer. It keeps the previous answer while the next one loads. */
 export function Foreseen({path, body}: Props): JSX.Element {
   const asked = useLoaded(path + JSON.stringify(body ?? null), () => ask<Consequence>(path + '/consequence', body), 0)
   const shown = useLast(asked.value.value?.consequence) ?? '…'
   const problem = asked.problem.value
-  if (!problem) return <span key={shown}>{shown}</span> // a new one: Chromium does not capitalize a text that changes
+  if (!problem) return <span key={shown}>{shown}</span> // the key forces a new element, because Chromium does not capitalize changed text
   if (problem.passes) return <>The effect of this command is not known: {problem.message}</>
   return (
     <span class="problem">

@@ -13,9 +13,9 @@ interface Props {
   version: number
   /** What a cell stands for: node or cluster. */
   unit: string
-  /** The nodes that are drawn, in their order; labels are drawn where there are several groups. */
+  /** The nodes to draw, in order. Labels are drawn only if there are several groups. */
   groups: NodeGroup[]
-  /** Nodes that do not fit are pale. */
+  /** Reports whether a node matches the filter. Other nodes are dimmed. */
   fits: (place: number) => boolean
   selected: string | undefined
   marked: ReadonlySet<string>
@@ -24,10 +24,10 @@ interface Props {
   mark: ((place: number) => void) | undefined
 }
 
-/** Of more groups only the order is shown. */
+/** With more groups than this, the grid keeps their order but draws no labels. */
 const mostLabels = 40
 
-/** Grid draws each node as one cell. The table of nodes has the same for who does not see it. */
+/** Grid draws each node as a cell on a canvas. The table view gives the same information to users of screen readers. */
 export function Grid({nodes, version, unit, groups, fits, selected, marked, open, mark}: Props): JSX.Element {
   const canvas = useRef<HTMLCanvasElement>(null)
   const [width, setWidth] = useState(0)
@@ -121,7 +121,7 @@ export function Grid({nodes, version, unit, groups, fits, selected, marked, open
         style={{height: `${height}px`}}
         onMouseMove={(event) => setOver(under(event))}
         onMouseLeave={() => setOver(undefined)}
-        onMouseDown={(event) => event.shiftKey && event.preventDefault()} // it would select text
+        onMouseDown={(event) => event.shiftKey && event.preventDefault()} // Shift-click would select text
         onClick={(event) => {
           const place = under(event)
           if (place === undefined) return

@@ -11,7 +11,7 @@ export const keys: [string, string][] = [
   ['?', 'these keys'],
 ]
 
-/** step gives the focus to the next element that a selector finds after the focused one, or to the first. */
+/** step moves the focus to the next or previous element that matches the selector. If none has the focus, it starts at either end. */
 function step(selector: string, by: 1 | -1): void {
   const all = [...document.querySelectorAll<HTMLElement>(selector)]
   const at = all.indexOf(document.activeElement as HTMLElement)

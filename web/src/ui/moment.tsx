@@ -3,7 +3,7 @@ import {utc} from '../data/clock'
 
 interface Props {
   name: string
-  /** In UTC, as the API has it; empty for none. */
+  /** A UTC timestamp in the API's format, or '' if the field is empty. */
   value: string
   set: (value: string) => void
 }

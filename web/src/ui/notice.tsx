@@ -2,7 +2,7 @@ import {signal} from '@preact/signals'
 import type {JSX} from 'preact'
 import {Banner} from './banner'
 
-/** notice is what became of a command whose dialog is closed. It stays until it is dismissed, or another command is given. */
+/** notice reports the outcome of a command after its dialog has closed. It stays until the user dismisses it or gives another command. */
 export const notice = signal<{text: string; warns: boolean} | undefined>()
 
 export function Notice(): JSX.Element {

@@ -1,7 +1,7 @@
 import type {Cells} from './cells'
 import {lookOf, signs, type Tone} from './state'
 
-/** Ink is what CSS says of an element: a canvas takes no variables. */
+/** Ink holds an element's computed colours and font, because a canvas cannot use CSS variables. */
 export interface Ink {
   colour: (name: string) => string
   text: string
@@ -21,16 +21,16 @@ export function inkOf(element: HTMLElement): Ink {
   return {colour, text, font}
 }
 
-/** Cell is what is drawn of one node. */
+/** Cell holds the data needed to draw one node. */
 export interface Cell {
   name: string
   state: string
-  /** In pixels of CSS. */
+  /** In CSS pixels. */
   x: number
   y: number
   pale: boolean
   selected: boolean
-  /** It is chosen for a command. */
+  /** True if the user has selected the node for a command. */
   marked: boolean
 }
 
@@ -39,15 +39,15 @@ type Paint = (cells: Iterable<Cell>) => void
 const tones: Tone[] = ['good', 'busy', 'bad', 'odd', 'warn', 'idle']
 const paths: Record<string, Path2D> = {}
 const paleness = 0.2
-/** Lower cells have no room for a sign. */
+/** The minimum height of a cell with an icon, in pixels. */
 const leastWithSign = 10
 
-/** painter returns what draws cells of this size. */
+/** painter returns the drawing function that suits the size of the cells. */
 export function painter(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells, scale: number): Paint {
   return cells.height - cells.gap < leastWithSign ? pixels(pen, ink, cells, scale) : shapes(pen, ink, cells)
 }
 
-/** pixels writes small cells into a picture of the canvas, and shows it once: 50,000 rectangles would each be a call. */
+/** pixels draws small cells into an image buffer, and copies the buffer to the canvas once. This avoids up to 50,000 calls of fillRect. */
 function pixels(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells, scale: number): Paint {
   const {width, height} = pen.canvas
   const picture = pen.getImageData(0, 0, width, height)
@@ -75,7 +75,7 @@ function pixels(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells, scale: nu
   }
 }
 
-/** shapes draws cells with the sign of their state, and with names where there is room. */
+/** shapes draws each cell with its state's icon, and with the node's name if there is room. */
 function shapes(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells): Paint {
   const back = ink.colour('--back')
   const mark = ink.colour('--link')
@@ -115,7 +115,7 @@ function shapes(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells): Paint {
   }
 }
 
-/** fit shortens a text to a width, in its middle: names often differ only at one of their ends. */
+/** fit shortens a text to a width. It cuts out the middle, because names often differ only at the start or the end. */
 export function fit(pen: CanvasRenderingContext2D, text: string, width: number): string {
   if (pen.measureText(text).width <= width) return text
   let length = Math.floor((text.length * width) / pen.measureText(text).width)

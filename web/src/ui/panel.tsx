@@ -9,7 +9,7 @@ interface Props {
   children: ComponentChildren
 }
 
-/** Panel has the details of a row, beside the table, or over it where there is no room. Escape closes it. */
+/** Panel shows the details of a row beside its table. On a narrow screen it covers the table. Escape closes the panel. */
 export function Panel({kind, name, close, children}: Props): JSX.Element {
   const heading = useRef<HTMLHeadingElement>(null)
   useEffect(() => {
@@ -39,7 +39,7 @@ export function Panel({kind, name, close, children}: Props): JSX.Element {
   )
 }
 
-/** WithPanel is a screen with a panel, or without one. */
+/** WithPanel lays out a screen with an optional side panel. */
 export function WithPanel({panel, children}: {panel: ComponentChildren; children: ComponentChildren}): JSX.Element {
   return (
     <div class={panel ? 'run beside brief' : 'run'}>

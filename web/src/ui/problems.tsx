@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import type {Loaded} from '../data/load'
 
-/** Problems are why something could not be read; what was read before stays on the screen. */
+/** Problems shows the loading state or the errors of some requests. Data that was loaded earlier stays on the screen. */
 export function Problems({of}: {of: Loaded<unknown>[]}): JSX.Element | null {
   if (of.some((loaded) => !loaded.value.value && !loaded.problem.value)) return <p class="soft">Reading…</p>
   const texts = new Set(of.flatMap((loaded) => (loaded.problem.value && loaded.problem.value.status > 0 ? [loaded.problem.value.message] : [])))

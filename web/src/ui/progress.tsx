@@ -3,16 +3,16 @@ import type {Counts} from '../api/types'
 import {nodeStates, total} from '../data/runs'
 import {lookOf, Sign, wordsOf} from './state'
 
-/** inOrder are the states that nodes are in, with their numbers. */
+/** inOrder returns the states with non-zero counts, in display order. */
 function inOrder(counts: Counts): [string, number][] {
   const ahead = ['WAITING', 'ADDED', 'PENDING', 'NOT_REACHED']
   const place = (state: string): number => (ahead.includes(state) ? -2 - ahead.indexOf(state) : ['RUNNING', 'PAUSED'].includes(state) ? -1 : nodeStates.indexOf(state))
   return Object.entries(counts)
     .filter(([, n]) => n > 0)
-    .sort(([a], [b]) => place(b) - place(a)) // what has ended, what is at work, what is to come
+    .sort(([a], [b]) => place(b) - place(a)) // finished, then running, then pending
 }
 
-/** Bar is how far something is, as one line without numbers. */
+/** Bar is a progress bar with a segment for each state. */
 export function Bar({counts, big}: {counts: Counts; big?: boolean}): JSX.Element {
   const all = inOrder(counts)
   const text = all.map(([state, n]) => `${n} ${wordsOf(state)}`).join(', ')
@@ -33,7 +33,7 @@ interface NumbersProps {
   choose: (states: string[]) => void
 }
 
-/** Numbers are how many nodes are in which state; each chooses the nodes in it. */
+/** Numbers shows the node count of each state. Clicking a count filters the nodes by that state. */
 export function Numbers({counts, words, chosen, choose}: NumbersProps): JSX.Element {
   return (
     <p class="numbers">

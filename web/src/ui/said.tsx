@@ -5,7 +5,7 @@ import {useLoaded} from '../data/load'
 
 const runID = /(?<=\brun )([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})\b/
 
-/** Said is a sentence of the server. A run that it names by its id is shown as a link, with the name of its playbook. */
+/** LinkedText shows text from the server, and turns each run ID into a link. The link's label is the name of the run's playbook. */
 export function Said({text}: {text: string | undefined}): JSX.Element {
   return <>{text?.split(runID).map((part, i) => (i % 2 ? <NamedRun key={part + i} id={part} /> : part))}</>
 }
@@ -13,7 +13,7 @@ export function Said({text}: {text: string | undefined}): JSX.Element {
 const maxNames = 2000
 const names = new Map<string, Promise<string>>()
 
-/** knowRuns saves the requests for the names of runs that a screen has already read. */
+/** knowRuns caches the names of runs that a screen has already loaded, which avoids a request for each name. */
 export function knowRuns(runs: Run[]): void {
   for (const run of runs) if (!names.has(run.id)) remember(run.id, Promise.resolve(run.playbook.name))
 }
@@ -25,7 +25,7 @@ function remember(id: string, name: Promise<string>): Promise<string> {
   return name
 }
 
-/** NamedRun shows the beginning of the id while the name is unknown: the reader may not be allowed to see the run. */
+/** NamedRun links to a run. It shows a shortened ID while the name is unknown, for example if the user may not read that run. */
 function NamedRun({id}: {id: string}): JSX.Element {
   const name = useLoaded('name of ' + id, () => names.get(id) ?? remember(id, read<Run>('/runs/' + id).then((run) => run.playbook.name)), 0)
   return (

@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 
-// How states look. Each tone has a colour and each sign a shape, and the name is always there: no state is told by its colour alone.
+// The appearance of states. Each state has a colour (tone), an icon (sign) and a name, so nobody has to rely on colour alone.
 
 export type Tone = 'good' | 'busy' | 'bad' | 'odd' | 'warn' | 'idle'
 
@@ -9,7 +9,7 @@ interface Look {
   sign: string
 }
 
-/** Paths in a square of 16. They are strokes, so that the same path can be drawn on a canvas. */
+/** SVG paths for a 16×16 box. They are strokes, so that the same path can be drawn on a canvas. */
 export const signs: Record<string, string> = {
   tick: 'M3.5 8.5l3 3 6-7',
   cross: 'M4 4l8 8M12 4l-8 8',
@@ -75,7 +75,7 @@ export function lookOf(state: string): Look {
   return looks[state] ?? {tone: 'idle', sign: 'ring'}
 }
 
-/** wordsOf is the name of a state as people read it. */
+/** wordsOf returns the display name of a state. */
 export function wordsOf(state: string): string {
   return {PENDING_APPROVE: 'needs approval', STALLED: 'waiting'}[state] ?? state.toLowerCase().replaceAll('_', ' ')
 }

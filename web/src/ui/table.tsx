@@ -4,15 +4,15 @@ import {useLayoutEffect, useRef, useState} from 'preact/hooks'
 export interface Column<T> {
   name: string
   cell: (row: T) => ComponentChildren
-  /** Left out where the screen is narrow. */
+  /** The column is hidden on narrow screens. */
   wide?: boolean
-  /** A time. Unlike a wide column it stays on a phone, with its name before it. */
+  /** The column holds a time. On a phone it remains visible, with the column's name as a prefix. */
   when?: boolean
-  /** Numbers are aligned on their right. */
+  /** The column holds numbers, and is right-aligned. */
   number?: boolean
-  /** As much width as there is. */
+  /** The column takes all remaining width. */
   grows?: boolean
-  /** The same in several tables, in pixels: what is below each other is aligned. */
+  /** A fixed width in pixels, to align the columns of stacked tables. */
   width?: number
 }
 
@@ -26,15 +26,15 @@ interface Props<T> {
   empty?: ComponentChildren
 }
 
-/** Above this, only the rows that are seen exist, and all are of one height. */
+/** A table with more rows than this renders only the visible rows, and gives them a fixed height. */
 const many = 200
 const rowHeight = 30
-const around = 12 // rows that exist above and below those that are seen
+const around = 12 // extra rows to render above and below the visible rows
 
-/** isLong tells whether each of these rows gets one line only. */
+/** isLong reports whether a table has so many rows that each row is limited to one line. */
 export const isLong = (rows: unknown[]): boolean => rows.length > many
 
-/** Table has rows that j and k go through, and Enter opens. */
+/** Table shows rows with keyboard navigation: j and k move between rows, and Enter opens a row. */
 export function Table<T>({label, columns, rows, id, open, selected, empty}: Props<T>): JSX.Element {
   const box = useRef<HTMLDivElement>(null)
   const [top, setTop] = useState(0)

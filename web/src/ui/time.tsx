@@ -9,7 +9,7 @@ const units: [number, string][] = [
   [1, 's'],
 ]
 
-/** span is a duration in its two largest units: 2 h 5 min. */
+/** span formats a duration in its two largest units, such as "2 h 5 min". */
 export function span(ms: number): string {
   let seconds = Math.max(0, Math.round(ms / 1000))
   const parts: string[] = []
@@ -25,7 +25,7 @@ export function span(ms: number): string {
 
 const both = (ts: string | number): string => `${stamp(ts, true, true)}\n${stamp(ts, false, true)}`
 
-/** Time is when something was; its title has it in UTC and in the browser's zone. */
+/** Time shows a timestamp. The tooltip gives it both in UTC and in the browser's time zone. */
 export function Time({ts}: {ts: string | number | undefined}): JSX.Element | null {
   if (!ts) return null
   return (
@@ -35,10 +35,10 @@ export function Time({ts}: {ts: string | number | undefined}): JSX.Element | nul
   )
 }
 
-/** age is a duration as exact as an age has to be: 23 min, 2 h 5 min. */
+/** age formats a duration. From one minute on it drops the seconds, as in "23 min" or "2 h 5 min". */
 export const age = (ms: number): string => span(ms < 60_000 ? ms : Math.floor(ms / 60_000) * 60_000)
 
-/** Ago is how long ago something was, or in how long it will be. */
+/** Ago shows a relative time, such as "5 min ago" or "in 2 h". */
 export function Ago({ts}: {ts: string | number | undefined}): JSX.Element | null {
   if (!ts) return null
   const past = now.value - new Date(ts).getTime()

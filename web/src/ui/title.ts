@@ -1,10 +1,10 @@
 import {signal} from '@preact/signals'
 import {useEffect} from 'preact/hooks'
 
-/** subject is what the screen is about, for the title of the tab; empty if the address says it all. */
+/** subject is the first part of the browser tab's title. If it is empty, the title uses the names in the URL. */
 export const subject = signal('')
 
-/** useSubject names what the screen is about, as long as the caller exists. */
+/** useSubject sets the subject of the tab's title while the calling component is mounted. */
 export function useSubject(text: string | undefined): void {
   useEffect(() => {
     subject.value = text ?? ''
