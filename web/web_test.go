@@ -37,7 +37,7 @@ func body(t *testing.T, answer *http.Response) string {
 
 var assets = regexp.MustCompile(`(?:src|href)="(/assets/[^"]+)"`)
 
-func TestThePageIsSmallAndItsFilesAreKept(t *testing.T) {
+func TestThePageIsSmallAndItsAssetsAreCached(t *testing.T) {
 	weight := 0
 	for _, asset := range assets.FindAllStringSubmatch(body(t, get(t, "/")), -1) {
 		answer := get(t, asset[1], "Accept-Encoding", "gzip")
@@ -51,7 +51,7 @@ func TestThePageIsSmallAndItsFilesAreKept(t *testing.T) {
 	}
 }
 
-func TestTheEditorIsAFileOfItsOwnThatIsKept(t *testing.T) {
+func TestTheEditorIsASeparateCachedAsset(t *testing.T) {
 	if page := body(t, get(t, "/")); strings.Contains(page, "editor") {
 		t.Errorf("the first load includes the editor:\n%s", page)
 	}
@@ -93,7 +93,7 @@ func TestThePageRunsNoScriptButItsOwn(t *testing.T) {
 	}
 }
 
-func TestAFileOfAnotherVersionIsTheOneOfThisVersionAndNotKept(t *testing.T) {
+func TestAnUnknownHashGetsTheCurrentAssetUncached(t *testing.T) {
 	answer := get(t, "/assets/app-000000000000.js")
 	if answer.StatusCode != 200 || answer.Header.Get("Cache-Control") != "no-cache" {
 		t.Errorf("want 200 with no-cache; got %d, %v", answer.StatusCode, answer.Header)

@@ -45,7 +45,7 @@ func TestNextWeekAndARevisionAreReviewed(t *testing.T) {
 		})
 		tab.awaitPart("The next two weeks", "Freeze sale of demo, until .*dump starts backup on demo No run starts: freeze sale is in effect until")
 		tab.awaitPart("The next two weeks", "Window open for demo.*restart starts rolling-restart on demo The run waits until .*: the window of the cluster is closed")
-		tab.look("agenda")
+		tab.checkScreen("agenda")
 		tab.click("Only collisions")
 		tab.await("three lines are left", "document.querySelectorAll('.agenda li').length === 3")
 		tab.awaitPart("Schedules", "Every day at 04:30 UTC.*upgrade starts backup on demo Once, on .* No run starts: freeze sale")
@@ -72,7 +72,7 @@ func TestNextWeekAndARevisionAreReviewed(t *testing.T) {
 			tab.await("the change is in view", "((e) => e.innerText.includes('batch: 3') && e.getBoundingClientRect().bottom < innerHeight / 2)(document.querySelector('ins'))")
 			tab.awaitPart("Revision 2", `Applied by dev \(token\) .* ago`)
 		})
-		tab.look("revision")
+		tab.checkScreen("revision")
 	})
 
 	t.Run("the output of a node has room", func(t *testing.T) {

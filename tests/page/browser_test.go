@@ -113,12 +113,12 @@ func eval[T any](tab *tab, expression string) T {
 	}
 }
 
-var patience = flag.Duration("patience", wait.Timeout, "how long to wait for the page; a short one makes a test fail sooner")
+var pageTimeout = flag.Duration("page-timeout", wait.Timeout, "how long to wait for the page; a short timeout makes a test fail sooner")
 
 // await waits until a JavaScript expression is true. The argument what describes the condition in a failure message.
 func (tab *tab) await(what, expression string) {
 	tab.t.Helper()
-	wait.Within(*patience).Until(tab.t, what, func() bool {
+	wait.Within(*pageTimeout).Until(tab.t, what, func() bool {
 		return eval[bool](tab, "(() => { try { return !!("+expression+") } catch { return false } })()") // the page may not be there yet
 	})
 }

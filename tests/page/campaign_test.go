@@ -40,7 +40,7 @@ func TestACampaignIsRunFromThePage(t *testing.T) {
 	tab.awaitText("A pattern of their names")
 	tab.awaitText("Plan: 2 clusters in 1 stage")
 	tab.awaitText("No stage selects 2 clusters (demo, shop-00003)")
-	tab.awaitText("skipped: 1 cluster (spare)")
+	tab.awaitText("Skipped for having no nodes: 1 cluster (spare)")
 	tab.checkWithAxe("the plan")
 	tab.click("Start this campaign")
 	tab.awaitIn("dialog", "replictl run start patch-redis --revision 1")
@@ -60,11 +60,11 @@ func TestACampaignIsRunFromThePage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mended := filepath.Join(t.TempDir(), "mended.yaml")
-	if err := os.WriteFile(mended, []byte(strings.Replace(string(documents), "test.fail", "test.success", 1)), 0o600); err != nil {
+	fixed := filepath.Join(t.TempDir(), "fixed.yaml")
+	if err := os.WriteFile(fixed, []byte(strings.Replace(string(documents), "test.fail", "test.success", 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	in.Do("apply", "-f", mended)
+	in.Do("apply", "-f", fixed)
 	tab.click("Retry 1 failed")
 	tab.click("Use the latest revision")
 	tab.awaitText("replictl run retry " + id + " --revision latest")

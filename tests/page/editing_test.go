@@ -61,11 +61,11 @@ func (tab *tab) awaitProblem(label, want string) {
 }
 
 // checkScreen checks the current screen. If SCREEN_SHOTS names a directory, it saves a screenshot there.
-func (tab *tab) look(screen string) {
+func (tab *tab) checkScreen(screen string) {
 	tab.t.Helper()
 	tab.checkWithAxe(screen)
 	tab.checkWidths(screen)
-	if dir := os.Getenv("LOOKS"); dir != "" {
+	if dir := os.Getenv("SCREEN_SHOTS"); dir != "" {
 		tab.shoot(filepath.Join(dir, screen+".png"))
 	}
 }
@@ -95,7 +95,7 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 			tab.awaitProblem("keep", "Must be at most 5, not 9.")
 			tab.await("each is said once, and the first has the focus",
 				"document.querySelectorAll('.problem').length === 2 && document.activeElement.closest('label').innerText.startsWith('version')")
-			tab.look("start")
+			tab.checkScreen("start")
 			tab.fill("keep", "3")
 			tab.await("a problem goes when its value changes", "!"+problemAt("keep")+" && "+problemAt("version"))
 			tab.fill("mode", "fast")
@@ -118,7 +118,7 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 		tab.typeAfter("health: none", "\rjunk: 1")
 		tab.await("the problem is below its line", "((e) => getComputedStyle(e, '::after').content.includes('junk: unknown key') && e.innerText.trim() === 'junk: 1')("+inEditor(".noted")+")")
 		tab.await("the line has its number", found("button", "line 15")+" && "+inEditor(".cm-activeLineGutter")+".innerText === '15'")
-		tab.look("editor")
+		tab.checkScreen("editor")
 		tab.press(kb.Escape)
 		tab.do(chromedp.Reload())
 		tab.await("the problem is back", inEditor(".noted"))
@@ -140,7 +140,7 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 		tab.click("Show the plan")
 		tab.await("the plan is that of the text", "document.querySelector('.results .plan').textContent.includes('test.loop')")
 		tab.dark(true)
-		tab.look("editor-plan")
+		tab.checkScreen("editor-plan")
 		if stored := in.Do("playbook", "get", upgrade); strings.Contains(stored, "test.loop") {
 			t.Errorf("the text was stored before it was applied:\n%s", stored)
 		}
@@ -170,7 +170,7 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 		tab.inClicks(1, func() { tab.click("2\t1.0.0") })
 		tab.await("the new comment", found("ins", "+     # Four were too few."))
 		tab.await("a comment that has stayed", "document.querySelector('.lines').innerText.includes('# false comes first')")
-		tab.look("comparison")
+		tab.checkScreen("comparison")
 	})
 
 	t.Run("a schedule is suspended, and a freeze is set with three fields", func(t *testing.T) {
@@ -194,7 +194,7 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 			tab.fill("Until", "01022099"+kb.Tab+"0300A")
 			tab.awaitText("In 1 cluster with 12 nodes, no run starts")
 			tab.await("the YAML is shown", `/to: "2099-.*reason: "Stock: taking"/s.test(document.querySelector('dialog pre').innerText)`)
-			tab.look("freeze")
+			tab.checkScreen("freeze")
 			tab.click("Freeze")
 		})
 		tab.await("the freeze holds", found("tr", "frozen now")+" && "+found("aside h2", ""))
@@ -212,7 +212,7 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 		tab.awaitProblem("version", "Must match the pattern")
 		tab.fill("version", "7.10")
 		tab.awaitText("It is due")
-		tab.look("schedule")
+		tab.checkScreen("schedule")
 		tab.click("Schedule")
 		tab.click("Edit")
 		tab.awaitInEditor(`version: "7.10"`)

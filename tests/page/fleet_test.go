@@ -64,7 +64,7 @@ func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 	tab.await("nodes have been worked on", "document.querySelector('.numbers').innerText.includes('failed')")
 	leader.Kill()
 	killed := time.Now()
-	tab.await("another replica leads", "/(core-.) leads/.exec(document.querySelector('.settings').textContent)[1] !== "+quote(leader.Name)+" && document.querySelector('.currency').innerText === 'live'")
+	tab.await("another replica leads", "/(core-.) leads/.exec(document.querySelector('.settings').textContent)[1] !== "+quote(leader.Name)+" && document.querySelector('.freshness').innerText === 'live'")
 	t.Logf("the page was live again %d ms after the leader was killed", time.Since(killed).Milliseconds())
 
 	compare := func(when string, counts map[string]int) {

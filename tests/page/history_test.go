@@ -29,7 +29,7 @@ spec:
         - {name: %s, action: agent.replicante.io/test.fail, when: 'node.id == params.broken'}
 `, longName("patch-"), longName("install_"))
 
-func TestHistoryIsFoundAndTeaches(t *testing.T) {
+func TestHistoryCanBeSearchedAndCompared(t *testing.T) {
 	t.Parallel()
 	in, name := install(t), longName("patch-")
 	apply := func(text string) {
@@ -88,7 +88,7 @@ func TestHistoryIsFoundAndTeaches(t *testing.T) {
 	tab.fill("reason", "kernel")
 	tab.await("the run with that reason", rows(1)+" && "+found("q", "kernel update"))
 	tab.visit(in.url("/runs?since=2020-01-01T00:00:00Z&until=2020-02-01T00:00:00Z"))
-	tab.awaitText("No run fits")
+	tab.awaitText("No run matches")
 	tab.checkWidths("runs from a time to another")
 	tab.click("Today")
 	tab.await("the runs since midnight", "location.search === '?since=today' && !document.querySelector('[aria-busy=true], .problem')")

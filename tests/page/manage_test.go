@@ -114,7 +114,7 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 		tab.typeAfter("stage:", "\bs:")
 		tab.awaitText("no problems")
 		tab.click("Compare")
-		tab.awaitText("It is new")
+		tab.awaitText("This playbook is new")
 		tab.click("Apply")
 		tab.awaitText("new: playbook written-here")
 		tab.click("Apply")
@@ -153,13 +153,13 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 		}
 	})
 
-	t.Run("who may only look is offered nothing else", func(t *testing.T) {
+	t.Run("a viewer is offered no commands", func(t *testing.T) {
 		token := strings.TrimSpace(in.Do("auth", "token", "create", "dashboard"))
 		in.Do("auth", "bind", "viewer", "--token", "dashboard")
 		tab := openTab(t, browser, in.url("/clusters/demo?node=node-1"), chromedp.WithNewBrowserContext())
 		tab.fill("Token", token)
 		tab.click("Log in with the token")
-		tab.awaitText("Actions that it can carry out")
+		tab.awaitText("Available actions")
 		tab.await("what may be done is known", "performance.getEntriesByType('resource').filter((e) => e.name.includes('/can-i?')).length > 1 && !document.querySelector('.commands:empty')")
 		for _, command := range []string{"Disable", "Add a node"} {
 			if eval[bool](tab, "!!("+found("button", command)+")") {

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-func TestWhatAHookWasNotToldIsSentAgainFromThePage(t *testing.T) {
+func TestUndeliveredNotificationsAreResentFromThePage(t *testing.T) {
 	t.Parallel()
 	plane := apitest.New(t)
 	plane.Elect("core-1", "http://core-1:1")

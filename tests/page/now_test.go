@@ -109,13 +109,13 @@ func TestANightOnThePage(t *testing.T) {
 		})
 	}
 
-	task("one look tells what runs and what is wrong", func(t *testing.T) {
+	task("the first screen shows what runs and what is wrong", func(t *testing.T) {
 		tab.awaitPart("Needs a person", "compact search Look at 1 node with an unknown result: es-1")
 		tab.awaitPart("Running", "compact demo stage compact")
 		tab.awaitPart("Queued", "rolling-restart demo run compact of the same cluster has to end first.*failing-node demo")
 		tab.awaitPart("Clusters", "orders 2 nodes 1 unhealthy pg-2 demo 3 nodes all healthy compact running .* payments 1 node all healthy frozen peak")
 		tab.awaitPart("Next 12 hours", "in 2 h.* tonight starts compact on sessions .* Freeze peak ends")
-		tab.await("the data is called live", "document.querySelector('.currency').innerText.endsWith('live')")
+		tab.await("the data is called live", "document.querySelector('.freshness').innerText.endsWith('live')")
 		if headings := eval[string](tab, "[...document.querySelectorAll('h2')].filter((e) => e.parentNode.getBoundingClientRect().bottom < innerHeight).map((e) => e.firstChild.data.trim()).join()"); !strings.HasPrefix(headings, "Needs a person,Running,Queued,Clusters,Next 12 hours") {
 			t.Errorf("without scrolling, the reader sees %s", headings)
 		}
@@ -163,9 +163,9 @@ func TestANightOnThePage(t *testing.T) {
 		}
 		in.applyText("{apiVersion: replicante.io/v1, kind: Freeze, metadata: {name: now}, spec: {clusters: [demo], to: " + thaw.Format(time.RFC3339) + "}}")
 		in.Do("run", "cancel", running, "--kill")
-		tab.await("the time in Tokyo", "/waiting until [-\\d ]*"+thaw.Add(9*time.Hour).Format(time.TimeOnly)+"/.test(document.body.innerText)")
+		tab.await("the time in Tokyo", "/The run continues at [-\\d ]*"+thaw.Add(9*time.Hour).Format(time.TimeOnly)+"/.test(document.body.innerText)")
 		tab.jump("utc" + kb.Enter)
-		tab.await("the time in UTC", "/waiting until [-\\d ]*"+thaw.Format(time.TimeOnly)+"Z/.test(document.body.innerText)")
+		tab.await("the time in UTC", "/The run continues at [-\\d ]*"+thaw.Format(time.TimeOnly)+"Z/.test(document.body.innerText)")
 	})
 
 	task("a colleague gets read access, and the token for it", func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestANightOnThePage(t *testing.T) {
 			tab.awaitText("has the roles of user carol: viewer")
 			tab.click("Create")
 		})
-		tab.awaitText("It is shown only now")
+		tab.awaitText("This is shown only once")
 		token := eval[string](tab, "document.querySelector('dialog pre').innerText")
 		in.replictlAs(token, "run", "get", running)
 	})

@@ -112,7 +112,7 @@ func TestAnOperatorSeesWhyANodeFailsWhileItsCommandRuns(t *testing.T) {
 		t.Helper()
 		tab.await("the panel shows "+text, box+".textContent.includes("+quote(text)+")")
 	}
-	inSight := func(element string) string {
+	isVisible := func(element string) string {
 		return "((box, e) => e.bottom <= box.bottom && e.bottom > box.top)(" + box + ".getBoundingClientRect(), " + element + ".getBoundingClientRect())"
 	}
 
@@ -123,17 +123,17 @@ func TestAnOperatorSeesWhyANodeFailsWhileItsCommandRuns(t *testing.T) {
 	})
 	write("more", "")
 	shows("0007\nwarning: the disk is nearly full")
-	tab.await("the last line is in sight", inSight(box+".lastElementChild"))
+	tab.await("the last line is visible", isVisible(box+".lastElementChild"))
 	shoot("panel")
 	tab.checkWidths("the panel with output")
 
 	tab.clickOn("the search", "document.querySelector('aside [type=search]')")
 	tab.press("FILE 123")
 	tab.awaitText("1 of 11")
-	tab.await("the first match is in sight", inSight(box+".querySelector('mark.present')"))
+	tab.await("the first match is visible", isVisible(box+".querySelector('mark.present')"))
 	tab.press(kb.Enter)
 	tab.awaitText("2 of 11")
-	tab.await("the second match is in sight", inSight(box+".querySelector('mark.present')"))
+	tab.await("the second match is visible", isVisible(box+".querySelector('mark.present')"))
 	shoot("search")
 	tab.checkWithAxe("the panel with output")
 	tab.press(kb.Escape)

@@ -157,7 +157,7 @@ func TestAxeFindsNothing(t *testing.T) {
 		for path, ready := range map[string]string{
 			"/": "Failed in the last 24 hours", "/runs": "failing-node", run: "Click a node", run + "?as=table&node=node-2": "Attempts",
 			"/start?playbook=rolling-restart&cluster=demo": "ticks",
-			"/clusters": "demo", "/clusters/demo?node=node-1": "Actions that it can carry out", "/playbooks": "rolling-restart",
+			"/clusters": "demo", "/clusters/demo?node=node-1": "Available actions", "/playbooks": "rolling-restart",
 			"/playbooks/rolling-restart": "apiVersion", "/schedules": "There is no freeze", "/audit": "start-run", "/access": "Create a token",
 		} {
 			tab.visit(in.url(path))

@@ -35,7 +35,7 @@ func TestALinkLogsInWhoeverOpensIt(t *testing.T) {
 }
 
 // No text is cut off, and the navigation shows the current screen.
-func TestOnAPhoneEverythingIsInSight(t *testing.T) {
+func TestOnAPhoneEverythingIsVisible(t *testing.T) {
 	t.Parallel()
 	in := install(t)
 	in.Do("apply", "-f", "testdata/nightly.yaml")
@@ -60,7 +60,7 @@ func TestOnAPhoneEverythingIsInSight(t *testing.T) {
 }
 
 // If the cluster has changed since the user saw the plan, the page shows the new plan before it starts the run.
-func TestNobodyStartsAnotherPlanThanTheySaw(t *testing.T) {
+func TestAChangedPlanIsShownBeforeTheStart(t *testing.T) {
 	t.Parallel()
 	in := install(t)
 	tab := openTab(t, openBrowser(t), in.link())
@@ -72,7 +72,7 @@ func TestNobodyStartsAnotherPlanThanTheySaw(t *testing.T) {
 	tab.click("Start this run")
 	tab.awaitText("The cluster has changed since you saw the plan")
 	if eval[bool](tab, "!!document.querySelector('dialog[open]')") {
-		t.Error("the run could be started without a look at the new plan")
+		t.Error("the run could be started without showing the new plan")
 	}
 	tab.click("Start this run")
 	tab.awaitIn("dialog", "replictl run start rolling-restart")

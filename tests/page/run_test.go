@@ -29,7 +29,7 @@ func TestARunIsFollowedApprovedAndRetried(t *testing.T) {
 	owner.await("the login", "document.querySelector('nav')")
 
 	t.Run("retry only what failed", func(t *testing.T) { retryWhatFailed(in, owner.within(t)) })
-	t.Run("pause, look, resume", func(t *testing.T) { pauseLookResume(in, owner.within(t)) })
+	t.Run("pause, inspect, resume", func(t *testing.T) { pauseInspectResume(in, owner.within(t)) })
 	t.Run("approve after seeing what it does", func(t *testing.T) {
 		in.Do("auth", "bind", "approver", "--user", "carol")
 		carol := strings.TrimSpace(in.Do("auth", "token", "create", "carol", "--user", "carol"))
@@ -38,7 +38,7 @@ func TestARunIsFollowedApprovedAndRetried(t *testing.T) {
 		tab.await("carol is logged in", "document.querySelector('.settings summary').innerText.trim() === 'carol'")
 		approveAfterSeeing(in, tab)
 	})
-	t.Run("long names and large batches", func(t *testing.T) { lookAtAWideRun(owner.within(t)) })
+	t.Run("long names and large batches", func(t *testing.T) { checkWideRun(owner.within(t)) })
 }
 
 // within returns a copy of the tab that reports failures to a subtest.
@@ -49,18 +49,19 @@ func (tab *tab) within(t *testing.T) *tab {
 }
 
 // checkRunScreen checks the screen's widths and accessibility. If RUN_SHOTS names a directory, it saves screenshots there.
-func (tab *tab) lookAtRun(screen string) {
+func (tab *tab) checkRunScreen(screen string) {
 	tab.t.Helper()
 	tab.checkWidths(screen)
 	tab.checkWithAxe(screen)
 	if dir := os.Getenv("RUN_SHOTS"); dir != "" {
+		size := eval[[]int64](tab, "[innerWidth, innerHeight]")
 		tab.shoot(filepath.Join(dir, screen+".png"))
 		tab.dark(true)
 		tab.size(390, 1500)
 		tab.checkWithAxe(screen + ", dark")
 		tab.shoot(filepath.Join(dir, screen+"-small.png"))
 		tab.dark(false)
-		tab.size(1280, 900)
+		tab.size(size[0], size[1])
 	}
 }
 
@@ -98,7 +99,7 @@ func retryWhatFailed(in *installation, tab *tab) {
 	tab.shiftClick("canvas", "[r.left + 10, r.top + 10]") // node-1 is done
 	tab.shiftClick("canvas", "[r.left + 10, r.bottom - 12]")
 	tab.awaitText("1 node chosen")
-	tab.lookAtRun("retry-cells")
+	tab.checkRunScreen("retry-cells")
 	tab.click("Clear")
 	tab.fill("as", "table")
 	tab.shiftClick("[aria-label^='Node node-4:']", "[r.left + 5, r.top + 5]")
@@ -106,7 +107,7 @@ func retryWhatFailed(in *installation, tab *tab) {
 	tab.shiftClick("[aria-label^='Node node-6:']", "[r.left + 5, r.top + 5]")
 	tab.click("Retry 3 chosen")
 	tab.awaitIn("dialog", "--node node-4 --node node-5 --node node-6")
-	tab.lookAtRun("retry-chosen")
+	tab.checkRunScreen("retry-chosen")
 	tab.click("Retry")
 	tab.await("the chosen nodes are done", found("button", "Retry all 36")+" && !document.querySelector('.run-chosen')")
 
@@ -125,7 +126,7 @@ func retryWhatFailed(in *installation, tab *tab) {
 	tab.await("the new run is done", state("done"))
 }
 
-func pauseLookResume(in *installation, tab *tab) {
+func pauseInspectResume(in *installation, tab *tab) {
 	id := runOf(tab.t, in.Do("run", "start", "restart", "-o", "json")).ID
 	tab.visitRun(in.url("/runs/" + id))
 	tab.awaitIn(".run-progress", "29 of 40 restarted")
@@ -136,7 +137,7 @@ func pauseLookResume(in *installation, tab *tab) {
 	tab.await("cells are green", `(() => { const c = document.querySelector('canvas'), [red, green, blue] = c.getContext('2d').getImageData(c.width / 2 + 30, 2, 1, 1).data; return green > red && green > blue })()`)
 	tab.awaitIn(".run-ahead", "restart 11 more nodes in 3 batches")
 	tab.awaitIn(".run-ahead", "node-1 primary verify 40 nodes in 1 batch")
-	tab.lookAtRun("paused")
+	tab.checkRunScreen("paused")
 
 	rows := func(state string, n int) {
 		tab.t.Helper()
@@ -162,7 +163,7 @@ func pauseLookResume(in *installation, tab *tab) {
 	tab.visit(in.url("/start?playbook=restart&cluster=demo"))
 	tab.awaitText("Revision 1")
 	tab.awaitText("Plan: 40 nodes")
-	tab.lookAtRun("plan")
+	tab.checkRunScreen("plan")
 }
 
 func approveAfterSeeing(in *installation, tab *tab) {
@@ -170,18 +171,18 @@ func approveAfterSeeing(in *installation, tab *tab) {
 	tab.visitRun(in.url("/runs/" + id))
 	tab.awaitIn(".run-stages", "needs approval others not begun; will take 39 nodes in 4 batches")
 	tab.awaitIn(".run-progress", "Stage others: 0 of 39 upgraded")
-	tab.lookAtRun("waits")
+	tab.checkRunScreen("waits")
 	in.Do("node", "disable", "node-9", "--reason", "its disk is replaced")
 	tab.awaitIn(".run-ahead", "others 38 nodes")
 	tab.inClicks(2, func() {
 		tab.click("Approve")
 		tab.awaitIn("dialog", "concerns 38 nodes")
-		tab.awaitIn("dialog", "Is the canary well?")
+		tab.awaitIn("dialog", "Is the canary healthy?")
 		tab.awaitIn("dialog .run-changes", "node-9 is disabled now")
 		tab.awaitIn("dialog [aria-label='What will happen']", "test.success version=7.4")
 		tab.awaitIn("dialog [aria-label='What will happen']", "node-1 primary")
 		tab.awaitIn("dialog [aria-label='What has happened']", "done node-2 upgrade: done")
-		tab.lookAtRun("approve")
+		tab.checkRunScreen("approve")
 		tab.click("Approve")
 	})
 	tab.await("the run is done", state("done"))
@@ -242,19 +243,19 @@ func (p *wideRun) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func lookAtAWideRun(tab *tab) {
+func checkWideRun(tab *tab) {
 	server := httptest.NewServer(&wideRun{})
 	defer server.Close()
 	tab.visitRun(server.URL + "/runs/" + largeRun)
 	tab.awaitIn(".run-ahead", "1,000 nodes in 2 batches")
 	tab.awaitIn(".run-stages", "done with failures")
 	tab.awaitText("Maintenance was already on before the run")
-	tab.lookAtRun("wide")
+	tab.checkRunScreen("wide")
 	tab.click("and 476 more")
 	tab.click("Approve")
 	tab.awaitIn("dialog", "is unhealthy now")
 	tab.awaitIn("dialog pre", "unpacked")
-	tab.lookAtRun("wide-approve")
+	tab.checkRunScreen("wide-approve")
 	tab.press(kb.Escape)
 	tab.fill("as", "table")
 	tab.click("failed\t" + numbered("node", 0))

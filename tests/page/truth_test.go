@@ -37,7 +37,7 @@ func TestThePageTellsWhatRunsDoAndObeysTheLastDecision(t *testing.T) {
 	tab := openTab(t, openBrowser(t), in.link())
 
 	t.Run("what is wrong now", func(t *testing.T) { seeWhatIsWrong(tab.within(t)) })
-	t.Run("a viewer, and somebody without a role", func(t *testing.T) { lookWithoutRights(in, tab.within(t), waiting) })
+	t.Run("a viewer, and somebody without a role", func(t *testing.T) { browseWithoutRights(in, tab.within(t), waiting) })
 	t.Run("why it waits, on a phone", func(t *testing.T) { ignoreOnlyTheWindow(in, tab.within(t), waiting) })
 	t.Run("one count everywhere", func(t *testing.T) { compareCounts(in, tab.within(t), halfWay) })
 	t.Run("the control plane dies and comes back", func(t *testing.T) { takeBackAResume(in, tab.within(t), halfWay) })
@@ -45,14 +45,14 @@ func TestThePageTellsWhatRunsDoAndObeysTheLastDecision(t *testing.T) {
 
 func seeWhatIsWrong(tab *tab) {
 	tab.size(390, 780)
-	tab.awaitIn(".glance", "2 failed runs")
-	tab.awaitIn(".glance", "2 waiting")
+	tab.awaitIn(".counters", "2 failed runs")
+	tab.awaitIn(".counters", "2 waiting")
 	tab.awaitIn("#failed", "failing doomed")
 	tab.awaitIn("#failed", "failed failing-node")
 	if bottom := eval[float64](tab, "document.querySelector('#failed').getBoundingClientRect().bottom"); bottom > 780 {
 		tab.t.Errorf("the failures end %v px down, below the first screen", bottom)
 	}
-	tab.lookAtRun("now")
+	tab.checkRunScreen("now")
 	tab.click("doomed")
 	tab.await("the run is failing", state("failing"))
 	tab.awaitIn(".run-progress", "1 failed")
@@ -70,7 +70,7 @@ func (tab *tab) lacks(texts ...string) {
 	}
 }
 
-func lookWithoutRights(in *installation, tab *tab, id string) {
+func browseWithoutRights(in *installation, tab *tab, id string) {
 	in.Do("auth", "bind", "admin", "--group", "dba")
 	token := strings.TrimSpace(in.Do("auth", "token", "create", "visitor", "--user", "visitor"))
 	tab.visit(link.FindString(in.replictlAs(token, "page")))
@@ -93,7 +93,7 @@ func ignoreOnlyTheWindow(in *installation, tab *tab, id string) {
 	if !eval[bool](tab, `!document.querySelector('main button.main') && document.querySelector('.sentence').getBoundingClientRect().bottom <= document.querySelector('.commands').getBoundingClientRect().top`) {
 		tab.t.Error("there is a main button, or the reason does not come first")
 	}
-	tab.lookAtRun("waiting")
+	tab.checkRunScreen("waiting")
 	tab.click("Ignore the window")
 	tab.awaitIn("dialog", "outside the windows of the cluster; no other rule is lifted")
 	tab.fill("Reason", "agreed with billing")
@@ -144,7 +144,7 @@ func takeBackAResume(in *installation, tab *tab, id string) {
 	tab.awaitText("Trying again")
 	tab.press(kb.Escape)
 	tab.awaitIn(".notice", "It may have arrived")
-	tab.await("the look at the run", "window.asked")
+	tab.await("the refresh of the run", "window.asked")
 	tab.clickOn("Runs", found("nav a", "Runs"))
 	tab.awaitText("failing-node")
 	eval[bool](tab, "(window.fetch = realFetch, late.resolve(), true)")
@@ -169,9 +169,9 @@ func takeBackAResume(in *installation, tab *tab, id string) {
 		how.method === 'GET' && path.includes('/runs') ? (window.asked = true, late.promise.then(() => realFetch(path, how))) : realFetch(path, how), true)`)
 	tab.await("the next read", "window.asked")
 	eval[bool](tab, "(window.realNow = Date.now, Date.now = () => realNow() + 60000, true)")
-	tab.awaitIn(".currency", "old")
+	tab.awaitIn(".freshness", "old")
 	eval[bool](tab, "(window.fetch = realFetch, late.resolve(), true)")
-	tab.awaitIn(".currency", "live")
+	tab.awaitIn(".freshness", "live")
 	var entries []record.AuditEntry
 	if err := json.Unmarshal([]byte(in.Do("audit", "--run", id, "--operation", "resume-run", "-o", "json")), &entries); err != nil || len(entries) > 0 || in.run(id).State != "PAUSED" {
 		tab.t.Errorf("the run is %s after %+v (%v)", in.run(id).State, entries, err)

@@ -24,7 +24,7 @@ export function Header({help, jump}: {help: () => void; jump: () => void}): JSX.
             Jump to… <kbd aria-hidden="true">/</kbd>
           </button>
         )}
-        {isIn.value && <Currency />}
+        {isIn.value && <Freshness />}
         <Settings help={help} />
       </header>
       <Trouble />
@@ -56,11 +56,11 @@ function Screens(): JSX.Element {
 }
 
 /** Freshness shows "live", "reconnecting", or the age of stale data. */
-function Currency(): JSX.Element {
+function Freshness(): JSX.Element {
   const age = staleness.value
   const trouble = unreachableSince.value ? 'reconnecting' : age ? span(age) + ' old' : ''
   return (
-    <p class={trouble ? 'currency bad' : 'currency good'} title="Whether the data on this screen is current">
+    <p class={trouble ? 'freshness bad' : 'freshness good'} title="Whether the data on this screen is current">
       {trouble || 'live'}
     </p>
   )
@@ -72,20 +72,20 @@ function Trouble(): JSX.Element | null {
   if (unreachableSince.value)
     return (
       <p class="trouble" role="status">
-        Reconnecting: {location.host} has not answered since <Time ts={unreachableSince.value} />. What you see is from then; runs continue without this page.
+        Reconnecting: {location.host} has not answered since <Time ts={unreachableSince.value} />. The screen shows the data from that time. Runs do not depend on this page.
       </p>
     )
   if (!isIn.value) return null
   if (away)
     return (
       <p class="trouble" role="status">
-        The store has not answered since <Time ts={away.since} />. Runs wait, and continue by themselves once it does.
+        The store has not answered since <Time ts={away.since} />. Runs wait, and continue by themselves once the store is back.
       </p>
     )
   if (status.value && !status.value.leader)
     return (
       <p class="trouble" role="status">
-        No replica leads at the moment. Runs wait, and continue by themselves once one does.
+        There is no leader at the moment. Runs wait, and continue by themselves once a leader is elected.
       </p>
     )
   return null
@@ -105,7 +105,7 @@ function Settings({help}: {help: () => void}): JSX.Element {
         <label>
           Times
           <select value={utc.value ? 'utc' : 'local'} onChange={(event) => (utc.value = event.currentTarget.value === 'utc')}>
-            <option value="local">of this browser</option>
+            <option value="local">in local time</option>
             <option value="utc">in UTC</option>
           </select>
         </label>
@@ -129,7 +129,7 @@ function Settings({help}: {help: () => void}): JSX.Element {
         )}
         {status.value && (
           <p class="soft">
-            Replica {status.value.replica}, version {status.value.version}. {status.value.leader ? `${status.value.leader.name} leads in term ${status.value.leader.term}.` : 'Nobody leads.'}
+            Replica {status.value.replica}, version {status.value.version}. {status.value.leader ? `${status.value.leader.name} leads in term ${status.value.leader.term}.` : 'There is no leader.'}
           </p>
         )}
       </div>

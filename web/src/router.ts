@@ -5,7 +5,7 @@ import {batch, signal} from '@preact/signals'
 export const path = signal(location.pathname)
 export const query = signal(new URLSearchParams(location.search))
 
-/** visits counts how often the reader has gone to another address. */
+/** visits counts how often the user has gone to another address. */
 export const visits = signal(0)
 
 function changed(): void {

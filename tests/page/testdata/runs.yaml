@@ -24,7 +24,7 @@ spec:
       health: none
       steps: [{name: upgrade, action: agent.replicante.io/test.loop, args: {count: 1, delay: 1ms}}]
     - name: others
-      approval: {message: "Is the canary well?"}
+      approval: {message: "Is the canary healthy?"}
       targets: '!(node.id in results.canary.upgrade)'
       order_by: *primary_last
       batch: [1, 36, 1]
@@ -33,7 +33,7 @@ spec:
         - {name: step_down, action: agent.replicante.io/test.success, when: 'node.role == "PRIMARY"'}
         - {name: upgrade, action: agent.replicante.io/test.success, args: {version: "${params.version}"}}
 ---
-# It rests after 29 of 40 restarts.
+# The run waits after 29 of 40 restarts.
 apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: restart}
@@ -42,7 +42,7 @@ spec:
     - name: check
       batch: 100%
       health: none
-      steps: [{name: look, action: agent.replicante.io/test.success}]
+      steps: [{name: check, action: agent.replicante.io/test.success}]
     - name: restart
       order_by: 'node.role == "PRIMARY"'
       batch: [29, 5]
@@ -52,4 +52,4 @@ spec:
     - name: verify
       batch: 100%
       health: none
-      steps: [{name: look, action: agent.replicante.io/test.success}]
+      steps: [{name: check, action: agent.replicante.io/test.success}]

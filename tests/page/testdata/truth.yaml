@@ -12,7 +12,7 @@ spec:
         - {name: prepare, action: agent.replicante.io/test.loop, args: {count: 3, delay: 100ms}}
         - {name: install, action: agent.replicante.io/test.fail}
 ---
-# It stands still after eight nodes of its first stage.
+# The run waits after eight nodes of its first stage.
 apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: two-stages}

@@ -151,7 +151,7 @@ function Bind({again, needsToken, close}: Omit<Props, 'bindings'> & {close: () =
         <p class="warning">
           {kind === 'user'
             ? `There is no OpenID provider here, so ${name || 'the user'} also needs a token to log in.`
-            : 'There is no OpenID provider here, and only a provider tells who is in a group. Give the role to a user instead.'}
+            : 'There is no OpenID provider here, and groups come only from a provider. Give the role to a user instead.'}
         </p>
       )}
       <label>
@@ -165,7 +165,7 @@ function Bind({again, needsToken, close}: Omit<Props, 'bindings'> & {close: () =
         </select>
       </label>
       <label>
-        Clusters; * stands for any characters
+        Clusters (* matches any characters)
         <input value={clusters} placeholder="all" onInput={(event) => setClusters(event.currentTarget.value)} />
       </label>
       <label>

@@ -30,7 +30,7 @@ export function NoRole(): JSX.Element {
       <h1>You have no role yet</h1>
       <p>
         You are logged in{who && <> as <b>{nameOf(who)}</b></>}, but may not see anything. Ask {answer ? whom(answer) : 'an admin'} for the role viewer, or operator to start
-        runs. They can give it on the screen Access, or with:
+        runs. They can give it on the Access screen, or with:
       </p>
       {who && <CommandLine args={['auth', 'bind', 'viewer', who.kind === 'token' ? '--token' : '--user', who.name]} />}
     </section>

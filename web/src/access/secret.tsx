@@ -35,7 +35,7 @@ export function ShownOnce({title, text, children, close}: Props): JSX.Element {
     <Dialog title={title} close={() => {}}>
       <div class="secret" ref={content}>
         <p>
-          <b>It is shown only now.</b> Copy it before you close this.
+          <b>This is shown only once.</b> Copy it before you close the dialog.
         </p>
         <pre tabIndex={0}>{text}</pre>
         {children}

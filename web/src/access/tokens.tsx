@@ -15,7 +15,7 @@ import {canMakeSecrets, newSecret, ShownOnce} from './secret'
 
 type State = 'valid' | 'revoked' | 'used' | 'expired'
 
-const looks: Record<State, string> = {valid: 'DONE', revoked: 'CANCELLED', used: 'SKIPPED', expired: 'SKIPPED'}
+const shownAs: Record<State, string> = {valid: 'DONE', revoked: 'CANCELLED', used: 'SKIPPED', expired: 'SKIPPED'}
 
 function stateOf(token: Token): State {
   if (token.revoked_ts) return 'revoked'
@@ -85,8 +85,8 @@ export function Tokens({bindings, newcomer}: Props): JSX.Element {
           id={(token) => token.id}
           empty="There are no tokens, apart from any in replicore.yaml."
           columns={[
-            {name: 'State', cell: (token) => <Mark like={looks[stateOf(token)]}>{stateOf(token)}</Mark>, width: 100},
-            {name: 'Of', cell: (token) => <b>{bearerOf(token)}</b>},
+            {name: 'State', cell: (token) => <Mark like={shownAs[stateOf(token)]}>{stateOf(token)}</Mark>, width: 100},
+            {name: 'Owner', cell: (token) => <b>{bearerOf(token)}</b>},
             {name: 'For', cell: purposeOf, grows: true},
             {
               name: 'Created',
@@ -118,7 +118,7 @@ export function Tokens({bindings, newcomer}: Props): JSX.Element {
           title="Revoke this token?"
           facts={[
             ['token', <code>{revoking.id}</code>],
-            ['of', <b>{bearerOf(revoking)}</b>],
+            ['owner', <b>{bearerOf(revoking)}</b>],
             ['for', purposeOf(revoking)],
             ['last used', revoking.last_use_ts ? <Ago ts={revoking.last_use_ts} /> : 'never'],
           ]}
@@ -153,7 +153,7 @@ export function Tokens({bindings, newcomer}: Props): JSX.Element {
             It is valid until <Time ts={made.expire} />. replictl takes it from <code>RCTL_TOKEN</code>.
           </p>
           {!hasRole(made, bindings) && (
-            <p class="warning">No role is bound to {made.user ? 'this user' : 'tokens of this name'} yet. The token allows nothing until you give one.</p>
+            <p class="warning">No role is bound to {made.user ? 'this user' : 'tokens of this name'} yet. The token allows nothing until you give a role.</p>
           )}
         </ShownOnce>
       )}
@@ -198,7 +198,7 @@ function Create({owner, made, close}: {owner: string; made: (made: Made) => void
       close={close}
     >
       <label>
-        Name, such as that of the program that uses it
+        Name, such as the program that will use the token
         <input required value={name} maxLength={200} onInput={(event) => setName(event.currentTarget.value.trim())} />
       </label>
       <label>

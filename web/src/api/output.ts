@@ -11,7 +11,7 @@ export interface OutputQuery {
 }
 
 /** The server sends a heartbeat every 5 s. A stream counts as broken after this many milliseconds without data. */
-const silence = 15_000
+const idleTimeout = 15_000
 
 /** readOutput passes the messages of one stream to take as they arrive. It throws a Problem if the stream ends early. */
 export async function readOutput(query: OutputQuery, cursors: string[], follow: boolean, stop: AbortSignal, take: (messages: Output[]) => void): Promise<void> {
@@ -21,7 +21,7 @@ export async function readOutput(query: OutputQuery, cursors: string[], follow: 
   let watchdog = 0
   const watch = (): void => {
     clearTimeout(watchdog)
-    watchdog = window.setTimeout(() => broken.abort(), silence)
+    watchdog = window.setTimeout(() => broken.abort(), idleTimeout)
   }
   try {
     watch()

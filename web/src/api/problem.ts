@@ -8,6 +8,10 @@ export interface Explained {
 
 export const headlineOf = (of: Explained | undefined): string => of?.explanation?.headline ?? of?.message ?? ''
 
+/** tooltipOf returns the headline, the cause and the advice as lines of plain text. */
+export const tooltipOf = (of: Explained | undefined): string =>
+  [headlineOf(of), ...(of?.explanation?.cause ?? []), of?.explanation?.advice].filter(Boolean).join('\n')
+
 /** Problem is a failed API request. Its status is 0 if there was no response. */
 export class Problem extends Error {
   constructor(
@@ -21,7 +25,7 @@ export class Problem extends Error {
   }
 
   /** isTransient is true if a retry may succeed soon: there is no leader, a replica is busy, or the network is down. */
-  get passes(): boolean {
+  get isTransient(): boolean {
     return this.status === 0 || this.status === 503
   }
 }

@@ -3,7 +3,7 @@ import {call, Problem, problemFrom, readTimeout, writeTimeout} from './client'
 import type {Status} from './types'
 
 /** How long a write is retried while no replica can handle it, in milliseconds. */
-export const patience = 30_000
+export const retryTimeout = 30_000
 
 /**
  * Sending sends a command that the user has confirmed. It retries until the user cancels or retryTimeout passes.
@@ -25,14 +25,14 @@ export class Sending {
 
   /** write sends a request, and retries it after transient errors, including a lost response. The path is relative to /api/v1. */
   write = async <T>(method: string, path: string, body?: unknown): Promise<T> => {
-    const end = Date.now() + patience
+    const end = Date.now() + retryTimeout
     try {
       for (let pause = 200; ; pause = Math.min(2 * pause, 2000)) {
         try {
           return await this.attempt<T>(method, path, body)
         } catch (error) {
           const problem = problemFrom(error)
-          if (!problem.passes || this.stopping.signal.aborted) throw problem
+          if (!problem.isTransient || this.stopping.signal.aborted) throw problem
           this.delay.value = problem.message
           await new Promise((resolve) => setTimeout(resolve, pause))
           if (Date.now() > end) throw problem // checked after the pause, so that a laptop sends nothing when it wakes from sleep
@@ -50,7 +50,7 @@ export class Sending {
   private async attempt<T>(method: string, path: string, body: unknown): Promise<T> {
     const {signal: stop} = this.stopping
     const {leader} = await call<Status>('GET', '/api/v1/status', readTimeout, undefined, {}, stop)
-    if (!leader) throw new Problem(503, 'no_leader', 'no replica leads at the moment')
+    if (!leader) throw new Problem(503, 'no_leader', 'there is no leader at the moment')
     const doubtBefore = this.inDoubt
     this.inDoubt = true
     try {

@@ -15,7 +15,7 @@ export function Children({cluster, of = []}: {cluster: string; of: Child[] | und
         rows={of.filter((child) => child.state).toReversed()}
         id={(child) => child.run_id}
         open={(child) => go('/runs/' + child.run_id)}
-        empty="None has been started in it."
+        empty="The campaign has not started a run in this cluster."
         columns={[
           {name: 'State', cell: (child) => <State of={child.state!} />},
           {name: 'Run', cell: (child) => <a href={'/runs/' + child.run_id}>{`${child.playbook}, revision ${child.revision}`}</a>, grows: true},

@@ -29,12 +29,12 @@ export function CampaignPlanView({plan, campaign, children}: {plan: Plan; campai
       </div>
       <p class="soft">
         {plan.where
-          ? 'These nodes fit now. At its turn, each of these clusters takes those that fit then. The first failure ends the campaign.'
+          ? 'These nodes match now. Each cluster selects its nodes again when its turn comes. The first failure ends the campaign.'
           : 'The plan uses the labels that the clusters have now, and assumes that every run succeeds.'}
       </p>
       {[plan.error, ...(plan.warnings ?? [])].map((one, i) => one && <p key={i} class="warning"><Message of={one} /></p>)}
       <LeftOut why="No stage selects" clusters={campaign.unselected} />
-      <LeftOut why="Without nodes, and so skipped:" clusters={campaign.without_nodes} />
+      <LeftOut why="Skipped for having no nodes:" clusters={campaign.without_nodes} />
       <ol class="stages">
         {campaign.stages.map((stage) => (
           <li key={stage.name}>
@@ -74,20 +74,20 @@ export function PlannedClusters({stage}: {stage: CampaignStage}): JSX.Element {
         </span>
       </h3>
       <p class="soft">
-        Each gets a run of <a href={`/playbooks/${encodeURIComponent(stage.playbook)}?revision=${stage.revision}`}>{stage.playbook}</a>, revision {stage.revision}.
+        Each cluster gets a run of <a href={`/playbooks/${encodeURIComponent(stage.playbook)}?revision=${stage.revision}`}>{stage.playbook}</a>, revision {stage.revision}.
         {stage.wait_after && ` The next stage waits for ${stage.wait_after}.`}
       </p>
       <Table
         label={'Clusters of stage ' + stage.name}
         rows={stage.clusters}
         id={(one) => one.cluster}
-        empty="It selects no cluster."
+        empty="The stage selects no cluster."
         columns={[
           {name: 'Cluster', cell: (one) => <a href={pathOf(one.cluster)}>{one.cluster}</a>, width: 240},
           stage.clusters.some((one) => one.nodes)
             ? {name: 'Nodes', cell: ({nodes = [], selected = 0}) => nodes.join(', ') + (selected > nodes.length ? ` and ${selected - nodes.length} more` : ''), grows: true}
             : {name: 'Params', cell: (one) => pairs(one.params), wide: true},
-          {name: 'Could it begin now?', cell: (one) => (one.error ? <span class="problem"><Message of={one.error} /></span> : one.waiting ? (one.waiting.message ?? 'no: ' + one.waiting.for) : 'yes'), grows: true},
+          {name: 'Could it begin now?', cell: (one) => (one.error ? <span class="problem"><Message of={one.error} /></span> : one.waiting ? <Message of={{message: 'no: ' + one.waiting.for, ...one.waiting}} /> : 'yes'), grows: true},
         ]}
       />
     </>

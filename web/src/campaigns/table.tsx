@@ -9,8 +9,9 @@ import {useBoxes, type Choice} from '../run/choice'
 import {shownActivity} from '../run/figures'
 import {firstOf, Paged, pageSize} from '../run/paging'
 import {Fold} from '../ui/fold'
+import {LinkedText} from '../ui/linked_text'
+import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
-import {Said} from '../ui/said'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
 import {Lasting} from '../ui/time'
@@ -21,6 +22,12 @@ function useClusters(run: Run, asked: Query): Loaded<CampaignClusters> {
 }
 
 const stateOf = ({activity}: CampaignCluster): JSX.Element => <State of={shownActivity(activity)} />
+
+/** Reason shows a row's message. Rows have no explanation, so a row that quotes its run's wait or error borrows the explanation from there. */
+function Reason({of: {message = '', run}}: {of: CampaignCluster}): JSX.Element {
+  const quoted = [run?.waiting, run?.error].find((one) => one?.message && message.endsWith(one.message))
+  return quoted ? <Message label={message.slice(0, -quoted.message!.length)} of={quoted} /> : <LinkedText text={message} />
+}
 
 interface Props {
   run: Run
@@ -52,12 +59,12 @@ export function CampaignTable({run, stage, states, choice, open, selected}: Prop
           id={(row) => row.cluster}
           open={(row) => open(row.cluster)}
           selected={selected}
-          empty="No cluster fits."
+          empty="No cluster matches."
           columns={[
             ...boxes,
             {name: 'State', cell: stateOf},
             {name: 'Cluster', cell: (row) => (row.run ? <a href={'/runs/' + row.run.id}>{row.cluster}</a> : row.cluster)},
-            {name: 'Why', cell: (row) => row.message && <div class={row.obstacle ? undefined : 'soft'}><Fold><Said text={row.message} /></Fold></div>, grows: true},
+            {name: 'Why', cell: (row) => row.message && <div class={row.obstacle ? undefined : 'soft'}><Fold><Reason of={row} /></Fold></div>, grows: true},
             {name: 'Stage', cell: (row) => row.stage, wide: true},
             {name: 'Nodes', cell: (row) => row.run && <StageBar run={row.run} />},
             {name: 'Time', cell: (row) => <Lasting from={row.start_ts} to={row.end_ts} />, number: true},
@@ -73,7 +80,7 @@ export function Standing({run, cluster}: {run: Run; cluster: string}): JSX.Eleme
   const row = useLast(useClusters(run, {cluster}).value.value?.items[0])
   return (
     <p>
-      {row && stateOf(row)} <Said text={row?.message} />
+      {row && stateOf(row)} {row && <Reason of={row} />}
     </p>
   )
 }

@@ -24,7 +24,7 @@ export function HoldBanner({hold, again}: {hold: Hold; again: () => void}): JSX.
         {overdue && 'The hold is overdue. '}
         {granted ? (
           <>
-            Granted <Ago ts={hold.granted_ts} />; its time ends <Ago ts={hold.expires_ts} />.
+            Granted <Ago ts={hold.granted_ts} />; the time limit ends <Ago ts={hold.expires_ts} />.
           </>
         ) : (
           'The hold ends when the node is healthy.'

@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import type {PictureCopy, PictureNode} from '../api/types'
 import {count} from '../data/runs'
-import {lookOf, Sign, wordsOf} from '../ui/state'
+import {styleOf, Sign, wordsOf} from '../ui/state'
 import {Ago} from '../ui/time'
 import {lagOf, statusOf} from './statuses'
 
@@ -51,7 +51,7 @@ export function NodeCard({name, cards, linked}: Props): JSX.Element {
   const {upkeep, hold, in_run: mark} = node
   const status = statusOf(node)
   const chip = (need: string, why: string | undefined) => why && <span class={'chip ' + needs[need]![0]} title={why}>{needs[need]![1]}</span>
-  const tone = mark?.state === 'RUNNING' ? 'busy' : status === 'HEALTHY' ? '' : lookOf(status).tone
+  const tone = mark?.state === 'RUNNING' ? 'busy' : status === 'HEALTHY' ? '' : styleOf(status).tone
   const next = mark?.state === 'PENDING' && cards.next.includes(name)
   return (
     <button type="button" class={`node-card ${tone}${node.stale ? ' stale' : ''}`} aria-current={cards.selected === name || undefined} onClick={() => cards.open(name)}>
@@ -70,7 +70,7 @@ export function NodeCard({name, cards, linked}: Props): JSX.Element {
       </span>
       {status !== 'HEALTHY' && (
         <span class="folded">
-          <span class={'state ' + lookOf(status).tone}>
+          <span class={'state ' + styleOf(status).tone}>
             <Sign state={status} />
             {wordsOf(status)}
           </span>{' '}
@@ -90,7 +90,7 @@ export function NodeCard({name, cards, linked}: Props): JSX.Element {
         {chip('restart', upkeep?.needs_restart)}
       </span>
       {mark && (
-        <span class={'mark state ' + (next ? 'busy' : lookOf(mark.state).tone)}>
+        <span class={'mark state ' + (next ? 'busy' : styleOf(mark.state).tone)}>
           <Sign state={next ? 'CHECKING' : mark.state} />
           {next ? 'next' : mark.step ? 'step ' + mark.step : mark.phase === 'CHECKING' ? 'health check' : mark.phase ? 'in the batch' : wordsOf(mark.state)}
         </span>

@@ -44,7 +44,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
           Its agent has come back as <a href={`${pathOf(node.cluster_id)}?node=${encodeURIComponent(renamed)}`}>{renamed}</a>.
         </Banner>
       )}
-      {node.silent && <Banner like="UNKNOWN">These facts are old. Its agent does not answer: {node.silent}</Banner>}
+      {node.silent && <Banner like="UNKNOWN">These facts are stale, because the agent does not answer: {node.silent}</Banner>}
       {node.hold && <HoldBanner hold={node.hold} again={again} />}
       <Commands node={node} again={again} />
       <Facts
@@ -58,7 +58,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
           ['reboot due', upkeep?.needs_reboot],
           ['attributes', pairs(node.attributes)],
           ['datastore', [upkeep?.driver, node.store_id].filter(Boolean).join(', ')],
-          ['probe', node.no_probe && 'none: nothing says whether the datastore is healthy'],
+          ['probe', node.no_probe && 'none, so the health of the datastore is unknown'],
           ['gone since', !node.present && node.gone_ts && <Time ts={node.gone_ts} />],
           node.agent_url === 'http://dials-out.invalid' ? ['agent', 'it dials out, and has no port'] : ['agent', <code>{node.agent_url}</code>],
           ['agent version', node.agent_version],
@@ -73,7 +73,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
             label="Shards"
             rows={node.shards}
             id={(shard) => shard.id}
-            empty="It has none."
+            empty="The node has no shards."
             columns={[
               {name: 'Shard', cell: (shard) => shard.id, grows: true},
               {name: 'Role', cell: (shard) => shard.role?.toLowerCase()},
@@ -84,7 +84,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
       )}
       {node.kinds && (
         <>
-          <h3>Actions that it can carry out</h3>
+          <h3>Available actions</h3>
           <ul class="plain">
             {node.kinds.map((kind) => (
               <li key={kind}>

@@ -71,7 +71,7 @@ export function NodeTable({cluster, nodes, versions = [], partial, selected}: Pr
         id={(node) => node.node_id}
         open={(node) => setQuery({node: node.node_id})}
         selected={selected}
-        empty={nodes.length ? 'No node fits.' : 'The cluster has no nodes.'}
+        empty={nodes.length ? 'No node matches.' : 'The cluster has no nodes.'}
         columns={columns.filter((column) => !!column)}
       />
     </section>

@@ -15,8 +15,8 @@ export function usePicture(cluster: string, request: PictureRequest, every = 250
   return [useLast(loaded.value.value), loaded]
 }
 
-/** useKeptUp reloads a picture soon after the run's seq changes, at most twice a second. */
-export function useKeptUp(again: () => void, seq: number): void {
+/** useReloadOnChange reloads a picture soon after the run's seq changes, at most twice a second. */
+export function useReloadOnChange(again: () => void, seq: number): void {
   const timer = useRef(0)
   useEffect(() => {
     timer.current ||= window.setTimeout(() => {

@@ -9,7 +9,7 @@ import {followedStage, plannedBatches, useAhead} from '../run/plan'
 import {Fold} from '../ui/fold'
 import {Message} from '../ui/message'
 import {State} from '../ui/state'
-import {Drawing, useKeptUp, usePicture} from './picture'
+import {Drawing, useReloadOnChange, usePicture} from './picture'
 
 /** A run with more nodes than this shows only the grid, without the picture of the cluster. */
 const maxNodes = 16
@@ -41,7 +41,7 @@ export function RunPicture(props: Props): JSX.Element | null {
 
 function Marked({run, plan, selected, open}: Props): JSX.Element | null {
   const [picture, loaded] = usePicture(run.cluster, {run_id: run.id})
-  useKeptUp(loaded.again, run.seq)
+  useReloadOnChange(loaded.again, run.seq)
   return picture && picture.total <= maxNodes ? <Drawing picture={picture} next={nextOf(run, plan)} selected={selected} open={open} /> : null
 }
 
@@ -65,7 +65,7 @@ const nothing = (): void => {}
 function Followed({run, again, setNext}: Omit<LineProps, 'id'> & {run: Run}): JSX.Element {
   const next = nextOf(run, useAhead(run, {needed: Boolean(again)}).plan)
   useEffect(() => setNext(next), [next.join()])
-  useKeptUp(again ?? nothing, run.seq)
+  useReloadOnChange(again ?? nothing, run.seq)
   return (
     <>
       <State of={shownState(run)} />

@@ -111,7 +111,7 @@ function Matrix({picture: {shards = [], shard_count: all, nodes}, cards}: Props)
           ))}
         </tbody>
       </table>
-      {all > shards.length && <p class="soft">And {count(all - shards.length, 'more shard')}. The panel of a node lists all that it has.</p>}
+      {all > shards.length && <p class="soft">And {count(all - shards.length, 'more shard')}. Click a node to see all its shards.</p>}
     </div>
   )
 }

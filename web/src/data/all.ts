@@ -8,7 +8,7 @@ import type {Loaded} from './load'
 
 const pageSize = 1000
 /** The pause between two reads is at least this many times the duration of a read, so that a long list cannot overload the replica. */
-const rest = 10
+const pauseFactor = 10
 
 /** All reads every page of a list, so that the browser can search and sort the whole list. */
 class All<T> implements Loaded<T[]> {
@@ -48,12 +48,12 @@ class All<T> implements Loaded<T[]> {
       this.partial.value = false
       this.problem.value = undefined
       const took = performance.now() - began
-      pause = Math.max(this.every, rest * took)
+      pause = Math.max(this.every, pauseFactor * took)
       current(this, took, pause + 2 * took) // the first page was fetched when the read began
     } catch (error) {
       if (round !== this.round) return
       this.problem.value = problemFrom(error)
-      if (this.problem.value.passes) pause = 1000
+      if (this.problem.value.isTransient) pause = 1000
     }
     if (!document.hidden) this.timer = window.setTimeout(this.again, pause)
   }

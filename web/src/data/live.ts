@@ -6,13 +6,13 @@ import {current, gone} from './freshness'
 import {bytesOf, RunNodes, type Legend} from './nodes'
 import {isFinal} from './runs'
 import {restamp} from './stamp'
-import {heard} from './status'
-import {streamPlace} from './stream_place'
+import {recordLeader} from './status'
+import {acquireStreamSlot} from './stream_slot'
 
 /** The server sends a heartbeat every 5 s. A stream counts as broken after this many milliseconds without data. */
-const silence = 12_000
+const idleTimeout = 12_000
 /** How often to poll a run that has ended or has no stream, in milliseconds. */
-const lookEvery = 3000
+const pollInterval = 3000
 const firstPause = 100
 const maxPause = 1500
 
@@ -42,7 +42,7 @@ export class Live {
 
   private names: Promise<Grid> | undefined
   private source: EventSource | undefined
-  private leavePlace: (() => void) | undefined
+  private releaseSlot: (() => void) | undefined
   private timer = 0
   private watchdog = 0
   private pause = firstPause
@@ -65,7 +65,7 @@ export class Live {
   }
 
   /** refresh fetches the run with a plain request. It is called after a command, and while there is no stream. */
-  look = async (): Promise<void> => {
+  refresh = async (): Promise<void> => {
     try {
       const run = await read<Run>('/runs/' + encodeURIComponent(this.id))
       if (!this.run.peek() || run.seq >= this.run.peek()!.seq) this.run.value = run
@@ -84,16 +84,16 @@ export class Live {
   private close(): void {
     this.source?.close()
     this.source = undefined
-    this.leavePlace?.()
-    this.leavePlace = undefined
+    this.releaseSlot?.()
+    this.releaseSlot = undefined
     clearTimeout(this.timer)
     clearTimeout(this.watchdog)
   }
 
   private connect(): void {
     if (this.stopped || document.hidden || this.source) return
-    const place = streamPlace() // not awaited, so that the first snapshot is not delayed
-    this.leavePlace = () => void place.then((leave) => leave?.())
+    const slot = acquireStreamSlot() // not awaited, so that the first snapshot is not delayed
+    this.releaseSlot = () => void slot.then((release) => release?.())
     if (!this.nodes.peek()) this.names = this.readNames() // in parallel with opening the stream
     const source = new EventSource(`/api/v1/runs/${encodeURIComponent(this.id)}/live`)
     this.source = source
@@ -111,10 +111,10 @@ export class Live {
         })
       })
     on('snapshot', async (data: Snapshot) => {
-      const leaves = async (): Promise<void> => {
-        if (!(await place) && this.source === source) this.retry(lookEvery) // no free slot; close now, because readNames may need this connection
+      const closeWithoutSlot = async (): Promise<void> => {
+        if (!(await slot) && this.source === source) this.retry(pollInterval) // no free slot; close now, because readNames may need this connection
       }
-      await Promise.all([this.takeSnapshot(data), leaves()])
+      await Promise.all([this.takeSnapshot(data), closeWithoutSlot()])
       this.pause = firstPause
     })
     on('delta', (data: {run?: Run; changes: [number, number][]}) => {
@@ -124,10 +124,10 @@ export class Live {
       current(this)
     })
     on('beat', (data: Beat) => {
-      heard(data.term, data.leader)
+      recordLeader(data.term, data.leader)
       current(this, data.complete_ts ? Date.parse(data.ts) - Date.parse(data.complete_ts) : 0)
     })
-    on('end', () => this.retry(lookEvery, true))
+    on('end', () => this.retry(pollInterval, true))
     source.onerror = () => {
       if (this.source === source) void this.failed()
     }
@@ -156,14 +156,14 @@ export class Live {
 
   private watch(): void {
     clearTimeout(this.watchdog)
-    this.watchdog = window.setTimeout(() => void this.failed(), silence)
+    this.watchdog = window.setTimeout(() => void this.failed(), idleTimeout)
   }
 
   /** failed schedules a reconnect, and fetches the run meanwhile. Unlike the stream, that request reveals the cause of the failure. */
   private async failed(): Promise<void> {
     this.retry(this.pause)
     this.pause = Math.min(2 * this.pause, maxPause)
-    await this.look()
+    await this.refresh()
     const status = this.problem.peek()?.status
     if (loggedOut.peek() || status === 404 || status === 403) this.close()
   }
@@ -174,8 +174,8 @@ export class Live {
     if (this.stopped || document.hidden) return
     this.timer = window.setTimeout(async () => {
       if (ended) {
-        await this.look()
-        if (!this.run.peek() || isFinal(this.run.peek()!)) return this.retry(lookEvery, true)
+        await this.refresh()
+        if (!this.run.peek() || isFinal(this.run.peek()!)) return this.retry(pollInterval, true)
       }
       this.connect()
     }, pause)

@@ -43,7 +43,7 @@ class Poll<T> implements Loaded<T> {
 
   private failed(problem: Problem): void {
     this.problem.value = problem
-    if (problem.passes) this.next(Math.min(500 * 2 ** this.failures++, 5000))
+    if (problem.isTransient) this.next(Math.min(500 * 2 ** this.failures++, 5000))
     else this.next(this.every)
   }
 

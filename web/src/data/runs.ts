@@ -15,7 +15,7 @@ export const nodeStates = [
 ]
 
 /** Nodes in these states need a person. */
-export const unwellStates = ['FAILED', 'UNKNOWN', 'ROLLBACK_FAILED']
+export const failureStates = ['FAILED', 'UNKNOWN', 'ROLLBACK_FAILED']
 
 export function isFinal(run: Run): boolean {
   return run.state === 'DONE' || run.state === 'FAILED' || run.state === 'CANCELLED'

@@ -12,8 +12,8 @@ export const caller = signal<Who | undefined>()
 /** unreachableSince is the time at which the server stopped responding. It is undefined while the server responds. */
 export const unreachableSince = signal<number | undefined>()
 
-/** heard records the leader that a stream's heartbeat reports. */
-export function heard(term: number | undefined, leader: string | undefined): void {
+/** recordLeader records the leader that a stream's heartbeat reports. */
+export function recordLeader(term: number | undefined, leader: string | undefined): void {
   unreachableSince.value = undefined
   const known = status.peek()
   if (!known || known.leader?.term === term) return
@@ -29,7 +29,7 @@ export function isOwn(run: Run): boolean {
 const every = 5000
 let timer = 0
 
-async function look(): Promise<void> {
+async function pollStatus(): Promise<void> {
   clearTimeout(timer)
   let pause = every
   try {
@@ -44,7 +44,7 @@ async function look(): Promise<void> {
     pause = 1000
   }
   clearTimeout(timer)
-  if (!document.hidden) timer = window.setTimeout(look, pause)
+  if (!document.hidden) timer = window.setTimeout(pollStatus, pause)
 }
 
 /** login says whether the browser is logged in. It is undefined until that is known. */
@@ -79,7 +79,7 @@ export async function begin(): Promise<void> {
       await new Promise((resolve) => setTimeout(resolve, pause))
     }
   }
-  if (login.value === 'in') await look()
+  if (login.value === 'in') await pollStatus()
 }
 
 /**
@@ -111,5 +111,5 @@ addEventListener('hashchange', () => {
 export const refused = signal('')
 
 document.addEventListener('visibilitychange', () => {
-  if (!document.hidden && isIn.peek()) void look()
+  if (!document.hidden && isIn.peek()) void pollStatus()
 })

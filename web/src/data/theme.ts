@@ -1,7 +1,7 @@
 import {signal} from '@preact/signals'
 import {keep, kept} from './clock'
 
-/** themes are the values of color-scheme that the reader can choose, with their names. */
+/** themes are the values of color-scheme that the user can choose, with their names. */
 export const themes: [string, string][] = [
   ['light dark', 'as the system'],
   ['light', 'light'],

@@ -3,7 +3,7 @@ import {ask, problemFrom, type Problem} from '../api/client'
 import type {CheckedDraft, Draft} from '../api/types'
 
 /** The pause in typing that triggers a check, and the delay before a failed check is retried. Both are in milliseconds. */
-const restTime = 350
+const typingPause = 350
 const retryTime = 3000
 
 export interface Check {
@@ -29,10 +29,10 @@ export function useCheck(text: string): Check {
         if (!isWanted) return
         const problem = problemFrom(error)
         setAnswer({text, round, problem})
-        if (problem.passes) timer = setTimeout(check, retryTime)
+        if (problem.isTransient) timer = setTimeout(check, retryTime)
       }
     }
-    let timer = setTimeout(check, answer && answer.text !== text ? restTime : 0)
+    let timer = setTimeout(check, answer && answer.text !== text ? typingPause : 0)
     return () => {
       isWanted = false
       clearTimeout(timer)

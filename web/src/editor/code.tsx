@@ -49,7 +49,7 @@ export function Code(props: Props): JSX.Element {
   if (state === 'failed') {
     return (
       <label>
-        The editor could not be loaded; reload the page to try again. You can go on here.
+        The editor could not be loaded. Reload the page to try again, or edit the text below.
         <textarea class="code" spellcheck={false} value={text} onInput={(event) => changed(event.currentTarget.value)} />
       </label>
     )

@@ -20,7 +20,7 @@ export function Comparison({text, stored, checked}: {text: string; stored: Store
       ) : playbooks.length > 0 ? (
         playbooks.slice(0, maxCompared).map(({name, text}) => <OfPlaybook key={name} name={name} text={text!} />)
       ) : (
-        <p class="empty">{checked?.documents.length ? 'The text has no playbook. Apply says which documents it changes.' : 'Correct the problems first: they hide which playbooks the text has.'}</p>
+        <p class="empty">{checked?.documents.length ? 'The text has no playbook to compare. The Apply dialog lists the documents that would change.' : 'Correct the problems first. Only a valid text can be compared.'}</p>
       )}
       {!stored && playbooks.length > maxCompared && <p class="soft">and {playbooks.length - maxCompared} more playbooks</p>}
     </>
@@ -42,7 +42,7 @@ function OfPlaybook({name, text}: {name: string; text: string}): JSX.Element {
     <>
       <h3>{name}</h3>
       <Problems of={[loaded]} />
-      {stored === 'none' ? <p class="empty">It is new: nothing is stored under this name.</p> : stored && <Changes stored={stored} text={text} />}
+      {stored === 'none' ? <p class="empty">This playbook is new, so there is nothing to compare it with.</p> : stored && <Changes stored={stored} text={text} />}
       {stored !== 'none' && stored?.isMade && <p class="soft">Revision {stored.revision} has no stored text, so its layout differs too.</p>}
     </>
   )

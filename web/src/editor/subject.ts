@@ -57,7 +57,7 @@ kind: Playbook
 metadata:
   name: my-playbook
 spec:
-  description: What it does, for whoever starts it.
+  description: Tell operators what this playbook does.
   stages:
     - name: first
       steps:

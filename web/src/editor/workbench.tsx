@@ -124,7 +124,7 @@ export function Workbench({heading, what, stored, readAgain, hasPlan}: Props): J
                   draft{isSafe && ' kept in this browser'}, <Ago ts={draft.ts} />
                 </>
               ) : (
-                stored && `revision ${stored.revision}${stored.isMade ? ', written out from its values' : ''}`
+                stored && `revision ${stored.revision}${stored.isMade ? ', generated from its stored values' : ''}`
               )}
             </span>
             {discarded && (

@@ -31,7 +31,7 @@ export function Overview({of, asked}: {of: Behind; asked: Query}): JSX.Element {
   const link = (to: Query, chosen: boolean) => ({href: showing(chosen ? {} : to), 'aria-current': chosen || undefined})
   return (
     <section class="behind" aria-label="What is behind">
-      <ul class="glance">
+      <ul class="counters">
         {Object.entries(needs).map(([need, [one, many]]) => {
           const n = of.needs[need] ?? 0
           const text = <><b>{count(n, 'node')}</b> {n === 1 ? one : many}</>
@@ -81,9 +81,9 @@ export function Nodes({of: {nodes, total, remedies}, asked}: {of: Behind; asked:
         </h2>
         <a href={showing({})}>Back to the clusters</a>
       </div>
-      {remedies.map((remedy) => <Cure key={nameOf(remedy)} of={remedy} may={may} main={remedies.length === 1} />)}
+      {remedies.map((remedy) => <RemedyLink key={nameOf(remedy)} of={remedy} may={may} main={remedies.length === 1} />)}
       {remedies.length > 0 && <Missing to="start a run" permission="start" />}
-      {(need === 'version' || (!need && nodes[0]?.newest)) && <p class="soft">An upgrade is offered within a release series, to a version that another node runs. It needs a driver.</p>}
+      {(need === 'version' || (!need && nodes[0]?.newest)) && <p class="soft">An upgrade is offered if a node has a driver, and another node runs a newer version of the same release series.</p>}
       <Table
         label="Nodes"
         rows={nodes}
@@ -101,20 +101,20 @@ export function Nodes({of: {nodes, total, remedies}, asked}: {of: Behind; asked:
   )
 }
 
-/** Cure links to the plan of a remedy, and says how many clusters the remedy leaves out. */
-function Cure({of, may, main}: {of: Remedy; may: boolean | undefined; main: boolean}): JSX.Element {
+/** RemedyLink links to the plan of a remedy, and says how many clusters the remedy leaves out. */
+function RemedyLink({of, may, main}: {of: Remedy; may: boolean | undefined; main: boolean}): JSX.Element {
   const {start, action} = of
   const to = of.version ? ' to ' + nameOf(of) : ''
   return (
-    <p class="cure">
+    <p class="remedy">
       {start && may && (
         <a class={main ? 'button main' : 'button'} href={pathWith('/start', {playbook: start.playbook, cluster: start.cluster, where: start.where, nodes: start.nodes?.join(), 'p.version': of.version})}>
           {capital(action)} {count(of.nodes, 'node')}{to}…
         </a>
       )}
       <span class="soft">
-        {start && may && `${of.clusters > 1 ? `A campaign in ${count(of.clusters, 'cluster')}` : 'A run in ' + start.cluster}; its plan comes first. `}
-        {of.not_allowed && `No ${action}${to} in ${count(of.not_allowed, 'cluster')}: an agent there does not allow it. Add ${action} to datastore.allow in its file. `}
+        {start && may && `${of.clusters > 1 ? `A campaign in ${count(of.clusters, 'cluster')}` : 'A run in ' + start.cluster}. You see the plan before it starts. `}
+        {of.not_allowed && `No ${action}${to} in ${count(of.not_allowed, 'cluster')}: an agent there does not allow it. Add ${action} to datastore.allow in that agent's config file. `}
         {of.later && `That leaves ${count(of.later, 'cluster')} for a second campaign.`}
       </span>
     </p>

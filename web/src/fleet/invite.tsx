@@ -97,7 +97,7 @@ export function FirstNode(): JSX.Element {
                   <code>{made.line}</code>
                   <button type="button" onClick={() => void navigator.clipboard?.writeText(made.line).then(() => setCopied(made.line))}>{copied === made.line ? 'Copied' : 'Copy'}</button>
                 </p>
-                <p class="soft">It works until <Time ts={made.expire} />, and is gone when you reload this page.</p>
+                <p class="soft">The line works until <Time ts={made.expire} />. Copy it now, because it is not shown again after a reload.</p>
               </>
             )}
           </li>
@@ -127,9 +127,9 @@ function Arrivals({of: {cluster, node, before, expire}, leave}: {of: Invitation;
       {come.length === 0 ? (
         <p>{now.value < Date.parse(expire) ? <Mark like="AWAITING">Waiting for the node…</Mark> : 'The line has expired.'}</p>
       ) : leave && (
-        <p class="cure" onClick={(event) => (event.target as Element).closest('a') && setTimeout(leave)}>
+        <p class="remedy" onClick={(event) => (event.target as Element).closest('a') && setTimeout(leave)}>
           <a class="button main" href={pathOf(cluster)}>Open {cluster}</a>
-          <span>{!node && 'Its other machines join with the same line. '}<StartLink cluster={cluster} inText="Plan a first run" /></span>
+          <span>{!node && 'The other machines of the cluster join with the same line. '}<StartLink cluster={cluster} inText="Plan a first run" /></span>
         </p>
       )}
     </div>
@@ -169,7 +169,7 @@ function Ask({cluster: given, made, close}: {cluster: string | undefined; made: 
       )}
       <label>
         Node
-        <input value={node} maxLength={253} placeholder="any new one" onInput={(event) => setNode(event.currentTarget.value.trim())} />
+        <input value={node} maxLength={253} placeholder="any new node" onInput={(event) => setNode(event.currentTarget.value.trim())} />
       </label>
       <Lifetime value={hours} choices={[1, 4, 24, 168]} set={setHours} />
     </Confirm>

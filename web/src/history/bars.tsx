@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import type {RunSummary} from '../api/types'
-import {lookOf, Sign, State, wordsOf} from '../ui/state'
+import {styleOf, Sign, State, wordsOf} from '../ui/state'
 import {Time} from '../ui/time'
 import {durationOf, roughly, scaleOf} from './figures'
 import {When} from './when'
@@ -28,7 +28,7 @@ export function Bars({runs, usualMs}: Props): JSX.Element {
               <li key={run.id}>
                 <a
                   href={'/runs/' + run.id}
-                  class={lookOf(run.state).tone + (run === shown ? ' shown' : '')}
+                  class={styleOf(run.state).tone + (run === shown ? ' shown' : '')}
                   tabIndex={run === shown ? 0 : -1}
                   aria-label={`${wordsOf(run.state)} on ${run.cluster}, ${outline(run)}, ${new Date(run.created_ts).toLocaleString()}`}
                   onMouseEnter={() => point(run.id)}

@@ -24,7 +24,7 @@ export function NodeHistory({cluster, node}: {cluster: string; node: string}): J
           Newer runs
         </button>
       )}
-      {pages.rows?.length === 0 && <p class="empty">{pages.older ? 'None of the newest runs has acted on it.' : 'No run that is still kept has acted on it.'}</p>}
+      {pages.rows?.length === 0 && <p class="empty">{pages.older ? 'None of the newest runs has acted on this node.' : 'No stored run has acted on this node.'}</p>}
       {pages.rows && pages.rows.length > 0 && (
         <ol>
           {pages.rows.map((one) => (

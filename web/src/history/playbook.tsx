@@ -1,6 +1,6 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {pathWith, read} from '../api/client'
+import {headlineOf, pathWith, read, tooltipOf} from '../api/client'
 import type {LastFailure, PlaybookStats} from '../api/types'
 import {useLoaded} from '../data/load'
 import {count} from '../data/runs'
@@ -115,8 +115,8 @@ function Ranking({title, rows}: {title: string; rows: Ranked[]}): JSX.Element {
               <span class="soft">{within}</span>
             </span>
             <b>{amount}</b>
-            <span class="soft last" title={last.error?.message}>
-              {last.error?.message}
+            <span class="soft last" title={tooltipOf(last.error)}>
+              {headlineOf(last.error)}
             </span>
           </li>
         ))}

@@ -28,7 +28,7 @@ function Compared({run, since}: {run: Run; since: number}): JSX.Element | null {
       <a href={pathWith(path, {cluster: run.campaign ? undefined : run.cluster})} title={`They took from ${roughly(usual.shortest_ms)} to ${roughly(usual.longest_ms)}.`}>
         See {count(usual.runs, 'earlier run')}
       </a>
-      {isSubset && '. This one is for some nodes only.'}
+      {isSubset && '. This run covers only some of the nodes.'}
     </p>
   )
 }

@@ -9,7 +9,7 @@ export function askFor(command: string): void {
   asked.value = {command, visit: visits.peek()}
 }
 
-/** useAsked calls open when the reader has jumped to one of these commands. */
+/** useAsked calls open when the user has jumped to one of these commands. */
 export function useAsked(commands: string[], open: (command: string) => void): void {
   const wish = asked.value
   const command = wish?.visit === visits.value && commands.includes(wish.command) ? wish.command : undefined

@@ -9,7 +9,7 @@ import {useTargets, type Target} from './targets'
 /** jumped counts the jumps. Each jump remounts the screen, so that forms take their initial values from the new URL. */
 export const jumped = signal(0)
 
-/** Jump finds nodes, clusters, playbooks, runs and commands by what the reader types. */
+/** Jump finds nodes, clusters, playbooks, runs and commands by what the user types. */
 export function Jump({help, close}: {help: () => void; close: () => void}): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null)
   const [text, setText] = useState('')

@@ -1,5 +1,5 @@
 import type {JSX} from 'preact'
-import {lookOf, Sign} from '../ui/state'
+import {styleOf, Sign} from '../ui/state'
 import {kinds, type Sorted, type Tile} from './picture'
 
 /** Summary shows a count for each list on the screen, as a link to that list. Only counts of problems are coloured. */
@@ -15,7 +15,7 @@ export function Summary({lists, tiles}: {lists: Sorted; tiles: Tile[]}): JSX.Ele
     ['clusters', 'FROZEN', tiles.filter(kinds.frozen).length, 'frozen cluster', 'frozen clusters'],
   ]
   return (
-    <ul class="glance">
+    <ul class="counters">
       {numbers.map(([id, like, n, one, many], i) => {
         const text = (
           <>
@@ -24,7 +24,7 @@ export function Summary({lists, tiles}: {lists: Sorted; tiles: Tile[]}): JSX.Ele
         )
         if (n === 0) return i < 3 && <li key={one} class="none">{text}</li>
         return (
-          <li key={one} class={i < 3 ? lookOf(like).tone : undefined}>
+          <li key={one} class={i < 3 ? styleOf(like).tone : undefined}>
             <a href={'#' + id} onClick={(event) => (event.preventDefault(), document.getElementById(id)?.scrollIntoView())}>
               {text}
               <Sign state={like} />

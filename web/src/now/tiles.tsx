@@ -11,7 +11,7 @@ import {More} from './part'
 import {kinds, needsPerson, type Tile} from './picture'
 import {StageBar} from './progress'
 
-/** shown is how many tiles there are until the reader asks for all. */
+/** shown is how many tiles there are until the user asks for all. */
 const shown = 10
 const shownRuns = 2
 

@@ -36,7 +36,7 @@ export function AttemptOutput({run, node, action}: {run: string; node: string; a
 
 function storedOutput({stdout_tail = '', stderr_tail = ''}: Action): NodeOutput {
   const output = new NodeOutput(false)
-  if (stdout_tail || stderr_tail) output.warning = 'this is what the run has stored: the last 4 KiB of each stream'
+  if (stdout_tail || stderr_tail) output.warning = 'Showing the stored output, which is the last 4 KiB of each stream.'
   output.log.append('stdout', stdout_tail)
   output.log.endLine()
   output.log.append('stderr', stderr_tail)

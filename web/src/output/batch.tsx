@@ -57,7 +57,7 @@ function Running(props: Props): JSX.Element {
   const running = useMemo(() => nodes.choose(['RUNNING'], '').map((place) => nodes.names[place]!), [nodes, live.changes.value])
   const known = new Set(shown.current)
   if ((settings.follow || known.size === 0) && running.some((name) => !known.has(name))) shown.current = running
-  if (shown.current.length === 0) return <p class="empty">{isFinal(run) ? 'No node runs. For an earlier batch, open one of its nodes.' : 'No node runs now. The next batch will appear here.'}</p>
+  if (shown.current.length === 0) return <p class="empty">{isFinal(run) ? 'No node is running. For an earlier batch, open one of its nodes.' : 'No node is running now. The next batch will appear here.'}</p>
   return <Columns {...props} names={shown.current} settings={settings} />
 }
 
@@ -74,7 +74,7 @@ function OneBatch({node, ...props}: Props & {node: string}): JSX.Element {
     <>
       <Problems of={[grid]} />
       <p ref={place} class="soft">
-        {batch ? `Batch ${batch.batch}${batch.group ? ' of ' + batch.group : ''} in stage ${batch.stage}` : batches && `No batch has taken ${node}.`}
+        {batch ? `Batch ${batch.batch}${batch.group ? ' of ' + batch.group : ''} in stage ${batch.stage}` : batches && `${node} has not been in a batch.`}
       </p>
       {batch && <Columns {...props} names={names} settings={settings} first={names.indexOf(node)} />}
     </>
@@ -127,7 +127,7 @@ function Columns({live, run, nodes, names, settings, first = 0}: Props & {names:
                 Download
               </a>
             </div>
-            <Viewer label={'Output of ' + name} output={outputs[i]!} settings={settings} before={sum(i)} empty={feed.begun.value ? 'No action was sent to it yet.' : 'Reading…'} />
+            <Viewer label={'Output of ' + name} output={outputs[i]!} settings={settings} before={sum(i)} empty={feed.begun.value ? 'No action was sent to this node yet.' : 'Reading…'} />
           </div>
         ))}
       </div>

@@ -2,11 +2,11 @@ import {signal} from '@preact/signals'
 import {problemFrom, type Problem} from '../api/client'
 import {readOutput, type OutputQuery} from '../api/output'
 import type {Output} from '../api/types'
-import {streamPlace} from '../data/stream_place'
+import {acquireStreamSlot} from '../data/stream_slot'
 import {Log} from './log'
 
 /** How often to poll for output while all stream slots are taken, in milliseconds. */
-const lookEvery = 1500
+const pollInterval = 1500
 const firstPause = 200
 const maxPause = 3000
 
@@ -33,7 +33,7 @@ export class NodeOutput {
     if (type === 'text') log.append(stream === 'stderr' ? 'stderr' : 'stdout', text ?? '')
     if (type === 'begin' && attempt && named) log.line('heading', `${attempt.stage}${attempt.pass === 'rollback' ? ' (rollback)' : ''} / ${attempt.step}, attempt ${attempt.attempt}`)
     if (type === 'gap' && note) log.line('remark', note.message ?? note.code)
-    if (type === 'end' && note && log.blocks.length > 0) log.line('remark', 'only the end that the run has stored follows')
+    if (type === 'end' && note && log.blocks.length > 0) log.line('remark', 'only the stored end of the output follows')
     if (type === 'end' && attempt) {
       log.append('stdout', attempt.stdout_tail ?? '')
       log.endLine()
@@ -76,29 +76,29 @@ export class Feed {
 
   private async read(follow: boolean, stop: AbortSignal): Promise<void> {
     for (let pause = firstPause; !stop.aborted; await new Promise((resolve) => setTimeout(resolve, pause))) {
-      const leave = follow ? await streamPlace() : undefined
+      const release = follow ? await acquireStreamSlot() : undefined
       try {
-        await readOutput(this.query, this.outputs.map((output) => output.cursor).filter(Boolean), Boolean(leave), stop, (messages) => {
+        await readOutput(this.query, this.outputs.map((output) => output.cursor).filter(Boolean), Boolean(release), stop, (messages) => {
           for (const message of messages) this.outputs[this.query.nodes.indexOf(message.node)]?.take(message)
           this.begun.value = true
           this.problem.value = undefined
           pause = firstPause
         })
-        if (!follow || leave) return
-        pause = lookEvery
+        if (!follow || release) return
+        pause = pollInterval
       } catch (error) {
         if (stop.aborted) return
         const problem = (this.problem.value = problemFrom(error))
-        if (!mayPass(problem)) return
+        if (!shouldReconnect(problem)) return
         pause = Math.min(2 * pause, maxPause)
       } finally {
-        leave?.()
+        release?.()
       }
     }
   }
 }
 
 /** shouldReconnect reports whether a problem may be temporary. A proxy returns 502 or 504 while a replica restarts. */
-export function mayPass(problem: Problem): boolean {
-  return problem.passes || problem.status > 500
+export function shouldReconnect(problem: Problem): boolean {
+  return problem.isTransient || problem.status > 500
 }

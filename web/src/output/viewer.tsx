@@ -1,6 +1,6 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useLayoutEffect, useMemo, useRef, useState} from 'preact/hooks'
-import {mayPass, type Feed, type NodeOutput} from './feed'
+import {shouldReconnect, type Feed, type NodeOutput} from './feed'
 import {matchesIn, patternOf, piecesOf, type Block} from './log'
 
 /** About this many matches are highlighted before and after the current match. */
@@ -79,8 +79,8 @@ export function Tools({settings, matches, children}: {settings: Settings; matche
 export function Trouble({of}: {of: Feed}): JSX.Element | null {
   const problem = of.problem.value
   if (!problem) return null
-  const why = problem.code === 'no_such_path' ? 'this replica is of an earlier version' : problem.message
-  return <p class="warning">{mayPass(problem) ? `The output is interrupted: ${why}. Connecting again…` : `There is no live output: ${why}.`}</p>
+  const why = problem.code === 'no_such_path' ? 'this replica runs an older version' : problem.message
+  return <p class="warning">{shouldReconnect(problem) ? `The output is interrupted: ${why}. Connecting again…` : `There is no live output: ${why}.`}</p>
 }
 
 interface Props {

@@ -96,11 +96,11 @@ function rulesOf({type, min, max, pattern}: Param): string {
 export function Refused({by, params}: {by: Problem; params: Param[]}): JSX.Element | null {
   const others = by.details.filter((detail) => !params.some(({name}) => isAbout(name, detail)))
   if (by.details.length > 0 && others.length === 0) return null
-  const unsaid = others.filter(({message}) => !by.message.includes(message))
+  const additional = others.filter(({message}) => !by.message.includes(message))
   return (
     <div class="problem" role="alert">
       {others.length === by.details.length && <Message of={by} />}
-      {(others.length === by.details.length ? unsaid : others).map(({line, message}) => (
+      {(others.length === by.details.length ? additional : others).map(({line, message}) => (
         <div key={message}>
           {line ? `line ${line}: ` : ''}
           {message}

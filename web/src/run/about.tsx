@@ -72,7 +72,7 @@ export function About({run}: {run: Run}): JSX.Element {
       {run.start_ts && (
         <Fact name={isFinal(run) ? 'took' : 'open for'}>
           <Lasting from={run.start_ts} to={run.end_ts} />
-          {(run.state === 'PENDING' || run.stages.some(({pass}) => pass === 'retry')) && ', with the time before its retry'}
+          {(run.state === 'PENDING' || run.stages.some(({pass}) => pass === 'retry')) && ', including the time before the retry'}
           {run.end_ts && (
             <>
               , ended <Ago ts={run.end_ts} />

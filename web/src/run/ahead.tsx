@@ -4,6 +4,7 @@ import {PlannedClusters} from '../campaigns/plan'
 import {needsApproval, openStage} from '../data/runs'
 import {PlanWarnings} from '../start/plan'
 import {PlannedStage} from '../start/stage'
+import {causedBy, Message} from '../ui/message'
 import {Sign} from '../ui/state'
 import {Time} from '../ui/time'
 import {keyOf} from './figures'
@@ -29,7 +30,7 @@ export function WhatWillHappen({run, ahead: {plan, problem, request}}: {run: Run
           </button>
         </p>
       )}
-      {problem && !plan && <p class="soft">The plan cannot be made now: {problem.message}</p>}
+      {problem && !plan && <p class="soft"><Message of={causedBy('The plan cannot be made now', problem)} /></p>}
       {plan && needsApproval(run) && Boolean(plan.changes?.total) && <ChangeList changes={plan.changes!} />}
       {plan && <RestOfRun run={run} plan={plan} />}
     </section>

@@ -4,7 +4,8 @@ import type {Action, Grid, Run, RunNode, Stage} from '../api/types'
 import type {Live} from '../data/live'
 import {useLoaded} from '../data/load'
 import type {RunNodes} from '../data/nodes'
-import {count, unitOf, unwellStates} from '../data/runs'
+import {count, unitOf, failureStates} from '../data/runs'
+import {Message} from '../ui/message'
 import {State} from '../ui/state'
 import {Ago, Lasting, Time} from '../ui/time'
 import {ChangeList, RestOfRun} from './ahead'
@@ -28,13 +29,13 @@ export function Approval({run, live, fresh, known}: {run: Run; live: Live; fresh
         <Ago ts={run.created_ts} />
         {run.reason && `: ${run.reason}`}.{' '}
         {fresh.problem ? (
-          <span class="problem">The {unitOf(run)}s cannot be looked at now: {fresh.problem.message}</span>
+          <span class="problem">The {unitOf(run)}s cannot be checked now: {fresh.problem.message}</span>
         ) : !fresh.plan ? (
-          `Looking at the ${unitOf(run)}s…`
+          `Checking the ${unitOf(run)}s…`
         ) : run.campaign ? null : (
           <>
-            {!fresh.plan.changes?.nodes_compared ? 'What the nodes were like then is not known. ' : fresh.plan.changes.total === 0 && 'Nothing has changed since. '}
-            The nodes were asked at <Time ts={fresh.plan.observed_ts} />.
+            {!fresh.plan.changes?.nodes_compared ? 'The state of the nodes at that time is unknown. ' : fresh.plan.changes.total === 0 && 'Nothing has changed since. '}
+            The nodes were checked at <Time ts={fresh.plan.observed_ts} />.
           </>
         )}
       </p>
@@ -56,7 +57,7 @@ function Result({run, stage, nodes}: {run: Run; stage: Stage; nodes: RunNodes}):
   const records = useLoaded(`result ${run.id} ${nodes.revision}`, async () => {
     const {revision, states, batches} = await readStageGrid(run, stage)
     const names = revision === nodes.revision ? nodes.names : (await read<Grid>(`/runs/${run.id}/grid`)).nodes
-    const failed = (place: number): boolean => unwellStates.includes(states.values[states.of[place]!]!)
+    const failed = (place: number): boolean => failureStates.includes(states.values[states.of[place]!]!)
     const taken = [...names.keys()].filter((place) => batches.of[place]! >= 0 || failed(place))
     const first = [...taken.filter(failed), ...taken.filter((place) => !failed(place))].slice(0, shownNodes)
     return Promise.all(first.map((place) => read<RunNode>(`/runs/${run.id}/nodes/${encodeURIComponent(names[place]!)}`)))
@@ -87,7 +88,7 @@ function NodeResult({stage, node}: {stage: Stage; node: RunNode}): JSX.Element {
       <p>
         <State of={entry?.state ?? node.state} /> <b>{node.node}</b> {child && <a href={'/runs/' + child.run_id}>its run</a>}
       </p>
-      {entry?.reason && <p class={entry.state === 'DONE' ? 'soft' : 'problem'}>{entry.reason}</p>}
+      {entry?.reason && <p class={entry.state === 'DONE' ? 'soft' : 'problem'}>{entry.reason === node.error?.message ? <Message of={node.error} /> : entry.reason}</p>}
       {attempts.filter((action) => action === attempts.findLast(({step}) => step === action.step)).map((action) => (
         <StepResult key={action.id} action={action} />
       ))}

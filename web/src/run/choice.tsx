@@ -10,7 +10,7 @@ export const mostChosen = 10_000
 const failedStates = ['FAILED', 'UNKNOWN']
 const undoneStates = [...failedStates, 'NOT_REACHED', 'INCOMPLETE', 'CANCELLED', 'ROLLED_BACK', 'ROLLBACK_FAILED']
 
-/** Choice is the nodes that the reader has chosen for a retry. */
+/** Choice is the nodes that the user has chosen for a retry. */
 export interface Choice {
   /** True if this user can retry the run now. */
   possible: boolean

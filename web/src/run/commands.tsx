@@ -4,7 +4,7 @@ import type {Cancel, Offer, Resume, Retry, Run} from '../api/types'
 import {flagsOf, isVariant, Variant} from '../campaigns/variant'
 import type {Live} from '../data/live'
 import {useLast} from '../data/load'
-import {count, isFinal, placeOf, messageOf, unitOf, unwellStates} from '../data/runs'
+import {count, isFinal, placeOf, messageOf, unitOf, failureStates} from '../data/runs'
 import {useAsked} from '../jump/asked'
 import {go} from '../router'
 import {Confirm} from '../ui/confirm'
@@ -48,7 +48,7 @@ const plain = (offers: Offer[], variant: Offer): Offer | undefined => offers.fin
 function buttonOf(offer: Offer, run: Run): string {
   if (offer.verb !== 'retry' || offer.nodes === 0 || offer.override) return nameOf(offer)
   const n = offer.nodes.toLocaleString('en')
-  const failed = unwellStates.reduce((sum, state) => sum + (run.counts[state] ?? 0), 0)
+  const failed = failureStates.reduce((sum, state) => sum + (run.counts[state] ?? 0), 0)
   return offer.failed || offer.nodes === failed || (!isFinal(run) && !run.campaign) ? `Retry ${n} failed` : offer.nodes === 1 ? `Retry 1 ${unitOf(run)}` : `Retry all ${n}`
 }
 
@@ -70,7 +70,7 @@ export function Commands({live, run, offers, choice, ahead}: Props): JSX.Element
   const kill = offers.find((offer) => offer.kill)
   const retryChosen = (): void => {
     const nodes = [...choice.names].sort(new Intl.Collator('en', {numeric: true}).compare)
-    const consequence = `${count(nodes.length, unitOf(run))} will begin again where each stopped; the others are left as they are${isFinal(run) ? '' : ', and the run continues'}${run.counts.UNKNOWN ? '. A step whose end is unknown may have run already' : ''}`
+    const consequence = `${count(nodes.length, unitOf(run))} will continue from where each stopped. The others stay as they are${isFinal(run) ? '' : ', and the run continues'}${run.counts.UNKNOWN ? '. A step with an unknown result may have run already' : ''}`
     setChosen({offer: {verb: 'retry', nodes: nodes.length, consequence}, nodes})
   }
   return (
@@ -97,7 +97,7 @@ export function Commands({live, run, offers, choice, ahead}: Props): JSX.Element
       {choice.names.size > 0 && (
         <div class="run-chosen">
           <span role="status">
-            {count(choice.names.size, unitOf(run))} chosen{choice.names.size === mostChosen && ', which is the most'}
+            {count(choice.names.size, unitOf(run))} chosen{choice.names.size === mostChosen && ' (the maximum)'}
           </span>
           <button type="button" class="main" onClick={retryChosen}>
             Retry {choice.names.size.toLocaleString('en')} chosen…
@@ -114,7 +114,7 @@ export function Commands({live, run, offers, choice, ahead}: Props): JSX.Element
 
 interface CommandProps extends Omit<Props, 'choice'> {
   offer: Offer
-  /** The nodes that the reader has chosen for a retry. */
+  /** The nodes that the user has chosen for a retry. */
   nodes?: string[]
   sent: () => void
   close: () => void
@@ -164,7 +164,7 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
           sent()
           if (answer.id !== run.id) go('/runs/' + answer.id)
         } finally {
-          void live.look()
+          void live.refresh()
         }
       }}
       close={close}
@@ -183,7 +183,7 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
 }
 
 const withLatest = (run: Run, concerned: string): string =>
-  run.campaign ? `the campaign continues with the latest revisions, and new runs do the nodes that are not done in ${concerned}` : `a new run of the latest revision takes ${concerned}, each from its first step`
+  run.campaign ? `the campaign continues with the latest revisions. New runs cover the unfinished nodes in ${concerned}` : `a new run of the latest revision takes ${concerned}, each from its first step`
 
 /** plannedFor counts the nodes of the stage to approve, if the plan has them. The offer's own count includes all remaining nodes. */
 function plannedFor(offer: Offer, run: Run, {plan}: Ahead): string | undefined {

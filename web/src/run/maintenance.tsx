@@ -3,12 +3,12 @@ import type {Run} from '../api/types'
 import {Time} from '../ui/time'
 
 const sentences: Record<string, string> = {
-  OFF: 'The run does not keep the cluster in maintenance',
+  OFF: 'The run is not keeping the cluster in maintenance',
   ENTERING: 'The run is entering maintenance',
   ON: 'Maintenance is on',
   ALREADY_ON: 'Maintenance was already on before the run, so the run will not end it',
   EXITING: 'The run is exiting maintenance',
-  UNSURE: 'Maintenance may be on or off, so the run enters or exits again',
+  UNSURE: 'The state of maintenance is unknown, so the run will enter or exit maintenance again',
   LEFT_ON: 'Maintenance was left on',
 }
 
@@ -20,12 +20,12 @@ export function Maintenance({run}: {run: Run}): JSX.Element | null {
   return (
     <p class={m.state === 'LEFT_ON' ? 'problem' : m.rounds || m.state === 'ALREADY_ON' ? 'warning' : 'soft'}>
       {sentences[m.state] ?? `Maintenance is ${m.state}`} ({m.state === 'ALREADY_ON' ? 'seen at' : 'since'} <Time ts={m.since} />).
-      {m.lost && ` Went down while it was on: ${m.lost.join(', ')}.`}
+      {m.lost && ` These nodes went down during maintenance: ${m.lost.join(', ')}.`}
       {m.state === 'ON' && run.after_together && run.waiting?.for !== 'together' && ' The run finishes its open batch and exits maintenance before it stops.'}
       {m.state === 'LEFT_ON' && (
         <>
           {' '}
-          Look at the cluster, and run the commands of{' '}
+          Check the cluster, and run the commands of{' '}
           <a href={`/playbooks/${encodeURIComponent(run.playbook.name)}?revision=${run.playbook.revision}`}>maintenance.exit</a> by hand.
         </>
       )}

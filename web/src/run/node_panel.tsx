@@ -84,7 +84,7 @@ function Attempts({run, node: {node, state, stages = [], actions = []}}: {run: R
           </button>
         )}
       </div>
-      {actions.length === 0 && <p class="empty">No action was sent to it.</p>}
+      {actions.length === 0 && <p class="empty">No action was sent to this node.</p>}
       {actions.toReversed().map((action, i) => (
         <Attempt key={action.id} run={run.id} node={node} action={action} latest={i === 0} />
       ))}
@@ -134,7 +134,9 @@ function Attempt({run, node, action, latest}: {run: string; node: string; action
         {action.error && (
           <div>
             <dt>error</dt>
-            <dd>{action.error.message}</dd>
+            <dd>
+              <Message of={action.error} />
+            </dd>
           </div>
         )}
       </dl>
@@ -173,7 +175,7 @@ function Retry({run, live, node, offer, latest: offered, again, close}: CommandP
         try {
           await write('POST', `/runs/${run.id}/retry`, {nodes: [node], latest: given.latest, reason: reason || undefined} satisfies Retry)
         } finally {
-          void live.look()
+          void live.refresh()
           again()
         }
       }}
@@ -189,7 +191,7 @@ function Resolve({run, live, node, offer, again, close}: CommandProps): JSX.Elem
   const [state, setState] = useState(offer.state ?? '')
   return (
     <Confirm
-      title={offer.state ? `Is ${node} well?` : `How did ${node} end?`}
+      title={offer.state ? `Accept ${node} as done?` : `How did ${node} end?`}
       facts={factsOf(run, node)}
       consequence={offer.consequence}
       action={offer.state ? 'Accept' : 'Decide'}
@@ -199,14 +201,14 @@ function Resolve({run, live, node, offer, again, close}: CommandProps): JSX.Elem
         try {
           await write('POST', `/runs/${run.id}/nodes/${encodeURIComponent(node)}/resolve`, {state: state as Resolve['state'], reason} satisfies Resolve)
         } finally {
-          void live.look()
+          void live.refresh()
           again()
         }
       }}
       close={close}
     >
       <fieldset>
-        <legend>Look at the {unitOf(run)}, then choose</legend>
+        <legend>Check the {unitOf(run)}, then choose</legend>
         {(offer.state ? [offer.state] : ['DONE', 'FAILED']).map((one) => (
           <label key={one} class="check">
             <input type="radio" name="state" required value={one} checked={state === one} onChange={() => setState(one)} />

@@ -52,7 +52,7 @@ function All(props: Props & {all: RunNodes; view: View; version: number}): JSX.E
   const text = query.value.get('find') ?? ''
   const order = query.value.get('order') ?? ''
   const asTable = query.value.get('as') === 'table'
-  const changes = useSlowly(live)
+  const changes = useThrottledChanges(live)
   const members = useMemo(() => [...nodes.names.keys()].filter((place) => nodes.states[place] !== outside), [nodes])
   const fitting = useMemo(() => nodes.choose(states, text).filter((place) => nodes.states[place] !== outside), [nodes, states.join(), text, states.length ? changes : 0])
   const filtered = fitting.length < members.length
@@ -84,7 +84,7 @@ function All(props: Props & {all: RunNodes; view: View; version: number}): JSX.E
     return (
       <section>
         {heading}
-        <p class="empty">{hasBegun(stage) ? `The stage is for no ${unit}.` : stage.state === 'PENDING' ? `Its ${unit}s are not known yet.` : `The stage has taken no ${unit}.`}</p>
+        <p class="empty">{hasBegun(stage) ? `The stage targets no ${unit}.` : stage.state === 'PENDING' ? `Its ${unit}s are not known yet.` : `The stage has not worked on any ${unit}.`}</p>
       </section>
     )
   }
@@ -126,7 +126,7 @@ function All(props: Props & {all: RunNodes; view: View; version: number}): JSX.E
           id={(place) => nodes.names[place]!}
           open={(place) => open(nodes.names[place]!)}
           selected={selected}
-          empty={`No ${unit} fits.`}
+          empty={`No ${unit} matches.`}
           columns={[
             ...boxes,
             {name: 'State', cell: (place) => <State of={nodes.at(place).state} />},
@@ -182,8 +182,8 @@ function withPlanned(opened: NodeGroup[], planned: {label: string; names: string
   return [...opened, ...groups, {label: 'in no batch yet', places: [...left.values()]}]
 }
 
-/** useSlowly returns the run's change counter, throttled to one update per second. */
-function useSlowly(live: Live): number {
+/** useThrottledChanges returns the run's change counter, throttled to one update per second. */
+function useThrottledChanges(live: Live): number {
   const [seen, setSeen] = useState(0)
   useEffect(() => {
     const timer = setInterval(() => setSeen(live.changes.peek()), groupEvery)

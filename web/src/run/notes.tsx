@@ -43,11 +43,11 @@ export function Notes({run}: {run: Run}): JSX.Element {
   )
 }
 
-/** Waits says how long a run has waited, and that the run will continue automatically. */
+/** Waits says how long a run has waited. If the wait has no advice of its own, it adds that the run will continue. */
 function Waits({wait}: {wait: Run['waiting']}): JSX.Element {
   return (
     <p class="soft">
-      The wait began <Ago ts={wait?.since} />. The run goes on by itself once its cause is gone.
+      The wait began <Ago ts={wait?.since} />.{!wait?.explanation?.advice && ' The run continues by itself once the cause is gone.'}
     </p>
   )
 }

@@ -17,14 +17,14 @@ const shownGroups = 12
 interface Props {
   run: Run
   /** The message at the top of the screen. A stage does not repeat that message. */
-  said: string
+  runMessage: string
   shown: Stage | undefined
   plan: Plan | undefined
   specOf: (name: string) => StageSpec | undefined
 }
 
 /** Stages lists the run's stages with their groups and batches. Clicking a stage shows its nodes. */
-export function Stages({run, said, shown, plan, specOf}: Props): JSX.Element {
+export function Stages({run, runMessage, shown, plan, specOf}: Props): JSX.Element {
   const nodes = (stage: Stage): JSX.Element | null => {
     if (!hasBegun(stage)) return null
     const counts = countsOf(run, stage)
@@ -47,7 +47,7 @@ export function Stages({run, said, shown, plan, specOf}: Props): JSX.Element {
         columns={[
           {name: 'State', cell: (stage) => <StageState run={run} stage={stage} />},
           {name: 'Stage', cell: (stage) => <b>{nameOf(stage)}</b>},
-          {name: 'What it does or waits for', cell: (stage) => <Doing run={run} stage={stage} said={said} plan={plan} spec={specOf(stage.name)} />, grows: true},
+          {name: 'What it does or waits for', cell: (stage) => <Doing run={run} stage={stage} runMessage={runMessage} plan={plan} spec={specOf(stage.name)} />, grows: true},
           ...(run.campaign ? [] : [{name: 'Batch', cell: (stage: Stage) => (stage.batch ? [stage.batch, !run.outcome && batchesOf(plan, stage)].filter(Boolean).join(' of ') : ''), wide: true, number: true}]),
           {name: capital(unitOf(run)) + 's', cell: nodes},
           {name: 'Took', cell: (stage) => <Lasting from={stage.start_ts} to={stage.end_ts} />, wide: true, number: true},
@@ -73,7 +73,7 @@ export function StageState({run, stage}: {run: Run; stage: Stage}): JSX.Element 
   )
 }
 
-function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'plan'> & {stage: Stage; spec: StageSpec | undefined}): JSX.Element {
+function Doing({run, stage, runMessage, plan, spec}: Pick<Props, 'run' | 'runMessage' | 'plan'> & {stage: Stage; spec: StageSpec | undefined}): JSX.Element {
   const retry = continuedIn(run, stage)
   if (retry) return <span class="soft">continued in {nameOf(retry)}</span>
   const why = stage.waiting?.message ?? stage.error?.message
@@ -81,13 +81,13 @@ function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'pla
   const failed = failuresOf(stage)
   const parts = [
     stage.state === 'PENDING' && toCome(run, stage, plan, spec),
-    failed > 0 && (!why || said.includes(why)) && `${count(failed, unitOf(run))} failed${stage.accepted_failures ? `, ${stage.accepted_failures} accepted` : stage.state === 'DONE' ? ', which the stage allows' : ''}`,
+    failed > 0 && (!why || runMessage.includes(why)) && `${count(failed, unitOf(run))} failed${stage.accepted_failures ? `, ${stage.accepted_failures} accepted` : stage.state === 'DONE' ? ', which the stage allows' : ''}`,
     stage.resolved && `${count(stage.resolved, unitOf(run))} failed, and accepted as done`,
   ]
   return (
     <>
       <Fold>
-        {why && !said.includes(why) && <Message of={stage.waiting ?? stage.error} />}
+        {why && !runMessage.includes(why) && <Message of={stage.waiting ?? stage.error} />}
         {parts.filter(Boolean).join('; ')}
       </Fold>
       {groups.slice(0, shownGroups).map((group) => (
@@ -95,8 +95,8 @@ function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'pla
           {group.key && <b>{group.key} </b>}
           {group.batch ? 'batch ' + group.batch : 'no batch yet'}
           {group.state === 'OPEN' && group.size ? ` with ${count(group.size, 'node')}` : ''}
-          {group.state === 'CHECKING' && run.state !== 'PAUSED' ? ', health is checked' : ''}
-          {group.waiting?.message && group.waiting.message !== said && <Message of={group.waiting} />}
+          {group.state === 'CHECKING' && run.state !== 'PAUSED' ? ', checking health' : ''}
+          {group.waiting?.message && group.waiting.message !== runMessage && <Message of={group.waiting} />}
         </div>
       ))}
       {groups.length > shownGroups && <div class="soft">and {groups.length - shownGroups} more groups</div>}

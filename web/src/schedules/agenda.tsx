@@ -79,10 +79,10 @@ export function Days({of: {days, colliding, starts, cut, until_ts, unlisted}}: {
       </div>
       {cut && (
         <p class="soft">
-          There are too many starts to foresee after <Time ts={until_ts} />.
+          There are too many starts, so the agenda ends at <Time ts={until_ts} />.
         </p>
       )}
-      {unlisted && <p class="soft">{unlisted.toLocaleString('en')} more windows and freezes are not listed. Their collisions are.</p>}
+      {unlisted && <p class="soft">{unlisted.toLocaleString('en')} more windows and freezes are not listed. Collisions with them are still shown.</p>}
     </section>
   )
 }
@@ -136,7 +136,7 @@ export function Line({of}: {of: AgendaLine}): JSX.Element {
   return (
     <>
       {kind === 'window' ? <>Window open for {where}</> : <>Freeze {link} of {where}</>}
-      {often}, {end ? <>until {end}</> : 'with no end in sight'}
+      {often}, {end ? <>until {end}</> : 'with no known end'}
       {reason && <span class="soft">: {reason}</span>}
     </>
   )

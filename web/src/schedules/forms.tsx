@@ -67,10 +67,10 @@ export function FreezeForm({taken, applied, close}: Props): JSX.Element {
       close={close}
     >
       <Field label="Clusters" required autofocus hint="Names or patterns, such as orders, shop-*" offers={[['*', 'all clusters'], ...offersOf(known)]} {...field('clusters', 'spec.clusters')} />
-      <Field label="Until" type="datetime-local" hint={`In ${zone}. Empty: until the freeze is deleted.`} {...field('to', 'spec.to')} />
-      <Field label="Reason" hint="Whoever is refused a run sees it." {...field('reason', 'spec.reason')} />
+      <Field label="Until" type="datetime-local" hint={`In ${zone}. If empty, the freeze lasts until it is deleted.`} {...field('to', 'spec.to')} />
+      <Field label="Reason" hint="Shown to anyone whose run the freeze blocks." {...field('reason', 'spec.reason')} />
       <More isOpen={!!(input.from || input.name)} summary="Begin later, or choose the name">
-        <Field label="From" type="datetime-local" hint={`In ${zone}. Empty: at once.`} {...field('from', 'spec.from')} />
+        <Field label="From" type="datetime-local" hint={`In ${zone}. If empty, the freeze begins at once.`} {...field('from', 'spec.from')} />
         <Field label="Name" placeholder={initial} {...field('name', 'metadata.name')} />
       </More>
     </DocumentForm>
@@ -231,7 +231,7 @@ function DocumentForm({title, action, form, fields, consequence, done, close, ch
       </div>
       <figure class="made">
         <figcaption>
-          The YAML that this makes
+          The resulting YAML
           <button type="button" class="plain" onClick={edit}>
             Open in the editor
           </button>

@@ -15,7 +15,7 @@ import {Ago, Time} from '../ui/time'
 import {Clock, Window} from './times'
 
 /** FreezeState shows whether a freeze is in effect, and when it next begins or ends. */
-export function Holds({now}: Freeze): JSX.Element | null {
+export function FreezeState({now}: Freeze): JSX.Element | null {
   if (!now) return null // older replicas do not send this field
   if (now.holds)
     return (
@@ -76,7 +76,7 @@ export function FreezePanel({freeze, again, close}: Props): JSX.Element {
   return (
     <Panel kind="Freeze" name={freeze.name} close={close}>
       <div>
-        <Holds {...freeze} />
+        <FreezeState {...freeze} />
       </div>
       {may !== false && (
         <div class="commands">

@@ -15,7 +15,6 @@ import {Mark} from '../ui/mark'
 import {Message} from '../ui/message'
 import {Panel} from '../ui/panel'
 import {Problems} from '../ui/problems'
-import {Said} from '../ui/said'
 import {Table} from '../ui/table'
 import {Ago, Time} from '../ui/time'
 import {Result} from './results'
@@ -47,7 +46,7 @@ export function SchedulePanel({schedule, again, close}: Props): JSX.Element {
           ['when', <Cron {...spec} words={schedule.words} />],
           ['cron', schedule.words && <code>{spec.cron}</code>],
           ['if late', `starts within ${spec.start_within}, or not at all`],
-          ['if running', spec.if_running === 'queue' ? 'waits for the run before it' : 'is skipped'],
+          ['if running', spec.if_running === 'queue' ? 'waits for the previous run' : 'is skipped'],
           [
             'applied',
             <>
@@ -77,12 +76,7 @@ export function SchedulePanel({schedule, again, close}: Props): JSX.Element {
 }
 
 function Next({of}: {of: Schedule}): JSX.Element {
-  if (of.waiting)
-    return (
-      <>
-        A start waits: <Said text={of.waiting.message} />.
-      </>
-    )
+  if (of.waiting) return <Message label="A start waits: " of={of.waiting} />
   return of.next_ts ? (
     <>
       {of.collisions ? 'It is next due' : 'The next run starts'}{' '}

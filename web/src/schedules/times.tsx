@@ -5,7 +5,7 @@ import {utc} from '../data/clock'
 import {useLoaded} from '../data/load'
 import {capital} from '../data/runs'
 import {stamp} from '../data/stamp'
-import {Said} from '../ui/said'
+import {LinkedText} from '../ui/linked_text'
 import {Sign} from '../ui/state'
 import {Ago} from '../ui/time'
 
@@ -70,7 +70,7 @@ export function Window({of, opening}: {of: Times; opening?: boolean}): JSX.Eleme
 }
 
 /** collisionState returns the state whose colour and icon represent the collisions. The first collision in the list is the worst. */
-export const lookOfAll = (collisions: Collision[]): string => (collisions[0]?.outcome === 'skipped' ? 'FAILED' : 'BACKOFF')
+export const collisionState = (collisions: Collision[]): string => (collisions[0]?.outcome === 'skipped' ? 'FAILED' : 'BACKOFF')
 
 /** Collisions explains why scheduled starts will be delayed or skipped. `starts` is the number of starts that the entry covers. */
 export function Collisions({of = [], starts = 1}: {of: Collision[] | undefined; starts?: number}): JSX.Element {
@@ -80,10 +80,10 @@ export function Collisions({of = [], starts = 1}: {of: Collision[] | undefined; 
         const [before, after] = one.until_ts ? one.message.split(stamp(one.until_ts, utc.value)) : [one.message]
         return (
           <span key={one.message} class={'collision ' + (one.outcome === 'skipped' ? 'bad' : 'warn')}>
-            <Sign state={lookOfAll([one])} />
+            <Sign state={collisionState([one])} />
             <span>
               {starts > 1 && <b>{`${one.starts.toLocaleString('en')} of ${starts.toLocaleString('en')}${one.starts > 1 ? ', the first' : ''}: `}</b>}
-              <Said text={starts > 1 ? before : capital(before!)} />
+              <LinkedText text={starts > 1 ? before : capital(before!)} />
               {after !== undefined && <Clock ts={one.until_ts!} />}
               {after}.
             </span>

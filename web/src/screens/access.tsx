@@ -45,7 +45,7 @@ function You({who, held}: Self): JSX.Element {
       <Facts
         of={[
           ['name', <b>{nameOf(who)}</b>],
-          ['proven by', who.how],
+          ['login method', who.how],
           ['groups', who.groups?.join(', ')],
           ['from', who.address],
         ]}

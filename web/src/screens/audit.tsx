@@ -130,7 +130,7 @@ function Entry({of, close}: {of: AuditEntry; close: () => void}): JSX.Element {
         of={[
           ['time', <Time ts={of.ts} />],
           ['caller', <a href={'/audit?caller=' + encodeURIComponent(caller.on_behalf_of ?? caller.name)}>{nameOf(caller)}</a>],
-          ['proven by', caller.how],
+          ['login method', caller.how],
           ['token', caller.token_id && <code>{caller.token_id}</code>],
           ['groups', caller.groups?.join(', ')],
           ['from', caller.address],

@@ -64,7 +64,7 @@ function Clusters(): JSX.Element {
         </label>
         {behind && <span class="soft read">read <Ago ts={behind.read_ts} /></span>}
       </form>
-      {!selector && <p class="soft" role="status">Write labels as name=value or name!=value, separated by commas. Until then they do not filter.</p>}
+      {!selector && <p class="soft" role="status">Write labels as name=value or name!=value, separated by commas. The filter is ignored until it is valid.</p>}
       {empty ? <FirstNode /> : behind && <Overview of={behind} asked={asked} />}
       <Problems of={[clusters, runs, ...(listsNodes || answer.problem.value ? [answer] : [])]} />
       {listsNodes
@@ -76,7 +76,7 @@ function Clusters(): JSX.Element {
                 rows={rows}
                 id={(cluster) => cluster.cluster_id}
                 open={(cluster) => go(pathOf(cluster.cluster_id))}
-                empty="No cluster fits."
+                empty="No cluster matches."
                 columns={[
                   {name: 'Cluster', cell: ({cluster_id}) => <a href={pathOf(cluster_id)}>{cluster_id}</a>},
                   {name: 'Nodes', cell: (cluster) => cluster.nodes.toLocaleString('en'), number: true, wide: isLong(rows)},

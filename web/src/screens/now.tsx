@@ -14,7 +14,7 @@ import {showsAllTiles, Tiles} from '../now/tiles'
 import {Undelivered} from '../now/undelivered'
 import {StartLink} from '../playbooks/start_link'
 import {Problems} from '../ui/problems'
-import {knowRuns} from '../ui/said'
+import {knowRuns} from '../ui/linked_text'
 import type {Screen} from './screen'
 
 const day = 24 * 60 * 60 * 1000

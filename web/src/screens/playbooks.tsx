@@ -38,7 +38,7 @@ function Playbooks(): JSX.Element {
           open={(playbook) => go(pathOf(playbook))}
           empty={
             text ? (
-              'No playbook fits.'
+              'No playbook matches.'
             ) : (
               <>
                 No playbook has been applied yet: <code>replictl apply -f FILE</code>

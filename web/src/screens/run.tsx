@@ -22,12 +22,12 @@ import {useOffers} from '../run/offers'
 import {followedStage, useAhead, useSpecs} from '../run/plan'
 import {Progress, wholeRun} from '../run/progress'
 import {Stages} from '../run/stages'
-import {Unwell} from '../run/unwell'
+import {FailedNodes} from '../run/failed_nodes'
 import {CopyReport} from '../timeline/report'
 import {Timeline} from '../timeline/timeline'
 import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
-import {lookOf, State} from '../ui/state'
+import {styleOf, State} from '../ui/state'
 import {useSubject} from '../ui/title'
 import type {Screen} from './screen'
 
@@ -38,7 +38,7 @@ function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
   useLayoutEffect(() => live.start(), [live]) // connect before the first paint, so that the request and the paint overlap
   const run = live.run.value
   const problem = live.problem.value
-  if (!run) return problem ? <Problems of={[{value: live.run, problem: live.problem, again: live.look}]} /> : <p class="soft">Reading the run…</p>
+  if (!run) return problem ? <Problems of={[{value: live.run, problem: live.problem, again: live.refresh}]} /> : <p class="soft">Reading the run…</p>
   return <Shown key={run.id} live={live} run={run} />
 }
 
@@ -68,7 +68,7 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
           </div>
           <CopyReport run={run} />
         </div>
-        <div class={'card run-lead ' + lookOf(shownState(run)).tone}>
+        <div class={'card run-lead ' + styleOf(shownState(run)).tone}>
           <div class="run-reason">
             <p class="sentence">
               <State of={shownState(run)} /> <span><Message of={messageOf(run)} /></span>
@@ -92,10 +92,10 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
         {view === '' && (
           <>
             {run.campaign && <CampaignTable run={run} stage={stage?.name} states={states} choice={choice} open={open} selected={node} />}
-            {!run.campaign && <Unwell run={run} choice={choice} open={open} selected={node} />}
+            {!run.campaign && <FailedNodes run={run} choice={choice} open={open} selected={node} />}
             <RunPicture run={run} plan={ahead.plan} open={open} selected={node} />
             {!run.campaign && <Nodes live={live} run={run} stage={stage} plan={ahead.plan} choice={choice} states={states} open={open} selected={node} />}
-            <Stages run={run} said={messageOf(run).message ?? ''} shown={stage} plan={ahead.plan} specOf={specOf} />
+            <Stages run={run} runMessage={messageOf(run).message ?? ''} shown={stage} plan={ahead.plan} specOf={specOf} />
             <BatchOutput live={live} run={run} />
             <WhatWillHappen run={run} ahead={ahead} />
           </>

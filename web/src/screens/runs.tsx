@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {Missing} from '../access/missing'
-import {pathWith} from '../api/client'
+import {pathWith, tooltipOf} from '../api/client'
 import type {Run} from '../api/types'
 import {RunLink} from '../campaigns/mark'
 import {placeAt} from '../data/history'
@@ -53,9 +53,9 @@ function Runs(): JSX.Element {
             open={(run) => go('/runs/' + run.id)}
             empty={
               pages.older ? (
-                'None of the newest runs fits. Older ones may.'
+                'None of the newest runs matches. Load older runs to search further.'
               ) : Object.values(filter).some(Boolean) ? (
-                'No run fits.'
+                'No run matches.'
               ) : (
                 <>
                   No run has been started yet. <StartLink inText="Start one" />
@@ -98,7 +98,7 @@ function Place({run, filter}: {run: Run; filter: Filter}): JSX.Element {
 }
 
 function Outcome({run}: {run: Run}): JSX.Element {
-  const text = messageOf(run).message
+  const text = tooltipOf(messageOf(run))
   return (
     <span class="outcome" title={run.reason ? `${text}\nreason: ${run.reason}` : text}>
       <span><Message of={messageOf(run)} /></span> {run.reason && <q>{run.reason}</q>}

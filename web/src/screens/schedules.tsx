@@ -11,15 +11,15 @@ import {useAsked} from '../jump/asked'
 import {query, setQuery} from '../router'
 import {Days, Overview, useAgenda} from '../schedules/agenda'
 import {FreezeForm, ScheduleForm} from '../schedules/forms'
-import {FreezePanel, Holds, Period} from '../schedules/freezes'
+import {FreezePanel, FreezeState, Period} from '../schedules/freezes'
 import {LastRun} from '../schedules/results'
 import {SchedulePanel} from '../schedules/schedule_panel'
-import {Collisions, Cron, lookOfAll} from '../schedules/times'
+import {Collisions, Cron, collisionState} from '../schedules/times'
 import {Fold} from '../ui/fold'
 import {Mark} from '../ui/mark'
+import {Message} from '../ui/message'
 import {WithPanel} from '../ui/panel'
 import {Problems} from '../ui/problems'
-import {Said} from '../ui/said'
 import {isLong, Table} from '../ui/table'
 import {Ago} from '../ui/time'
 import type {Screen} from './screen'
@@ -114,7 +114,7 @@ function Schedules(): JSX.Element {
                   selected={freeze?.name}
                   empty={<Empty what="freeze" />}
                   columns={[
-                    {name: 'Now', cell: (one) => <Holds {...one} />, width: 150},
+                    {name: 'Now', cell: (one) => <FreezeState {...one} />, width: 150},
                     {name: 'Freeze', cell: (one) => <Freezes of={one} brief={isLong(freezes.value.value!)} />, grows: true},
                   ]}
                 />
@@ -138,19 +138,19 @@ function NextStart({spec, waiting, next_ts}: Schedule): JSX.Element {
  * With brief, it shows a single line.
  */
 function Starts({of: {name, spec, words, results, waiting, warnings = [], collisions}, brief}: {of: Schedule; brief: boolean}): JSX.Element {
-  const notes = [waiting ? waiting.message : results?.[0]?.reason?.message, ...warnings.filter(({code}) => code !== 'collision').map(({message}) => message)]
+  const notes = [waiting ?? results?.[0]?.reason, ...warnings.filter(({code}) => code !== 'collision')]
   return (
     <>
-      {brief && collisions && <Mark like={lookOfAll(collisions)}>collides&nbsp;</Mark>}
+      {brief && collisions && <Mark like={collisionState(collisions)}>collides&nbsp;</Mark>}
       <b>{name}</b> starts {spec.playbook} on {scopeOf([spec.cluster], spec.selector)}
       {!brief && (
         <div class="soft">
           <Cron {...spec} words={words} />
           <Collisions of={collisions} />
-          {notes.filter(Boolean).map((note) => (
-            <div key={note}>
+          {notes.map((note) => note?.message && (
+            <div key={note.message}>
               <Fold>
-                <Said text={note} />
+                <Message of={note} />
               </Fold>
             </div>
           ))}

@@ -14,7 +14,7 @@ import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
-import {Said} from '../ui/said'
+import {LinkedText} from '../ui/linked_text'
 import {Time} from '../ui/time'
 import type {Screen} from './screen'
 
@@ -110,8 +110,8 @@ function Start(): JSX.Element {
 
   const rule = plan?.override
   const freeze = plan?.freeze !== undefined
-  const button = (lifted: Lifted, text: string, look?: string): JSX.Element => (
-    <button type="button" class={look} disabled={planning} onClick={() => void begin(lifted)}>
+  const button = (lifted: Lifted, text: string, className?: string): JSX.Element => (
+    <button type="button" class={className} disabled={planning} onClick={() => void begin(lifted)}>
       {text}…
     </button>
   )
@@ -249,7 +249,7 @@ function StartDialog({plan, request, lifted: {freeze, rule}, close}: {plan: Plan
         rule ? rule.consequence
           : freeze ? `The cluster is frozen (${plan.freeze!.reason ?? plan.freeze!.name}): the run starts anyway, and no freeze blocks it later. No other rule is lifted.`
           : plan.behind
-            ? <Said text={`The run waits in the queue until run ${plan.behind} has ended.`} />
+            ? <LinkedText text={`The run waits in the queue until run ${plan.behind} has ended.`} />
             : plan.approval
               ? `Nothing happens on a node before ${plan.approval.confirmation ? 'you, or another operator, have confirmed' : 'somebody else has approved'} the run.`
               : campaign

@@ -2,10 +2,10 @@ import type {ComponentChildren, JSX} from 'preact'
 import type {Plan, PlanStep} from '../api/types'
 import {Rules} from '../clusters/rules'
 import {count} from '../data/runs'
-import {Message} from '../ui/message'
-import {Said} from '../ui/said'
+import {causedBy, Message} from '../ui/message'
+import {LinkedText} from '../ui/linked_text'
 import {Time} from '../ui/time'
-import {batchesText, PlannedStage} from './stage'
+import {batchesText, PlannedStage, waitText} from './stage'
 
 /** namesOf lists the first few names, and counts the rest. */
 function namesOf(names: string[]): string {
@@ -46,7 +46,7 @@ export function PlanView({plan, children}: {plan: Plan; children: ComponentChild
       )}
       {Object.entries(plan.maintenance ?? {}).map(([name, {steps, pick}]) => (
         <p key={name} class="soft">
-          {name === 'enter' ? 'Before it works, the run enters maintenance' : 'Whenever it stops working, it exits'} on {pick ? count(pick, 'node') : 'each node'}: {stepsText(steps)}
+          {name === 'enter' ? 'Before it starts work, the run enters maintenance' : 'Whenever it stops work, the run exits maintenance'} on {pick ? count(pick, 'node') : 'each node'}: {stepsText(steps)}
         </p>
       ))}
       <ol class="stages">
@@ -65,9 +65,9 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
   const rules = plan.cluster_rules
   const warnings = [
     plan.freeze && `The cluster is frozen by ${plan.freeze.name}${plan.freeze.reason ? ': ' + plan.freeze.reason : ''}.`,
-    plan.windows?.opens_ts && 'No window of the playbook is open now: no batch opens before the next window.',
-    rules?.windows?.opens_ts && 'No window of the cluster is open now: no batch opens before the next window.',
-    rules?.guard?.holds === false && <Message label="The guard of the cluster is not true now: " of={rules.guard.error} />,
+    plan.windows?.opens_ts && 'No window of the playbook is open now. The run waits for the next window.',
+    rules?.windows?.opens_ts && 'No window of the cluster is open now. The run waits for the next window.',
+    rules?.guard?.holds === false && <Message of={causedBy('The guard of the cluster is not true now', rules.guard.error)} />,
     plan.error && <Message of={plan.error} />,
     ...(plan.warnings ?? []).map((one) => <Message of={one} />),
     ...(plan.disabled ?? []).map((one) => `${one.node_id} is disabled${one.disabled_by ? ' by ' + one.disabled_by : ''}${one.reason ? ': ' + one.reason : ''}. The run leaves it out.`),
@@ -78,7 +78,7 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
     <>
       {plan.behind && (
         <p class="warning">
-          <Said text={`The run ${plan.behind} on this cluster has to end first.`} />
+          <LinkedText text={`The run ${plan.behind} on this cluster has to end first.`} />
         </p>
       )}
       {warnings.slice(0, 20).map((warning, i) => (
@@ -94,7 +94,7 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
 function stepsText(steps: PlanStep[]): string {
   return steps
     .map(({name, action, wait_for, sleep, always, lost_after}) => {
-      const work = [action, sleep && `sleeps for ${sleep}`, wait_for && `waits for ${wait_for}`].filter(Boolean).join(', then ')
+      const work = [action, sleep && `sleeps for ${sleep}`, wait_for && `waits for ${waitText(wait_for)}`].filter(Boolean).join(', then ')
       return `${name}${always ? ' (always)' : ''}: ${work}${lost_after ? `; its agent may be silent for ${lost_after}` : ''}`
     })
     .join(' → ')

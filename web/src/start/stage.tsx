@@ -3,7 +3,7 @@ import {useState} from 'preact/hooks'
 import type {PlanStage, PlanStep} from '../api/types'
 import {count} from '../data/runs'
 import {nameOf} from '../run/figures'
-import {Message} from '../ui/message'
+import {causedBy, Message} from '../ui/message'
 
 type Batch = PlanStage['batches'][number]
 
@@ -25,15 +25,15 @@ export function PlannedStage({stage, begun}: {stage: PlanStage; begun?: boolean}
         {nameOf(stage)}{' '}
         <span class="soft">
           {later ? 'its nodes are known once the stages before it have run' : nodes ? `${count(nodes, begun ? 'more node' : 'node')} in ${batchesText(stage.batches.length)}` : 'no batch'}
-          {stage.pass === 'cleanup' && ', whatever happened before'}
+          {stage.pass === 'cleanup' && ', even after a failure'}
           {stage.approval && (stage.approval.confirmation ? ', after a confirmation' : ', after an approval')}
           {stage.default_limit ? `, at most ${stage.default_limit} ${stage.groups?.length ? 'of a group ' : ''}down` : ''}
           {stage.keeps_copies && ', each shard keeps its copies'}
           {stage.max_failures > 0 && `, at most ${stage.max_failures} may fail`}
         </span>
       </h3>
-      {stage.guard?.holds === false && <p class="warning"><Message label="Its guard is not true now: " of={stage.guard.error} /></p>}
-      {stage.health?.holds === false && !begun && <p class="warning"><Message label="Its health check is not true now: " of={stage.health.error} /></p>}
+      {stage.guard?.holds === false && <p class="warning"><Message of={causedBy('The guard of this stage is not true now', stage.guard.error)} /></p>}
+      {stage.health?.holds === false && !begun && <p class="warning"><Message of={causedBy('The health check of this stage would fail now', stage.health.error)} /></p>}
       {stage.error && <p class="warning"><Message of={stage.error} /></p>}
       <ol class="planned-steps" aria-label={'Steps of ' + stage.name}>
         {stage.steps.map((step) => (
@@ -49,6 +49,9 @@ export function PlannedStage({stage, begun}: {stage: PlanStage; begun?: boolean}
 /** actionName strips the agent's standard namespaces from the name of an action. */
 const actionName = (action: string): string => action.replace(/^(external\.)?agent\.replicante\.io\//, '')
 
+/** waitText names what a step waits for. It returns a keyword such as "restart" unchanged, and hides an expression. */
+export const waitText = (waitFor: string): string => (/^[a-z_ ]+$/.test(waitFor) ? waitFor : 'a condition')
+
 function argsText(args: unknown): string {
   return Object.entries(args ?? {}).map(([name, value]) => `${name}=${typeof value === 'string' && /^\S+$/.test(value) ? value : JSON.stringify(value)}`).join(' ')
 }
@@ -61,11 +64,11 @@ function Step({step, batches}: {step: PlanStep; batches: Batch[]}): JSX.Element 
   const args = taken.map((part) => argsText(part.args))
   const differ = args.some((text) => text !== args[0])
   const complete = nodes.every(({steps}) => steps.length > 0)
-  const only = taken.length === 0 ? 'now on no node' : taken.length <= 3 ? 'now only on ' + taken.map(({node}) => node).join(', ') : `now on ${count(taken.length, 'node')}`
+  const only = taken.length === 0 ? 'currently on no node' : taken.length <= 3 ? 'currently only on ' + taken.map(({node}) => node).join(', ') : `currently on ${count(taken.length, 'node')}`
   const notes = [
     step.when && 'if its condition is true',
     complete && taken.length < parts.length && only,
-    step.wait_for && `${step.action ? 'then ' : ''}waits for ${step.wait_for}`,
+    step.wait_for && `${step.action ? 'then ' : ''}waits for ${waitText(step.wait_for)}`,
     step.sleep && `sleeps for ${step.sleep}`,
     step.always && 'also after a failure',
     step.lost_after && `its agent may be silent for ${step.lost_after}`,
@@ -74,7 +77,7 @@ function Step({step, batches}: {step: PlanStep; batches: Batch[]}): JSX.Element 
     <li>
       <span>{step.name}</span>
       <div>
-        {step.action && <code title={step.action}>{[actionName(step.action), !differ && args[0]].filter(Boolean).join(' ')}</code>} <span class="soft" title={step.when}>{notes.filter(Boolean).join('; ')}</span>
+        {step.action && <code title={step.action}>{[actionName(step.action), !differ && args[0]].filter(Boolean).join(' ')}</code>} <span class="soft" title={[step.when, step.wait_for].filter(Boolean).join('\n') || undefined}>{notes.filter(Boolean).join('; ')}</span>
         {differ && (
           <details>
             <summary>

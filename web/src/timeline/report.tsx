@@ -29,7 +29,7 @@ export function CopyReport({run}: {run: Run}): JSX.Element {
         <Dialog title="Copy the report" close={() => show('')}>
           <form onSubmit={(event) => (event.preventDefault(), show(''))}>
             <label>
-              This browser does not let the page copy. The text is selected for you.
+              This browser blocks access to the clipboard. Copy the selected text yourself.
               <textarea readOnly rows={16} value={shown} onFocus={(event) => event.currentTarget.select()} />
             </label>
             <button>Close</button>

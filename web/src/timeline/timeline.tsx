@@ -11,9 +11,10 @@ import {query} from '../router'
 import {shownActivity} from '../run/figures'
 import {firstOf, Paged, pageSize} from '../run/paging'
 import {Fold} from '../ui/fold'
+import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
-import {Said} from '../ui/said'
-import {lookOf, Sign, wordsOf} from '../ui/state'
+import {LinkedText} from '../ui/linked_text'
+import {styleOf, Sign, wordsOf} from '../ui/state'
 import {Table} from '../ui/table'
 import {span, Time} from '../ui/time'
 
@@ -59,7 +60,7 @@ export function Timeline({run, open}: {run: Run; open: (node: string) => void}):
               <span class={lane.slow ? 'chip warn' : 'soft'}>{lane.took_ms > 0 && (lane.slow ? 'slow, ' : '') + took(lane.took_ms)}</span>
             </button>
           ))}
-          {laid.cuts.length > 0 && <p class="soft">Hatched times are shortened: {laid.cuts.map((cut) => span(cut.ms)).join(', ')}.</p>}
+          {laid.cuts.length > 0 && <p class="soft">Hatched periods are not drawn to scale: {laid.cuts.map((cut) => span(cut.ms)).join(', ')}.</p>}
         </div>
       </section>
       <section>
@@ -79,7 +80,7 @@ function Track({spans, cuts}: {spans: TimelineSpan[]; cuts: TimelineSpan[]}): JS
     <span class="track">
       {spans.map((one) => (
         <i
-          class={one.state ? lookOf(shownActivity(one.state)).tone : 'given'}
+          class={one.state ? styleOf(shownActivity(one.state)).tone : 'given'}
           style={place(one)}
           title={[one.actor, one.label, stamp(one.ts, utc.value), one.ms && took(one.ms), one.message].filter(Boolean).join(' · ')}
         >
@@ -93,7 +94,15 @@ function Track({spans, cuts}: {spans: TimelineSpan[]; cuts: TimelineSpan[]}): JS
   )
 }
 
-type Line = Omit<TimelineSpan, 'at' | 'width' | 'ms'>
+type Line = Omit<TimelineSpan, 'at' | 'width' | 'ms'> & Pick<Event, 'explanation' | 'data'>
+
+/** LineText shows a command or an event. If an event's line ends with an error or a wait, the explanation replaces that ending. */
+function LineText({message = '', explanation, data}: Line): JSX.Element {
+  const ending = data?.message
+  const at = typeof ending === 'string' && ending ? message.lastIndexOf(ending) : -1
+  if (!explanation || at < 0) return <LinkedText text={plain(message)} />
+  return <Message label={plain(message.slice(0, at))} of={{explanation}} />
+}
 
 function Lines({label, rows}: {label: string; rows: Line[]}): JSX.Element {
   return (
@@ -105,7 +114,7 @@ function Lines({label, rows}: {label: string; rows: Line[]}): JSX.Element {
         {name: 'No.', cell: (row) => <span class="soft">{row.label}</span>, width: 64},
         {name: 'When', cell: (row) => <Time ts={row.ts} />, when: true, width: 96},
         {name: 'By', cell: (row) => row.actor, width: 110},
-        {name: 'What', cell: (row) => <Fold><Said text={plain(row.message ?? '')} /></Fold>, grows: true},
+        {name: 'What', cell: (row) => <Fold><LineText {...row} /></Fold>, grows: true},
       ]}
     />
   )

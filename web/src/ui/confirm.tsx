@@ -1,7 +1,7 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useLayoutEffect, useMemo, useRef, useState} from 'preact/hooks'
 import {problemFrom, type Problem} from '../api/client'
-import {patience, Sending} from '../api/sending'
+import {retryTimeout, Sending} from '../api/sending'
 import {CommandLine} from './command_line'
 import {Dialog} from './dialog'
 import {Facts} from './facts'
@@ -43,7 +43,7 @@ export function Confirm({title, facts, consequence, action, danger, reason: want
   useLayoutEffect(
     () => () => {
       command.stop()
-      if (unanswered.current) notice.value = {warns: command.inDoubt, text: `Taken back: “${unanswered.current}” is no longer tried. ${fate()}`}
+      if (unanswered.current) notice.value = {warns: command.inDoubt, text: `Stopped trying to send “${unanswered.current}”. ${fate()}`}
     },
     [],
   )
@@ -85,12 +85,12 @@ export function Confirm({title, facts, consequence, action, danger, reason: want
         <CommandLine args={line(reason.trim())} />
         {problem && (
           <p class="problem" role="alert">
-            {problem.passes ? `Given up after ${span(patience)}: ${problem.message}. ${fate()}` : <Message of={problem} />}
+            {problem.isTransient ? `Gave up after ${span(retryTimeout)}: ${problem.message}. ${fate()}` : <Message of={problem} />}
           </p>
         )}
         {command.delay.value && (
           <p class="soft" role="status">
-            Trying again: {command.delay.value}. Back stops that.
+            Trying again: {command.delay.value}. Press Back to stop.
           </p>
         )}
         <div class="buttons">

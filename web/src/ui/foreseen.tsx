@@ -16,7 +16,7 @@ export function Foreseen({path, body}: Props): JSX.Element {
   const shown = useLast(asked.value.value?.consequence) ?? '…'
   const problem = asked.problem.value
   if (!problem) return <span key={shown}>{shown}</span> // the key forces a new element, because Chromium does not capitalize changed text
-  if (problem.passes) return <>The effect of this command is not known: {problem.message}</>
+  if (problem.isTransient) return <>The effect of this command is not known: {problem.message}</>
   return (
     <span class="problem">
       <Message of={problem} />

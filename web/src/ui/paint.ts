@@ -1,5 +1,5 @@
 import type {Cells} from './cells'
-import {lookOf, signs, type Tone} from './state'
+import {styleOf, signs, type Tone} from './state'
 
 /** Ink holds an element's computed colours and font, because a canvas cannot use CSS variables. */
 export interface Ink {
@@ -66,7 +66,7 @@ function pixels(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells, scale: nu
   const mark = pixelOf(ink.colour('--link'))
   return (drawn) => {
     for (const {state, x, y, pale, selected, marked} of drawn) {
-      const pixel = selected ? text : marked ? mark : byTone[lookOf(state).tone]![pale ? 1 : 0]!
+      const pixel = selected ? text : marked ? mark : byTone[styleOf(state).tone]![pale ? 1 : 0]!
       const [left, right] = [Math.round(x * scale), Math.round((x + cells.width - cells.gap) * scale)]
       const bottom = Math.round((y + cells.height - cells.gap) * scale)
       for (let line = Math.round(y * scale); line < bottom; line++) data.fill(pixel, line * width + left, line * width + right)
@@ -85,7 +85,7 @@ function shapes(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells): Paint {
   const size = Math.min(16, h)
   return (drawn) => {
     for (const {name, state, x, y, pale, selected, marked} of drawn) {
-      const {tone, sign} = lookOf(state)
+      const {tone, sign} = styleOf(state)
       pen.globalAlpha = 1
       pen.fillStyle = back
       pen.fillRect(x, y, cells.width, cells.height)

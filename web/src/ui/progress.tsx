@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import type {Counts} from '../api/types'
 import {nodeStates, total} from '../data/runs'
-import {lookOf, Sign, wordsOf} from './state'
+import {styleOf, Sign, wordsOf} from './state'
 
 /** inOrder returns the states with non-zero counts, in display order. */
 function inOrder(counts: Counts): [string, number][] {
@@ -19,7 +19,7 @@ export function Bar({counts, big}: {counts: Counts; big?: boolean}): JSX.Element
   return (
     <span class={big ? 'bar big' : 'bar'} role="img" aria-label={text || 'no nodes'} title={text}>
       {all.map(([state, n]) => (
-        <span key={state} class={lookOf(state).tone} style={{flexGrow: n}} />
+        <span key={state} class={styleOf(state).tone} style={{flexGrow: n}} />
       ))}
     </span>
   )
@@ -41,7 +41,7 @@ export function Numbers({counts, words, chosen, choose}: NumbersProps): JSX.Elem
         <button
           key={state}
           type="button"
-          class={'plain ' + lookOf(state).tone}
+          class={'plain ' + styleOf(state).tone}
           aria-pressed={chosen.includes(state)}
           onClick={() => choose(chosen.includes(state) ? chosen.filter((one) => one !== state) : [...chosen, state])}
         >

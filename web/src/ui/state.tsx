@@ -4,7 +4,7 @@ import type {JSX} from 'preact'
 
 export type Tone = 'good' | 'busy' | 'bad' | 'odd' | 'warn' | 'idle'
 
-interface Look {
+interface Style {
   tone: Tone
   sign: string
 }
@@ -25,7 +25,7 @@ export const signs: Record<string, string> = {
   bang: 'M8 3.5v6M8 12v.5',
 }
 
-const looks: Record<string, Look> = {
+const styles: Record<string, Style> = {
   DONE: {tone: 'good', sign: 'tick'},
   HEALTHY: {tone: 'good', sign: 'tick'},
   PASSED: {tone: 'good', sign: 'tick'},
@@ -71,8 +71,8 @@ const looks: Record<string, Look> = {
   REMOVED: {tone: 'idle', sign: 'slash'},
 }
 
-export function lookOf(state: string): Look {
-  return looks[state] ?? {tone: 'idle', sign: 'ring'}
+export function styleOf(state: string): Style {
+  return styles[state] ?? {tone: 'idle', sign: 'ring'}
 }
 
 /** wordsOf returns the display name of a state. */
@@ -81,7 +81,7 @@ export function wordsOf(state: string): string {
 }
 
 export function Sign({state}: {state: string}): JSX.Element {
-  const {tone, sign} = lookOf(state)
+  const {tone, sign} = styleOf(state)
   return (
     <svg class={'sign ' + tone} viewBox="0 0 16 16" aria-hidden="true">
       <path d={signs[sign]} />
@@ -91,7 +91,7 @@ export function Sign({state}: {state: string}): JSX.Element {
 
 export function State({of}: {of: string}): JSX.Element {
   return (
-    <span class={'state ' + lookOf(of).tone} title={of}>
+    <span class={'state ' + styleOf(of).tone} title={of}>
       <Sign state={of} />
       {wordsOf(of)}
     </span>

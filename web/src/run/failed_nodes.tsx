@@ -2,7 +2,7 @@ import type {JSX} from 'preact'
 import {read} from '../api/client'
 import type {List, Run, RunNode} from '../api/types'
 import {useLoaded} from '../data/load'
-import {capital, count, unitOf, unwellStates} from '../data/runs'
+import {capital, count, unitOf, failureStates} from '../data/runs'
 import {Fold} from '../ui/fold'
 import {Message} from '../ui/message'
 import {State} from '../ui/state'
@@ -19,15 +19,15 @@ interface Props {
 }
 
 /** FailedNodes lists the nodes that failed or have an unknown result, with their errors. */
-export function Unwell({run, choice, open, selected}: Props): JSX.Element | null {
-  const number = unwellStates.reduce((sum, state) => sum + (run.counts[state] ?? 0), 0)
+export function FailedNodes({run, choice, open, selected}: Props): JSX.Element | null {
+  const number = failureStates.reduce((sum, state) => sum + (run.counts[state] ?? 0), 0)
   if (number === 0 && !run.unsettled) return null
-  return <UnwellNodes key={run.id} run={run} number={number} choice={choice} open={open} selected={selected} />
+  return <FailedTable key={run.id} run={run} number={number} choice={choice} open={open} selected={selected} />
 }
 
-function UnwellNodes({run, number, choice, open, selected}: Props & {number: number}): JSX.Element {
-  const what = [run.id, run.state, ...unwellStates.map((state) => run.counts[state])].join()
-  const nodes = useLoaded(what, () => read<List<RunNode>>(`/runs/${run.id}/nodes`, {state: unwellStates.join(), limit: shown}), 0)
+function FailedTable({run, number, choice, open, selected}: Props & {number: number}): JSX.Element {
+  const what = [run.id, run.state, ...failureStates.map((state) => run.counts[state])].join()
+  const nodes = useLoaded(what, () => read<List<RunNode>>(`/runs/${run.id}/nodes`, {state: failureStates.join(), limit: shown}), 0)
   const rows = nodes.value.value?.items
   const boxes = useBoxes(run, choice, rows ?? [], (node) => node)
   return (
@@ -50,7 +50,7 @@ function UnwellNodes({run, number, choice, open, selected}: Props & {number: num
           ]}
         />
       )}
-      {number > shown && <p class="soft">and {count(number - shown, 'more ' + unitOf(run))}: choose a state of the whole run above to see all</p>}
+      {number > shown && <p class="soft">and {count(number - shown, 'more ' + unitOf(run))}. To list them all, show the whole run and click a state above.</p>}
     </section>
   )
 }

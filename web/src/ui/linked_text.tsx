@@ -3,10 +3,10 @@ import {read} from '../api/client'
 import type {Run} from '../api/types'
 import {useLoaded} from '../data/load'
 
-const runID = /(?<=\brun )([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})\b/
+const runID = /(?<=\b[Rr]un )([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})\b/
 
 /** LinkedText shows text from the server, and turns each run ID into a link. The link's label is the name of the run's playbook. */
-export function Said({text}: {text: string | undefined}): JSX.Element {
+export function LinkedText({text}: {text: string | undefined}): JSX.Element {
   return <>{text?.split(runID).map((part, i) => (i % 2 ? <NamedRun key={part + i} id={part} /> : part))}</>
 }
 
