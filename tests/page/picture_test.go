@@ -56,7 +56,7 @@ func TestAClusterIsAPicture(t *testing.T) {
 		t.Errorf("want nothing stored for a viewer; got %s", stored)
 	}
 	tab.click("db-3")
-	tab.awaitText("Its agent does not answer")
+	tab.awaitText("These facts are stale, because the agent does not answer")
 	tab.await("the table has role, lag and version beside the panel", found("tr", "healthy\tdb-2\tsecondary\t412 s\t7.2.4"))
 	tab.checkWithAxe("a cluster with a node")
 

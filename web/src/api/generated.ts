@@ -286,7 +286,7 @@ export interface RunRequest {
 
 export interface BindInputBody {
   /**
-   * Patterns: * stands for any characters, ? for one. Default: all.
+   * Patterns of cluster names: * matches any characters, and ? matches one character. Default: all clusters.
    *
    * @minItems 1
    * @maxItems 100
@@ -294,14 +294,14 @@ export interface BindInputBody {
   clusters?: string[]
   group?: string
   /**
-   * Patterns, as for clusters. Default: all.
+   * Patterns of playbook names, with * and ? as wildcards. Default: all playbooks.
    *
    * @minItems 1
    * @maxItems 100
    */
   playbooks?: string[]
   role: 'viewer' | 'operator' | 'approver' | 'author' | 'admin' | 'delegate'
-  /** The name of tokens. */
+  /** A token name. The binding applies to all tokens with this name. */
   token?: string
   user?: string
 }
@@ -548,13 +548,13 @@ export interface CampaignClusters {
 
 export interface CanAnswer {
   allowed: boolean
-  /** If it is not allowed: up to three admins who can give such a role. */
+  /** Up to three admins who can grant one of the roles. Present only if the caller lacks the permission. */
   ask?: string[]
   roles: string[]
 }
 
 export interface Cancel {
-  /** Stop what is in flight instead of waiting for it. */
+  /** Stop the actions in flight instead of waiting for them. */
   kill?: boolean
   reason?: string
 }
@@ -601,17 +601,17 @@ export interface CheckedDraft {
 }
 
 export interface DraftDocument {
-  /** Of a schedule: what its next start would collide with. */
+  /** The collisions that the next start would have. Only for a schedule. */
   collisions?: Collision[]
   kind: string
   name: string
-  /** Of a schedule: its next due times. */
+  /** The next due times. Only for a schedule. */
   next_ts?: string[]
-  /** Of a playbook or campaign: the spec that apply would store. */
+  /** The spec that apply would store. Only for a playbook or campaign. */
   spec?: {
     [k: string]: unknown
   }
-  /** Of a playbook or campaign: the text that apply would store. */
+  /** The text that apply would store. Only for a playbook or campaign. */
   text?: string
   warnings?: Problem[]
 }
@@ -709,14 +709,14 @@ export interface Cluster {
   description?: string
   disabled?: number
   first_unhealthy?: string
-  /** Those in effect now, at most 10. The first ends last. */
+  /** At most 10 freezes that are in effect now, starting with the freeze that ends last. */
   freezes?: ClusterFreeze[]
   labels?: {
     [k: string]: string
   }
   nodes: number
   present: number
-  /** Of its document; absent if it has none. */
+  /** The revision of the cluster's document. Absent if there is no document. */
   revision?: number
   unhealthy?: number
 }
@@ -724,7 +724,7 @@ export interface Cluster {
 export interface ClusterFreeze {
   name: string
   reason?: string
-  /** Absent if it lasts until it is deleted. */
+  /** When the freeze ends. Absent if it lasts until it is deleted. */
   until_ts?: string
 }
 
@@ -742,13 +742,13 @@ export interface ClusterDocument {
 }
 
 export interface ColumnBatch {
-  /** Of each node, in the order of the grid, the place of its value in values; -1: it has none. */
+  /** One index into values per node, in the order of the grid. The index is -1 if the node has no value. */
   of: number[]
   values: Batch[]
 }
 
 export interface ColumnString {
-  /** Of each node, in the order of the grid, the place of its value in values; -1: it has none. */
+  /** One index into values per node, in the order of the grid. The index is -1 if the node has no value. */
   of: number[]
   values: string[]
 }
@@ -763,11 +763,11 @@ export interface Consequence {
 }
 
 export interface CreateTokenInputBody {
-  /** In at most 366 days. */
+  /** When the token expires, at most 366 days from now. */
   expire_ts: string
   /** The SHA-256 of the token, in hex. */
   hash: string
-  /** The name that bindings refer to; several tokens may have one name. */
+  /** The name that bindings refer to. Several tokens may share a name. */
   name: string
   /** The user who owns the token; absent for a program's token. */
   user?: string
@@ -801,7 +801,7 @@ export interface Difference {
   before?: DocumentVersion
   kind: string
   name: string
-  /** text_changed: only comments or layout differ, which makes no revision. */
+  /** text_changed means that only comments or layout differ, so apply would create no new revision. */
   result: 'created' | 'changed' | 'text_changed' | 'unchanged'
   revision?: number
   warnings?: Problem[]
@@ -809,7 +809,7 @@ export interface Difference {
 
 export interface DocumentVersion {
   manifest: Manifest
-  /** Of a playbook or campaign, unless an earlier version has stored it. */
+  /** The source text of a playbook or campaign. Absent if an earlier version stored the revision without its text. */
   text?: string
 }
 
@@ -843,25 +843,25 @@ export interface DisabledNode {
 }
 
 export interface Draft {
-  /** The name of its file, for the problems that are found in it. */
+  /** The file name to report problems under. */
   file?: string
-  /** One or several documents, as for apply. */
+  /** One or more documents, in the format that apply accepts. */
   text: string
 }
 
 export interface DraftPlanRequest {
-  /** For a campaign a pattern, by default *. */
+  /** The cluster to plan for. For a campaign this is a pattern, by default *. */
   cluster?: string
-  /** The name of its file, for the problems that are found in it. */
+  /** The file name to report problems under. */
   file?: string
   /** @minItems 1 */
   nodes?: string[]
   params?: {
     [k: string]: unknown
   }
-  /** Which playbook or campaign of the text. */
+  /** The name of the playbook or campaign to plan, which the text must define. */
   playbook: string
-  /** One or several documents, as for apply. */
+  /** One or more documents, in the format that apply accepts. */
   text: string
   where?: string
 }
@@ -869,7 +869,7 @@ export interface DraftPlanRequest {
 export interface EnrollInputBody {
   cluster: string
   node: string
-  /** A certificate request (PKCS #10, DER) for an ECDSA key on P-256; only its key counts. */
+  /** A certificate request (PKCS #10, DER) for an ECDSA P-256 key. Only the public key is used. */
   request: string
   token: string
 }
@@ -921,7 +921,7 @@ export interface Member {
 }
 
 export interface EnrollTokenInputBody {
-  /** In at most 7 days. */
+  /** When the token expires, at most 7 days from now. */
   expire_ts: string
   /** The SHA-256 of the token, in hex. */
   hash: string
@@ -964,7 +964,7 @@ export interface ExecGroup {
 }
 
 export interface ExecInputBody {
-  /** An action that the agents' files mark read_only. */
+  /** An action that is marked read_only in the agents' config files. */
   action: string
   /**
    * @minItems 1
@@ -977,12 +977,12 @@ export interface ExecInputBody {
 }
 
 export interface ExplainedCron {
-  /** Only of a window that is open now. */
+  /** When the window closes. Present only if it is open now. */
   closes_ts?: string
-  /** Such as: 1 h 30 min. */
+  /** The length of the window, such as 1 h 30 min. */
   for?: string
   next_ts?: string
-  /** Such as: Monday to Friday at 22:00 Europe/Rome. Absent if the expression is too odd for words. */
+  /** The expression in English, such as Monday to Friday at 22:00 Europe/Rome. Absent if the expression is too complex to describe. */
   words?: string
 }
 
@@ -1013,11 +1013,11 @@ export interface FailingStep {
 }
 
 export interface Failure {
-  /** Stable, for programs. */
+  /** A stable, machine-readable error code. */
   code: string
   detail: string
   explanation?: Explanation
-  /** Where in the request the problems are. */
+  /** The individual problems, each with its position in the request. */
   problems?: Problem[]
   status: number
   title: string
@@ -1026,7 +1026,7 @@ export interface Failure {
 
 export interface FoundNodes {
   items: NodeHead[]
-  /** More nodes fit than the limit allows. */
+  /** True if more nodes match than the limit allows. */
   more: boolean
 }
 
@@ -1074,7 +1074,7 @@ export interface Window {
 }
 
 export interface Grid {
-  /** At most 32, those that most nodes have. */
+  /** One column per attribute, limited to the 32 most common attributes. */
   attributes?: {
     [k: string]: ColumnString
   }
@@ -1137,18 +1137,18 @@ export interface Interruption {
 }
 
 export interface InviteInputBody {
-  /** In at most 7 days. */
+  /** When the token expires, at most 7 days from now. */
   expire_ts: string
   /** The SHA-256 of the token, in hex. */
   hash: string
   /** Default: any node of the cluster. */
   node?: string
-  /** How many nodes may join. Default: 10; with node, which may replace a node of that name, only 1. */
+  /** How many nodes may join. Default: 10. An invitation that names a node can be used only once, and may replace an existing node of that name. */
   uses?: number
 }
 
 export interface Issued {
-  /** PEM, with those of the authorities above it, the root last. */
+  /** The certificate chain as PEM, from the node's certificate to the root. */
   certificate: string
 }
 
@@ -1188,14 +1188,14 @@ export interface JoinRequest {
 
 export interface KnownAction {
   action: string
-  /** In how many clusters they are. */
+  /** The number of clusters in which a node offers the action. */
   clusters: number
-  /** How many nodes know it. */
+  /** The number of nodes that offer the action. */
   nodes: number
 }
 
 export interface LaterRun {
-  /** When it starts. */
+  /** When the run starts. */
   at: string
   /** Required for a playbook. For a campaign it is a pattern, by default *. */
   cluster?: string
@@ -1227,70 +1227,70 @@ export interface Leader {
 export interface ListAuditEntry {
   items: AuditEntry[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface ListBinding {
   items: Binding[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface ListCluster {
   items: Cluster[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface ListDelivery {
   items: Delivery[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface ListDifference {
   items: Difference[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface ListEvent {
   items: Event[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface ListFreeze {
   items: Freeze[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface ListKnownAction {
   items: KnownAction[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface ListLeader {
   items: Leader[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface ListNode {
   items: Node[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
@@ -1357,7 +1357,7 @@ export interface RefusedAgent {
 export interface ListNodeRun {
   items: NodeRun[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
@@ -1391,31 +1391,31 @@ export interface NodeStep {
 export interface ListOffer {
   items: Offer[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface Offer {
-  /** The command with all: it is for the children of the campaign too. */
+  /** The command sets all, so it also applies to the campaign's child runs. */
   all?: boolean
   consequence: string
-  /** The command with failed: it retries only the nodes that have failed. */
+  /** The command sets failed, so it retries only the nodes that have failed. */
   failed?: boolean
-  /** The command with kill: actions in flight are stopped. */
+  /** The command sets kill, which stops the actions in flight. */
   kill?: boolean
-  /** What to call an override, for people. */
+  /** A human-readable name for the override. */
   label?: string
-  /** The command with latest: a new run of the latest revision does what is left. A campaign continues with the latest revisions. */
+  /** The command sets latest, so a new run of the latest revision does the remaining work. A campaign continues with the latest revisions. */
   latest?: boolean
-  /** How many nodes it concerns; in a campaign, how many clusters. */
+  /** The number of nodes that the command affects. For a campaign, the number of clusters. */
   nodes: number
-  /** The command with override: these rules no longer block the run. */
+  /** The command overrides these rules, so they no longer block the run. */
   override?: string[]
-  /** The command with override_limit: the run goes on however many nodes are down. */
+  /** The command sets override_limit, so the run continues no matter how many nodes are down. */
   override_limit?: boolean
-  /** Which the command has to name. */
+  /** The stage that the command must name. */
   stage?: string
-  /** The only state that a resolve may name; absent if it may name either. */
+  /** The only state that the node can be resolved to. Absent if both DONE and FAILED are allowed. */
   state?: string
   verb: string
 }
@@ -1423,7 +1423,7 @@ export interface Offer {
 export interface ListPlaybook {
   items: Playbook[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
@@ -1449,14 +1449,14 @@ export interface Playbook {
 export interface ListRun {
   items: Run[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface ListRunNode {
   items: RunNode[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
@@ -1555,7 +1555,7 @@ export interface Watch {
 export interface ListToken {
   items: Token[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
@@ -1580,14 +1580,14 @@ export interface Token {
 export interface ListWarnedSchedule {
   items: WarnedSchedule[]
   next_cursor: string
-  /** The primary store does not answer: only unfinished runs are listed. */
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
 
 export interface WarnedSchedule {
   applied_by?: string
   applied_through?: string
-  /** Of its next start. Each is also a warning with the code collision. */
+  /** The collisions of the next start. Each also appears in warnings, with the code collision. */
   collisions?: Collision[]
   created_ts: string
   labels?: {
@@ -1608,7 +1608,7 @@ export interface WarnedSchedule {
   update_ts: string
   waiting?: ScheduleWait
   warnings?: Error[]
-  /** Its cron expression in words; absent if that is too odd. */
+  /** The cron expression in English. Absent if it is too complex to describe. */
   words?: string
 }
 
@@ -1650,7 +1650,7 @@ export interface ScheduleWait {
 }
 
 export interface LoginCodeAnswer {
-  /** It works once, as /#code=… of this replica. */
+  /** A one-time code. To log in, open /#code=… at this replica. */
   code: string
   expire_ts: string
 }
@@ -1686,7 +1686,7 @@ export interface OwnTokenInputBody {
 }
 
 export interface Pause {
-  /** For a campaign: pause its open children too. */
+  /** For a campaign: also pause its unfinished child runs. */
   all?: boolean
   reason?: string
   stage?: string
@@ -1694,27 +1694,27 @@ export interface Pause {
 
 export interface Picture {
   datastores?: Tally[]
-  /** Of a summary: at most 12 nodes that stand out, the worst first. */
+  /** At most 12 nodes that need attention, worst first. Only for the shape summary. */
   exceptions?: string[]
   freezes?: ClusterFreeze[]
   /** How many nodes are behind, held, unsafe to stop or silent, or need a restart or a reboot. */
   needs?: {
     [k: string]: number
   }
-  /** By name. Of more than 200, only the exceptions, and the node of the request. */
+  /** The nodes, sorted by name. A cluster of more than 200 nodes lists only the exceptions and the requested node. */
   nodes: PictureNode[]
-  /** Of the oldest facts of a node that is present. */
+  /** When the oldest facts among the present nodes were observed. */
   observed_ts?: string
   roles?: Tally[]
-  /** The run that marks the nodes. */
+  /** The run whose progress is shown on the nodes. */
   run_id?: string
   shape: 'trees' | 'matrix' | 'nodes' | 'summary'
   shard_count: number
-  /** Of trees all. Of a matrix at most 24: those with a copy that is behind or not healthy come first. */
+  /** All shards for the shape trees. A matrix has at most 24, and prefers shards with a lagging or unhealthy copy. */
   shards?: PictureShard[]
-  /** Its nodes. */
+  /** The number of nodes in the cluster. */
   total: number
-  /** Of a summary: how many nodes stand out. */
+  /** The total number of nodes that need attention. Only for the shape summary. */
   unusual?: number
   versions?: Tally[]
   zones?: Tally[]
@@ -1732,12 +1732,12 @@ export interface PictureNode {
   attributes?: {
     [k: string]: unknown
   }
-  /** That lag is worth a look. */
+  /** True if the lag is large enough to need attention. */
   behind?: boolean
   boot_id?: string
   certificate?: Certificate
   cluster_id: string
-  /** How many other shards it has. */
+  /** The number of shards that the node holds without being their primary. */
   copies?: number
   disabled?: boolean
   effects?: {
@@ -1752,7 +1752,7 @@ export interface PictureNode {
   lag?: Lag
   last_role?: string
   last_shards?: Shard[]
-  /** Of how many shards it is the primary. */
+  /** The number of shards for which the node is the primary. */
   leads?: number
   machine?: string
   machine_id?: string
@@ -1762,7 +1762,7 @@ export interface PictureNode {
   no_probe?: boolean
   node_id: string
   observed_ts?: string
-  /** Another node that the caller may see runs a newer version of its datastore. */
+  /** True if another node that the caller may see runs a newer version of the same datastore. */
   older?: boolean
   present: boolean
   probe_timeout?: string
@@ -1771,9 +1771,9 @@ export interface PictureNode {
   replica?: string
   role?: string
   shards?: Shard[]
-  /** Why its agent has not answered. */
+  /** Why the node's agent did not answer. */
   silent?: string
-  /** Its facts are older than 15 s, or its agent has not answered the last question. */
+  /** True if the node's facts are older than 15 s, or its agent did not answer the last status check. */
   stale?: boolean
   start_id?: string
   start_ts?: string
@@ -1783,40 +1783,40 @@ export interface PictureNode {
   store_version?: string
   unsafe_to_stop?: string
   upkeep?: Upkeep
-  /** Its attribute zone. */
+  /** The node's zone attribute. */
   zone?: string
 }
 
 export interface RunMark {
-  /** While it is RUNNING. */
+  /** The node's phase within its batch. Only while state is RUNNING. */
   phase?: string
   state: string
-  /** The step whose action it is busy with. */
+  /** The step that the node is currently running. */
   step?: string
 }
 
 export interface PictureShard {
   copies: PictureCopy[]
   id: string
-  /** The zone of all its copies, although the cluster has others. */
+  /** Set if all copies are in this one zone, although the cluster spans several zones. */
   one_zone?: string
 }
 
 export interface PictureCopy {
   behind?: boolean
   lag?: Lag
-  /** The node does not say now what it has. This is what it said last. */
+  /** True if this is the last known state, because the node does not currently report its shards. */
   last?: boolean
   node: string
   role?: string
-  /** The node that it copies from, if the facts tell. */
+  /** The node that this copy replicates from, if known. */
   source?: string
 }
 
 export interface PictureRequest {
-  /** A node that is asked and listed even if the cluster is large. */
+  /** A node that is always queried and listed, even in a large cluster. */
   node?: string
-  /** The run that marks the nodes. By default it is the oldest that is under way. */
+  /** The run whose progress is shown on the nodes. Default: the oldest run in progress. */
   run_id?: string
 }
 
@@ -2082,7 +2082,7 @@ export interface ReleaseRequest {
 }
 
 export interface RenewInputBody {
-  /** A certificate request (PKCS #10, DER) for an ECDSA key on P-256; only its key counts. */
+  /** A certificate request (PKCS #10, DER) for an ECDSA P-256 key. Only the public key is used. */
   request: string
 }
 
@@ -2101,41 +2101,41 @@ export interface Resolve {
 }
 
 export interface Resume {
-  /** For a campaign: resume the children that were paused with it too. */
+  /** For a campaign: also resume the child runs that were paused together with the campaign. */
   all?: boolean
-  /** Lift these rules, and no others. It needs a reason. */
+  /** Override only these rules. Requires a reason. */
   override?: string[]
-  /** Do not wait for nodes that are down or for missing copies. It needs a reason. */
+  /** Do not wait for nodes that are down or for missing copies. Requires a reason. */
   override_limit?: boolean
   reason?: string
   stage?: string
 }
 
 export interface Retry {
-  /** Only those that have failed: FAILED, UNKNOWN or ROLLBACK_FAILED. It excludes nodes. */
+  /** Retry only the nodes that are FAILED, UNKNOWN or ROLLBACK_FAILED. Cannot be combined with the nodes field. */
   failed?: boolean
-  /** A new run of the latest revision does the nodes that are not done, and is the answer. For a campaign: new children do. */
+  /** Start a new run of the latest revision for the nodes that are not done, and return the new run. A campaign starts new child runs instead. */
   latest?: boolean
   /**
-   * Only these; without it all that are not done.
+   * Retry only these nodes. Default: all nodes that are not done.
    *
    * @minItems 1
    * @maxItems 10000
    */
   nodes?: string[]
-  /** Lift these rules, and no others. It needs a reason. */
+  /** Override only these rules. Requires a reason. */
   override?: string[]
-  /** Do not wait for nodes that are down or for missing copies. It needs a reason. */
+  /** Do not wait for nodes that are down or for missing copies. Requires a reason. */
   override_limit?: boolean
   reason?: string
-  /** As latest, with this revision. Not for a campaign. */
+  /** Start a new run of this revision for the nodes that are not done. Not allowed for a campaign. */
   revision?: number
 }
 
 export interface RunPlanRequest {
-  /** Only the first 1,000 nodes of each stage have their steps. */
+  /** Include the steps of only the first 1,000 nodes of each stage. */
   brief?: boolean
-  /** Ask all agents first. It needs the right to approve or to start the run. */
+  /** Query all agents first. Requires permission to approve or start the run. */
   fresh?: boolean
 }
 
@@ -2146,7 +2146,7 @@ export interface RunSuggestions {
 
 export interface StageGrid {
   batches: ColumnBatch
-  /** Of the run's grid. */
+  /** The revision of the run's grid. */
   revision: string
   /** The states are at least as new as this event of the run. */
   seq: number
@@ -2167,18 +2167,18 @@ export interface StoreUnavailable {
 }
 
 export interface Timeline {
-  /** The last 200. */
+  /** The last 200 commands. */
   commands: TimelineSpan[]
-  /** Long times without an event, which the axis shortens. */
+  /** Long periods without events, which the axis compresses. */
   cuts: TimelineSpan[]
-  /** Failed and slow nodes first, then the others as they began. */
+  /** One lane per node. Failed and slow nodes come first, then the others by start time. */
   lanes: TimelineLane[]
   stages: TimelineSpan[]
   /** The times that get a label. */
   ticks: TimelineSpan[]
   /** How many lanes the query selects. */
   total: number
-  /** Of a run with many, the longest. */
+  /** The waits of the run. If there are many, only the longest are listed. */
   waits: TimelineSpan[]
 }
 
@@ -2188,7 +2188,7 @@ export interface TimelineSpan {
   label?: string
   message?: string
   ms: number
-  /** Of an action, a stage or a node; WAITING for a wait, and IDLE between the steps of a node. */
+  /** The state of the action, stage or node. A wait has WAITING, and the time between a node's steps has IDLE. */
   state?: string
   ts: string
   width: number
@@ -2196,12 +2196,12 @@ export interface TimelineSpan {
 
 export interface TimelineLane {
   node: string
-  /** That is much longer than the others took. */
+  /** True if the node took much longer than the other nodes. */
   slow?: boolean
-  /** Later ones lie over earlier ones. */
+  /** In drawing order: later spans cover earlier spans. */
   spans: TimelineSpan[]
   state: string
-  /** How long it was at work. */
+  /** How long the run worked on the node. */
   took_ms: number
 }
 
