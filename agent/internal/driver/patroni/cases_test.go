@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -110,6 +112,11 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		})
 		failsWith(t, "paused Patroni", handOver(top))
 
+		// The API reports the pause before Patroni's own loop obeys it. Until then, that loop would start PostgreSQL again.
+		wait.ForText(t, "PAUSE: no action", func() string {
+			log, _ := os.ReadFile(filepath.Join(l.Dir, "pg-2.log"))
+			return string(log)
+		})
 		l.Must(syscall.Kill(l.members[1].postmaster(), syscall.SIGINT))
 		below.AwaitStatus(wire.StatusUnavailable, "Patroni reports PostgreSQL as stopped") // Patroni first reports "unknown", which could also mean a hang
 		failsWith(t, "while it is paused", below.Driver.(driver.Restarter).Restart)
