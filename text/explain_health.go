@@ -62,12 +62,14 @@ func explainHealthTimeout(v values) draft {
 
 // explainFalse says which check is false, and which values it read.
 func explainFalse(v values) draft {
-	d := v.with("Readings", readingsText(v)).with("Others", v.list("also_false", "and")).headline("check {part} is false", "the check is false")
+	nodes := v.first("false_for", v.number("false_for_total"), ", ", func(node values) string { return node.text("node") })
+	d := v.with("Readings", readingsText(v)).with("Others", v.list("also_false", "and")).with("For", nodes).
+		headline("check {part} is false for {For}", "check {part} is false", "the check is false for {For}", "the check is false")
 	if len(v.objects("false_for")) == 0 {
 		d = d.cause("Values: {Readings}.").causeLines(statusLines(v)...)
 	}
-	return d.causeLines(v.eachLine("false_for", v.number("false_for_total"), func(node values) []string {
-		return append([]string{sentence("it is false for node " + node.text("node") + optional(", where ", readingsText(node)))}, statusLines(node)...)
+	return d.causeLines(v.eachLine("false_for", 0, func(node values) []string {
+		return append(statusLines(node), node.with("Readings", readingsText(node)).sentences("Values for node {node}: {Readings}.")...)
 	})...).cause("Other checks that are false: {Others}.")
 }
 

@@ -93,7 +93,7 @@ func TestAStageIsApprovedAndANodeRetriedFromThePage(t *testing.T) {
 	tab.awaitText("approve or reject it")
 	tab.press("n") // the next thing that needs a person
 	tab.press("\r")
-	tab.awaitText("Is the canary well?")
+	tab.awaitText("Is the canary healthy?")
 
 	// The run's requester sees only the commands that they may give.
 	bob := openTab(t, browser, in.url(eval[string](tab, "location.pathname")), chromedp.WithNewBrowserContext())
