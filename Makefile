@@ -4,7 +4,7 @@ SHELL := /bin/bash
 
 # All targets use the same build flags as the release packages, so that they share Go's build cache.
 export CGO_ENABLED := 0
-GOFLAGS ?= -trimpath
+GOFLAGS ?= $(shell tools/goflags)
 export GOFLAGS
 
 VERSION ?= $(shell tools/version 2>/dev/null)

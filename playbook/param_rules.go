@@ -24,7 +24,7 @@ const (
 	shownChoices = 10
 )
 
-// paramRules restrict the values of a param beyond its type. They hold values in the form that a run stores.
+// paramRules restrict the values of a param beyond its type. The choices and limits have the same Go types as a run's params.
 type paramRules struct {
 	choices  []any          // empty if any value is allowed
 	pattern  *regexp.Regexp // set to find the longest match; nil if there is no pattern

@@ -189,8 +189,7 @@ func NextCluster(stored *record.Cluster, applied record.Cluster) (record.Cluster
 }
 
 // NextSchedule returns the record to store when a schedule is applied, and whether it changed. The argument "stored" is nil for a
-// new schedule. The results of past due times are kept. If the schedule gets new times or is resumed, it does not catch up on past
-// due times.
+// new schedule. The schedule keeps its history. If its times change or it is resumed, it does not start the runs that it missed.
 func NextSchedule(stored *record.Schedule, applied record.Schedule) (record.Schedule, bool) {
 	applied.SinceTS, applied.Revision, applied.Rev = applied.CreatedTS, 1, 1
 	applied.UpdateTS = applied.CreatedTS

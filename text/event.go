@@ -25,7 +25,7 @@ func ForEvent(stored record.Event) record.Event {
 		return stored
 	}
 	message := e.message()
-	if message == "" && e.Type != record.EventRunRollbackFailed { // this event type always has a message key, even if empty
+	if message == "" && e.Type != record.EventRunRollbackFailed { // a failed rollback always gets data.message, even an empty one
 		return stored
 	}
 	stored.Data = record.Document{}

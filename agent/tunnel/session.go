@@ -45,7 +45,8 @@ func newSession(d *Dialer, url string, conn *transport.Upgraded) *session {
 	return s
 }
 
-// serve handles the replica's requests until the registration ends. After a move, it continues for drainTime.
+// serve handles the replica's requests until the registration ends. If the agent has moved to another replica, serve keeps
+// handling requests for drainTime.
 func (s *session) serve() {
 	transport.ServeReversed(s.conn, s, s.dialer.config.MaxBody)
 	select {

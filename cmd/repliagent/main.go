@@ -81,7 +81,7 @@ type credentials struct{ peers, etcd *transport.Credentials }
 func credentialsOf(c config.Agent, log hclog.Logger) (read credentials, err error) {
 	read.peers, err = c.TLS.Credentials(func(peer transport.Peer) error {
 		if peer.Cluster != c.Node.Cluster || peer.Node != c.Node.ID {
-			return fmt.Errorf("the certificate is for %s, and this is the agent of node %s of cluster %s", peer, c.Node.ID, c.Node.Cluster)
+			return fmt.Errorf("the certificate is for %s, but this agent is configured as node %s of cluster %s", peer, c.Node.ID, c.Node.Cluster)
 		}
 		return nil
 	}, log)

@@ -44,7 +44,7 @@ type query struct {
 	called  atomic.Pointer[time.Time] // when the agent was called; nil while this process cannot make the call
 	created time.Time
 	took    time.Duration
-	held    time.Duration // how long this process could not make the call
+	delayed time.Duration // how long the call was delayed by a fault in the control plane; see wire.ErrCannotCall
 	done    chan struct{}
 	// answered is set if the query finished before its context ended.
 	answered atomic.Bool
@@ -167,8 +167,8 @@ func (c *StatusCheck) askAll(ctx context.Context, names []string, since time.Tim
 		case <-q.done:
 			delete(c.open, name)
 			v.learn(q)
-			if q.held > defaultWait {
-				late, seen.Stalled = true, max(seen.Stalled, q.held)
+			if q.delayed > defaultWait {
+				late, seen.Stalled = true, max(seen.Stalled, q.delayed)
 			}
 			if q.created.Before(since) {
 				answered, nodes[i] = append(answered, &q.node), v.unanswered(nodes[i], "has not answered yet")
@@ -193,7 +193,7 @@ func (q *query) ask(ctx context.Context, v *Inventory) {
 	begun := time.Now()
 	v.askNode(ctx, &q.node, &q.called)
 	called := cmp.Or(q.called.Load(), &begun)
-	q.took, q.held = time.Since(*called), called.Sub(begun)
+	q.took, q.delayed = time.Since(*called), called.Sub(begun)
 	q.answered.Store(ctx.Err() == nil)
 }
 

@@ -69,9 +69,10 @@ var allowed = map[string][]string{
 	"controller/internal/scheduler": {"controller/cluster", "controller/internal/start", "controller/notify", "internal/calendar", "internal/retry", "playbook", "record", "store"},
 	"controller/internal/start":     {"agent/wire", "controller/campaign", "controller/cluster", "controller/internal/rules", "controller/internal/runners", "controller/policy", "controller/policy/choose", "controller/run", "internal/cmdline", "internal/command", "internal/spelling", "internal/version", "playbook", "record", "store"},
 
-	"api":                   {"access", "agent/wire", "api/internal/auth", "api/internal/checkup", "api/internal/limit", "api/internal/problem", "api/internal/recap", "api/internal/stream", "api/internal/upload", "api/internal/view", "api/live", "election", "internal/ca", "internal/calendar", "internal/command", "internal/duration", "internal/failpoint", "internal/jsonkeys", "internal/manual", "internal/openid", "internal/schema", "internal/transport", "membership", "controller/agenda", "playbook", "playbook/builtin", "record", "store", "text", "web"},
+	"api":                   {"access", "agent/wire", "api/internal/auth", "api/internal/checkup", "api/internal/jsonbody", "api/internal/limit", "api/internal/problem", "api/internal/recap", "api/internal/stream", "api/internal/upload", "api/internal/view", "api/live", "election", "internal/ca", "internal/calendar", "internal/command", "internal/duration", "internal/failpoint", "internal/manual", "internal/openid", "internal/schema", "internal/transport", "membership", "controller/agenda", "playbook", "playbook/builtin", "record", "store", "text", "web"},
 	"api/internal/auth":     {"access", "api/internal/problem", "internal/ca", "internal/openid", "internal/transport", "record", "store"},
 	"api/internal/checkup":  {"api/internal/auth", "api/internal/view", "internal/transport", "playbook", "record", "store", "text"},
+	"api/internal/jsonbody": {"api/internal/problem", "internal/jsonkeys", "record", "text"},
 	"api/internal/limit":    {},
 	"api/internal/problem":  {"internal/transport", "record", "store", "text"},
 	"api/internal/recap":    {"api/internal/auth", "api/internal/limit", "record", "store", "text"},

@@ -48,7 +48,27 @@ type test struct {
 	lane      string
 	raced     bool // true if the package is tested with the race detector
 	shortened bool // true if -short shortens the package's tests
-	waits     bool // true if the package's tests mostly wait, and use little CPU
+	waits     waiting
+}
+
+// waiting says what a test spends its idle time on.
+type waiting int
+
+const (
+	forNothing    waiting = iota
+	forConditions         // the test polls
+	forLeases             // the test uses a real etcd, whose leases take seconds to expire
+)
+
+// waitingOf infers from a file's imports what its tests wait for.
+func waitingOf(file *ast.File) waiting {
+	switch {
+	case imports(file, "/tests/etcdtest"):
+		return forLeases
+	case imports(file, "/tests/wait"):
+		return forConditions
+	}
+	return forNothing
 }
 
 // compiledIn reports whether the test is compiled with the given lane's build tags.
@@ -162,7 +182,7 @@ func readPackage(pkg, dir string) ([]test, error) {
 		return nil, err
 	}
 	var found []test
-	concurrent, waits, shortened := false, false, false
+	concurrent, shortened := false, false
 	for _, entry := range entries {
 		path := filepath.Join(dir, entry.Name())
 		if !strings.HasSuffix(path, ".go") {
@@ -172,7 +192,6 @@ func readPackage(pkg, dir string) ([]test, error) {
 		if err != nil {
 			return nil, err
 		}
-		waits = waits || imports(file, "/tests/wait")
 		shortened = shortened || obeysShort(file)
 		concurrent = concurrent || !strings.HasSuffix(path, "_test.go") && isConcurrent(file)
 		for _, declaration := range file.Decls {
@@ -184,11 +203,11 @@ func readPackage(pkg, dir string) ([]test, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
-			found = append(found, test{pkg: pkg, name: f.Name.Name, file: filepath.ToSlash(path), lane: lane})
+			found = append(found, test{pkg: pkg, name: f.Name.Name, file: filepath.ToSlash(path), lane: lane, waits: waitingOf(file)})
 		}
 	}
 	for i := range found {
-		found[i].raced, found[i].waits, found[i].shortened = concurrent && !drivers.MatchString(pkg), waits, shortened
+		found[i].raced, found[i].shortened = concurrent && !drivers.MatchString(pkg), shortened
 	}
 	return found, nil
 }

@@ -81,7 +81,7 @@ func goCommand(lane, verb string, args ...string) *exec.Cmd {
 	case race:
 		// -race needs cgo, and recompiles everything. It also enables checkptr, which we disable for SQLite, because that code is
 		// translated from C and uses unsafe everywhere.
-		flags = append(flags, "-race", "-gcflags=all=-dwarf=false", "-gcflags=modernc.org/...=-dwarf=false -d=checkptr=0", "-tags="+integration)
+		flags = append(flags, "-race", "-gcflags=modernc.org/...=-dwarf=false -d=checkptr=0", "-tags="+integration)
 		env = append(env, "CGO_ENABLED=1", "GOGC=200")
 	case integration:
 		flags = append(flags, "-tags="+integration)
@@ -93,9 +93,10 @@ func goCommand(lane, verb string, args ...string) *exec.Cmd {
 	return command
 }
 
-// packagesOf returns the packages of the tests. Packages that mostly wait come first, so that CPU-bound packages can run meanwhile.
+// packagesOf returns the packages of the tests. go test starts packages in this order. The packages that wait longest come first, so
+// that the others can compile and run meanwhile.
 func packagesOf(tests []test) (packages []string) {
-	for _, waits := range []bool{true, false} {
+	for _, waits := range []waiting{forLeases, forConditions, forNothing} {
 		for _, t := range tests {
 			if t.waits == waits && !slices.Contains(packages, t.pkg) {
 				packages = append(packages, t.pkg)

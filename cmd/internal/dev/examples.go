@@ -62,7 +62,7 @@ func storeLabels(ctx context.Context, plane *client.Client, data string) error {
 		return fmt.Errorf("store the labels of the simulated clusters: %w", err)
 	}
 	if err := os.WriteFile(done, nil, 0o600); err != nil {
-		return fmt.Errorf("record that the labels of the simulated clusters are stored: %w", err)
+		return fmt.Errorf("write the marker file for the simulated clusters' labels: %w", err)
 	}
 	return nil
 }

@@ -147,8 +147,8 @@ func beforeBuiltins(nodes []record.Node) []any {
 	return old
 }
 
-// doubtfulNodes returns the nodes whose agents must be asked for their actions. First come the nodes whose keys lack an action
-// that could cause a refusal. Then come the nodes whose keys list no actions.
+// doubtfulNodes returns the nodes whose agents must be asked for their actions. A node's etcd key normally lists them.
+// Nodes that seem to lack a required action come first, because they could prevent the start. Nodes without a list follow.
 func doubtfulNodes(uses []actionUse, known []record.Node) []record.Node {
 	var refusable []string
 	for _, use := range uses {

@@ -69,7 +69,7 @@ func TestPeersWithWrongCertificatesAreRefused(t *testing.T) {
 		agent := in.Agents[0]
 		in.change(agent, "test-node-01.", "test-node-02.")
 		if err := agent.Start(t.Context()); err == nil || !strings.Contains(err.Error(),
-			"the certificate is for node node-02 of cluster test of test, and this is the agent of node node-01 of cluster test") {
+			"the certificate is for node node-02 of cluster test of test, but this agent is configured as node node-01 of cluster test") {
 			t.Errorf("it starts: %v", err)
 		}
 		in.change(agent, "test-node-02.", "test-node-01.")

@@ -1,7 +1,6 @@
-package api
+package jsonbody
 
 import (
-	"net/http/httptest"
 	"strings"
 	"testing"
 )
@@ -31,7 +30,7 @@ func TestAnUnstorableBodyIsRejectedWithThePathOfTheValue(t *testing.T) {
 		`[1 2]`:                         "",
 		"":                              "",
 	} {
-		failure := checkBody(httptest.NewRequest("POST", "/api/v1/runs", nil), []byte(body))
+		failure := Check([]byte(body))
 		switch {
 		case want == "" && failure != nil:
 			t.Errorf("%.60q: %s", body, failure.Detail)
@@ -46,7 +45,7 @@ func FuzzBodiesAreCheckedToTheirEnd(f *testing.F) {
 	f.Add(`{"a":1,]`)
 	f.Add(`{{"a","a"`)
 	f.Fuzz(func(t *testing.T, body string) {
-		if failure := checkBody(httptest.NewRequest("POST", "/api/v1/runs", nil), []byte(body)); failure != nil && failure.Status != 400 {
+		if failure := Check([]byte(body)); failure != nil && failure.Status != 400 {
 			t.Errorf("want no failure or a 400; got %+v", failure)
 		}
 	})
