@@ -107,7 +107,7 @@ demo: ## run playbooks on a simulated fleet, all on this machine
 
 # The test lanes (see CONTRIBUTING.md). The parallelism exceeds the CPU count, because many tests wait for leases and timeouts.
 test: ## run the tests that need only Go; PKG=./controller/policy ARGS="-run Batch"
-	@tools/gotest $(PKG) -- -short -p $$(($(PROCESSORS) + 4)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
+	@RAPID_CHECKS=$${RAPID_CHECKS:-50} tools/gotest $(PKG) -- -short -p $$(($(PROCESSORS) + 4)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
 
 test-long: ## run the tests that 'make test' shortens or skips, with more random inputs and large data
 	@tools/gotest -lane long $(PKG) -- -timeout 30m $(ARGS)
@@ -118,7 +118,7 @@ race: ## run the race detector on the packages that use goroutines or locks, inc
 	@tools/gotest -lane race $(PKG) -- -short -count=1 -timeout 20m -p $$(($(PROCESSORS) + 1)) -parallel $$(($(PROCESSORS) + 2)) $(ARGS)
 
 installations: ## test whole installations, with faults; runs one package at a time, because the tests measure durations
-	@echo "Building the programs, and starting installations. A line comes as each package ends; all of them take about ten minutes."
+	@echo "Building the programs, and starting installations. A line comes as each package ends; all of them take about 15 minutes."
 	@tools/gotest -lane integration $(PKG) -- -count=1 -timeout 20m -p 1 -parallel $$(($(PROCESSORS) + 2)) $(ARGS)
 
 outside: ## test with other datastores, packages, machines and earlier versions; PARTS="postgresql upgrade"

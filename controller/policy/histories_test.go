@@ -11,10 +11,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestMain sets the default of -rapid.checks to 300 histories per test. With -short, rapid runs a fifth of them.
+// TestMain asks for 300 histories per test, unless RAPID_CHECKS is set. With -short, rapid runs a fifth of them.
 // The histories are always the same, unless RAPID_SEED is given.
 func TestMain(m *testing.M) {
-	if err := errors.Join(flag.Set("rapid.checks", "300"), flag.Set("rapid.seed", cmp.Or(os.Getenv("RAPID_SEED"), "1"))); err != nil {
+	if err := errors.Join(flag.Set("rapid.checks", cmp.Or(os.Getenv("RAPID_CHECKS"), "300")), flag.Set("rapid.seed", cmp.Or(os.Getenv("RAPID_SEED"), "1"))); err != nil {
 		panic(err)
 	}
 	debug.SetGCPercent(400) // a history makes much garbage and keeps little

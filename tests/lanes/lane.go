@@ -76,10 +76,13 @@ func (t test) compiledIn(lane string) bool {
 	return t.lane == unit || t.lane == lane || t.lane == integration && lane != unit && lane != long
 }
 
+// testsTooling reports whether the test covers the test harness, the benchmark or the import rules, and not the product.
+func (t test) testsTooling() bool { return tooling.MatchString(t.file) }
+
 func (t test) belongsTo(lane string) bool {
 	switch lane {
 	case long:
-		return t.shortened && t.lane == unit
+		return (t.shortened || t.testsTooling()) && t.lane == unit
 	case race:
 		return t.raced && t.compiledIn(race)
 	case integration:
@@ -172,6 +175,7 @@ func findTests(patterns []string) ([]test, error) {
 
 var (
 	testName = regexp.MustCompile(`^(Test|Fuzz|Example)($|[^a-z])`)
+	tooling  = regexp.MustCompile(`^(tests|cmd/replibench|internal/imports)/`)
 	// drivers lists the packages whose tests exercise separate processes. The race detector cannot observe those processes.
 	drivers = regexp.MustCompile(`/(tests|examples|docs)(/|$)`)
 )

@@ -52,6 +52,9 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
+	if *lane == unit && slices.Contains(goFlags, "-short") && slices.Equal(flags.Args(), []string{"./..."}) {
+		chosen = slices.DeleteFunc(chosen, test.testsTooling) // "make test-long" runs them
+	}
 	for _, pattern := range flags.Args() { // never silently skip a package that the user has named
 		named := slices.DeleteFunc(slices.Clone(all), func(t test) bool { return filepath.Dir(t.file) != filepath.Clean(pattern) })
 		if _, err := choose(named, *lane, nil); err != nil && len(named) > 0 {
