@@ -65,6 +65,8 @@ func Dial(c DialConfig) (*clientv3.Client, error) {
 	config.DialOptions = append(config.DialOptions, grpc.WithTransportCredentials(secure))
 	if c.Dialer != nil {
 		config.DialOptions = append(config.DialOptions, grpc.WithContextDialer(c.Dialer))
+	} else {
+		config.DialOptions = failpoint.Wrap(failpoint.EtcdOptions, config.DialOptions)
 	}
 	if c.Username != "" {
 		config.DialOptions = append(config.DialOptions, logInWithoutToken(config))
@@ -72,7 +74,6 @@ func Dial(c DialConfig) (*clientv3.Client, error) {
 	if c.OnError != nil {
 		config.DialOptions = append(config.DialOptions, reportErrors(c.OnError)...)
 	}
-	config.DialOptions = failpoint.Wrap(failpoint.EtcdOptions, config.DialOptions)
 	client, err := clientv3.New(config)
 	if err != nil {
 		return nil, fmt.Errorf("connect to etcd at %s: %w", strings.Join(c.Endpoints, ", "), err)
