@@ -68,7 +68,7 @@ type holdFlags struct {
 
 func (f *holdFlags) add(cmd *cobra.Command, waitsFor string) {
 	cmd.Flags().StringVar(&f.file, "config", cmp.Or(os.Getenv(held.EnvConfig), "/etc/replicante/repliagent.yaml"), "the agent's configuration `file`")
-	cmd.Flags().StringVar(&f.holder, "holder", "", "the holder's `name` (default: your user name, or a name for this process if it runs a command)")
+	cmd.Flags().StringVar(&f.holder, "holder", "", "the holder's `name` (default: the user's; with a command, that process)")
 	cmd.Flags().StringVar(&f.reason, "reason", "", "the reason, shown to waiting holders and in the audit log")
 	cmd.Flags().DurationVar(&f.timeout, "timeout", time.Hour, "the `duration` to wait for "+waitsFor+"; 0 means no limit")
 	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait for "+waitsFor)

@@ -34,9 +34,9 @@ type OIDC struct {
 	Issuer           string   `key:"issuer" usage:"URL of the OpenID provider where people log in"`
 	ClientID         string   `key:"client_id" usage:"client ID of this installation at the provider"`
 	ClientSecretFile string   `key:"client_secret_file" usage:"file with the client secret, if the provider gave one"`
-	RedirectURL      string   `key:"redirect_url" usage:"redirect URL that is registered at the provider (default: api.advertise followed by /login/callback)"`
+	RedirectURL      string   `key:"redirect_url" usage:"redirect URL that is registered at the provider (default: api.advertise with /login/callback)"`
 	Scopes           []string `key:"scopes" usage:"scopes to request in addition to openid"`
-	UserClaim        string   `key:"user_claim" usage:"the claim that holds the user name (default: email, if the provider has verified the address)"`
+	UserClaim        string   `key:"user_claim" usage:"the claim that holds the user name (default: email, which the provider must say is verified)"`
 	GroupsClaim      string   `key:"groups_claim" usage:"the claim with a user's groups: a list, or an object whose keys are the groups"`
 }
 

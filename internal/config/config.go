@@ -42,7 +42,7 @@ type Core struct {
 // API is where a program serves HTTP, and the URL under which others reach it.
 type API struct {
 	Listen    string   `key:"listen" usage:"address to serve HTTP on"`
-	Advertise string   `key:"advertise" usage:"URL that replicas use to reach this program (default: the listen address, with https:// if tls is set)"`
+	Advertise string   `key:"advertise" usage:"URL that replicas use to reach this program (default: the listen address, with https:// where tls is set)"`
 	Insecure  bool     `key:"insecure" usage:"allow serving without TLS on an address that other machines can reach"`
 	Hosts     []string `key:"hosts" usage:"more host names that clients may use, such as a load balancer's"`
 }
@@ -62,7 +62,7 @@ type TLS struct {
 type Files struct {
 	CertFile string `key:"cert_file" usage:"file with the client certificate, if the server asks for one"`
 	KeyFile  string `key:"key_file" usage:"file with the certificate's private key"`
-	CAFile   string `key:"ca_file" usage:"file with the trusted root certificates (default: the system's roots)"`
+	CAFile   string `key:"ca_file" usage:"file with the trusted root certificates (default: those of the system)"`
 }
 
 // CA names the files of the authority that issues and renews certificates. Both are set, or neither.
@@ -129,9 +129,9 @@ type Agent struct {
 	ActionsDir string             `key:"actions_dir" only:"file" usage:"folder with more actions, one for each executable file or NAME.yaml (default: actions.d in the folder of the config file)"`
 	Secrets    map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks can refer to as ${secret('NAME')}. Only commands on this node get their values"`
 	Output     Output             `key:"output" usage:"how much command output is kept in data_dir"`
-	Probe      *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"`                                    // nil if not configured
-	Datastore  *Datastore         `key:"datastore" only:"file" usage:"the datastore of the node: its driver, and the actions that the agent may run on the datastore"`       // nil if not configured
-	Health     *Health            `key:"health" only:"file" usage:"derives the node's facts from readings: HTTP responses, command output or files"` // nil if not configured
+	Probe      *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"`                                                      // nil if not configured
+	Datastore  *Datastore         `key:"datastore" only:"file" usage:"the datastore of the node: its driver, and the actions that the agent may run on the datastore"` // nil if not configured
+	Health     *Health            `key:"health" only:"file" usage:"derives the node's facts from readings: HTTP responses, command output or files"`                   // nil if not configured
 	Log        Log                `key:"log" usage:"what is logged"`
 	// Notes warn about files in ActionsDir that may be meant as actions, but are not executable.
 	Notes []string
