@@ -3,6 +3,7 @@ package text
 import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
+	"time"
 )
 
 const repairAndRetry = "Check the datastore's log on the node, fix the cause, and retry."
@@ -114,6 +115,9 @@ func explainGate(v values) draft {
 		return v.headline("the outcome of step {step} on {Nodes} is unknown").causeLines(v.inner("error").lines("")...).
 			advice("The step counts as done if the node becomes healthy.", deadline)
 	case len(named) == 0:
+		if settle, err := time.ParseDuration(v.text("settle")); err == nil && settle > 10*time.Second {
+			v = v.with("settle", settle.Round(time.Second).String()) // a settle time that the run has measured has many decimals
+		}
 		return v.headline("the batch has to stay healthy for {settle}", "the batch has to stay healthy").
 			cause("The health check of stage {Stage} is true.").advice(deadline)
 	}
@@ -149,7 +153,7 @@ func explainRelapse(v values) draft {
 		return v.headline("{Nodes} restarted after passing stage {Stage}").advice("The run waits until {Until} for the node to stay healthy.")
 	}
 	return v.headline("{Nodes} became unhealthy after passing stage {Stage}").causeLines(statusLines(v.with("node", v["Node"]))...).
-		advice("Repair the node if it does not recover by itself.", "It counts as failed at {Until}.")
+		advice("If the node does not recover by itself, repair or disable it.", "It counts as failed at {Until}.")
 }
 
 func explainGuardWait(v values) draft {

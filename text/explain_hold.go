@@ -69,7 +69,7 @@ func explainOwnHold(v values) draft {
 	case h.text("overdue") != "":
 		return explainHold(h).causeLines(statusLines(v)...)
 	case h.text("state") == string(record.HoldReleased):
-		return v.headline("the hold is released").cause("The agent of node {Node} has to answer next.")
+		return v.headline("the hold is released").cause("The run waits for the agent of node {Node} to respond.")
 	}
 	return v.with("Holder", h["holder"]).headline("node {Node} is held by {Holder}").
 		cause(when(h["reboot"] == true, "The hold lasts until the machine has rebooted.")).advice("The hold expires at {Until}.")

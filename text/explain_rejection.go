@@ -124,6 +124,8 @@ func explainWrongState(v values) draft {
 		return d.cause("It is {State}.").advice("You can resolve an UNKNOWN node as DONE or FAILED, and a FAILED node as DONE.")
 	case v.text("rule") != "":
 		return d.cause("It is {State}, and the rule {rule} blocks it.").advice("To go on anyway, override the rule {rule}.")
+	case verb == record.VerbResume && v.text("State") == string(record.RunRunning):
+		return d.cause("It is RUNNING, and no rule that you can override blocks it.").advice("Check what the run is waiting for.")
 	case verb == record.VerbPause && v.text("outcome") != "":
 		return d.cause("It is {State}. A run that is about to end cannot be paused any more.")
 	}

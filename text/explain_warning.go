@@ -91,7 +91,8 @@ func explainNodesDiffer(v values) draft {
 		return []string{line}
 	})
 	return v.with("Different", different).with("Action", action).headline("nodes have {Different} for action {Action}").causeLines(groups...).
-		advice("Make the action the same on all nodes, unless the difference is intended.")
+		cause(when(v.text("part") == "program", "Scripts and programs are compared by their content, not by their folder.")).
+		advice("Make the action the same on all nodes, unless the difference is intended.", "This warning does not block the run.")
 }
 
 func explainOldDefaults(v values) draft {

@@ -26,6 +26,7 @@ var kinds = []driver.Kind{
 
 // Try returns these errors only for the Redis driver.
 var (
-	ErrNoSentinel = redis.ErrNoSentinel
-	ErrSentinel   = redis.ErrSentinel
+	ErrNoSentinel   = redis.ErrNoSentinel
+	ErrSentinel     = redis.ErrSentinel
+	ErrSentinelName = redis.ErrSentinelName
 )

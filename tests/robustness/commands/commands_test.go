@@ -139,7 +139,7 @@ func unsettled(o *operator) {
 	const first = "apply 1, apply 2, report 1, report 3"
 	o.checkStarted(first)
 	o.checkNodes(id, record.NodeDone, record.NodeUnknown, record.NodeNotReached)
-	o.ends(1, []string{"may still be running", "resolve"}, "run", "retry", id, "--node", o.nodes[1])
+	o.ends(1, []string{"may still be running", "Resolve the node first"}, "run", "retry", id, "--node", o.nodes[1])
 	o.ends(0, []string{"FAILED"}, "run", "resolve", id, o.nodes[1], "FAILED", "--reason", "its process is gone")
 	release()
 	agent.Thaw()

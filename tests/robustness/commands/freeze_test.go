@@ -36,7 +36,7 @@ spec: {clusters: ["de*"], from: 2020-01-01T00:00:00Z, reason: peak sales}
 		t.Errorf("what was in flight has not ended, or more has begun: %v", run.Counts)
 	}
 	out := d.Do("run", "get", "last")
-	for _, want := range []string{"freeze sales blocks the next batch: peak sales", "replictl freeze get sales"} {
+	for _, want := range []string{"freeze sales blocks the next batch", "Reason: peak sales", "replictl freeze get sales"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is not in\n%s", want, out)
 		}

@@ -158,6 +158,8 @@ func TestJoinFindsTheSentinelAndAsksForTLS(t *testing.T) {
 		line += " --sentinel 127.0.0.1:" + sentinel
 	}
 	u.fails(line+" --tls-ca-file ca.crt", "NOAUTH", "--sentinel-password-file")
+	u.does("echo other >sentinel.pw")
+	u.fails(line+" --tls-ca-file ca.crt --sentinel-password-file sentinel.pw --sentinel-name mistyped", "name in Sentinel is wrong", "--sentinel-name")
 	u.starts(u.answers(line, "root certificates", "ca.crt", "certificate for the agent", "", "User in Sentinel", "", "Password:", "other"))
 	u.awaits("replictl node list -c orders", `db-1 +HEALTHY`)
 	u.does("cat .local/share/replicante/db-1/repliagent.yaml", "127.0.0.1:"+sentinel, "sentinel.pw", "ca_file: "+u.home+"/ca.crt")

@@ -52,7 +52,7 @@ func paced(d *datastore) {
 	if soak := d.Run(id).Stages[0]; soak.EndTS.Sub(*soak.StartTS) < 5*time.Second {
 		d.T.Errorf("want a sleep of 5s; got %s", soak.EndTS.Sub(*soak.StartTS))
 	}
-	says(1, "it waits for a confirmation", "run", "approve", id)
+	says(1, "It waits for a confirmation", "run", "approve", id)
 	says(0, "restart 2 at a time?", "run", "confirm", id)
 	if run := d.AwaitState(id, record.RunDone); run.Stages[1].Batch != 2 {
 		d.T.Errorf("want 4 nodes in 2 batches; got %d batches", run.Stages[1].Batch)

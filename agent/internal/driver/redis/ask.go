@@ -246,7 +246,7 @@ func (s *sentinel) group(ctx context.Context) (*group, error) {
 	}
 	primaries = slices.DeleteFunc(primaries, func(f fields) bool { return s.name != "" && f["name"] != s.name })
 	if len(primaries) != 1 {
-		return nil, fmt.Errorf("the Sentinel at %s watches %q; set datastore.sentinel.name to the one of this server", s.address, names)
+		return nil, fmt.Errorf("the Sentinel at %s watches %q; %w", s.address, names, ErrSentinelName)
 	}
 	g := &group{Primary: primaries[0]}
 	if g.Replicas, err = s.list(ctx, "REPLICAS", g.Primary.text("name")); err != nil {

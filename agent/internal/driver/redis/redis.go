@@ -207,7 +207,9 @@ func (r *redis) Peers(ctx context.Context) (map[string]error, error) {
 	})
 	if r.sentinel != nil {
 		peers[r.sentinel.address] = nil
-		if _, err := r.sentinel.group(ctx); err != nil {
+		if _, err := r.sentinel.group(ctx); errors.Is(err, ErrSentinelName) {
+			peers[r.sentinel.address] = &driver.RequiredPeerError{Summary: errors.New("the primary's name in Sentinel is wrong or missing"), Err: err}
+		} else if err != nil {
 			cause := cmp.Or(errors.Unwrap(err), err) // drop the Sentinel's address, because the caller adds it
 			peers[r.sentinel.address] = &driver.RequiredPeerError{Summary: ErrSentinel, Err: cause}
 		}

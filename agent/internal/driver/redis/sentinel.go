@@ -15,10 +15,11 @@ import (
 // noSentinel is the value of Facts.Unsupported if a Sentinel monitors the server, but the config file names no Sentinel.
 const noSentinel = "Sentinel watches this server, and the driver has to ask it; set datastore.sentinel"
 
-// These errors tell repliagent join to ask the operator for the Sentinel's address or for its login.
+// These errors tell repliagent join to ask the operator for the Sentinel's address, its login or the primary's name.
 var (
-	ErrNoSentinel = errors.New("a " + noSentinel)
-	ErrSentinel   = errors.New("its Sentinel cannot be asked")
+	ErrNoSentinel   = errors.New("a " + noSentinel)
+	ErrSentinel     = errors.New("its Sentinel cannot be asked")
+	ErrSentinelName = errors.New("set datastore.sentinel.name to the one of this server")
 )
 
 // sentinelLogin returns the login in datastore.sentinel. The address is empty if the config file names no Sentinel.

@@ -244,6 +244,8 @@ func (i *interview) logIn(ctx context.Context) (datastore.Trial, error) {
 			return trial, fmt.Errorf("%w\n  Start the datastore, or correct --address", err)
 		case errors.Is(err, datastore.ErrNoSentinel):
 			err = i.findSentinel(ctx, err)
+		case errors.Is(err, datastore.ErrSentinelName): // another login would not help
+			return trial, err
 		case store.TLS == nil && speaksTLS(ctx, store.Address):
 			err = i.askForTLS(ctx)
 		case errors.As(err, new(*tls.CertificateVerificationError)):

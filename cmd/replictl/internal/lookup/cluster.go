@@ -55,7 +55,8 @@ func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
 	case errors.As(err, &refused) && !errors.Is(err, client.ErrNoServer):
 		return "", err
 	case err != nil:
-		return "", exit.Usagef("the clusters could not be read from %s: %w\n%w", text.List(f.Settings.Servers), err, missing)
+		return "", exit.Usagef("the clusters could not be read from %s: %w\nCheck that replicore is running at that address.\n%w",
+			text.List(f.Settings.Servers), err, missing)
 	case campaign:
 		return record.AllClusters, nil
 	case len(found) == 0:
