@@ -52,7 +52,8 @@ func TestThePageAboutAgentsIsTrue(t *testing.T) {
 		output := r.run(command)
 		switch {
 		case strings.Contains(command, "start agent-upgrade"):
-			r.contains(output, `step upgrade failed: exit code 3: "no such version"`)
+			r.contains(output, "step upgrade failed with exit code 3")
+			r.contains(output, `The command printed "no such version".`)
 		case strings.Contains(command, "start agent-backup"):
 			wait.ForText(r.t, "begun", func() string { return r.read(r.begun) })
 		case strings.Contains(command, "run get last"):

@@ -14,7 +14,8 @@ func TestTheProgramThatIsTooOldForACommandIsNamed(t *testing.T) {
 	fails := func(line, want string) {
 		t.Helper()
 		printed, exit, err := in.Replictl(t.Context(), in.Cluster, "", strings.Fields(line)...)
-		if printed = strings.Join(strings.Fields(printed), " "); err != nil || exit != 1 || !strings.Contains(printed, want) || strings.Contains(printed, "apply") {
+		printed = strings.Join(strings.Fields(printed), " ")
+		if err != nil || exit != 1 || !strings.Contains(printed, want) || strings.Contains(strings.ToLower(printed), "apply") {
 			t.Errorf("replictl %s: want exit code 1 and %q; got %d, %q (%v)", line, want, exit, printed, err)
 		}
 	}
