@@ -19,8 +19,9 @@ var masks = []string{
 
 var variable = regexp.MustCompile(`…|` + strings.Join(masks, "|"))
 
-// delays matches the extra lines that a slow machine may print anywhere, such as waits, leader changes and retries.
-const delays = `(?:(?:\d{4}-\d\d-\d\dT|.*(?:waiting|run continues|trying again|\[WARN\])).*\n)*`
+// delays matches the extra lines that a slow machine may print anywhere, such as waits, leader changes and retries. The cause
+// and the advice of such an event follow it, indented by 24 spaces.
+const delays = `(?:(?:\d{4}-\d\d-\d\dT| {24}|.*(?:waiting|run continues|trying again|\[WARN\])).*\n)*`
 
 // Pattern returns a regular expression for the step's expected output, valid in Go and in grep -P. IDs, times, addresses and
 // versions may differ from the page. A line with only "…" matches any number of lines. Within a line, "…" matches any text.
