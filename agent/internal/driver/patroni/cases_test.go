@@ -112,12 +112,15 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		})
 		failsWith(t, "paused Patroni", handOver(top))
 
-		// The API reports the pause before Patroni's own loop obeys it. Until then, that loop would start PostgreSQL again.
-		wait.ForText(t, "PAUSE: no action", func() string {
+		// If PostgreSQL stops answering while its process still exists, Patroni 3 may restart it despite the pause. So stop PostgreSQL
+		// until Patroni leaves it stopped.
+		wait.ForText(t, "PAUSE: postgres is not running", func() string {
+			if pid := l.members[1].postmaster(); pid != 0 {
+				_ = syscall.Kill(pid, syscall.SIGINT) // the process may just have exited
+			}
 			log, _ := os.ReadFile(filepath.Join(l.Dir, "pg-2.log"))
 			return string(log)
 		})
-		l.Must(syscall.Kill(l.members[1].postmaster(), syscall.SIGINT))
 		below.AwaitStatus(wire.StatusUnavailable, "Patroni reports PostgreSQL as stopped") // Patroni first reports "unknown", which could also mean a hang
 		failsWith(t, "while it is paused", below.Driver.(driver.Restarter).Restart)
 		if l.Paused(t.Context()) == nil {
