@@ -369,10 +369,11 @@ func (tr *trial) hold(fault func(*Server) (lift func())) {
 	tr.afterFirst(func(first *Server) {
 		lift := sync.OnceFunc(fault(first))
 		defer lift()
-		n := tr.AwaitNode(first, "is not HEALTHY", func(n record.Node) bool { return n.Status != record.StatusHealthy })
-		if len(n.Shards) > 0 && n.Shards[0].Lag != nil && n.Shards[0].Lag.Value == 0 {
-			tr.T.Errorf("want no lag of 0; got %+v", n)
-		}
+		// A locked Galera node is unhealthy at once, but its lag really is 0 until the next write.
+		tr.AwaitNode(first, "is not HEALTHY, and reports no lag of 0", func(n record.Node) bool {
+			caughtUp := len(n.Shards) > 0 && n.Shards[0].Lag != nil && n.Shards[0].Lag.Value == 0
+			return n.Status != record.StatusHealthy && !caughtUp
+		})
 		tr.goOn()
 		tr.awaitWaiting(first)
 		time.Sleep(3 * time.Second) // give the run time to restart a node by mistake
