@@ -1,9 +1,10 @@
 package text
 
 import (
+	"time"
+
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
-	"time"
 )
 
 const repairAndRetry = "Check the datastore's log on the node, fix the cause, and retry."
