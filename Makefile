@@ -107,10 +107,10 @@ demo: ## run playbooks on a simulated fleet, all on this machine
 
 # The test lanes (see CONTRIBUTING.md). The parallelism exceeds the CPU count, because many tests wait for leases and timeouts.
 test: ## run the tests that need only Go; PKG=./controller/policy ARGS="-run Batch"
-	@RAPID_CHECKS=$${RAPID_CHECKS:-50} tools/gotest $(PKG) -- -short -p $$(($(PROCESSORS) + 4)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
+	@RAPID_CHECKS=$${RAPID_CHECKS:-50} tools/gotest -lane $(if $(filter ./...,$(PKG)),quick,unit) $(PKG) -- -short -p $$(($(PROCESSORS) + 4)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
 
 test-long: ## run the tests that 'make test' shortens or skips, with more random inputs and large data
-	@tools/gotest -lane long $(PKG) -- -timeout 30m $(ARGS)
+	@tools/gotest -lane long $(PKG) -- -timeout 30m -p $$(($(PROCESSORS) + 2)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
 
 integration: race installations ## run 'make race' and 'make installations'
 

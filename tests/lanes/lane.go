@@ -24,7 +24,9 @@ const (
 	integration = "integration"
 	// The lane "race" has no build tag. It selects the unit and integration tests of the packages that use goroutines.
 	race = "race"
-	// The lane "long" has no build tag. It selects the packages whose unit tests are shortened or skipped by "make test" (-short).
+	// The lane "quick" has no build tag. It selects the unit tests of all packages that are not slow.
+	quick = "quick"
+	// The lane "long" has no build tag. It selects the unit tests of the slow packages, and of the packages that do less under -short.
 	long = "long"
 )
 
@@ -39,7 +41,7 @@ var targets = map[string]string{
 }
 
 var laneNames = unit + " (no build tag), " + strings.Join(tags, ", ") + "; " + race + ", for the packages with goroutines; or " +
-	long + ", for the packages that do less under -short"
+	quick + " and " + long + ", which divide the tests without a build tag"
 
 // test is a function that go test runs.
 type test struct {
@@ -48,6 +50,7 @@ type test struct {
 	lane      string
 	raced     bool // true if the package is tested with the race detector
 	shortened bool // true if -short shortens the package's tests
+	slow      bool // true if the package's unit tests start etcd, or if the package matches slowFolders
 	waits     waiting
 }
 
@@ -73,16 +76,15 @@ func waitingOf(file *ast.File) waiting {
 
 // compiledIn reports whether the test is compiled with the given lane's build tags.
 func (t test) compiledIn(lane string) bool {
-	return t.lane == unit || t.lane == lane || t.lane == integration && lane != unit && lane != long
+	return t.lane == unit || t.lane == lane || t.lane == integration && lane != unit && lane != quick && lane != long
 }
-
-// testsTooling reports whether the test covers the test harness, the benchmark or the import rules, and not the product.
-func (t test) testsTooling() bool { return tooling.MatchString(t.file) }
 
 func (t test) belongsTo(lane string) bool {
 	switch lane {
+	case quick:
+		return t.lane == unit && !t.slow
 	case long:
-		return (t.shortened || t.testsTooling()) && t.lane == unit
+		return t.lane == unit && (t.shortened || t.slow)
 	case race:
 		return t.raced && t.compiledIn(race)
 	case integration:
@@ -98,7 +100,7 @@ func (t test) parts() []string {
 
 // choose returns the tests of a lane. If parts is not empty, a test must also match one of the parts.
 func choose(all []test, lane string, parts []string) ([]test, error) {
-	if targets[lane] == "" {
+	if targets[lane] == "" && lane != quick {
 		return nil, fmt.Errorf("there is no lane %q; there are: %s", lane, laneNames)
 	}
 	var chosen []test
@@ -175,7 +177,8 @@ func findTests(patterns []string) ([]test, error) {
 
 var (
 	testName = regexp.MustCompile(`^(Test|Fuzz|Example)($|[^a-z])`)
-	tooling  = regexp.MustCompile(`^(tests|cmd/replibench|internal/imports)/`)
+	// slowFolders lists the folders whose tests start whole programs, or cover the project's tooling.
+	slowFolders = regexp.MustCompile(`^(cmd/(repliagent|replibench|replicore|internal/dev)|internal/(etcd/embedded|imports)|tests)(/|$)`)
 	// drivers lists the packages whose tests exercise separate processes. The race detector cannot observe those processes.
 	drivers = regexp.MustCompile(`/(tests|examples|docs)(/|$)`)
 )
@@ -210,7 +213,9 @@ func readPackage(pkg, dir string) ([]test, error) {
 			found = append(found, test{pkg: pkg, name: f.Name.Name, file: filepath.ToSlash(path), lane: lane, waits: waitingOf(file)})
 		}
 	}
+	startsEtcd := slices.ContainsFunc(found, func(t test) bool { return t.lane == unit && t.waits == forLeases })
 	for i := range found {
+		found[i].slow = startsEtcd || slowFolders.MatchString(filepath.ToSlash(dir))
 		found[i].raced, found[i].shortened = concurrent && !drivers.MatchString(pkg), shortened
 	}
 	return found, nil

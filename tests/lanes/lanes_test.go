@@ -31,6 +31,8 @@ func testFile(tag, name, body string) string {
 func TestTagsAndGoroutinesSayWhereATestRuns(t *testing.T) {
 	module(t, map[string]string{
 		"plain/a_test.go":             testFile("", "TestPlain", "_ = testing.Short()"),
+		"leases/a_test.go":            "package p\n\nimport _ \"example.test/m/tests/etcdtest\"\n\nfunc TestLease() {}\n",
+		"tests/judge/a_test.go":       testFile("", "TestJudge", ""),
 		"busy/busy.go":                "package p\n\nfunc f() { go f() }\n",
 		"busy/a_test.go":              testFile("", "TestBusy", ""),
 		"busy/b_test.go":              testFile("integration", "TestBusyServer", ""),
@@ -45,8 +47,9 @@ func TestTagsAndGoroutinesSayWhereATestRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ lane, parts, want string }{
-		{"unit", "", "TestBusy TestPlain"},
-		{"long", "", "TestPlain"},
+		{"unit", "", "TestBusy TestJudge TestLease TestPlain"},
+		{"quick", "", "TestBusy TestPlain"},
+		{"long", "", "TestJudge TestLease TestPlain"}, // includes all that "quick" leaves out
 		{"race", "", "TestBusy TestBusyServer"},
 		{"integration", "", "TestKills"},
 		{"soak", "", "TestLong"},

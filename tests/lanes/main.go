@@ -52,9 +52,6 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	if *lane == unit && slices.Contains(goFlags, "-short") && slices.Equal(flags.Args(), []string{"./..."}) {
-		chosen = slices.DeleteFunc(chosen, test.testsTooling) // "make test-long" runs them
-	}
 	for _, pattern := range flags.Args() { // never silently skip a package that the user has named
 		named := slices.DeleteFunc(slices.Clone(all), func(t test) bool { return filepath.Dir(t.file) != filepath.Clean(pattern) })
 		if _, err := choose(named, *lane, nil); err != nil && len(named) > 0 {
@@ -79,7 +76,7 @@ func goCommand(lane, verb string, args ...string) *exec.Cmd {
 	flags := []string{verb, "-ldflags=-s -w", "-toolexec=env GOGC=400 nice -n 5"}
 	env := os.Environ()
 	switch lane {
-	case unit, long:
+	case unit, quick, long:
 		env = append(env, "GOGC=400") // the tests have small heaps, and would spend a quarter of their time collecting garbage
 	case race:
 		// -race needs cgo, and recompiles everything. It also enables checkptr, which we disable for SQLite, because that code is
