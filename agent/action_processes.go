@@ -152,7 +152,7 @@ func (a *Agent) stop(ctx context.Context, id string, t *task, p *actionProcesses
 			a.log.Warn("an action's processes have not exited; the action cannot finish until they exit", "action", id,
 				"processes", describe(left), "error", err)
 			if t != nil {
-				a.showWait(t, "its processes do not end, although they were killed: "+describe(left))
+				a.showWait(t, "its processes were killed, but are still running: "+describe(left))
 			}
 		}
 		if !retry.Sleep(ctx, wait) {

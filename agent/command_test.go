@@ -270,7 +270,7 @@ func TestAnActionWhoseProcessSurvivesAKillShowsThatAndDoesNotEnd(t *testing.T) {
 	var action wire.Action
 	wait.Until(t, "the action shows a wait, or the process has ended", func() bool {
 		action, _ = s.Get(t.Context(), wire.Agent{URL: s.url}, id, 0)
-		return strings.Contains(action.State.Waiting, "although they were killed") || !alive(strconv.Itoa(pid))
+		return strings.Contains(action.State.Waiting, "were killed, but are still running") || !alive(strconv.Itoa(pid))
 	})
 	giveUp()
 	killing.Wait()

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -105,12 +106,16 @@ func (d draft) reported(key string) draft {
 	return d.causeLines(values{"Report": report.Headline}.sentences("The agent reports: {Report}.")...).adviceText(report.Advice)
 }
 
-// done returns the explanation, or nil if the draft is empty.
+// done returns the explanation in plain wording, or nil if the draft is empty.
 func (d draft) done() *record.Explanation {
 	if d.Headline == "" {
 		return nil
 	}
-	return new(d.Explanation)
+	e := &record.Explanation{Headline: Plain(d.Headline), Advice: Plain(d.Advice), Command: d.Command}
+	for _, line := range d.Cause {
+		e.Cause = append(e.Cause, Plain(line))
+	}
+	return e
 }
 
 // oneLine joins the headline, the cause and the advice into one line. The result is the message for codes that define no one-line
@@ -150,13 +155,26 @@ func (v values) fill(template string) (text string, complete bool) {
 		}
 		var key string
 		key, template, _ = strings.Cut(rest, "}")
-		value := strings.TrimSpace(v.text(key))
+		value := v.placeholder(key)
 		complete = complete && value != ""
 		filled.WriteString(cmp.Or(value, "?"))
 		if template == "." && endsSentence(value) {
 			template = ""
 		}
 	}
+}
+
+// placeholder returns the text for {key}. It rounds a long settle time to seconds, because a settle time that the run has measured
+// has many decimals.
+func (v values) placeholder(key string) string {
+	value := strings.TrimSpace(v.text(key))
+	if key != "settle" {
+		return value
+	}
+	if settle, err := time.ParseDuration(value); err == nil && settle > 10*time.Second && settle%time.Second != 0 {
+		return settle.Round(time.Second).String()
+	}
+	return value
 }
 
 // sentences fills in the templates, and drops any template for which a value is missing.

@@ -1,8 +1,6 @@
 package text
 
 import (
-	"time"
-
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -116,9 +114,6 @@ func explainGate(v values) draft {
 		return v.headline("the outcome of step {step} on {Nodes} is unknown").causeLines(v.inner("error").lines("")...).
 			advice("The step counts as done if the node becomes healthy.", deadline)
 	case len(named) == 0:
-		if settle, err := time.ParseDuration(v.text("settle")); err == nil && settle > 10*time.Second {
-			v = v.with("settle", settle.Round(time.Second).String()) // a settle time that the run has measured has many decimals
-		}
 		return v.headline("the batch has to stay healthy for {settle}", "the batch has to stay healthy").
 			cause("The health check of stage {Stage} is true.").advice(deadline)
 	}

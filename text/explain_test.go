@@ -88,3 +88,20 @@ func TestAdviceIsSplitOffAOneLineError(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyExplanationsRoundAMeasuredSettleTime(t *testing.T) {
+	for settle, want := range map[string]string{"12.345678s": " 12s", "1.5s": " 1.5s", "2m": " 2m"} {
+		data := record.Document{"stage": "s", "settle": settle, "timeout": "5m"}
+		check := func(message string, e *record.Explanation) {
+			if !strings.Contains(message, settle) || !strings.Contains(e.String(), want) {
+				t.Errorf("want %q in the message and %q in the explanation; got %q and %q", settle, want, message, e)
+			}
+		}
+		wait := ForWait(&record.Wait{For: record.WaitGate, Stage: "s", Data: data})
+		check(wait.Message, wait.Explanation)
+		for _, code := range []string{record.CodeHealthTimeout, record.CodeUnseenStart} {
+			e := ForError(&record.Error{Code: code, Data: data})
+			check(e.Message, e.Explanation)
+		}
+	}
+}

@@ -182,7 +182,7 @@ func TestWhatAnActionCouldNotCheckIsAWarning(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	n.write("hand_over.sh", "echo down >state")
-	if end, _ := n.run(record.ActionHandOver, ""); end.Phase != wire.PhaseDone || !strings.Contains(end.Warning, "nobody has checked that its role has moved") {
+	if end, _ := n.run(record.ActionHandOver, ""); end.Phase != wire.PhaseDone || !strings.Contains(end.Warning, "could not check that its role has moved") {
 		t.Errorf("want a warning of the unchecked role; got %s %s, %q", end.Phase, end.Error, end.Warning)
 	}
 

@@ -77,7 +77,7 @@ func (w *work) moveRole(ctx context.Context) error {
 // The server may be down after the hand-over. That is fine if the driver did the hand-over, because the driver has seen the new
 // primary. A replace.hand_over command may merely have stopped the server, so in that case the action gets a warning.
 func (w *work) checkRoleMoved(ctx context.Context) error {
-	down := errors.New("the server is down after the hand-over, so nobody has checked that its role has moved")
+	down := errors.New("the server is down after the hand-over, so the agent could not check that its role has moved")
 	err := driver.Await(ctx, finishTimeout, func(ctx context.Context) error {
 		switch status, err := w.server.check(ctx); {
 		case err != nil:

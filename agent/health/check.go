@@ -34,7 +34,7 @@ func (h *Health) Check(ctx context.Context, out io.Writer) error {
 	if err := table.Flush(); err != nil || len(unknown) == 0 {
 		return err
 	}
-	return errors.New("runs need what is not known now: " + strings.Join(unknown, ", ") + "; start the datastore, or correct the readings above")
+	return errors.New("these facts are unknown, and runs need them: " + strings.Join(unknown, ", ") + "; start the datastore, or correct the readings above")
 }
 
 // describe returns the fields of a reading on one line, with the beginning of its text.

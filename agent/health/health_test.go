@@ -148,7 +148,7 @@ func TestAReadingThatFailsIsNeitherHealthyNorSafe(t *testing.T) {
 }
 
 func TestAFileThatWouldBeMisreadObjectsToAStop(t *testing.T) {
-	const wide, pattern, busy = "UTF-16", "no pattern or variable", "busy"
+	const wide, pattern, busy = "UTF-16", "wildcard or variable", "busy"
 	for _, c := range []struct{ file, content, read, want string }{
 		{"state", "\xff\xfeb\x00u\x00s\x00y\x00", "state", wide},
 		{"state", "\xfe\xff\x00b\x00u\x00s\x00y", "state", wide},

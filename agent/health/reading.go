@@ -181,7 +181,7 @@ func readFile(path string) (map[string]any, error) {
 	switch missing := errors.Is(err, fs.ErrNotExist); {
 	// The user probably meant the path as a pattern. Files may match that pattern, so reporting exists=false would be misleading.
 	case missing && strings.ContainsAny(path, "*?[{$"):
-		return nil, errors.New("file takes one path, and no pattern or variable as in " + path + "; use a command such as find instead")
+		return nil, errors.New("a file reading does not expand the wildcard or variable in " + path + "; use a command such as find instead")
 	case missing:
 		return map[string]any{"exists": false}, errors.New("there is no file " + path)
 	case err != nil:

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func checkCommand() *cobra.Command {
@@ -59,14 +61,16 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 			return err
 		}
 		defer store.Close()
+		var report strings.Builder
 		if agent.Health != nil && !*offline {
-			err = healthOf(agent, nil).Check(cmd.Context(), cmd.OutOrStdout())
+			err = healthOf(agent, nil).Check(cmd.Context(), &report)
 		}
 		if store != nil && !*offline {
-			err = errors.Join(err, store.Check(cmd.Context(), cmd.OutOrStdout()))
+			err = errors.Join(err, store.Check(cmd.Context(), &report))
 		}
+		fmt.Fprint(cmd.OutOrStdout(), text.Plain(report.String()))
 		if err != nil {
-			return err
+			return errors.New(text.Plain(err.Error()))
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), verdict)
 		return nil

@@ -76,7 +76,7 @@ func TestCheckShowsEachReadingAndEachFact(t *testing.T) {
 		"Reading b:      exists false; there is no file " + dir + "/b\n" +
 		"health.status:  \"HEALTHY\"\n" +
 		"health.role:    not known: reading b: there is no file " + dir + "/b\n"
-	if output.String() != want || err == nil || !strings.Contains(err.Error(), "not known now: health.role") {
+	if output.String() != want || err == nil || !strings.Contains(err.Error(), "runs need them: health.role") {
 		t.Errorf("want an error for the role, and\n%s; got %v, and\n%s", want, err, output)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/schema"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (t *tool) apply() *cobra.Command {
@@ -119,7 +120,7 @@ func (t *tool) printWarnings(items []client.Applied) {
 	}
 	for _, item := range items {
 		for _, w := range item.Warnings {
-			w.Message = "warning: " + w.Message
+			w.Message = "warning: " + text.Plain(w.Message)
 			t.NoteWrapped(record.Problem(w).String())
 		}
 		if item.TextChanged {

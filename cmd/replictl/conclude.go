@@ -24,7 +24,9 @@ func flagWords(message string) string {
 }
 
 // errorText formats a plain error message. If the message ends with advice, the advice goes on a second line.
-func errorText(message string) string { return "replictl: " + text.ExplainLine(message).String() }
+func errorText(message string) string {
+	return "replictl: " + text.ExplainLine(text.Plain(message)).String()
+}
 
 // conclude prints the error that cmd ended with, suggests what to type next, and returns the exit code.
 func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int {
@@ -63,7 +65,7 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 	}
 	for _, p := range answer.Problems {
 		if p.Line > 0 { // problems without a line number are already in the message
-			t.NoteWrapped(fmt.Sprintf("%s:%d:%d: %s", cmp.Or(p.File, "playbook"), p.Line, p.Column, p.Message))
+			t.NoteWrapped(fmt.Sprintf("%s:%d:%d: %s", cmp.Or(p.File, "playbook"), p.Line, p.Column, text.Plain(p.Message)))
 		}
 	}
 	corrected := t.find.Correct(ctx, cmd, answer.Code)

@@ -529,7 +529,7 @@ func TestAServerThatIsNoControlPlaneIsCalledThat(t *testing.T) {
 	d := newOperator(t)
 	agent := httptest.NewServer(http.NotFoundHandler())
 	defer agent.Close()
-	s := d.fails(exit.Error, "404 Not Found, which is no answer of a control plane", "run", "get", "last", "--server", agent.URL)
+	s := d.fails(exit.Error, "404 Not Found, which is not a response from a control plane", "run", "get", "last", "--server", agent.URL)
 	if !strings.Contains(s.err, "--server") || strings.Contains(s.err, "to see the runs") {
 		t.Error(s.err)
 	}

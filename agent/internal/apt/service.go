@@ -71,7 +71,7 @@ func (a *Apt) awaitService(ctx context.Context) error {
 	if u, err := a.Systemd.Unit(ctx, unit); err != nil || !u.Loaded {
 		return nil
 	} else if !ended(u) {
-		a.Action.Wait("the apt of an earlier attempt still runs in " + unit)
+		a.Action.Wait("apt is still running from an earlier attempt, in " + unit)
 	}
 	if _, err := a.Systemd.Await(ctx, unit, ended); err != nil {
 		return err

@@ -39,7 +39,7 @@ func (a *Apt) Update(ctx context.Context) (skipped []string, err error) {
 	case !a.SkipFailedSources:
 		return nil, fmt.Errorf("apt cannot refresh a source: %s. Correct the source and retry the run, or start a run with -p skip_failed_sources=true", quote(reasons))
 	}
-	a.Action.Warn("apt cannot refresh " + strings.Join(failed, ", ") + ", so the run has left out the updates from there")
+	a.Action.Warn("apt cannot refresh " + strings.Join(failed, ", ") + ", so the run has skipped the updates from there")
 	return failed, a.leaveOut(lists, failed)
 }
 

@@ -169,7 +169,7 @@ func TestASourceThatIsAwayStopsTheRunUnlessItMayBeSkipped(t *testing.T) {
 	s.failsUntouched(t, patch, "apt cannot refresh a source", "http://10.77.0.1/away")
 	failed := s.last(t).ID
 
-	const warning = "apt cannot refresh http://10.77.0.1/away ./, so the run has left out"
+	const warning = "apt cannot refresh http://10.77.0.1/away ./, so the run has skipped"
 	wantTexts(t, s.follow(t, record.RunDone, upgrade+" -p skip_failed_sources=true"), warning, "skipped: nothing to install", "skipped: not the primary")
 	wantTexts(t, s.follow(t, record.RunDone, patch+" -p skip_failed_sources=true"), warning)
 	s.wantPatched(t)

@@ -30,7 +30,7 @@ func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 	case err == nil:
 		return nil
 	case time.Now().After(by):
-		return driver.Warn(notes, "it does not lead its partitions again after %s: %s; run a preferred election once it is in sync", timeout, err)
+		return driver.Warn(notes, "the broker has not regained the leadership of its partitions after %s: %s; run a preferred election once it is in sync", timeout, err)
 	}
 	return fmt.Errorf("it does not lead its partitions again yet: %w", err)
 }

@@ -37,7 +37,7 @@ func TestAnElectionThatIsRefusedIsReported(t *testing.T) {
 	t.Log("the driver gives up")
 	notes["elect_by"] = time.Now().Add(-time.Second).Format(time.RFC3339)
 	l.Must(d.Finish(t.Context(), notes))
-	notes.Warned(t, "does not lead its partitions", refused)
+	notes.Warned(t, "has not regained the leadership of its partitions", refused)
 
 	t.Log("the right is back")
 	_, err := l.admin.DeleteACLs(t.Context(), denial)

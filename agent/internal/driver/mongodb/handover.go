@@ -241,7 +241,7 @@ func (m *mongodb) freeze(ctx context.Context, members []member, seconds int, not
 		if err == nil || hasCode(err, codeNotSecondary) { // a primary always refuses replSetFreeze
 			continue
 		}
-		if err := driver.Warn(notes, "the driver could not %s %s for the return of the role: %s", verb, members[i].Host, err); err != nil {
+		if err := driver.Warn(notes, "the driver could not %s %s while moving the primary role back: %s", verb, members[i].Host, err); err != nil {
 			return err
 		}
 	}

@@ -102,7 +102,7 @@ func (r *redis) handOverBySentinel(ctx context.Context, own *server, notes drive
 		return err
 	}
 	if err := r.mayEndPause(ctx); err != nil {
-		return fmt.Errorf("a pause of writes could not be ended, so none was begun; repliagent check prints the rights: %w", err)
+		return fmt.Errorf("the driver did not pause writes, because it would be unable to resume them; repliagent check prints the rights: %w", err)
 	}
 	downAfter := time.Duration(g.Primary.number("down-after-milliseconds")) * time.Millisecond
 	for _, note := range [][2]string{{noteRiskUntil, time.Now().Add(downAfter + 15*time.Second).Format(time.RFC3339)}, {noteRunID, own.Info.text("run_id")}, {notePaused, g.Primary.address()}} {

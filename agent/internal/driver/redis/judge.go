@@ -56,7 +56,7 @@ func judge(c driver.Config, a *answers) driver.Facts {
 		f.Unsupported, f.UnsupportedErr = noSentinel, ErrNoSentinel
 	case own.WatchedError != "" && f.Duty == driver.CannotHandOver:
 		f.Loss = agent.JoinReasons(f.Loss,
-			fmt.Sprintf("nobody knows whether a Sentinel would replace this primary (%s); allow PUBSUB NUMSUB for the driver", own.WatchedError))
+			fmt.Sprintf("the agent cannot tell whether a Sentinel would replace this primary (%s); allow PUBSUB NUMSUB for the driver", own.WatchedError))
 	}
 	if a.Primary != nil && f.Status == wire.StatusHealthy {
 		a.Primary.judgeSpare(&f, missing, c.MaxLag)

@@ -148,9 +148,9 @@ func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
 func (r *redis) followAgain(ctx context.Context, primary string) error {
 	switch theirs, err := readInfo(ctx, r.servers.Get(primary)); {
 	case err != nil:
-		return fmt.Errorf("%s, which it followed, cannot be asked: %w", primary, err)
+		return fmt.Errorf("its former primary %s cannot be queried: %w", primary, err)
 	case theirs.Info.is("loading"):
-		return fmt.Errorf("%s, which it followed, is loading its data", primary)
+		return fmt.Errorf("its former primary %s is loading its data", primary)
 	}
 	return follow(ctx, r.own(), primary)
 }
@@ -173,7 +173,7 @@ func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.
 			return fmt.Errorf("its replica %s has become a primary too; %w", addresses[i], err)
 		case err == nil, errors.Is(err, syscall.ECONNREFUSED), slices.Contains(own.replicaAddresses(), addresses[i]): // the replica is down or still a replica
 		default:
-			if err := driver.Warn(notes, "its replica %s cannot be asked (%s); check that it has not become a primary", addresses[i], err); err != nil {
+			if err := driver.Warn(notes, "its replica %s cannot be queried (%s); check that it has not become a primary", addresses[i], err); err != nil {
 				return err
 			}
 		}

@@ -104,7 +104,7 @@ func TestALossOfDataRefusesTheStartUntilItIsOverridden(t *testing.T) {
 	f.Refuses("CONFIG SET appendonly yes")
 	l.appendToFile(0, "appendonly no\ninclude "+l.WriteFile("more.conf", "replicaof 127.0.0.1 "+strconv.Itoa(l.ports[1])))
 	f.Timeout.Until(t, "its file counts", func() bool {
-		return strings.Contains(f.Try("", nil, "plan", "builtin.restart").Stderr, "its file makes it a replica")
+		return strings.Contains(f.Try("", nil, "plan", "builtin.restart").Stderr, "configuration file makes it a replica")
 	})
 	l.WriteFile("more.conf", "")
 	f.AwaitNode(l.servers[0], "would lose nothing", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 1 })

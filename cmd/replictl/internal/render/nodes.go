@@ -21,7 +21,7 @@ func Nodes(items []record.Node, allClusters bool) layout.Listing {
 	}
 	return layout.List(as, items, func(n *record.Node) []string {
 		return []string{n.NodeID, string(n.Status), layout.Dash(n.Role), presence(*n), layout.Dash(n.StoreVersion), layout.When(n.ObservedTS), agentPlace(n.AgentURL),
-			layout.Dash(layout.OneLine(holderAndReason(n))), n.ClusterID, layout.Dash(n.AgentVersion), layout.Dash(n.Machine)}
+			layout.Dash(layout.OneLine(text.Plain(holderAndReason(n)))), n.ClusterID, layout.Dash(n.AgentVersion), layout.Dash(n.Machine)}
 	})
 }
 
@@ -59,7 +59,7 @@ func Node(n record.Node) string {
 		lines = append(lines, []string{"Hangs:", "its last two probes have timed out, so it counts as down"})
 	}
 	if n.UnsafeToStop != "" {
-		lines = append(lines, []string{"Unsafe to stop:", layout.OneLine(n.UnsafeToStop)})
+		lines = append(lines, []string{"Unsafe to stop:", layout.OneLine(text.Plain(n.UnsafeToStop))})
 	}
 	lines = append(lines, upkeepLines(n.Upkeep)...)
 	if n.MinHealthyCopies > 0 {
@@ -134,7 +134,7 @@ func presence(n record.Node) string {
 
 // status returns the status of a node with the reason for it.
 func status(n record.Node) string {
-	return string(n.Status) + layout.OneLine(optional(": ", n.StatusReason))
+	return string(n.Status) + layout.OneLine(optional(": ", text.Plain(n.StatusReason)))
 }
 
 // upkeepLines returns the rows for a node's driver, start times, pending restarts and caveats. u may be nil.
@@ -143,14 +143,14 @@ func upkeepLines(u *record.Upkeep) (lines [][]string) {
 		return nil
 	}
 	for _, line := range [][]string{{"Driver:", u.Driver}, {"Started:", layout.When(u.StoreStartTS)}, {"Booted:", layout.When(u.BootTS)},
-		{"Needs restart:", layout.OneLine(u.NeedsRestart)}, {"Needs reboot:", layout.OneLine(u.NeedsReboot)},
+		{"Needs restart:", layout.OneLine(text.Plain(u.NeedsRestart))}, {"Needs reboot:", layout.OneLine(text.Plain(u.NeedsReboot))},
 		{"Packages:", layout.OneLine(u.UnfinishedPackages)}} {
 		if line[1] != "" && line[1] != "-" {
 			lines = append(lines, line)
 		}
 	}
 	for _, caveat := range u.Caveats {
-		lines = append(lines, []string{"Caveat:", layout.OneLine(caveat.Code + ": " + caveat.Message)})
+		lines = append(lines, []string{"Caveat:", layout.OneLine(caveat.Code + ": " + text.Plain(caveat.Message))})
 	}
 	return lines
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func problemNodeLines(v View) []string {
@@ -48,7 +49,7 @@ func gateReasons(run *record.Run) map[string]string {
 			}
 			for _, one := range Items(group.Waiting.Data, "named") {
 				if node := Field(one, "node"); node != "" {
-					reasons[node] = "not healthy yet: " + Field(one, "message")
+					reasons[node] = "not healthy yet: " + text.Plain(Field(one, "message"))
 				}
 			}
 		}
@@ -62,7 +63,7 @@ func runWaitReason(node *record.RunNode, run *record.Run) string {
 		return ""
 	}
 	if w := run.Waiting; w != nil && w.Node == node.Node {
-		return w.Message
+		return text.Plain(w.Message)
 	}
 	switch node.Stages[len(node.Stages)-1].State {
 	case record.NodeStagePassed:
@@ -85,7 +86,7 @@ func nodeReason(node *record.RunNode) string {
 	case !node.State.Final():
 		return workReason(node)
 	case node.Error != nil:
-		return node.Error.Message
+		return text.Plain(node.Error.Message)
 	case len(node.History) > 0:
 		return node.History[len(node.History)-1].Reason
 	}
@@ -106,10 +107,10 @@ func ResolvedReason(node *record.RunNode) string {
 func workReason(node *record.RunNode) string {
 	if len(node.Stages) > 0 {
 		if stopped := node.Stages[len(node.Stages)-1].Interrupted; stopped != nil && !stopped.Done && stopped.Error != nil {
-			return "running its `always` steps after an error: " + stopped.Error.Message
+			return "running its `always` steps after an error: " + text.Plain(stopped.Error.Message)
 		}
 		if w := node.Stages[len(node.Stages)-1].Waiting; w != nil {
-			return w.Message
+			return text.Plain(w.Message)
 		}
 	}
 	if node.State == record.NodeWaiting && len(node.History) > 0 {
@@ -121,7 +122,7 @@ func workReason(node *record.RunNode) string {
 	}
 	if before := &node.Actions[last-1]; before.Error != nil && before.Step == node.Actions[last].Step && before.Stage == node.Actions[last].Stage {
 		return fmt.Sprintf("attempt %d of step %s runs; attempt %d failed: %s", node.Actions[last].Attempt, before.Step, before.Attempt,
-			before.Error.Message)
+			text.Plain(before.Error.Message))
 	}
 	return ""
 }
@@ -138,7 +139,7 @@ func maintenanceReason(node *record.RunNode) string {
 	case a.State.InFlight():
 		return step + " runs"
 	case a.Error != nil:
-		return step + " " + string(a.State) + ": " + a.Error.Message
+		return step + " " + string(a.State) + ": " + text.Plain(a.Error.Message)
 	case node.Maintenance != nil && node.Maintenance.Task == record.TaskAwaiting:
 		return step + " has not taken effect yet"
 	}
