@@ -177,8 +177,8 @@ func findTests(patterns []string) ([]test, error) {
 
 var (
 	testName = regexp.MustCompile(`^(Test|Fuzz|Example)($|[^a-z])`)
-	// slowFolders lists the folders whose tests start whole programs, or cover the project's tooling.
-	slowFolders = regexp.MustCompile(`^(cmd/(repliagent|replibench|replicore|internal/dev)|internal/(etcd/embedded|imports)|tests)(/|$)`)
+	// slowFolders lists the folders whose tests start whole programs or databases, or cover the project's tooling.
+	slowFolders = regexp.MustCompile(`^(agent/tunnel|store/sqlite|cmd/(repliagent|replibench|replicore|internal/dev)|internal/(etcd/embedded|imports)|tests)(/|$)`)
 	// drivers lists the packages whose tests exercise separate processes. The race detector cannot observe those processes.
 	drivers = regexp.MustCompile(`/(tests|examples|docs)(/|$)`)
 )
