@@ -160,7 +160,8 @@ func fill(args json.RawMessage, refs []wire.SecretRef, value func(name string) (
 		}
 		keys := strings.Split(ref.Path, "/")[1:]
 		root, err = replaceText(root, keys, func(text string) (string, bool) { return insert(text, ref, inserted) })
-		// Require the canonical form of the path, because the check that keeps secrets out of command lines compares paths.
+		// Reject a path without a leading "/". The check that keeps secrets out of command lines compares paths as strings,
+		// so another spelling of the same path would bypass it.
 		if err != nil || !strings.HasPrefix(ref.Path, "/") {
 			return nil, fmt.Errorf("args have no secret %q at %d of %q", ref.Name, ref.At, ref.Path)
 		}

@@ -253,7 +253,8 @@ func leaderHangs(t *testing.T, e *elections) {
 	}
 }
 
-// leaderVanishes makes a leader go silent, as after a power loss. It must stay the leader while it still renews its lease.
+// leaderVanishes tests a silent leader in two phases. First the leader sends no pulses but still renews its lease, so it must stay
+// the leader. Then it also loses etcd, as after a power loss, and the other replica must declare it dead before the lease expires.
 func leaderVanishes(t *testing.T, e *elections) {
 	const ttl = 5 * time.Second
 	port := newPort(t, "one-1")

@@ -68,8 +68,8 @@ const (
 	// lost a healthy node.
 	// Cure: Repair the node before the deadline in `until`. In a campaign, `run pause` suspends the deadline, and `run resolve`
 	// accepts the cluster as it is. If the campaign's change caused the problem, cancel the campaign.
-	// Data: nodes (how many), restarted, campaign (if true, the remaining keys are set too), clusters (how many), node, status,
-	// status_reason.
+	// Data: nodes (how many), restarted, campaign (true in a campaign; the keys after this one are set only in a campaign),
+	// clusters (how many), node, status, status_reason.
 	WaitHealth WaitReason = "health"
 	// A running action is waiting for something on its node, such as dpkg's lock.
 	// Cure: Let the process named in the message finish. The action then continues by itself.

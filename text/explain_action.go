@@ -22,7 +22,7 @@ func actionExplainers() map[string]explainer {
 		record.CodeTermRefused: explainTermRefused,
 		record.CodeExpect: func(v values) draft {
 			return v.with("Readings", readingsText(v)).headline("step {step} did not give the expected result").
-				cause("Its expect condition is false.", "Values: {Readings}.").causedBy(v.inner("failed_with")).defaultAdvice(readOutput)
+				cause("The step's \"expect\" condition is false.", "Values: {Readings}.").causedBy(v.inner("failed_with")).defaultAdvice(readOutput)
 		},
 		record.CodeTimeout: func(v values) draft {
 			d := v.headline("step {step} did not end within {timeout}", "step {step} was stopped by its agent")
@@ -43,7 +43,7 @@ func actionExplainers() map[string]explainer {
 			if v.text("feature") != "" {
 				return d.cause("The agent is too old to support secrets.").advice("Upgrade the agent, then retry.")
 			}
-			return d.reported("message").defaultAdvice("Check secrets in the agent's configuration, then retry.")
+			return d.reported("message").defaultAdvice("Check the secrets section of the agent's configuration, then retry.")
 		},
 		record.CodeRejected: func(v values) draft {
 			return v.headline("the agent rejects step {step}").reported("error").
@@ -136,5 +136,5 @@ func actionDetails(v values) []string {
 		lines = append(lines, later.inner("error").lines("Later")...)
 	}
 	left := values{"Steps": v.list("always_left", "and")}
-	return append(lines, left.sentences("Steps marked always still have to run on the node: {Steps}.")...)
+	return append(lines, left.sentences("Steps marked \"always\" still have to run on the node: {Steps}.")...)
 }

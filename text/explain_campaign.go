@@ -32,7 +32,8 @@ func campaignExplainers() map[string]explainer {
 		record.CodeNotForCampaign: explainNotForCampaign,
 		record.CodeOpenCampaign: func(v values) draft {
 			return v.with("Names", v.names("named", v.number("clusters"))).headline("campaign {campaign} may undo what this run does").
-				cause("The campaign (run {run}) is open, and will come to {Names}.").advice("Check that both make compatible changes, or cancel one of them.")
+				cause("The campaign (run {run}) has not ended, and will later work on {Names}.").
+				advice("Check that both make compatible changes, or cancel one of them.")
 		},
 
 		record.CauseUnselected:   parts("no stage selects the cluster", "", ""),
@@ -54,13 +55,14 @@ func explainNotForCampaign(v values) draft {
 	case "where":
 		return v.headline("a campaign selects clusters, not nodes").advice("Give a pattern as the cluster, or name clusters in place of nodes.")
 	case "revision":
-		return v.headline("a campaign takes only the latest revisions").cause("It may start several playbooks, so one number would be ambiguous.").
+		return v.headline("a revision number cannot be used with a campaign").
+			cause("It may start several playbooks, so one number would be ambiguous.").
 			advice("Ask for the latest revision.")
 	case "child":
 		return v.headline("a campaign starts only playbooks").cause("{playbook} is a campaign.").advice("Name a playbook in the stage.")
 	case "override_limit":
-		return v.headline("a limit blocks the run of one cluster, not its campaign").
-			advice("Override the limit in that run. If the cluster has no run yet, start one there, and resolve the cluster in the campaign.")
+		return v.headline("a limit cannot be overridden for a whole campaign").
+			advice("Override the limit in the blocked cluster's run. If the cluster has no run yet, start one there, and resolve the cluster in the campaign.")
 	}
 	return v.headline("the option {what} is only for the run of a campaign").cause("This is the run of a playbook.").advice("Leave the option out.")
 }

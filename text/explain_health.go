@@ -55,7 +55,7 @@ func explainHealthTimeout(v values) draft {
 		when(v.text("step") == "", "the node did not stay healthy for {settle} within {timeout}"),
 		when(blamesOthers(errorOf(v.object("why"))), "the batch did not pass its health check within {timeout}"),
 		"the node was not healthy within {timeout}")
-	return d.cause("The outcome of step {step} is unknown, so the node's health had to decide.",
+	return d.cause("The outcome of step {step} is unknown, so the run judged the step by the node's health.",
 		when(v.number("relapses") > 0, "The node restarted or became unhealthy {Relapses}.")).
 		causedBy(v.inner("why")).defaultAdvice(repairAndRetry)
 }

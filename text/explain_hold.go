@@ -13,10 +13,11 @@ func explainHold(h values) draft {
 	}
 	switch state, overdue := record.HoldState(h.text("state")), h.text("overdue"); {
 	case overdue == string(record.OverdueUnsettled):
-		return adviseResolve(h.headline("an action of a hold may still be running on node {node}").
+		return adviseResolve(h.headline("a hold started an action that may still be running on node {node}").
 			cause("The hold belongs to {holder}.", reason, "The node's agent is gone or has lost its journal."), h)
 	case state == record.HoldGranted && h.text("replaces") != "":
-		return h.headline("node {node} is out of service for a lost hold").cause("The agent remembers a hold of which the control plane has no record.").
+		return h.headline("node {node} is out of service because of a lost hold").
+			cause("The agent reports a hold, but the control plane has no record of it.").
 			advice(checkAndRelease).command(releaseCommand)
 	case state == record.HoldWaiting:
 		return h.headline("node {node} is about to be held by {holder}").cause(reason)

@@ -18,7 +18,8 @@ func limitExplainers() map[string]explainer {
 		},
 		record.CauseFailover: explainFailover,
 		record.CauseUnsafeToStop: func(v values) draft {
-			return v.headline("node {next} is not safe to stop now").reported("why").defaultAdvice("Fix the cause if it does not pass by itself.")
+			return v.headline("node {next} is not safe to stop now").reported("why").
+				defaultAdvice("If the problem does not clear by itself, fix its cause.")
 		},
 		record.CauseKeyGone: parts("the agent is no longer registered", "", checkAgent),
 		record.CauseLocked:  parts("another run is working on the node", "Run {run} has the node locked for a batch.", ""),

@@ -72,10 +72,10 @@ var rejectionExplainers = map[string]explainer{
 	},
 	record.CodeNoneSelected: func(v values) draft {
 		return v.with("All", Plural(v.number("of"), "node")).headline("none of the {All} of cluster {cluster} is selected").
-			advice(nothingStarted, "Check the where filter and the named nodes.")
+			advice(nothingStarted, "Check the \"where\" filter and the named nodes.")
 	},
 	record.CodeNodesUndecided: func(v values) draft {
-		return v.with("Count", Plural(v.number("count"), "node")).headline("the where filter cannot decide about {Count} of cluster {cluster}").
+		return v.with("Count", Plural(v.number("count"), "node")).headline("the \"where\" filter cannot be evaluated for {Count} of cluster {cluster}").
 			causeLines(v.eachLine("undecided", v.number("count"), func(node values) []string {
 				return append(node.sentences("Node {node}: {error}."), statusLines(node)...)
 			})...).advice(nothingStarted, "Try again once the nodes report the fact, or test for the fact first, as in has(node.role).")
@@ -91,7 +91,7 @@ var rejectionExplainers = map[string]explainer{
 
 	record.CodeNoHandOver: caveat("node {Node} cannot be held", "Move the primary's role to another node first."),
 	record.CodeKeepsRole:  caveat("node {Node} cannot be held", "Move the primary's role to another node first."),
-	record.CodeHoldNotAllowed: parts("cluster {cluster} does not let its nodes hold themselves", "",
+	record.CodeHoldNotAllowed: parts("cluster {cluster} does not allow its nodes to request holds", "",
 		`Write "nodes_may_hold: true" in the spec of its Cluster document, and apply the document.`),
 	record.CodeNoHolder: parts("only a holder can start playbook {playbook}", "The playbook waits for a release.", "Use replictl node hold or repliagent hold."),
 	record.CodeNotHeld: func(v values) draft {

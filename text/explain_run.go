@@ -35,7 +35,7 @@ func runExplainers() map[string]explainer {
 		record.CodeNoCopies: parts("stage {stage} cannot count copies", "It sets min_healthy_copies, but no node reports shards.",
 			"Add shards to the probes, or remove min_healthy_copies."),
 		record.CodeRunTimeout: parts("the run has taken longer than its timeout of {timeout}", "", "Resume the run to give it another {timeout}."),
-		record.CodeRestored: parts("the store was restored from a backup", "The run knows nothing of actions and commands that came after the backup.",
+		record.CodeRestored: parts("the store was restored from a backup", "The run has no record of actions and commands since the backup.",
 			"Check its nodes, then resume or cancel the run."),
 		record.CodeApprovalRejected: func(v values) draft {
 			return v.with("What", approvalOf(v)).headline("{What} was rejected by {actor}", "{What} was rejected").cause("Reason: {reason}.")
@@ -61,7 +61,7 @@ func runExplainers() map[string]explainer {
 		record.CodeMaintenanceTimeout: func(v values) draft {
 			return v.headline("node {node} went down during maintenance").cause("It was not back within {timeout}.").
 				causeLines(v.inner("why").lines("")...).advice("Repair or disable the node.",
-				when(v.text("on_timeout") == string(playbook.TimeoutPause), "A resume enters maintenance even if the node is still down."))
+				when(v.text("on_timeout") == string(playbook.TimeoutPause), "If you resume the run, it enters maintenance even if the node is still down."))
 		},
 	}
 }

@@ -108,10 +108,10 @@ func explainPause(v values) draft {
 		return v.headline("the pause between batches of stage {Stage} ends at {Until}")
 	}
 	left := v.eachLine("named", v.number("nodes"), func(node values) []string {
-		return node.with("Steps", node.list("always_left", "and")).sentences("Steps marked always still have to run on node {node}: {Steps}.")
+		return node.with("Steps", node.list("always_left", "and")).sentences("Steps marked \"always\" still have to run on node {node}: {Steps}.")
 	})
 	return v.headline("an operator has to resume or cancel the run").causedBy(v.inner("error")).causeLines(left...).
-		advice(when(len(left) > 0, "The steps marked always run after a resume, or after a cancel without kill."))
+		advice(when(len(left) > 0, "The steps marked \"always\" run after a resume, or after a cancel without kill."))
 }
 
 func explainApproval(v values) draft {

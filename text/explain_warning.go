@@ -52,7 +52,7 @@ func warningExplainers() map[string]explainer {
 		record.CodeOldDefaults: explainOldDefaults,
 		record.CodeNotRetried:  explainNotRetried,
 		record.CodeAlreadyRetried: parts("node {node} is not retried", "Run {run} of revision {revision} was already started on it, and is {state}.",
-			"To do the node once more, start a new run."),
+			"To run the playbook on the node again, start a new run."),
 
 		record.CodePlanTime: parts("the plan is not complete", "Planning reached its time limit of {within}.", "Plan for fewer nodes to see the rest."),
 		record.CodePlanEndless: func(v values) draft {
@@ -65,7 +65,7 @@ func warningExplainers() map[string]explainer {
 		},
 		record.CodePlanUndecided: func(v values) draft {
 			return v.with("Undecided", Plural(v.number("undecided"), "node")).headline("stage {stage} may not find enough nodes").
-				cause("The plan cannot decide about {Undecided} now.", when(v.number("at_least") == 0, "No other node matches."),
+				cause("The plan cannot tell yet whether the stage can pick {Undecided}.", when(v.number("at_least") == 0, "No other node matches."),
 					when(v.number("at_least") > 0, "The stage needs {at_least}, and can pick {picked} of the other nodes.")).
 				advice("Plan again when those nodes report their facts.")
 		},

@@ -136,6 +136,7 @@ var plainPhrases = []struct{ released, plain string }{
 	{"may take a restart for a failure", "may mistake a restart for a failure"},
 
 	// Redis and Sentinel
+	{"its data is not on the disk", "the last write to disk failed, so a stop could lose data"},
 	{"it has met no other server, and has no slots", "this server has not joined a Redis Cluster, and has no slots"},
 	{"its server into datastore.address, and it into datastore.sentinel",
 		"the Redis server's address into datastore.address, and the Sentinel's into datastore.sentinel"},
@@ -175,6 +176,22 @@ var plainPhrases = []struct{ released, plain string }{
 	{"is of a campaign, which runs no commands", "is a campaign, which runs no commands itself"},
 	{"this list was begun by a leader that no longer leads", "the leader changed while this list was being read"},
 	{"such keys are those of the runs that schedules start", "such keys are reserved for scheduled runs"},
+	{"an invitation for one node can be used only once", `cannot create the invitation: "uses" must be 1 if a node is named`},
+	{"only the agent of a node, with its present certificate, gets another one",
+		"cannot renew the certificate: the request must use the node's current certificate"},
+	{"a node may not override a rule", "a hold requested by a node cannot override rules"},
+	{"only a caller with a token can log a browser in", "cannot log the browser in: the caller is not authenticated with a token"},
+	{"the leader is making other plans", "the leader is busy with other plan requests"},
+	{"use where to select more", `use a "where" filter to select more`},
+	{"an agent needs the certificate of its node", "the agent did not present its node's certificate"},
+	{"the issuer of logins cannot be asked", "the identity provider cannot be reached"},
+	{"the token is of no known program", "the token matches no configured program"},
+	{"the certificate does not say of which replica or node it is", "the certificate does not identify a replica or node"},
+	{"the certificate is of another installation", "the certificate belongs to another installation"},
+	{"the present certificate is not one of this authority", "the current certificate was not issued by this authority"},
+	{"the user of store.url lacks a right", "the MongoDB user in store.url lacks a privilege"},
+	{"it opens no second connection", "the agent did not open a second connection"},
+	{", as many as its limit of open files allows", ", and has reached its limit of open files"},
 
 	// Problems in documents
 	{"because one of the two fields is enough", "because cron needs only one of the two day fields to match"},

@@ -186,7 +186,7 @@ Exit: 0 done, 69 no control plane, 124 --timeout, 125 refused.`,
 	flags.AcceptDays(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if force && f.reason == "" {
-			return withExitCode(errors.New("--force requires --reason: why the holder cannot release the node"))
+			return withExitCode(errors.New("--force requires --reason; give the reason why the holder cannot release the node"))
 		}
 		h, err := f.connect(cmd, userName())
 		if err == nil {

@@ -39,7 +39,7 @@ func (r *readers) of(secret *config.Secret) func() (string, error) {
 			}
 			value, err := yamltree.TrimVariable(value)
 			if err != nil {
-				return "", fmt.Errorf("the environment variable %s %w; if they are part of it, put it into a file", secret.Env, err)
+				return "", fmt.Errorf("the environment variable %s %w; if they are part of the secret, store the secret in a file", secret.Env, err)
 			}
 			return value, nil
 		}

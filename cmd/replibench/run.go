@@ -82,7 +82,7 @@ The memory figures are the control plane's peak memory, and its growth per node 
 		case replicas.Replicas > 1 && c.Store == "":
 			return errors.New("--store is missing: several replicas need a MongoDB replica set")
 		case replicas.Kill && replicas.Replicas < 2:
-			return errors.New("--kill needs --replicas 2 or more")
+			return errors.New("--kill requires --replicas to be at least 2")
 		case replicas.Replicas > 0 && (profile != "" || c.Limits):
 			return errors.New("--cpuprofile and --limits measure this process: leave out --replicas")
 		case output != "text" && output != "json":

@@ -111,7 +111,7 @@ etcd asks for passwords only after --enable: give every program its password fir
 func (u *etcdUsers) all(prefix string) ([]etcd.User, error) {
 	replicas := strings.ReplaceAll(strings.Trim(prefix, "/"), "/", "-")
 	if replicas == "" || replicas == etcd.RootRole {
-		return nil, fmt.Errorf("the users are named after etcd.prefix, and %q gives no name", prefix)
+		return nil, fmt.Errorf("cannot derive etcd user names from etcd.prefix %q; use a prefix such as /replicante", prefix)
 	}
 	all := []etcd.User{{Name: etcd.RootRole, Role: etcd.RootRole}, {Name: replicas, Role: replicas, Prefix: prefix + "/"}}
 	role := func(cluster string) (etcd.User, error) {
@@ -182,7 +182,7 @@ func password(dir, user string) (string, error) {
 	}
 	given := yamltree.Trim(string(text)) // trimmed in the same way as etcd.password_file
 	if given == "" {
-		return "", fmt.Errorf("%s is empty; write a password into it, or remove it for a new one", file)
+		return "", fmt.Errorf("%s is empty; write a password into it, or remove the file to have a password generated", file)
 	}
 	return given, nil
 }

@@ -156,7 +156,7 @@ func (i *initialiser) listenAddress(ctx context.Context, service bool) (string, 
 		}
 	}
 	if _, err := net.DefaultResolver.LookupHost(ctx, i.hosts[0]); err != nil {
-		return "", fmt.Errorf("--host %s: this machine does not know that name\n  Add the name to DNS, or give an address%s", i.hosts[0], ownAddresses())
+		return "", fmt.Errorf("--host %s: this machine cannot resolve that name\n  Add the name to DNS, or give an address%s", i.hosts[0], ownAddresses())
 	}
 	port := strconv.Itoa(i.port)
 	listen := net.JoinHostPort(i.hosts[0], port)

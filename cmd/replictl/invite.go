@@ -47,7 +47,7 @@ replictl auth token list shows the invitations and their ids.`,
 		case uses < 1 || uses > 1000:
 			return exit.Usagef("--uses must be from 1 to 1000")
 		case node != "" && given("uses") && uses > 1:
-			return exit.Usagef("an invitation with --node can be used only once; leave --uses out")
+			return exit.Usagef("--uses cannot be more than 1 with --node; leave --uses out")
 		case node != "":
 			uses = 1
 		}

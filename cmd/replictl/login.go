@@ -100,7 +100,7 @@ func (t *tool) awaitLogin(ctx context.Context, c *client.Client) error {
 		case ctx.Err() != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded):
 			return ctx.Err()
 		case ctx.Err() != nil:
-			return errors.New("nobody has logged in within 10 minutes; try again with: replictl login")
+			return errors.New("the login was not completed within 10 minutes; try again with: replictl login")
 		case err != nil || accepted:
 			return err
 		case !asked:

@@ -97,7 +97,8 @@ func (f *factRequests) begin(postponed []*ledger.Node) {
 	f.answers, f.round, f.roundFacts = kept, 0, nil
 }
 
-// ask returns the facts for a key if they arrived in this Apply. Otherwise it makes sure that they are requested, and returns nil.
+// ask returns the facts for a key if they arrived with the current call to Engine.Apply. Otherwise it returns nil, and requests
+// the facts unless a request is already open.
 func (f *factRequests) ask(key FactKey, every time.Duration, all bool, nodes ...string) *choose.Facts {
 	return f.askBy(false, key, every, all, nodes...)
 }

@@ -207,7 +207,7 @@ func (a API) check(s *source, t TLS) {
 	host, port, splits := splitListen(a.Listen)
 	switch {
 	case a.Listen == ListenNone:
-		s.invalid("api.listen", "only an agent can use the value none; a replica needs an address, for example 127.0.0.1:16016")
+		s.invalid("api.listen", "only an agent can use the value \"none\"; a replica needs an address, for example 127.0.0.1:16016")
 	case !splits:
 		s.invalid("api.listen", "%q is not a valid address; write for example 127.0.0.1:16016", a.Listen)
 	case !a.Insecure && !loopback(host) && !t.Used():

@@ -228,7 +228,7 @@ func TestProblemsOfACoreFileHaveAPlace(t *testing.T) {
 		{"single value expected", minimal + "name: [a]\n", "the.yaml:4:7: name: must be a string, not a list"},
 		{"number for a string", minimal + "name: 012\n", `the.yaml:4:7: YAML parsers do not agree which number "012" is`},
 		{"an invisible character in the name", minimal + "name: \"core\u200b\"\n", `the.yaml:4:1: name: "core\u200b" is not a valid name`},
-		{"a replica without a port", minimal + "api: {listen: none}\n", "the.yaml:4:7: api.listen: only an agent can use the value none"},
+		{"a replica without a port", minimal + "api: {listen: none}\n", "the.yaml:4:7: api.listen: only an agent can use the value \"none\""},
 		{"a URL for a host", minimal + "api: {hosts: [\"http://x\"]}\n", `the.yaml:4:7: api.hosts: "http://x" is not a host name`},
 		{"a name for a proxy", minimal + "auth: {trusted_proxies: [10.0.0.1, proxy]}\n", `auth.trusted_proxies[1]: "proxy" is not a network`},
 		{"everybody as a proxy", minimal + "auth: {trusted_proxies: [0.0.0.0/0]}\n", `auth.trusted_proxies[0]: 0.0.0.0/0 matches every address`},

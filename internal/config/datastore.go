@@ -120,7 +120,7 @@ func (d *Datastore) check(s *source, a *Agent) {
 	if s.given("datastore.primary") && d.Primary != "in_place" && d.Primary != PrimaryElected {
 		s.invalid("datastore.primary", "must be in_place or elected, not %q", d.Primary)
 	} else if d.Primary == PrimaryElected && d.Driver != "service" {
-		s.invalid("datastore.primary", "the driver %s detects which member takes over; the value elected is allowed only with driver: service", d.Driver)
+		s.invalid("datastore.primary", "the driver %s detects which member takes over; the value \"elected\" is allowed only with driver: service", d.Driver)
 	} else if d.Primary != "" && d.Replace.HandOver != "" {
 		s.invalid("datastore.primary", "contradicts replace.hand_over; remove one of them")
 	}

@@ -52,7 +52,7 @@ func FromEnvironment(ctx context.Context, name, version string, log hclog.Logger
 	}
 	exporter, err := otlptracehttp.New(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("send traces as the OTEL_… variables say: %w", err)
+		return nil, fmt.Errorf("set up tracing from the OTEL_… variables: %w", err)
 	}
 	from, err := resource.New(ctx, resource.WithAttributes(attribute.String("service.name", "replicore"), attribute.String("service.version", version),
 		attribute.String("service.instance.id", name)), resource.WithFromEnv(), resource.WithTelemetrySDK())

@@ -17,7 +17,7 @@ import (
 )
 
 // errNobodyExpected indicates a bug: the request's context does not name the expected peer.
-var errNobodyExpected = errors.New("nothing says which peer the request is for")
+var errNobodyExpected = errors.New("the request does not name its target replica or agent")
 
 // ByName returns a client configuration that verifies the server by host name. Call it for each connection, because the
 // certificates may be reloaded. If c is nil, the system's roots are trusted.

@@ -125,7 +125,7 @@ func TestARequestReachesOnlyThePeerThatItIsFor(t *testing.T) {
 		"a server without TLS":                   {nil, expectNode, "the server does not speak TLS"},
 		"a replica":                              {prod.Credentials(t, prod.Controller("core-2")), transport.ExpectController, "/controller/core-1 from "},
 		"a node in the place of a replica":       {prod.Credentials(t, node), transport.ExpectController, "and not a replica of the control plane"},
-		"nobody in particular":                   {prod.Credentials(t, node), func(ctx context.Context) context.Context { return ctx }, "nothing says which peer the request is for"},
+		"nobody in particular":                   {prod.Credentials(t, node), func(ctx context.Context) context.Context { return ctx }, "the request does not name its target replica or agent"},
 	} {
 		address := listen(t, transport.ServerConfig{TLS: c.server})
 		client := clientOf(t, transport.ClientConfig{TLS: core})

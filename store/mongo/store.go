@@ -60,7 +60,7 @@ type Store struct {
 	fencedQueue, plainQueue queue
 }
 
-// transactor runs transactions on the sessions of the latest term.
+// transactor runs MongoDB transactions. Each leadership term has its own pool of sessions, and new transactions use the latest pool.
 type transactor struct {
 	database
 

@@ -53,7 +53,7 @@ func WriteDev(path string, context Context) error {
 	}
 	now.Set(Dev, context)
 	if err := now.Write(devPath(path)); err != nil {
-		return fmt.Errorf("%w; to have them elsewhere, set %s", err, variable)
+		return fmt.Errorf("%w; to use another location, set %s", err, variable)
 	}
 	return nil
 }

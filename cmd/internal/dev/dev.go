@@ -61,10 +61,10 @@ type Config struct {
 // Run runs the installation until ctx ends, and then returns nil.
 func Run(ctx context.Context, c Config) (err error) {
 	if !config.Loopback(c.Listen) {
-		return fmt.Errorf("cannot listen on %s\n  replicore dev serves one machine alone.\n  Use a loopback address, such as 127.0.0.1:16016", c.Listen)
+		return fmt.Errorf("cannot listen on %s\n  replicore dev accepts only local connections.\n  Use a loopback address, such as 127.0.0.1:16016", c.Listen)
 	}
 	if c.Etcd != "" && !config.Loopback(c.Etcd) {
-		return fmt.Errorf("etcd cannot listen on %s\n  replicore dev serves one machine alone.\n  Use a loopback address, such as 127.0.0.1:2379", c.Etcd)
+		return fmt.Errorf("etcd cannot listen on %s\n  replicore dev accepts only local connections.\n  Use a loopback address, such as 127.0.0.1:2379", c.Etcd)
 	}
 	if c.Agents < 0 || c.Agents > MaxAgents {
 		return fmt.Errorf("cannot run %d agents\n  --agents must be at least 0 and at most %d", c.Agents, MaxAgents)

@@ -15,7 +15,7 @@ import (
 )
 
 // errStoreElsewhere ends the term of a leader that cannot reach the store while another replica can.
-var errStoreElsewhere = errors.New("the primary store answers another replica and not this one")
+var errStoreElsewhere = errors.New("this replica cannot reach the primary store, but another replica can")
 
 const (
 	// After the store has been unavailable for storeElsewhereAfter, the leader checks whether another replica can reach it.

@@ -49,7 +49,8 @@ func (f *Fleet) Prepare(ctx context.Context, revisions map[string]int64) error {
 	return nil
 }
 
-// Hold implements campaign.Fleet. Prepare must have loaded the revision.
+// Hold returns what a new run in the cluster would wait for (a freeze, a window or another run), or nil if it could start now.
+// It implements campaign.Fleet, and is unrelated to holds on nodes. Call Prepare first to load the playbook's revision.
 func (f *Fleet) Hold(cluster string, req campaign.Start) *record.Wait {
 	spec := f.Playbooks.loaded(req.Playbook, req.Revision)
 	overrideWindow := req.OverrideLimit || slices.Contains(req.Override, record.RuleWindow)

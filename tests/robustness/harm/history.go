@@ -58,7 +58,8 @@ type Event struct {
 	Switch string `json:",omitempty"`
 	// Role is the role that the stage targets. It is set only in a node's first command of the stage.
 	Role string `json:",omitempty"`
-	// Blind is the time from the run's last possible status check to this command. The run cannot know about changes in that time.
+	// Blind is how old the run's view of the cluster may be when this command runs. With 3s, the run is not blamed for missing
+	// a node that crashed 2s before the command.
 	Blind time.Duration `json:",omitempty"`
 	Note  string        `json:",omitempty"` // free text for reports
 }

@@ -177,7 +177,8 @@ func (s *sentinel) named(ctx context.Context, g *group) (string, error) {
 // endPause ends the pause of writes. If Sentinel has promoted another server, endPause first makes this server a replica.
 func (r *redis) endPause(ctx context.Context, notes driver.Notes) error {
 	own, err := readInfo(ctx, r.own())
-	if err != nil || own.Info.text("run_id") != notes.Get(noteRunID) { // a restarted server is not paused, and Sentinel assigns its role
+	if err != nil || own.Info.text("run_id") != notes.Get(noteRunID) {
+		// If the server has restarted, there is nothing to do: the restart ended the pause, and Sentinel assigns the server's role.
 		return err
 	}
 	if r.sentinel != nil {

@@ -158,7 +158,7 @@ func FindRoot(ctx context.Context, replicas []string, pin string) (*x509.Certifi
 		case err == nil:
 			return root, nil
 		case errors.As(err, new(*net.DNSError)):
-			err = fmt.Errorf("this machine does not know the name %s\n  Add the name to DNS or to /etc/hosts", address.Hostname())
+			err = fmt.Errorf("this machine cannot resolve the host name %s\n  Add the name to DNS or to /etc/hosts", address.Hostname())
 		case errors.As(err, &network) && network.Op == "dial" || errors.Is(err, context.DeadlineExceeded):
 			err = fmt.Errorf("%w\n  Check that replicore runs there, and that no firewall blocks port %s", err, port)
 		default:
