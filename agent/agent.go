@@ -25,6 +25,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // ErrJournalInUse means that another agent runs on the same data directory.
@@ -43,6 +44,8 @@ type Config struct {
 	Actions map[string]Command
 	// Builtins are the actions that are compiled into the agent, keyed by their full kind names.
 	Builtins map[string]Builtin
+	// Predict reports what a restart would do to the datastore. It may be nil. See record.FeatureStartCheck.
+	Predict func(context.Context) *record.StartReport
 	// Secrets maps the name in ${secret('name')} to a function that reads the secret. The functions are called concurrently whenever
 	// a command starts, prints or ends, and must return quickly. The agent uses each value verbatim, without trimming.
 	Secrets map[string]func() (string, error)

@@ -33,7 +33,13 @@ type Call struct {
 	files  *files
 
 	waiting, warning string
+	startReport      json.RawMessage
 }
+
+// CodedError makes a built-in action fail with a specific error code.
+type CodedError struct{ Code, Message string }
+
+func (e *CodedError) Error() string { return e.Message }
 
 // prepareBuiltin returns the function that executes a built-in action.
 func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limit time.Duration) (execution, error) {
@@ -44,13 +50,18 @@ func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limi
 		return a.withFiles(ctx, t, nil, func(action wire.Action, f *files) wire.State {
 			call := &Call{agent: a, task: t, action: action, files: f}
 			err := builtin.Run(ctx, call)
-			switch {
+			state := wire.State{Phase: wire.PhaseFailed, StartReport: call.startReport}
+			switch coded, hasCode := errors.AsType[*CodedError](err); {
 			case err == nil:
-				return wire.State{Phase: wire.PhaseDone, Warning: call.warning}
+				state.Phase, state.Warning = wire.PhaseDone, call.warning
 			case ctx.Err() != nil:
-				return wire.State{Phase: wire.PhaseFailed, Error: failure(errorOf(stopped(ctx)).Code, context.Cause(ctx).Error()+": "+validReason(err))}
+				state.Error = failure(errorOf(stopped(ctx)).Code, context.Cause(ctx).Error()+": "+validReason(err))
+			case hasCode:
+				state.Error = failure(coded.Code, validReason(err))
+			default:
+				state.Error = failure(wire.CodeFailed, validReason(err))
 			}
-			return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeFailed, validReason(err))}
+			return state
 		})
 	}
 	return func(ctx context.Context, t *task) wire.State {
@@ -134,6 +145,11 @@ func (c *Call) Wait(why string) {
 func (c *Call) Warn(message string) {
 	c.Say("warning: %s", message)
 	c.warning = JoinReasons(c.warning, message)
+}
+
+// SetStartReport attaches a report to the action's result.
+func (c *Call) SetStartReport(report *record.StartReport) {
+	c.startReport, _ = json.Marshal(report.Storable()) // these field types always encode
 }
 
 // LastError returns the last line that a command of this action has printed to standard error, with secrets masked.

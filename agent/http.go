@@ -63,6 +63,7 @@ func Mount(mux *http.ServeMux, prefix string, find func(*http.Request) *Agent) {
 	handle("GET", "/info/actions", (*Agent).getKinds)
 	handle("GET", "/info/digests", (*Agent).getDigests)
 	handle("GET", "/info/node", (*Agent).getNode)
+	handle("GET", "/info/restart", (*Agent).getRestart)
 	handle("GET", "/info/store", (*Agent).getStore)
 	handle("GET", "/info/shards", (*Agent).getShards)
 }
@@ -208,6 +209,13 @@ func (a *Agent) getDigests(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	return answer(w, http.StatusOK, info)
+}
+
+func (a *Agent) getRestart(w http.ResponseWriter, r *http.Request) error {
+	if a.cfg.Predict == nil {
+		return wire.ErrNotFound
+	}
+	return answer(w, http.StatusOK, a.cfg.Predict(r.Context()))
 }
 
 func (a *Agent) getNode(w http.ResponseWriter, r *http.Request) error {

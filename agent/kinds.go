@@ -85,6 +85,9 @@ func (a *Agent) Kinds() []string {
 			kinds = append(kinds, wire.FeatureArgsPrefix+name)
 		}
 	}
+	if a.cfg.Predict != nil {
+		kinds = append(kinds, record.FeatureStartCheck)
+	}
 	for kind, builtin := range a.cfg.Builtins {
 		kinds = append(kinds, kind)
 		if builtin.Feature != "" {

@@ -55,6 +55,7 @@ type controller interface {
 	// Plan returns what Start would do. It changes nothing.
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)
 	// PlanRun returns the remaining work of a run. If fresh is true, it queries all agents first. It changes nothing.
+	PlanRestart(ctx context.Context, node record.NodeKey) (record.StartReport, error)
 	PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error)
 	// Turns returns what each cluster of a campaign is waiting for. It covers only clusters whose child run has not started yet.
 	Turns(ctx context.Context, runID string) (map[string]record.Turn, error)

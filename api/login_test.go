@@ -101,7 +101,7 @@ var needs = map[string]access.Permission{
 	"exec": access.Start, "diff": access.Read, "list-freezes": access.Read, "get-freeze": access.Read, "delete-freeze": access.Write,
 	"start-run": access.Start, "plan": access.Start, "list-runs": access.Read, "get-run": access.Read, "list-run-nodes": access.Read, "get-run-node": access.Read, "list-events": access.Read,
 	"get-playbook-stats": access.Read, "list-node-runs": access.Read, "suggest-run-filters": access.Read,
-	"get-run-grid": access.Read, "get-stage-grid": access.Read, "plan-run": access.Read, "show-run-live": access.Read,
+	"get-run-grid": access.Read, "get-stage-grid": access.Read, "plan-run": access.Read, "plan-restart": access.Read, "show-run-live": access.Read,
 	"pause-run": access.Control, "resume-run": access.Control, "cancel-run": access.Control, "retry-run": access.Control, "resolve-node": access.Control,
 	"approve-run": access.Approve, "reject-run": access.Reject, "confirm-run": access.Control, "list-run-commands": access.Read,
 	"checkup": access.Read, "checkup-replica": access.Read, "find-nodes": access.Read, "get-behind": access.Read, "get-cluster": access.Read, "delete-cluster": access.Describe,

@@ -17,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/api/internal/auth"
 	"github.com/replicante-io/playbooks/api/internal/checkup"
+	"github.com/replicante-io/playbooks/api/internal/limit"
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/internal/ca"
@@ -32,8 +33,12 @@ type fleetRoutes struct {
 	Hub hub
 	TLS *transport.Credentials
 
-	surveyor *view.Surveyor
+	surveyor    *view.Surveyor
+	predictions limit.Slots
 }
+
+// maxPredictions limits how many predictions for single nodes run at once.
+const maxPredictions = 8
 
 func (r *fleetRoutes) registerNodes(s *server) {
 	register(s, huma.Operation{OperationID: "list-nodes", Method: http.MethodGet, Path: "/clusters/{id}/nodes",
@@ -41,6 +46,9 @@ func (r *fleetRoutes) registerNodes(s *server) {
 		onKnown(access.Read, func(in *nodesInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.nodes)
 	register(s, huma.Operation{OperationID: "get-node", Method: http.MethodGet, Path: "/clusters/{id}/nodes/{node}",
 		Summary: "Get a known node"}, onKnown(access.Read, (*nodeInput).target), r.node)
+	r.predictions = make(limit.Slots, maxPredictions)
+	register(s, onLeader(huma.Operation{OperationID: "plan-restart", Method: http.MethodPost, Path: "/clusters/{id}/nodes/{node}/plan",
+		Summary: "Ask a node's agent which settings a restart would change. This is read-only"}), onKnown(access.Read, (*nodeInput).target), r.planRestart)
 	register(s, write(huma.Operation{OperationID: "forget-node", Method: http.MethodDelete, Path: "/clusters/{id}/nodes/{node}",
 		Summary: "Forget a node that is gone"}), onKnown(access.Forget, (*nodeInput).target), r.forget)
 	register(s, write(huma.Operation{OperationID: "disable-node", Method: http.MethodPost, Path: "/clusters/{id}/nodes/{node}/disable",
@@ -129,6 +137,19 @@ func (r *fleetRoutes) node(ctx context.Context, in *nodeInput) (*oneOutput[recor
 		err = r.addHolds(ctx, in.Cluster, shown)
 	}
 	return &oneOutput[record.Node]{Body: shown[0]}, in.notFound(err)
+}
+
+func (r *fleetRoutes) planRestart(ctx context.Context, in *nodeInput) (*oneOutput[record.StartReport], error) {
+	c, err := r.leader.leading()
+	if err != nil {
+		return nil, err
+	}
+	if !r.predictions.Take(ctx) {
+		return nil, errManyPlans
+	}
+	defer r.predictions.Leave()
+	report, err := c.PlanRestart(ctx, in.key())
+	return &oneOutput[record.StartReport]{Body: report}, in.notFound(err)
 }
 
 // newName returns the new name of an absent node whose agent has registered again under another name. Otherwise it returns "".

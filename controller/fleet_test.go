@@ -235,6 +235,10 @@ func (f *fleet) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, error)
 	return wire.ShardsInfo{}, nil
 }
 
+func (f *fleet) RestartInfo(context.Context, wire.Agent) (record.StartReport, error) {
+	return record.StartReport{}, nil
+}
+
 func (f *fleet) DigestsInfo(context.Context, wire.Agent, []string) (wire.DigestsInfo, error) {
 	return wire.DigestsInfo{}, errors.New("status 404")
 }

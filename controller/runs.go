@@ -63,6 +63,11 @@ func (c *Controller) PlanRun(ctx context.Context, runID string, fresh bool) (rec
 	return inTerm(ctx, c, func(ctx context.Context, t *term) (record.Plan, error) { return t.planner.ForRun(ctx, runID, fresh) })
 }
 
+// PlanRestart asks a node's agent what a restart would do. It returns store.ErrNotFound for an unknown node.
+func (c *Controller) PlanRestart(ctx context.Context, node record.NodeKey) (record.StartReport, error) {
+	return inTerm(ctx, c, func(ctx context.Context, t *term) (record.StartReport, error) { return t.planner.ForNode(ctx, node) })
+}
+
 // Turns returns what each cluster of a campaign waits for, if its child run has not started yet. It changes nothing.
 func (c *Controller) Turns(ctx context.Context, runID string) (map[string]record.Turn, error) {
 	return inTerm(ctx, c, func(ctx context.Context, t *term) (map[string]record.Turn, error) { return t.planner.Turns(ctx, runID) })

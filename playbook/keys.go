@@ -181,6 +181,11 @@ var specKeys = &keys.Mapping{
   enter: {steps: [{name: pause, action: pause-failover, wait_for: 'nodes.all(n, n.attributes.paused)'}], pick: 1}
   exit: {steps: [{name: resume, action: resume-failover}], pick: 1}`,
 			See: "[Maintenance](maintenance.md#maintenance)"},
+		{Name: "start_check", Type: keys.Bool{}, Default: false,
+			About: "Whether the built-in actions check what a restart does to each server. The plan then shows the settings that will change, and " +
+				"the rule `bad_start` refuses to stop a server that would not come back well.",
+			Example: "start_check: true",
+			See:     "[What a restart changes](../datastores/settings.md)"},
 		{Name: "defaults", Type: keys.Int{Least: defaultsFirst, Most: DefaultsNow}, Default: DefaultsNow,
 			About: "Which version of the default values applies to the keys that you leave out. `apply` stores the version with the revision, so " +
 				"upgrading Replicante does not change how the revision behaves. " +

@@ -1,6 +1,10 @@
 package playbook
 
-import "github.com/replicante-io/playbooks/record"
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
 
 // The run engine uses these properties, so that it does not have to refer to built-in actions or steps by name. Each property is
 // derived from the step's keys, so it also applies to the playbook copies in stored runs.
@@ -27,3 +31,10 @@ func (s *Step) CaveatKind() string {
 
 // HandsOver reports whether the step moves the primary role to another node with the built-in action.
 func (s *Step) HandsOver() bool { return s.Action == record.ActionHandOver }
+
+// StopsServer reports whether the step's action is a built-in action that stops the datastore.
+func (s *Step) StopsServer() bool { return slices.Contains(record.StopActions, s.Action) }
+
+// IsFollowUp reports whether the step only examines the result of the step before it. A run skips such a step if it has skipped
+// the previous step, or if the node's agent is too old for the action.
+func (s *Step) IsFollowUp() bool { return s.Action == record.ActionCheckStart }

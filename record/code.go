@@ -27,6 +27,10 @@ const (
 	CodeAgentLost = "agent_lost"
 	// The node has not been registered in etcd for `membership.grace`, and its agent does not answer. The action's outcome is unknown.
 	CodeNodeLost = "node_lost"
+	// The server has restarted, but [has not come back well](../datastores/settings.md). For example, it is empty although it keeps its
+	// data on disk.
+	// Data: node, harm, setting, cause, advice.
+	CodeStartedBadly = "started_badly"
 	// The action's payload cannot be stored. It is nested more than 64 levels deep, exceeds 256 KiB, or contains a NUL byte.
 	CodeBadPayload = "bad_payload"
 	// The action was not sent. Its evaluated arguments are nested more than 64 levels deep, exceed 1 MiB, or contain a NUL byte.
@@ -239,6 +243,10 @@ const (
 	// during a run, the step waits. `--override data_loss` turns the refusal into a warning.
 	// Data: node, why, others (some more nodes), count.
 	CodeDataLoss = "data_loss"
+	// A server [would not come back well](../datastores/settings.md) from a restart. If the risk arises during a run, the node fails
+	// before its server is stopped. `--override bad_start` turns the refusal into a warning.
+	// Data: node, harm, setting, cause, advice, others (some more nodes with this kind of harm), count, step (during a run).
+	CodeBadStart = "bad_start"
 	// A built-in upgrade, patch or reboot would affect another node or instance on the same machine. For example, two PostgreSQL
 	// instances share their packages. `--override shared_machine` turns the refusal into a warning.
 	// Data: node, why, others (some more nodes), count.

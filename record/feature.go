@@ -15,6 +15,9 @@ const (
 	FeatureSecrets = FeaturePrefix + "secrets"
 	// FeatureAptFailures means that the agent's built-in actions fail if apt fails, and accept the argument skip_failed_sources.
 	FeatureAptFailures = FeaturePrefix + "apt_failures"
+	// FeatureStartCheck means that the agent predicts restarts, and that its built-in actions accept the arguments start_check and
+	// in_place.
+	FeatureStartCheck = FeaturePrefix + "start_check"
 )
 
 // AptActions are the built-in actions that use apt.
@@ -35,12 +38,31 @@ func (n *Node) HidesAptFailures(kind string) bool {
 
 // KnownArgs filters out the arguments that the node's agent is too old to accept. It does not modify its input.
 func (n *Node) KnownArgs(kind string, args Document) Document {
-	if !n.HidesAptFailures(kind) {
+	if AllowedBy[kind] == "" {
 		return args
 	}
 	known := maps.Clone(args)
-	delete(known, "skip_failed_sources")
+	if n.HidesAptFailures(kind) {
+		delete(known, "skip_failed_sources")
+	}
+	if !n.ChecksStarts() {
+		delete(known, "in_place")
+	}
 	return known
+}
+
+// ChecksStarts reports whether the node's agent has FeatureStartCheck.
+func (n *Node) ChecksStarts() bool { return slices.Contains(n.Kinds, FeatureStartCheck) }
+
+// WithStartCheck adds the argument start_check if the action and the node's agent accept it. It does not modify its input.
+func (n *Node) WithStartCheck(kind string, args Document, check StartCheck) Document {
+	accepts := slices.Contains(StopActions, kind) || kind == ActionHandOver || kind == ActionCheckStart
+	if !accepts || !n.ChecksStarts() {
+		return args
+	}
+	with := maps.Clone(args)
+	with["start_check"] = string(check)
+	return with
 }
 
 func isFeature(kind string) bool { return strings.HasPrefix(kind, FeaturePrefix) }

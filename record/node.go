@@ -121,6 +121,8 @@ type Node struct {
 	// RenamedTo is the node's new name. It is set if this node is gone, and another node is present with the same machine and
 	// journal. The field is not stored.
 	RenamedTo string `json:"renamed_to,omitempty"`
+	// Restart predicts what a restart would do. It is not stored. "replictl node get" asks for it in a separate request.
+	Restart *StartReport `json:"restart,omitempty"`
 	// Hold is the node's current hold. The API sets it from the time the hold is granted until the hold's run ends.
 	Hold *Hold `json:"hold,omitempty"`
 }

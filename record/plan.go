@@ -42,11 +42,16 @@ type Plan struct {
 	Untouched []string        `json:"untouched,omitempty"` // nodes that no stage selects
 	Disabled  []DisabledNode  `json:"disabled,omitempty"`  // the run leaves them out, and no guard, check or limit counts them
 	NoProbe   []string        `json:"no_probe,omitempty"`  // nodes without a probe, whose health is unknown
+	// Forecast says which settings the run would change. It is set if the playbook has start_check, and restarts any node.
+	Forecast *Forecast `json:"forecast,omitempty"`
 	// Warnings are for the operator who starts the run. The API builds their messages from code and data.
 	Warnings []Error `json:"warnings,omitempty"`
-	// Error says why the run would not complete, or why the plan is incomplete.
+	// Error says why the run would not complete, or why the plan is incomplete. With CodeBadStart, the run would be refused.
 	Error *Error `json:"error,omitempty"`
 }
+
+// Refused reports whether the rule bad_start would refuse the run. Other refusals are errors of the request, and have no plan.
+func (p *Plan) Refused() bool { return p.Error != nil && p.Error.Code == CodeBadStart }
 
 // PlanOverride describes a rule that can be overridden when the run starts. Label and Consequence are display texts.
 type PlanOverride struct {

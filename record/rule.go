@@ -15,10 +15,11 @@ const (
 	RuleWindow        Rule = "window"         // Opens batches only during the `windows` in the cluster's document, for example only at night.
 	RuleDataLoss      Rule = "data_loss"      // Refuses to stop a node that would lose data, such as a standalone Redis server that has persistence switched off.
 	RuleSharedMachine Rule = "shared_machine" // Refuses to upgrade, patch or reboot a machine that hosts another node or instance, such as a second PostgreSQL server.
+	RuleBadStart      Rule = "bad_start"      // Refuses to stop a server that [would not come back well](../datastores/settings.md), for example because its config file has a typo.
 )
 
 // Rules are all rules.
-var Rules = []Rule{RuleLimit, RuleCopies, RuleFailover, RuleUnsafeToStop, RuleGuard, RuleWindow, RuleDataLoss, RuleSharedMachine}
+var Rules = []Rule{RuleLimit, RuleCopies, RuleFailover, RuleUnsafeToStop, RuleGuard, RuleWindow, RuleDataLoss, RuleSharedMachine, RuleBadStart}
 
 // RuleNames returns the names of rules.
 func RuleNames(rules []Rule) []string {
@@ -31,7 +32,7 @@ func RuleNames(rules []Rule) []string {
 
 // LiftedWithLimit reports whether override_limit lifts the rule.
 func (rule Rule) LiftedWithLimit() bool {
-	return !slices.Contains([]Rule{RuleFailover, RuleUnsafeToStop, RuleDataLoss, RuleSharedMachine}, rule)
+	return !slices.Contains([]Rule{RuleFailover, RuleUnsafeToStop, RuleDataLoss, RuleSharedMachine, RuleBadStart}, rule)
 }
 
 // Overrides reports whether a person has lifted a rule for the run.

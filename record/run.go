@@ -194,6 +194,8 @@ type Run struct {
 	// Warnings are for the operator who started the run. They are collected when the run is created, except for CodeRanDifferently
 	// and CodeActionWarns, which are added later. The API builds their messages.
 	Warnings []Error `json:"warnings,omitempty"`
+	// Forecast is the prediction from when the run was created. It is set if the playbook has start_check, and restarts any node.
+	Forecast *Forecast `json:"forecast,omitempty"`
 	// HasPrimaries is true once the run has seen a primary in its cluster. From then on, a shard without a primary counts as having
 	// lost its primary.
 	HasPrimaries bool `json:"has_primaries,omitempty"`

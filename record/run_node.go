@@ -227,6 +227,16 @@ func (n *RunNode) LastBatch() *NodeStage {
 	return nil
 }
 
+// StartReport returns what the run's last restart of the node has changed, or nil if no action has reported that.
+func (n *RunNode) StartReport() *StartReport {
+	for i := range slices.Backward(n.Actions) {
+		if a := &n.Actions[i]; a.StartReport != nil && (a.Error == nil || a.Error.Code != CodeBadStart) {
+			return a.StartReport
+		}
+	}
+	return nil
+}
+
 // Unsettled reports whether an action whose end is not known may still be running on the node.
 func (n *RunNode) Unsettled() bool {
 	return len(n.Actions) > 0 && n.Actions[len(n.Actions)-1].Unsettled // only the last action can be unsettled
@@ -300,6 +310,9 @@ type Action struct {
 	Effect Effect `json:"effect,omitempty"`
 	// Warning is the agent's description of what the action skipped or could not verify.
 	Warning string `json:"warning,omitempty"`
+	// StartReport lists the settings that the action's restart has changed. If the action has failed with CodeBadStart, it lists only
+	// the harms that prevented the restart.
+	StartReport *StartReport `json:"start_report,omitempty"`
 	// Digest identifies what the agent ran. It is set when the action ends, if the agent reports it.
 	Digest Digest `json:"digest,omitzero"`
 }

@@ -18,6 +18,7 @@ const (
 	ActionLeave          = "agent.replicante.io/leave"
 	ActionRejoin         = "agent.replicante.io/rejoin"
 	ActionAfterStart     = "agent.replicante.io/after_start"
+	ActionCheckStart     = "agent.replicante.io/check_start"
 )
 
 // AllowedBy maps each built-in action to the entry of datastore.allow that enables it.
@@ -25,6 +26,9 @@ var AllowedBy = map[string]string{
 	ActionHandOver: "hand_over", ActionRestart: "restart", ActionPrepareUpgrade: "upgrade", ActionUpgrade: "upgrade",
 	ActionPreparePatch: "patch", ActionPatch: "patch", ActionReboot: "reboot", ActionLeave: "hand_over", ActionRejoin: "hand_over",
 }
+
+// StopActions are the built-in actions that stop the datastore, or let a holder stop it.
+var StopActions = []string{ActionRestart, ActionUpgrade, ActionReboot, ActionLeave}
 
 // MachineActions are the built-in actions that affect everything on a machine.
 var MachineActions = []string{ActionUpgrade, ActionPatch, ActionReboot}

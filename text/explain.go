@@ -249,6 +249,7 @@ var explainers = map[string]explainer{}
 func init() {
 	for _, table := range []map[string]explainer{
 		actionExplainers(), nodeExplainers(), healthExplainers(), limitExplainers(), runExplainers(), warningExplainers(), campaignExplainers(),
+		startExplainers(),
 	} {
 		maps.Copy(explainers, table)
 	}

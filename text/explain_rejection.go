@@ -84,6 +84,7 @@ var rejectionExplainers = map[string]explainer{
 		return v.headline("the agent of node {node} would refuse step {step} of stage {stage}").cause("Reason: {error}.").
 			advice(nothingStarted, "Correct the params or the step's args, or allow the value in the agent's configuration.")
 	},
+	record.CodeBadStart:      refusedStart(record.CodeBadStart, ""),
 	record.CodeDataLoss:      refusedStart(record.CodeDataLoss, "To accept the loss, override the rule data_loss."),
 	record.CodeSharedMachine: refusedStart(record.CodeSharedMachine, "To go on anyway, override the rule shared_machine."),
 	record.CodeUnsupported:   refusedStart(record.CodeUnsupported, ""),

@@ -33,6 +33,7 @@ var plainPhrases = []struct{ released, plain string }{
 	{"it has not yet applied what its primary had", "it has not yet applied the writes that its primary had"},
 
 	// Built-in actions
+	{"the arguments can be even_unknown", "the action accepts only the arguments even_unknown"},
 	{"nobody knows whether it is the primary", "the agent cannot tell whether this node is the primary"},
 	{"nobody knows whether a stop is safe", "the agent cannot tell whether the node is safe to stop"},
 	{"to go on, give even_unknown", "to stop it anyway, set even_unknown"},

@@ -68,6 +68,8 @@ func Rejection(e *record.RejectedError) string {
 		return caveatText("", " cannot be held")(v)
 	case record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported:
 		return caveatRejection(e)
+	case record.CodeBadStart:
+		return Error(&record.Error{Code: e.Code, Data: e.Data}) + " " + nothingStarted
 	case record.CodeNoCopies:
 		return Error(&record.Error{Code: e.Code, Data: e.Data}) + "; nothing was started"
 	case record.CodeNoneSelected:

@@ -27,6 +27,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Config says how to connect to agents. The zero value is valid.
@@ -168,6 +169,13 @@ func (c *Client) DigestsInfo(ctx context.Context, agent wire.Agent, kinds []stri
 	var info wire.DigestsInfo
 	err := c.do(ctx, agent, http.MethodGet, []string{"info", "digests"}, url.Values{"kind": kinds}.Encode(), nil, &info)
 	return info, err
+}
+
+// RestartInfo asks what a restart would do to the node's datastore. Agents without record.FeatureStartCheck respond with 404.
+func (c *Client) RestartInfo(ctx context.Context, agent wire.Agent) (record.StartReport, error) {
+	var report record.StartReport
+	err := c.do(ctx, agent, http.MethodGet, []string{"info", "restart"}, "", nil, &report)
+	return report, err
 }
 
 // StoreInfo reads the facts of the node's datastore.

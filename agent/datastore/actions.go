@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -36,6 +37,9 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 		if d.allows(kind) {
 			builtins[kind] = agent.Builtin{Effect: action.effect, Commands: d.commandsOf(kind), Feature: record.FeatureOf(kind), Run: d.working(kind, action.run)}
 		}
+	}
+	if d.allows(record.ActionReboot) {
+		builtins[record.ActionCheckStart] = agent.Builtin{Effect: record.EffectNone, Run: d.working(record.ActionCheckStart, (*work).checkStart)}
 	}
 	if d.file.AfterStart != "" {
 		builtins[record.ActionAfterStart] = agent.Builtin{Effect: record.EffectNone, Commands: []string{d.file.AfterStart}, Run: d.afterStart}
@@ -81,7 +85,10 @@ type work struct {
 		Version           string            `json:"version"`
 		Versions          map[string]string `json:"versions"`
 		SkipFailedSources bool              `json:"skip_failed_sources"`
+		StartCheck        record.StartCheck `json:"start_check"`
+		InPlace           bool              `json:"in_place"`
 	}
+	inPlace bool // true if a primary skips its hand-over; see decideInPlace
 }
 
 func (d *Datastore) working(kind string, run func(*work, context.Context) error) func(context.Context, *agent.Call) error {
@@ -91,8 +98,14 @@ func (d *Datastore) working(kind string, run func(*work, context.Context) error)
 			decoder := json.NewDecoder(bytes.NewReader(args))
 			decoder.DisallowUnknownFields()
 			if err := decoder.Decode(&w.args); err != nil {
-				return fmt.Errorf("the arguments can be even_unknown, skip_failed_sources, version and versions: %w", err)
+				return fmt.Errorf("the arguments can be even_unknown, in_place, skip_failed_sources, start_check, version and versions: %w", err)
 			}
+		}
+		if !slices.Contains([]record.StartCheck{"", record.RefuseAll, record.RefuseDataLoss, record.WarnOnly}, w.args.StartCheck) {
+			return fmt.Errorf("the argument start_check must be refuse, refuse_data_loss or warn, not %q", w.args.StartCheck)
+		}
+		if w.args.InPlace && kind != record.ActionRestart {
+			return errors.New("only the action restart takes the argument in_place")
 		}
 		w.apt = *d.apt
 		w.apt.Action, w.apt.SkipFailedSources = call, w.args.SkipFailedSources
@@ -134,6 +147,9 @@ func (w *work) handOver(ctx context.Context) error {
 	case status.Status == wire.StatusUnknown:
 		return fmt.Errorf("nobody knows whether it is the primary: %s", status.Reason)
 	case w.handsOver(&status):
+		if err := w.refuseBadStart(ctx, &status); err != nil {
+			return err
+		}
 		return w.moveRole(ctx)
 	case !w.stopsInPlace(&status):
 		return errors.New(noHandOver)
@@ -155,7 +171,8 @@ func (w *work) leaveForHold(ctx context.Context) error {
 
 // rejoin ends a hold, so that later status checks complete the post-stop work. It marks that work as pending again, because the
 // agent may have lost the file that leaveForHold wrote.
-func (w *work) rejoin(context.Context) error {
+func (w *work) rejoin(ctx context.Context) error {
+	w.reportHeldStart(ctx)
 	return w.pending.change(func(p *pendingWork) {
 		p.Finish, p.AfterStart = true, w.file.AfterStart != ""
 		if p.Stop != nil && p.Stop.Held {

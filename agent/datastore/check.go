@@ -18,8 +18,8 @@ import (
 )
 
 // Check prints the server's status, whether the other members are reachable, and the privileges that the driver needs. Check changes
-// nothing. It returns an error if the built-in actions could not work.
-func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
+// nothing. It returns an error if the built-in actions could not work. The function prediction() formats what a restart would do.
+func (d *Datastore) Check(ctx context.Context, out io.Writer, prediction func(*record.StartReport) [][]string) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	line := func(name, value string) {
 		if value != "" {
@@ -45,6 +45,9 @@ func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
 		}
 	}
 	if status.answers() {
+		for _, row := range prediction(d.predict(ctx, &status, d.handsOver(&status))) {
+			fmt.Fprintln(table, strings.Join(row, "\t"))
+		}
 		problems = append(problems, d.checkPeers(ctx, line))
 	} else if err == nil && status.Unsupported == "" {
 		problems = append(problems, errors.New("the datastore does not answer: "+status.Reason))

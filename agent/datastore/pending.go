@@ -26,6 +26,8 @@ type pendingWork struct {
 	// Upgrade lists the package changes of the last upgrade that changed anything. A retry of that upgrade finds nothing to
 	// install, but must still check that these changes took effect.
 	Upgrade []apt.Change `json:"upgrade,omitempty"`
+	// Baseline is the server's state before the last stop that had a start check.
+	Baseline *baseline `json:"baseline,omitempty"`
 }
 
 // stop records that the agent has ordered a restart or a reboot, or has taken the node out of service for a hold.

@@ -14,9 +14,6 @@ import (
 // afterStartPause is the delay before a failed after_start is retried.
 const afterStartPause = 15 * time.Second
 
-// stopActions are the built-in actions that stop the datastore.
-var stopActions = []string{record.ActionRestart, record.ActionUpgrade, record.ActionReboot, record.ActionLeave}
-
 // Probe returns the facts of the node. If the datastore answers and no action is running, Probe first completes any pending work.
 func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	began := time.Now()
@@ -122,14 +119,14 @@ func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.
 			caveats = append(caveats, record.Caveat{Code: code, Message: message, Actions: actions})
 		}
 	}
-	add(record.CodeUnsupported, status.Unsupported, append([]string{record.ActionHandOver, record.ActionPatch}, stopActions...)...)
+	add(record.CodeUnsupported, status.Unsupported, append([]string{record.ActionHandOver, record.ActionPatch}, record.StopActions...)...)
 	downtime := status.Downtime
 	switch {
 	case d.handsOver(status) && !d.allows(record.ActionHandOver):
 		add(record.CodeKeepsRole, "it is the primary, and its agent may not hand the role over; add hand_over to datastore.allow", record.ActionLeave)
 	case d.handsOver(status):
 	case !d.stopsInPlace(status):
-		add(record.CodeNoHandOver, noHandOver, stopActions...)
+		add(record.CodeNoHandOver, noHandOver, record.StopActions...)
 		return caveats
 	case status.Duty == driver.Alone:
 		downtime = cmp.Or(downtime, "no other member can take its place")
@@ -139,6 +136,6 @@ func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.
 	if d.stopsInPlace(status) {
 		add(record.CodeDataLoss, status.Loss)
 	}
-	add(record.CodeDowntime, downtime, stopActions...)
+	add(record.CodeDowntime, downtime, record.StopActions...)
 	return caveats
 }

@@ -124,6 +124,7 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	if status, err = w.recovered(ctx); err != nil {
 		return status, err
 	}
+	w.decideInPlace(ctx, &status)
 	if err := w.refusal(ctx, &status); err != nil {
 		return status, err
 	}
@@ -131,6 +132,9 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 		return status, err
 	}
 	if name := w.file.BeforeStop; name != "" {
+		if err := w.refuseBadStart(ctx, &status); err != nil {
+			return status, err
+		}
 		if status, err = w.beforeStop(ctx, name, status.UnsafeToStop != ""); err != nil {
 			return status, err
 		}
@@ -146,6 +150,9 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 		return status, err
 	}
 	if w.handsOver(&status) {
+		if err := w.refuseBadStart(ctx, &status); err != nil {
+			return status, err
+		}
 		if err := w.moveRole(ctx); err != nil {
 			return status, err
 		}
@@ -157,6 +164,12 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 			return status, ctx.Err()
 		}
 		return w.leave(ctx)
+	}
+	if err := w.refuseBadStart(ctx, &status); err != nil {
+		return status, err
+	}
+	if err := w.saveBaseline(ctx, &status); err != nil {
+		return status, err
 	}
 	if err := w.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil || !status.answers() {
 		return status, err
@@ -207,7 +220,10 @@ func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *s
 	} else if restarted {
 		w.call.Say("an earlier attempt has restarted it")
 		after, _ = w.server.check(ctx)
-		return after, w.noteStopSeen()
+		if err := w.noteStopSeen(); err != nil {
+			return after, err
+		}
+		return after, w.checkStart(ctx)
 	}
 	before, err := w.leave(ctx)
 	if err != nil {
@@ -229,9 +245,10 @@ func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *s
 	failpoint.Point(failpoint.Restarted)
 	if before.Duty != driver.CannotHandOver {
 		_ = w.finish(ctx) // after a failure, later status checks retry and report the error
-		return after, nil
+	} else if err := w.awaitPrimary(ctx); err != nil {
+		return after, err
 	}
-	return after, w.awaitPrimary(ctx)
+	return after, w.checkStart(ctx) // comes last, because Finish may restore settings
 }
 
 func (w *work) forgetStop() error { return w.pending.change(func(p *pendingWork) { p.Stop = nil }) }
@@ -288,13 +305,20 @@ func (w *work) awaitStart(ctx context.Context, before start) (serverStatus, erro
 			return "", nil
 		case status.answers() && status.StartID == before.startID && time.Since(began) > stopTimeout:
 			return "", fmt.Errorf("the datastore has not restarted within %s", stopTimeout)
-		case w.file.Unit != "" && w.file.Replace.Restart == "":
-			if unit, err := w.systemd.Unit(ctx, w.file.Unit); err == nil && unit.Stopped() {
-				return "", unit.NotStarted(w.file.Unit)
-			}
 		}
-		return agent.JoinReasons("the datastore has not started again", status.Reason), nil
+		return agent.JoinReasons("the datastore has not started again", status.Reason), w.unitFailure(ctx)
 	})
+}
+
+// unitFailure returns an error if the datastore's unit has stopped and will not start again.
+func (w *work) unitFailure(ctx context.Context) error {
+	if w.file.Unit == "" || w.file.Replace.Restart != "" {
+		return nil
+	}
+	if unit, err := w.systemd.Unit(ctx, w.file.Unit); err == nil && unit.Stopped() {
+		return unit.NotStarted(w.file.Unit)
+	}
+	return nil
 }
 
 // awaitPrimary checks that a primary that was restarted in place has come back as the only primary. It waits while the server recovers.

@@ -189,6 +189,8 @@ type State struct {
 	Waiting string `json:"waiting,omitempty"`
 	// Warning says what a successful action skipped or could not check.
 	Warning string `json:"warning,omitempty"`
+	// StartReport is a record.StartReport. It says what a restart has changed, or why the action has refused to restart.
+	StartReport json.RawMessage `json:"start_report,omitempty"`
 	// Digest identifies the action's definition and program at the time it started.
 	Digest Digest `json:"digest,omitzero"`
 }

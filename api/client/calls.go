@@ -188,6 +188,11 @@ func (c *Client) Plan(ctx context.Context, start record.RunRequest) (record.Plan
 	return c.plan(ctx, "/plan", start)
 }
 
+// PlanRestart returns what a restart would do to a node's server.
+func (c *Client) PlanRestart(ctx context.Context, cluster, node string) (record.StartReport, error) {
+	return ask[record.StartReport](ctx, c, request{timeout: planTimeout}, join("clusters", cluster, "nodes", node, "plan"), struct{}{})
+}
+
 // Command sends a command to a run.
 func (c *Client) Command(ctx context.Context, runID string, command record.Command) (record.Run, error) {
 	path := join("runs", runID, string(command.Verb))

@@ -66,7 +66,7 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 			err = healthOf(agent, nil).Check(cmd.Context(), &report)
 		}
 		if store != nil && !*offline {
-			err = errors.Join(err, store.Check(cmd.Context(), &report))
+			err = errors.Join(err, store.Check(cmd.Context(), &report, text.Prediction))
 		}
 		fmt.Fprint(cmd.OutOrStdout(), text.Plain(report.String()))
 		if err != nil {

@@ -212,7 +212,7 @@ func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) (agent.
 		if err != nil {
 			return a, nil, err
 		}
-		a.Builtins = d.Builtins()
+		a.Builtins, a.Predict = d.Builtins(), d.Predict
 		maps.Copy(a.Passwords, secrets.all(c.Datastore.Passwords()))
 	}
 	setup = withReadings(withDatastore(setup, c.Datastore, d), c, reaper)

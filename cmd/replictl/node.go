@@ -17,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/internal/ca"
+	"github.com/replicante-io/playbooks/record"
 )
 
 func (t *tool) node() *cobra.Command {
@@ -64,9 +65,24 @@ func (t *tool) nodeGet() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if n.Upkeep != nil && n.Upkeep.Driver != "" {
+				n.Restart = predictRestart(cmd.Context(), c, &n)
+			}
 			return t.Show(n, render.Node(n))
 		}}
 	return t.complete.Args(cmd, lookup.Nodes)
+}
+
+// predictRestart asks what a restart would do to a node. It never fails, because "node get" has to work without a leader too.
+func predictRestart(ctx context.Context, c *client.Client, n *record.Node) *record.StartReport {
+	const timeout = 5 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	report, err := c.PlanRestart(ctx, n.ClusterID, n.NodeID)
+	if err != nil {
+		report.NotChecked = "the control plane has no leader, is busy, or is too old"
+	}
+	return &report
 }
 
 func (t *tool) nodeForget() *cobra.Command {

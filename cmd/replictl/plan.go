@@ -80,7 +80,15 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 	if err != nil {
 		return err
 	}
-	return t.printPlan(plan)
+	if err := t.printPlan(plan); err != nil || !plan.Refused() {
+		return err
+	}
+	return refusedBadStart(start)
+}
+
+// refusedBadStart returns the error that follows the display of a refused plan.
+func refusedBadStart(start record.RunRequest) error {
+	return exit.Failure("the run would be refused", render.OverrideAtStart(record.RuleBadStart, start.Playbook, start.Cluster))
 }
 
 // readDraft reads the file of plan --file. It returns the file, the name of the playbook or campaign in it, and the cluster to plan for.

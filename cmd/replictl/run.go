@@ -89,6 +89,16 @@ func (t *tool) showRun(ctx context.Context, c *client.Client, runID string) erro
 		shown.Disabled, shown.NoProbe = text.CreatedWithout(&created)
 	}
 	overview := render.Overview(shown, t.Width(render.PlainWidth), layout.Unbounded, t.Now())
+	if t.ForPeople() && run.Playbook.Spec["start_check"] == true {
+		const maxCompared = 500
+		nodes, err := c.RunNodes(ctx, runID, nil, maxCompared)
+		if err != nil {
+			return err
+		}
+		if changed := render.ChangedSettings(&run, nodes); changed != nil {
+			overview = append(append(overview, ""), changed...)
+		}
+	}
 	return t.Show(run, layout.Lines(append(overview, render.SuggestionLines(render.AfterRun(shown), t.Width(render.MaxSuggestion))...)...))
 }
 

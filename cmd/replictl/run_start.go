@@ -117,6 +117,9 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 		return err
 	}
 	t.Warn(run.Warnings)
+	if t.ForPeople() && (!t.Asks || flags.yes) { // otherwise the confirmation has shown the forecast
+		t.NoteLines(render.Forecast(run.Forecast))
+	}
 	if !waits {
 		return t.Show(run, render.Started(&run, t.Width(render.MaxSuggestion)))
 	}
@@ -161,6 +164,10 @@ func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Pl
 			return err
 		}
 		t.NoteLines(start.OfPlaybook(applied, nodes, plan.Stages, open))
+		t.NoteLines(render.PlanForecast(&plan))
+		if plan.Refused() && start.At.IsZero() {
+			return refusedBadStart(start.RunRequest)
+		}
 	}
 	if start.At.IsZero() {
 		return t.Ask(ctx, "Start it? [y/N] ", "not started")

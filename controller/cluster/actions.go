@@ -42,6 +42,14 @@ func (v *Inventory) AskDigests(ctx context.Context, nodes []record.Node, kinds [
 	})
 }
 
+// AskRestarts asks agents what a restart would do to their servers. It omits nodes that do not respond.
+func (v *Inventory) AskRestarts(ctx context.Context, nodes []record.Node) map[string]*record.StartReport {
+	return askEach(ctx, v, nodes, func(agent wire.Agent) (*record.StartReport, bool) {
+		report, err := v.Agents.RestartInfo(ctx, agent)
+		return report.Storable(), err == nil
+	})
+}
+
 // askEach sends a request to the agent of each node, and returns the responses by node.
 func askEach[T any](ctx context.Context, v *Inventory, nodes []record.Node, ask func(wire.Agent) (answer T, ok bool)) map[string]T {
 	var mu sync.Mutex

@@ -51,6 +51,10 @@ func (a *answers) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, erro
 	return *a.shards, nil
 }
 
+func (a *answers) RestartInfo(context.Context, wire.Agent) (record.StartReport, error) {
+	return record.StartReport{}, nil
+}
+
 func (a *answers) DigestsInfo(context.Context, wire.Agent, []string) (wire.DigestsInfo, error) {
 	return wire.DigestsInfo{}, nil
 }

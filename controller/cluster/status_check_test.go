@@ -31,6 +31,10 @@ func (slowAgents) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, erro
 	panic("not asked")
 }
 
+func (slowAgents) RestartInfo(context.Context, wire.Agent) (record.StartReport, error) {
+	return record.StartReport{}, nil
+}
+
 func (slowAgents) DigestsInfo(context.Context, wire.Agent, []string) (wire.DigestsInfo, error) {
 	return wire.DigestsInfo{}, nil
 }

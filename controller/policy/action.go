@@ -232,10 +232,11 @@ func (e *stepper) attemptFailed(n *ledger.Node) {
 }
 
 // failsAgain reports whether a retry would fail in the same way. That is the case if the agent rejects the action or the leader's term,
-// if the result cannot be stored, or if an expression is invalid.
+// if the result cannot be stored, if an expression is invalid, or if a start check has found a harm.
 func failsAgain(a *record.Action) bool {
 	switch a.Error.Code {
-	case record.CodeRejected, record.CodeTermRefused, record.CodeRecordTooLarge, record.CodeNotStorable, record.CodeExpression:
+	case record.CodeRejected, record.CodeTermRefused, record.CodeRecordTooLarge, record.CodeNotStorable, record.CodeExpression,
+		record.CodeBadStart, record.CodeStartedBadly:
 		return a.State == record.ActionFailed
 	}
 	return false

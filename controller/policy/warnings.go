@@ -79,6 +79,27 @@ func Caveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (a
 	return all
 }
 
+// Restarted returns the IDs of the nodes that a run may still stop with a built-in action, according to the current facts.
+func Restarted(run *record.Commit, spec *playbook.Spec, known []record.Node) map[string]bool {
+	l, err := ledger.Load(run.Run, spec, run.Nodes, known)
+	if err != nil {
+		return nil // the runner reports this error later
+	}
+	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
+	restarted := map[string]bool{}
+	for _, stage := range spec.Stages {
+		if !slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool { return step.StopsServer() }) {
+			continue
+		}
+		for _, n := range l.Filter(l.TakesPart) {
+			if matches, err := v.Matches(stage.Targets, n, seen); (matches || err != nil) && !n.DoneWith(stage.Name) {
+				restarted[n.ID()] = true
+			}
+		}
+	}
+	return restarted
+}
+
 // NotAllowing returns the nodes that a step would target according to the current facts, but whose agents do not allow its built-in action.
 func NotAllowing(create *record.Commit, spec *playbook.Spec, known []record.Node, stage *playbook.Stage, step *playbook.Step) (nodes []string) {
 	lacks := func(n record.Node) bool { return n.Present && n.Kinds != nil && !slices.Contains(n.Kinds, step.Action) }

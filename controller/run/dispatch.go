@@ -426,12 +426,29 @@ func (d *dispatcher) reportEnd(action wire.Action) bool {
 			ended.State = record.ActionUnknown
 		}
 	}
+	addStartReport(&ended, action.State.StartReport)
 	if bad != nil && ended.State == record.ActionDone {
 		ended.State = record.ActionFailed
 		ended.Error = &record.Error{Code: record.CodeBadPayload, Data: record.Document{"step": d.Action.Step, "error": bad.Error()}}
 	}
 	d.report(ended)
 	return true
+}
+
+// addStartReport adds an agent's report to the end of an action. If a harm has failed the action, the error describes that harm.
+func addStartReport(ended *policy.Ended, raw json.RawMessage) {
+	if len(raw) == 0 {
+		return
+	}
+	var report record.StartReport
+	if json.Unmarshal(raw, &report) != nil {
+		report = record.StartReport{NotChecked: "the agent's report is not valid"}
+	}
+	ended.StartReport = report.Storable()
+	harmed := ended.Error != nil && (ended.Error.Code == record.CodeBadStart || ended.Error.Code == record.CodeStartedBadly)
+	if harmed && len(report.Harms) > 0 {
+		ended.Error.Data = ended.StartReport.Harms[0].Data(ended.Node)
+	}
 }
 
 // replayed reports whether the agent's action is older than the stored action with the same ID. IDs repeat only after a restore

@@ -586,3 +586,8 @@ func (p *Plane) Release(context.Context, record.Request, record.NodeKey, record.
 }
 
 var errNoHolds = &record.RejectedError{Code: record.CodeNotHeld}
+
+// PlanRestart reports that the node was not checked, because a Plane has no agents.
+func (p *Plane) PlanRestart(context.Context, record.NodeKey) (record.StartReport, error) {
+	return record.StartReport{NotChecked: "the agent is not connected"}, nil
+}

@@ -88,3 +88,10 @@ func (w *Writer) LongestPause() (longest time.Duration) {
 	}
 	return longest
 }
+
+// SoFar returns a stopped writer with the writes that have been acknowledged until now.
+func (w *Writer) SoFar() *Writer {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return &Writer{stop: func() {}, acked: slices.Clone(w.acked)}
+}

@@ -56,6 +56,7 @@ func (m *member) agent(data string) agent.Config {
 	return agent.Config{
 		NodeID: m.id, ClusterID: m.name, DataDir: filepath.Join(data, "agents", m.id), NoMachine: true,
 		Attributes: map[string]any{"zone": m.zone}, Probe: m.probe, ProbeInterval: time.Second,
+		Predict: func(context.Context) *record.StartReport { return &record.StartReport{} }, // a simulated server has no settings
 		Builtins: map[string]agent.Builtin{
 			record.ActionHandOver:       {Effect: record.EffectNone, Run: m.handOver},
 			record.ActionLeave:          {Effect: record.EffectStop, Run: m.handOver},

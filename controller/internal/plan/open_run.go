@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,10 +54,14 @@ func (p *Planner) ForRun(ctx context.Context, runID string, fresh bool) (record.
 	}
 	if r.State == record.RunPendingApprove {
 		plan.Behind = p.Fleet.Capacity.InTheWay(r)
+		plan.Forecast = r.Forecast
 	}
 	plan.Warnings = append(plan.Warnings, p.Starter.OpenCampaigns(r, nil)...)
 	if fresh {
 		plan.Warnings = append(plan.Warnings, p.differences(ctx, &plan, progress.Spec, known)...)
+		predicted := p.Fleet.Forecast(ctx, &record.Commit{Run: *r, Nodes: progress.Nodes}, progress.Spec, known)
+		plan.Forecast, plan.Error = predicted.Forecast, cmp.Or(predicted.Refusal, plan.Error)
+		plan.Warnings = append(plan.Warnings, predicted.Warnings...)
 	}
 	if r.OverrideFreeze {
 		plan.Freeze = nil

@@ -3,10 +3,12 @@
 package plan
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/controller/internal/forecast"
 	"github.com/replicante-io/playbooks/controller/internal/runners"
 	"github.com/replicante-io/playbooks/controller/internal/start"
 	"github.com/replicante-io/playbooks/controller/preview"
@@ -48,7 +50,17 @@ func (p *Planner) ForRequest(ctx context.Context, req start.Request) (record.Pla
 	}
 	plan.Behind, plan.Warnings = behind, slices.Concat(plan.Warnings, create.Run.Warnings, p.differences(ctx, &plan, d.Spec, known))
 	plan.WouldWait = p.Fleet.FirstWait(req.RunRequest, d.Spec, known, true)
+	plan.Forecast, plan.Error = create.Run.Forecast, cmp.Or(d.BadStart, plan.Error)
 	return plan, nil
+}
+
+// ForNode returns what a restart would do to one node.
+func (p *Planner) ForNode(ctx context.Context, key record.NodeKey) (record.StartReport, error) {
+	nodes := slices.DeleteFunc(p.Fleet.Inventory.Known(key.Cluster), func(n record.Node) bool { return n.NodeID != key.Node })
+	if len(nodes) == 0 {
+		return record.StartReport{}, store.ErrNotFound
+	}
+	return *forecast.Ask(ctx, p.Fleet.Inventory, nodes)[key.Node], nil
 }
 
 // simulate runs a simulation to its end, and adds the current state of the cluster to the resulting plan.

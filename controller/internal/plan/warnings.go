@@ -54,6 +54,9 @@ func unseenRoles(spec *playbook.Spec, known []record.Node) []record.Error {
 // primaryFirst warns if a stage takes a primary out of service in its first batch, ahead of nodes with other roles. Only the
 // first such stage is reported.
 func primaryFirst(plan *record.Plan, spec *playbook.Spec, known []record.Node) []record.Error {
+	if plan.Params[record.ParamPrimaryFirst] == true {
+		return nil
+	}
 	other := func(n record.PlanNode) bool { return n.Role != "" && n.Role != record.RolePrimary }
 	for _, st := range plan.Stages {
 		if st.Pass != record.PassMain || len(st.Batches) == 0 || st.Batches[0].Batch > 1 || slices.Contains(st.AtRunTime, "order_by") ||

@@ -46,7 +46,7 @@ func actionUses(spec *playbook.Spec, full map[string]string) []actionUse {
 				}
 				for _, action := range needed {
 					known := slices.ContainsFunc(uses, func(u actionUse) bool { return u.action == action })
-					if !known && !step.IsWait() && everywhere == (stage.Targets == nil && step.When == nil) {
+					if !known && !step.IsWait() && !step.IsFollowUp() && everywhere == (stage.Targets == nil && step.When == nil) {
 						uses = append(uses, actionUse{action, stage.Name, step.Name, everywhere})
 					}
 				}

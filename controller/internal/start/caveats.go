@@ -1,9 +1,11 @@
 package start
 
 import (
+	"context"
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/controller/internal/forecast"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/playbook"
@@ -31,6 +33,14 @@ func (s *Starter) checkCaveats(create *record.Commit, spec *playbook.Spec, known
 		create.Run.Warnings = append(create.Run.Warnings, record.Error{Code: met.Code, Data: data})
 	}
 	return nil
+}
+
+// Forecast asks the agents what a run's restarts would do. The result is empty unless the playbook has start_check.
+func (f *Fleet) Forecast(ctx context.Context, run *record.Commit, spec *playbook.Spec, known []record.Node) forecast.Result {
+	if !spec.StartCheck {
+		return forecast.Result{}
+	}
+	return forecast.ForRun(ctx, f.Inventory, &run.Run, known, policy.Restarted(run, spec, known))
 }
 
 // checkAllowed refuses a new run if a targeted node does not allow one of its built-in actions. Otherwise the run would fail on

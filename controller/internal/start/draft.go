@@ -22,6 +22,8 @@ type Draft struct {
 	// CampaignPlan is set if the run is a campaign. CampaignError says why the campaign could not finish, or is nil.
 	CampaignPlan  *record.PlanCampaign
 	CampaignError *record.Error
+	// BadStart is set if the rule bad_start refuses the run. A plan shows this refusal together with the settings that cause it.
+	BadStart *record.Error
 
 	req              Request
 	applied          record.Playbook // becomes the run's own copy of its playbook

@@ -1,6 +1,7 @@
 package start
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -33,8 +34,8 @@ func (s *Starter) Start(ctx context.Context, req Request, written *record.Reques
 	if err != nil {
 		return record.Run{}, err
 	}
-	if d.CampaignError != nil {
-		return record.Run{}, &record.RejectedError{Code: d.CampaignError.Code, Data: d.CampaignError.Data}
+	if refusal := cmp.Or(d.CampaignError, d.BadStart); refusal != nil {
+		return record.Run{}, &record.RejectedError{Code: refusal.Code, Data: refusal.Data}
 	}
 	d.audit(written)
 	return s.runners.Create(ctx, d.Commit, d.Spec, runners.CreateOptions{FailIfBusy: req.IfBusy == "fail", AwaitPlace: req.Origin.Placed})
@@ -103,7 +104,9 @@ func (s *Starter) loadPlaybook(ctx context.Context, d *Draft) (err error) {
 // selected nodes can run the playbook.
 func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	req, spec := &d.req, d.Spec
-	needsStatus := func(known []record.Node) bool { return req.dryRun || anyCaveat(known) }
+	needsStatus := func(known []record.Node) bool {
+		return req.dryRun || anyCaveat(known) || spec.StartCheck && req.Hold == nil
+	}
 	selected, known, disabled, err := s.selector.chooseNodes(ctx, d, needsStatus)
 	if err != nil {
 		return err
@@ -132,6 +135,9 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	if err := s.checkCaveats(create, spec, known); err != nil {
 		return err
 	}
+	predicted := s.fleet.Forecast(ctx, create, spec, known)
+	create.Run.Forecast, d.BadStart = predicted.Forecast, predicted.Refusal
+	create.Run.Warnings = append(create.Run.Warnings, predicted.Warnings...)
 	if req.ApprovedBy != "" {
 		policy.Preapprove(create, spec, req.ApprovedBy)
 	}

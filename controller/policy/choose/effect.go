@@ -63,8 +63,14 @@ func stepsRun(n *ledger.Node, entry *record.NodeStage, steps []playbook.Step) []
 	})
 }
 
-// LacksAction reports whether the run skips a step because the node's agent has no driver, or does not allow the action.
+// LacksAction reports whether the run skips a step because the node's agent has no driver, or does not allow the action. It also
+// returns true for a follow-up step that has nothing to examine.
 func LacksAction(r *ledger.Records, n *ledger.Node, step *playbook.Step) bool {
+	if step.IsFollowUp() {
+		steps := r.StageSpec().Steps
+		at := slices.IndexFunc(steps, func(s playbook.Step) bool { return s.Name == step.Name })
+		return !slices.Contains(n.Fact.Kinds, step.Action) || at > 0 && len(stepsRun(n, n.LastEntry(), steps[at-1:at])) == 0
+	}
 	return TraitsOf(r).OptionalActions && step.Action != "" && !slices.Contains(n.Fact.Kinds, step.Action)
 }
 

@@ -43,7 +43,8 @@ func AtStop(v *View, n *ledger.Node) bool {
 func FirstSkipped(v *View, n *ledger.Node) int {
 	entry, steps := n.LastEntry(), v.StageSpec().Steps
 	first := entry.Step
-	for first > 0 && (steps[first-1].When != nil || steps[first-1].Sleep > 0) && len(stepsRun(n, entry, steps[first-1:first])) == 0 {
+	for first > 0 && (steps[first-1].When != nil || steps[first-1].Sleep > 0 || steps[first-1].IsFollowUp()) &&
+		len(stepsRun(n, entry, steps[first-1:first])) == 0 {
 		first--
 	}
 	return first

@@ -42,6 +42,7 @@ type ActionEnd struct {
 	Replayed       bool // see record.Action
 	Digest         record.Digest
 	Warning        string
+	StartReport    *record.StartReport
 }
 
 // LastAction returns the node's latest action, or nil. No other action can be in flight or unsettled.
@@ -101,6 +102,9 @@ func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.St
 	if args == nil {
 		args = record.Document{}
 	}
+	if r.Spec.StartCheck {
+		args = n.Fact.WithStartCheck(step.Action, args, r.Run.StartCheck())
+	}
 	next := record.Action{
 		Stage: entry.Name, Pass: entry.Pass, PassNumber: entry.PassNumber, Step: step.Name, Attempt: 1,
 		Kind: step.Action, Args: n.Fact.KnownArgs(step.Action, args), Secrets: secrets, AgentURL: n.Fact.AgentURL, JournalID: n.Fact.JournalID, Effect: declaredEffect(n, step.Action),
@@ -144,7 +148,7 @@ func (l *nodeWriter) addAction(n *Node, action record.Action) {
 
 // trim reduces an earlier attempt to its state, error and times.
 func trim(a *record.Action) {
-	a.Args, a.Secrets, a.Payload, a.StdoutTail, a.StderrTail = nil, nil, nil, "", ""
+	a.Args, a.Secrets, a.Payload, a.StartReport, a.StdoutTail, a.StderrTail = nil, nil, nil, nil, "", ""
 }
 
 // AcceptAction records that the agent has accepted the node's action, and restarts the action's timeout.
@@ -193,6 +197,7 @@ func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 	}
 	a.State, a.FinishTS, a.CancelUntil, a.Replayed = end.State, new(l.Now), nil, end.Replayed
 	a.Payload, a.ExitCode, a.StdoutTail, a.StderrTail, a.Error = end.Payload, end.ExitCode, end.StdoutTail, end.StderrTail, end.Error
+	a.StartReport = end.StartReport
 	l.setDigest(n, end.Digest)
 	l.setWarning(n, end.Warning)
 	if a.State != record.ActionDone {
@@ -231,7 +236,7 @@ func actionError(a *record.Action) *record.Error {
 
 // dropOutput removes output that cannot be stored. A DONE action becomes FAILED, so that later steps do not rely on the missing payload.
 func dropOutput(a *record.Action, why *record.Error) {
-	a.Payload, a.StdoutTail, a.StderrTail = nil, "", ""
+	a.Payload, a.StartReport, a.StdoutTail, a.StderrTail = nil, nil, "", ""
 	if a.State == record.ActionDone {
 		a.State, a.Error = record.ActionFailed, why
 	}

@@ -21,6 +21,7 @@ spec:
   concurrency: shared
   defaults: 2
   membership: {added: pause, removed: fail, grace: 45s}
+  start_check: true
   stages:
     - name: restart
       targets: 'node.attributes.zone != "x"'

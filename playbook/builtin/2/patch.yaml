@@ -6,6 +6,7 @@ spec:
   params:
     - {name: even_unknown, type: bool, default: false, description: Go on although a datastore hangs or cannot be asked.}
     - {name: skip_failed_sources, type: bool, default: false, description: Go on without the sources that apt cannot refresh. The run names them.}
+  start_check: true
   stages:
     - name: download                                            # all nodes stay in service
       batch: "100%"
@@ -44,6 +45,10 @@ spec:
           timeout: 1h
           wait_for: reboot
           on_unknown: health                                    # the agent ends with its machine
+        - name: check_start                                     # skipped if the step before it was skipped, or the agent is too old
+          action: agent.replicante.io/check_start
+          timeout: 1h
+          on_unknown: retry
         - name: restart
           action: agent.replicante.io/restart
           when: 'has(node.needs_restart) && node.needs_restart'

@@ -7,6 +7,7 @@ spec:
     - {name: version, type: string, default: "", pattern: '([0-9][0-9A-Za-z.:+~-]*)?', description: "Such as 7.0.15. By default it is the newest."}
     - {name: even_unknown, type: bool, default: false, description: Go on although a datastore hangs or cannot be asked.}
     - {name: skip_failed_sources, type: bool, default: false, description: Go on without the sources that apt cannot refresh. The run names them.}
+  start_check: true
   stages:
     - name: choose                                              # one node decides the versions for all
       pick: 1

@@ -48,10 +48,10 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 		return []Suggestion{Suggest("see the runs", "run list")}
 	case code == record.CodeFrozen:
 		return []Suggestion{Suggest("see the freezes", "freeze list"), Suggest("start the run anyway", "run start "+subject+" --cluster "+cluster+" --override-freeze --reason WHY")}
-	case code == record.CodeDataLoss && path == "node hold":
-		return []Suggestion{Suggest(overridePurposes[record.RuleDataLoss], "node hold "+subject+" --cluster "+cluster+" --override data_loss --reason WHY")}
-	case code == record.CodeDataLoss, code == record.CodeSharedMachine:
-		return []Suggestion{Suggest(overridePurposes[record.Rule(code)], "run start "+subject+" --cluster "+cluster+" --override "+code+" --reason WHY")}
+	case (code == record.CodeDataLoss || code == record.CodeBadStart) && path == "node hold":
+		return []Suggestion{Suggest(overridePurposes[record.Rule(code)], "node hold "+subject+" --cluster "+cluster+" --override "+code+" --reason WHY")}
+	case code == record.CodeDataLoss, code == record.CodeSharedMachine, code == record.CodeBadStart:
+		return []Suggestion{OverrideAtStart(record.Rule(code), subject, cluster)}
 	case code == record.CodeNodesDisabled:
 		return []Suggestion{Suggest("enable a node again", "node enable NODE --cluster "+cluster)}
 	case code == record.CodeClusterBusy:
@@ -291,6 +291,7 @@ var overridePurposes = map[record.Rule]string{
 	record.RuleUnsafeToStop:  "continue although nodes report that they are unsafe to stop",
 	record.RuleGuard:         "continue despite the cluster's guard",
 	record.RuleWindow:        "continue outside the cluster's windows",
+	record.RuleBadStart:      "continue and accept the harm",
 	record.RuleDataLoss:      "continue and accept the data loss",
 	record.RuleSharedMachine: "continue although the machine is shared",
 }
@@ -333,4 +334,9 @@ func afterCampaign(v View) (all []Suggestion) {
 // Blocked reports whether the run cannot continue without an operator.
 func Blocked(run *record.Run) bool {
 	return run.State == record.RunPaused || waitsForApproval(run) || waitsForChild(run)
+}
+
+// OverrideAtStart suggests the command that starts a run despite a rule.
+func OverrideAtStart(rule record.Rule, playbook, cluster string) Suggestion {
+	return Suggest(overridePurposes[rule], "run start "+playbook+" --cluster "+cluster+" --override "+string(rule)+" --reason WHY")
 }

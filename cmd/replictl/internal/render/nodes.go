@@ -62,6 +62,9 @@ func Node(n record.Node) string {
 		lines = append(lines, []string{"Unsafe to stop:", layout.OneLine(text.Plain(n.UnsafeToStop))})
 	}
 	lines = append(lines, upkeepLines(n.Upkeep)...)
+	if n.Restart != nil {
+		lines = append(lines, text.Prediction(n.Restart)...)
+	}
 	if n.MinHealthyCopies > 0 {
 		lines = append(lines, []string{"Copies:", fmt.Sprintf("the cluster needs %d healthy", n.MinHealthyCopies)})
 	}

@@ -111,7 +111,10 @@ func planLines(plan *record.Plan, width int) []string {
 		lines = append(lines, campaignPlanLines(plan.Campaign, width)...)
 	}
 	lines = append(lines, planNodeLines(plan)...)
-	if plan.Error != nil {
+	if forecast := PlanForecast(plan); len(forecast) > 0 {
+		lines = append(append(lines, ""), forecast...)
+	}
+	if plan.Error != nil && !plan.Refused() {
 		add("")
 		lines = append(lines, Message("error: ", plan.Error.Explained())...)
 	}

@@ -1,0 +1,98 @@
+package driver
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Predictor is a Driver that can tell what a restart would do to its server.
+type Predictor interface {
+	// Predict compares the running server with the configuration that it would start with. It changes nothing, and starts no
+	// server. The agent calls it on demand, only for a server that answers. Calls may overlap.
+	//
+	// Predict reports a harm only if the harm is certain. If a part is in doubt, Predict says so in NotChecked and reports the
+	// rest. An error means that nothing was checked. Neither the report nor the error may quote a file or a free-text value.
+	Predict(ctx context.Context, restart Restart) (record.StartReport, error)
+}
+
+// Restart describes the restart that Predict is asked about.
+type Restart struct {
+	Facts Facts // the result of a status check just before
+	// HandsOver is true if the server is a primary that hands its role over first, and so returns as a replica.
+	HandsOver bool
+	// Notes must only be read.
+	Notes Notes
+}
+
+// Snapshotter is a Driver that can read its server's settings. The agent takes a snapshot before a stop and after the start.
+type Snapshotter interface {
+	// Snapshot returns the settings in effect. After an error other than ErrLoading, the comparison is reported as not checked.
+	Snapshot(ctx context.Context) (Snapshot, error)
+}
+
+// ErrLoading is the error of a Snapshot while the server loads or recovers its own data. The agent waits, and tries again.
+var ErrLoading = errors.New("the server is still loading its data")
+
+// Reviewer is a Snapshotter that can tell whether a restart has harmed its server.
+type Reviewer interface {
+	// Review returns the harms that two snapshots prove, in the past or present tense. It queries nothing.
+	Review(before, after Snapshot) []record.Harm
+}
+
+// Snapshot is the state of a running server. The agent saves it in a file that only the agent can read.
+type Snapshot struct {
+	// Settings leaves out the values that change by themselves, such as counters.
+	Settings Settings `json:"settings,omitempty"`
+	// Facts holds anything else that Review needs, such as the number of keys.
+	Facts map[string]string `json:"facts,omitempty"`
+	// NotChecked says why some settings are missing.
+	NotChecked string `json:"not_checked,omitempty"`
+}
+
+// Settings maps the names of settings to their values. Values that mean the same must be spelled the same.
+type Settings map[string]Value
+
+// Value is the value of a setting. Create it with Public or Private.
+type Value struct {
+	Text string `json:"text,omitempty"`
+	Hash string `json:"hash,omitempty"` // replaces Text if the value is private; the hash never leaves the node either
+	File string `json:"file,omitempty"`
+	Line int    `json:"line,omitempty"`
+}
+
+// Public returns a value that may leave the node: a number, a boolean, an enumeration or an address. Decide by the type of the
+// setting and never by the value, because a password can look like a number.
+func Public(text string) Value { return Value{Text: text} }
+
+// Private returns a value that can only be compared.
+func Private(text string) Value { return Value{Hash: fmt.Sprintf("%x", sha256.Sum256([]byte(text)))} }
+
+// At returns the value together with the place that sets it.
+func (v Value) At(file string, line int) Value {
+	v.File, v.Line = file, line
+	return v
+}
+
+// Diff returns the settings that differ, sorted by name. It ignores a setting that only one side has, such as a setting that a new
+// version has added.
+func Diff(before, after Settings) (changes []record.SettingChange) {
+	for _, name := range slices.Sorted(maps.Keys(after)) {
+		was, known := before[name]
+		is := after[name]
+		if !known || was.Text == is.Text && was.Hash == is.Hash {
+			continue
+		}
+		change := record.SettingChange{Name: name, File: is.File, Line: is.Line, Hidden: was.Hash != "" || is.Hash != ""}
+		if !change.Hidden {
+			change.Before, change.After = was.Text, is.Text
+		}
+		changes = append(changes, change)
+	}
+	return changes
+}

@@ -1,0 +1,120 @@
+// Package forecast combines the agents' predictions of a restart. It says which settings a run would change, and which servers
+// would not come back well.
+package forecast
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// timeout is how long a forecast waits for the agents. A slower agent still checks its node before the stop.
+const timeout = 4 * time.Second
+
+// agents asks the agents of nodes for their predictions. The result omits the nodes whose agents do not respond.
+type agents interface {
+	AskRestarts(ctx context.Context, nodes []record.Node) map[string]*record.StartReport
+}
+
+// Ask returns a prediction for each node. If an agent gives none, the report says why.
+func Ask(ctx context.Context, a agents, nodes []record.Node) map[string]*record.StartReport {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	reports := a.AskRestarts(ctx, slices.DeleteFunc(slices.Clone(nodes), func(n record.Node) bool { return whyNotAsked(&n) != "" }))
+	for i := range nodes {
+		if n := &nodes[i]; reports[n.NodeID] == nil {
+			reports[n.NodeID] = &record.StartReport{NotChecked: cmp.Or(whyNotAsked(n), "the agent did not answer within "+timeout.String())}
+		}
+	}
+	return reports
+}
+
+func whyNotAsked(n *record.Node) string {
+	switch {
+	case !n.Present || n.Disabled:
+		return "the agent is not connected"
+	case !n.ChecksStarts():
+		return "the agent is too old, or has no driver"
+	case n.Hangs:
+		return "the server does not answer"
+	}
+	return ""
+}
+
+// Result is the forecast for a run.
+type Result struct {
+	Forecast *record.Forecast
+	// Refusal is the first harm that blocks the run, or nil. Warnings lists the other kinds of harm.
+	Refusal  *record.Error
+	Warnings []record.Error
+}
+
+// finding is a harm on one node.
+type finding struct {
+	node string
+	record.Harm
+}
+
+// ForRun asks the agents what the run would do. The argument restarted contains the IDs of the known nodes that the run may stop.
+func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node, restarted map[string]bool) Result {
+	var targets, others []record.Node
+	for _, n := range known {
+		if restarted[n.NodeID] {
+			targets = append(targets, n)
+		} else {
+			others = append(others, n)
+		}
+	}
+	if len(targets) == 0 {
+		return Result{}
+	}
+	reports := Ask(ctx, a, targets)
+	result := Result{Forecast: record.NewForecast(reports)}
+	if slices.ContainsFunc(targets, func(n record.Node) bool { return changesLimit(reports[n.NodeID]) }) {
+		maps.Copy(reports, Ask(ctx, a, others)) // the nodes that keep running must match the new limit too
+	}
+	found, judged := judgeLimits(known, reports, restarted, run.Params[record.ParamPrimaryFirst] == true)
+	for _, n := range targets {
+		for _, harm := range reports[n.NodeID].Harms {
+			// A driver judges limits as if its server restarted now, whereas judgeLimits knows the order of the run.
+			if harm.Kind != record.HarmReplicaLimit || !judged[n.NodeID] {
+				found = append(found, finding{n.NodeID, harm})
+			}
+		}
+	}
+	result.addHarms(found, run.StartCheck())
+	return result
+}
+
+// addHarms adds one error for each kind of harm and setting. The error describes the first node, and names some of the others.
+func (r *Result) addHarms(found []finding, check record.StartCheck) {
+	const maxWarnings = 10
+	for len(found) > 0 {
+		first := found[0]
+		var others record.SomeNodes
+		counted := map[string]bool{first.node: true}
+		found = slices.DeleteFunc(found, func(f finding) bool {
+			same := f.Kind == first.Kind && f.Setting == first.Setting
+			if same && !counted[f.node] {
+				counted[f.node] = true
+				others.Add(f.node)
+			}
+			return same
+		})
+		named := []any{}
+		for _, id := range others.Nodes {
+			named = append(named, id)
+		}
+		err := record.Error{Code: record.CodeBadStart, Data: first.Data(first.node)}
+		err.Data["others"], err.Data["count"] = named, int64(others.Count+1)
+		if r.Refusal == nil && check.Refuses(first.Harm) {
+			r.Refusal = &err
+		} else if len(r.Warnings) < maxWarnings {
+			r.Warnings = append(r.Warnings, err)
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package forecast
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// A replica must never have a lower record.ReplicaLimit than its primary, not even in the middle of a run. So the replicas restart
+// first to raise a limit, and the primary restarts first to lower a limit.
+
+const primaryFirstAdvice = "run builtin.restart with -p " + record.ParamPrimaryFirst + "=true. " +
+	"The primary then restarts first and in place, so writes stop until it is back."
+
+func changesLimit(r *record.StartReport) bool {
+	return slices.ContainsFunc(r.Limits, func(l record.ReplicaLimit) bool { return l.Before != l.After })
+}
+
+// member is a node with the limits that it has before and after the run.
+type member struct {
+	id     string
+	limits []record.ReplicaLimit
+}
+
+// judgeLimits returns the harms that the run's changes of limits would do, and the nodes that it could compare with their primary
+// or their replicas.
+func judgeLimits(known []record.Node, reports map[string]*record.StartReport, restarted map[string]bool, primaryFirst bool) (found []finding, judged map[string]bool) {
+	var shards []string
+	primaries, replicas := map[string][]member{}, map[string][]member{}
+	for i := range known {
+		n, report := &known[i], reports[known[i].NodeID]
+		if report == nil || len(report.Limits) == 0 {
+			continue
+		}
+		m := member{n.NodeID, slices.Clone(report.Limits)}
+		if !restarted[n.NodeID] {
+			for j := range m.limits {
+				m.limits[j].After = m.limits[j].Before
+			}
+		}
+		shard := ""
+		if len(n.Shards) > 0 {
+			shard = n.Shards[0].ID
+		}
+		if n.Role == record.RolePrimary {
+			shards, primaries[shard] = append(shards, shard), append(primaries[shard], m)
+		} else {
+			replicas[shard] = append(replicas[shard], m)
+		}
+	}
+	judged = map[string]bool{}
+	for _, shard := range shards {
+		if len(primaries[shard]) > 1 || len(known) == 1 {
+			continue
+		}
+		found = append(found, judgeShard(primaries[shard][0], replicas[shard], primaryFirst)...)
+		for _, m := range slices.Concat(primaries[shard], replicas[shard]) {
+			judged[m.id] = true
+		}
+	}
+	return found, judged
+}
+
+func judgeShard(primary member, replicas []member, primaryFirst bool) []finding {
+	// The findings in mismatched apply in any order. The other two lists apply only if the run takes the wrong order.
+	var mismatched, raised, lowered []finding
+	for _, p := range primary.limits {
+		harm := func(node, cause, advice string) finding {
+			return finding{node, record.Harm{Kind: record.HarmReplicaLimit, Setting: p.Name, Cause: cause, Advice: advice}}
+		}
+		for _, replica := range replicas {
+			at := slices.IndexFunc(replica.limits, func(l record.ReplicaLimit) bool { return l.Name == p.Name })
+			if at < 0 {
+				continue
+			}
+			r := replica.limits[at]
+			tooHigh := func(has int64) string {
+				return fmt.Sprintf("It would start with %s %d, while its standby %s has %d. That standby would stop replaying.", p.Name, p.After, replica.id, has)
+			}
+			tooLow := func(has int64) string {
+				return fmt.Sprintf("It would start with %s %d, while the primary %s has %d. A standby cannot run with the lower value.", p.Name, r.After, primary.id, has)
+			}
+			switch raises, lowers := p.After > p.Before, r.After < r.Before; {
+			case raises && r.After < p.After:
+				mismatched = append(mismatched, harm(primary.id, tooHigh(r.After), fmt.Sprintf("Set %s to %d on every standby too, and restart them first.", p.Name, p.After)))
+			case lowers && r.After < p.After:
+				mismatched = append(mismatched, harm(replica.id, tooLow(p.After), "Lower the limit on the primary too, and let the run include the primary. Then "+primaryFirstAdvice))
+			case raises && r.Before < p.After:
+				raised = append(raised, harm(primary.id, tooHigh(r.Before), "Start the run without "+record.ParamPrimaryFirst+", so that the standbys restart first."))
+			case lowers && r.After < p.Before:
+				lowered = append(lowered, harm(replica.id, tooLow(p.Before), "To lower the limit, "+primaryFirstAdvice))
+			}
+		}
+	}
+	switch {
+	case len(mismatched) > 0:
+		return mismatched
+	case len(raised) > 0 && len(lowered) > 0:
+		both := raised[0]
+		both.Cause = fmt.Sprintf("To raise %s, the standbys must restart first. To lower %s, the primary must restart first.", raised[0].Setting, lowered[0].Setting)
+		both.Advice = "Undo one of the two changes, and apply it in a second run."
+		return []finding{both}
+	case primaryFirst:
+		return raised
+	}
+	return lowered
+}

@@ -1,0 +1,35 @@
+apiVersion: replicante.io/v1
+kind: Playbook
+metadata: {name: builtin.reboot}
+spec:
+  description: Reboot the machines one by one. A primary is last, and hands its role over first.
+  params:
+    - {name: only_needed, type: bool, default: false, description: Leave out machines that are known not to need a reboot.}
+    - {name: even_unknown, type: bool, default: false, description: Go on although a datastore hangs or cannot be asked.}
+  start_check: true
+  stages:
+    - name: reboot
+      targets: '!("no_hand_over" in node.caveats) && (!params.only_needed || !has(node.needs_reboot) || node.needs_reboot)'
+      allow_empty: true
+      order_by: 'has(node.role) && node.role == "PRIMARY"'
+      guard:
+        check:
+          all_answer: 'params.even_unknown || nodes.all(n, n.status != "UNKNOWN")'
+      steps:
+        - name: hand_over
+          action: agent.replicante.io/hand_over
+          when: 'has(node.role) && node.role == "PRIMARY" && !("no_hand_over" in node.caveats)'
+          retry: {attempts: 10}
+          on_unknown: retry
+        - name: reboot
+          action: agent.replicante.io/reboot
+          args: {even_unknown: "${params.even_unknown}"}
+          timeout: 1h
+          wait_for: reboot
+          on_unknown: health                                    # the agent ends with its machine
+        - name: check_start                                     # skipped if the step before it was skipped, or the agent is too old
+          action: agent.replicante.io/check_start
+          timeout: 1h
+          on_unknown: retry
+      health: {timeout: 1h, interval: 1s, settle: [30s, 5s]}    # the first node is watched longer
+  defaults: 2

@@ -1,0 +1,128 @@
+package record
+
+import "slices"
+
+// StartReport describes a restart of one node's server. Before the restart, it is a prediction. After the restart, it lists what
+// the agent has observed.
+//
+// A report leaves the node, so it contains only names, file positions, numbers, booleans, enumerations and addresses.
+type StartReport struct {
+	Changes []SettingChange `json:"changes,omitempty"`
+	// MoreChanges counts the changes that were left out because the list is too long.
+	MoreChanges int    `json:"more_changes,omitempty"`
+	Harms       []Harm `json:"harms,omitempty"`
+	// Limits is set only in a prediction. It includes the limits that do not change.
+	Limits []ReplicaLimit `json:"limits,omitempty"`
+	// NotChecked says why the report is incomplete. If it is set, an empty list of changes does not mean that nothing changes.
+	NotChecked string `json:"not_checked,omitempty"`
+}
+
+// SettingChange is a setting, or a watched file, that differs after a restart.
+type SettingChange struct {
+	Name   string `json:"name"`
+	Before string `json:"before,omitempty"`
+	After  string `json:"after,omitempty"`
+	// Hidden is true if the values stay on the node, because they might be secret. Before and After are then empty.
+	Hidden bool `json:"hidden,omitempty"`
+	// AfterUnknown is true if the server will forget the current value, but does not reveal the next one.
+	AfterUnknown bool `json:"after_unknown,omitempty"`
+	// File and Line say where the new value is set, if that is known.
+	File string `json:"file,omitempty"`
+	Line int    `json:"line,omitempty"`
+}
+
+// HarmKind is one of the harms that RuleBadStart refuses.
+type HarmKind string
+
+// The kinds of harm.
+const (
+	HarmFileError     HarmKind = "file_error"     // The server does not start, because one of its files has an error.
+	HarmLosesData     HarmKind = "loses_data"     // The server starts with a setting that loses data, or returns empty.
+	HarmForeignSource HarmKind = "foreign_source" // The server replicates from a server outside its cluster.
+	HarmCannotFollow  HarmKind = "cannot_follow"  // The server cannot replicate from the primary.
+	HarmOwnCluster    HarmKind = "own_cluster"    // The server founds a cluster of its own.
+	HarmReplicaLimit  HarmKind = "replica_limit"  // A replica has a lower limit than its primary. See ReplicaLimit.
+)
+
+// Harm is a reason why a server does not come back well from a restart.
+type Harm struct {
+	Kind    HarmKind `json:"kind"`
+	Setting string   `json:"setting,omitempty"`
+	// Cause and Advice are whole sentences, such as "It holds 96mb, and would start with maxmemory 4mb."
+	Cause  string `json:"cause"`
+	Advice string `json:"advice,omitempty"`
+}
+
+// Data returns the data for an error with CodeBadStart or CodeStartedBadly.
+func (h *Harm) Data(node string) Document {
+	return Document{"node": node, "harm": string(h.Kind), "setting": h.Setting, "cause": h.Cause, "advice": h.Advice}
+}
+
+// ReplicaLimit is a setting that must be at least as high on every replica as on its primary, such as PostgreSQL's max_connections.
+type ReplicaLimit struct {
+	Name   string `json:"name"`
+	Before int64  `json:"before"`
+	After  int64  `json:"after"` // the configured value, even if the server could not start with it yet
+}
+
+// ParamPrimaryFirst is the playbook param with which a user agrees that the primary restarts first and in place. Lowering a
+// ReplicaLimit requires that order.
+const ParamPrimaryFirst = "primary_first"
+
+// StartCheck says which harms block a run. A run passes it to the built-in actions as the argument "start_check".
+type StartCheck string
+
+// The levels of a start check. Harms that do not block the run become warnings.
+const (
+	RefuseAll      StartCheck = "refuse"
+	RefuseDataLoss StartCheck = "refuse_data_loss"
+	WarnOnly       StartCheck = "warn"
+)
+
+// StartCheck returns the level for the run. A node that holds itself is often about to reboot unattended, and nobody could
+// override a refusal. So only a loss of data blocks such a hold.
+func (r *Run) StartCheck() StartCheck {
+	switch {
+	case r.Overrides(RuleBadStart):
+		return WarnOnly
+	case r.Hold != nil && r.Hold.ByNode:
+		return RefuseDataLoss
+	}
+	return RefuseAll
+}
+
+// Refuses reports whether a harm blocks the run. A foreign source counts as data loss, because it can replace the server's data.
+func (c StartCheck) Refuses(h Harm) bool {
+	return c == RefuseAll || c == RefuseDataLoss && (h.Kind == HarmLosesData || h.Kind == HarmForeignSource)
+}
+
+// MaxSettingChanges limits the changes that a StartReport or a Forecast lists.
+const MaxSettingChanges = 100
+
+// Storable returns a copy that is truncated to the store's limits. The receiver may be nil.
+func (r *StartReport) Storable() *StartReport {
+	if r == nil {
+		return nil
+	}
+	const maxItems, maxValue, maxSentences = 16, 200, 600
+	short := func(text string) string { return CleanText(text, maxValue) }
+	stored := &StartReport{NotChecked: CleanText(r.NotChecked, maxSentences)}
+	for _, c := range r.Changes[:min(len(r.Changes), MaxSettingChanges)] {
+		c.Name, c.Before, c.After, c.File = short(c.Name), short(c.Before), short(c.After), short(c.File)
+		stored.Changes = append(stored.Changes, c)
+	}
+	stored.MoreChanges = min(max(r.MoreChanges, 0), 1<<20) + len(r.Changes) - len(stored.Changes)
+	for _, h := range r.Harms[:min(len(r.Harms), maxItems)] {
+		stored.Harms = append(stored.Harms, Harm{HarmKind(short(string(h.Kind))), short(h.Setting), CleanText(h.Cause, maxSentences), CleanText(h.Advice, maxSentences)})
+	}
+	for _, limit := range r.Limits[:min(len(r.Limits), maxItems)] {
+		limit.Name = short(limit.Name)
+		stored.Limits = append(stored.Limits, limit)
+	}
+	return stored
+}
+
+// LowersLimit reports whether the restart lowers any ReplicaLimit.
+func (r *StartReport) LowersLimit() bool {
+	return slices.ContainsFunc(r.Limits, func(l ReplicaLimit) bool { return l.After < l.Before })
+}

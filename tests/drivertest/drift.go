@@ -1,0 +1,255 @@
+package drivertest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Copies is a Cluster whose servers can be read one by one.
+type Copies interface {
+	Cluster
+	// WrittenOn returns the numbers that one server has. It returns an error if the server does not answer.
+	WrittenOn(ctx context.Context, s *Server) (map[int]bool, error)
+}
+
+// Drift is a cluster whose servers would start with other settings than they run with.
+type Drift struct {
+	Name string
+	// Start starts the servers with Lab.Server. It returns when the cluster accepts writes.
+	Start func(*Lab) Copies
+	// Apply changes files or running servers, while the nodes are healthy and a client writes. It is nil for a control, which must
+	// show no change and no warning.
+	Apply func(*Fleet, Copies)
+	// Args are extra arguments for replictl plan and replictl run start.
+	Args []string
+	// Harm is the harm for which the start must be refused. If it is empty, the run must end DONE.
+	Harm record.HarmKind
+	// AlsoOverride lists other rules that refuse the same run.
+	AlsoOverride []record.Rule
+	// Names lists texts that the printed plan must contain.
+	Names []string
+	// Changes maps settings to the values that the record of some node must show after the run. A hidden value is "".
+	Changes map[string]string
+	// PartlyChecked allows the plan to say "not checked", for drivers that cannot predict everything.
+	PartlyChecked bool
+	// Then makes further checks at the end. It may be nil.
+	Then func(*Fleet, Copies, record.Run)
+}
+
+// RunDrifts restarts a new cluster for each drift, under a writing client. The judge knows no driver. A run that is not refused
+// must leave every acknowledged write on every server. A refusal is right only if the overridden run does the harm that it named.
+func RunDrifts(t *testing.T, drifts ...Drift) {
+	for _, d := range drifts {
+		t.Run(d.Name, func(t *testing.T) {
+			t.Parallel()
+			lab := NewLab(t)
+			trial := &driftTrial{Drift: d, cluster: d.Start(lab), f: lab.Attach()}
+			defer trial.f.ShowIfFailed()
+			trial.run()
+		})
+	}
+}
+
+type driftTrial struct {
+	Drift
+	f       *Fleet
+	cluster Copies
+	writer  *Writer
+	probes  int
+}
+
+func (d *driftTrial) run() {
+	f := d.f
+	f.AwaitHealthy()
+	d.writer = StartWriter(d.cluster, 50*time.Millisecond)
+	defer d.writer.Stop()
+	d.awaitWrites()
+	if d.Apply != nil {
+		d.Apply(f, d.cluster)
+		d.awaitWrites()
+	}
+	d.checkPlan()
+	var run record.Run
+	if d.Harm == "" {
+		run = d.runToDone()
+	} else {
+		run = d.runIntoHarm()
+	}
+	if d.Then != nil {
+		d.Then(f, d.cluster, run)
+	}
+}
+
+func (d *driftTrial) awaitWrites() {
+	goal := d.writer.Count() + 10
+	d.f.Timeout.Until(d.f.T, "the client writes", func() bool { return d.writer.Count() >= goal })
+}
+
+func (d *driftTrial) checkPlan() {
+	t := d.f.T
+	plan := d.f.Try("", nil, append([]string{"plan", Quick}, d.Args...)...)
+	printed := strings.Join(strings.Fields(plan.Stdout+plan.Stderr), " ")
+	t.Logf("$ replictl plan\n%s%s", plan.Stdout, plan.Stderr)
+	if (plan.Exit != 0) != (d.Harm != "") {
+		t.Fatalf("want the harm %q; the plan exited with %d", d.Harm, plan.Exit)
+	}
+	for _, name := range d.Names {
+		if !strings.Contains(printed, name) {
+			t.Errorf("want %q in the plan", name)
+		}
+	}
+	unwanted := []string{Password}
+	if !d.PartlyChecked {
+		unwanted = append(unwanted, "ot checked")
+	}
+	if d.Apply == nil {
+		unwanted = append(unwanted, "SETTING")
+	}
+	for _, text := range unwanted {
+		if strings.Contains(printed, text) {
+			t.Errorf("want no %q in the plan", text)
+		}
+	}
+}
+
+func (d *driftTrial) start(more ...string) []string {
+	return slices.Concat([]string{"run", "start", Quick, "--yes"}, d.Args, more)
+}
+
+func (d *driftTrial) runToDone() (run record.Run) {
+	f := d.f
+	f.Read(&run, d.start()...)
+	f.AwaitDone(run.ID)
+	d.writer.Stop()
+	for _, s := range f.Lab.Servers {
+		if _, err := d.read(s); s.Datastore != "" && err != nil {
+			f.T.Errorf("the run is DONE, but %s does not answer: %v", s.Name, err)
+		}
+	}
+	f.Timeout.For(f.T, "all servers have all writes", func() error {
+		down, behind := d.damage()
+		return errors.Join(down, behind, d.lost(d.writer))
+	})
+	f.AwaitHealthy()
+	var changes []record.SettingChange
+	for _, n := range f.RunNodes(run.ID) {
+		if report := n.StartReport(); report != nil {
+			changes = append(changes, report.Changes...)
+		}
+	}
+	for name, value := range d.Changes {
+		if !slices.ContainsFunc(changes, func(c record.SettingChange) bool { return c.Name == name && c.After == value }) {
+			f.T.Errorf("want %s changed to %q in a node's record; got %+v", name, value, changes)
+		}
+	}
+	run = f.Run(run.ID)
+	warned := slices.ContainsFunc(run.Warnings, func(w record.Error) bool { return w.Code == record.CodeActionWarns })
+	if d.Apply == nil && (len(changes) > 0 || warned) {
+		f.T.Errorf("want no change and no warning; got %+v and %+v", changes, run.Warnings)
+	}
+	if d.Apply == nil { // the run has caused a failover, if the datastore has one
+		d.checkPlan()
+	}
+	return run
+}
+
+func (d *driftTrial) runIntoHarm() (run record.Run) {
+	f := d.f
+	overrides := []string{"--reason", "to see the harm"}
+	for _, rule := range d.AlsoOverride {
+		overrides = append(overrides, "--override", string(rule))
+	}
+	if refused := f.Try("", nil, d.start(overrides...)...); refused.Exit == 0 || !strings.Contains(refused.Stderr, record.CodeBadStart) {
+		f.T.Fatalf("want the start refused with bad_start; got %+v", refused)
+	}
+	f.Read(&run, d.start(append(overrides, "--override", record.CodeBadStart)...)...)
+	if !slices.ContainsFunc(run.Warnings, func(w record.Error) bool { return w.Data["harm"] == string(d.Harm) }) {
+		f.T.Fatalf("want a warning of the harm %s; got %+v", d.Harm, run.Warnings)
+	}
+	// An ordinary restart also takes a server down, and lets it fall behind. So the same damage has to last.
+	const lasting = 20 * time.Second
+	var last string
+	var since time.Time
+	(3 * f.Timeout).For(f.T, "the overridden run does the harm "+string(d.Harm), func() error {
+		seen := d.harmSeen(run.ID)
+		if seen == nil {
+			last = ""
+			return errors.New("there is no such damage")
+		}
+		if seen.Error() != last {
+			last, since = seen.Error(), time.Now()
+		}
+		if time.Since(since) < lasting {
+			return fmt.Errorf("%s, but not yet for %s", last, lasting)
+		}
+		return nil
+	})
+	f.T.Logf("the overridden run did harm: %s", last)
+	return f.Run(run.ID)
+}
+
+// harmSeen describes the current damage that d.Harm can cause, or returns nil.
+func (d *driftTrial) harmSeen(runID string) error {
+	acknowledged := d.writer.SoFar()
+	down, behind := d.damage()
+	switch d.Harm {
+	case record.HarmFileError:
+		return down
+	case record.HarmLosesData:
+		return d.lost(acknowledged)
+	case record.HarmForeignSource, record.HarmCannotFollow:
+		return behind
+	case record.HarmReplicaLimit: // a failover manager keeps the old limit instead, so that the restart has no effect
+		if run := d.f.Run(runID); down == nil && behind == nil && run.State == record.RunFailed &&
+			slices.ContainsFunc(d.f.Nodes(), func(n record.Node) bool { return n.Upkeep != nil && n.Upkeep.NeedsRestart != "" }) {
+			return errors.New("a node still needs its restart")
+		}
+	}
+	return errors.Join(down, behind)
+}
+
+func (d *driftTrial) read(s *Server) (map[int]bool, error) {
+	if s.Datastore == "" {
+		return nil, errors.New("it is not a member")
+	}
+	ctx, cancel := context.WithTimeout(d.f.T.Context(), 5*time.Second)
+	defer cancel()
+	return d.cluster.WrittenOn(ctx, s)
+}
+
+// damage writes a new number. It names the servers that do not answer, and the servers that do not get the number within a second.
+func (d *driftTrial) damage() (down, behind error) {
+	ctx, cancel := context.WithTimeout(d.f.T.Context(), 5*time.Second)
+	defer cancel()
+	d.probes++
+	probe := 1<<30 + d.probes
+	_ = d.cluster.Write(ctx, probe) // if the write fails, all servers count as behind
+	time.Sleep(time.Second)
+	for _, s := range d.f.Lab.Servers {
+		switch stored, err := d.read(s); {
+		case s.Datastore == "":
+		case err != nil:
+			down = errors.Join(down, fmt.Errorf("%s is down", s.Name))
+		case !stored[probe]:
+			behind = errors.Join(behind, fmt.Errorf("%s gets no new writes", s.Name))
+		}
+	}
+	return down, behind
+}
+
+// lost names the first server that answers, but lacks an acknowledged write.
+func (d *driftTrial) lost(acknowledged *Writer) error {
+	for _, s := range d.f.Lab.Servers {
+		if stored, err := d.read(s); err == nil && len(acknowledged.Lost(stored, func(time.Time) bool { return false })) > 0 {
+			return fmt.Errorf("%s lacks acknowledged writes", s.Name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,88 @@
+package text
+
+import (
+	"fmt"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// harmHeadlines has two headlines for each kind of harm: one for before the restart, and one for after it.
+var harmHeadlines = map[record.HarmKind]struct{ predicted, observed string }{
+	record.HarmFileError:     {"would not start again", "has an error in its files"},
+	record.HarmLosesData:     {"would lose data in a restart", "has come back without all its data"},
+	record.HarmForeignSource: {"would replicate from outside its cluster", "replicates from outside its cluster"},
+	record.HarmCannotFollow:  {"could not follow the primary after a restart", "cannot follow the primary"},
+	record.HarmOwnCluster:    {"would not rejoin its cluster", "has founded a cluster of its own"},
+	record.HarmReplicaLimit:  {"would break a limit that standbys must match", "breaks a limit that standbys must match"},
+}
+
+func startExplainers() map[string]explainer {
+	return map[string]explainer{
+		record.CodeBadStart: func(v values) draft {
+			v = v.with("Does", harmHeadlines[record.HarmKind(v.text("harm"))].predicted).with("Others", v.names("others", v.number("count")-1))
+			return v.headline("node {node} {Does} (bad_start)", "the server {Does} (bad_start)", "the server would not come back well (bad_start)").
+				cause("{cause}", "{message}", "This also concerns {Others}.", when(v.text("step") != "", "The server was not stopped.")).advice("{advice}")
+		},
+		record.CodeStartedBadly: func(v values) draft {
+			return v.with("Does", harmHeadlines[record.HarmKind(v.text("harm"))].observed).
+				headline("node {node} {Does}", "the server has not come back well").cause("{cause}", "{message}").
+				advice("{advice}", "Check the other nodes for the same problem before you retry the run.")
+		},
+	}
+}
+
+// Harm explains a harm that an agent predicts for its own server.
+func Harm(h record.Harm) *record.Explanation {
+	return explainError(&record.Error{Code: record.CodeBadStart, Data: h.Data("")}).done()
+}
+
+// SettingValues returns the two values of a changed setting, for display.
+func SettingValues(c record.SettingChange) (before, after string) {
+	shown := func(value string) string {
+		switch {
+		case c.Hidden:
+			return "(hidden)"
+		case value == "":
+			return `""`
+		}
+		return value
+	}
+	switch {
+	case c.AfterUnknown:
+		return shown(c.Before), "(its configured value)"
+	case c.Hidden && c.Line > 0:
+		return shown(c.Before), fmt.Sprintf("(see %s:%d)", c.File, c.Line)
+	case c.Hidden:
+		return shown(c.Before), "(changed)"
+	}
+	return shown(c.Before), shown(c.After)
+}
+
+// Prediction describes what a restart would do to one node. Each row has a label and a text. A row that continues the previous
+// row has an empty label.
+func Prediction(r *record.StartReport) (rows [][]string) {
+	add := func(label string, lines ...string) {
+		for _, line := range lines {
+			rows, label = append(rows, []string{label, line}), ""
+		}
+	}
+	var changes []string
+	for _, c := range r.Changes {
+		before, after := SettingValues(c)
+		changes = append(changes, "changes "+c.Name+" from "+before+" to "+after)
+	}
+	if r.MoreChanges > 0 {
+		changes = append(changes, "changes "+Plural(r.MoreChanges, "more setting"))
+	}
+	if r.NotChecked != "" {
+		changes = append(changes, "not checked: "+r.NotChecked)
+	} else if len(changes) == 0 && len(r.Harms) == 0 {
+		changes = append(changes, "changes no setting")
+	}
+	add("A restart:", changes...)
+	for _, harm := range r.Harms {
+		e := Harm(harm)
+		add("Bad start:", append([]string{e.Headline}, e.Details()...)...)
+	}
+	return rows
+}
