@@ -92,6 +92,8 @@ type Child struct {
 	// Canary is true if the ended run really exercised its playbook: it ran an action with an effect, or it ran every step. It is
 	// nil until the campaign has read the run's records.
 	Canary *bool `json:"canary,omitempty"`
+	// LeftOut lists the reasons for which the run has left nodes out.
+	LeftOut []OmissionReason `json:"left_out,omitempty"`
 }
 
 // Watch tracks the health of a cluster after its child run has ended. Its node lists are sorted. Treat it as immutable: to change

@@ -83,6 +83,9 @@ const (
 	CodeNodeAdded        = "node_added"        // A node joined during the run, and the playbook's `membership` says to `pause` or `fail` in that case.
 	CodeNodeRemoved      = "node_removed"      // A node was removed during the run, and the playbook's `membership` says to `pause` or `fail` in that case.
 
+	// At the end of the run, a node that was healthy is not, or a node still needs the restart or reboot that it got.
+	// Data: timeout, nodes (how many), named (some, with `node`, and either `status` and `status_reason`, or `need` and `why`).
+	CodeFinalCheck = "final_check"
 	// A hold has ended early. Data: why (`gave_up`, `silent` or `superseded`).
 	CodeHoldWithdrawn = "hold_withdrawn"
 	// The run timed out while a safety rule prevented it from stopping the next node.
@@ -179,6 +182,8 @@ const (
 	CauseResolved      = "resolved"       // An operator set the node's outcome with `run resolve`.
 	CauseNodeForgotten = "node_forgotten" // An operator removed the node with `node forget`. The run stops waiting for its actions.
 	CauseDisabled      = "disabled"       // An operator disabled the node. Data: by, reason.
+	CauseNotNeeded     = "not_needed"     // The node did not need a restart or reboot. Data: need, unwatched (the driver, if the agent watches no files).
+	CauseNeededLater   = "needed_later"   // The node came to need a restart or reboot during the run. Data: need.
 )
 
 // Why a node does not count as healthy.

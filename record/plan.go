@@ -20,7 +20,7 @@ type Plan struct {
 	Behind string `json:"behind,omitempty"`
 	// WouldWait is what the run would wait for before its first action, if it began now.
 	WouldWait *Wait `json:"would_wait,omitempty"`
-	// Override describes the override that would avoid WouldWait, if there is one. The API adds it.
+	// Override describes the override that would avoid a refusal in Error, or else WouldWait, if there is one. The API adds it.
 	Override *PlanOverride `json:"override,omitempty"`
 	// Freeze is set if the cluster is frozen now, so that the run would be refused.
 	Freeze   *PlanFreeze   `json:"freeze,omitempty"`
@@ -44,6 +44,8 @@ type Plan struct {
 	NoProbe   []string        `json:"no_probe,omitempty"`  // nodes without a probe, whose health is unknown
 	// Forecast says which settings the run would change. It is set if the playbook has start_check, and restarts any node.
 	Forecast *Forecast `json:"forecast,omitempty"`
+	// Conclusion says which nodes the run would leave out, and why. It names no primaries. It is set if the playbook has final_check.
+	Conclusion *Conclusion `json:"conclusion,omitempty"`
 	// Warnings are for the operator who starts the run. The API builds their messages from code and data.
 	Warnings []Error `json:"warnings,omitempty"`
 	// Error says why the run would not complete, or why the plan is incomplete. With CodeBadStart, the run would be refused.

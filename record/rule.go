@@ -57,6 +57,8 @@ func (r *Run) HeldBy() (rule Rule, why *Error) {
 		cause, _ := r.Error.Data["why"].(map[string]any)
 		why.Code, _ = cause["code"].(string)
 		why.Data, _ = cause["data"].(map[string]any)
+	} else if refusal := r.Error.ofNamedNode(CodeBadStart); refusal != nil && r.State == RunFailed {
+		return RuleBadStart, refusal
 	}
 	switch ofCluster := why.Data["cluster_rule"] == true; {
 	case why.Code == CauseCopies, why.Code == CauseFailover, why.Code == CauseUnsafeToStop, why.Code == CodeDataLoss, why.Code == CodeSharedMachine:
@@ -69,6 +71,23 @@ func (r *Run) HeldBy() (rule Rule, why *Error) {
 		return RuleGuard, why
 	}
 	return "", nil
+}
+
+// ofNamedNode searches the failed nodes that a run's error names, and returns the first of their errors with the given code. It
+// returns nil if there is none. The receiver may be nil.
+func (e *Error) ofNamedNode(code string) *Error {
+	if e == nil {
+		return nil
+	}
+	named, _ := e.Data["named"].([]any)
+	for _, item := range named {
+		node, _ := item.(map[string]any)
+		if failure, _ := node["error"].(map[string]any); failure["code"] == code {
+			data, _ := failure["data"].(map[string]any)
+			return &Error{Code: code, Data: data}
+		}
+	}
+	return nil
 }
 
 // HeldByLimit returns why the run is blocked if override_limit would unblock it. Otherwise it returns nil.

@@ -62,7 +62,7 @@ const (
 	PassRetry     PassKind = "retry"
 	PassRollback  PassKind = "rollback"
 	PassCleanup   PassKind = "cleanup"   // the stages that run regardless of the outcome
-	PassRemaining PassKind = "remaining" // nodes that matched a stage when the run began, but that no stage has taken
+	PassRemaining PassKind = "remaining" // nodes that no stage has taken, although they matched a stage at the start or have come to need it
 	// PassMaintenance marks the actions of spec.maintenance. It is never the pass of a run or a stage.
 	PassMaintenance PassKind = "maintenance"
 )
@@ -196,6 +196,9 @@ type Run struct {
 	Warnings []Error `json:"warnings,omitempty"`
 	// Forecast is the prediction from when the run was created. It is set if the playbook has start_check, and restarts any node.
 	Forecast *Forecast `json:"forecast,omitempty"`
+	// FinalCheck is set while the playbook's final_check waits for nodes. Conclusion is set once such a run is DONE.
+	FinalCheck *Wait       `json:"final_check,omitempty"`
+	Conclusion *Conclusion `json:"conclusion,omitempty"`
 	// HasPrimaries is true once the run has seen a primary in its cluster. From then on, a shard without a primary counts as having
 	// lost its primary.
 	HasPrimaries bool `json:"has_primaries,omitempty"`

@@ -190,6 +190,8 @@ type RunNode struct {
 	// MeantFor names the stage that the node matched when the run began. It is empty if that was the first stage. If no stage takes
 	// the node, the node goes through this stage before the run ends.
 	MeantFor string `json:"meant_for,omitempty"`
+	// UnwellAtStart is true if the node was not HEALTHY when the run began. It is set only if the playbook has final_check.
+	UnwellAtStart bool `json:"unwell_at_start,omitempty"`
 	// LostTS is when the node was first seen unhealthy after it had passed its last stage as HEALTHY.
 	LostTS *time.Time `json:"lost_ts,omitempty"`
 	// DisabledDead is true if the node is a primary that was disabled while it was down. The run still waits for a failover.

@@ -47,6 +47,10 @@ type Upkeep struct {
 	NeedsRestart string     `json:"needs_restart,omitempty"`  // why the datastore needs a restart; "" if it does not
 	NeedsReboot  string     `json:"needs_reboot,omitempty"`   // why the machine needs a reboot; "" if it does not
 	Caveats      []Caveat   `json:"caveats,omitempty"`
+	// WatchesFiles is true if the agent watches files of the datastore, so that NeedsRestart covers changes to those files.
+	WatchesFiles bool `json:"watches_files,omitempty"`
+	// RestartUnknown says why it is unknown whether the datastore needs a restart. It has no meaning if NeedsRestart is set.
+	RestartUnknown string `json:"restart_unknown,omitempty"`
 	// UnfinishedPackages says what dpkg has left half done; "" if nothing is known.
 	UnfinishedPackages string `json:"unfinished_packages,omitempty"`
 	// LeftFor is the run ID of the hold that took the node out of service. It is empty once the node has rejoined.
@@ -84,6 +88,17 @@ func (u *Upkeep) Foreign(other *Upkeep) bool {
 		return false
 	}
 	return u.Driver != other.Driver || len(u.Marks) > 0 && len(other.Marks) > 0
+}
+
+// Needs returns why the node needs a restart or a reboot, or "" if no such need is known. The receiver may be nil.
+func (u *Upkeep) Needs(effect Effect) string {
+	switch {
+	case u != nil && effect == EffectRestart:
+		return u.NeedsRestart
+	case u != nil && effect == EffectReboot:
+		return u.NeedsReboot
+	}
+	return ""
 }
 
 // AllMarks returns the marks. The receiver may be nil.
@@ -133,6 +148,12 @@ func (u *Upkeep) Urgency() (urgency string) {
 	if u.NeedsRestart != "" {
 		urgency += "restart "
 	}
+	if u.RestartUnknown != "" {
+		urgency += "unknown "
+	}
+	if u.WatchesFiles {
+		urgency += "watches "
+	}
 	if u.NeedsReboot != "" {
 		urgency += "reboot "
 	}
@@ -154,6 +175,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored := &Upkeep{Driver: clean(u.Driver), NeedsRestart: clean(u.NeedsRestart), NeedsReboot: clean(u.NeedsReboot), UnfinishedPackages: clean(u.UnfinishedPackages)}
 	const maxID = 300 // a host's name and a port
 	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), 1<<20)
+	stored.WatchesFiles, stored.RestartUnknown = u.WatchesFiles, clean(u.RestartUnknown)
 	stored.LeftFor = CleanText(u.LeftFor, maxID)
 	for _, mark := range u.Marks[:min(len(u.Marks), MaxMarks)] {
 		stored.Marks = append(stored.Marks, CleanText(mark, maxID))

@@ -71,6 +71,10 @@ const (
 	// Data: nodes (how many), restarted, campaign (true in a campaign; the keys after this one are set only in a campaign),
 	// clusters (how many), node, status, status_reason.
 	WaitHealth WaitReason = "health"
+	// All stages have ended, but a node that was healthy is not, or a node still needs the restart or reboot that it got.
+	// Cure: Repair or disable the node before the deadline in `until`. After that, `run retry` repeats the check.
+	// Data: nodes (how many), named (some of them).
+	WaitFinalCheck WaitReason = "final_check"
 	// A running action is waiting for something on its node, such as dpkg's lock.
 	// Cure: Let the process named in the message finish. The action then continues by itself.
 	// Data: step, why, nodes (how many).

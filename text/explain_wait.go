@@ -16,6 +16,7 @@ var waitExplainers = map[record.WaitReason]explainer{
 	record.WaitGate:        explainGate,
 	record.WaitEffect:      explainEffectWait,
 	record.WaitHealth:      explainRelapse,
+	record.WaitFinalCheck:  explainFinalCheckWait,
 	record.WaitNode:        explainNodeWait,
 	record.WaitMaintenance: explainMaintenanceWait,
 	record.WaitHold:        explainOwnHold,

@@ -68,6 +68,7 @@ func namedWithTexts(data record.Document) record.Document {
 func ForRun(run record.Run) record.Run {
 	run.Activity, run.Progress, run.NeedsPerson = run.Doing(), run.Counted(), run.AwaitsPerson()
 	run.Error, run.Waiting = ForError(run.Error), ForWait(run.Waiting)
+	run.FinalCheck, run.Conclusion = ForWait(run.FinalCheck), ForConclusion(run.Conclusion)
 	run.Warnings = slices.Clone(run.Warnings)
 	for i := range run.Warnings {
 		run.Warnings[i] = *ForError(&run.Warnings[i])
@@ -93,7 +94,12 @@ func ForRun(run record.Run) record.Run {
 func ForPlan(plan record.Plan) record.Plan {
 	plan.Error, plan.Campaign = ForError(plan.Error), forCampaignPlan(plan.Campaign)
 	plan.Changes, plan.WouldWait = forChanges(plan.Changes), ForWait(plan.WouldWait)
-	if rule, _ := (&record.Run{Waiting: plan.WouldWait}).HeldBy(); rule != "" {
+	plan.Conclusion = ForConclusion(plan.Conclusion)
+	rule, _ := (&record.Run{Waiting: plan.WouldWait}).HeldBy()
+	if plan.Refused() {
+		rule = record.RuleBadStart
+	}
+	if rule != "" {
 		plan.Override = &record.PlanOverride{Rule: rule, Label: Override(rule), Consequence: pastRule(rule)}
 	}
 	if plan.Rules != nil && plan.Rules.Guard != nil {

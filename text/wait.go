@@ -69,6 +69,8 @@ func reasonText(w *record.Wait, v values) string {
 		}
 		return "the leader is too old for this run, and leaves it alone: " + v.text("error") +
 			"; upgrade all replicas, or let a newer one lead"
+	case record.WaitFinalCheck:
+		return explainWait(w).oneLine()
 	case record.WaitTogether:
 		return togetherText(w, v)
 	case record.WaitAction:

@@ -26,7 +26,7 @@ func addUpkeep(node map[string]any, u *record.Upkeep) {
 	if u == nil {
 		return
 	}
-	if u.StoreStartTS != nil || u.NeedsRestart != "" {
+	if u.StoreStartTS != nil && u.RestartUnknown == "" || u.NeedsRestart != "" {
 		node["needs_restart"] = u.NeedsRestart != ""
 	}
 	if u.BootTS != nil || u.NeedsReboot != "" {

@@ -145,8 +145,12 @@ func upkeepLines(u *record.Upkeep) (lines [][]string) {
 	if u == nil {
 		return nil
 	}
+	restart := u.NeedsRestart
+	if restart == "" {
+		restart = optional("unknown: ", u.RestartUnknown)
+	}
 	for _, line := range [][]string{{"Driver:", u.Driver}, {"Started:", layout.When(u.StoreStartTS)}, {"Booted:", layout.When(u.BootTS)},
-		{"Needs restart:", layout.OneLine(text.Plain(u.NeedsRestart))}, {"Needs reboot:", layout.OneLine(text.Plain(u.NeedsReboot))},
+		{"Needs restart:", layout.OneLine(text.Plain(restart))}, {"Needs reboot:", layout.OneLine(text.Plain(u.NeedsReboot))},
 		{"Packages:", layout.OneLine(u.UnfinishedPackages)}} {
 		if line[1] != "" && line[1] != "-" {
 			lines = append(lines, line)
