@@ -102,7 +102,7 @@ func TestDocumentsAlertsAndDashboardsUseMetricsThatExist(t *testing.T) {
 // ansibleVariables returns the names of the Ansible roles and their variables, which could be mistaken for metric names.
 func ansibleVariables(t *testing.T) []string {
 	var found []string
-	for _, role := range []string{"replicante_agent", "replicante_hold"} {
+	for _, role := range []string{"replicante_agent", "replicante_hold", "replicante_restart"} {
 		found = append(found, role)
 		found = append(found, regexp.MustCompile(role+`_[a-z_]+`).FindAllString(read(t, "../deploy/ansible/roles/"+role+"/meta/argument_specs.yml"), -1)...)
 	}

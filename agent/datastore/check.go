@@ -27,7 +27,7 @@ func (d *Datastore) Check(ctx context.Context, out io.Writer, prediction func(*r
 		}
 	}
 	status, err := d.server.check(ctx)
-	problems := []error{err}
+	problems := []error{err, status.files.Invalid}
 	line("Driver", d.kind.Name)
 	describe(&status, line)
 	line("Allowed", cmp.Or(strings.Join(d.file.Allow, ", "), "nothing; datastore.allow turns the built-in actions on"))

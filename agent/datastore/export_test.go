@@ -1,6 +1,15 @@
 package datastore
 
-import "time"
+import (
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+)
 
 // The fake servers in these tests never change by themselves, so short timeouts are enough.
-func init() { stopTimeout, finishTimeout = 300*time.Millisecond, 300*time.Millisecond }
+func init() {
+	stopTimeout, finishTimeout, snapshotRetries = 300*time.Millisecond, 300*time.Millisecond, 0
+}
+
+// UseDriver replaces the driver. The facts still come from the probe.
+func (d *Datastore) UseDriver(fake driver.Driver) { d.server.driver = fake }

@@ -41,7 +41,7 @@ type node struct {
 	agent wire.Agent
 }
 
-func newNode(t *testing.T) *node {
+func newNode(t *testing.T, watch ...string) *node {
 	n := &node{t: t, dir: t.TempDir()}
 	for name, text := range map[string]string{"role": record.RolePrimary, "pid": "9000001", "version": "1.0"} {
 		n.write(name, text)
@@ -54,8 +54,8 @@ func newNode(t *testing.T) *node {
 	noSecret := func(*config.Secret) func() (string, error) { return nil }
 	var err error
 	n.store, err = datastore.New(datastore.Config{DataDir: n.dir, Probe: n.probe, Secret: noSecret, Log: hclog.NewNullLogger(), File: config.Datastore{
-		Driver: "service", Timeout: time.Minute, Allow: []string{"restart", "upgrade", "patch"}, BeforeStop: "before_stop", AfterStart: "after_start",
-		Replace: config.Replace{HandOver: "hand_over", Restart: "restart", Upgrade: "upgrade", Patch: "patch"}}})
+		Driver: "service", Timeout: time.Minute, Allow: []string{"restart", "upgrade", "patch", "reboot"}, WatchFiles: watch, BeforeStop: "before_stop", AfterStart: "after_start",
+		Replace: config.Replace{HandOver: "hand_over", Restart: "restart", Upgrade: "upgrade", Patch: "patch", Reboot: "restart"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/apt"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // maxListed is the maximum number of package changes that an action's payload lists.
@@ -137,9 +138,13 @@ func (w *work) restartOnce(ctx context.Context, before *serverStatus) error {
 		return err
 	}
 	if !w.stopsInPlace(&status) { // a failover during the installation may have made this server the primary
-		if _, err := w.leave(ctx); err != nil {
+		if status, err = w.leave(ctx); err != nil {
 			return fmt.Errorf("the packages are installed, but it was not restarted: %w", err)
 		}
+	}
+	// The installation may have replaced files. The old server would mistake a setting of the new version for an error.
+	if err := w.refuseBadStart(ctx, &status, record.HarmFileError); err != nil {
+		return fmt.Errorf("the packages are installed, but it was not restarted: %w", err)
 	}
 	return w.restartServer(ctx)
 }

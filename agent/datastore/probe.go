@@ -23,7 +23,10 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	}
 	status.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: status.PendingRestart, Caveats: d.caveats(ctx, &status),
 		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
-		UnfinishedPackages: d.dpkg.Unfinished(ctx)}
+		UnfinishedPackages: d.dpkg.Unfinished(ctx), WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown}
+	if err := d.server.files.Save(); err != nil {
+		d.log.Warn("the agent will forget the watched files when it restarts", "error", err)
+	}
 	// Ignore a read error here, because settle() reports it.
 	if todo, _ := d.pending.read(); todo.Stop.pending(status.StartID) {
 		status.Upkeep.LeftFor = todo.Stop.RunID

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/units"
+	"github.com/replicante-io/playbooks/agent/internal/watched"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
@@ -28,6 +30,7 @@ type server struct {
 	probe       func(context.Context) (agent.Info, error) // nil if the facts come from the driver
 	elected     bool                                      // true if a primary reported by the probe needs no hand-over
 	timeout     time.Duration
+	files       *watched.Files
 
 	// using guards the driver. It is read-locked while the driver is in use, and write-locked to replace the driver. Lock order:
 	// s.checking, then s.using.
@@ -81,7 +84,8 @@ type serverStatus struct {
 	hangs       bool
 	// last holds the start ID and PID that the server last reported. They remain valid while the server hangs or rejects the
 	// driver's login.
-	last start
+	last  start
+	files watched.Result
 }
 
 // answers reports whether the server itself has reported its status.
@@ -91,7 +95,7 @@ func (s *serverStatus) answers() bool {
 
 func newServer(c Config, kind driver.Kind, systemd *units.Manager) (*server, error) {
 	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary == config.PrimaryElected,
-		timeout: c.File.Timeout, marks: recentMarks{}}
+		timeout: c.File.Timeout, marks: recentMarks{}, files: watched.New(c.File.WatchFiles, c.DataDir)}
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options,
 		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd}
 	if s.probe != nil && (!c.AskUnit || c.File.Unit == "") {
@@ -172,10 +176,27 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	status.primaryAt, status.primaryDuty = s.primaryAt, s.primaryDuty
 	status.hangs = errors.Is(err, context.DeadlineExceeded)
 	status.last = s.last
+	s.compareFiles(&status)
 	if s.down {
 		s.askOthers(ctx, &status)
 	}
 	return status, err
+}
+
+// compareFiles adds the state of the watched files to a status.
+func (s *server) compareFiles(status *serverStatus) {
+	server := watched.Server{Down: s.down, Rewrites: slices.Concat(s.kind.Rewrites, status.Rewrites),
+		Started: func() *time.Time { return machine.StartedExactly(status.PID) }}
+	if status.answers() {
+		server.StartID = status.StartID
+		if server.StartID == "" && status.PID != 0 {
+			server.StartID = cmp.Or(machine.StartID(status.PID), strconv.Itoa(status.PID))
+		}
+	}
+	status.files = s.files.Observe(server)
+	if changed := status.files.Changed; len(changed) > 0 {
+		status.PendingRestart = agent.JoinReasons(status.PendingRestart, "these files have changed since the server started: "+machine.Some(changed))
+	}
 }
 
 // askOthers is called for a server that does not listen. It changes the status to JOINING if the driver knows that the server is joining.

@@ -31,8 +31,10 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 		switch {
 		case !status.answers():
 			return errNoAnswer
+		case !predicts && len(d.file.WatchFiles) > 0:
+			return nil
 		case !predicts:
-			return errors.New("the driver " + d.kind.Name + " does not read the server's files")
+			return errors.New("the driver " + d.kind.Name + " does not read the server's files; list them in datastore.watch_files")
 		}
 		report, err = predictor.Predict(ctx, driver.Restart{Facts: status.Facts, HandsOver: handsOver, Notes: d.pending})
 		return err
@@ -40,17 +42,27 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 	if err != nil {
 		report = record.StartReport{NotChecked: err.Error()}
 	}
+	for _, pattern := range status.files.Changed {
+		// Name a file only if no changed setting explains its change.
+		if !slices.ContainsFunc(report.Changes, func(c record.SettingChange) bool { return c.File == pattern }) {
+			report.Changes = append(report.Changes, record.SettingChange{Name: pattern, Hidden: true})
+		}
+	}
+	if status.answers() {
+		report.NotChecked = agent.JoinReasons(report.NotChecked, status.files.Unknown)
+	}
 	return report.Storable()
 }
 
 var errNoAnswer = errors.New("the server does not answer")
 
 // refuseBadStart returns an error if the server would not come back well from a restart.
-func (w *work) refuseBadStart(ctx context.Context, status *serverStatus) error {
+func (w *work) refuseBadStart(ctx context.Context, status *serverStatus, ignored ...record.HarmKind) error {
 	if w.args.StartCheck == "" || w.args.StartCheck == record.WarnOnly {
 		return nil
 	}
 	harms := w.predict(ctx, status, w.handsOver(status)).Harms
+	harms = slices.DeleteFunc(harms, func(h record.Harm) bool { return slices.Contains(ignored, h.Kind) })
 	return cmp.Or(ctx.Err(), w.failFor(record.CodeBadStart, &record.StartReport{Harms: harms}))
 }
 

@@ -2,6 +2,7 @@ package config
 
 import (
 	"net"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -27,6 +28,7 @@ type Datastore struct {
 	Unit       string   `key:"unit" usage:"the systemd unit that runs the server"`
 	Packages   []string `key:"packages" usage:"the datastore's packages. The upgrade action installs them, and the patch action leaves them alone. Write [none] if the datastore was not installed from packages"`
 	Allow      []string `key:"allow" usage:"the built-in actions that runs may use: restart, upgrade, patch, reboot, hand_over (default: none)"`
+	WatchFiles []string `key:"watch_files" usage:"files that the server reads at its start, as absolute paths. The file name may be a pattern, such as *.conf. If a file has other content than at the server's start, the node needs a restart"`
 	Primary    string   `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
 	Replace    Replace  `key:"replace" usage:"your own actions to run instead of built-in actions"`
 	BeforeStop string   `key:"before_stop" usage:"the name of an action to run before the datastore stops, for example to take the node out of a load balancer"`
@@ -117,6 +119,7 @@ func (d *Datastore) check(s *source, a *Agent) {
 		s.invalid("datastore.unit", "%q is not a valid systemd unit name; write for example redis-server", d.Unit)
 	}
 	d.checkPackages(s)
+	d.checkWatchFiles(s)
 	if s.given("datastore.primary") && d.Primary != "in_place" && d.Primary != PrimaryElected {
 		s.invalid("datastore.primary", "must be in_place or elected, not %q", d.Primary)
 	} else if d.Primary == PrimaryElected && d.Driver != "service" {
@@ -173,6 +176,21 @@ func (d *Datastore) checkConnection(s *source) {
 		}
 		if sentinel.Password != nil {
 			sentinel.Password.check(s, "datastore.sentinel.password", "password")
+		}
+	}
+}
+
+func (d *Datastore) checkWatchFiles(s *source) {
+	const key, most = "datastore.watch_files", 32
+	if len(d.WatchFiles) > most {
+		s.invalid(key, "has %d entries, and the limit is %d; use patterns such as /etc/mysql/conf.d/*.cnf", len(d.WatchFiles), most)
+	}
+	for _, pattern := range d.WatchFiles {
+		switch _, err := path.Match(pattern, ""); {
+		case !filepath.IsAbs(pattern):
+			s.invalid(key, "%q is not an absolute path; write for example /etc/redis/local.conf", pattern)
+		case err != nil || strings.ContainsAny(filepath.Dir(pattern), "*?["):
+			s.invalid(key, "%q is not a valid pattern; use *, ? and […] only in the file name", pattern)
 		}
 	}
 }

@@ -118,6 +118,8 @@ type Facts struct {
 	UnsupportedErr error
 	// PendingRestart names settings that take effect only at the next start.
 	PendingRestart string
+	// Rewrites lists the paths of config files that this server writes itself, in addition to Kind.Rewrites.
+	Rewrites []string
 	// Listens is the address on which the server's process listens, if it differs from Config.Address.
 	Listens string
 	// Companions are the addresses of this node's helper processes that run the same program as the server. The agent does not
@@ -161,6 +163,8 @@ type Kind struct {
 	Options []string
 	// Section names this driver's own subsection of "datastore" in the config file. It may be empty. See Config.Keys.
 	Section string
+	// Rewrites has patterns for the base names of files that every such server writes itself. The agent refuses to watch them.
+	Rewrites []string
 	// Restarts is true if the driver implements Restarter.
 	Restarts bool
 	// Manager is true if the address belongs to a manager process, such as Patroni. The server may keep serving while its manager is

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 )
 
 // deleted is the suffix that /proc adds to the path of a removed or replaced file.
@@ -38,9 +39,23 @@ func statOf(pid int) (procfs.ProcStat, error) {
 	return p.Stat()
 }
 
+// tick is the time unit of /proc on all architectures that Go supports.
+const tick = 10 * time.Millisecond
+
+// StartedExactly returns when a process started according to the current clock, or nil if the process does not exist. Started can
+// be up to a second early, but always gives the same result for a process.
+func StartedExactly(pid int) *time.Time {
+	var uptime unix.Timespec
+	now := time.Now()
+	stat, err := statOf(pid)
+	if err != nil || unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime) != nil {
+		return nil
+	}
+	return new(now.Add(time.Duration(stat.Starttime)*tick - time.Duration(uptime.Nano())))
+}
+
 // Started returns the time at which a process started, or nil if the process does not exist.
 func Started(pid int) *time.Time {
-	const tick = 10 * time.Millisecond // the time unit of /proc on all architectures that Go supports
 	stat, err := statOf(pid)
 	if err != nil || kernelStart().IsZero() {
 		return nil

@@ -1,0 +1,133 @@
+package watched
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// These limits apply to the files of one pattern.
+const (
+	maxFiles = 200
+	maxBytes = 16 << 20
+)
+
+// content describes the files that match one pattern.
+type content struct {
+	files []string
+	// stamp changes whenever a file is written or replaced, whereas hash changes only with the content.
+	stamp, hash string
+	changed     time.Time // the latest change of any file, of a link to it, or of the list of files
+	hashed      time.Time
+	err         error
+}
+
+func isGlob(pattern string) bool { return strings.ContainsAny(pattern, "*?[") }
+
+// read describes the files of a pattern. It reuses the cached hash if no file has been touched.
+func read(pattern string, cached content) content {
+	now := stat(pattern)
+	// File times are coarse, so a write just after the hash was computed can leave the stamp unchanged.
+	const resolution = time.Second
+	switch {
+	case now.err != nil:
+		return now
+	case now.stamp == cached.stamp && cached.err == nil && cached.hashed.Sub(cached.changed) > resolution:
+		now.hash, now.hashed = cached.hash, cached.hashed
+		return now
+	}
+	now.hashed = time.Now()
+	now.hash, now.err = hash(now.files)
+	if after := stat(pattern); after.stamp != now.stamp { // the hash may be of newer content than the stamp says
+		now.stamp, now.changed = now.hashed.String(), time.Now()
+	}
+	return now
+}
+
+func stat(pattern string) (c content) {
+	c.files, c.err = filepath.Glob(pattern)
+	if len(c.files) > maxFiles {
+		return content{err: fmt.Errorf("%s matches more than %d files", pattern, maxFiles)}
+	}
+	if isGlob(pattern) || len(c.files) == 0 {
+		c.noteFolder(filepath.Dir(pattern))
+	}
+	stamp := sha256.New()
+	for _, file := range c.files {
+		info, err := os.Stat(file)
+		if err != nil {
+			return content{err: err}
+		}
+		c.noteChange(info)
+		c.noteLinks(file)
+		fmt.Fprintln(stamp, file, info.Sys().(*syscall.Stat_t).Ino, info.Size(), changeTime(info).UnixNano())
+	}
+	c.stamp = fmt.Sprintf("%x", stamp.Sum(nil))
+	return c
+}
+
+// noteFolder accounts for removed files. It also reports an unreadable folder, which Glob treats as empty.
+func (c *content) noteFolder(path string) {
+	folder, err := os.OpenFile(path, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		c.err = err
+		return
+	}
+	defer folder.Close()
+	if info, err := folder.Stat(); err == nil {
+		c.noteChange(info)
+	}
+}
+
+// noteLinks accounts for the symbolic links in a path, because a link can be switched to an old file.
+func (c *content) noteLinks(path string) {
+	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
+		if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSymlink != 0 {
+			c.noteChange(info)
+		}
+	}
+}
+
+func (c *content) noteChange(info os.FileInfo) {
+	if at := changeTime(info); at.After(c.changed) {
+		c.changed = at
+	}
+}
+
+// changeTime returns a file's ctime. Unlike the mtime, it cannot be preserved by a copy.
+func changeTime(info os.FileInfo) time.Time {
+	return time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
+}
+
+func hash(files []string) (string, error) {
+	sum, left := sha256.New(), int64(maxBytes)
+	for _, path := range files {
+		size, err := copyFile(sum, path, left+1)
+		if err != nil {
+			return "", err
+		}
+		left -= size
+		if left < 0 {
+			return "", fmt.Errorf("%s exceeds the limit of %d MiB", path, maxBytes>>20)
+		}
+		fmt.Fprintf(sum, "\x00%s %d\x00", path, size)
+	}
+	return fmt.Sprintf("%x", sum.Sum(nil)), nil
+}
+
+func copyFile(to io.Writer, path string, limit int64) (int64, error) {
+	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // opening a FIFO would block otherwise
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
+		return 0, fmt.Errorf("%s is not a regular file", path)
+	}
+	return io.Copy(to, io.LimitReader(file, limit))
+}

@@ -1,0 +1,136 @@
+package forecast
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+type answers map[string]*record.StartReport
+
+func (a answers) AskRestarts(_ context.Context, nodes []record.Node) map[string]*record.StartReport {
+	reports := answers{}
+	for _, n := range nodes {
+		reports[n.NodeID] = a[n.NodeID]
+	}
+	return reports
+}
+
+// cluster returns the nodes p, a and b. The node p is the primary.
+func cluster() []record.Node {
+	var nodes []record.Node
+	for _, id := range []string{"p", "a", "b"} {
+		nodes = append(nodes, record.Node{NodeID: id, Present: true, Kinds: []string{record.FeatureStartCheck}})
+	}
+	nodes[0].Role = record.RolePrimary
+	return nodes
+}
+
+func set(ids string) map[string]bool {
+	all := map[string]bool{}
+	for id := range strings.FieldsSeq(ids) {
+		all[id] = true
+	}
+	return all
+}
+
+func TestEqualChangesShareARowAndSilenceIsNotChecked(t *testing.T) {
+	change := record.SettingChange{Name: "size", Before: "1", After: "2", File: "/a.conf", Line: 1}
+	elsewhere := change
+	elsewhere.Line = 9
+	nodes := append(cluster(), record.Node{NodeID: "old", Present: true})
+	got := ForRun(t.Context(), answers{"a": {Changes: []record.SettingChange{change}}, "b": {Changes: []record.SettingChange{elsewhere}}, "old": {}},
+		&record.Run{}, nodes, set("p a b old"))
+	want := Result{Forecast: &record.Forecast{Nodes: 4,
+		Changes: []record.ForecastChange{{SettingChange: change, SomeNodes: record.SomeNodes{Nodes: []string{"a", "b"}, Count: 2}}},
+		NotChecked: []record.ForecastGap{
+			{Why: "the agent is too old, or has no driver", SomeNodes: record.SomeNodes{Nodes: []string{"old"}, Count: 1}},
+			{Why: "the agent did not answer within 4s", SomeNodes: record.SomeNodes{Nodes: []string{"p"}, Count: 1}},
+		}}}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("want %+v; got %+v, refused by %v", want.Forecast, got.Forecast, got.Refusal)
+	}
+}
+
+func TestAHarmRefusesOrWarns(t *testing.T) {
+	for name, c := range map[string]struct {
+		run             record.Run
+		harm            record.HarmKind
+		nodes           string
+		refused, warned bool
+	}{
+		"a run":                   {record.Run{}, record.HarmFileError, "p a b", true, false},
+		"on other nodes":          {record.Run{}, record.HarmFileError, "p", false, false},
+		"overridden":              {record.Run{Override: []record.Rule{record.RuleBadStart}}, record.HarmLosesData, "a b", false, true},
+		"other overrides":         {record.Run{OverrideLimit: true, Override: []record.Rule{record.RuleDataLoss}}, record.HarmLosesData, "a", true, false},
+		"an operator's hold":      {record.Run{Hold: &record.Hold{}}, record.HarmFileError, "a", true, false},
+		"a node's hold":           {record.Run{Hold: &record.Hold{ByNode: true}}, record.HarmFileError, "a", false, true},
+		"a node's hold, and loss": {record.Run{Hold: &record.Hold{ByNode: true}}, record.HarmLosesData, "a", true, false},
+	} {
+		harmed := &record.StartReport{Harms: []record.Harm{{Kind: c.harm}}}
+		got := ForRun(t.Context(), answers{"p": {}, "a": harmed, "b": harmed}, &c.run, cluster(), set(c.nodes))
+		if (got.Refusal != nil) != c.refused || (len(got.Warnings) == 1) != c.warned {
+			t.Errorf("%s: want refused %t and warned %t; got %+v", name, c.refused, c.warned, got)
+		}
+	}
+}
+
+// This test tries every combination of values, nodes and order. Its judge restarts the nodes one by one.
+func TestARunIsRefusedExactlyIfAStandbyWouldFallBelowItsPrimary(t *testing.T) {
+	for values := range 3 * 3 * 3 * 3 * 3 * 3 {
+		reports, digits := answers{}, int64(values)
+		for _, id := range []string{"p", "a", "b"} {
+			reports[id] = &record.StartReport{Limits: []record.ReplicaLimit{{Name: "max", Before: digits % 3, After: digits / 3 % 3}}}
+			digits /= 9
+		}
+		for _, order := range []string{"a b p", "a p", "a b", "a", "p", "p a", "p a b"} {
+			running := map[string]int64{}
+			for id, report := range reports {
+				running[id] = report.Limits[0].Before
+			}
+			broken := func() bool { return min(running["a"], running["b"]) < running["p"] }
+			if broken() {
+				continue
+			}
+			harmed := false
+			for id := range strings.FieldsSeq(order) {
+				running[id] = reports[id].Limits[0].After
+				harmed = harmed || broken()
+			}
+			run := record.Run{Params: record.Document{record.ParamPrimaryFirst: order[0] == 'p'}}
+			if got := ForRun(t.Context(), reports, &run, cluster(), set(order)).Refusal; (got != nil) != harmed {
+				t.Fatalf("%v %v %v in the order %s: want refused %t; got %v", reports["p"], reports["a"], reports["b"], order, harmed, got)
+			}
+		}
+	}
+}
+
+func TestARefusalOfLimitsSaysWhatToDo(t *testing.T) {
+	lower, raise := record.ReplicaLimit{Name: "x", Before: 2, After: 1}, record.ReplicaLimit{Name: "y", Before: 1, After: 2}
+	for _, c := range []struct {
+		limits       []record.ReplicaLimit
+		primaryFirst bool
+		want         string
+	}{
+		{[]record.ReplicaLimit{lower}, false, "-p primary_first=true"},
+		{[]record.ReplicaLimit{raise}, true, "without primary_first"},
+		{[]record.ReplicaLimit{lower, raise}, true, "a second run"},
+		{[]record.ReplicaLimit{lower, raise}, false, "a second run"},
+		{[]record.ReplicaLimit{raise}, false, "<nil>"},
+	} {
+		report := &record.StartReport{Limits: c.limits, Harms: []record.Harm{{Kind: record.HarmReplicaLimit, Advice: "The driver does not know the order."}}}
+		run := record.Run{Params: record.Document{record.ParamPrimaryFirst: c.primaryFirst}}
+		got := ForRun(t.Context(), answers{"p": report, "a": report, "b": report}, &run, cluster(), set("p a b")).Refusal
+		advice := "<nil>"
+		if got != nil {
+			advice = fmt.Sprint(got.Data["advice"])
+		}
+		if !strings.Contains(advice, c.want) {
+			t.Errorf("%+v: want the advice %q; got %q", c.limits, c.want, advice)
+		}
+	}
+}
