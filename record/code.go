@@ -151,6 +151,9 @@ const (
 	// An agent is outdated: its built-in actions report success even if apt fails.
 	// Data: node, why, others (some more nodes), count.
 	CodeHidesAptFailures = "hides_apt_failures"
+	// The run uses an earlier revision of a built-in playbook, because some replicas are too old for the latest revision.
+	// Data: playbook, revision (the latest), used, replicas.
+	CodeEarlierRevision = "earlier_revision"
 	// An action succeeded, but skipped part of its work or could not verify it. This warning is added during the run.
 	// Data: node, why, others (some more nodes), count.
 	CodeActionWarns = "action_warns"

@@ -23,6 +23,11 @@ func startExplainers() map[string]explainer {
 			return v.headline("node {node} {Does} (bad_start)", "the server {Does} (bad_start)", "the server would not come back well (bad_start)").
 				cause("{cause}", "{message}", "This also concerns {Others}.", when(v.text("step") != "", "The server was not stopped.")).advice("{advice}")
 		},
+		record.CodeEarlierRevision: func(v values) draft {
+			return v.with("Replicas", v.list("replicas", "and")).headline("the run uses revision {used} of {playbook}").
+				cause("These replicas are too old for revision {revision}: {Replicas}.", "The run lacks the checks that revision {revision} adds.").
+				advice("Upgrade those replicas.")
+		},
 		record.CodeStartedBadly: func(v values) draft {
 			return v.with("Does", harmHeadlines[record.HarmKind(v.text("harm"))].observed).
 				headline("node {node} {Does}", "the server has not come back well").cause("{cause}", "{message}").

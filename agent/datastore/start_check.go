@@ -179,8 +179,7 @@ func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
 		after, unread = w.snapshot(ctx, status)
 		if !status.answers() || errors.Is(unread, driver.ErrLoading) {
 			giveUp = time.Now().Add(snapshotRetries)
-		}
-		if unread == nil || time.Now().After(giveUp) {
+		} else if unread == nil || time.Now().After(giveUp) {
 			return "", nil
 		}
 		if status.Status == wire.StatusUnavailable {

@@ -68,9 +68,12 @@ func notForCampaign(what string, isCampaign bool) error {
 func (s *Starter) latestRevisions(ctx context.Context, playbooks []string) (map[string]int64, error) {
 	revisions := map[string]int64{}
 	for _, name := range playbooks {
-		applied, spec, err := s.fleet.Playbooks.read(ctx, name, 0)
+		applied, spec, warnings, err := s.fleet.Playbooks.readSupported(ctx, name, 0)
 		if err != nil {
 			return nil, err
+		}
+		if len(warnings) > 0 { // keep the latest revision, because the replicas may be upgraded before a child run starts
+			applied.Revision, _ = warnings[0].Data["revision"].(int64)
 		}
 		if spec.IsCampaign() {
 			return nil, &record.RejectedError{Code: record.CodeNotForCampaign, Data: record.Document{"what": "child", "campaign": true, "playbook": name}}

@@ -55,6 +55,23 @@ func (p *Playbooks) read(ctx context.Context, name string, number int64) (record
 	return applied, spec, p.knownToOthers(ctx, record.Documents{Playbooks: []record.Playbook{applied}})
 }
 
+// readSupported reads a playbook for a new run. If another replica is too old for a built-in playbook, it returns an earlier
+// revision and a warning. Otherwise upgrading the first replica would block all holds and scheduled runs.
+func (p *Playbooks) readSupported(ctx context.Context, name string, number int64) (record.Playbook, *playbook.Spec, []record.Error, error) {
+	applied, spec, err := p.read(ctx, name, number)
+	rejected, isRejected := errors.AsType[*record.RejectedError](err)
+	if !isRejected || rejected.Code != record.CodeUnknownFeature || !record.IsBuiltin(name) {
+		return applied, spec, nil, err
+	}
+	for used := applied.Revision - 1; used > 0; used-- {
+		if earlier, spec, err := p.read(ctx, name, used); err == nil {
+			data := record.Document{"playbook": name, "revision": applied.Revision, "used": used, "replicas": rejected.Data["replicas"]}
+			return earlier, spec, []record.Error{{Code: record.CodeEarlierRevision, Data: data}}, nil
+		}
+	}
+	return applied, nil, nil, err
+}
+
 // Spec returns a parsed revision of a playbook, and caches it. It retries while the store is unavailable.
 func (p *Playbooks) Spec(ctx context.Context, name string, number int64) (*playbook.Spec, error) {
 	spec := p.loaded(name, number)

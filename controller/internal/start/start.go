@@ -79,7 +79,7 @@ func (s *Starter) prepare(ctx context.Context, req Request) (*Draft, error) {
 		return nil, err
 	}
 	run := &d.Commit.Run
-	run.Warnings = append(run.Warnings, req.warnings...)
+	run.Warnings = append(run.Warnings, d.req.warnings...)
 	if req.Parent == nil && req.Hold == nil { // a child run does not repeat the warnings of its campaign
 		run.Warnings = append(run.Warnings, s.OpenCampaigns(run, d.CampaignPlan)...)
 	}
@@ -92,7 +92,9 @@ func (s *Starter) loadPlaybook(ctx context.Context, d *Draft) (err error) {
 		d.applied = *unapplied
 		d.Spec, err = playbook.Load(d.applied.Spec)
 	} else {
-		d.applied, d.Spec, err = s.fleet.Playbooks.read(ctx, d.req.Playbook, d.req.Revision)
+		var warnings []record.Error
+		d.applied, d.Spec, warnings, err = s.fleet.Playbooks.readSupported(ctx, d.req.Playbook, d.req.Revision)
+		d.req.warnings = append(d.req.warnings, warnings...)
 	}
 	if err == nil && d.req.Hold.IsReplacement() {
 		d.applied, d.Spec, err = afterGrant(d.applied, d.Spec)

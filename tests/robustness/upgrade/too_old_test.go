@@ -37,3 +37,27 @@ func TestTheProgramThatIsTooOldForACommandIsNamed(t *testing.T) {
 	}
 	fails("run start builtin.restart", "do not allow restart")
 }
+
+func TestAHoldWorksWhileAReplicaIsTooOldForTheLatestRevision(t *testing.T) {
+	in := start(t, "0630310")
+	replicas := in.leaderLast()
+	for _, m := range replicas[1:] {
+		in.replace(m, in.this)
+	}
+	in.replace(replicas[0], in.previous) // a restart makes sure that the old replica does not lead
+	hold := func(revision int64, warned bool) {
+		t.Helper()
+		printed := in.Try("", nil, "node", "hold", "node-01", "--reason", "test")
+		in.Do("node", "release", "node-01")
+		var runs []record.Run
+		in.Read(&runs, "run", "list", "--playbook", record.HoldPlaybook)
+		if printed.Exit != 0 || runs[0].Playbook.Revision != revision || strings.Contains(printed.Stderr, "too old for revision 2") != warned {
+			t.Errorf("want revision %d, warned: %t; got revision %d and %+v", revision, warned, runs[0].Playbook.Revision, printed)
+		}
+		in.AwaitState(runs[0].ID, record.RunDone)
+	}
+	in.Timeout.Until(t, "the leader knows the old replica", func() bool { return strings.Contains(in.Do("replica", "list"), "0630310") })
+	hold(1, true)
+	in.replace(replicas[0], in.this)
+	hold(2, false)
+}

@@ -34,9 +34,12 @@ type plays struct {
 }
 
 func startPlays(t *testing.T) plays {
-	p := plays{program: testenv.Program(t, "ansible", "ansible-playbook"), restarts: new(atomic.Int32)}
-	l := drivertest.NewLab(t)
-	p.redis = replicated(l, testenv.Redis(t), "", `save ""`, `save ""`, `save ""`).watch()
+	return playsOn(t, replicated(drivertest.NewLab(t), testenv.Redis(t), "", `save ""`, `save ""`, `save ""`).watch())
+}
+
+func playsOn(t *testing.T, servers *lab) plays {
+	p := plays{redis: servers, program: testenv.Program(t, "ansible", "ansible-playbook"), restarts: new(atomic.Int32)}
+	l := servers.Lab
 	p.Fleet = l.Attach()
 	p.AwaitHealthy()
 	blocks, err := walkthrough.Blocks("holds.md")
