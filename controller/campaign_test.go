@@ -590,3 +590,14 @@ func TestACampaignsConfirmationAndItsChildrensApprovalsDoNotStandForEachOther(t 
 		})
 	}
 }
+
+func TestACampaignNamesTheClustersInWhichNodesWereLeftOut(t *testing.T) {
+	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
+		h.document("Playbook", "some", `final_check: 1m, stages: [{name: s, targets: 'node.id != "k2.1"', health: none, steps: [{name: t, action: x/t}]}]`)
+		h.begin(`stages: [{name: a, run: {playbook: some}}]`)
+		h.want(time.Hour, "DONE: DONE DONE")
+		if c := h.read(h.run).Conclusion; c == nil || len(c.LeftOut) != 1 || !slices.Equal(c.LeftOut[0].Nodes, []string{"k2"}) {
+			t.Errorf("want only cluster k2 named; got %+v", c)
+		}
+	})
+}

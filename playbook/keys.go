@@ -186,6 +186,14 @@ var specKeys = &keys.Mapping{
 				"the rule `bad_start` refuses to stop a server that would not come back well.",
 			Example: "start_check: true",
 			See:     "[What a restart changes](../datastores/settings.md)"},
+		{Name: "final_check", Type: timeValue, Unset: "no check",
+			About: "How long the run waits for the cluster after its last stage, and before the stages marked `always`. The run fails (`final_check`) " +
+				"if a node that was healthy at the start is not, or if a node still needs the restart or reboot that it got. " +
+				"Held and disabled nodes do not count.\n\n" +
+				"A run that ends `DONE` says which nodes it has left out and why, and who the primary is. If the playbook has only one stage, " +
+				"the run also goes back for the nodes that match `targets` because they have come to need a restart or reboot.",
+			Example: "final_check: 1m",
+			See:     "[The end of a run](../datastores/builtin.md#the-end-of-a-run)"},
 		{Name: "defaults", Type: keys.Int{Least: defaultsFirst, Most: DefaultsNow}, Default: DefaultsNow,
 			About: "Which version of the default values applies to the keys that you leave out. `apply` stores the version with the revision, so " +
 				"upgrading Replicante does not change how the revision behaves. " +

@@ -96,6 +96,7 @@ func (w *walk) spec(v yamltree.Value) *Spec {
 	spec.Maintenance = w.maintenance(o, spec.Concurrency)
 	spec.Timeout = o.Duration("timeout")
 	spec.StartCheck = o.Bool("start_check")
+	spec.FinalCheck = o.Duration("final_check")
 	spec.Together = w.together(o.Get("together"), spec.Stages)
 	w.someStage(o.Get("stages"), spec.Stages)
 	w.warnOfDividedStages(spec, targets)

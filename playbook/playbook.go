@@ -43,6 +43,7 @@ type Spec struct {
 	Together    [][]string    // lists of consecutive stages between which the run never stops
 	Maintenance *Maintenance  // nil if the playbook has no maintenance steps
 	StartCheck  bool          // true if the built-in actions check what a restart does to the server
+	FinalCheck  time.Duration // how long the check at the end of the run may take; 0 means no check
 	// Defaults is the version of the default values. Applying a playbook stores DefaultsNow in the revision. Revisions that predate
 	// this field have version 1.
 	Defaults int

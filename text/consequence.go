@@ -65,6 +65,8 @@ func forRetry(run command.Run, c record.Command) (int, string) {
 		return nodes, pastLimit(run)
 	case len(c.Override) > 0:
 		return nodes, pastRule(c.Override[0])
+	case nodes == 0 && run.FailedFinalCheck():
+		return 0, "the run repeats its final check; nodes that are done are left alone"
 	case nodes == 0:
 		return 0, "the run tries again to exit maintenance"
 	case c.Latest:

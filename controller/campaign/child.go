@@ -201,6 +201,7 @@ func (e *Engine) sync(n *ledger.Node) {
 	stopped := run.State == record.RunPausing || run.State == record.RunPaused
 	child.PausedWith = child.PausedWith && (child.Order != "" || stopped && run.Error == nil)
 	child.State, child.Begun, child.Needs = run.State, run.StartTS != nil, run.NeedsOperator()
+	child.LeftOut = omissionReasons(run)
 	e.ledger.SetChild(n, child)
 	switch {
 	case child.Order != "" && (child.Order != record.OrderPause || !run.State.Final()): // wait for the order's result
@@ -215,6 +216,35 @@ func (e *Engine) sync(n *ledger.Node) {
 		e.dropOrders(n)
 		e.childEnded(n, run)
 	}
+}
+
+func omissionReasons(run *record.Run) (reasons []record.OmissionReason) {
+	if run.Conclusion != nil {
+		for _, o := range run.Conclusion.LeftOut {
+			reasons = append(reasons, o.OmissionReason)
+		}
+	}
+	return reasons
+}
+
+// conclusion lists the clusters in which child runs have left nodes out. It returns nil if there are none.
+func (e *Engine) conclusion() *record.Conclusion {
+	c := &record.Conclusion{Clusters: true}
+	for _, n := range e.ledger.Nodes {
+		listed := map[record.OmissionReason]bool{}
+		for _, child := range n.Children {
+			for _, why := range child.LeftOut {
+				if doneEarlier := child.From != "" && why.Code == record.CauseSubset; !doneEarlier && !listed[why] {
+					listed[why] = true
+					c.Add(n.ID(), why)
+				}
+			}
+		}
+	}
+	if len(c.LeftOut) == 0 {
+		return nil
+	}
+	return c
 }
 
 // dropOrders withdraws a pause order that came after the child had ended.

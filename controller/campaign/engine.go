@@ -300,6 +300,9 @@ func (e *Engine) end() {
 			e.ledger.SetStageState(i, e.stageEnd(i))
 		}
 	}
+	if outcome == record.RunDone {
+		e.ledger.SetConclusion(e.conclusion())
+	}
 	e.ledger.End(outcome, why)
 }
 

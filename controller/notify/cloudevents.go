@@ -38,12 +38,13 @@ type cloudEventAbout struct {
 	CreatedTS   time.Time                `json:"created_ts"`
 	Campaign    bool                     `json:"campaign,omitempty"` // if true, Counts counts clusters instead of nodes
 	Parent      *record.Parent           `json:"parent,omitempty"`
+	Conclusion  *record.Conclusion       `json:"conclusion,omitempty"`
 }
 
 func cloudEvent(installation string, run *record.Run, e *record.Event) cloudEventBody {
 	about := cloudEventAbout{ID: run.ID, Cluster: run.Cluster, Playbook: run.Playbook, State: run.State, Reason: run.Reason,
 		RequestedBy: run.RequestedBy, Counts: run.Counts, CreatedTS: run.CreatedTS, Campaign: run.Campaign != nil, Parent: run.Parent}
-	about.Playbook.Spec = nil
+	about.Playbook.Spec, about.Conclusion = nil, conclusionOf(run, e)
 	return cloudEventBody{
 		SpecVersion: "1.0", ID: eventID(e), Source: "urn:replicante:" + installation, Type: "io.replicante." + string(e.Type),
 		Subject: "clusters/" + run.Cluster + "/runs/" + run.ID, Time: e.TS, Sequence: fmt.Sprintf("%012d", e.Seq),

@@ -500,3 +500,22 @@ func TestPeopleHearOfMaintenanceThatStaysOnAndOfHealthThatIsLostAgain(t *testing
 		}
 	})
 }
+
+func TestTheEndOfARunSaysWhatWasLeftOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, notify.Hook{Name: "chat", Format: notify.FormatSlack}, notify.Hook{Name: "events", Format: notify.FormatCloudEvents})
+		w.lead()
+		w.start("r", func(run *record.Run) {
+			run.Conclusion = &record.Conclusion{}
+			run.Conclusion.Add("db-1", record.OmissionReason{Code: record.CauseDisabled})
+		})
+		w.finish("r", record.RunDone)
+		synctest.Wait()
+		w.kill()
+		for _, hook := range []string{"chat", "events"} {
+			if got := fmt.Sprint(w.bodies(hook)); !strings.Contains(got, "left out db-1 (disabled)") {
+				t.Errorf("%s: want db-1 named; got %s", hook, got)
+			}
+		}
+	})
+}

@@ -74,6 +74,9 @@ func titleOf(run *record.Run, e *record.Event) string {
 	switch state, _ := e.Data["state"].(string); {
 	case e.Type == record.EventRunFinished:
 		title += " ended " + state
+		if c := conclusionOf(run, e); c != nil && len(c.LeftOut) > 0 {
+			title += ", with nodes left out"
+		}
 	case e.Type == record.EventRunWaiting && waitsForPerson(e):
 		title += " waits for a person"
 	case e.Type == record.EventRunWaiting && state != "":
@@ -105,10 +108,21 @@ func detailsOf(run *record.Run, e *record.Event) string {
 			parts = append(parts, "nodes: "+counts)
 		}
 	}
+	if c := conclusionOf(run, e); c != nil && c.Message != "" {
+		parts = append(append(parts, c.Message), c.Notes...)
+	}
 	if e.Actor != "" {
 		parts = append(parts, "by "+e.Actor)
 	}
 	return record.CleanText(strings.Join(parts, "\n"), maxDetails)
+}
+
+// conclusionOf returns the run's conclusion if the event says that the run is DONE. Otherwise it returns nil.
+func conclusionOf(run *record.Run, e *record.Event) *record.Conclusion {
+	if e.Type != record.EventRunFinished || e.Data["state"] != string(record.RunDone) {
+		return nil
+	}
+	return text.ForConclusion(run.Conclusion)
 }
 
 // countsOf formats a run's node counts, such as "2 DONE, 1 FAILED".

@@ -54,7 +54,7 @@ func (e *core) unwindForEnd(n *ledger.Node) {
 	case e.ledger.Step(n).Always:
 		e.ledger.Interrupt(n, "", nil)
 	default:
-		if end := choose.NodeEnd(e.Records(), n, e.ledger.Run.Outcome); end.Failure {
+		if end := choose.NodeEnd(e.view, n, e.ledger.Run.Outcome); end.Failure {
 			e.unwindAfter(n, end.State, end.Cause)
 		} else {
 			e.unwindAfter(n, "", nil)

@@ -35,6 +35,7 @@ type cycle struct {
 	reserved       int            // the bytes that the prepared actions will add to the commit
 	steps          playbook.Steps // the cost budget for evaluating `when` and `args`
 	awaitsStatuses bool           // true if a decision is waiting for a status check of all nodes
+	inFinalCheck   bool           // true if the run has nothing left to do but its final check
 }
 
 // Records returns all records as of the last Apply. The caller must not change them.

@@ -11,7 +11,8 @@
 //   - A group works on no more nodes than the size of its batch.
 //   - No step starts once the stage is over its failure budget, or the run is paused, cancelled or failed. Steps that undo
 //     or clean up still run.
-//   - A node leaves a final state only through a command, a rollback or a cleanup, or if it returns after its removal or does not stay healthy.
+//   - A node leaves a final state only through a command, a rollback or a cleanup, or if it returns after its removal, does not stay
+//     healthy, or comes to need the restart or reboot for which it was skipped.
 package policy
 
 import (
@@ -223,6 +224,9 @@ func (e *Engine) finish() (record.Commit, Effects) {
 	effects := &e.cycle.effects
 	if !e.cycle.awaitsStatuses {
 		e.facts.cancel(lastingKey)
+	}
+	if !e.cycle.inFinalCheck {
+		e.ledger.SetFinalCheck(nil)
 	}
 	e.askBlockers()
 	e.ledger.ReportStates()

@@ -157,7 +157,7 @@ func (e *core) finishNode(n *ledger.Node, outcome record.RunState) {
 		e.stopReopened(n)
 		return
 	}
-	end, member := choose.NodeEnd(e.Records(), n, outcome), n.BatchEntry() != nil
+	end, member := choose.NodeEnd(e.view, n, outcome), n.BatchEntry() != nil
 	if end.Entry != "" {
 		end.Cause = e.withAlwaysLeft(n, n.LastEntry(), n.LastEntry().Step, end.Cause)
 		e.ledger.SetEntry(n, n.LastEntry(), end.Entry, end.EntryCause)
@@ -244,7 +244,7 @@ func (e *core) endCleanup(n *ledger.Node, err *record.Error) {
 		err = &record.Error{Code: record.CodeCleanupFailed, Data: record.Document{"stage": e.ledger.StageSpec().Name, "error": ledger.ErrorData(err)}}
 	}
 	switch before := n.Before.State; {
-	case err == nil && before == record.NodeSkipped:
+	case err == nil && before == record.NodeSkipped && e.ledger.Spec.FinalCheck == 0: // a conclusion needs the reason for the skip
 		e.ledger.ReplaceEnd(n, record.NodeDone, nil)
 	case err != nil && (before == record.NodeSkipped || before == record.NodeDone):
 		e.ledger.ReplaceEnd(n, record.NodeFailed, err)

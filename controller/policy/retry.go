@@ -82,7 +82,7 @@ func (e *Engine) putNodeBack(n *ledger.Node) {
 		e.ledger.Requeue(n, e.ledger.StepToRetry(n, entry), cause)
 	}
 	e.ledger.SetNode(n, state, cause)
-	if forgotten := !n.Fact.Present && n.Fact.AgentURL == ""; forgotten || n.Fact.Disabled {
+	if n.Withdrawn() {
 		e.disable(n)
 	}
 }

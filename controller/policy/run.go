@@ -66,10 +66,14 @@ func (e *Engine) recountFailures() {
 	}
 }
 
-// nextPass begins the next pass, or ends the run. The order is: remaining nodes, newcomers, rollback, cleanup.
+// nextPass begins the next pass, or ends the run. The order is: remaining nodes, newcomers, final check, rollback, cleanup.
 func (e *Engine) nextPass() bool {
 	if e.ledger.InMaintenance() {
 		return false
+	}
+	if choose.FinalCheckDue(e.view) {
+		e.facts.cancel(subsetKey)
+		return e.runFinalCheck()
 	}
 	if e.ledger.Run.Outcome == "" {
 		if choose.NeedsStatusCheck(e.view) {
@@ -88,6 +92,11 @@ func (e *Engine) nextPass() bool {
 		}
 		e.facts.cancel(subsetKey)
 	}
+	return e.closePass()
+}
+
+// closePass gives all nodes their final state. Then it begins the rollback or the cleanup, or ends the run.
+func (e *Engine) closePass() bool {
 	outcome := cmp.Or(e.ledger.Run.Outcome, record.RunDone)
 	finished := e.finishNodes(outcome) && e.endRollback()
 	if !finished {
@@ -113,7 +122,11 @@ func (e *Engine) endPass(outcome record.RunState) {
 }
 
 func (e *Engine) endRun(outcome record.RunState) {
-	e.ledger.End(choose.RunEnd(e.Records(), outcome))
+	state, err := choose.RunEnd(e.Records(), outcome)
+	if state == record.RunDone {
+		e.ledger.SetConclusion(choose.Conclusion(e.Records()))
+	}
+	e.ledger.End(state, err)
 	e.stopAsking()
 }
 

@@ -38,7 +38,11 @@ func (e *stager) openStage() bool {
 		return true
 	}
 	key := e.stageKey(ForTargets, nil)
-	t := choose.Targets(e.view, e.facts.answers[key])
+	if choose.StartHealthDue(e.view) && !e.recordStartHealth(key) {
+		return false
+	}
+	seen := e.facts.answers[key]
+	t := choose.Targets(e.view, seen)
 	if t.Outcome == choose.Ask {
 		e.facts.ask(key, factsEvery, t.Need.All, t.Need.Nodes...)
 		return false
@@ -56,12 +60,12 @@ func (e *stager) openStage() bool {
 	if t.Outcome == choose.Fail {
 		e.failStage(t.Err)
 	} else {
-		e.startStage(&t)
+		e.startStage(&t, seen)
 	}
 	return true
 }
 
-func (e *stager) startStage(t *choose.TargetsVerdict) {
+func (e *stager) startStage(t *choose.TargetsVerdict, seen *choose.Facts) {
 	e.ledger.OpenStage(len(t.Targets)+len(t.Undecided)+len(t.Missed), t.Targets, t.Groups)
 	e.resetGroups()
 	e.ledger.SetBatchesAhead(choose.BatchesAhead(e.Records(), e.wanted()))
@@ -80,7 +84,7 @@ func (e *stager) startStage(t *choose.TargetsVerdict) {
 	}
 	for _, n := range t.Others {
 		if e.ledger.LastStage() && !e.ledger.Pass.AfterOutcome() && !n.Remains() {
-			state, cause := choose.Untaken(e.Records(), n)
+			state, cause := choose.Untaken(e.view, n, seen)
 			e.ledger.SetNode(n, state, cause)
 		}
 	}

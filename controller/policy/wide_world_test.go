@@ -36,8 +36,10 @@ type wideWorld struct {
 func wideHistory(t *rapid.T) { wideHistoryWith(t, func(*wideWorld) {}) }
 
 // wideHistoryWith plays a random history, and calls inspect() before each move.
-func wideHistoryWith(t *rapid.T, inspect func(*wideWorld)) {
-	d, spec := newDice(t), drawSpec(t, wideSpec)
+func wideHistoryWith(t *rapid.T, inspect func(*wideWorld)) { wideHistoryOf(t, wideSpec, inspect) }
+
+func wideHistoryOf(t *rapid.T, specs func(*rapid.T) string, inspect func(*wideWorld)) {
+	d, spec := newDice(t), drawSpec(t, specs)
 	w := &wideWorld{world: newWorld(t, oneOf(d, 1, 2, 3, 3, 3, 4, 4, 5, 6, 1+d.IntN(14)), spec), dice: d,
 		sharded: d.chance(65), startIDs: d.chance(80), copies: d.IntN(3)}
 	w.checks = max(w.checks, basicChecks)

@@ -56,7 +56,7 @@ func continuedSpec(spec *playbook.Spec, run *record.Run, cluster *playbook.Clust
 	if err != nil {
 		return nil, err
 	}
-	assumed := &playbook.Spec{Defaults: spec.Defaults, Membership: spec.Membership, Together: spec.Together}
+	assumed := &playbook.Spec{Defaults: spec.Defaults, Membership: spec.Membership, Together: spec.Together, FinalCheck: spec.FinalCheck}
 	for i := range spec.Stages {
 		written := &spec.Stages[i]
 		stage := assumedStage(written, spec.Defaults, limits(cluster, run) && choose.Ruled(written), h)

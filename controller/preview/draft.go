@@ -202,6 +202,9 @@ func (d *draft) finish(r *ledger.Records, seen *choose.Facts, stopped *record.Er
 			d.Untouched = append(d.Untouched, n.ID())
 		}
 	}
+	if c := r.Run.Conclusion; complete && c != nil && len(c.LeftOut) > 0 {
+		d.Conclusion = &record.Conclusion{LeftOut: c.LeftOut}
+	}
 	return d.Plan
 }
 

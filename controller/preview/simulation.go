@@ -82,7 +82,7 @@ func assumedCluster(cluster *playbook.Cluster) *playbook.Cluster {
 // assumedSpec returns the playbook for a simulation. It omits the stages whose targets are known only at run time. The argument
 // limited is true if the cluster's max_unavailable applies to the run.
 func assumedSpec(spec *playbook.Spec, limited bool) *playbook.Spec {
-	assumed := &playbook.Spec{Defaults: spec.Defaults, Membership: spec.Membership, Together: spec.Together}
+	assumed := &playbook.Spec{Defaults: spec.Defaults, Membership: spec.Membership, Together: spec.Together, FinalCheck: spec.FinalCheck}
 	for i := range spec.Stages {
 		if stage := &spec.Stages[i]; len(horizon{}.hiddenTargets(stage)) == 0 {
 			assumed.Stages = append(assumed.Stages, assumedStage(stage, spec.Defaults, limited && choose.Ruled(stage), horizon{}))

@@ -131,6 +131,8 @@ func (r Run) retry(c record.Command) *record.RejectedError {
 	case rejected == nil || rejected.Code != record.CodeNothingToRetry:
 	case r.Maintenance != nil && r.Maintenance.State == record.MaintenanceLeftOn: // the exit from maintenance can be retried
 		return nil
+	case r.FailedFinalCheck():
+		return nil
 	// Accept the retry of a failed campaign: either a stage can be retried, or operators have resolved all failures.
 	case r.Campaign != nil && r.State == record.RunFailed && !c.Failed:
 		return nil

@@ -507,7 +507,8 @@ type Change struct {
 	// Waiting is what the run waits for after the change.
 	Waiting *record.Wait
 	// Campaign replaces the run's Campaign field, unless it is nil.
-	Campaign *record.Campaign
+	Campaign   *record.Campaign
+	Conclusion *record.Conclusion
 }
 
 // Move applies a change to a run. A final state ends the run.
@@ -535,7 +536,7 @@ func (p *Plane) move(ctx context.Context, runID string, written *record.RequestR
 	if change.Campaign != nil {
 		run.Campaign = change.Campaign
 	}
-	run.Error, run.Waiting = change.Error, change.Waiting
+	run.Error, run.Waiting, run.Conclusion = change.Error, change.Waiting, change.Conclusion
 	for i := range change.Nodes {
 		node := &change.Nodes[i]
 		node.RunID, node.Cluster = run.ID, run.Cluster

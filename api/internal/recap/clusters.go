@@ -175,6 +175,8 @@ func (s *standing) reason(campaign *record.Run, n record.RunNode, child *record.
 		return text.ForError(child.Error).Message
 	case n.Followed():
 		return ""
+	case n.State == record.NodeDone && child != nil && child.Conclusion != nil:
+		return text.ForConclusion(child.Conclusion).Message
 	case s.turn.Stage != "":
 		return text.Turn(s.turn, campaign.State)
 	case !n.State.Final() && n.State != record.NodeWaiting:

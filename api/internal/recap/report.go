@@ -135,6 +135,10 @@ func (p *report) facts() {
 		add("Waits", cmp.Or(run.Waiting.Brief, run.Waiting.Message))
 	}
 	add(p.unit(), counted(run.Counts))
+	if c := run.Conclusion; c != nil {
+		add("At the end", c.Message)
+		add("Not checked", strings.Join(c.Notes, " "))
+	}
 	add("Playbook", strings.TrimSuffix(fmt.Sprintf("%s, revision %d, version %s", run.Playbook.Name, run.Playbook.Revision, run.Playbook.Version), ", version "))
 	add("Cluster", place)
 	if run.Campaign != nil {

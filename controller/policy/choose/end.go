@@ -25,9 +25,9 @@ type Ending struct {
 }
 
 // NodeEnd decides the final state of an unfinished node when its pass ends. The node must have no action in flight.
-func NodeEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Ending {
+func NodeEnd(v *View, n *ledger.Node, outcome record.RunState) Ending {
 	if n.BatchEntry() != nil {
-		return memberEnd(r, n, outcome)
+		return memberEnd(v.Records, n, outcome)
 	}
 	stopped := &record.Error{Code: record.CauseRunFailed}
 	if outcome == record.RunCancelled {
@@ -36,7 +36,7 @@ func NodeEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Ending 
 	var end Ending
 	switch before, done := n.BeforeRetry(), outcome == record.RunDone; {
 	case done && n.State != record.NodeAdded:
-		end.State, end.Cause = Untaken(r, n)
+		end.State, end.Cause = Untaken(v, n, nil)
 	case done: // the node joined when only the cleanup was left
 		end = Ending{State: record.NodeSkipped, Cause: &record.Error{Code: record.CauseJoined, Data: record.Document{"policy": "cleanup"}}}
 	case before != nil:
@@ -103,16 +103,21 @@ func withDone(n *ledger.Node, err *record.Error) *record.Error {
 }
 
 // Untaken returns the final state of a node that has no stage left. If the node missed a stage because its role changed, the cause says so.
-func Untaken(r *ledger.Records, n *ledger.Node) (record.NodeState, *record.Error) {
-	switch entry := n.LastWork(); {
+// The argument seen may be nil.
+func Untaken(v *View, n *ledger.Node, seen *Facts) (record.NodeState, *record.Error) {
+	switch entry, excluded := n.LastWork(), whyExcluded(v, n, seen); {
 	case entry != nil && entry.Cause != nil && entry.Cause.Code == record.CauseRoleChanged:
 		return record.NodeSkipped, entry.Cause
 	case n.State != record.NodePending:
-		return record.NodeDone, nil
+		return record.NodeDone, excluded
+	case excluded != nil:
+		return record.NodeSkipped, excluded
+	case omissionReason(n.LastCause()).Code == record.CauseNeededLater:
+		return record.NodeSkipped, n.LastCause()
 	case n.Remains():
 		return record.NodeSkipped, RoleChanged(n.MeantFor, n)
 	}
-	return record.NodeSkipped, WhyUntouched(r, n)
+	return record.NodeSkipped, WhyUntouched(v.Records, n)
 }
 
 // WhyUntouched returns why a completed run did nothing on a node. Either a stage picked other nodes, or no stage targeted the node.

@@ -11,7 +11,8 @@
 //	admission       whether the cluster can spare a node   admission.go, with copies.go and failover.go
 //	Stops           whether a step may stop its node       stop.go, with effect.go
 //	Health, Lasting whether nodes are and stay healthy     health.go
-//	NodeEnd, RunEnd how nodes and the run end              end.go
+//	FinalCheck      whether the job is done                final_check.go
+//	NodeEnd, RunEnd how nodes and the run end              end.go, with conclusion.go
 //	Maintenance     whether to enter or exit maintenance   maintenance.go
 //	TraitsOf        how a hold differs from other runs     hold.go
 //	Waiting         which wait the run reports             waiting.go

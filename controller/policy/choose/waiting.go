@@ -50,6 +50,8 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 		return togetherWait(v.Records)
 	case v.ActionsInFlight > 0 && (v.Run.State == record.RunPausing && !v.Run.AfterTogether || v.Ending()):
 		return actionsWait(v)
+	case v.Run.FinalCheck != nil && len(v.Run.FinalCheck.Data) > 0: // without data, the check waits only for nodes to settle
+		return v.Run.FinalCheck
 	case len(v.Blocked) > 0:
 		n := nodeToName(v.Records, record.WaitStep, maps.Keys(v.Blocked))
 		return &record.Wait{For: record.WaitStep, Since: v.Now, Node: n.ID(),

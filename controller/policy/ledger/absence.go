@@ -43,6 +43,7 @@ func (a absence) giveBack() {
 		m.LostTS = a.began(m.LostTS)
 		a.SetMaintenance(m)
 	}
+	a.SetFinalCheck(a.wait(a.Run.FinalCheck, true))
 	if st := a.Stage(); st != nil {
 		a.replaceWait(&st.Waiting, a.wait(st.Waiting, true))
 		for i := range st.Groups {

@@ -140,6 +140,7 @@ func (l *runWriter) Rewind(unapprove bool) {
 	run := l.change()
 	l.fence = l.fence || l.Ended()
 	run.State, run.EndTS, run.Outcome, run.Error, run.Kill, run.Kept, run.StageIndex = record.RunRunning, nil, "", nil, false, true, 0
+	run.Conclusion = nil
 	for i := range run.Stages {
 		st := &run.Stages[i]
 		st.State, st.Waiting, st.Approved = record.StagePending, nil, st.Approved && !unapprove

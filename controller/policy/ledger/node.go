@@ -83,6 +83,9 @@ func (n *Node) Failed() bool { return n.State == record.NodeFailed || n.State ==
 // Removed reports whether the node has been gone for longer than its grace period.
 func (n *Node) Removed() bool { return n.Membership == record.MemberRemoved }
 
+// Withdrawn reports whether an operator has disabled or forgotten the node.
+func (n *Node) Withdrawn() bool { return n.Fact.Disabled || !n.Fact.Present && n.Fact.AgentURL == "" }
+
 // Reopened reports whether the node had ended, and is now in a stage of a rollback or a cleanup.
 func (n *Node) Reopened() bool { return n.Before != nil }
 
@@ -143,9 +146,17 @@ func (n *Node) BeforeRetry() *record.NodeChange {
 	return nil
 }
 
+// LastCause returns why the node is in its state, or nil.
+func (n *Node) LastCause() *record.Error {
+	if len(n.History) == 0 {
+		return nil
+	}
+	return n.History[len(n.History)-1].Cause
+}
+
 func (n *Node) lastCause() string {
-	if last := len(n.History) - 1; last >= 0 && n.History[last].Cause != nil {
-		return n.History[last].Cause.Code
+	if cause := n.LastCause(); cause != nil {
+		return cause.Code
 	}
 	return ""
 }
@@ -199,6 +210,14 @@ func (l *nodeWriter) SetMeantFor(n *Node, stage string) {
 	}
 }
 
+// SetUnwellAtStart records that the node was not HEALTHY when the run began.
+func (l *nodeWriter) SetUnwellAtStart(n *Node) {
+	if !n.UnwellAtStart {
+		n.UnwellAtStart = true
+		l.mark(n)
+	}
+}
+
 // ReopenNode adds a finished node to the current rollback or cleanup stage. It saves the node's previous final state.
 func (l *Ledger) ReopenNode(n *Node) {
 	if n.Before == nil {
@@ -228,6 +247,7 @@ func (l *Ledger) ReplaceEnd(n *Node, state record.NodeState, err *record.Error) 
 // AddNode makes the record of a node that has appeared. The caller gives it its first state.
 func (l *nodeWriter) AddNode(fact *record.Node) *Node {
 	n := &Node{Fact: *fact, index: len(l.Nodes), RunNode: record.RunNode{RunID: l.Run.ID, Cluster: l.Run.Cluster, Node: fact.NodeID}}
+	n.UnwellAtStart = l.Spec.FinalCheck > 0 && l.Run.StartTS != nil // the node was not there at the start
 	at, _ := slices.BinarySearchFunc(l.Nodes, n, CompareNodes)
 	l.Nodes, l.byID[n.ID()] = slices.Insert(l.Nodes, at, n), n
 	l.SetMember(n, true)

@@ -101,7 +101,8 @@ func (n *Node) needsCleanup() bool {
 	if n.Removed() || n.Unsettled() || n.State == record.NodeAdded || n.State == record.NodeRemoved {
 		return false
 	}
-	return n.State != record.NodeSkipped || n.lastCause() == record.CauseNoStage || n.lastCause() == record.CauseNotPicked
+	untaken := []string{record.CauseNoStage, record.CauseNotPicked, record.CauseNotNeeded, record.CauseNeededLater, record.CodeNoHandOver}
+	return n.State != record.NodeSkipped || slices.Contains(untaken, n.lastCause())
 }
 
 // TakesPart reports whether a stage of the current pass may target the node. Only a rollback and a cleanup take nodes that have ended.

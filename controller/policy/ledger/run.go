@@ -145,6 +145,12 @@ func (l *Ledger) End(state record.RunState, err *record.Error) {
 	l.AddEvent(record.Event{Type: record.EventRunFinished, Data: WithCause(record.Document{"state": string(state)}, err)})
 }
 
+// SetFinalCheck records what the final check waits for. A nil wait ends the check.
+func (l *runWriter) SetFinalCheck(wait *record.Wait) { l.replaceWait(&l.Run.FinalCheck, wait) }
+
+// SetConclusion records what a run that is about to end DONE has left out.
+func (l *runWriter) SetConclusion(c *record.Conclusion) { l.change().Conclusion = c }
+
 // StampFinish sets finish_ts once the run has ended, has no unsettled action, and is not kept by a campaign. After a retry it clears finish_ts.
 func (l *runWriter) StampFinish() {
 	switch finished := l.Ended() && l.Run.Unsettled == 0 && !l.Run.Kept; {
@@ -158,7 +164,7 @@ func (l *runWriter) StampFinish() {
 // Reopen puts an ended run back into the queue, to retry the given stages.
 func (l *runWriter) Reopen(place time.Time, stages []string) {
 	run := l.change()
-	run.EndTS, run.Outcome, run.Error, run.Rollback = nil, "", nil, nil
+	run.EndTS, run.Outcome, run.Error, run.Rollback, run.Conclusion = nil, "", nil, nil, nil
 	l.SetRunWait(nil)
 	run.State, run.QueuedTS = record.RunPending, &place
 	l.BeginPass(record.PassRetry, stages)

@@ -22,6 +22,7 @@ spec:
   defaults: 2
   membership: {added: pause, removed: fail, grace: 45s}
   start_check: true
+  final_check: 1m
   stages:
     - name: restart
       targets: 'node.attributes.zone != "x"'

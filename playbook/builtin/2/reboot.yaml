@@ -7,6 +7,7 @@ spec:
     - {name: only_needed, type: bool, default: false, description: Leave out machines that are known not to need a reboot.}
     - {name: even_unknown, type: bool, default: false, description: Go on although a datastore hangs or cannot be asked.}
   start_check: true
+  final_check: 1m
   stages:
     - name: reboot
       targets: '!("no_hand_over" in node.caveats) && (!params.only_needed || !has(node.needs_reboot) || node.needs_reboot)'

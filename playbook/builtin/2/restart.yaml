@@ -8,6 +8,7 @@ spec:
     - {name: even_unknown, type: bool, default: false, description: Go on although a datastore hangs or cannot be asked.}
     - {name: primary_first, type: bool, default: false, description: "Restart the primary first and in place, to lower a limit such as PostgreSQL's max_connections."}
   start_check: true
+  final_check: 1m
   stages:
     - name: restart
       targets: '!("no_hand_over" in node.caveats) && (!params.only_needed || !has(node.needs_restart) || node.needs_restart)'

@@ -8,6 +8,7 @@ spec:
     - {name: even_unknown, type: bool, default: false, description: Go on although a datastore hangs or cannot be asked.}
     - {name: skip_failed_sources, type: bool, default: false, description: Go on without the sources that apt cannot refresh. The run names them.}
   start_check: true
+  final_check: 1m
   stages:
     - name: choose                                              # one node decides the versions for all
       pick: 1

@@ -25,14 +25,38 @@ func Runs(items []record.Run, searched bool) layout.Listing {
 	} else {
 		as.Spare, as.Wide = append(as.Spare, "BY"), []string{"REASON"}
 	}
+	leftOut := slices.ContainsFunc(items, func(r record.Run) bool { return leftOutColumn(&r) != "" })
+	if leftOut {
+		as.Columns, as.Text = as.Columns+"\tLEFT OUT", cmp.Or(as.Text, "LEFT OUT")
+	}
 	return layout.List(as, items, func(r *record.Run) []string {
 		row := []string{r.ID, r.Playbook.Name, strconv.FormatInt(r.Playbook.Revision, 10), r.Cluster, string(r.State),
 			counts(r.Counts), layout.When(&r.CreatedTS), layout.When(r.EndTS)}
 		if family {
 			row = append(row, campaignColumn(r))
 		}
-		return append(row, layout.Dash(r.RequestedBy), layout.Dash(layout.OneLine(r.Reason)))
+		row = append(row, layout.Dash(r.RequestedBy), layout.Dash(layout.OneLine(r.Reason)))
+		if leftOut {
+			row = append(row, layout.Dash(leftOutColumn(r)))
+		}
+		return row
 	})
+}
+
+// leftOutColumn counts the nodes that a run has left out, by reason.
+func leftOutColumn(r *record.Run) string {
+	if r.Conclusion == nil {
+		return ""
+	}
+	var parts []string
+	for _, o := range r.Conclusion.LeftOut {
+		count := strconv.Itoa(o.Count)
+		if r.Conclusion.Clusters {
+			count = "in " + text.Plural(o.Count, "cluster")
+		}
+		parts = append(parts, count+" ("+text.OmissionReason(o)+")")
+	}
+	return strings.Join(parts, ", ")
 }
 
 // RunNodes lists the nodes of a run.

@@ -222,6 +222,8 @@ func AfterRun(v View) []Suggestion {
 		add("resume the run without the failed nodes", "run resume "+run.ID)
 	case retries && nodes > 0:
 		add("retry the nodes that are not done", "run retry "+run.ID)
+	case retries && run.FailedFinalCheck():
+		add("repeat the final check", "run retry "+run.ID)
 	case retries:
 		add("try again to exit maintenance", "run retry "+run.ID)
 	}

@@ -187,6 +187,9 @@ func planNodeLines(plan *record.Plan) []string {
 	if len(plan.NoProbe) > 0 {
 		lines = append(lines, "", fmt.Sprintf("no probe checks the health of %s: %s", text.Plural(len(plan.NoProbe), "node"), text.List(plan.NoProbe)))
 	}
+	if c := plan.Conclusion; c != nil && slices.ContainsFunc(c.LeftOut, byTargets) {
+		return slices.Concat(lines, []string{""}, Message("", &record.Explanation{Headline: c.Message, Cause: c.Notes}))
+	}
 	if len(plan.LeftOut) > 0 {
 		lines = append(lines, "", fmt.Sprintf("left out: %s (%s)", text.Plural(len(plan.LeftOut), "node"), text.List(plan.LeftOut)))
 	}
@@ -198,6 +201,11 @@ func planNodeLines(plan *record.Plan) []string {
 		lines = append(lines, "", fmt.Sprintf("%s: %s (%s)", why, text.Plural(len(plan.Untouched), "node"), text.List(plan.Untouched)))
 	}
 	return lines
+}
+
+// byTargets reports whether the playbook leaves the nodes out, rather than an operator.
+func byTargets(o record.Omission) bool {
+	return o.Code != record.CauseDisabled && o.Code != record.CauseSubset
 }
 
 // windowLine describes the time windows in which batches may start, and says whether a window is open now.

@@ -103,6 +103,9 @@ func headLines(v View, now time.Time) []string {
 	if run.Error != nil {
 		lines = append(lines, Message("error: ", headError(v))...)
 	}
+	if c := run.Conclusion; c != nil && c.Message != "" {
+		lines = append(lines, Message("result: ", &record.Explanation{Headline: c.Message, Cause: c.Notes})...)
+	}
 	for _, w := range run.Warnings {
 		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns { // "run start" has already printed the other warnings
 			lines = append(lines, Message("warning: ", w.Explained())...)
@@ -209,6 +212,9 @@ func Summary(run record.Run) string {
 	line := fmt.Sprintf("run %s %s%s: %s", run.ID, run.State, age(&run, run.UpdateTS), counts(run.Counts))
 	if run.Error != nil {
 		line += ": " + run.Error.Explained().Headline
+	}
+	if c := run.Conclusion; c != nil {
+		line += optional("; ", c.Message) + optional(". ", strings.Join(c.Notes, " "))
 	}
 	return layout.OneLine(line)
 }

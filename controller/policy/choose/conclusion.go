@@ -1,0 +1,100 @@
+package choose
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// needs lists what a node can report that it needs. Expressions see each need as node.needs_NAME.
+var needs = []record.Effect{record.EffectRestart, record.EffectReboot}
+
+// whyExcluded returns why the stages that a node has not passed do not target it. It returns nil if the reason is unknown, or if the
+// playbook has no final_check. The argument seen may be nil.
+//
+// It finds the reason by evaluating `targets` again: first as if the node had no caveat, and then as if it also had each need.
+func whyExcluded(v *View, n *ledger.Node, seen *Facts) *record.Error {
+	upkeep := n.Fact.Upkeep
+	if v.Spec.FinalCheck == 0 || upkeep == nil {
+		return nil
+	}
+	caveat := slices.IndexFunc(upkeep.Caveats, func(c record.Caveat) bool { return c.ExcludesNode() })
+	for _, stage := range ledger.MainPass(v.Spec).Stages {
+		if stage.Targets == nil || n.DoneWith(stage.Name) {
+			continue
+		}
+		vars, node := v.Vars(n, seen), v.NodeVar(n.ID(), &n.Fact)
+		vars["node"] = node
+		targeted := func() bool {
+			matches, err := stage.Targets.Bool(vars)
+			return matches && err == nil
+		}
+		if targeted() {
+			continue
+		}
+		if caveat >= 0 {
+			node["caveats"] = []any{}
+			if c := upkeep.Caveats[caveat]; targeted() {
+				return &record.Error{Code: c.Code, Data: record.Document{"node": n.ID(), "why": c.Message}}
+			}
+		}
+		for _, need := range needs {
+			node["needs_"+string(need)] = true
+			if !received(v.Records, n, need) && targeted() {
+				return notNeeded(need, upkeep)
+			}
+		}
+	}
+	return nil
+}
+
+func notNeeded(need record.Effect, upkeep *record.Upkeep) *record.Error {
+	data := record.Document{"need": string(need)}
+	if need == record.EffectRestart && upkeep.Driver != "" && !upkeep.WatchesFiles {
+		data["unwatched"] = upkeep.Driver
+	}
+	return &record.Error{Code: record.CauseNotNeeded, Data: data}
+}
+
+// NeededLater returns the cause for a node that was left out because it needed no restart or reboot, but that needs it now.
+// Otherwise it returns nil.
+func NeededLater(n *ledger.Node) *record.Error {
+	why := omissionReason(n.LastCause())
+	if why.Code != record.CauseNotNeeded || n.Fact.Upkeep.Needs(why.Need) == "" {
+		return nil
+	}
+	return &record.Error{Code: record.CauseNeededLater, Data: record.Document{"need": string(why.Need)}}
+}
+
+// omissionReason reduces a cause, which may be nil, to the parts that several nodes can share.
+func omissionReason(cause *record.Error) record.OmissionReason {
+	if cause == nil {
+		return record.OmissionReason{}
+	}
+	need, _ := cause.Data["need"].(string)
+	unwatched, _ := cause.Data["unwatched"].(string)
+	return record.OmissionReason{Code: cause.Code, Need: record.Effect(need), Unwatched: unwatched}
+}
+
+// Conclusion returns what a completed run has left out, and who the primary is. It returns nil if the playbook has no final_check.
+func Conclusion(r *ledger.Records) *record.Conclusion {
+	if r.Spec.FinalCheck == 0 {
+		return nil
+	}
+	c := &record.Conclusion{}
+	for _, n := range r.Nodes {
+		why := omissionReason(cmp.Or(NeededLater(n), n.LastCause()))
+		// A node is DONE if it has passed any stage, such as a download. Its cause shows that it has missed another stage.
+		missedStage := n.State == record.NodeDone && why.Code != "" && why.Code != record.CauseResolved
+		if missedStage || n.State == record.NodeSkipped || n.State == record.NodeRemoved {
+			c.Add(n.ID(), why)
+		}
+		if n.Fact.Role == record.RolePrimary && n.Answers() && !n.Removed() && !n.Withdrawn() {
+			c.Primaries = cmp.Or(c.Primaries, &record.SomeNodes{})
+			c.Primaries.Add(n.ID())
+		}
+	}
+	return c
+}
