@@ -85,7 +85,7 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`api\.listen: (is )?none`, `only an agent can use`, `would run commands for whoever`, `needs TLS; set`, `but the tls section is set`,
 	`another hook is already named`, `is not an event type`, `is not a network`, `not by \S+$`, `is not used for (Slack|Alertmanager)`, `secret_file: is missing`,
 	`matchers: (applies only|must have)`, `is not a valid label name`, `is not a regular expression`, `does not apply to an Alertmanager hook`,
-	`datastore\.allow: `, `is not a valid (systemd unit|package) name`, `reports the facts itself`, `elected is allowed only`, `contradicts replace`, `needs an address such as`,
+	`datastore\.allow: `, `is not a valid (systemd unit|package) name`, `reports the facts itself`, `"elected" is allowed only`, `contradicts replace`, `needs an address such as`,
 	`actions_dir: open `, `would accept any public certificate`, `an entry in the secrets section`, `is not a valid variable name`,
 	`health: has no status`, `needs exactly one of the keys url, command and file`, `conflicting credentials`, `remove it if there is no minimum`,
 	`health\.(status|unsafe_to_stop|role|shards|min_healthy_copies|start_id|store_id|store_version|attributes\.\S*): .*(unknown|syntax error|expression|has no field|cannot be applied)`,
