@@ -106,7 +106,7 @@ var overrides = map[record.Rule]struct{ name, does string }{
 	record.RuleWindow:        {"Ignore the window", "goes on outside the windows of the cluster"},
 	record.RuleDataLoss:      {"Accept the loss of data", "stops nodes that lose their data by it"},
 	record.RuleSharedMachine: {"Ignore shared machines", "works on machines that also serve other nodes"},
-	record.RuleBadStart:      {"Accept a bad start", "stops servers that would not come back well, which can lose data"},
+	record.RuleBadStart:      {"Accept the harm", "stops servers that would not come back well, which can lose data"},
 }
 
 // Override returns the label of the command that overrides a rule, such as "Ignore the window".

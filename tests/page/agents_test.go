@@ -38,6 +38,9 @@ type simulated struct {
 	// shards determine the node's role, unless the list is empty.
 	shards []agent.Shard
 	upkeep *record.Upkeep // the driver, and what the node needs
+	// restart is what the agent predicts and reports for the built-in restart. If it is nil, the agent lacks that action.
+	restart *record.StartReport
+	startID string
 }
 
 // primaryOf returns a shard for which the node is the primary.
@@ -49,7 +52,7 @@ func copyOf(shard string, lag float64) agent.Shard {
 }
 
 func (n simulated) info() agent.Info {
-	info := agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StoreID: n.name, StoreVersion: cmp.Or(n.version, "7.2.4"), Shards: n.shards, Upkeep: n.upkeep}
+	info := agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StoreID: n.name, StoreVersion: cmp.Or(n.version, "7.2.4"), Shards: n.shards, Upkeep: n.upkeep, StartID: n.startID}
 	if n.primary {
 		info.Role = "PRIMARY"
 	}
@@ -171,8 +174,20 @@ func (a *agents) start(i int) *agent.Agent {
 	if earlier := a.running[id]; earlier != nil {
 		_ = earlier.Close()
 	}
-	started := agent.New(agent.Config{NodeID: node.name, ClusterID: node.cluster, DataDir: node.journal,
-		Probe: func(context.Context) (agent.Info, error) { return a.node(i).info(), nil }})
+	config := agent.Config{NodeID: node.name, ClusterID: node.cluster, DataDir: node.journal,
+		Probe: func(context.Context) (agent.Info, error) { return a.node(i).info(), nil }}
+	if node.restart != nil {
+		config.NoMachine, config.Predict = true, func(context.Context) *record.StartReport { return node.restart }
+		config.Builtins = map[string]agent.Builtin{
+			record.ActionHandOver: {Effect: record.EffectNone, Run: func(context.Context, *agent.Call) error { return nil }},
+			record.ActionRestart: {Effect: record.EffectRestart, Run: func(_ context.Context, call *agent.Call) error {
+				a.change(i, func(n *simulated) { n.upkeep, n.startID = nil, call.ID() })
+				call.SetStartReport(node.restart)
+				return nil
+			}},
+		}
+	}
+	started := agent.New(config)
 	if err := started.Open(a.t.Context()); err != nil {
 		a.t.Fatal(err)
 	}

@@ -26,6 +26,7 @@ export interface Action {
   replayed?: boolean
   secrets?: SecretRef[]
   stage: string
+  start_report?: StartReport
   start_ts: string
   state: string
   stderr_tail?: string
@@ -64,6 +65,37 @@ export interface SecretRef {
   at: number
   name: string
   path: string
+}
+
+export interface StartReport {
+  changes?: SettingChange[]
+  harms?: Harm[]
+  limits?: ReplicaLimit[]
+  more_changes?: number
+  not_checked?: string
+}
+
+export interface SettingChange {
+  after?: string
+  after_unknown?: boolean
+  before?: string
+  file?: string
+  hidden?: boolean
+  line?: number
+  name: string
+}
+
+export interface Harm {
+  advice?: string
+  cause: string
+  kind: string
+  setting?: string
+}
+
+export interface ReplicaLimit {
+  after: number
+  before: number
+  name: string
 }
 
 export interface Agenda {
@@ -354,6 +386,7 @@ export interface Run {
   campaign?: Campaign
   cluster: string
   commit_id?: string
+  conclusion?: Conclusion
   concurrency?: string
   counts: {
     [k: string]: number
@@ -361,7 +394,9 @@ export interface Run {
   created_ts: string
   end_ts?: string
   error?: Error
+  final_check?: Wait
   finish_ts?: string
+  forecast?: Forecast
   has_primaries?: boolean
   hold?: Hold
   id: string
@@ -405,6 +440,66 @@ export interface Run {
   waiting?: Wait
   warnings?: Error[]
   where?: string
+}
+
+export interface Conclusion {
+  clusters?: boolean
+  left_out?: Omission[]
+  message?: string
+  notes?: string[]
+  primaries?: SomeNodes
+}
+
+export interface Omission {
+  code: string
+  count: number
+  need?: string
+  nodes: string[]
+  unwatched?: string
+}
+
+export interface SomeNodes {
+  count: number
+  nodes: string[]
+}
+
+export interface Wait {
+  brief?: string
+  data?: {
+    [k: string]: unknown
+  }
+  explanation?: Explanation
+  for: string
+  message?: string
+  node?: string
+  since: string
+  stage?: string
+  until?: string
+}
+
+export interface Forecast {
+  changes?: ForecastChange[]
+  more_changes?: number
+  nodes: number
+  not_checked?: ForecastGap[]
+}
+
+export interface ForecastChange {
+  after?: string
+  after_unknown?: boolean
+  before?: string
+  count: number
+  file?: string
+  hidden?: boolean
+  line?: number
+  name: string
+  nodes: string[]
+}
+
+export interface ForecastGap {
+  count: number
+  nodes: string[]
+  why: string
 }
 
 export interface Hold {
@@ -523,20 +618,6 @@ export interface StageGroup {
   size?: number
   state: string
   waiting?: Wait
-}
-
-export interface Wait {
-  brief?: string
-  data?: {
-    [k: string]: unknown
-  }
-  explanation?: Explanation
-  for: string
-  message?: string
-  node?: string
-  since: string
-  stage?: string
-  until?: string
 }
 
 export interface CampaignClusters {
@@ -688,6 +769,7 @@ export interface Child {
   canary?: boolean
   down?: string[]
   from?: string
+  left_out?: OmissionReason[]
   needs?: string
   order?: string
   orders?: number
@@ -702,6 +784,12 @@ export interface Child {
   stage: string
   state?: string
   then?: string
+}
+
+export interface OmissionReason {
+  code: string
+  need?: string
+  unwatched?: string
 }
 
 export interface Cluster {
@@ -911,8 +999,10 @@ export interface Upkeep {
   members?: Member[]
   needs_reboot?: string
   needs_restart?: string
+  restart_unknown?: string
   store_start_ts?: string
   unfinished_packages?: string
+  watches_files?: boolean
 }
 
 export interface Member {
@@ -1327,6 +1417,7 @@ export interface Node {
   refused?: RefusedAgent[]
   renamed_to?: string
   replica?: string
+  restart?: StartReport
   role?: string
   shards?: Shard[]
   start_id?: string
@@ -1485,6 +1576,7 @@ export interface RunNode {
   run_id: string
   stages?: NodeStage[]
   state: string
+  unwell_at_start?: boolean
   watch?: Watch
 }
 
@@ -1769,6 +1861,7 @@ export interface PictureNode {
   refused?: RefusedAgent[]
   renamed_to?: string
   replica?: string
+  restart?: StartReport
   role?: string
   shards?: Shard[]
   /** Why the node's agent did not answer. */
@@ -1827,8 +1920,10 @@ export interface Plan {
   changes?: Changes
   cluster: string
   cluster_rules?: PlanRules
+  conclusion?: Conclusion
   disabled?: DisabledNode[]
   error?: Error
+  forecast?: Forecast
   freeze?: PlanFreeze
   left_out?: string[]
   maintenance?: PlanMaintenance

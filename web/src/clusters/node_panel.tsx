@@ -54,7 +54,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
           ['lag', node.lag && <Lag of={node} />],
           ['version', node.store_version && <Version of={node.store_version} older={node.older} />],
           ['unsafe to stop', node.unsafe_to_stop],
-          ['restart due', upkeep?.needs_restart],
+          ['restart due', upkeep?.needs_restart ?? (upkeep?.restart_unknown && 'unknown: ' + upkeep.restart_unknown)],
           ['reboot due', upkeep?.needs_reboot],
           ['attributes', pairs(node.attributes)],
           ['datastore', [upkeep?.driver, node.store_id].filter(Boolean).join(', ')],

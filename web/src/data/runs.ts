@@ -61,7 +61,7 @@ export function messageOf(run: Run): Explained {
 }
 
 function progressOf(run: Run): string {
-  if (isFinal(run)) return outcome(run.counts, unitOf(run))
+  if (isFinal(run)) return outcome(run.counts, unitOf(run)) + (run.conclusion?.message ? '; ' + run.conclusion.message : '')
   const stage = openStage(run)
   const main = run.stages.filter(({pass}) => pass === 'main')
   const which = stage?.pass === 'main' && main.length > 1 ? ` (${main.indexOf(stage) + 1} of ${main.length})` : ''

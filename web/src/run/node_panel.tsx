@@ -11,6 +11,7 @@ import {useLast, useLoaded} from '../data/load'
 import {capital, isFinal, unitOf} from '../data/runs'
 import {AttemptOutput} from '../output/attempt'
 import {showBatchOf} from '../output/batch'
+import {StartReportView} from '../start/settings'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Message} from '../ui/message'
@@ -27,6 +28,7 @@ export function NodePanel({live, run, node, close}: {live: Live; run: Run; node:
   const [chosen, setChosen] = useState<Offer>()
   const n = record.value.value
   const stage = n?.stages?.findLast((stage) => stage.batch > 0)
+  const report = n?.actions?.findLast(({start_report, error}) => start_report && error?.code !== 'bad_start')?.start_report // bad_start means that nothing was restarted
   return (
     <Panel kind={capital(unitOf(run))} name={node} close={close}>
       <Problems of={[record]} />
@@ -52,6 +54,7 @@ export function NodePanel({live, run, node, close}: {live: Live; run: Run; node:
               </button>
             ))}
           </div>
+          {report && <StartReportView of={report} />}
           {run.campaign ? <Children cluster={node} of={n.children} /> : <Attempts run={run} node={n} />}
           <h3>History</h3>
           <ol class="history">

@@ -36,6 +36,7 @@ export function Notes({run}: {run: Run}): JSX.Element {
             <Message of={warning} />
           </p>
         ))}
+      {run.conclusion?.notes && <p class="soft">{run.conclusion.notes.join(' ')}</p>}
       <Hint run={run} />
       {run.state !== 'DONE' && run.activity !== 'NEEDS_APPROVAL' && <Missing to={isFinal(run) ? 'retry it' : 'pause, resume or cancel it'} permission="control" cluster={run.cluster} playbook={run.playbook.name} />}
       <Maintenance run={run} />

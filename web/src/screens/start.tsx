@@ -9,7 +9,7 @@ import {count, isCampaign} from '../data/runs'
 import {atField, givenParams, paramArgs, ParamFields, Refused, type Refusal} from '../playbooks/params'
 import {Field, useFocusOnProblem} from '../playbooks/field'
 import {go, query, setQuery} from '../router'
-import {PlanView, touched} from '../start/plan'
+import {isRefused, PlanView, touched} from '../start/plan'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Message} from '../ui/message'
@@ -110,6 +110,7 @@ function Start(): JSX.Element {
 
   const rule = plan?.override
   const freeze = plan?.freeze !== undefined
+  const badStart = plan && isRefused(plan)
   const button = (lifted: Lifted, text: string, className?: string): JSX.Element => (
     <button type="button" class={className} disabled={planning} onClick={() => void begin(lifted)}>
       {text}…
@@ -117,14 +118,14 @@ function Start(): JSX.Element {
   )
   const actions = (
     <>
-      {freeze ? button({freeze}, 'Ignore the freeze and start', 'override') : button({}, `Start this ${several ? 'campaign' : 'run'}`, 'main')}
+      {!badStart && (freeze ? button({freeze}, 'Ignore the freeze and start', 'override') : button({}, `Start this ${several ? 'campaign' : 'run'}`, 'main'))}
       {rule && !freeze && button({rule}, rule.label + ' and start', 'override')}
       {planned?.changed && (
         <p class="warning" role="status">
           {several ? 'The clusters have' : 'The cluster has'} changed since you saw the plan. This is what would happen now.
         </p>
       )}
-      {request && !freeze && <CommandLine args={argsOf(request)} />}
+      {request && !freeze && !badStart && <CommandLine args={argsOf(request)} />}
     </>
   )
 
@@ -197,8 +198,8 @@ function Start(): JSX.Element {
  * workOf returns the part of a plan that must not change between the user's review and the start.
  * It includes a wait only if the start could override that wait.
  */
-function workOf({stages, campaign, freeze, override}: Plan): string {
-  return JSON.stringify([freeze?.name, override?.rule, campaign?.stages.map((stage) => ({...stage, clusters: stage.clusters.map((one) => [one.cluster, one.params, one.nodes, one.selected])})) ?? stages])
+function workOf({stages, campaign, freeze, override, forecast}: Plan): string {
+  return JSON.stringify([freeze?.name, override?.rule, forecast?.changes, campaign?.stages.map((stage) => ({...stage, clusters: stage.clusters.map((one) => [one.cluster, one.params, one.nodes, one.selected])})) ?? stages])
 }
 
 function requestOf(playbook: Playbook, given: URLSearchParams): Request {
@@ -243,7 +244,8 @@ function StartDialog({plan, request, lifted: {freeze, rule}, close}: {plan: Plan
         [campaign ? 'selects from' : 'cluster', <b>{scopeOf([request.cluster])}</b>],
         [campaign ? 'campaign' : 'playbook', `${request.playbook} revision ${request.revision}`],
         ['concerns', campaign ? concerned(campaign) : count(touched(plan), 'node')],
-        [rule ? 'blocked by' : 'would wait', plan.would_wait && <Message of={plan.would_wait} />],
+        ['refused', isRefused(plan) && <Message of={plan.error} />],
+        [rule && !isRefused(plan) ? 'blocked by' : 'would wait', plan.would_wait && <Message of={plan.would_wait} />],
       ]}
       consequence={
         rule ? rule.consequence

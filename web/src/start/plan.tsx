@@ -1,10 +1,11 @@
 import type {ComponentChildren, JSX} from 'preact'
 import type {Plan, PlanStep} from '../api/types'
 import {Rules} from '../clusters/rules'
-import {count} from '../data/runs'
+import {capital, count} from '../data/runs'
 import {causedBy, Message} from '../ui/message'
 import {LinkedText} from '../ui/linked_text'
 import {Time} from '../ui/time'
+import {ForecastView} from './settings'
 import {batchesText, PlannedStage, waitText} from './stage'
 
 /** namesOf lists the first few names, and counts the rest. */
@@ -17,6 +18,9 @@ function namesOf(names: string[]): string {
 export function touched(plan: Plan): number {
   return new Set(plan.stages.flatMap((stage) => stage.batches.flatMap((batch) => batch.nodes.map((node) => node.node)))).size
 }
+
+/** isRefused reports whether the rule bad_start would refuse the run. */
+export const isRefused = (plan: Plan): boolean => plan.error?.code === 'bad_start'
 
 /** PlanView shows the plan of a run. The children prop holds the buttons, such as Start. */
 export function PlanView({plan, children}: {plan: Plan; children: ComponentChildren}): JSX.Element {
@@ -32,8 +36,8 @@ export function PlanView({plan, children}: {plan: Plan; children: ComponentChild
       </div>
       <p class="soft">
         The plan uses the state of the nodes at <Time ts={plan.observed_ts} />, and assumes that every step succeeds.
-        {plan.left_out?.length ? ` ${count(plan.left_out.length, 'node')} left out by you.` : ''}
-        {plan.untouched?.length ? ` No stage targets ${count(plan.untouched.length, 'node')}.` : ''}
+        {plan.left_out?.length && !plan.conclusion ? ` ${count(plan.left_out.length, 'node')} left out by you.` : ''}
+        {plan.untouched?.length && !plan.conclusion ? ` No stage targets ${count(plan.untouched.length, 'node')}.` : ''}
       </p>
       <PlanWarnings plan={plan} />
       {rules && (
@@ -68,7 +72,7 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
     plan.windows?.opens_ts && 'No window of the playbook is open now. The run waits for the next window.',
     rules?.windows?.opens_ts && 'No window of the cluster is open now. The run waits for the next window.',
     rules?.guard?.holds === false && <Message of={causedBy('The guard of the cluster is not true now', rules.guard.error)} />,
-    plan.error && <Message of={plan.error} />,
+    plan.error && <Message label={isRefused(plan) ? 'Refused: ' : ''} of={plan.error} />,
     ...(plan.warnings ?? []).map((one) => <Message of={one} />),
     ...(plan.disabled ?? []).map((one) => `${one.node_id} is disabled${one.disabled_by ? ' by ' + one.disabled_by : ''}${one.reason ? ': ' + one.reason : ''}. The run leaves it out.`),
     plan.no_probe?.length && `The health of ${namesOf(plan.no_probe)} is not known: there is no probe.`,
@@ -87,6 +91,12 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
         </p>
       ))}
       {warnings.length > 20 && <p class="warning">and {warnings.length - 20} more</p>}
+      {plan.conclusion?.message && (
+        <p class="soft">
+          {capital(plan.conclusion.message)}. {plan.conclusion.notes?.join(' ')}
+        </p>
+      )}
+      {plan.forecast && <ForecastView of={plan.forecast} refused={isRefused(plan)} />}
     </>
   )
 }

@@ -6,7 +6,7 @@ export interface Column<T> {
   cell: (row: T) => ComponentChildren
   /** The column is hidden on narrow screens. */
   wide?: boolean
-  /** The column holds a time. On a phone it remains visible, with the column's name as a prefix. */
+  /** The column holds a time, or another value that needs its heading. On a phone it remains visible, with the column's name as a prefix. */
   when?: boolean
   /** The column holds numbers, and is right-aligned. */
   number?: boolean
