@@ -237,8 +237,8 @@ func (e *core) endReopened(n *ledger.Node, err *record.Error) {
 	}
 }
 
-// endCleanup gives a node its earlier state again, with two exceptions. A SKIPPED node that was cleaned up is DONE. A SKIPPED or DONE node
-// whose cleanup failed is FAILED.
+// endCleanup gives a node its earlier state again, with two exceptions. A SKIPPED node that was cleaned up is DONE, unless the playbook
+// has final_check. A SKIPPED or DONE node whose cleanup failed is FAILED.
 func (e *core) endCleanup(n *ledger.Node, err *record.Error) {
 	if err != nil {
 		err = &record.Error{Code: record.CodeCleanupFailed, Data: record.Document{"stage": e.ledger.StageSpec().Name, "error": ledger.ErrorData(err)}}

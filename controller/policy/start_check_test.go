@@ -74,6 +74,9 @@ func TestTheStartIsCheckedOnlyAfterARebootByANewAgent(t *testing.T) {
 	w.set("node-3", needsReboot, oldAgent)
 	var planned []string
 	for _, batch := range w.planned().Stages[1].Batches {
+		if n := batch.Nodes[0]; len(n.Steps) != len(w.spec.Stages[1].Steps) {
+			t.Errorf("want every step planned or skipped; got %+v", n)
+		}
 		for _, step := range batch.Nodes[0].Steps {
 			if !step.Skipped && step.Step != "patch" { // only the download tells whether there is a patch
 				planned = append(planned, batch.Nodes[0].Node+"/"+step.Step)

@@ -216,6 +216,7 @@ func (d *draft) foresees(err *record.Error) bool {
 func (d *draft) finishStage(stage *record.PlanStage, r *ledger.Records, seen *choose.Facts) {
 	for _, batch := range stage.Batches {
 		for i := range batch.Nodes {
+			addSkippedFollowUps(&batch.Nodes[i], stage.Steps)
 			if fact := seen.Node(batch.Nodes[i].Node); fact != nil {
 				batch.Nodes[i].Role = fact.Role
 			}
@@ -237,6 +238,21 @@ func (d *draft) finishStage(stage *record.PlanStage, r *ledger.Records, seen *ch
 	stage.Stops = failures > stage.MaxFailures && stage.OnFailure != string(playbook.FailureContinue)
 	if rec := r.StageRecord(stage.Name, stage.Pass, max(1, stage.PassNumber)); rec != nil {
 		stage.Error = d.allowForUndecided(rec.Error)
+	}
+}
+
+// addSkippedFollowUps lists the follow-up steps that a node does not run. The engine skips such steps without an event.
+func addSkippedFollowUps(n *record.PlanNode, steps []record.PlanStep) {
+	index := func(name string) int {
+		return slices.IndexFunc(n.Steps, func(s record.PlanNodeStep) bool { return s.Step == name })
+	}
+	for i, step := range steps {
+		if i == 0 || !(&playbook.Step{Action: step.Action}).IsFollowUp() || index(step.Name) >= 0 {
+			continue
+		}
+		if before := index(steps[i-1].Name); before >= 0 {
+			n.Steps = slices.Insert(n.Steps, before+1, record.PlanNodeStep{Step: step.Name, Skipped: true})
+		}
 	}
 }
 
