@@ -43,6 +43,8 @@ var allowed = map[string][]string{
 	drivers + "kafka":               {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "record"},
 	drivers + "patroni":             {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	drivers + "recorded":            {"agent/internal/driver", "agent/wire"},
+	drivers + "redis":               {"agent", "agent/internal/driver", drivers + "redis/conf", "agent/internal/machine", "agent/wire", "internal/atomicfile", "internal/failpoint", "record"},
+	drivers + "redis/conf":          {},
 	drivers + "statustest":          {"agent/internal/driver", "agent/wire", "tests/wait"},
 	"agent/internal/machine":        {"record"},
 	"agent/internal/units":          {"internal/retry"},

@@ -150,3 +150,10 @@ func (s *Server) signal(signal syscall.Signal) {
 }
 
 func (s *Server) running() bool { return s.process != nil && s.process.Running() }
+
+// Running reports whether the server's process has not exited yet.
+func (s *Server) Running() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.running()
+}

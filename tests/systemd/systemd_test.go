@@ -62,6 +62,8 @@ func TestBuiltInPlaybooksUpgradePatchAndRebootAMachine(t *testing.T) {
 	run(t, "cp", "-a", "testdata/.", root)
 	run(t, "mv", root+"/root/builtin.sh", root+"/root/inside.sh")
 	want := strings.TrimSpace(`
+packaged_settings_unchanged=yes
+unreadable_file_refused=yes
 check=yes
 empty_unit_refused=yes
 service_driver=HEALTHY

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +13,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
@@ -31,8 +30,8 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	if own.isPrimary() {
-		a.File = fields{}
-		readFile(own.Info.text("config_file"), a.File, 0)
+		files := conf.Read(conf.Start{Version: own.version(), File: own.Info.text("config_file")})
+		a.File = fields{"appendonly": files.FirstWord("appendonly"), "replicaof": files.FirstWord("replicaof", "slaveof")}
 	} else {
 		r.askPrimary(ctx, a)
 	}
@@ -126,33 +125,6 @@ func withKeys(err error, below string) error {
 		return fmt.Errorf("%w; check %s.user and %[2]s.password", err, below)
 	}
 	return err
-}
-
-// readFile reads the first word of each setting in a redis.conf and in the files that it includes. It skips unreadable files.
-func readFile(path string, into fields, depth int) {
-	const maxDepth, maxSize = 5, 4 << 20
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxSize || depth > maxDepth {
-		return
-	}
-	text, _ := os.ReadFile(path)
-	for line := range strings.Lines(string(text)) {
-		if line[0] == '#' {
-			continue
-		}
-		words := strings.Fields(line)
-		if len(words) < 2 {
-			continue
-		}
-		name, value := strings.ToLower(words[0]), strings.Trim(words[1], `"'`)
-		if name != "include" {
-			into[strings.Replace(name, "slaveof", "replicaof", 1)] = strings.ToLower(value)
-			continue
-		}
-		included, _ := filepath.Glob(value)
-		for _, file := range included {
-			readFile(file, into, depth+1)
-		}
-	}
 }
 
 // askCluster reads the server's view of the cluster. If the server owns slots, askCluster also reads the priorities of its replicas.

@@ -104,6 +104,9 @@ func (r *redis) handOverBySentinel(ctx context.Context, own *server, notes drive
 	if err := r.mayEndPause(ctx); err != nil {
 		return fmt.Errorf("the driver did not pause writes, because it would be unable to resume them; repliagent check prints the rights: %w", err)
 	}
+	if err := r.saveFile(ctx, notes); err != nil {
+		return fmt.Errorf("save the server's file: %w", err)
+	}
 	downAfter := time.Duration(g.Primary.number("down-after-milliseconds")) * time.Millisecond
 	for _, note := range [][2]string{{noteRiskUntil, time.Now().Add(downAfter + 15*time.Second).Format(time.RFC3339)}, {noteRunID, own.Info.text("run_id")}, {notePaused, g.Primary.address()}} {
 		if err := notes.Set(note[0], note[1]); err != nil {
@@ -210,10 +213,7 @@ func (r *redis) takeRole(ctx context.Context, notes driver.Notes) error {
 		if err := follow(ctx, r.own(), named); err != nil {
 			return err
 		}
-		if err := r.own().ConfigRewrite(ctx).Err(); err != nil {
-			return driver.Warn(notes, "CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that; "+
-				"add replicaof to its file", err)
-		}
+		return r.rewriteFile(ctx, notes)
 	case g.mayFailOver(riskUntil, time.Now()):
 		return errors.New("the Sentinels are failing over")
 	}

@@ -31,6 +31,7 @@ const adminPassword = "admin-password"
 type lab struct {
 	*drivertest.Lab
 	program   string
+	base      string // the text with which each redis.conf begins
 	servers   []*drivertest.Server
 	ports     []int
 	clients   []*goredis.Client
@@ -57,7 +58,7 @@ func (l *lab) secured(port int) string {
 // add starts a server whose driver has only the rights that repliagent check prints.
 func (l *lab) add(settings, datastore string) *drivertest.Server {
 	name, port := "redis-"+strconv.Itoa(len(l.servers)+1), l.Port()
-	file := l.WriteFile(name+"/redis.conf", l.secured(port)+fmt.Sprintf(
+	file := l.WriteFile(name+"/redis.conf", l.base+l.secured(port)+fmt.Sprintf(
 		"dir %s/%s\nrequirepass %s\nmasterauth %[3]s\nuser replicante on \">%s\" %s\nrepl-diskless-sync-delay 0\n%s\n",
 		l.Dir, name, adminPassword, drivertest.Password, serverRights, settings))
 	s := l.Server(&drivertest.Server{Name: name, Command: []string{l.program, file},
@@ -68,7 +69,10 @@ func (l *lab) add(settings, datastore string) *drivertest.Server {
 
 // replicated starts a primary and its replicas. The arguments "primary" and "replicas" hold extra redis.conf lines for each server.
 func replicated(in *drivertest.Lab, program, datastore, primary string, replicas ...string) *lab {
-	l := &lab{Lab: in, program: program}
+	return (&lab{Lab: in, program: program}).replicate(datastore, primary, replicas...)
+}
+
+func (l *lab) replicate(datastore, primary string, replicas ...string) *lab {
 	l.add(primary, datastore)
 	for _, settings := range replicas {
 		l.add(fmt.Sprintf("replicaof 127.0.0.1 %d\n%s", l.ports[0], settings), datastore)

@@ -1,6 +1,7 @@
 // Package redis is the driver for Redis and Valkey. It supports plain replication, Sentinel and Cluster.
 //
 // A status check first collects the servers' answers (ask.go), and then turns them into facts without further requests (judge.go).
+// On demand, the driver also predicts what a restart will do (predict.go), and checks what it did (snapshot.go).
 package redis
 
 import (
@@ -11,6 +12,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -48,6 +50,7 @@ type redis struct {
 	servers  driver.Pool[*goredis.Client]
 	sentinel *sentinel // nil if the config file names no Sentinel
 	lag      driver.LagTracker[int64]
+	restored atomic.Pointer[restoredFile] // set between a hand-over under Sentinel and the stop
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -114,8 +117,10 @@ func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
 		own, err = readInfo(ctx, r.own())
 	}
 	switch {
-	case err != nil || own.Info.is("cluster_enabled") || r.sentinel != nil:
+	case err != nil || own.Info.is("cluster_enabled"):
 		return err
+	case r.sentinel != nil:
+		return r.restoreAgain(ctx)
 	case own.isPrimary():
 		return notes.Set(noteReplicas, strings.Join(own.replicaAddresses(), " "))
 	}
@@ -127,6 +132,9 @@ func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
 		if err := r.endPause(ctx, notes); err != nil {
 			return err
 		}
+	}
+	if err := r.restoreFile(ctx, notes); err != nil {
+		return err
 	}
 	if notes.Get(noteFollows)+notes.Get(noteReplicas) == "" {
 		return nil

@@ -35,13 +35,15 @@ func (f fields) number(name string) int64 {
 
 func (f fields) address() string { return net.JoinHostPort(f["ip"], f["port"]) }
 
-// server holds a server's answers about itself. readInfo sets only Info, and readServer sets all fields.
+// server holds a server's answers about itself. readInfo sets only Info, and readServer sets all exported fields.
 type server struct {
 	Address      string // the address at which the server was queried
 	Info         fields
 	Settings     fields // nil if the driver may not run CONFIG GET
 	Watched      bool   `json:",omitempty"` // true if a Sentinel monitors the server
 	WatchedError string `json:",omitempty"` // why Watched could not be determined
+
+	modules int // how many modules were loaded from files; set by readStatistics
 }
 
 func (s *server) isPrimary() bool { return s.Info.text("role") == "master" }
@@ -88,12 +90,16 @@ func (s *server) persistence() string {
 		return "aof"
 	case s.Settings == nil:
 		return "unknown"
-	case strings.Contains(s.Settings["shutdown-on-sigterm"], "nosave"):
-		return "none"
-	case s.Settings["save"] != "" || strings.Contains(s.Settings["shutdown-on-sigterm"], "save"):
+	case s.savesAtStop():
 		return "rdb"
 	}
 	return "none"
+}
+
+// savesAtStop reports whether the server writes an RDB file when it gets SIGTERM.
+func (s *server) savesAtStop() bool {
+	flags := s.Settings["shutdown-on-sigterm"]
+	return !strings.Contains(flags, "nosave") && (s.Settings["save"] != "" || strings.Contains(flags, "save"))
 }
 
 func (s *server) judgePersistence(f *driver.Facts) {

@@ -67,6 +67,12 @@ for name in restart upgrade patch; do # copy the playbooks as a user would, with
   replictl apply -f /root/$name.yaml >/dev/null
 done
 
+# Debian's unit overrides daemonize and supervised with arguments, which must not count as changes.
+echo "packaged_settings_unchanged=$(has 'changes no setting' replictl node get r1)"
+chown root:root /etc/redis/redis.conf
+echo "unreadable_file_refused=$(has 'is not readable' replictl plan restart)"
+chown redis:redis /etc/redis/redis.conf
+
 # The server's process must belong to the configured systemd unit.
 echo "check=$(has 'redis-server.service' repliagent check --config $file)"
 printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n' >/etc/systemd/system/empty.service

@@ -1,0 +1,203 @@
+package conf
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Server is the running server whose files are evaluated.
+type Server struct {
+	// Settings is the response to CONFIG GET, for "*" and for the names from Files.Unlisted.
+	Settings map[string]string
+	Modules  int // the number of modules that were loaded from files
+	// Lenient is true if the program that starts may accept lines that this package rejects. Such lines are then not fatal.
+	Lenient bool
+}
+
+// Outcome is the configuration with which a server would start.
+type Outcome struct {
+	// Values lacks the settings whose values are in doubt.
+	Values   Values
+	Problems []Problem
+	// NoDefault lists the settings that neither the files nor the table have.
+	NoDefault []string
+	// Renamed maps the commands that lose their names, in lower case, to their directives.
+	Renamed map[string]Place
+	Modules int
+	// Exact is false if the table lacks the server's release, so that the defaults are those of an earlier release.
+	Exact    bool
+	Complete bool // true if all lines could be read
+}
+
+// ignored lists directives that some releases accept although CONFIG GET does not know them.
+var ignored = []string{"list-max-ziplist-entries", "list-max-ziplist-value", "lua-replicate-commands", "io-threads-do-reads", "dynamic-hz",
+	"events-per-io-thread", "sanitize-dump-payload", "cluster-config-file"}
+
+var namePattern = regexp.MustCompile(`^[\w.-]{1,80}$`)
+
+// Unlisted returns the names in the files that the response to CONFIG GET * lacks. A server reports its hidden settings only by name.
+func (f *Files) Unlisted(response map[string]string) (names []string) {
+	const most = 200
+	for _, d := range f.directives {
+		if _, listed := response[d.name]; !listed && len(names) < most && namePattern.MatchString(d.name) && !slices.Contains(names, d.name) {
+			names = append(names, d.name)
+		}
+	}
+	return names
+}
+
+// evaluation applies directives one by one.
+type evaluation struct {
+	Outcome
+	files   *Files
+	server  Server
+	table   table
+	users   map[string]bool
+	savedIn map[string]bool // the files that have had a save directive
+	unknown []directive
+}
+
+// Evaluate returns the configuration with which the server would start from these files.
+func (f *Files) Evaluate(server Server) Outcome {
+	e := evaluation{files: f, server: server, table: tableFor(f.version), users: map[string]bool{}, savedIn: map[string]bool{},
+		Outcome: Outcome{Values: Values{}, Problems: slices.Clone(f.problems), Renamed: map[string]Place{}, Complete: true}}
+	for name := range server.Settings {
+		if s := e.table.find(name); s.kind != "" {
+			e.Values[s.name] = s.reported(s.initial)
+		} else {
+			e.NoDefault = append(e.NoDefault, name)
+		}
+	}
+	for _, d := range f.directives {
+		e.apply(d)
+	}
+	for _, d := range e.unknown { // a module that is not loaded yet may define the name
+		ofModule := e.Modules > server.Modules || !e.Complete || strings.Contains(d.name, ".")
+		e.reject(d.Place, "", "has an unknown directive, or a wrong number of arguments", !ofModule)
+	}
+	e.NoDefault = slices.DeleteFunc(e.NoDefault, func(name string) bool { return e.Values[name].Set })
+	slices.Sort(e.NoDefault)
+	e.Exact = e.table.exact
+	if dir, known := e.Values["dir"]; known && filepath.IsAbs(f.Dir) {
+		dir.Text = f.Dir
+		e.Values["dir"] = dir
+	} else {
+		delete(e.Values, "dir")
+	}
+	return e.Outcome
+}
+
+func (e *evaluation) reject(at Place, setting, what string, certain bool) {
+	e.Problems = append(e.Problems, Problem{at, setting, what, certain && !e.server.Lenient})
+}
+
+func (e *evaluation) apply(d directive) {
+	_, reported := e.server.Settings[d.name]
+	switch {
+	case d.name == "": // the unread lines may set anything
+		e.Values, e.Complete = Values{}, false
+	case d.name == "watchdog-period" && e.files.version.Major < 7: // only CONFIG SET accepts this name
+		e.unknown = append(e.unknown, d)
+	case reported || d.name == "replicaof":
+		e.set(d)
+	case d.name == "loadmodule" && len(d.args) > 0:
+		e.Modules++
+		if Missing(d.args[0]) {
+			e.Problems = append(e.Problems, Problem{d.Place, d.name, "loads a module that does not exist", true})
+		}
+	case d.name == "rename-command" && len(d.args) == 2:
+		command := strings.ToLower(d.args[0])
+		if _, gone := e.Renamed[command]; gone {
+			e.reject(d.Place, d.name, "renames a command for the second time", true)
+		}
+		e.Renamed[command] = d.Place
+		delete(e.Renamed, strings.ToLower(d.args[1]))
+	case d.name == "user" && len(d.args) > 0:
+		if e.users[d.args[0]] && e.files.version.Major >= 7 {
+			e.reject(d.Place, d.name, "declares a user for the second time", true)
+		}
+		e.users[d.args[0]] = true
+	case !slices.Contains(ignored, d.name):
+		e.unknown = append(e.unknown, d)
+	}
+}
+
+func (e *evaluation) set(d directive) {
+	s, old := e.table.find(d.name), e.files.version.Major < 7
+	previous, known := e.Values[s.name]
+	if s.kind == "save" && e.restartsSave(d) {
+		previous.Text = ""
+	}
+	text, err := s.parse(d.args, previous.Text)
+	// Redis 6 skips some malformed save lines, and does not split a quoted list.
+	if old && (s.kind == "save" && (err != nil || len(d.args) > 2) || s.isList() && len(d.args) == 1 && strings.Contains(d.args[0], " ")) {
+		err = errUnclear
+	}
+	delete(e.Values, s.name)
+	switch {
+	case errors.Is(err, errUnclear), errors.Is(err, errNotAllowed) && !e.table.exact:
+		e.reject(d.Place, s.name, "has a value for "+s.name+" that the agent does not understand", false)
+	case err != nil:
+		e.reject(d.Place, s.name, "has an invalid value for "+s.name, true)
+	case known || s.kind != "save" && s.kind != "buffers":
+		e.Values[s.name] = Value{text, s.public(), true, d.Place}
+	}
+}
+
+// restartsSave reports whether a save directive replaces the earlier pairs, instead of adding to them. In Redis 6, the first such
+// directive of each file replaces them. In later releases, the very first directive does, and so does each directive below an include.
+func (e *evaluation) restartsSave(d directive) bool {
+	file := d.File
+	if file == "" && len(e.files.Paths) > 0 { // the command line continues the main file
+		file = e.files.Paths[0]
+	}
+	first, firstInFile := len(e.savedIn) == 0, !e.savedIn[file]
+	e.savedIn[file] = true
+	if e.files.version.Major < 7 {
+		return firstInFile
+	}
+	return first || d.afterInclude
+}
+
+// Conflicts returns the problems of values that are valid by themselves, such as the name of a missing file. Unlike Problems, a
+// later directive can correct them, so the caller must know the whole command line.
+func (o Outcome) Conflicts() (problems []Problem) {
+	v := o.Values
+	add := func(name, what string) { problems = append(problems, Problem{v[name].Place, name, what, true}) }
+	if v["cluster-enabled"].Text == "yes" && v["replicaof"].Text != "" {
+		add("replicaof", "has replicaof, which Redis Cluster does not allow")
+	}
+	if v["logfile"].Text != "" && Missing(filepath.Dir(v.Path("logfile"))) {
+		add("logfile", "puts logfile into a directory that does not exist")
+	}
+	needed := []string{"aclfile"}
+	if v["tls-port"].Set && v["tls-port"].Text != "0" || v["tls-replication"].Text == "yes" || v["tls-cluster"].Text == "yes" {
+		needed = append(needed, "tls-cert-file", "tls-key-file", "tls-ca-cert-file", "tls-client-cert-file", "tls-dh-params-file")
+	}
+	for _, name := range needed {
+		if Missing(v.Path(name)) {
+			add(name, "sets "+name+" to a file that does not exist")
+		}
+	}
+	return problems
+}
+
+// Path returns the path that a setting names, or "". The path is relative if dir is unknown.
+func (v Values) Path(name string) string {
+	path := v[name].Text
+	if path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(v["dir"].Text, path)
+}
+
+// Missing reports whether a file certainly does not exist. It returns false for a relative path.
+func Missing(path string) bool {
+	_, err := os.Stat(path)
+	return filepath.IsAbs(path) && errors.Is(err, fs.ErrNotExist)
+}

@@ -1,0 +1,246 @@
+package redis
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/internal/atomicfile"
+	"github.com/replicante-io/playbooks/internal/failpoint"
+)
+
+// A failover under Sentinel ends with CONFIG REWRITE on the old primary, which replaces the edits in its file with the running values.
+// So the driver saves the file before the hand-over, and puts it back afterwards with the new replicaof.
+
+// noteFile holds a savedFile as JSON.
+const noteFile = "file"
+
+// savedFile is the server's main file as the operator has left it.
+type savedFile struct {
+	Path     string
+	Text     []byte
+	Mode     fs.FileMode
+	UID, GID int
+	ACL      []byte
+	Link     bool
+	Logins   []string // see conf.Files.UnsavedLogins
+	Edited   []string // the settings in which the files differ from the running server
+
+	// These fields describe the driver's last look at the file. They tell a later rewrite from a later edit.
+	RunID     string
+	Rewrites  int64
+	Digest    [sha256.Size]byte
+	Rewritten bool // true once the driver has run CONFIG REWRITE
+}
+
+func (f *savedFile) read() error {
+	text, info, err := conf.ReadFile(f.Path)
+	if err != nil {
+		return err
+	}
+	owner := info.Sys().(*syscall.Stat_t)
+	_, notLink := os.Readlink(f.Path)
+	f.Text, f.Mode, f.UID, f.GID, f.ACL, f.Link = text, info.Mode().Perm(), int(owner.Uid), int(owner.Gid), machine.ACL(f.Path), notLink == nil
+	return nil
+}
+
+// note stores f in the notes, together with the current state of the server and the file.
+func (f *savedFile) note(notes driver.Notes, own *server) error {
+	text, _, _ := conf.ReadFile(f.Path) // putBack reports a file that cannot be read
+	f.RunID, f.Rewrites, f.Digest = own.Info.text("run_id"), own.calls("config|rewrite"), sha256.Sum256(text)
+	encoded, _ := json.Marshal(f) // these field types always encode
+	return notes.Set(noteFile, string(encoded))
+}
+
+// notedFile returns nil if the notes have no file.
+func notedFile(notes driver.Notes) (f *savedFile) {
+	if json.Unmarshal([]byte(notes.Get(noteFile)), &f) != nil {
+		return nil
+	}
+	return f
+}
+
+func (f *savedFile) rewrittenSince(own *server) bool {
+	return own.Info.text("run_id") == f.RunID && own.calls("config|rewrite") > f.Rewrites
+}
+
+var errEditedSince = errors.New("the file has changed again during the hand-over")
+
+// putBack undoes the rewrites of the file in one step. It is safe to repeat, and never overwrites a later edit.
+func (f *savedFile) putBack(own *server) error {
+	current, _, err := conf.ReadFile(f.Path)
+	restored := conf.Restore(f.Text, current, f.Logins)
+	switch {
+	case err != nil || bytes.Equal(current, f.Text) || bytes.Equal(current, restored):
+		return err
+	case sha256.Sum256(current) != f.Digest && !f.rewrittenSince(own):
+		return errEditedSince
+	}
+	// The server's user may own the directory, so no call here follows a symbolic link.
+	return atomicfile.WritePrepared(f.Path, restored, f.Mode, func(draft string) error {
+		if err := os.Lchown(draft, f.UID, f.GID); err != nil || f.ACL == nil {
+			return err
+		}
+		return unix.Lsetxattr(draft, machine.ACLAttribute, f.ACL, 0)
+	})
+}
+
+// mayReplace reports whether the agent could replace a file and keep its owner. It also notices a read-only mount of the agent's sandbox.
+func mayReplace(path string) bool {
+	var stat unix.Stat_t
+	if unix.Stat(path, &stat) != nil || unix.Access(filepath.Dir(path), unix.W_OK) != nil {
+		return false
+	}
+	groups, _ := os.Getgroups()
+	return os.Geteuid() == 0 || int(stat.Uid) == os.Geteuid() && slices.Contains(append(groups, os.Getegid()), int(stat.Gid))
+}
+
+// expectRewrite adjusts the prediction for a primary that hands its role over under Sentinel.
+func (p *prediction) expectRewrite() {
+	path := p.own.Info.text("config_file")
+	if path == "" {
+		return
+	}
+	if p.next["replicaof"].File != "" {
+		delete(p.next, "replicaof")
+	}
+	for _, name := range p.files.UnsavedLogins() {
+		if p.differs(name) {
+			p.next[name] = p.now[name]
+		}
+	}
+	if names := changedNames(p.changes()); len(names) > 0 && !mayReplace(path) {
+		p.doubt("the failover rewrites %s, and would undo the change of %s; let the agent replace that file", path, someOf(names))
+		p.next = conf.Values{}
+	}
+}
+
+// saveFile saves the server's main file before a hand-over. It skips a file that the agent cannot read, which Predict reports.
+func (r *redis) saveFile(ctx context.Context, notes driver.Notes) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	r.restored.Store(nil)
+	p, err := r.compareFiles(ctx)
+	if errors.Is(err, errSettingsRefused) || errors.Is(err, errOtherFiles) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	delete(p.next, "replicaof")
+	f := savedFile{Path: p.own.Info.text("config_file"), Logins: p.files.UnsavedLogins(r.config.User, p.now["masteruser"].Text), Edited: changedNames(p.changes())}
+	if f.read() != nil {
+		return nil
+	}
+	return errors.Join(f.note(notes, p.own), r.warnOfReplicas(ctx, notes, p))
+}
+
+// warnOfReplicas warns if a replica has yet to apply a setting that was edited in the primary's files. Sentinel rewrites the file of
+// that replica too, and the replica's agent takes no part in the hand-over.
+func (r *redis) warnOfReplicas(ctx context.Context, notes driver.Notes, p *prediction) error {
+	edited := slices.DeleteFunc(changedNames(p.changes()), func(name string) bool { return !p.next[name].Set })
+	if len(edited) == 0 {
+		return nil
+	}
+	ctx, cancel := peerContext(ctx)
+	defer cancel()
+	var errs []error
+	for _, address := range p.own.replicaAddresses() {
+		replica, err := readSettings(ctx, r.servers.Get(address))
+		if err != nil {
+			continue
+		}
+		theirs := replica.values()
+		if pending := slices.DeleteFunc(slices.Clone(edited), func(name string) bool { return theirs[name].Text != p.now[name].Text }); len(pending) > 0 {
+			errs = append(errs, driver.Warn(notes, "Sentinel rewrites the file of replica %s, which still has the old value of %s; "+
+				"if you have edited that file too, repeat the edit", address, someOf(pending)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// rewriteFile makes the server write its new role into its file.
+func (r *redis) rewriteFile(ctx context.Context, notes driver.Notes) error {
+	f := notedFile(notes)
+	if f != nil {
+		own, err := readStatistics(ctx, r.own())
+		if err != nil || f.Rewritten {
+			return err
+		}
+		if !f.rewrittenSince(own) && f.read() == nil { // the operator may have edited the file during the hand-over
+			_ = f.note(notes, own) // a full disk must not prolong the pause, and the earlier copy remains
+		}
+	}
+	if err := r.own().ConfigRewrite(ctx).Err(); err != nil {
+		return driver.Warn(notes, "CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that; "+
+			"add replicaof to its file", err)
+	}
+	if own, err := readStatistics(ctx, r.own()); err == nil && f != nil {
+		f.Rewritten = true
+		_ = f.note(notes, own) // without this note, putBack still sees that the server has rewritten the file
+	}
+	failpoint.Point(failpoint.HandingOver)
+	return nil
+}
+
+// restoredFile is a file that the driver has put back.
+type restoredFile struct {
+	savedFile
+	roleChanges int64
+	at          time.Time
+}
+
+// restoreFile puts the saved file back. Call it after the pause has ended, because a Sentinel's CONFIG REWRITE may be waiting for that.
+func (r *redis) restoreFile(ctx context.Context, notes driver.Notes) error {
+	f := notedFile(notes)
+	if f == nil {
+		return nil
+	}
+	own, err := readStatistics(ctx, r.own())
+	if err != nil {
+		return err
+	}
+	if err := f.putBack(own); err != nil {
+		if len(f.Edited) == 0 {
+			return nil
+		}
+		return driver.Warn(notes, "the driver has not put %s back after the failover (%s); check %s in that file", f.Path, err, someOf(f.Edited))
+	}
+	f.Rewrites = own.calls("config|rewrite")
+	r.restored.Store(&restoredFile{*f, own.calls("replicaof", "slaveof"), time.Now()})
+	if _, err := os.Readlink(f.Path); err != nil && f.Link {
+		return driver.Warn(notes, "CONFIG REWRITE has replaced the symbolic link %s with a file; that file has your edits", f.Path)
+	}
+	return nil
+}
+
+// restoreAgain puts the file back once more if a Sentinel has rewritten it since the hand-over. Unlike an operator, a Sentinel sends
+// REPLICAOF together with CONFIG REWRITE.
+func (r *redis) restoreAgain(ctx context.Context) error {
+	const lateRewrites = 10 * time.Minute
+	f := r.restored.Swap(nil)
+	if f == nil || time.Since(f.at) > lateRewrites {
+		return nil
+	}
+	own, err := readStatistics(ctx, r.own())
+	if err != nil || !f.rewrittenSince(own) || own.calls("replicaof", "slaveof")-f.roleChanges < own.calls("config|rewrite")-f.Rewrites {
+		return err
+	}
+	if err := f.putBack(own); err != nil {
+		return fmt.Errorf("put %s back after Sentinel's rewrite: %w", f.Path, err)
+	}
+	return nil
+}

@@ -1,0 +1,220 @@
+package redis
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// This file judges the harms of a restart. Predict and Review share its rules.
+
+// role is the role with which a server returns from a restart.
+type role string
+
+const (
+	asPrimary   role = "primary"
+	asSuccessor role = "successor" // a replica that Sentinel or Cluster may promote
+	asReplica   role = "replica"
+)
+
+func (r *redis) returningRole(own *server, primary bool) role {
+	switch {
+	case primary:
+		return asPrimary
+	case r.sentinel != nil || own.Info.is("cluster_enabled"):
+		return asSuccessor
+	}
+	return asReplica
+}
+
+// data describes what a server holds.
+type data struct {
+	Keys, Expiring int64
+	Databases      int64 // the highest database in use, plus one
+	Bytes          int64 // the used memory, without buffers that a restart empties
+	AOF            bool
+	SavesAtStop    bool
+
+	// These fields describe the time since the start.
+	Writes        int64 // counts only since the last save
+	Removes       bool  // true if keys may have been deleted or evicted
+	LoadedNothing bool  // true if the server is known to have loaded no key from an RDB file
+}
+
+var removingCommand = regexp.MustCompile(`^cmdstat_(.*(del|unlink|flush|pop|rem|trim|move|migrate|rename|expire|store)|config\|resetstat)`)
+
+func dataOf(s *server) data {
+	info := s.Info
+	d := data{AOF: info.is("aof_enabled"), SavesAtStop: s.savesAtStop(), Bytes: info.number("used_memory"),
+		Writes: info.number("rdb_changes_since_last_save"), Removes: info.number("evicted_keys") > 0}
+	d.LoadedNothing = !d.AOF && info["rdb_last_load_keys_loaded"] == "0" && info["rdb_last_load_keys_expired"] == "0"
+	for _, buffer := range []string{"mem_clients_normal", "mem_clients_slaves", "mem_replication_backlog", "mem_aof_buffer"} {
+		d.Bytes -= info.number(buffer)
+	}
+	for name, value := range info {
+		if index, err := strconv.ParseInt(strings.TrimPrefix(name, "db"), 10, 64); err == nil {
+			counts := parseFields(value, ",", "=")
+			d.Keys, d.Expiring, d.Databases = d.Keys+counts.number("keys"), d.Expiring+counts.number("expires"), max(d.Databases, index+1)
+		}
+		d.Removes = d.Removes || removingCommand.MatchString(name)
+	}
+	return d
+}
+
+func (d data) size() string {
+	if d.Bytes < 10<<20 {
+		return fmt.Sprintf("%.1fmb", float64(d.Bytes)/(1<<20))
+	}
+	return fmt.Sprintf("%dmb", d.Bytes>>20)
+}
+
+// hiddenBy returns the setting that keeps a starting server from finding the data that it has saved, or "". A server that saves
+// nothing has the caveat data_loss instead.
+func (d data) hiddenBy(now, next driver.Settings) string {
+	var decisive []string
+	switch aof := next["appendonly"].Text; {
+	case aof == "" || d.Keys == 0 || !d.AOF && !d.SavesAtStop:
+	case aof == "yes" && !d.AOF, aof == "no" && !d.SavesAtStop:
+		return "appendonly"
+	case aof == "yes":
+		decisive = []string{"dir", "appenddirname", "appendfilename"}
+	default:
+		decisive = []string{"dir", "dbfilename"}
+	}
+	for _, change := range driver.Diff(now, next) {
+		if slices.Contains(decisive, change.Name) {
+			return change.Name
+		}
+	}
+	return ""
+}
+
+// evictedBy returns the setting whose change makes the server evict keys, or "". A successor evicts as soon as it is promoted.
+func (d data) evictedBy(now, next driver.Settings, as role) string {
+	evicts := func(s driver.Settings) bool {
+		policy := s["maxmemory-policy"].Text
+		return strings.HasPrefix(policy, "allkeys") && d.Keys > 0 || strings.HasPrefix(policy, "volatile") && d.Expiring > 0
+	}
+	leads := as == asPrimary || as == asSuccessor && next["replica-priority"].Text != "0" && next["cluster-replica-no-failover"].Text != "yes"
+	switch was, limit := number(now["maxmemory"].Text), number(next["maxmemory"].Text); {
+	case limit == 0 || d.Bytes <= limit || !evicts(next) || !leads && next["replica-ignore-maxmemory"].Text != "no":
+		return ""
+	case was == 0 || limit < was:
+		return "maxmemory"
+	case !evicts(now):
+		return "maxmemory-policy"
+	case !leads && now["replica-ignore-maxmemory"].Text == "yes":
+		return "replica-ignore-maxmemory"
+	}
+	return ""
+}
+
+// cameBackEmpty reports whether a restarted primary has loaded none of the data d. Clients may have written to it since.
+func (d data) cameBackEmpty(after data) bool {
+	const few = 100 // clients may delete this many keys between the snapshot and the stop, for example by draining queues
+	lasting := d.Keys - d.Expiring
+	if !d.AOF && !d.SavesAtStop || lasting == 0 || d.Removes && lasting < few {
+		return false
+	}
+	onlyNewKeys := after.Keys <= after.Writes && after.Keys <= lasting/2
+	return after.LoadedNothing || onlyNewKeys && (!after.Removes || after.Keys+after.Writes <= lasting/2)
+}
+
+func (p *prediction) harm(kind record.HarmKind, setting, cause, advice string) {
+	p.report.Harms = append(p.report.Harms, record.Harm{Kind: kind, Setting: setting, Cause: cause, Advice: advice})
+}
+
+// keep returns the advice to keep the current value of a setting.
+func (p *prediction) keep(name string) string {
+	if now := p.now[name]; now.Public {
+		return fmt.Sprintf("Write %s %s into %s.", name, now.Text, p.place(name))
+	}
+	return fmt.Sprintf("Write the value of CONFIG GET %s into %s.", name, p.place(name))
+}
+
+func (p *prediction) judgeData(d data, as role) {
+	now, next := settingsOf(p.now), settingsOf(p.next)
+	switch name := d.hiddenBy(now, next); {
+	case name == "" || as != asPrimary: // a replica copies its primary's data
+	case name != "appendonly":
+		p.harm(record.HarmLosesData, name, "It would start with another "+name+", and would not find its data there.", p.keep(name))
+	case d.AOF:
+		p.harm(record.HarmLosesData, name, "Its data is only in the append-only file, and it would start with appendonly no.", p.keep(name))
+	default:
+		p.harm(record.HarmLosesData, name, "It would start from an empty or old append-only file, because "+p.place(name)+" has appendonly yes.",
+			"First run CONFIG SET appendonly yes, and wait until the server has written that file.")
+	}
+	if name := d.evictedBy(now, next, as); name != "" {
+		p.harm(record.HarmLosesData, name, fmt.Sprintf("It holds %s, and would start with %s.", d.size(), eviction(next, as)),
+			p.keep(name)+" If keys may be evicted, apply the new value with CONFIG SET instead.")
+	}
+	if p.differs("databases") && number(next["databases"].Text) < d.Databases {
+		p.harm(record.HarmFileError, "databases",
+			fmt.Sprintf("It has keys in database %d, and could not load them with databases %s.", d.Databases-1, next["databases"].Text), p.keep("databases"))
+	}
+}
+
+func eviction(s driver.Settings, as role) string {
+	text := "maxmemory " + s["maxmemory"].Text + " and the policy " + s["maxmemory-policy"].Text
+	if as != asPrimary && s["replica-ignore-maxmemory"].Text != "no" {
+		text += ", which evicts keys as soon as the server is promoted"
+	}
+	return text
+}
+
+// judgeIdentity checks that a member of a Redis Cluster would still know its cluster.
+func (p *prediction) judgeIdentity() {
+	for _, name := range []string{"cluster-enabled", "cluster-config-file", "dir"} {
+		if p.own.Info.is("cluster_enabled") && p.differs(name) && (name == "cluster-enabled" || conf.Missing(p.next.Path("cluster-config-file"))) {
+			p.harm(record.HarmCannotFollow, name, "It would start with another value of "+name+", and would no longer know its cluster.", p.keep(name))
+			return
+		}
+	}
+}
+
+// judgeSource checks a new value of replicaof. Both arguments come from endpoints(), and are nil if they are unknown.
+func (p *prediction) judgeSource(source, members []string) {
+	address := p.next["replicaof"].Text
+	if isForeign(source, members) {
+		p.harm(record.HarmForeignSource, "replicaof", "It would start as a replica of "+address+", which is not a member of its cluster.",
+			"Correct or remove replicaof in "+p.place("replicaof")+".")
+	} else if source == nil || members == nil {
+		p.doubt("the agent cannot tell whether replicaof %s names a member of the cluster", address)
+	}
+}
+
+func isForeign(source, members []string) bool {
+	return source != nil && members != nil && !slices.ContainsFunc(source, func(endpoint string) bool { return slices.Contains(members, endpoint) })
+}
+
+// judgeLogin checks that the server could log in as a replica. The argument has the results for all servers that it may have to follow.
+func (p *prediction) judgeLogin(results []login) {
+	primary := "its primary"
+	if p.own.isPrimary() {
+		primary = "its successor"
+	}
+	all := func(result login) bool { return slices.Equal(slices.Compact(slices.Clone(results)), []login{result}) }
+	switch {
+	case all(loginRejected) && p.own.isPrimary() && p.differs("requirepass") && p.next["requirepass"].Text == p.next["masterauth"].Text:
+		p.doubt("its masterauth works only if its successor gets the same new requirepass first")
+	case all(loginRejected) && p.next["masterauth"].Text == "":
+		p.harm(record.HarmCannotFollow, "masterauth", "It would start without masterauth, but "+primary+" requires a password.",
+			"Write masterauth into "+p.place("masterauth")+", and also set it with CONFIG SET.")
+	case all(loginRejected):
+		p.harm(record.HarmCannotFollow, "masterauth", "It would start with a masterauth or masteruser that "+primary+" rejects.",
+			"Correct the login in "+p.place("masterauth")+". To change a password, first let all running servers accept the new password.")
+	case all(loginWrongTLS):
+		p.harm(record.HarmCannotFollow, "tls-replication", "It would start with tls-replication "+p.next["tls-replication"].Text+", which does not match the port of "+primary+".",
+			"Correct tls-replication in "+p.place("tls-replication")+".")
+	case slices.Contains(results, loginRejected) || slices.Contains(results, loginWrongTLS):
+		p.doubt("it could not follow some of its replicas; check masterauth and tls-replication")
+	case all(loginUnknown):
+		p.doubt("the agent could not try the server's login at %s", primary)
+	}
+}

@@ -1,0 +1,211 @@
+package redis
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// prediction compares the running server with the configuration that it would start with.
+type prediction struct {
+	own       *server
+	launch    launch
+	files     *conf.Files
+	now, next conf.Values // next lacks the settings whose values are in doubt
+	report    record.StartReport
+}
+
+func (p *prediction) doubt(format string, args ...any) {
+	p.report.NotChecked = agent.JoinReasons(p.report.NotChecked, fmt.Sprintf(format, args...))
+}
+
+func (p *prediction) changes() []record.SettingChange {
+	return driver.Diff(settingsOf(p.now), settingsOf(p.next))
+}
+
+func (p *prediction) differs(name string) bool {
+	next, known := p.next[name]
+	return known && next.Text != p.now[name].Text
+}
+
+// place says where the operator has to correct a setting.
+func (p *prediction) place(name string) string {
+	if next := p.next[name]; next.Set {
+		return next.Place.String()
+	}
+	return conf.Place{File: p.launch.File}.String()
+}
+
+// Predict implements driver.Predictor.
+func (r *redis) Predict(ctx context.Context, restart driver.Restart) (record.StartReport, error) {
+	p, err := r.compareFiles(ctx)
+	if err != nil {
+		return record.StartReport{}, err
+	}
+	if restart.HandsOver && r.sentinel != nil {
+		p.expectRewrite()
+	}
+	p.report.Changes = p.changes()
+	inPlace := p.own.isPrimary() && !restart.HandsOver
+	p.judgeData(dataOf(p.own), r.returningRole(p.own, inPlace))
+	p.judgeIdentity()
+	ctx, cancel := peerContext(ctx)
+	defer cancel()
+	if !inPlace {
+		r.predictLogin(ctx, p)
+	}
+	if p.differs("replicaof") {
+		p.judgeSource(endpoints(ctx, p.next["replicaof"].Text), r.members(ctx, p.own))
+	}
+	return p.report, nil
+}
+
+// compareFiles reads the server's settings, files and command line. The report has the errors in the files, and the doubts.
+func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
+	own, err := readSettings(ctx, r.own())
+	if err != nil {
+		return nil, err
+	}
+	p := &prediction{own: own, now: own.values()}
+	if p.launch, err = r.findLaunch(ctx, own); err != nil {
+		return nil, err
+	}
+	if p.files = conf.Read(p.launch.Start); !filepath.IsAbs(p.files.Dir) {
+		p.doubt("the directory in which the server starts is unknown; set dir to an absolute path")
+	}
+	if p.files.Dir == "." { // the server has most likely stayed in that directory
+		p.launch.Dir = own.Settings["dir"]
+		p.files = conf.Read(p.launch.Start)
+	}
+	known, err := r.withHidden(ctx, own.Settings, p.files.Unlisted(own.Settings))
+	if err != nil {
+		return nil, err
+	}
+	started := machine.Started(own.pid())
+	unedited := started != nil && p.files.Changed.Before(*started)
+	_, replaced := machine.Program(own.pid())
+	if replaced {
+		p.doubt("the server's program has been replaced, and may have other settings and defaults")
+	}
+	outcome := p.files.Evaluate(conf.Server{Settings: known, Modules: own.modules,
+		Lenient: replaced || unedited && len(p.launch.Options) == 0 && p.launch.File == own.Info.text("config_file")})
+	for _, path := range p.files.Paths {
+		if machine.CannotRead(own.pid(), path) {
+			outcome.Problems = append(outcome.Problems, conf.Problem{Place: conf.Place{File: path}, What: "is not readable for the server's user", Fatal: true})
+		}
+	}
+	p.adopt(outcome, unedited && own.calls("config", "config|set", "config|resetstat") == 0, machine.MaxOpenFiles(own.pid()))
+	return p, nil
+}
+
+// withHidden returns the settings together with those of the named settings that the server knows.
+func (r *redis) withHidden(ctx context.Context, settings fields, names []string) (fields, error) {
+	all, pipe := maps.Clone(settings), r.own().Pipeline()
+	for _, name := range names {
+		pipe.ConfigGet(ctx, name)
+	}
+	responses, err := pipe.Exec(ctx)
+	if err != nil {
+		return nil, errNoSettings
+	}
+	for _, response := range responses {
+		maps.Copy(all, response.(*goredis.MapStringStringCmd).Val())
+	}
+	return all, nil
+}
+
+// adopt takes over the certain parts of the outcome. The argument "untouched" is true if nobody has edited the files or used
+// CONFIG SET since the server started.
+func (p *prediction) adopt(outcome conf.Outcome, untouched bool, maxOpenFiles uint64) {
+	p.next = outcome.Values
+	conflicts := outcome.Conflicts()
+	if outcome.Complete {
+		p.next["loadmodule"] = conf.Value{Text: strconv.Itoa(outcome.Modules), Public: true}
+	}
+	for _, command := range []string{"config", "info"} { // these commands have just worked, so the directive is new
+		if place, renamed := outcome.Renamed[command]; renamed {
+			p.now["rename-command"], p.next["rename-command"] = conf.Value{}, conf.Value{Text: command, Set: true, Place: place}
+		}
+	}
+	p.dropAdjusted(untouched, maxOpenFiles)
+	names := changedNames(p.changes())
+	if p.launch.inferred && outcome.Exact && untouched && slices.ContainsFunc(names, func(name string) bool { return name != "replicaof" && name != "loadmodule" }) {
+		p.launch.hidden = "the server seems to have arguments; move them into its file"
+	}
+	switch {
+	case p.launch.hidden != "" && len(names) > 0:
+		p.doubt("%s (its files differ in %s)", p.launch.hidden, someOf(names))
+	case p.launch.hidden != "":
+		p.doubt("%s", p.launch.hidden)
+	case !outcome.Exact && slices.ContainsFunc(names, func(name string) bool { return !p.next[name].Set }):
+		p.doubt("the agent does not know this release, and assumes the defaults of an earlier release")
+	case len(outcome.NoDefault) > 0 && !untouched:
+		p.doubt("the agent knows no default for %s", someOf(outcome.NoDefault))
+	}
+	if p.launch.hidden != "" {
+		p.next, conflicts = conf.Values{}, nil
+	}
+	p.addProblems(append(outcome.Problems, conflicts...))
+}
+
+// dropAdjusted leaves out the settings that will not keep their configured values.
+func (p *prediction) dropAdjusted(untouched bool, maxOpenFiles uint64) {
+	if p.next["replicaof"].Text == "" { // the cluster, Sentinel or Finish restores the role
+		delete(p.next, "replicaof")
+	}
+	if p.next["cluster-enabled"].Text == "yes" { // newer releases force one database
+		delete(p.next, "databases")
+	}
+	if p.next["daemonize"].Text == "yes" && p.next["pidfile"].Text == "" { // a daemon chooses a file itself
+		delete(p.next, "pidfile")
+	}
+	const reservedFiles = 32 // the server lowers maxclients until it may open enough files
+	if p.now["maxclients"].Text == fmt.Sprint(maxOpenFiles-reservedFiles) && number(p.next["maxclients"].Text) > number(p.now["maxclients"].Text) &&
+		(untouched || !p.next["maxclients"].Set) {
+		delete(p.next, "maxclients")
+	}
+}
+
+// addProblems reports the first fatal problem as a harm, and the first other problem as a doubt.
+func (p *prediction) addProblems(problems []conf.Problem) {
+	if at := slices.IndexFunc(problems, func(problem conf.Problem) bool { return problem.Fatal }); at >= 0 {
+		first := problems[at]
+		p.harm(record.HarmFileError, first.Setting, fmt.Sprintf("The start would fail, because %s %s.", first.Place, first.What), "Correct "+first.Place.String()+".")
+	}
+	if at := slices.IndexFunc(problems, func(problem conf.Problem) bool { return !problem.Fatal }); at >= 0 {
+		p.doubt("%s %s", problems[at].Place, problems[at].What)
+	}
+}
+
+func changedNames(changes []record.SettingChange) (names []string) {
+	for _, change := range changes {
+		names = append(names, change.Name)
+	}
+	return names
+}
+
+func someOf(names []string) string {
+	const most = 5
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
+// number parses a number or a size. It returns 0 for any other text.
+func number(text string) int64 {
+	n, _ := conf.ParseBytes(text)
+	return n
+}

@@ -1,0 +1,120 @@
+package redis
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
+)
+
+// This file asks the other members whether a restarted server can replicate from them.
+
+// peerContext limits these questions, so that a plan still gets its answer if a member hangs.
+func peerContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, 2*time.Second)
+}
+
+// members returns the endpoints of the servers that replicate with this server. It returns nil if some may be missing.
+func (r *redis) members(ctx context.Context, own *server) []string {
+	addresses := append(own.replicaAddresses(), r.config.Address)
+	if !own.isPrimary() {
+		primary, err := r.primaryOf(ctx, own)
+		if err != nil {
+			return nil
+		}
+		addresses = slices.Concat(addresses, []string{own.upstream(), primary.Address}, primary.replicaAddresses())
+	}
+	if r.sentinel != nil {
+		g, err := r.sentinel.group(ctx)
+		if err != nil {
+			return nil
+		}
+		for _, entry := range g.entries() {
+			addresses = append(addresses, entry.address())
+		}
+	}
+	return endpoints(ctx, addresses...)
+}
+
+// endpoints returns the addresses together with their resolved forms, so that two spellings of an address have an endpoint in common.
+// It returns nil if the name service fails.
+func endpoints(ctx context.Context, addresses ...string) []string {
+	all := slices.Clone(addresses)
+	for _, address := range addresses {
+		host, port, err := net.SplitHostPort(address)
+		if err != nil { // the address is the path of a socket
+			continue
+		}
+		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+		if failure, is := errors.AsType[*net.DNSError](err); err != nil && (!is || !failure.IsNotFound) {
+			return nil
+		}
+		for _, ip := range ips {
+			if host = ip.Unmap().String(); driver.IsLocal(host) {
+				host = "localhost"
+			}
+			all = append(all, net.JoinHostPort(host, port))
+		}
+	}
+	return all
+}
+
+// login is the result of logging in as a replica.
+type login string
+
+const (
+	loginAccepted login = "accepted"
+	loginRejected login = "rejected"
+	loginWrongTLS login = "wrong_tls"
+	loginUnknown  login = "unknown"
+)
+
+// predictLogin tries the server's next login at its primary, or at its possible successors. It never contacts an address that only a
+// file names, because a foreign server must not learn a password.
+func (r *redis) predictLogin(ctx context.Context, p *prediction) {
+	for _, name := range []string{"masterauth", "masteruser"} {
+		if _, known := p.next[name]; !known {
+			return
+		}
+	}
+	sources := []string{p.own.upstream()}
+	if p.own.isPrimary() {
+		sources = p.own.replicaAddresses()
+	}
+	results := driver.Each(sources, func(address string) login { return r.tryLogin(ctx, address, p.next) })
+	if p.differs("replicaof") && slices.Contains(results, loginWrongTLS) {
+		return // the new source may have the other kind of port
+	}
+	p.judgeLogin(results)
+}
+
+// tryLogin logs in to a member as a replica with these settings does.
+func (r *redis) tryLogin(ctx context.Context, address string, settings conf.Values) login {
+	client := newClient(r.config, driver.Login{Address: address})
+	defer client.Close()
+	command := []any{"PING"}
+	switch user, password := settings["masteruser"].Text, settings["masterauth"].Text; {
+	case password != "" && user != "":
+		command = []any{"AUTH", user, password}
+	case password != "":
+		command = []any{"AUTH", password}
+	case settings["tls-auth-clients-user"].Set: // the server's certificate may be its login
+		return loginUnknown
+	}
+	tls, known := settings["tls-replication"]
+	switch err := client.Do(ctx, command...).Err(); {
+	case goredis.HasErrorPrefix(err, "NOAUTH"), goredis.HasErrorPrefix(err, "WRONGPASS"), goredis.HasErrorPrefix(err, "AUTH <password>"):
+		return loginRejected
+	case err != nil:
+		return loginUnknown
+	case known && settings["cluster-enabled"].Text == "no" && (tls.Text == "yes") != (r.config.TLS != nil):
+		return loginWrongTLS
+	}
+	return loginAccepted
+}

@@ -1,0 +1,78 @@
+package machine
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
+)
+
+// CommandLine returns the arguments that a process shows, including the program. A process can overwrite its arguments, but the
+// kernel still knows their original size, which counts one extra byte for each argument. The size is 0 if it is unknown.
+func CommandLine(pid int) (args []string, size int) {
+	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	const argStart, argEnd = 45, 46 // counted from the field after the program's name
+	if fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:])); len(fields) > argEnd {
+		start, _ := strconv.ParseUint(fields[argStart], 10, 64)
+		end, _ := strconv.ParseUint(fields[argEnd], 10, 64)
+		size = int(end - start)
+	}
+	return strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00"), size
+}
+
+// HasOtherRoot reports whether a process is known to have another root directory than the agent, as in a container.
+func HasOtherRoot(pid int) bool {
+	own, _ := os.Stat("/")
+	theirs, err := os.Stat(fmt.Sprintf("/proc/%d/root/", pid))
+	return err == nil && !os.SameFile(own, theirs)
+}
+
+// MaxOpenFiles returns how many files a process may open, or 0 if that is unknown.
+func MaxOpenFiles(pid int) uint64 {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return 0
+	}
+	limits, _ := p.Limits()
+	return limits.OpenFiles
+}
+
+// ACLAttribute is the extended attribute that holds a file's access control list.
+const ACLAttribute = "system.posix_acl_access"
+
+// ACL returns a file's access control list, or nil if the file has none.
+func ACL(path string) []byte {
+	list := make([]byte, 1<<16)
+	size, err := unix.Getxattr(path, ACLAttribute, list)
+	if err != nil {
+		return nil
+	}
+	return list[:size]
+}
+
+// CannotRead reports whether the owner and mode of a file certainly keep a process from reading the file.
+func CannotRead(pid int, path string) bool {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	status := map[string][]string{}
+	for line := range strings.Lines(string(text)) {
+		name, values, _ := strings.Cut(line, ":")
+		status[name] = strings.Fields(values)
+	}
+	info, err := os.Stat(path)
+	if err != nil || !slices.Equal(status["CapEff"], []string{"0000000000000000"}) || ACL(path) != nil {
+		return false
+	}
+	switch owner := info.Sys().(*syscall.Stat_t); {
+	case slices.Contains(status["Uid"], fmt.Sprint(owner.Uid)):
+		return info.Mode()&0o400 == 0
+	case slices.Contains(append(status["Gid"], status["Groups"]...), fmt.Sprint(owner.Gid)):
+		return info.Mode()&0o040 == 0
+	}
+	return info.Mode()&0o004 == 0
+}
