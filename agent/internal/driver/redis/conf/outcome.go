@@ -138,6 +138,11 @@ func (e *evaluation) set(d directive) {
 	if old && (s.kind == "save" && (err != nil || len(d.args) > 2) || s.isList() && len(d.args) == 1 && strings.Contains(d.args[0], " ")) {
 		err = errUnclear
 	}
+	// CONFIG REWRITE copies the values of included files to the end of the main file, where they hide later edits of those files.
+	generated := e.files.generated.Line > 0 && d.File == e.files.generated.File && d.Line > e.files.generated.Line
+	if generated && previous.Set && previous.File != d.File && previous.Text != text && !s.isList() && s.name != "dir" {
+		e.reject(d.Place, s.name, "comes from CONFIG REWRITE, and overrides "+s.name+" in "+previous.File+"; move that line above the include", false)
+	}
 	delete(e.Values, s.name)
 	switch {
 	case errors.Is(err, errUnclear), errors.Is(err, errNotAllowed) && !e.table.exact:
