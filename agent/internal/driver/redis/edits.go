@@ -133,7 +133,7 @@ func (p *prediction) expectRewrite() {
 func (r *redis) saveFile(ctx context.Context, notes driver.Notes) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	r.restored.Store(nil)
+	r.restored = nil
 	p, err := r.compareFiles(ctx)
 	if errors.Is(err, errSettingsRefused) || errors.Is(err, errOtherFiles) {
 		return nil
@@ -220,7 +220,7 @@ func (r *redis) restoreFile(ctx context.Context, notes driver.Notes) error {
 		return driver.Warn(notes, "the driver has not put %s back after the failover (%s); check %s in that file", f.Path, err, someOf(f.Edited))
 	}
 	f.Rewrites = own.calls("config|rewrite")
-	r.restored.Store(&restoredFile{*f, own.calls("replicaof", "slaveof"), time.Now()})
+	r.restored = &restoredFile{*f, own.calls("replicaof", "slaveof"), time.Now()}
 	if _, err := os.Readlink(f.Path); err != nil && f.Link {
 		return driver.Warn(notes, "CONFIG REWRITE has replaced the symbolic link %s with a file; that file has your edits", f.Path)
 	}
@@ -231,7 +231,8 @@ func (r *redis) restoreFile(ctx context.Context, notes driver.Notes) error {
 // REPLICAOF together with CONFIG REWRITE.
 func (r *redis) restoreAgain(ctx context.Context) error {
 	const lateRewrites = 10 * time.Minute
-	f := r.restored.Swap(nil)
+	f := r.restored
+	r.restored = nil
 	if f == nil || time.Since(f.at) > lateRewrites {
 		return nil
 	}

@@ -56,7 +56,8 @@ func (r *redis) findLaunch(ctx context.Context, own *server) (launch, error) {
 func launchWith(own *server, args []string, dir string) launch {
 	l := launch{Start: conf.Start{Version: own.version(), Options: args, Dir: dir}}
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		if l.File, l.Options = args[0], args[1:]; dir == "" {
+		l.File, l.Options = args[0], args[1:]
+		if dir == "" {
 			l.File = own.Info.text("config_file")
 		}
 	}

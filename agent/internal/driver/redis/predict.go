@@ -82,7 +82,8 @@ func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
 	if p.launch, err = r.findLaunch(ctx, own); err != nil {
 		return nil, err
 	}
-	if p.files = conf.Read(p.launch.Start); !filepath.IsAbs(p.files.Dir) {
+	p.files = conf.Read(p.launch.Start)
+	if !filepath.IsAbs(p.files.Dir) {
 		p.doubt("the directory in which the server starts is unknown; set dir to an absolute path")
 	}
 	if p.files.Dir == "." { // the server has most likely stayed in that directory

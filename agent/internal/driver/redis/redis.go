@@ -12,7 +12,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -50,7 +49,8 @@ type redis struct {
 	servers  driver.Pool[*goredis.Client]
 	sentinel *sentinel // nil if the config file names no Sentinel
 	lag      driver.LagTracker[int64]
-	restored atomic.Pointer[restoredFile] // set between a hand-over under Sentinel and the stop
+	// restored is set between a hand-over under Sentinel and the stop. Only HandOver, Prepare and Finish use it, and they never overlap.
+	restored *restoredFile
 }
 
 func open(c driver.Config) (driver.Driver, error) {

@@ -65,7 +65,8 @@ func (s *server) values() conf.Values {
 func settingsOf(values conf.Values) driver.Settings {
 	settings := driver.Settings{}
 	for name, v := range values {
-		if settings[name] = driver.Private(v.Text).At(v.File, v.Line); v.Public {
+		settings[name] = driver.Private(v.Text).At(v.File, v.Line)
+		if v.Public {
 			settings[name] = driver.Public(v.Text).At(v.File, v.Line)
 		}
 	}

@@ -56,7 +56,8 @@ func endpoints(ctx context.Context, addresses ...string) []string {
 			return nil
 		}
 		for _, ip := range ips {
-			if host = ip.Unmap().String(); driver.IsLocal(host) {
+			host = ip.Unmap().String()
+			if driver.IsLocal(host) {
 				host = "localhost"
 			}
 			all = append(all, net.JoinHostPort(host, port))

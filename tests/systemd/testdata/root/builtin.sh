@@ -68,6 +68,7 @@ for name in restart upgrade patch; do # copy the playbooks as a user would, with
 done
 
 # Debian's unit overrides daemonize and supervised with arguments, which must not count as changes.
+wait_for replictl plan restart # until there is a leader
 echo "packaged_settings_unchanged=$(has 'changes no setting' replictl node get r1)"
 chown root:root /etc/redis/redis.conf
 echo "unreadable_file_refused=$(has 'is not readable' replictl plan restart)"

@@ -188,7 +188,8 @@ func parseSave(words []string, previous string) (string, error) {
 		if err != nil || n < 0 || n == 0 && i%2 == 0 || len(words)%2 != 0 {
 			return "", errInvalid
 		}
-		if previous += " " + strconv.Itoa(n); len(previous) > longest {
+		previous += " " + strconv.Itoa(n)
+		if len(previous) > longest {
 			return "", errUnclear
 		}
 	}
