@@ -15,7 +15,10 @@ import (
 
 func TestAPlayThatChangesASettingRestartsEachNodeOnce(t *testing.T) {
 	l := drivertest.NewLab(t)
-	include := func(name string) string { return "save \"\"\ninclude " + l.WriteFile(name+"/local.conf", "") }
+	// Without an io-threads line above the include, CONFIG REWRITE would append such a line, which would override local.conf.
+	include := func(name string) string {
+		return "save \"\"\nio-threads 1\ninclude " + l.WriteFile(name+"/local.conf", "")
+	}
 	servers := replicated(l, testenv.Redis(t), "", include("redis-1"), include("redis-2"), include("redis-3")).watch()
 	for _, s := range servers.servers {
 		s.Datastore += ", watch_files: [" + l.Dir + "/" + s.Name + "/local.conf]"

@@ -24,7 +24,8 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Programs: serverPrograms,
-	IsCompanion: isSentinel, Options: []string{"shard"}, Section: "sentinel", Rights: rights, Open: open}
+	IsCompanion: isSentinel, Options: []string{"shard"}, Section: "sentinel", Rights: rights, Open: open,
+	Rewrites: []string{"nodes*.conf", "sentinel.conf"}}
 
 var serverPrograms = []string{"redis-server", "valkey-server"}
 

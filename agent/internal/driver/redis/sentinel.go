@@ -99,6 +99,9 @@ func (g *group) mayFailOver(riskUntil, now time.Time) bool {
 // judgeSentinel adds Sentinel's view of this server to the facts. It returns how many replicas Sentinel reports as down.
 func judgeSentinel(own *server, s *sentinelAnswers, f *driver.Facts) (missing int) {
 	f.Attributes["topology"], f.Companions = "sentinel", []string{s.Address}
+	if file := own.Info.text("config_file"); file != "" {
+		f.Rewrites = []string{file}
+	}
 	if own.isPrimary() {
 		f.Duty = driver.CanHandOver
 	}
