@@ -190,7 +190,7 @@ func (c *Client) Plan(ctx context.Context, start record.RunRequest) (record.Plan
 
 // PlanRestart returns what a restart would do to a node's server.
 func (c *Client) PlanRestart(ctx context.Context, cluster, node string) (record.StartReport, error) {
-	return ask[record.StartReport](ctx, c, request{timeout: planTimeout}, join("clusters", cluster, "nodes", node, "plan"), struct{}{})
+	return ask[record.StartReport](ctx, c, request{anyKeys: true, timeout: planTimeout}, join("clusters", cluster, "nodes", node, "plan"), struct{}{})
 }
 
 // Command sends a command to a run.

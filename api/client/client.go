@@ -144,6 +144,7 @@ type request struct {
 	timeout      time.Duration // the timeout of each attempt, or 0 for the default
 	// want lists the JSON keys that the response must have. If the list is empty, the response must be 204 No Content.
 	want    []string
+	anyKeys bool // true if the response is a JSON object although want is empty
 	outside bool // true if the path is outside /api/v1 and needs no token
 }
 
@@ -235,7 +236,7 @@ func (c *Client) call(ctx context.Context, r request, answer any) error {
 // decode parses a response, and checks that it has the expected shape. The status is not enough, because a proxy or another program
 // on the same port may also respond with 200.
 func decode(r request, got *http.Response, body []byte, answer any) error {
-	if len(r.want) == 0 {
+	if len(r.want) == 0 && !r.anyKeys {
 		if got.StatusCode != http.StatusNoContent {
 			return errors.New("it is not 204 No Content")
 		}
