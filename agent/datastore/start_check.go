@@ -197,7 +197,7 @@ func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
 }
 
 func (w *work) review(before, after *driver.Snapshot) *record.StartReport {
-	report := &record.StartReport{Changes: driver.Diff(before.Settings, after.Settings), NotChecked: cmp.Or(after.NotChecked, before.NotChecked)}
+	report := &record.StartReport{Changes: after.ChangesSince(before), NotChecked: cmp.Or(after.NotChecked, before.NotChecked)}
 	_ = w.server.with(func(d driver.Driver) error {
 		if reviewer, reviews := d.(driver.Reviewer); reviews {
 			report.Harms = reviewer.Review(*before, *after)

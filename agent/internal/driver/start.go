@@ -49,10 +49,27 @@ type Reviewer interface {
 type Snapshot struct {
 	// Settings leaves out the values that change by themselves, such as counters.
 	Settings Settings `json:"settings,omitempty"`
+	// Options are settings that the server lists only if they are set, so a missing option has its default value. Options is empty
+	// if the list could not be read.
+	Options Settings `json:"options,omitempty"`
 	// Facts holds anything else that Review needs, such as the number of keys.
 	Facts map[string]string `json:"facts,omitempty"`
 	// NotChecked says why some settings are missing.
 	NotChecked string `json:"not_checked,omitempty"`
+}
+
+// ChangesSince returns the options and the settings that differ from an earlier snapshot.
+func (s *Snapshot) ChangesSince(before *Snapshot) []record.SettingChange {
+	withDefaults := func(own, other Settings) Settings {
+		all := maps.Clone(own)
+		for name := range other {
+			if _, set := own[name]; !set && len(own) > 0 {
+				all[name] = Public("(default)")
+			}
+		}
+		return all
+	}
+	return append(Diff(withDefaults(before.Options, s.Options), withDefaults(s.Options, before.Options)), Diff(before.Settings, s.Settings)...)
 }
 
 // Settings maps the names of settings to their values. Values that mean the same must be spelled the same.
