@@ -57,6 +57,15 @@ func RunDrifts(t *testing.T, drifts ...Drift) {
 	}
 }
 
+// AllCompared is a value for Drift.Then. It checks that no node's record says "not checked".
+func AllCompared(f *Fleet, _ Copies, run record.Run) {
+	for _, n := range f.RunNodes(run.ID) {
+		if report := n.StartReport(); report == nil || report.NotChecked != "" {
+			f.T.Errorf("want all settings of %s compared; got %+v", n.Node, report)
+		}
+	}
+}
+
 type driftTrial struct {
 	Drift
 	f       *Fleet

@@ -1,0 +1,44 @@
+package drivertest
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// EditedFile returns a drift that adds a line to a watched file of the last server. A run with only_needed must restart only that
+// server. Each server's file is in the lab's directory, and is named after the server plus the extension.
+func EditedFile(start func(*Lab) Copies, extension, line string) Drift {
+	args := []string{"-p", "only_needed=true"}
+	return Drift{Name: "an edited file", Args: args, Names: []string{extension}, PartlyChecked: true,
+		Start: func(l *Lab) Copies {
+			cluster := start(l)
+			for _, s := range l.Servers {
+				s.Datastore += ", watch_files: ['" + filepath.Join(l.Dir, s.Name+extension) + "']"
+			}
+			return cluster
+		},
+		Apply: func(f *Fleet, _ Copies) {
+			var first record.Run // restarts all servers, because no agent has seen its server start
+			f.Read(&first, append([]string{"run", "start", Quick, "--yes"}, args...)...)
+			f.AwaitDone(first.ID)
+			last := f.Lab.Servers[len(f.Lab.Servers)-1]
+			content, err := os.ReadFile(filepath.Join(f.Lab.Dir, last.Name+extension))
+			f.Must(err)
+			f.Lab.WriteFile(last.Name+extension, string(content)+line+"\n")
+			f.AwaitNode(last, "needs a restart", func(n record.Node) bool { return n.Upkeep != nil && n.Upkeep.NeedsRestart != "" })
+		},
+		Then: func(f *Fleet, _ Copies, run record.Run) {
+			var restarted []string
+			for _, n := range f.RunNodes(run.ID) {
+				if n.StartReport() != nil {
+					restarted = append(restarted, n.Node)
+				}
+			}
+			if last := f.Lab.Servers[len(f.Lab.Servers)-1]; !slices.Equal(restarted, []string{last.Name}) {
+				f.T.Errorf("want only %s restarted; got %v", last.Name, restarted)
+			}
+		}}
+}
