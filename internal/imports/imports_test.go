@@ -41,6 +41,7 @@ var allowed = map[string][]string{
 	"agent/internal/driver":         {"agent", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // also applies to each driver
 	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	drivers + "kafka":               {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "record"},
+	drivers + "mysql":               {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/retry", "record"},
 	drivers + "patroni":             {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	drivers + "recorded":            {"agent/internal/driver", "agent/wire"},
 	drivers + "redis":               {"agent", "agent/internal/driver", drivers + "redis/conf", "agent/internal/machine", "agent/wire", "internal/atomicfile", "internal/failpoint", "record"},

@@ -89,18 +89,27 @@ func (s *server) exec(ctx context.Context, statement string, args ...any) error 
 // counters reads the server's status variables. It adds the field "now", which is the start of the statement in Unix seconds.
 // The server computes its uptime from that same time.
 func (s *server) counters(ctx context.Context) (fields, error) {
+	return s.readCounters(ctx, counterNames)
+}
+
+func (s *server) readCounters(ctx context.Context, quotedNames string) (fields, error) {
 	statement := "SELECT variable_name, variable_value, UNIX_TIMESTAMP() AS now FROM " + s.choose("information_schema", "performance_schema") +
-		".global_status WHERE variable_name IN (" + counterNames + ")"
-	if s.isGalera() {
-		statement = "SET STATEMENT wsrep_sync_wait = 0 FOR " + statement // otherwise the query would block on a lagging node
-	}
-	rows, err := s.query(ctx, statement)
+		".global_status WHERE variable_name IN (" + quotedNames + ")"
+	rows, err := s.query(ctx, s.withoutWait(statement))
 	counters := fields{}
 	for _, row := range rows {
 		counters.set(row["variable_name"], row["variable_value"])
 		counters["now"] = row["now"]
 	}
 	return counters, err
+}
+
+// withoutWait rewrites a SELECT statement so that it does not block on a lagging Galera node.
+func (s *server) withoutWait(statement string) string {
+	if s.isGalera() {
+		return "SET STATEMENT wsrep_sync_wait = 0 FOR " + statement
+	}
+	return statement
 }
 
 // readLinks returns the replication status for each of the server's sources.

@@ -175,8 +175,10 @@ func (s *server) isLastNode() bool {
 }
 
 // listedNodes counts the nodes in wsrep_cluster_address. If the list is empty, every start bootstraps a new cluster.
-func (s *server) listedNodes() int {
-	list, _, _ := strings.Cut(strings.TrimPrefix(s.Variables["wsrep_cluster_address"], "gcomm://"), "?")
+func (s *server) listedNodes() int { return countNodes(s.Variables[clusterAddress]) }
+
+func countNodes(address string) int {
+	list, _, _ := strings.Cut(strings.TrimPrefix(address, "gcomm://"), "?")
 	return len(strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' }))
 }
 

@@ -19,7 +19,8 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Programs: []string{"mysqld", "mariadbd"},
-	Options: []string{"shard", "size"}, Rights: rights, Open: open}
+	Options: []string{"shard", "size"}, Rights: rights, Open: open,
+	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"}}
 
 // The grants that the driver's user needs. ACCOUNT is a placeholder for that user.
 const (

@@ -1,0 +1,159 @@
+//go:build outside
+
+package mysql
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+)
+
+func (l *lab) WrittenOn(ctx context.Context, s *drivertest.Server) (map[int]bool, error) {
+	at := slices.Index(l.Servers, s)
+	return (&lab{nodes: l.nodes[at : at+1]}).Written(ctx)
+}
+
+func (n *node) editFile(edit func(string) string) {
+	content, err := os.ReadFile(filepath.Join(n.lab.Dir, n.Name, "my.cnf"))
+	n.lab.Must(err)
+	n.lab.WriteFile(n.Name+"/my.cnf", edit(string(content)))
+}
+
+func (n *node) addOptions(lines string) {
+	n.editFile(func(old string) string { return old + "\n[mysqld]\n" + lines + "\n" })
+}
+
+// withDebianFiles restarts the servers with Debian's installed configuration, followed by the lab's own paths and ports.
+func (l *lab) withDebianFiles() *lab {
+	for _, n := range l.nodes {
+		n.editFile(func(old string) string { return "!include /etc/mysql/mariadb.cnf\n" + old + "pid_file=server.pid\n" })
+		l.Must(n.Stop())
+		l.Must(n.Start())
+		n.await()
+	}
+	return l
+}
+
+// lastNodeWrites is a Galera cluster whose client stays on one side of a split.
+type lastNodeWrites struct{ *lab }
+
+func (l lastNodeWrites) Write(ctx context.Context, n int) error {
+	return (&lab{nodes: l.nodes[len(l.nodes)-1:]}).Write(ctx, n)
+}
+
+func TestARestartOfReplicationHoldsNoSurprise(t *testing.T) {
+	maria := func(l *drivertest.Lab) drivertest.Copies {
+		return replicated(l, mariaDB(l.T), true, "", "read_only").withDebianFiles()
+	}
+	oracle := func(l *drivertest.Lab) drivertest.Copies {
+		return replicated(l, mySQL(l.T, "8.4"), true, "super_read_only", "super_read_only")
+	}
+	drifts := []drivertest.Drift{
+		{Name: "MariaDB untouched", Start: maria},
+		{Name: "MySQL untouched", Start: oracle},
+		{Name: "MariaDB with variables on the primary", Start: maria,
+			Apply: func(_ *drivertest.Fleet, c drivertest.Copies) {
+				c.(*lab).nodes[0].do("SET GLOBAL max_connections = 77, init_slave = 'DO \"%s\"'", drivertest.Password)
+				c.(*lab).nodes[0].addOptions("wait_timeout=999")
+			},
+			Names:   []string{"max_connections db-1 77", "init_slave db-1 (hidden)"},
+			Changes: map[string]string{"max_connections": "151", "init_slave": "", "wait_timeout": "999"}},
+		{Name: "MySQL with variables on a replica", Start: oracle,
+			Apply: func(_ *drivertest.Fleet, c drivertest.Copies) {
+				c.(*lab).nodes[1].do("SET GLOBAL slow_query_log = ON, GLOBAL wait_timeout = 999; SET PERSIST_ONLY back_log = 99, report_password = '%s'", drivertest.Password)
+			},
+			Names:   []string{"slow_query_log db-2 ON", "back_log db-2 151 99", "report_password db-2 (hidden)", "has changed wait_timeout"},
+			Changes: map[string]string{"slow_query_log": "OFF", "back_log": "99", "report_password": "", "wait_timeout": "28800"}},
+	}
+	for i := range drifts {
+		d := &drifts[i]
+		d.PartlyChecked, d.Names, d.Then = true, append(d.Names, editsUnseen), drivertest.AllCompared
+	}
+	drivertest.RunDrifts(t, drifts...)
+}
+
+func TestARestartOfGaleraHoldsNoSurprise(t *testing.T) {
+	start := func(l *drivertest.Lab) drivertest.Copies { return lastNodeWrites{clustered(l, 3, "")} }
+	drivertest.RunDrifts(t,
+		drivertest.Drift{Name: "untouched", Start: start, PartlyChecked: true, Then: drivertest.AllCompared},
+		drivertest.Drift{Name: "an empty address on the founder", Start: start, PartlyChecked: true, Harm: record.HarmOwnCluster,
+			Apply: func(_ *drivertest.Fleet, c drivertest.Copies) {
+				c.(lastNodeWrites).nodes[0].addOptions("wsrep_cluster_address=gcomm://")
+			},
+			Names: []string{clusterAddress, "db-1/my.cnf:"}},
+		drivertest.Drift{Name: "a forced bootstrap on another node", Start: start, PartlyChecked: true, Harm: record.HarmOwnCluster,
+			Apply: func(f *drivertest.Fleet, c drivertest.Copies) {
+				n := c.(lastNodeWrites).nodes[1]
+				n.addOptions("!includedir " + filepath.Dir(f.Lab.WriteFile("conf.d/rescue.cnf", "[galera]\nwsrep-new-cluster\n")))
+				n.OnStop(func() {
+					f.Lab.Command("sed", "-i", "s/safe_to_bootstrap: 0/safe_to_bootstrap: 1/", "db-2/data/grastate.dat")
+				})
+			},
+			Names: []string{newCluster, "rescue.cnf:2"},
+			Then: func(f *drivertest.Fleet, _ drivertest.Copies, run record.Run) {
+				f.Timeout.Until(f.T, "a node's record has the harm", func() bool {
+					return slices.ContainsFunc(f.RunNodes(run.ID), func(n record.RunNode) bool {
+						return n.StartReport() != nil && harmOf(n.StartReport().Harms) == record.HarmOwnCluster
+					})
+				})
+			}})
+}
+
+func TestOlderDataAndAForeignSourceAreSeenAfterTheStart(t *testing.T) {
+	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
+		l := replicated(in, f, false, "", "performance_schema=OFF")
+		replica, stranger := l.nodes[1], l.add("log_bin=bin", nil)
+		stranger.createSchema(f.choose(mariaRights, mysqlRights))
+		expect := func(w *watcher, harm record.HarmKind, meanwhile func()) {
+			w.sees(healthy)
+			m := w.Driver.(*mysql)
+			before, err := m.Snapshot(l.Context())
+			l.Must(err)
+			w.restart(meanwhile)
+			after, err := m.Snapshot(l.Context())
+			l.Must(err)
+			if got := m.Review(before, after); harmOf(got) != harm {
+				l.Errorf("want the harm %q; got %+v from %v and %v", harm, got, before.Facts, after.Facts)
+			}
+		}
+		w := stranger.watch()
+		expect(w, "", func() { l.Command("cp", "-a", "db-3/data", "db-3/old") })
+		stranger.do("CREATE TABLE shop.large AS SELECT REPEAT('x', 1000000) AS x")
+		expect(w, "", func() {})
+		expect(w, record.HarmLosesData, func() { stranger.addOptions("datadir=" + l.Dir + "/db-3/old") })
+
+		w = replica.watch()
+		replica.do("SET GLOBAL max_connections = 77")
+		if got, err := w.Driver.(*mysql).Predict(l.Context(), driver.Restart{}); err != nil || !strings.Contains(fmt.Sprint(got.Changes), "max_connections 77") {
+			l.Errorf("want max_connections predicted without the performance schema; got %+v, %v", got, err)
+		}
+		expect(w, record.HarmForeignSource, func() {
+			statement := fmt.Sprintf(f.choose("CHANGE MASTER TO MASTER_PORT=%d;\n", "CHANGE REPLICATION SOURCE TO SOURCE_PORT=%d;\n"), stranger.port)
+			replica.addOptions("skip_slave_start\ninit_file=" + l.WriteFile("stale.sql", statement))
+		})
+	})
+}
+
+func TestMariaDBReadsTheOptionCasesAsTheDriverDoes(t *testing.T) {
+	l, program := drivertest.NewLab(t), mariaDB(t).program
+	release := regexp.MustCompile(`\d+\.\d+`).FindString(l.Command(program, "--version"))
+	for _, c := range optionCases {
+		if c.doubt != "" {
+			continue
+		}
+		printed := l.Command(slices.Concat([]string{program}, c.write(t, release), []string{"--datadir=" + l.Dir, "--help", "--verbose"})...)
+		got := strings.Fields(strings.Join(regexp.MustCompile(`(?m)^wsrep-(cluster-address|new-cluster) .*`).FindAllString(printed, -1), " "))
+		if want := []string{"wsrep-cluster-address", "gcomm://" + c.nodes, "wsrep-new-cluster", strings.ToUpper(fmt.Sprint(c.bootstraps))}; !slices.Equal(got, want) {
+			t.Errorf("%s: want %q; got %q", c.name, want, got)
+		}
+	}
+}

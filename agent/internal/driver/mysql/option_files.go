@@ -1,0 +1,292 @@
+package mysql
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+)
+
+// The options that decide whether a Galera node joins its cluster or founds a new cluster.
+const (
+	clusterAddress = "wsrep_cluster_address"
+	newCluster     = "wsrep_new_cluster"
+)
+
+const (
+	maxIncludeDepth = 10 // MariaDB has the same limit
+	maxOptionFiles  = 200
+	maxOptionLine   = 4000 // MariaDB splits a line that is slightly longer
+)
+
+// process describes how a MariaDB server was started.
+type process struct {
+	args   []string // without the program
+	env    map[string]string
+	etc    string // the folder of the global option files
+	user   string
+	groups []string
+}
+
+func readProcess(pid int) (process, error) {
+	dir := "/proc/" + strconv.Itoa(pid)
+	args, argsErr := os.ReadFile(dir + "/cmdline")
+	env, envErr := os.ReadFile(dir + "/environ")
+	status, statusErr := os.ReadFile(dir + "/status")
+	theirs, rootErr := os.Stat(dir + "/root/etc")
+	if cmp.Or(argsErr, envErr, statusErr, rootErr) != nil || !slices.Contains(Kind.Programs, machine.Name(pid)) {
+		return process{}, errors.New("the agent cannot inspect the server's process")
+	}
+	if ours, err := os.Stat("/etc"); err != nil || !os.SameFile(ours, theirs) {
+		return process{}, errors.New("the server runs in another file system than the agent")
+	}
+	p := process{args: strings.Split(string(args), "\x00")[1:], env: map[string]string{}, etc: "/etc"}
+	for entry := range strings.SplitSeq(string(env), "\x00") {
+		name, value, _ := strings.Cut(entry, "=")
+		p.env[name] = value
+	}
+	for line := range strings.Lines(string(status)) {
+		switch words := strings.Fields(line); {
+		case len(words) < 2:
+		case words[0] == "Uid:":
+			p.user = words[len(words)-1]
+		case words[0] == "Gid:", words[0] == "Groups:":
+			p.groups = append(p.groups, words[1:]...)
+		}
+	}
+	return p, nil
+}
+
+// mayRead reports whether a file's mode lets the server's user read the file.
+func (p process) mayRead(file fs.FileInfo) bool {
+	owner, known := file.Sys().(*syscall.Stat_t)
+	switch {
+	case p.user == "0":
+		return true
+	case known && p.user == fmt.Sprint(owner.Uid):
+		return file.Mode()&0o400 != 0
+	case known && slices.Contains(p.groups, fmt.Sprint(owner.Gid)):
+		return file.Mode()&0o040 != 0
+	}
+	return file.Mode()&0o004 != 0
+}
+
+// flag returns the value of an argument of the form --name=value, or "".
+func (p process) flag(name string) string {
+	for _, arg := range p.args {
+		if value, found := strings.CutPrefix(arg, "--"+name+"="); found {
+			return value
+		}
+	}
+	return ""
+}
+
+// optionFiles returns the files that the server reads, in order.
+func (p process) optionFiles() []string {
+	if slices.Contains(p.args, "--no-defaults") {
+		return nil
+	}
+	if only := p.flag("defaults-file"); only != "" {
+		return []string{only}
+	}
+	files := []string{p.etc + "/my.cnf", p.etc + "/mysql/my.cnf"}
+	if home := cmp.Or(p.env["MARIADB_HOME"], p.env["MYSQL_HOME"]); home != "" {
+		files = append(files, home+"/my.cnf")
+	}
+	if extra := p.flag("defaults-extra-file"); extra != "" {
+		files = append(files, extra)
+	}
+	if home := p.env["HOME"]; home != "" {
+		files = append(files, home+"/.my.cnf")
+	}
+	return files
+}
+
+// optionGroups returns the groups that a server of a release such as "10.11" reads.
+func (p process) optionGroups(release string) (groups []string) {
+	suffix := strings.ToLower(cmp.Or(p.flag("defaults-group-suffix"), p.env["MYSQL_GROUP_SUFFIX"]))
+	for _, group := range []string{"server", "client-server", "galera", "mysqld", "mariadb", "mariadbd",
+		"mysqld-" + release, "mariadb-" + release, "mariadbd-" + release} {
+		groups = append(groups, group, group+suffix)
+	}
+	return groups
+}
+
+// option is the value of an option, with the place that sets it.
+type option struct {
+	value string
+	file  string // empty for the command line
+	line  int
+}
+
+func (o option) place() string {
+	if o.file == "" {
+		return "the server's command line"
+	}
+	return fmt.Sprintf("%s:%d", o.file, o.line)
+}
+
+func (o option) unclear() error { return errors.New("the agent cannot interpret " + o.place()) }
+
+// galeraOptions holds the options with which a Galera node would start.
+type galeraOptions struct {
+	address    *option
+	newCluster *option // nil unless a file turns the option on
+	// bootstrappedByHand is true if the command line has --wsrep-new-cluster, and the flag does not come from galera_new_cluster.
+	// That script passes the flag to a single start. Any other way of starting the server might repeat the flag.
+	bootstrappedByHand bool
+}
+
+// optionReader reads option files and a command line. The last value of an option wins.
+type optionReader struct {
+	galeraOptions
+	process process
+	groups  []string
+	files   int
+}
+
+// readGaleraOptions returns an error wherever MariaDB might read the options differently. The error never quotes a file.
+func readGaleraOptions(p process, release string) (galeraOptions, error) {
+	r := optionReader{process: p, groups: p.optionGroups(release)}
+	for _, file := range p.optionFiles() {
+		if err := r.readFile(file, option{}, 0); err != nil {
+			return galeraOptions{}, err
+		}
+	}
+	for i, arg := range p.args {
+		name, value, hasValue := strings.Cut(arg, "=")
+		name, isOption := strings.CutPrefix(name, "--")
+		if !isOption {
+			continue
+		}
+		if !hasValue && i+1 < len(p.args) && !strings.HasPrefix(p.args[i+1], "-") {
+			value = p.args[i+1]
+		}
+		if err := r.set(name, option{value: value}); err != nil {
+			return galeraOptions{}, err
+		}
+	}
+	if r.address == nil {
+		return galeraOptions{}, errors.New("the agent finds it in no option file")
+	}
+	return r.galeraOptions, nil
+}
+
+// readFile reads one option file. The argument "from" is the place that names the file.
+func (r *optionReader) readFile(path string, from option, depth int) error {
+	r.files++
+	switch {
+	case r.files > maxOptionFiles || depth > maxIncludeDepth:
+		return errors.New("the option files have too many includes")
+	case !filepath.IsAbs(path): // the server has changed its working directory since it read the file
+		return errors.New(from.place() + " has a relative path")
+	}
+	content, info, err := machine.ReadSmallFile(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		return nil
+	case err != nil && depth > 0:
+		return errors.New("the agent cannot read a file that " + from.place() + " includes")
+	case err != nil:
+		return errors.New("the agent cannot read " + path)
+	case info.Mode()&0o002 != 0: // MariaDB ignores a world-writable file
+		return nil
+	}
+	before := r.galeraOptions
+	err = r.parse(path, content, depth)
+	if err == nil && r.galeraOptions != before && !r.process.mayRead(info) { // the server reads the file only if root starts it
+		return errors.New("the server's user may not read " + path)
+	}
+	return err
+}
+
+func (r *optionReader) parse(path, content string, depth int) (err error) {
+	at, group := option{file: path}, ""
+	for line := range strings.Lines(content) {
+		at.line++
+		switch text := strings.TrimSpace(line); {
+		case len(line) > maxOptionLine:
+			err = at.unclear()
+		case text == "" || text[0] == '#' || text[0] == ';':
+		case text[0] == '!':
+			err = r.include(line, at, depth)
+		case text[0] == '[' && strings.Contains(text, "]"):
+			group = strings.ToLower(strings.TrimRight(text[1:strings.Index(text, "]")], " \t"))
+		case text[0] == '[' || group == "":
+			err = at.unclear()
+		case slices.Contains(r.groups, group):
+			text, _, _ = strings.Cut(text, "#") // if this cuts a quoted value, set() rejects the remaining quote
+			name, value, _ := strings.Cut(text, "=")
+			err = r.set(strings.TrimSpace(name), option{unquote(strings.TrimSpace(value)), at.file, at.line})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func unquote(value string) string {
+	if last := len(value) - 1; last > 0 && value[0] == value[last] && (value[0] == '"' || value[0] == '\'') {
+		return value[1:last]
+	}
+	return value
+}
+
+// includeLine requires a final newline or slash, because some versions drop the last character of the line.
+var includeLine = regexp.MustCompile(`^\s*!\s*include(dir)?\s+(\S.*?)\s*[\n/]$`)
+
+func (r *optionReader) include(line string, at option, depth int) error {
+	found := includeLine.FindStringSubmatch(line)
+	if found == nil {
+		return at.unclear()
+	}
+	path := found[2]
+	if found[1] == "" || !filepath.IsAbs(path) { // readFile rejects a relative path
+		return r.readFile(path, at, depth+1)
+	}
+	entries, err := os.ReadDir(path)
+	if r.files++; err != nil || r.files > maxOptionFiles {
+		return errors.New("the agent cannot read the folder that " + at.place() + " includes")
+	}
+	for _, entry := range entries {
+		if filepath.Ext(entry.Name()) != ".cnf" {
+			continue
+		}
+		if err := r.readFile(filepath.Join(path, entry.Name()), at, depth+1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// otherSpelling matches rare spellings of the two options, such as an abbreviation or the prefix "skip".
+var otherSpelling = regexp.MustCompile(`(?i)wsrep_(cluster_a|ne)`)
+
+func (r *optionReader) set(name string, o option) error {
+	name = strings.TrimPrefix(strings.ReplaceAll(name, "-", "_"), "loose_")
+	valueIn := func(words ...string) bool { return slices.Contains(words, strings.ToLower(o.value)) }
+	turnsOn := name == newCluster && valueIn("", "1", "on", "true")
+	switch {
+	case name == clusterAddress && !strings.ContainsAny(o.value, `"'\`):
+		r.address = &o
+	case turnsOn && o.file == "":
+		r.bootstrappedByHand = r.process.env["_WSREP_NEW_CLUSTER"] == ""
+	case turnsOn:
+		r.newCluster = &o
+	case name == newCluster && valueIn("0", "off", "false"):
+		r.newCluster = nil
+	case otherSpelling.MatchString(name):
+		return o.unclear()
+	}
+	return nil
+}
