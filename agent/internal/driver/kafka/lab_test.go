@@ -116,7 +116,7 @@ func start(in *drivertest.Lab, version string, roles ...string) *lab {
 		}
 		file := l.WriteFile(name+".properties", common+fmt.Sprintf(jaas, "broker", "node"+strconv.Itoa(i+1), users)+
 			fmt.Sprintf("node.id=%d\nprocess.roles=%s\nlisteners=%s\nlog.dirs=%s\n", i+1, role, strings.Join(listeners, ","), filepath.Join(l.Dir, name)))
-		l.Command(java(l.T, version, "kafka.tools.StorageTool", "format", "--cluster-id", "q1Sh-9_ISia_zwGINzRvyQ", "--config", file)...)
+		l.format(file)
 		servers = append(servers, &drivertest.Server{Name: name, Command: java(l.T, version, "kafka.Kafka", file),
 			Datastore: fmt.Sprintf("driver: kafka, address: '%s', user: replicante, options: {sasl: %s}, %s", address, mechanism, l.Secured())})
 	}
@@ -145,6 +145,10 @@ func start(in *drivertest.Lab, version string, roles ...string) *lab {
 	}
 	l.addTopic("numbers", 6, len(principals), max(1, len(principals)-1))
 	return l
+}
+
+func (l *lab) format(file string) {
+	l.Command(java(l.T, l.version, "kafka.tools.StorageTool", "format", "--cluster-id", "q1Sh-9_ISia_zwGINzRvyQ", "--config", file)...)
 }
 
 func (l *lab) connect(more ...kgo.Opt) *kgo.Client {

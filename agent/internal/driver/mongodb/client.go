@@ -16,8 +16,9 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// MongoDB error codes that describe the state of a member.
+// MongoDB error codes that the driver recognizes.
 const (
+	codeUnauthorized = 13
 	codeRemoved      = 93 // InvalidReplicaSetConfig
 	codeNoConfig     = 94 // NotYetInitialized
 	codeNotSecondary = 95

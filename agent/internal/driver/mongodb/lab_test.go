@@ -59,7 +59,8 @@ func newLab(in *drivertest.Lab) *lab {
 // add starts a mongod.
 func (l *lab) add(flags ...string) *drivertest.Server {
 	dir := filepath.Dir(l.WriteFile(fmt.Sprintf("data-%d/keep", len(l.Servers)+1), ""))
-	return l.run(testenv.Mongod(l), append(flags, "--dbpath", dir, "--wiredTigerCacheSizeGB", "0.25", "--setParameter", "enableTestCommands=1",
+	file := l.WriteFile(fmt.Sprintf("mongo-%d.conf", len(l.addresses)+1), "systemLog: {verbosity: 0}\n")
+	return l.run(testenv.Mongod(l), append(flags, "--config", file, "--dbpath", dir, "--wiredTigerCacheSizeGB", "0.25", "--setParameter", "enableTestCommands=1",
 		"--setParameter", "shutdownTimeoutMillisForSignaledShutdown=500")...)
 }
 

@@ -20,7 +20,8 @@ func rights(c driver.Config) string {
 	return fmt.Sprintf(`// in mongosh, on the primary
 db.getSiblingDB("admin").createRole({role: "replicante", roles: [], privileges: [{resource: {cluster: true},
   actions: %s}]})
-db.getSiblingDB(%q).createUser({user: %q, pwd: "PASSWORD", roles: [{role: "replicante", db: "admin"}]})`,
+db.getSiblingDB(%q).createUser({user: %q, pwd: "PASSWORD", roles: [{role: "replicante", db: "admin"}]})
+// optional actions: "getParameter" shows changed parameters; "serverStatus" (standalone: "listDatabases") detects an empty start`,
 		actions, authSource(c), cmp.Or(c.User, "replicante"))
 }
 
