@@ -11,7 +11,7 @@ import (
 // ReadSmallFile reads a regular file of at most 1 MiB. It does not block on a FIFO.
 func ReadSmallFile(path string) (string, fs.FileInfo, error) {
 	const limit = 1 << 20
-	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
 	if err != nil {
 		return "", nil, err
 	}

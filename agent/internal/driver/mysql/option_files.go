@@ -255,7 +255,8 @@ func (r *optionReader) include(line string, at option, depth int) error {
 		return r.readFile(path, at, depth+1)
 	}
 	entries, err := os.ReadDir(path)
-	if r.files++; err != nil || r.files > maxOptionFiles {
+	r.files++
+	if err != nil || r.files > maxOptionFiles {
 		return errors.New("the agent cannot read the folder that " + at.place() + " includes")
 	}
 	for _, entry := range entries {

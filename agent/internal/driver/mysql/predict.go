@@ -39,7 +39,8 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none recor
 	}
 	if next.own.isGalera() {
 		var p process
-		if p, next.galeraErr = readProcess(restart.Facts.PID); next.galeraErr == nil {
+		p, next.galeraErr = readProcess(restart.Facts.PID)
+		if next.galeraErr == nil {
 			next.galera, next.galeraErr = readGaleraOptions(p, driver.Release(next.own.version()))
 		}
 	}
