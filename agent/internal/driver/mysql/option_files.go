@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -30,54 +29,27 @@ const (
 
 // process describes how a MariaDB server was started.
 type process struct {
-	args   []string // without the program
-	env    map[string]string
-	etc    string // the folder of the global option files
-	user   string
-	groups []string
+	args       []string // without the program
+	env        map[string]string
+	etc        string // the folder of the global option files
+	cannotRead func(path string) bool
 }
 
 func readProcess(pid int) (process, error) {
-	dir := "/proc/" + strconv.Itoa(pid)
-	args, argsErr := os.ReadFile(dir + "/cmdline")
-	env, envErr := os.ReadFile(dir + "/environ")
-	status, statusErr := os.ReadFile(dir + "/status")
-	theirs, rootErr := os.Stat(dir + "/root/etc")
-	if cmp.Or(argsErr, envErr, statusErr, rootErr) != nil || !slices.Contains(Kind.Programs, machine.Name(pid)) {
+	args, _ := machine.CommandLine(pid)
+	env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
+	switch {
+	case err != nil || len(args) == 0 || !slices.Contains(Kind.Programs, machine.Name(pid)):
 		return process{}, errors.New("the agent cannot inspect the server's process")
+	case machine.HasOtherRoot(pid):
+		return process{}, errors.New("the server has another root directory than the agent")
 	}
-	if ours, err := os.Stat("/etc"); err != nil || !os.SameFile(ours, theirs) {
-		return process{}, errors.New("the server runs in another file system than the agent")
-	}
-	p := process{args: strings.Split(string(args), "\x00")[1:], env: map[string]string{}, etc: "/etc"}
+	p := process{args: args[1:], env: map[string]string{}, etc: "/etc", cannotRead: func(path string) bool { return machine.CannotRead(pid, path) }}
 	for entry := range strings.SplitSeq(string(env), "\x00") {
 		name, value, _ := strings.Cut(entry, "=")
 		p.env[name] = value
 	}
-	for line := range strings.Lines(string(status)) {
-		switch words := strings.Fields(line); {
-		case len(words) < 2:
-		case words[0] == "Uid:":
-			p.user = words[len(words)-1]
-		case words[0] == "Gid:", words[0] == "Groups:":
-			p.groups = append(p.groups, words[1:]...)
-		}
-	}
 	return p, nil
-}
-
-// mayRead reports whether a file's mode lets the server's user read the file.
-func (p process) mayRead(file fs.FileInfo) bool {
-	owner, known := file.Sys().(*syscall.Stat_t)
-	switch {
-	case p.user == "0":
-		return true
-	case known && p.user == fmt.Sprint(owner.Uid):
-		return file.Mode()&0o400 != 0
-	case known && slices.Contains(p.groups, fmt.Sprint(owner.Gid)):
-		return file.Mode()&0o040 != 0
-	}
-	return file.Mode()&0o004 != 0
 }
 
 // flag returns the value of an argument of the form --name=value, or "".
@@ -203,7 +175,7 @@ func (r *optionReader) readFile(path string, from option, depth int) error {
 	}
 	before := r.galeraOptions
 	err = r.parse(path, content, depth)
-	if err == nil && r.galeraOptions != before && !r.process.mayRead(info) { // the server reads the file only if root starts it
+	if err == nil && r.galeraOptions != before && r.process.cannotRead(path) { // the server reads the file only if root starts it
 		return errors.New("the server's user may not read " + path)
 	}
 	return err

@@ -46,6 +46,8 @@ var optionCases = []optionCase{
 	{name: "a file of another user", file: "ADDRa\n!include DIR/closed\n", doubt: "may not read"},
 }
 
+func isClosed(path string) bool { return filepath.Base(path) == "closed" }
+
 func writeOptions(t *testing.T, path, lines string, mode os.FileMode) {
 	content := "[mysqld]\n" + strings.ReplaceAll(lines, "ADDR", "wsrep_cluster_address=gcomm://")
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), mode), os.Chmod(path, mode)); err != nil {
@@ -70,7 +72,7 @@ func (c optionCase) write(t *testing.T, release string) []string {
 
 func TestTheClusterAddressIsReadFromOptionFiles(t *testing.T) {
 	for _, c := range optionCases {
-		switch got, err := readGaleraOptions(process{args: c.write(t, "10.11")}, "10.11"); {
+		switch got, err := readGaleraOptions(process{cannotRead: isClosed, args: c.write(t, "10.11")}, "10.11"); {
 		case c.doubt != "":
 			if text := fmt.Sprint(err); !strings.Contains(text, c.doubt) || strings.Contains(text, "secret") || got.address != nil {
 				t.Errorf("%s: want only the doubt %q; got %+v, %v", c.name, c.doubt, got, err)
@@ -83,7 +85,7 @@ func TestTheClusterAddressIsReadFromOptionFiles(t *testing.T) {
 
 func TestEachDefaultFileOverridesTheEarlierFiles(t *testing.T) {
 	dir := t.TempDir()
-	p := process{etc: dir, args: []string{"--defaults-extra-file=" + dir + "/extra"}, env: map[string]string{"HOME": dir, "MYSQL_HOME": dir + "/base"}}
+	p := process{cannotRead: isClosed, etc: dir, args: []string{"--defaults-extra-file=" + dir + "/extra"}, env: map[string]string{"HOME": dir, "MYSQL_HOME": dir + "/base"}}
 	for _, name := range []string{"/my.cnf", "/mysql/my.cnf", "/base/my.cnf", "/extra", "/.my.cnf"} {
 		writeOptions(t, dir+name, "ADDR", 0o644)
 		if got, err := readGaleraOptions(p, "10.11"); err != nil || got.address.file != dir+name {
@@ -95,7 +97,7 @@ func TestEachDefaultFileOverridesTheEarlierFiles(t *testing.T) {
 func TestAFoundersFlagIsNotTakenForPermanent(t *testing.T) {
 	args := optionCase{file: "ADDRa", args: "--wsrep-new-cluster"}.write(t, "10.11")
 	for byHand, env := range map[bool]map[string]string{true: nil, false: {"_WSREP_NEW_CLUSTER": "--wsrep-new-cluster"}} {
-		if got, err := readGaleraOptions(process{args: args, env: env}, "10.11"); err != nil || got.newCluster != nil || got.bootstrappedByHand != byHand {
+		if got, err := readGaleraOptions(process{cannotRead: isClosed, args: args, env: env}, "10.11"); err != nil || got.newCluster != nil || got.bootstrappedByHand != byHand {
 			t.Errorf("with %v: want no bootstrap, and doubt %t; got %+v, %v", env, byHand, got, err)
 		}
 	}
