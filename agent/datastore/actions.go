@@ -150,7 +150,7 @@ func (w *work) handOver(ctx context.Context) error {
 		if err := w.refuseBadStart(ctx, &status); err != nil {
 			return err
 		}
-		return w.moveRole(ctx)
+		return w.moveRole(ctx, &status)
 	case !w.stopsInPlace(&status):
 		return errors.New(noHandOver)
 	}
@@ -195,6 +195,9 @@ func (w *work) restartServer(ctx context.Context) error {
 	return w.server.with(func(d driver.Driver) error {
 		if restarter, ok := d.(driver.Restarter); ok && (status.answers() || w.file.Unit == "") {
 			w.call.Say("asking %s for a restart", w.file.Address)
+			if primary, ok := d.(driver.InPlaceRestarter); ok && w.inPlace {
+				return primary.RestartInPlace(ctx)
+			}
 			return restarter.Restart(ctx)
 		}
 		w.call.Say("restarting unit %s", w.file.Unit)

@@ -98,6 +98,8 @@ type baseline struct {
 	StartID  string           `json:"start_id,omitempty"`
 	Snapshot *driver.Snapshot `json:"snapshot,omitempty"`
 	Missing  string           `json:"missing,omitempty"` // why Snapshot is nil
+	// HandOver is true if the baseline was saved before a hand-over.
+	HandOver bool `json:"hand_over,omitempty"`
 }
 
 func (w *work) snapshot(ctx context.Context, status *serverStatus) (taken *driver.Snapshot, err error) {
@@ -120,19 +122,19 @@ func (w *work) snapshot(ctx context.Context, status *serverStatus) (taken *drive
 	return taken, err
 }
 
-// saveBaseline saves the server's state just before a stop. If an earlier attempt of this run has left the server down, the
-// baseline of that attempt remains.
-func (w *work) saveBaseline(ctx context.Context, status *serverStatus) error {
+// saveBaseline saves the server's state just before a hand-over or a stop. An earlier baseline of this run remains if an earlier
+// attempt has left the server down, or if the hand-over has restarted the server, as Patroni's does.
+func (w *work) saveBaseline(ctx context.Context, status *serverStatus, handOver bool) error {
 	if w.args.StartCheck == "" {
 		return nil
 	}
 	snapshot, err := w.snapshot(ctx, status)
-	next := &baseline{RunID: w.call.RunID(), StartID: status.StartID, Snapshot: snapshot}
+	next := &baseline{RunID: w.call.RunID(), StartID: status.StartID, Snapshot: snapshot, HandOver: handOver}
 	if err != nil {
 		next.Missing = err.Error()
 	}
 	return w.pending.change(func(p *pendingWork) {
-		if p.Baseline == nil || p.Baseline.RunID != next.RunID || status.answers() {
+		if old := p.Baseline; old == nil || old.RunID != next.RunID || status.answers() && (!old.HandOver || old.StartID == next.StartID) {
 			p.Baseline = next
 		}
 	})

@@ -53,7 +53,10 @@ func (w *work) recovered(ctx context.Context) (serverStatus, error) {
 }
 
 // moveRole hands over the primary role. It then resumes whatever the driver paused, even if the hand-over failed or was cancelled.
-func (w *work) moveRole(ctx context.Context) error {
+func (w *work) moveRole(ctx context.Context, status *serverStatus) error {
+	if err := w.saveBaseline(ctx, status, true); err != nil {
+		return err
+	}
 	if err := w.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil {
 		return err
 	}
@@ -153,7 +156,7 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 		if err := w.refuseBadStart(ctx, &status); err != nil {
 			return status, err
 		}
-		if err := w.moveRole(ctx); err != nil {
+		if err := w.moveRole(ctx, &status); err != nil {
 			return status, err
 		}
 		status, _ = w.server.check(ctx)
@@ -168,7 +171,7 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	if err := w.refuseBadStart(ctx, &status); err != nil {
 		return status, err
 	}
-	if err := w.saveBaseline(ctx, &status); err != nil {
+	if err := w.saveBaseline(ctx, &status, false); err != nil {
 		return status, err
 	}
 	if err := w.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil || !status.answers() {

@@ -30,6 +30,12 @@ type Restart struct {
 	Notes Notes
 }
 
+// InPlaceRestarter is a Restarter whose Restart refuses a primary that could hand its role over.
+type InPlaceRestarter interface {
+	// RestartInPlace restarts such a primary too. The agent calls it only if the user has agreed, to lower a record.ReplicaLimit.
+	RestartInPlace(ctx context.Context) error
+}
+
 // Snapshotter is a Driver that can read its server's settings. The agent takes a snapshot before a stop and after the start.
 type Snapshotter interface {
 	// Snapshot returns the settings in effect. After an error other than ErrLoading, the comparison is reported as not checked.
