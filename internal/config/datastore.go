@@ -20,6 +20,7 @@ type Datastore struct {
 	Password *Secret           `key:"password" usage:"where to read the user's password"`
 	TLS      *DatastoreTLS     `key:"tls" usage:"enables TLS for connections to this server and to the other members. Write {} to trust the system's roots"`
 	Sentinel *Sentinel         `key:"sentinel" usage:"a Sentinel that watches this Redis server"`
+	SQL      *SQL              `key:"sql" usage:"an optional login to PostgreSQL, with which the driver patroni checks what a restart changes"`
 	Options  map[string]string `key:"options" usage:"driver-specific settings, which the driver's page in the manual lists"`
 	MaxLag   time.Duration     `key:"max_lag" usage:"how far a replica may lag behind its primary and still be HEALTHY. With 10s, the replica must have applied everything that the primary had 10 seconds ago (default: 10s)"`
 	Interval time.Duration     `key:"interval" usage:"the longest time between two status checks (default: 5s)"`
@@ -151,15 +152,19 @@ func (d *Datastore) Passwords() map[string]Secret {
 	if d.Sentinel != nil && d.Sentinel.Password != nil {
 		passwords["sentinel.password"] = *d.Sentinel.Password
 	}
+	if d.SQL != nil && d.SQL.Password != nil {
+		passwords["sql.password"] = *d.SQL.Password
+	}
 	return passwords
 }
 
 // DriverKeys returns the driver-specific settings, by config key. It leaves out the passwords.
 func (d *Datastore) DriverKeys() map[string]string {
+	keys := d.SQL.driverKeys()
 	if s := d.Sentinel; s != nil {
-		return map[string]string{"sentinel.address": s.Address, "sentinel.name": s.Name, "sentinel.user": s.User}
+		keys["sentinel.address"], keys["sentinel.name"], keys["sentinel.user"] = s.Address, s.Name, s.User
 	}
-	return nil
+	return keys
 }
 
 func (d *Datastore) checkConnection(s *source) {
@@ -170,6 +175,7 @@ func (d *Datastore) checkConnection(s *source) {
 		d.Password.check(s, "datastore.password", "password")
 	}
 	d.TLS.check(s, "datastore.tls")
+	d.SQL.check(s)
 	if sentinel := d.Sentinel; sentinel != nil {
 		if _, _, ok := splitListen(sentinel.Address); !ok {
 			s.invalid("datastore.sentinel", "needs an address such as 127.0.0.1:26379")

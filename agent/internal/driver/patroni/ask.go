@@ -17,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/wire"
 )
 
 // ask collects the answers for one status check. It fails if Patroni rejects the login, or if the state of PostgreSQL is unknown.
@@ -44,13 +45,14 @@ func (p *patroni) ask(ctx context.Context) (*answers, error) {
 
 // askCluster queries the other members, and measures the lags that judge() needs.
 func (p *patroni) askCluster(ctx context.Context, a *answers) {
-	c, err := p.api.survey(ctx, a.Own, p.settings)
+	c, err := p.api.survey(ctx, a.Own, p.edits.last)
 	if err != nil {
 		a.ClusterError = err.Error()
 		return
 	}
-	p.settings = c.settings
-	p.listens = cmp.Or(p.config.Options["postgresql"], c.self.postgresql(), p.listens)
+	a.Edited = p.edits.note(c.settings, a.Own.Version, c.asked)
+	p.justEdited.Store(len(a.Edited) > 0)
+	p.listens = cmp.Or(p.addressOf(c, c.self), p.listens)
 	a.Cluster, a.Listens = c, p.listens
 	if c.settings.standby() {
 		return
@@ -212,7 +214,7 @@ func (a *api) status(ctx context.Context, address string) (*status, error) {
 	if s.State == "" || s.Patroni.Version == "" {
 		return nil, errors.New("its answer is not one of Patroni")
 	}
-	if started, err := time.Parse("2006-01-02 15:04:05.999999Z07:00", s.Started); err == nil { // use UTC, because a reload may change the server's time zone
+	if started, err := time.Parse(timeLayout, s.Started); err == nil { // use UTC, because a reload may change the server's time zone
 		s.Started = started.UTC().Format(time.RFC3339Nano)
 	}
 	return s, nil
@@ -221,14 +223,14 @@ func (a *api) status(ctx context.Context, address string) (*status, error) {
 func (a *api) ownStatus(ctx context.Context) (*status, error) { return a.status(ctx, a.own+"/patroni") }
 
 // survey reads the member list from Patroni's store, and then queries each member, because the positions in the store are up to
-// loop_wait old. It rereads the cluster's settings unless the given settings are recent.
+// loop_wait old. It reads /config after /cluster, which refreshes Patroni's copy of the store. It reuses the given settings only
+// while they count as fresh facts, which saves requests while a run polls the node.
 func (a *api) survey(ctx context.Context, own *status, last settings) (*cluster, error) {
-	const keepSettings = 10 * time.Second // the default loop_wait; Patroni takes that long to apply settings anyway
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	c := &cluster{settings: last}
 	err := a.get(ctx, a.own+"/cluster", c)
-	if err == nil && time.Since(last.read) > keepSettings {
+	if err == nil && time.Since(last.read) > wire.MaxFactAge {
 		c.settings = settings{read: time.Now()}
 		err = a.get(ctx, a.own+"/config", &c.settings)
 	}

@@ -97,7 +97,7 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		leader.command(http.MethodDelete, "/switchover", "")
 
 		leader.configure(`{"postgresql": {"parameters": {"max_files_per_process": 900, "timezone": "Asia/Kolkata"}}}`)
-		if f := below.Await("needs a restart", func(f driver.Facts) bool { return f.PendingRestart != "" }); f.StartID != before.StartID {
+		if f := below.Await("needs a restart", func(f driver.Facts) bool { return f.Attributes["pending_restart"] == true }); f.StartID != before.StartID {
 			t.Errorf("want the start id %s after a reload; got %s", before.StartID, f.StartID)
 		}
 		l.Must(below.Driver.(driver.Restarter).Restart(t.Context()))
@@ -206,7 +206,7 @@ func TestAServerThatHasLoadedALibraryNamedCitusIsRefused(t *testing.T) {
 	l.Command("cp", l.programs+"/../lib/auto_explain.so", l.Dir+"/citus.so")
 	only.configure(fmt.Sprintf(`{"postgresql": {"parameters": {"shared_preload_libraries": "%s/citus.so"}}}`, l.Dir))
 	seen := only.driver()
-	seen.Await("needs a restart", func(f driver.Facts) bool { return f.PendingRestart != "" })
+	seen.Await("needs a restart", func(f driver.Facts) bool { return f.Attributes["pending_restart"] == true })
 	only.command(http.MethodPost, "/restart", "{}")
 	seen.AwaitRefusal("Citus")
 }

@@ -27,6 +27,7 @@ type status struct {
 		Received int64 `json:"received_location"`
 		Replayed int64 `json:"replayed_location"`
 		Paused   bool
+		Commit   string `json:"replayed_timestamp,omitempty"` // when the last replayed commit was made
 	} `json:"xlog"`
 	Streams []stream `json:"replication"`
 }
@@ -68,6 +69,16 @@ func (s *status) streamTo(name string) stream {
 func (s *status) applied(position int64) bool {
 	const page = 8192
 	return s.Log.Replayed >= position || position%page == 0 && s.Log.Received >= position && position-s.Log.Replayed <= 4*page && !s.Log.Paused
+}
+
+const timeLayout = "2006-01-02 15:04:05.999999Z07:00"
+
+// replayedStart reports whether a replica has replayed the leader's last start. A delayed replica may never catch up, so a commit
+// from after that start counts too.
+func (s *status) replayedStart(leader *status) bool {
+	commit, _ := time.Parse(timeLayout, s.Log.Commit)
+	started, err := time.Parse(time.RFC3339Nano, leader.Started)
+	return s.Log.Replayed >= leader.Log.Written || err == nil && commit.After(started)
 }
 
 // member is an entry in the response to GET /cluster, together with the status that the member itself reports.
@@ -123,9 +134,11 @@ type cluster struct {
 
 // settings are the parts of the response to GET /config that the driver needs.
 type settings struct {
-	Synchronous any            `json:"synchronous_mode"`
-	Strict      any            `json:"synchronous_mode_strict"`
-	Standby     map[string]any `json:"standby_cluster"`
+	Synchronous any                `json:"synchronous_mode"`
+	Strict      any                `json:"synchronous_mode_strict"`
+	Standby     map[string]any     `json:"standby_cluster"`
+	LoopWait    any                `json:"loop_wait,omitempty"`
+	PostgreSQL  postgresqlSettings `json:"postgresql,omitzero"`
 
 	read time.Time
 }

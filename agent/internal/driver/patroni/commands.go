@@ -118,11 +118,16 @@ func (p *patroni) Finish(ctx context.Context, notes driver.Notes) error {
 }
 
 // Restart asks Patroni to restart PostgreSQL. It retries while Patroni is busy with another operation or is still starting.
-func (p *patroni) Restart(ctx context.Context) error {
+func (p *patroni) Restart(ctx context.Context) error { return p.restart(ctx, false) }
+
+// RestartInPlace also restarts a leader that has a successor. Patroni keeps the leader lock meanwhile, so no member takes over.
+func (p *patroni) RestartInPlace(ctx context.Context) error { return p.restart(ctx, true) }
+
+func (p *patroni) restart(ctx context.Context, inPlace bool) error {
 	const timeout = 2 * time.Minute
 	var result error
 	busy := driver.Await(ctx, timeout, func(asking context.Context) error {
-		conditions, err := p.restartConditions(asking)
+		conditions, err := p.restartConditions(asking, inPlace)
 		if err != nil || conditions == nil {
 			return err
 		}
@@ -145,7 +150,7 @@ func (p *patroni) Restart(ctx context.Context) error {
 }
 
 // restartConditions returns the arguments for POST /restart, or nil if Patroni will start the server by itself.
-func (p *patroni) restartConditions(ctx context.Context) (map[string]string, error) {
+func (p *patroni) restartConditions(ctx context.Context, inPlace bool) (map[string]string, error) {
 	own, err := p.api.ownStatus(ctx)
 	if err != nil {
 		return nil, err
@@ -156,5 +161,5 @@ func (p *patroni) restartConditions(ctx context.Context) (map[string]string, err
 			return nil, err
 		}
 	}
-	return judgeRestart(own, c)
+	return judgeRestart(own, c, inPlace)
 }

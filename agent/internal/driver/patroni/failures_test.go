@@ -114,7 +114,7 @@ func TestARestartThatFailsIsReported(t *testing.T) {
 
 		t.Log("PostgreSQL does not start again")
 		only.configure(`{"postgresql": {"parameters": {"shared_preload_libraries": "no_such_library"}}}`)
-		seen.Await("needs a restart", func(f driver.Facts) bool { return f.PendingRestart != "" })
+		seen.Await("needs a restart", func(f driver.Facts) bool { return f.Attributes["pending_restart"] == true })
 		statustest.Fails(t, restart(seen), "restart by Patroni", "restart failed")
 	})
 }

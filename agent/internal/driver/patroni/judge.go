@@ -28,6 +28,8 @@ type answers struct {
 	Citus        bool       `json:",omitempty"`
 	Lag          *agent.Lag `json:",omitempty"` // the lag of this replica; nil if unknown
 	Behind       string     `json:",omitempty"` // describes this replica's lag; empty if the lag is within max_lag
+	// Edited names the parameters that need a restart, and whose change Patroni may not have processed yet.
+	Edited []string `json:",omitempty"`
 	// OthersBehind names the other members that exceed max_lag. A primary checks only its possible successors, and a replica checks
 	// only the members that fallbacks() returns.
 	OthersBehind []string `json:",omitempty"`
@@ -55,6 +57,10 @@ func judge(a *answers) (f driver.Facts) {
 		return f
 	}
 	f.StoreID, f.Attributes["failover_priority"] = c.self.Name, c.self.priority()
+	if len(a.Edited) > 0 {
+		f.PendingRestart = cmp.Or(f.PendingRestart, "these settings wait for a restart: "+strings.Join(a.Edited, ", "))
+		f.MarkUnsafe(unprocessed)
+	}
 	f.MemberID = c.self.Name
 	for _, m := range c.Members {
 		f.Members = append(f.Members, record.Member{ID: m.Name, Address: m.postgresql()})
@@ -243,11 +249,11 @@ func (c *cluster) byPriority() []*member {
 }
 
 // judgeRestart returns the arguments for POST /restart, or an error if a restart is not safe. The cluster c is needed only for a
-// running primary.
+// running primary. With inPlace, the leader may restart although it has a successor.
 //
 // For a server that is down it returns nil, and leaves the start to Patroni. POST /restart would start a former leader as a primary
 // without the leader lock.
-func judgeRestart(own *status, c *cluster) (map[string]string, error) {
+func judgeRestart(own *status, c *cluster, inPlace bool) (map[string]string, error) {
 	switch {
 	case own.Role == "replica" && (own.runs() || own.State == stateUnknown):
 		return map[string]string{"role": "replica"}, nil // Patroni then refuses the restart if the member has just been promoted
@@ -257,7 +263,7 @@ func judgeRestart(own *status, c *cluster) (map[string]string, error) {
 		return nil, errors.New("PostgreSQL is down, and Patroni does not start it while it is paused")
 	case !own.runs():
 		return nil, nil
-	case c.leader != c.self || len(c.successors(c.replicas())) > 0:
+	case c.leader != c.self || !inPlace && len(c.successors(c.replicas())) > 0:
 		return nil, errors.New("it has become the primary, and has to hand its role over first")
 	}
 	return map[string]string{}, nil

@@ -227,7 +227,7 @@ func TestARestartNeitherStopsALeaderWithASuccessorNorStartsAStoppedServer(t *tes
 		{"stopped-and-paused", nil, nil, "while it is paused"},
 	} {
 		a := load(t, row.recording, row.change)
-		got, err := judgeRestart(a.Own, a.Cluster)
+		got, err := judgeRestart(a.Own, a.Cluster, false)
 		recorded.Error(t, err, row.err)
 		if !reflect.DeepEqual(got, row.want) {
 			t.Errorf("row %d: want %#v; got %#v", i, row.want, got)

@@ -217,7 +217,17 @@ func (l *lab) Written(ctx context.Context) (map[int]bool, error) {
 	if len(primaries) != 1 {
 		return nil, fmt.Errorf("there are %d primaries", len(primaries))
 	}
-	all, err := l.node(primaries[0]).query(ctx, "SELECT string_agg(n::text, ' ') FROM written")
+	return l.WrittenOn(ctx, primaries[0])
+}
+
+func (l *lab) WrittenOn(ctx context.Context, s *drivertest.Server) (map[int]bool, error) {
+	var all string
+	var err error
+	for range cap(l.node(s).idle) + 1 { // the idle connections may be stale
+		if all, err = l.node(s).query(ctx, "SELECT string_agg(n::text, ' ') FROM written"); err == nil {
+			break
+		}
+	}
 	stored := map[int]bool{}
 	for digits := range strings.FieldsSeq(all) {
 		n, _ := strconv.Atoi(digits)

@@ -1,4 +1,4 @@
-// Package patroni is the driver for PostgreSQL under Patroni 3 and 4. It uses only Patroni's REST API, and never pauses or resumes Patroni.
+// Package patroni is the driver for PostgreSQL under Patroni 3 and 4. It needs only Patroni's REST API, and never pauses or resumes Patroni.
 //
 // A status check first collects the members' answers (ask.go), and then turns them into facts without further requests (judge.go).
 package patroni
@@ -10,30 +10,35 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 )
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "patroni", Address: "127.0.0.1:8008", Programs: []string{"patroni", "patroni.py"}, Manages: "postgres",
-	Options: []string{"postgresql"}, Restarts: true, Manager: true, Rights: rights, Open: open}
+	Options: []string{"postgresql"}, Section: "sql", Restarts: true, Manager: true, Rights: rights, Open: open}
 
 func rights(c driver.Config) string {
 	return "# in the file of each Patroni, which has only this one user; the driver needs none in PostgreSQL\n" +
-		"restapi:\n  authentication: {username: " + cmp.Or(c.User, "patroni") + ", password: PASSWORD}"
+		"restapi:\n  authentication: {username: " + cmp.Or(c.User, "patroni") + ", password: PASSWORD}\n" +
+		"-- optional, in PostgreSQL, for datastore.sql: plans then show all that a restart changes\n" +
+		"CREATE ROLE " + pg.QuotedUser(sqlConfig(c)) + " LOGIN PASSWORD 'PASSWORD' IN ROLE pg_read_all_settings;\n" + pg.FileGrants(sqlConfig(c))
 }
 
 // stateUnknown is the state that Patroni reports if PostgreSQL should be running but does not answer.
 const stateUnknown = "unknown"
 
 type patroni struct {
-	driver.Plain
 	config driver.Config
 	api    *api
+	// justEdited is true if the last status check found a change of /config that Patroni may not have processed.
+	justEdited atomic.Bool
 
 	// Only Status uses the fields below.
-	settings settings
+	edits    edits
 	known    map[string]*known // by member name
 	listens  string            // the address of PostgreSQL; "" until it is known
 	accepted time.Time         // when Patroni last accepted the login

@@ -10,13 +10,14 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 )
 
 // ask collects the answers for one status check. It fails only if this node's own server cannot be queried.
 func (p *postgresql) ask(ctx context.Context) (*answers, error) {
 	asked := time.Now()
 	own, err := readServer(ctx, p.own())
-	if rejected := withCode(err, cannotConnectNow); rejected != nil {
+	if rejected := pg.WithCode(err, pg.CannotConnectNow); rejected != nil {
 		return &answers{Rejection: &rejection{rejected.Message, rejected.Detail}}, nil
 	}
 	if err != nil {
@@ -135,12 +136,12 @@ func (p *postgresql) askAll(ctx context.Context, addresses []string) []peerAnswe
 	})
 }
 
-func readServer(ctx context.Context, c *client) (*server, error) {
-	answer, err := c.run(ctx, statusQuery)
+func readServer(ctx context.Context, c *pg.Client) (*server, error) {
+	answer, err := c.Run(ctx, statusQuery)
 	if err != nil {
 		return nil, err
 	}
-	s := &server{Address: c.address}
+	s := &server{Address: c.Address}
 	if err := json.Unmarshal(answer, s); err != nil {
 		return nil, fmt.Errorf("read its answer: %w", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/tests/drivertest"
@@ -303,7 +304,7 @@ func TestOnlyTheFileSaysHowToLogIn(t *testing.T) {
 		t.Setenv(name, value)
 	}
 	_, port, _ := strings.Cut(primary.address, ":")
-	statustest.Open(t, Kind, l.config(joinAddress(primary.data, port), "replicante", drivertest.Password)).Await("answers at its socket", statustest.Free)
+	statustest.Open(t, Kind, l.config(pg.JoinAddress(primary.data, port), "replicante", drivertest.Password)).Await("answers at its socket", statustest.Free)
 	fails := func(password, text string) {
 		t.Helper()
 		if _, err := statustest.Open(t, Kind, l.config(primary.address, "replicante", password)).Status(context.Background()); err == nil || !strings.Contains(err.Error(), text) {

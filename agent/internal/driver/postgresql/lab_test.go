@@ -14,9 +14,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -45,13 +44,14 @@ type lab struct {
 	*drivertest.Lab
 	programs string
 	members  []*member
+	writers  chan *pg.Client // one client for each of the two concurrent writers
 }
 
 type member struct {
 	*drivertest.Server
 	lab           *lab
 	address, data string
-	admin         *client // logs in as the superuser; shares only the connection code with the driver
+	admin         *pg.Client // logs in as the superuser; shares only the connection code with the driver
 }
 
 // newLab starts a primary. The driver's user has only the rights that repliagent check prints.
@@ -65,12 +65,21 @@ func newLabAt(in *drivertest.Lab, programs, address, settings string) *lab {
 		"--pwfile", l.WriteFile("admin.pw", adminPassword))...)
 	l.WriteFile("pg-1/pg_hba.conf", "local all all scram-sha-256\nhostssl all,replication all 127.0.0.0/8 scram-sha-256\n")
 	primary := l.start(address, settings)
+	l.prepare(primary)
+	return l
+}
+
+// prepare creates the driver's user, and the table and the clients for Write.
+func (l *lab) prepare(primary *member) {
+	l.writers = make(chan *pg.Client, 2)
+	for range cap(l.writers) {
+		l.writers <- pg.NewClient(l.config(primary.address, "postgres", adminPassword), primary.address)
+	}
 	granted := strings.Replace(rights(driver.Config{}), "'PASSWORD'", "'"+drivertest.Password+"'", 1)
 	if primary.sql("SELECT count(*) FROM pg_roles WHERE rolname = 'pg_checkpoint'") == "0" {
-		granted, _, _ = strings.Cut(granted, "GRANT")
+		granted, _, _ = strings.Cut(granted, "GRANT pg_checkpoint")
 	}
 	primary.sql("SET synchronous_commit = local; CREATE TABLE public.written (n int);\n" + granted)
-	return l
 }
 
 func (l *lab) program(name string, args ...string) []string {
@@ -88,8 +97,7 @@ func (l *lab) start(address, settings string) *member {
 	m := &member{lab: l, address: address, data: filepath.Join(l.Dir, name)}
 	l.Own(m.data)
 	m.Server = l.Server(&drivertest.Server{Name: name, Command: l.program("postgres", "-D", m.data), StopSignal: syscall.SIGINT})
-	m.admin = newClient(l.config(address, "postgres", adminPassword), address)
-	m.admin.idle = make(chan *pgconn.PgConn, 2) // one connection for each of the two concurrent writers
+	m.admin = pg.NewClient(l.config(address, "postgres", adminPassword), address)
 	l.members = append(l.members, m)
 	m.awaitUp()
 	return m
@@ -121,7 +129,7 @@ func (l *lab) standbyAt(address, upstream string, slot bool, settings string) *m
 		args = append(args, "-C", "-S", strings.ReplaceAll(name, "-", "_"))
 	}
 	l.Command(l.program("pg_basebackup", args...)...)
-	locks, _ := filepath.Glob(filepath.Join(l.Dir, name, socketPrefix+"*.lock")) // socket lock files that were copied from the upstream server
+	locks, _ := filepath.Glob(filepath.Join(l.Dir, name, pg.SocketPrefix+"*.lock")) // socket lock files that were copied from the upstream server
 	for _, lock := range locks {
 		l.Must(os.Remove(lock))
 	}
@@ -135,7 +143,7 @@ func (m *member) awaitUp() { m.awaitSQL("SELECT 1", "1") }
 func (m *member) awaitSQL(statement, want string) {
 	m.lab.Helper()
 	wait.For(m.lab, m.Name+" answers "+want+" to "+statement, func() error {
-		got, err := m.admin.run(m.lab.Context(), statement)
+		got, err := m.admin.Run(m.lab.Context(), statement)
 		if err == nil && string(got) != want {
 			return errors.New(string(got))
 		}
@@ -145,7 +153,7 @@ func (m *member) awaitSQL(statement, want string) {
 
 func (m *member) sql(statement string) string {
 	m.lab.Helper()
-	value, err := m.admin.run(context.Background(), statement)
+	value, err := m.admin.Run(context.Background(), statement)
 	m.lab.Must(err)
 	return string(value)
 }
@@ -165,6 +173,20 @@ func (m *member) startAgain() {
 
 func (m *member) remove(file string) { m.lab.Must(os.Remove(filepath.Join(m.data, file))) }
 
+// add appends lines to a file of the data directory, without a reload.
+func (m *member) add(file, lines string) {
+	text, err := os.ReadFile(filepath.Join(m.data, file))
+	m.lab.Must(err)
+	m.lab.WriteFile(m.Name+"/"+file, string(text)+lines+"\n")
+}
+
+// reload returns when new sessions have the reloaded settings.
+func (m *member) reload() {
+	before := m.sql("SELECT extract(epoch FROM pg_conf_load_time())")
+	m.sql("SELECT pg_reload_conf()")
+	m.awaitSQL("SELECT extract(epoch FROM pg_conf_load_time()) > "+before, "t")
+}
+
 // withAgents gives each member an agent.
 func (l *lab) withAgents(more string) *lab {
 	var peers []string
@@ -178,12 +200,26 @@ func (l *lab) withAgents(more string) *lab {
 }
 
 func (l *lab) Write(ctx context.Context, n int) error {
-	_, err := l.members[0].admin.run(ctx, fmt.Sprintf("INSERT INTO public.written VALUES (%d)", n))
+	client := l.members[0].admin
+	select {
+	case client = <-l.writers:
+		defer func() { l.writers <- client }()
+	default:
+	}
+	_, err := client.Run(ctx, fmt.Sprintf("INSERT INTO public.written VALUES (%d)", n))
 	return err
 }
 
 func (l *lab) Written(ctx context.Context) (map[int]bool, error) {
-	all, err := l.members[0].admin.run(ctx, "SELECT string_agg(n::text, ' ') FROM public.written")
+	return l.WrittenOn(ctx, l.members[0].Server)
+}
+
+func (l *lab) member(s *drivertest.Server) *member {
+	return l.members[slices.IndexFunc(l.members, func(m *member) bool { return m.Server == s })]
+}
+
+func (l *lab) WrittenOn(ctx context.Context, s *drivertest.Server) (map[int]bool, error) {
+	all, err := l.member(s).admin.Run(ctx, "SELECT string_agg(n::text, ' ') FROM public.written")
 	stored := map[int]bool{}
 	for digits := range strings.FieldsSeq(string(all)) {
 		n, _ := strconv.Atoi(digits)
@@ -194,7 +230,7 @@ func (l *lab) Written(ctx context.Context) (map[int]bool, error) {
 
 func (l *lab) Primaries(ctx context.Context) (primaries []*drivertest.Server) {
 	for _, m := range l.members {
-		if standby, _ := m.admin.run(ctx, "SELECT pg_is_in_recovery()"); string(standby) == "f" {
+		if standby, _ := m.admin.Run(ctx, "SELECT pg_is_in_recovery()"); string(standby) == "f" {
 			primaries = append(primaries, m.Server)
 		}
 	}
@@ -209,7 +245,7 @@ func (l *lab) Elections(context.Context) (count int, err error) {
 }
 
 func (l *lab) Lag(replica *drivertest.Server) func() {
-	m := l.members[slices.IndexFunc(l.members, func(m *member) bool { return m.Server == replica })]
+	m := l.member(replica)
 	m.sql("SELECT pg_wal_replay_pause()")
 	return func() { m.sql("SELECT pg_wal_replay_resume()") }
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -22,9 +23,10 @@ var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Programs: 
 	Options: []string{"database", "peers", "shard"}, Rights: rights, Open: open}
 
 func rights(c driver.Config) string {
-	name := `"` + strings.ReplaceAll(user(c), `"`, `""`) + `"`
+	name := pg.QuotedUser(c)
 	return "-- on the primary; pg_hba.conf of each server must let this user in from all members\n" +
 		"CREATE ROLE " + name + " LOGIN PASSWORD 'PASSWORD' IN ROLE pg_read_all_stats, pg_read_all_settings;\n" +
+		"-- optional, in the database that the driver logs in to: plans then show what a restart changes\n" + pg.FileGrants(c) + "\n" +
 		"-- optional, from version 15: a checkpoint before a stop makes that shorter\n" +
 		"GRANT pg_checkpoint TO " + name + ";"
 }
@@ -33,7 +35,7 @@ type postgresql struct {
 	driver.Plain
 	config  driver.Config
 	peers   []string // the addresses in datastore.options.peers
-	servers driver.Pool[*client]
+	servers driver.Pool[*pg.Client]
 
 	// Only Status uses the fields below.
 	lag        driver.LagTracker[int64]
@@ -44,16 +46,16 @@ type postgresql struct {
 func open(c driver.Config) (driver.Driver, error) {
 	p := &postgresql{config: c, peers: strings.Fields(strings.ReplaceAll(c.Options["peers"], ",", " "))}
 	for _, address := range append([]string{c.Address}, p.peers...) {
-		if _, _, err := splitAddress(address); err != nil {
+		if _, _, err := pg.SplitAddress(address); err != nil {
 			return nil, err
 		}
 	}
-	p.servers.Open = func(address string) *client { return newClient(c, address) }
-	p.servers.Close = (*client).close
+	p.servers.Open = func(address string) *pg.Client { return pg.NewClient(c, address) }
+	p.servers.Close = (*pg.Client).Close
 	return p, nil
 }
 
-func (p *postgresql) own() *client { return p.servers.Get(p.config.Address) }
+func (p *postgresql) own() *pg.Client { return p.servers.Get(p.config.Address) }
 
 func (p *postgresql) Close() { p.servers.CloseAll() }
 
@@ -79,7 +81,7 @@ func (p *postgresql) members(own *server) []string {
 	} else if len(p.peers) == 0 {
 		for _, to := range own.standbys() {
 			if to.Host != "" {
-				addresses = append(addresses, joinAddress(to.Host, own.Settings["port"]))
+				addresses = append(addresses, pg.JoinAddress(to.Host, own.Settings["port"]))
 			}
 		}
 	}
@@ -94,10 +96,10 @@ const (
 )
 
 // Prepare records the other members, so that Finish can check that none of them has become a second primary. It also runs a
-// checkpoint, which shortens the shutdown.
+// checkpoint, which shortens the shutdown. A standby that lowers a limit catches up first.
 func (p *postgresql) Prepare(ctx context.Context, notes driver.Notes) error {
 	own, err := readServer(ctx, p.own())
-	if withCode(err, cannotConnectNow) != nil {
+	if pg.WithCode(err, pg.CannotConnectNow) != nil {
 		return nil
 	}
 	if err == nil {
@@ -106,10 +108,13 @@ func (p *postgresql) Prepare(ctx context.Context, notes driver.Notes) error {
 	if err == nil && !own.Standby {
 		err = notes.Set(noteStandbys, strconv.Itoa(len(own.standbys())))
 	}
+	if err == nil && own.Standby {
+		err = p.awaitLoweredLimits(ctx, own)
+	}
 	if err != nil {
 		return err
 	}
-	if _, err := p.own().run(ctx, "CHECKPOINT"); err != nil && withCode(err, notAllowed) == nil {
+	if _, err := p.own().Run(ctx, "CHECKPOINT"); err != nil && pg.WithCode(err, pg.NotAllowed) == nil {
 		return fmt.Errorf("write a checkpoint: %w", err)
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -126,7 +127,7 @@ func (s *server) unsupported() string {
 // upstreams returns the address that a standby streams from. If it is not streaming, upstreams returns the addresses in primary_conninfo.
 func (s *server) upstreams() []string {
 	if s.Receiver != nil && s.Receiver.Host != "" {
-		return []string{joinAddress(s.Receiver.Host, strconv.Itoa(s.Receiver.Port))}
+		return []string{pg.JoinAddress(s.Receiver.Host, strconv.Itoa(s.Receiver.Port))}
 	}
 	return s.conninfo().addresses
 }

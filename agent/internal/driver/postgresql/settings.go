@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 )
 
 // conninfo holds the parts of primary_conninfo that the driver needs. It omits the rest, which may include a password.
@@ -46,7 +48,7 @@ func parseConninfo(text string) conninfo {
 	ports := strings.Split(values.Get("port"), ",")
 	for i, host := range strings.Split(cmp.Or(values.Get("host"), values.Get("hostaddr")), ",") {
 		if host != "" {
-			c.addresses = append(c.addresses, joinAddress(host, cmp.Or(ports[min(i, len(ports)-1)], "5432")))
+			c.addresses = append(c.addresses, pg.JoinAddress(host, cmp.Or(ports[min(i, len(ports)-1)], "5432")))
 		}
 	}
 	return c

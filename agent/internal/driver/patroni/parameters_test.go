@@ -1,0 +1,80 @@
+package patroni
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+func configWith(t *testing.T, parameters string) (s settings) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(`{"loop_wait": 5, "postgresql": {"pg_hba": 1, "parameters": {`+parameters+`}}}`), &s); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestAChangedParameterNeedsARestartUntilPatroniHasProcessedIt(t *testing.T) {
+	var seen edits
+	for _, step := range []struct {
+		second           int64
+		parameters, want string
+	}{
+		{0, `"max_connections": 90`, ""},
+		{1, `"max_connections": "90", "work_mem": "8MB"`, ""},
+		{2, `"shared_buffers": "1GB"`, "max_connections shared_buffers"},
+		{9, `"shared_buffers": "1GB"`, "max_connections shared_buffers"},
+		{11, `"shared_buffers": "1GB"`, ""},
+	} {
+		a := load(t, "replica", nil)
+		a.Edited = seen.note(configWith(t, step.parameters), 150000, time.Unix(step.second, 0))
+		if f := judge(a); strings.Join(a.Edited, " ") != step.want || (f.PendingRestart != "" && f.UnsafeToStop != "") != (step.want != "") {
+			t.Errorf("want %+v; got %v and %+v", step, a.Edited, f)
+		}
+	}
+}
+
+func TestTheAPIProvesLimitsAndShowsNoText(t *testing.T) {
+	wanted := configWith(t, `"max_connections": 80, "max_wal_senders": 1`).limits()
+	own := &status{Pending: true}
+	if got := own.runningLimits(wanted); len(got) > 0 {
+		t.Errorf("want no limits without pending_restart_reason; got %v", got)
+	}
+	own.PendingFor = map[string]any{"max_connections": map[string]any{"old_value": "100"}, "app.key": map[string]any{"new_value": "1234"},
+		"shared_buffers": map[string]any{"old_value": "8MB", "new_value": "?"}}
+	want := []record.SettingChange{{Name: "app.key", Hidden: true}, {Name: "max_connections", Before: "100", After: "80"}, {Name: "shared_buffers", Before: "8MB", AfterUnknown: true}}
+	if got := predictFromAPI(own, own.runningLimits(wanted), wanted); !slices.Equal(got.Changes, want) || len(got.Limits) != 5 || wanted["max_wal_senders"] != 10 {
+		t.Errorf("want %+v and five limits; got %+v", want, got.StartReport)
+	}
+	command := []string{"postgres", "--cluster_name=orders", "--max_connections=100"}
+	if commandLimits(command, "orders")["max_connections"] != 100 || commandLimits(command, "other") != nil {
+		t.Error("want the limits only from the command line of the same cluster")
+	}
+}
+
+func TestRulesCountOnlyIfPatroniWillNotReplaceThem(t *testing.T) {
+	const header = "# overwritten by Patroni!\n"
+	for _, row := range []struct {
+		configured, text string
+		want             bool
+	}{{"", "a\n", true}, {"", "", false}, {"", header + "a\n", false}, {"a", header + "a\n", true}, {"a", header + "b\na\n", false}} {
+		if got := (settings{PostgreSQL: postgresqlSettings{Rules: strings.Fields(row.configured)}}).keepsRules(row.text); got != row.want {
+			t.Errorf("want %+v; got %v", row, got)
+		}
+	}
+}
+
+func TestOnlyTheHolderOfTheLeaderLockRestartsInPlace(t *testing.T) {
+	a := load(t, "leader", nil)
+	if _, err := judgeRestart(a.Own, a.Cluster, true); err != nil {
+		t.Errorf("want the restart allowed; got %v", err)
+	}
+	a.Cluster.leader = nil
+	if _, err := judgeRestart(a.Own, a.Cluster, true); err == nil {
+		t.Error("want the restart refused without the lock")
+	}
+}

@@ -1,0 +1,185 @@
+package patroni
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// This file collects the answers that show what a restart does. Only this file uses the optional SQL login.
+
+// owned lists the settings that Patroni changes with the roles of the members.
+var owned = []string{"primary_conninfo", "primary_slot_name", "synchronous_standby_names", "synchronized_standby_slots", "recovery_target",
+	"recovery_target_lsn", "recovery_target_name", "recovery_target_time", "recovery_target_timeline", "recovery_target_xid"}
+
+var errNoLogin = errors.New("the agent cannot read PostgreSQL's own settings and files; give it a login in datastore.sql")
+
+func sqlConfig(c driver.Config) driver.Config {
+	return driver.Config{Login: driver.Login{User: c.Keys["sql.user"], Password: c.Keys["sql.password"]}, Options: map[string]string{"database": c.Keys["sql.database"]}}
+}
+
+// withSQL calls do() with a client of a member's PostgreSQL. It keeps no connection, because status checks need none.
+func (p *patroni) withSQL(c *cluster, m *member, do func(*pg.Client) error) (err error) {
+	if _, given := p.config.Keys["sql.user"]; !given {
+		return errNoLogin
+	}
+	login := sqlConfig(p.config)
+	if login.TLS, err = config.SQLTLS(p.config.Keys).Load(); err == nil {
+		client := pg.NewClient(login, p.addressOf(c, m))
+		defer client.Close()
+		err = do(client)
+	}
+	if err != nil {
+		return fmt.Errorf("datastore.sql cannot be used: %w", err)
+	}
+	return nil
+}
+
+// addressOf returns the address of a member's PostgreSQL.
+func (p *patroni) addressOf(c *cluster, m *member) string {
+	if m == c.self {
+		return cmp.Or(p.config.Options["postgresql"], m.postgresql())
+	}
+	return m.postgresql()
+}
+
+func (p *patroni) surveyRunning(ctx context.Context) (*cluster, error) {
+	own, err := p.api.ownStatus(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case own.State == "starting":
+		return nil, driver.ErrLoading
+	case !own.runs():
+		return nil, errors.New("PostgreSQL is not running")
+	}
+	return p.api.survey(ctx, own, settings{})
+}
+
+func (p *patroni) Predict(ctx context.Context, restart driver.Restart) (record.StartReport, error) {
+	c, err := p.surveyRunning(ctx)
+	if err != nil {
+		return record.StartReport{}, err
+	}
+	next := p.predictOwn(ctx, c)
+	switch {
+	case !slices.ContainsFunc(next.Limits, func(l record.ReplicaLimit) bool { return l.Before != l.After }):
+	case c.self.status.isPrimary():
+		next.JudgeAsPrimary(p.askPeers(ctx, c, c.replicas()...), restart.HandsOver)
+	case c.leaderless() == nil:
+		next.JudgeAsStandby(p.askPeers(ctx, c, c.leader)[0])
+	default:
+		next.JudgeAsStandby(pg.Peer{})
+	}
+	if p.justEdited.Load() {
+		next.Doubt(unprocessed)
+	}
+	return next.StartReport, nil
+}
+
+// predictOwn predicts the settings of this member, with the SQL login if possible.
+func (p *patroni) predictOwn(ctx context.Context, c *cluster) (next *pg.Prediction) {
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	own, wanted := c.self.status, c.settings.limits()
+	err := p.withSQL(c, c.self, func(client *pg.Client) error {
+		s, err := client.Inspect(ctx)
+		if err == nil {
+			next = s.Predict(pg.Manager{Name: "Patroni", Limits: wanted, Owned: owned, MayReplaceRules: !c.settings.keepsRules(readFile(s.Running("hba_file")))})
+		}
+		return err
+	})
+	if err == nil {
+		return next
+	}
+	pid, _ := machine.Listener(p.addressOf(c, c.self)) // after an error pid is 0, and the read below finds no file
+	running := commandLimits(strings.Split(readFile(fmt.Sprintf("/proc/%d/cmdline", pid)), "\x00"), own.Patroni.Scope)
+	if running == nil {
+		running = p.reportedLimits(c, c.self)
+	}
+	next = predictFromAPI(own, running, wanted)
+	next.Doubt(err.Error())
+	return next
+}
+
+// readFile returns the first megabyte of a regular file, or "" if the file cannot be read.
+func readFile(path string) string {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	text, _ := io.ReadAll(io.LimitReader(file, 1<<20))
+	return string(text)
+}
+
+// reportedLimits returns the running limits of a member that the API proves.
+func (p *patroni) reportedLimits(c *cluster, m *member) map[string]int64 {
+	if m.status == nil || !m.status.runs() || p.justEdited.Load() {
+		return nil
+	}
+	return m.status.runningLimits(c.settings.limits())
+}
+
+// askPeers returns the running limits of other members, by SQL or else from the API.
+func (p *patroni) askPeers(ctx context.Context, c *cluster, members ...*member) []pg.Peer {
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	return driver.Each(members, func(m *member) (peer pg.Peer) {
+		err := p.withSQL(c, m, func(client *pg.Client) (err error) {
+			peer, err = client.Peer(ctx)
+			return err
+		})
+		if err != nil {
+			peer.Limits = p.reportedLimits(c, m)
+		}
+		peer.Name = m.Name
+		return peer
+	})
+}
+
+// Prepare lets a replica that lowers a limit catch up. Otherwise Patroni would start the replica with the old limit again. In
+// doubt, Prepare does not wait.
+func (p *patroni) Prepare(ctx context.Context, _ driver.Notes) error {
+	asking, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	c, _ := p.surveyRunning(asking)
+	if c == nil || !c.self.status.Pending || c.leaderless() != nil || c.detached(c.self) != nil || !p.predictOwn(asking, c).LowersLimit() {
+		return nil
+	}
+	return pg.AwaitReplay(ctx, func(ctx context.Context) bool {
+		own, err := p.api.ownStatus(ctx)
+		return err == nil && own.replayedStart(c.leader.status)
+	})
+}
+
+func (p *patroni) Snapshot(ctx context.Context) (snapshot driver.Snapshot, err error) {
+	c, err := p.surveyRunning(ctx)
+	if err != nil {
+		return snapshot, err
+	}
+	err = p.withSQL(c, c.self, func(client *pg.Client) (err error) {
+		snapshot, err = client.Snapshot(ctx, owned, func() []pg.Peer { return p.askPeers(ctx, c, c.replicas()...) })
+		return err
+	})
+	return snapshot, err
+}
+
+func (p *patroni) Review(before, after driver.Snapshot) []record.Harm {
+	return pg.Review(before, after)
+}

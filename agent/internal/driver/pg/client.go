@@ -1,0 +1,147 @@
+// Package pg has what the drivers postgresql and patroni share: a SQL client, and the comparison of a server with its files.
+package pg
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+)
+
+// SocketPrefix, followed by the port number, is the file name of a server's Unix socket.
+const SocketPrefix = ".s.PGSQL."
+
+// blank is a connection string that overrides every setting that pgconn would read from the environment or the home directory.
+const blank = "host=localhost port=5432 user=none dbname=none password=none passfile='' connect_timeout=0 target_session_attrs=any " +
+	"sslmode=disable sslrootcert='' sslcert='' sslkey='' sslcertmode=allow sslnegotiation=postgres channel_binding=prefer require_auth='' " +
+	"min_protocol_version=3.0 max_protocol_version=3.0"
+
+// Client keeps one idle connection to a server. Concurrent callers open additional connections.
+type Client struct {
+	config  driver.Config
+	Address string
+	idle    chan *pgconn.PgConn
+}
+
+// NewClient returns a client that has not connected yet.
+func NewClient(c driver.Config, address string) *Client {
+	return &Client{config: c, Address: address, idle: make(chan *pgconn.PgConn, 1)}
+}
+
+// Close closes the idle connection.
+func (c *Client) Close() {
+	select {
+	case conn := <-c.idle:
+		_ = conn.Conn().Close() // close the socket directly, because a graceful close could hang
+	default:
+	}
+}
+
+// Run executes a statement, and returns the first value of its result. If the idle connection is stale, Run retries on a new connection.
+func (c *Client) Run(ctx context.Context, statement string) ([]byte, error) {
+	select {
+	case conn := <-c.idle:
+		value, err := c.runOn(ctx, conn, statement)
+		if err == nil || !conn.IsClosed() || ctx.Err() != nil {
+			return value, err
+		}
+	default:
+	}
+	conn, err := c.connect(ctx, map[string]string{"search_path": "pg_catalog"})
+	if err != nil {
+		return nil, err
+	}
+	return c.runOn(ctx, conn, statement)
+}
+
+func (c *Client) runOn(ctx context.Context, conn *pgconn.PgConn, statement string) (value []byte, err error) {
+	value, err = firstValue(ctx, conn, statement)
+	if !conn.IsClosed() {
+		select {
+		case c.idle <- conn:
+		default:
+			_ = conn.Close(ctx)
+		}
+	}
+	return value, err
+}
+
+func firstValue(ctx context.Context, conn *pgconn.PgConn, statement string) ([]byte, error) {
+	results, err := conn.Exec(ctx, statement).ReadAll()
+	if err != nil || len(results) == 0 || len(results[0].Rows) == 0 {
+		return nil, err
+	}
+	return results[0].Rows[0][0], nil
+}
+
+func (c *Client) connect(ctx context.Context, session map[string]string) (*pgconn.PgConn, error) {
+	config, err := pgconn.ParseConfig(blank)
+	if err != nil {
+		return nil, err
+	}
+	if config.Host, config.Port, err = SplitAddress(c.Address); err != nil {
+		return nil, err
+	}
+	config.User, config.Password, config.TLSConfig = user(c.config), c.config.Password, c.config.TLSFor(c.Address)
+	config.Database = cmp.Or(c.config.Options["database"], "postgres")
+	config.RuntimeParams = map[string]string{"application_name": "repliagent", "client_encoding": "UTF8"}
+	maps.Copy(config.RuntimeParams, session)
+	conn, err := pgconn.ConnectConfig(ctx, config)
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return nil, pgErr
+	}
+	if failed, ok := errors.AsType[*net.OpError](err); ok {
+		return nil, failed
+	}
+	return conn, err
+}
+
+func user(c driver.Config) string { return cmp.Or(c.User, "replicante") }
+
+// QuotedUser returns the driver's user as a SQL identifier.
+func QuotedUser(c driver.Config) string { return `"` + strings.ReplaceAll(user(c), `"`, `""`) + `"` }
+
+// SplitAddress returns the host and the port of an address. For a Unix socket, the host is the socket's directory.
+func SplitAddress(address string) (host string, port uint16, err error) {
+	host, digits, err := net.SplitHostPort(address)
+	if driver.Network(address) == "unix" {
+		host, digits, err = filepath.Dir(address), strings.TrimPrefix(filepath.Base(address), SocketPrefix), nil
+	}
+	number, wrong := strconv.ParseUint(digits, 10, 16)
+	if err != nil || wrong != nil {
+		return "", 0, fmt.Errorf("%q is neither HOST:PORT nor a socket such as /var/Run/postgresql/%s5432", address, SocketPrefix)
+	}
+	return host, uint16(number), nil
+}
+
+// JoinAddress is the reverse of SplitAddress.
+func JoinAddress(host, port string) string {
+	if filepath.IsAbs(host) {
+		return filepath.Join(host, SocketPrefix+port)
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// SQLSTATE codes that the driver expects and handles.
+const (
+	CannotConnectNow = "57P03"
+	NotAllowed       = "42501"
+	noSuchFile       = "58P01"
+)
+
+// WithCode returns the server's error if it has this code, or nil.
+func WithCode(err error, code string) *pgconn.PgError {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Code == code {
+		return pgErr
+	}
+	return nil
+}

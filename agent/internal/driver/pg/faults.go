@@ -1,0 +1,139 @@
+package pg
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// This file finds the faults in a server's files that prevent its start.
+
+// notApplied is the error of both an invalid value and a valid change that waits for a restart. The view is never translated.
+const notApplied = "setting could not be applied"
+
+// rejects reports whether the server finds the value in a line invalid. The server sets pending_restart only for a valid value.
+// That flag may be left from an earlier value, so the value must also fit the setting.
+func (s *setting) rejects(l line) bool {
+	_, fits := s.parse(l.Value)
+	if l.Applied {
+		return s.Type == "bool" && !fits // old versions do not check the settings that are fixed for a session, such as log_connections
+	}
+	return l.Error != "" && (s.Context != "postmaster" || !s.Pending || !fits)
+}
+
+// mayStartAnyway reports whether a starting server may accept a value that a session rejects. A session also looks in its database,
+// and has the locales and resource limits of the old process. An invalid setting of an extension causes only a warning.
+func mayStartAnyway(name string) bool {
+	return strings.Contains(name, ".") || strings.HasPrefix(name, "lc_") || slices.Contains([]string{"default_text_search_config",
+		"default_tablespace", "temp_tablespaces", "default_table_access_method", "max_stack_depth", "synchronized_standby_slots",
+		"wal_consistency_checking", "log_statement_stats", "log_parser_stats", "log_planner_stats", "log_executor_stats"}, name)
+}
+
+// rewritten reports whether a manager writes the file of this line anew at the next start.
+func (p *Prediction) rewritten(l line) bool {
+	return p.manager.Name != "" && l.File == p.server.Running("config_file")
+}
+
+// readLines finds the line that decides each setting, and reports the faulty lines. It returns false if the server gave up before
+// it looked at the values.
+func (p *Prediction) readLines() (complete bool) {
+	complete = true
+	for _, l := range p.server.lines {
+		name := strings.ToLower(l.Name)
+		s := p.server.settings[name]
+		if name != "" && (s == nil || s.Source != "command line" || p.rewritten(l)) {
+			p.lines[name] = l
+		}
+		switch {
+		case l.Error == "" && s == nil, l.File == "" && strings.Contains(l.Error, "without restarting"): // the latter stands for a removed line
+		case l.Error != "" && l.Error != notApplied:
+			complete = false
+			what := "a syntax error, or names a file that the server cannot read"
+			if name != "" {
+				what = "an unknown setting"
+			} else if l.File == "" {
+				what = "gone, or the server cannot read it"
+			}
+			p.fault(l, "", what, !p.rewritten(l) && (l.File != "" || p.manager.Name == ""))
+		case s == nil:
+			p.fault(l, "", "a setting that the server rejects", false)
+		case s.rejects(l):
+			p.fault(l, s.Name, "an invalid value for "+s.Name, !p.rewritten(l) && !s.ofSession() && !mayStartAnyway(name))
+		}
+	}
+	return complete
+}
+
+// fault reports a faulty line: as a harm if it is certain to prevent the start, and otherwise as a doubt.
+func (p *Prediction) fault(l line, setting, what string, certain bool) {
+	clause := p.place(l) + " has " + what
+	if !certain {
+		p.Doubt(clause + ", which may prevent the start")
+		return
+	}
+	p.Harm(record.HarmFileError, setting, strings.ToUpper(clause[:1])+clause[1:]+".", "Correct the file. After a reload, the server's log has the details.")
+}
+
+// judgeConflicts finds the valid values that exclude each other, and the values that only a start can test.
+func (p *Prediction) judgeConflicts() {
+	conflict := func(name, others string) {
+		p.Harm(record.HarmFileError, name, fmt.Sprintf("PostgreSQL does not start with %s %s while %s.", name, p.next[name], others), "Correct "+p.Place(name)+".")
+	}
+	if archives := cmp.Or(p.next["archive_mode"], "off") != "off"; p.next["wal_level"] == "minimal" && (archives || p.next.number("max_wal_senders") > 0) {
+		conflict("wal_level", "max_wal_senders is above 0 or archive_mode is on")
+	}
+	for _, stage := range []string{"log_parser_stats", "log_planner_stats", "log_executor_stats"} {
+		if p.next["log_statement_stats"] == "on" && p.next[stage] == "on" {
+			conflict(stage, "log_statement_stats is on")
+		}
+	}
+	reserved := p.next.number("superuser_reserved_connections") + p.next.number("reserved_connections")
+	if most := p.next.number("max_connections"); most > 0 && most <= reserved {
+		conflict("max_connections", fmt.Sprintf("%d connections are reserved", reserved))
+	}
+	untested := []string{"shared_preload_libraries", "data_directory"}
+	if p.next["ssl"] == "on" {
+		untested = append(untested, "ssl", "ssl_cert_file", "ssl_key_file", "ssl_ca_file")
+	}
+	for _, name := range untested {
+		if value, changes := p.Next(name); changes && value != "" {
+			p.Doubt("only a start shows whether the files for the new " + name + " can be loaded")
+		}
+	}
+}
+
+// judgeRules finds the faults of pg_hba.conf.
+func (p *Prediction) judgeRules() {
+	s, file := p.server, p.server.Running("hba_file")
+	_, moves := p.Next("hba_file")
+	switch certain := !p.manager.MayReplaceRules; {
+	case s.noRules != "":
+		p.Doubt(s.noRules)
+	case moves:
+		p.Doubt("the server does not read the new hba_file before its start")
+	case s.rulesUnreadable:
+		p.fault(line{File: file}, "", "gone, or the server cannot read it", certain)
+	case len(s.rules) == 0:
+		p.fault(line{File: file}, "", "no rules", certain)
+	default:
+		if at := slices.IndexFunc(s.rules, func(r rule) bool { return r.Type == "" }); at >= 0 {
+			p.fault(line{File: cmp.Or(s.rules[at].File, file), Number: s.rules[at].Number}, "", "an invalid rule", certain)
+		}
+	}
+}
+
+// JudgeSenders adds a harm if the restarted server would turn away some of its standbys.
+func (p *Prediction) JudgeSenders(standbys int) {
+	if value, changes := p.Next("max_wal_senders"); changes && p.next.number("max_wal_senders") < int64(standbys) {
+		p.Harm(record.HarmCannotFollow, "max_wal_senders", fmt.Sprintf("It would start with max_wal_senders %s, which is too low for its standbys.", value),
+			fmt.Sprintf("Set max_wal_senders to at least %d in %s.", standbys, p.Place("max_wal_senders")))
+	}
+	mayAdmit := func(r rule) bool { return r.Type == "" || slices.Contains(r.Database, "replication") }
+	if _, moves := p.Next("hba_file"); standbys > 0 && !moves && len(p.server.rules) > 0 && !slices.ContainsFunc(p.server.rules, mayAdmit) {
+		p.Harm(record.HarmCannotFollow, "", "Its standbys could not connect again, because "+p.server.Running("hba_file")+" has no rule for replication.",
+			"Add a rule that admits the standbys.")
+	}
+}

@@ -1,0 +1,82 @@
+package pg
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// LimitNames lists the settings that must be at least as high on a standby as on its primary.
+var LimitNames = []string{"max_connections", "max_locks_per_transaction", "max_prepared_transactions", "max_wal_senders", "max_worker_processes"}
+
+// listLimits reports the limits. If the files are unknown, a limit counts as unchanged unless it waits for a restart.
+func (p *Prediction) listLimits() {
+	for _, name := range LimitNames {
+		before, err := strconv.ParseInt(p.server.Running(name), 10, 64)
+		if _, known := p.next[name]; known {
+			p.Limits = append(p.Limits, record.ReplicaLimit{Name: name, Before: before, After: p.next.number(name)})
+		} else if err == nil && !p.server.settings[name].Pending {
+			p.Limits = append(p.Limits, record.ReplicaLimit{Name: name, Before: before, After: before})
+		}
+	}
+}
+
+const primaryFirst = "To lower the limit, change it on all servers, and run builtin.restart with -p " + record.ParamPrimaryFirst + "=true."
+
+// JudgeAsStandby adds a harm for each limit that would be below the primary's. The primary is the zero value if it did not answer.
+func (p *Prediction) JudgeAsStandby(primary Peer) {
+	for _, l := range p.Limits {
+		assumed := p.server != nil && p.next[l.Name] == ""
+		switch has, known := primary.Limits[l.Name]; {
+		case !known && l.After < l.Before:
+			p.Doubt("the agent cannot see the primary's " + l.Name)
+		case l.After < has && !assumed:
+			advice := primaryFirst
+			if l.After >= l.Before {
+				advice = fmt.Sprintf("Set %s to %d on this server too.", l.Name, has)
+			}
+			p.Harm(record.HarmReplicaLimit, l.Name, fmt.Sprintf("It would start with %s %d, while the primary %s has %d. A standby cannot run with the lower value.",
+				l.Name, l.After, primary.Name, has), advice)
+		}
+	}
+}
+
+// JudgeAsPrimary adds a harm for each changed limit that the standbys would not match. A standby that did not answer has no Limits.
+func (p *Prediction) JudgeAsPrimary(standbys []Peer, handsOver bool) {
+	for _, l := range p.Limits {
+		if handsOver && l.After < l.Before {
+			p.Harm(record.HarmReplicaLimit, l.Name, fmt.Sprintf("It would return as a standby with %s %d, while its successor has at least %d.", l.Name, l.After, l.Before), primaryFirst)
+		}
+		if l.After <= l.Before {
+			continue
+		}
+		// After a hand-over, the primary has the raised limit only if the successor has it.
+		raises := !handsOver || slices.ContainsFunc(standbys, func(s Peer) bool { return s.Limits[l.Name] >= l.After })
+		for _, standby := range standbys {
+			if has, known := standby.Limits[l.Name]; !known {
+				p.Doubt("the agent cannot see " + l.Name + " on " + standby.Name)
+			} else if raises && has < l.After {
+				p.Harm(record.HarmReplicaLimit, l.Name, fmt.Sprintf("The primary would have %s %d, while the standby %s has %d. That standby would stop replaying.",
+					l.Name, l.After, standby.Name, has), fmt.Sprintf("Set %s to %d on every standby too, and restart them first.", l.Name, l.After))
+				break
+			}
+		}
+	}
+}
+
+// AwaitReplay waits until replayed() is true. A standby that lowers a limit calls it before its stop. The standby learns its
+// primary's limits from the WAL, and cannot start below the last values that it has replayed.
+func AwaitReplay(ctx context.Context, replayed func(context.Context) bool) error {
+	return driver.Await(ctx, time.Minute, func(ctx context.Context) error {
+		if replayed(ctx) {
+			return nil
+		}
+		return errors.New("the standby cannot start with a lower limit before it has replayed the primary's restart; retry when it has caught up")
+	})
+}
