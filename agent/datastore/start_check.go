@@ -178,6 +178,10 @@ func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
 	var unread error
 	giveUp := time.Now().Add(snapshotRetries)
 	_, err = w.await(ctx, func(status *serverStatus) (string, error) {
+		// Finish may restore settings. Status checks cannot call it during an action, but they report its error later.
+		if todo, _ := w.pending.read(); todo.Finish && status.answers() && !todo.Stop.pending(status.StartID) {
+			_ = w.finish(ctx)
+		}
 		after, unread = w.snapshot(ctx, status)
 		if !status.answers() || errors.Is(unread, driver.ErrLoading) {
 			giveUp = time.Now().Add(snapshotRetries)

@@ -251,7 +251,7 @@ func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *s
 	} else if err := w.awaitPrimary(ctx); err != nil {
 		return after, err
 	}
-	return after, w.checkStart(ctx) // comes last, because Finish may restore settings
+	return after, w.checkStart(ctx)
 }
 
 func (w *work) forgetStop() error { return w.pending.change(func(p *pendingWork) { p.Stop = nil }) }

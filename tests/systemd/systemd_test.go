@@ -70,6 +70,8 @@ service_driver=HEALTHY
 empty_service_refused=yes
 not_allowed=yes
 service_restarted=DONE yes
+file_changed=DONE restarted, then DONE kept
+restarted_by_hand=DONE kept
 readings_restarted=DONE yes
 readings_need_the_unit=yes
 stays_down_refused=yes
@@ -88,6 +90,7 @@ downgrade_refused=FAILED yes
 apt_outside_the_sandbox=replicante-apt.service
 apt_survived_the_agent=yes
 patched_and_rebooted=DONE tool=3 key=kept
+reboot_changed_a_setting=yes
 balancer=out in out in out in
 nothing_due=DONE rebooted=no
 complete=yes`)

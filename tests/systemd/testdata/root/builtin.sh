@@ -27,6 +27,7 @@ if [ -e /root/boot ]; then
   wait_for ended
   echo "patched_and_rebooted=$(state) tool=$(version tool) key=$(redis-cli get key)"
   [ "$(rebooted)" = yes ] || echo rebooted=no
+  echo "reboot_changed_a_setting=$(has 'timeout r1 777 0' replictl run get last)"
   echo "balancer=$(xargs </srv/balancer)"
   boot >/root/boot
   echo "nothing_due=$(outcome builtin.reboot -p only_needed=true) rebooted=$(rebooted)"
@@ -81,8 +82,9 @@ systemctl start empty
 sed 's/unit: redis-server/unit: empty/' $file >/root/other.yaml
 echo "empty_unit_refused=$(has 'unit empty.service does not contain the server, which runs in redis-server.service' repliagent check --config /root/other.yaml)"
 printf '[Service]\nExecStart=/bin/sleep infinity\n' >/etc/systemd/system/plain.service
+echo 1 >/srv/plain.conf
 systemctl start plain
-printf 'node: {id: p1, cluster: plain}\napi: {listen: none}\nreplicas: ["%s"]\ndata_dir: /var/lib/other\ndatastore: {driver: service, unit: plain, allow: [restart]}\n' $RCTL_SERVER >/root/other.yaml
+printf 'node: {id: p1, cluster: plain}\napi: {listen: none}\nreplicas: ["%s"]\ndata_dir: /var/lib/other\ndatastore: {driver: service, unit: plain, allow: [restart], watch_files: [/srv/plain.conf]}\n' $RCTL_SERVER >/root/other.yaml
 echo "service_driver=$(repliagent check --config /root/other.yaml | sed -n 's/^Status: *//p')"
 sed "s/unit: plain/unit: empty/" /root/other.yaml >/root/empty.yaml
 echo "empty_service_refused=$(has 'has no process' repliagent check --config /root/empty.yaml)"
@@ -93,6 +95,15 @@ wait_for replictl node get p1 --cluster plain
 echo "not_allowed=$(has 'do not allow reboot' replictl run start builtin.reboot --cluster plain --yes)"
 before=$(systemctl show -p InvocationID plain)
 echo "service_restarted=$(RCTL_CLUSTER=plain outcome restart) $([ "$(systemctl show -p InvocationID plain)" = "$before" ] || echo yes)"
+if_needed() {
+  before=$(systemctl show -p InvocationID plain)
+  sleep 1 # longer than the agent caches its facts
+  echo "$(RCTL_CLUSTER=plain outcome restart -p only_needed=true) $([ "$(systemctl show -p InvocationID plain)" = "$before" ] && echo kept || echo restarted)"
+}
+echo 2 >/srv/plain.conf
+echo "file_changed=$(if_needed), then $(if_needed)"
+echo 3 >/srv/plain.conf && sleep 0.1 && systemctl restart plain
+echo "restarted_by_hand=$(if_needed)"
 sed -i 's/unit: plain/unit: plain, primary: elected/' /root/other.yaml
 echo "health: {readings: {up: {command: ['true']}}, status: up.exit_code == 0, role: '\"PRIMARY\"'}" >>/root/other.yaml
 systemctl restart other-agent
@@ -158,6 +169,7 @@ echo "apt_outside_the_sandbox=$(cat /srv/apt-unit)"
 
 # The agent is killed while apt installs a package that asks for a reboot.
 own tool 3 'touch /srv/installing; sleep 6; echo tool >/run/reboot-required.pkgs; touch /run/reboot-required; echo apt_survived_the_agent=yes >>/root/result'
+redis-cli config set timeout 777 >/dev/null
 replictl run start builtin.patch --yes >/dev/null
 wait_for test -e /srv/installing
 systemctl kill -s KILL repliagent
