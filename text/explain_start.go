@@ -11,7 +11,7 @@ var harmHeadlines = map[record.HarmKind]struct{ predicted, observed string }{
 	record.HarmFileError:     {"would not start again", "has an error in its files"},
 	record.HarmLosesData:     {"would lose data in a restart", "has come back without all its data"},
 	record.HarmForeignSource: {"would replicate from outside its cluster", "replicates from outside its cluster"},
-	record.HarmCannotFollow:  {"could not follow the primary after a restart", "cannot follow the primary"},
+	record.HarmCannotFollow:  {"would come back with broken replication", "has come back with broken replication"},
 	record.HarmOwnCluster:    {"would not rejoin its cluster", "has founded a cluster of its own"},
 	record.HarmReplicaLimit:  {"would break a limit that standbys must match", "breaks a limit that standbys must match"},
 }

@@ -66,6 +66,20 @@ func (w *work) refuseBadStart(ctx context.Context, status *serverStatus, ignored
 	return cmp.Or(ctx.Err(), w.failFor(record.CodeBadStart, &record.StartReport{Harms: harms}))
 }
 
+// checkBeforeStop makes the last start check, saves the baseline, and returns the current status. A member that has just died can
+// delay the check by seconds, so the given status may be outdated afterwards.
+func (w *work) checkBeforeStop(ctx context.Context, status serverStatus) (serverStatus, error) {
+	began := time.Now()
+	err := w.refuseBadStart(ctx, &status)
+	if err == nil {
+		err = w.saveBaseline(ctx, &status, false)
+	}
+	if err != nil || !status.answers() || time.Since(began) < wire.MaxFactAge {
+		return status, err
+	}
+	return w.awaitSafe(ctx, status.UnsafeToStop != "")
+}
+
 // failFor returns an error for the first harm that blocks the run, or nil. It moves that harm to the front of the report, and
 // attaches the report to the action.
 func (w *work) failFor(code string, report *record.StartReport) error {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
@@ -33,6 +34,10 @@ func (d fileDriver) Predict(context.Context, driver.Restart) (r record.StartRepo
 	case "":
 	case "doubt":
 		err = errors.New("no right")
+	case "slow failover":
+		time.Sleep(wire.MaxFactAge)
+		d.n.write("role", record.RolePrimary)
+		d.n.write("next", "")
 	case "lower":
 		r.Limits = []record.ReplicaLimit{{Name: "max", Before: 2, After: 1}}
 	default:
@@ -75,21 +80,22 @@ func TestAServerThatWouldNotComeBackWellIsNotStopped(t *testing.T) {
 		files              files
 		wantError, wantRan string
 	}{
-		"a harm":                {record.ActionRestart, refuse, files{"next": "file_error"}, "bad_start", ""},
-		"before a hand-over":    {record.ActionHandOver, refuse, files{"next": "cannot_follow"}, "bad_start", ""},
-		"before a reboot":       {record.ActionReboot, refuse, files{"next": "file_error"}, "bad_start", ""},
-		"during before_stop":    {record.ActionRestart, refuse, files{"before_stop.sh": "echo file_error >next"}, "bad_start", "before_stop"},
-		"during the hand-over":  {record.ActionRestart, refuse, files{"hand_over.sh": "echo replica >role; echo file_error >next"}, "bad_start", "before_stop hand_over"},
-		"during an upgrade":     {record.ActionUpgrade, refuse, files{"upgrade.sh": "echo loses_data >next"}, "bad_start", "before_stop hand_over upgrade"},
-		"overridden":            {record.ActionRestart, `{"start_check": "warn"}`, files{"next": "file_error"}, "", all},
-		"an old leader":         {record.ActionRestart, "", files{"next": "file_error"}, "", all},
-		"doubt":                 {record.ActionRestart, refuse, files{"next": "doubt"}, "", all},
-		"a server that is down": {record.ActionRestart, refuse, files{"next": "file_error", "state": "down", "restart.sh": "rm state"}, "", "before_stop restart"},
-		"its own hold":          {record.ActionLeave, `{"start_check": "refuse_data_loss"}`, files{"next": "file_error"}, "", "before_stop hand_over"},
-		"its own hold, a loss":  {record.ActionLeave, `{"start_check": "refuse_data_loss"}`, files{"next": "loses_data"}, "bad_start", ""},
-		"a mistyped level":      {record.ActionRestart, `{"start_check": "refuses"}`, nil, "must be refuse", ""},
-		"in place, to lower":    {record.ActionRestart, `{"in_place": true}`, files{"next": "lower"}, "", "before_stop restart"},
-		"in place, needlessly":  {record.ActionRestart, `{"in_place": true}`, nil, "", all},
+		"a harm":                    {record.ActionRestart, refuse, files{"next": "file_error"}, "bad_start", ""},
+		"before a hand-over":        {record.ActionHandOver, refuse, files{"next": "cannot_follow"}, "bad_start", ""},
+		"before a reboot":           {record.ActionReboot, refuse, files{"next": "file_error"}, "bad_start", ""},
+		"during before_stop":        {record.ActionRestart, refuse, files{"before_stop.sh": "echo file_error >next"}, "bad_start", "before_stop"},
+		"during the hand-over":      {record.ActionRestart, refuse, files{"hand_over.sh": "echo replica >role; echo file_error >next"}, "bad_start", "before_stop hand_over"},
+		"during an upgrade":         {record.ActionUpgrade, refuse, files{"upgrade.sh": "echo loses_data >next"}, "bad_start", "before_stop hand_over upgrade"},
+		"promoted during the check": {record.ActionRestart, refuse, files{"role": "replica", "before_stop.sh": "echo slow failover >next; : >before_stop.sh"}, "", "before_stop " + all},
+		"overridden":                {record.ActionRestart, `{"start_check": "warn"}`, files{"next": "file_error"}, "", all},
+		"an old leader":             {record.ActionRestart, "", files{"next": "file_error"}, "", all},
+		"doubt":                     {record.ActionRestart, refuse, files{"next": "doubt"}, "", all},
+		"a server that is down":     {record.ActionRestart, refuse, files{"next": "file_error", "state": "down", "restart.sh": "rm state"}, "", "before_stop restart"},
+		"its own hold":              {record.ActionLeave, `{"start_check": "refuse_data_loss"}`, files{"next": "file_error"}, "", "before_stop hand_over"},
+		"its own hold, a loss":      {record.ActionLeave, `{"start_check": "refuse_data_loss"}`, files{"next": "loses_data"}, "bad_start", ""},
+		"a mistyped level":          {record.ActionRestart, `{"start_check": "refuses"}`, nil, "must be refuse", ""},
+		"in place, to lower":        {record.ActionRestart, `{"in_place": true}`, files{"next": "lower"}, "", "before_stop restart"},
+		"in place, needlessly":      {record.ActionRestart, `{"in_place": true}`, nil, "", all},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -130,6 +136,16 @@ func TestAnActionReportsWhatTheRestartHasChanged(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestAHandOverThatRestartsTheServerCountsAsPartOfTheRestart(t *testing.T) {
+	n := checkedNode(t)
+	n.write("start_id", "first")
+	n.write("hand_over.sh", "echo second >start_id; echo 2 >size; "+scripts["hand_over"])
+	n.write("restart.sh", "echo third >start_id")
+	if end, _ := n.run(record.ActionRestart, refuse); !strings.Contains(string(end.StartReport), `"after":"2"`) {
+		t.Errorf("want the changed size; got %s and %s", end.StartReport, end.Error)
 	}
 }
 

@@ -75,6 +75,8 @@ func (w *work) moveRole(ctx context.Context, status *serverStatus) error {
 	return w.checkRoleMoved(ctx)
 }
 
+var errStillPrimary = errors.New("it is still the primary after the hand-over; nothing was stopped")
+
 // checkRoleMoved waits until the server no longer reports that it is the primary.
 //
 // The server may be down after the hand-over. That is fine if the driver did the hand-over, because the driver has seen the new
@@ -86,7 +88,7 @@ func (w *work) checkRoleMoved(ctx context.Context) error {
 		case err != nil:
 			return err
 		case status.Duty != driver.None:
-			return errors.New("it is still the primary after the hand-over; nothing was stopped")
+			return errStillPrimary
 		case !status.answers() && w.file.Replace.HandOver != "":
 			return down
 		}
@@ -152,7 +154,8 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	if err := cmp.Or(ctx.Err(), w.refusal(ctx, &status)); err != nil {
 		return status, err
 	}
-	if w.handsOver(&status) {
+	wasPrimary := w.handsOver(&status)
+	if wasPrimary {
 		if err := w.refuseBadStart(ctx, &status); err != nil {
 			return status, err
 		}
@@ -168,11 +171,14 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 		}
 		return w.leave(ctx)
 	}
-	if err := w.refuseBadStart(ctx, &status); err != nil {
+	if status, err = w.checkBeforeStop(ctx, status); err != nil {
 		return status, err
 	}
-	if err := w.saveBaseline(ctx, &status, false); err != nil {
-		return status, err
+	if w.handsOver(&status) { // a failover has just made this server the primary
+		if wasPrimary {
+			return status, errStillPrimary
+		}
+		return w.leave(ctx)
 	}
 	if err := w.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil || !status.answers() {
 		return status, err
@@ -180,13 +186,18 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	return status, w.server.with(func(d driver.Driver) error { return d.Prepare(ctx, w.pending) })
 }
 
-// beforeStop runs the before_stop action, and returns the new status. The action may take a long time. If the server has become
-// unsafe to stop meanwhile, beforeStop waits until it is safe again. The argument "objected" is true if the server was already
-// unsafe to stop. In that case the run has overridden the check, so beforeStop does not wait.
+// beforeStop runs the before_stop action, and returns the new status. See awaitSafe for the argument "objected".
 func (w *work) beforeStop(ctx context.Context, name string, objected bool) (status serverStatus, err error) {
 	if err := w.call.Command(ctx, name); err != nil {
 		return status, fmt.Errorf("before_stop has failed, and nothing was stopped: %w", err)
 	}
+	return w.awaitSafe(ctx, objected)
+}
+
+// awaitSafe follows work that took a while. If the server has become unsafe to stop meanwhile, awaitSafe waits until it is safe
+// again. The argument "objected" is true if the server was already unsafe to stop. In that case the run has overridden the check, so
+// awaitSafe does not wait.
+func (w *work) awaitSafe(ctx context.Context, objected bool) (serverStatus, error) {
 	return w.await(ctx, func(status *serverStatus) (string, error) {
 		if objected {
 			return "", w.refusal(ctx, status)

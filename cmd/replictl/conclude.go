@@ -77,7 +77,9 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 	if answer.Code == "" { // API errors always have a code, so this response may come from a proxy
 		t.conn.NoteProxy()
 	}
-	if corrected.Next == nil {
+	if own, ok := errors.AsType[*hinted](err); ok {
+		corrected.Next = []render.Suggestion{own.next}
+	} else if corrected.Next == nil {
 		corrected.Next = render.AfterError(answer.Code, cmd.CommandPath(), t.subjects(cmd), t.settings.Cluster)
 	}
 	t.Suggest(corrected.Next...)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -78,7 +79,7 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 		plan, err = c.Plan(ctx, start)
 	}
 	if err != nil {
-		return err
+		return withOverrideHint(err, start)
 	}
 	if err := t.printPlan(plan); err != nil || !plan.Refused() {
 		return err
@@ -88,8 +89,25 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 
 // refusedBadStart returns the error that follows the display of a refused plan.
 func refusedBadStart(start record.RunRequest) error {
-	return exit.Failure("the run would be refused", render.OverrideAtStart(record.RuleBadStart, start.Playbook, start.Cluster))
+	return exit.Failure("the run would be refused", render.OverrideAtStart(record.RuleBadStart, start))
 }
+
+// withOverrideHint makes the suggestion after a refused start repeat the request. Without its nodes and params, the suggested
+// command could stop more servers than the user has asked for.
+func withOverrideHint(err error, start record.RunRequest) error {
+	if refused, ok := errors.AsType[*client.Error](err); ok && slices.Contains(record.Rules, record.Rule(refused.Code)) {
+		return &hinted{err, render.OverrideAtStart(record.Rule(refused.Code), start)}
+	}
+	return err
+}
+
+// hinted is an error of the API with a suggestion that replaces the usual ones.
+type hinted struct {
+	error
+	next render.Suggestion
+}
+
+func (h *hinted) Unwrap() error { return h.error }
 
 // readDraft reads the file of plan --file. It returns the file, the name of the playbook or campaign in it, and the cluster to plan for.
 func (t *tool) readDraft(ctx context.Context, given string, flags startFlags) (draft client.File, name, cluster string, err error) {

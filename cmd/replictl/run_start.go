@@ -114,7 +114,7 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	}
 	run, err := send(ctx, start)
 	if err != nil {
-		return err
+		return withOverrideHint(err, start)
 	}
 	t.Warn(run.Warnings)
 	if t.ForPeople() && (!t.Asks || flags.yes) { // otherwise the confirmation has shown the forecast

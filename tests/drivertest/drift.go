@@ -175,8 +175,12 @@ func (d *driftTrial) runIntoHarm() (run record.Run) {
 	for _, rule := range d.AlsoOverride {
 		overrides = append(overrides, "--override", string(rule))
 	}
-	if refused := f.Try("", nil, d.start(overrides...)...); refused.Exit == 0 || !strings.Contains(refused.Stderr, record.CodeBadStart) {
-		f.T.Fatalf("want the start refused with bad_start; got %+v", refused)
+	refused := f.Try("", nil, d.start(append(overrides, "-p", "even_unknown=false")...)...)
+	if refused.Exit == 0 || !strings.Contains(refused.Stderr, record.CodeBadStart) || !strings.Contains(refused.Stderr, "even_unknown=false") {
+		f.T.Fatalf("want the start refused with bad_start, and a suggestion with the same params; got %+v", refused)
+	}
+	if d.Harm != record.HarmReplicaLimit && !slices.ContainsFunc(f.Lab.Servers, d.showsHarm) {
+		f.T.Error("want the harm shown by node get and repliagent check; got it for no node")
 	}
 	f.Read(&run, d.start(append(overrides, "--override", record.CodeBadStart)...)...)
 	if !slices.ContainsFunc(run.Warnings, func(w record.Error) bool { return w.Data["harm"] == string(d.Harm) }) {
@@ -202,6 +206,14 @@ func (d *driftTrial) runIntoHarm() (run record.Run) {
 	})
 	f.T.Logf("the overridden run did harm: %s", last)
 	return f.Run(run.ID)
+}
+
+func (d *driftTrial) showsHarm(s *Server) bool {
+	if s.Datastore == "" || !strings.Contains(d.f.Do("node", "get", s.Name), "Bad start:") {
+		return false
+	}
+	printed, _ := d.f.Check(s)
+	return strings.Contains(printed, "Bad start:")
 }
 
 // harmSeen describes the current damage that d.Harm can cause, or returns nil.

@@ -3,12 +3,13 @@ package watched
 import (
 	"crypto/sha256"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
 // These limits apply to the files of one pattern.
@@ -105,29 +106,17 @@ func changeTime(info os.FileInfo) time.Time {
 }
 
 func hash(files []string) (string, error) {
-	sum, left := sha256.New(), int64(maxBytes)
+	sum, size := sha256.New(), 0
 	for _, path := range files {
-		size, err := copyFile(sum, path, left+1)
+		text, _, err := machine.ReadFile(path)
 		if err != nil {
 			return "", err
 		}
-		left -= size
-		if left < 0 {
-			return "", fmt.Errorf("%s exceeds the limit of %d MiB", path, maxBytes>>20)
+		size += len(text)
+		if size > maxBytes {
+			return "", fmt.Errorf("the files in %s are larger than %d MiB together", filepath.Dir(path), maxBytes>>20)
 		}
-		fmt.Fprintf(sum, "\x00%s %d\x00", path, size)
+		fmt.Fprintf(sum, "%q %d %s", path, len(text), text)
 	}
 	return fmt.Sprintf("%x", sum.Sum(nil)), nil
-}
-
-func copyFile(to io.Writer, path string, limit int64) (int64, error) {
-	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // opening a FIFO would block otherwise
-	if err != nil {
-		return 0, err
-	}
-	defer file.Close()
-	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
-		return 0, fmt.Errorf("%s is not a regular file", path)
-	}
-	return io.Copy(to, io.LimitReader(file, limit))
 }

@@ -116,7 +116,7 @@ func TestAFileThatCannotBeWatchedIsNeverUnchanged(t *testing.T) {
 			r.server.Rewrites = []string{"auto.*"}
 		},
 		"not a regular file": func(r *rig) { r.must(syscall.Mkfifo(r.path("conf.d/pipe.conf"), 0o600)) },
-		"limit of 16 MiB":    func(r *rig) { r.must(os.Truncate(r.path("a.conf"), maxBytes+1)) },
+		"larger than 4 MiB":  func(r *rig) { r.must(os.Truncate(r.path("a.conf"), maxBytes+1)) },
 		"no such file":       func(r *rig) { r.must(os.Remove(r.path("conf.d"))) },
 		"a.conf does not exist": func(r *rig) {
 			r.must(os.Remove(r.path("a.conf")))

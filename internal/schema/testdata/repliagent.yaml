@@ -33,7 +33,6 @@ datastore:
   packages: [redis-server]
   allow: [restart]
   replace: {hand_over: other, restart: other, upgrade: other, patch: other, reboot: other}
-  watch_files: [/etc/redis/local.conf]
   before_stop: other
   after_start: other
 log: {level: info, format: text}

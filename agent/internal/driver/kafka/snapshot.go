@@ -88,8 +88,8 @@ func readDirectoryIDs(pid int, directories []string) string {
 		if filepath.IsAbs(directory) {
 			base = "root"
 		}
-		content, _, err := machine.ReadSmallFile(fmt.Sprintf("/proc/%d/%s/%s/meta.properties", pid, base, directory))
-		found := directoryID.FindStringSubmatch(content)
+		content, _, err := machine.ReadFile(fmt.Sprintf("/proc/%d/%s/%s/meta.properties", pid, base, directory))
+		found := directoryID.FindStringSubmatch(string(content))
 		if err != nil || found == nil {
 			return ""
 		}

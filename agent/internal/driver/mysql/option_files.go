@@ -162,7 +162,7 @@ func (r *optionReader) readFile(path string, from option, depth int) error {
 	case !filepath.IsAbs(path): // the server has changed its working directory since it read the file
 		return errors.New(from.place() + " has a relative path")
 	}
-	content, info, err := machine.ReadSmallFile(path)
+	content, info, err := machine.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return nil
@@ -174,7 +174,7 @@ func (r *optionReader) readFile(path string, from option, depth int) error {
 		return nil
 	}
 	before := r.galeraOptions
-	err = r.parse(path, content, depth)
+	err = r.parse(path, string(content), depth)
 	if err == nil && r.galeraOptions != before && r.process.cannotRead(path) { // the server reads the file only if root starts it
 		return errors.New("the server's user may not read " + path)
 	}

@@ -40,7 +40,7 @@ type savedFile struct {
 	Logins   []string // see conf.Files.UnsavedLogins
 	Edited   []string // the settings in which the files differ from the running server
 
-	// These fields describe the driver's last look at the file. They tell a later rewrite from a later edit.
+	// These fields describe the file and the server when the driver last checked them. They tell a later rewrite from a later edit.
 	RunID     string
 	Rewrites  int64
 	Digest    [sha256.Size]byte
@@ -48,7 +48,7 @@ type savedFile struct {
 }
 
 func (f *savedFile) read() error {
-	text, info, err := conf.ReadFile(f.Path)
+	text, info, err := machine.ReadFile(f.Path)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (f *savedFile) read() error {
 
 // note stores f in the notes, together with the current state of the server and the file.
 func (f *savedFile) note(notes driver.Notes, own *server) error {
-	text, _, _ := conf.ReadFile(f.Path) // putBack reports a file that cannot be read
+	text, _, _ := machine.ReadFile(f.Path) // putBack reports a file that cannot be read
 	f.RunID, f.Rewrites, f.Digest = own.Info.text("run_id"), own.calls("config|rewrite"), sha256.Sum256(text)
 	encoded, _ := json.Marshal(f) // these field types always encode
 	return notes.Set(noteFile, string(encoded))
@@ -82,7 +82,7 @@ var errEditedSince = errors.New("the file has changed again during the hand-over
 
 // putBack undoes the rewrites of the file in one step. It is safe to repeat, and never overwrites a later edit.
 func (f *savedFile) putBack(own *server) error {
-	current, _, err := conf.ReadFile(f.Path)
+	current, _, err := machine.ReadFile(f.Path)
 	restored := conf.Restore(f.Text, current, f.Logins)
 	switch {
 	case err != nil || bytes.Equal(current, f.Text) || bytes.Equal(current, restored):

@@ -2,6 +2,7 @@ package render
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,8 +51,6 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 		return []Suggestion{Suggest("see the freezes", "freeze list"), Suggest("start the run anyway", "run start "+subject+" --cluster "+cluster+" --override-freeze --reason WHY")}
 	case (code == record.CodeDataLoss || code == record.CodeBadStart) && path == "node hold":
 		return []Suggestion{Suggest(overridePurposes[record.Rule(code)], "node hold "+subject+" --cluster "+cluster+" --override "+code+" --reason WHY")}
-	case code == record.CodeDataLoss, code == record.CodeSharedMachine, code == record.CodeBadStart:
-		return []Suggestion{OverrideAtStart(record.Rule(code), subject, cluster)}
 	case code == record.CodeNodesDisabled:
 		return []Suggestion{Suggest("enable a node again", "node enable NODE --cluster "+cluster)}
 	case code == record.CodeClusterBusy:
@@ -338,7 +337,20 @@ func Blocked(run *record.Run) bool {
 	return run.State == record.RunPaused || waitsForApproval(run) || waitsForChild(run)
 }
 
-// OverrideAtStart suggests the command that starts a run despite a rule.
-func OverrideAtStart(rule record.Rule, playbook, cluster string) Suggestion {
-	return Suggest(overridePurposes[rule], "run start "+playbook+" --cluster "+cluster+" --override "+string(rule)+" --reason WHY")
+// OverrideAtStart suggests the command that repeats a request with one more override.
+func OverrideAtStart(rule record.Rule, start record.RunRequest) Suggestion {
+	words := []string{"run", "start", start.Playbook, "--cluster", layout.ShellWord(start.Cluster)}
+	for _, name := range slices.Sorted(maps.Keys(start.Params)) {
+		words = append(words, "-p", layout.ShellWord(fmt.Sprint(name, "=", start.Params[name])))
+	}
+	for _, node := range start.Nodes {
+		words = append(words, "--node", layout.ShellWord(node))
+	}
+	if start.Where != "" {
+		words = append(words, "--where", layout.ShellWord(start.Where))
+	}
+	for _, overridden := range append(slices.Clone(start.Override), rule) {
+		words = append(words, "--override", string(overridden))
+	}
+	return Suggest(overridePurposes[rule], strings.Join(words, " ")+" --reason WHY")
 }

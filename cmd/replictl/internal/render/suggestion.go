@@ -25,7 +25,8 @@ func (s Suggestion) Lines(width int) []string {
 	lines := layout.Wrap("  to "+s.purpose+":", width, layout.Unbounded)
 	line := "    replictl"
 	for _, word := range strings.Fields(s.command) {
-		if runewidth.StringWidth(line+" "+word+` \`) > width {
+		quoted := strings.Count(line, "'")%2 == 1 // between quotes, the shell would keep the backslash
+		if !quoted && runewidth.StringWidth(line+" "+word+` \`) > width {
 			lines = append(lines, line+` \`)
 			line = "     "
 		}

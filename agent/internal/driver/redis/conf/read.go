@@ -6,9 +6,7 @@ package conf
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
 // These limits apply to all files of a server together.
@@ -118,7 +118,7 @@ func (f *Files) readFile(path string, from Place) (included bool) {
 		f.skip(Problem{Place: from, What: "includes too many files"})
 		return false
 	}
-	text, _, err := ReadFile(path)
+	text, _, err := machine.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		f.skip(Problem{Place: from, What: "names a configuration file that does not exist", Fatal: true})
 		return false
@@ -199,21 +199,6 @@ func (f *Files) include(name string, at Place) {
 			f.readFile(match, at)
 		}
 	}
-}
-
-// ReadFile reads a regular file of limited size. It does not block on a FIFO.
-func ReadFile(path string) ([]byte, fs.FileInfo, error) {
-	file, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer file.Close()
-	info, err := file.Stat()
-	if err != nil || !info.Mode().IsRegular() || info.Size() > maxBytes {
-		return nil, nil, fmt.Errorf("%s is too large, or is not a regular file", path)
-	}
-	text, err := io.ReadAll(io.LimitReader(file, info.Size()))
-	return text, info, err
 }
 
 // splitOptions turns a command line into directives.
