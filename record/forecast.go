@@ -13,9 +13,12 @@ type Forecast struct {
 	// MoreChanges counts the changes that were left out because the list is too long.
 	MoreChanges int           `json:"more_changes,omitempty"`
 	NotChecked  []ForecastGap `json:"not_checked,omitempty"`
+	// LeftOut lists nodes that the run does not restart, although a restart would change their settings. In a large cluster, only a
+	// sample of the other nodes is checked.
+	LeftOut *SomeNodes `json:"left_out,omitempty"`
 }
 
-// ForecastChange is a change that is the same on several nodes. File and Line are those of the first node.
+// ForecastChange is a change that is the same on several nodes. File and Line are set only if they are the same too.
 type ForecastChange struct {
 	SettingChange `bson:",inline"`
 	SomeNodes     `bson:",inline"`
@@ -56,7 +59,11 @@ func NewForecast(reports map[string]*StartReport) *Forecast {
 				rows[key] = len(f.Changes)
 				f.Changes = append(f.Changes, ForecastChange{SettingChange: change})
 			}
-			f.Changes[rows[key]].Add(id)
+			row := &f.Changes[rows[key]]
+			if row.SettingChange != change {
+				row.SettingChange = key
+			}
+			row.Add(id)
 		}
 		f.MoreChanges = max(f.MoreChanges, report.MoreChanges)
 		if report.NotChecked != "" {

@@ -2,6 +2,7 @@ package text
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -74,7 +75,11 @@ func Prediction(r *record.StartReport) (rows [][]string) {
 	var changes []string
 	for _, c := range r.Changes {
 		before, after := SettingValues(c)
-		changes = append(changes, "changes "+c.Name+" from "+before+" to "+after)
+		if c.Hidden && strings.HasPrefix(c.Name, "/") {
+			changes = append(changes, "loads the changed file "+c.Name)
+		} else {
+			changes = append(changes, "changes "+c.Name+" from "+before+" to "+after)
+		}
 	}
 	if r.MoreChanges > 0 {
 		changes = append(changes, "changes "+Plural(r.MoreChanges, "more setting"))

@@ -32,6 +32,7 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 		case !status.answers():
 			return errNoAnswer
 		case !predicts && len(d.file.WatchFiles) > 0:
+			report.NotChecked = status.files.Unknown
 			return nil
 		case !predicts:
 			return errors.New("the driver " + d.kind.Name + " does not read the server's files; list them in datastore.watch_files")
@@ -47,9 +48,6 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 		if !slices.ContainsFunc(report.Changes, func(c record.SettingChange) bool { return c.File == pattern }) {
 			report.Changes = append(report.Changes, record.SettingChange{Name: pattern, Hidden: true})
 		}
-	}
-	if status.answers() {
-		report.NotChecked = agent.JoinReasons(report.NotChecked, status.files.Unknown)
 	}
 	return report.Storable()
 }

@@ -332,7 +332,7 @@ func TestAWrongFileIsRefusedWithPlaceAndCure(t *testing.T) {
 		web + "unsafe_to_stop: web.refused}":                                      "has no status",
 		web + "role: web.text}\nprobe: {command: [a]}":                            "the probe reports the facts itself",
 		web + "shards: web.json}\ndatastore: {driver: redis, address: /a}":        "the driver redis reports the facts itself",
-		"datastore: {driver: redis, address: /a, primary: elected}":               "elected is allowed only with driver: service",
+		"datastore: {driver: redis, address: /a, primary: elected}":               `"elected" is allowed only with driver: service`,
 		"health: {readings: {list: {file: /a" + ok:                                "is not a valid reading name",
 		"health: {readings: {a: {file: /a, command: [b]" + ok:                     "needs exactly one of the keys url, command and file",
 		"health: {readings: {a: {file: a" + ok:                                    "is not an absolute path",

@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/text"
 )
 
@@ -66,7 +67,12 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 			err = healthOf(agent, nil).Check(cmd.Context(), &report)
 		}
 		if store != nil && !*offline {
-			err = errors.Join(err, store.Check(cmd.Context(), &report, text.Prediction))
+			err = errors.Join(err, store.Check(cmd.Context(), &report, func(predicted *record.StartReport) [][]string {
+				if len(predicted.Harms) > 0 {
+					verdict = "the agent can work with its configuration, but runs refuse to restart the server; see \"Bad start\" above"
+				}
+				return text.Prediction(predicted)
+			}))
 		}
 		fmt.Fprint(cmd.OutOrStdout(), text.Plain(report.String()))
 		if err != nil {

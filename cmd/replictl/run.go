@@ -95,7 +95,7 @@ func (t *tool) showRun(ctx context.Context, c *client.Client, runID string) erro
 		if err != nil {
 			return err
 		}
-		if changed := render.ChangedSettings(&run, nodes); changed != nil {
+		if changed := append(render.ChangedSettings(&run, nodes), render.ForecastGaps(run.Forecast)...); changed != nil {
 			overview = append(append(overview, ""), changed...)
 		}
 	}

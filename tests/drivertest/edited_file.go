@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -27,8 +28,11 @@ func EditedFile(start func(*Lab) Copies, extension, line string) Drift {
 			last := f.Lab.Servers[len(f.Lab.Servers)-1]
 			content, err := os.ReadFile(filepath.Join(f.Lab.Dir, last.Name+extension))
 			f.Must(err)
+			f.Do("plan", Quick)
 			f.Lab.WriteFile(last.Name+extension, string(content)+line+"\n")
-			f.AwaitNode(last, "needs a restart", func(n record.Node) bool { return n.Upkeep != nil && n.Upkeep.NeedsRestart != "" })
+			if plan := f.Do(append([]string{"plan", Quick}, args...)...); !strings.Contains(plan, last.Name+extension) {
+				f.T.Errorf("want the edit seen at once, although the agent has just cached its facts; got:\n%s", plan)
+			}
 		},
 		Then: func(f *Fleet, _ Copies, run record.Run) {
 			var restarted []string

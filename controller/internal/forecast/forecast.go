@@ -15,6 +15,9 @@ import (
 // timeout is how long a forecast waits for the agents. A slower agent still checks its node before the stop.
 const timeout = 4 * time.Second
 
+// maxOthers limits how many nodes outside a run are asked for their predictions.
+const maxOthers = 50
+
 // agents asks the agents of nodes for their predictions. The result omits the nodes whose agents do not respond.
 type agents interface {
 	AskRestarts(ctx context.Context, nodes []record.Node) map[string]*record.StartReport
@@ -35,7 +38,7 @@ func Ask(ctx context.Context, a agents, nodes []record.Node) map[string]*record.
 
 func whyNotAsked(n *record.Node) string {
 	switch {
-	case !n.Present || n.Disabled:
+	case !n.Present || n.Disabled || n.Status == record.StatusUnreachable:
 		return "the agent is not connected"
 	case !n.ChecksStarts():
 		return "the agent is too old, or has no driver"
@@ -65,23 +68,21 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 	for _, n := range known {
 		if restarted[n.NodeID] {
 			targets = append(targets, n)
-		} else {
+		} else if run.Hold == nil { // a hold stops one node, whose driver can judge the limits by itself
 			others = append(others, n)
 		}
 	}
-	if len(targets) == 0 {
-		return Result{}
-	}
-	reports := Ask(ctx, a, targets)
-	result := Result{Forecast: record.NewForecast(reports)}
-	if slices.ContainsFunc(targets, func(n record.Node) bool { return changesLimit(reports[n.NodeID]) }) {
-		maps.Copy(reports, Ask(ctx, a, others)) // the nodes that keep running must match the new limit too
-	}
+	// The other nodes show whether the run leaves a change unapplied, and they must match a new limit too.
+	others = others[:min(len(others), maxOthers)]
+	reports := Ask(ctx, a, slices.Concat(targets, others))
+	result := Result{Forecast: combine(reports, others)}
 	found, judged := judgeLimits(known, reports, restarted, run.Params[record.ParamPrimaryFirst] == true)
+	unknown := slices.ContainsFunc(targets, func(n record.Node) bool { return len(reports[n.NodeID].Limits) == 0 })
 	for _, n := range targets {
 		for _, harm := range reports[n.NodeID].Harms {
-			// A driver judges limits as if its server restarted now, whereas judgeLimits knows the order of the run.
-			if harm.Kind != record.HarmReplicaLimit || !judged[n.NodeID] {
+			// A driver judges limits as if its server restarted now, whereas judgeLimits knows the order of the run. A node with
+			// unknown limits may resolve the harm by restarting earlier. The agent checks again before the stop.
+			if harm.Kind != record.HarmReplicaLimit || !judged[n.NodeID] && !unknown {
 				found = append(found, finding{n.NodeID, harm})
 			}
 		}
@@ -117,4 +118,23 @@ func (r *Result) addHarms(found []finding, check record.StartCheck) {
 			r.Warnings = append(r.Warnings, err)
 		}
 	}
+}
+
+// combine returns the forecast for the nodes that are not among the others. It returns nil if there is nothing to say.
+func combine(reports map[string]*record.StartReport, others []record.Node) *record.Forecast {
+	var leftOut record.SomeNodes
+	reports = maps.Clone(reports)
+	for _, n := range others {
+		if len(reports[n.NodeID].Changes) > 0 {
+			leftOut.Add(n.NodeID)
+		}
+		delete(reports, n.NodeID)
+	}
+	f := record.NewForecast(reports)
+	if leftOut.Count > 0 {
+		f.LeftOut = &leftOut
+	} else if f.Nodes == 0 {
+		return nil
+	}
+	return f
 }

@@ -46,13 +46,25 @@ func TestEqualChangesShareARowAndSilenceIsNotChecked(t *testing.T) {
 	got := ForRun(t.Context(), answers{"a": {Changes: []record.SettingChange{change}}, "b": {Changes: []record.SettingChange{elsewhere}}, "old": {}},
 		&record.Run{}, nodes, set("p a b old"))
 	want := Result{Forecast: &record.Forecast{Nodes: 4,
-		Changes: []record.ForecastChange{{SettingChange: change, SomeNodes: record.SomeNodes{Nodes: []string{"a", "b"}, Count: 2}}},
+		Changes: []record.ForecastChange{{SettingChange: record.SettingChange{Name: "size", Before: "1", After: "2"}, SomeNodes: record.SomeNodes{Nodes: []string{"a", "b"}, Count: 2}}},
 		NotChecked: []record.ForecastGap{
 			{Why: "the agent is too old, or has no driver", SomeNodes: record.SomeNodes{Nodes: []string{"old"}, Count: 1}},
 			{Why: "the agent did not answer within 4s", SomeNodes: record.SomeNodes{Nodes: []string{"p"}, Count: 1}},
 		}}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("want %+v; got %+v, refused by %v", want.Forecast, got.Forecast, got.Refusal)
+	}
+}
+
+func TestANodeThatIsLeftOutIsNamedIfARestartWouldChangeIt(t *testing.T) {
+	reports := answers{"p": {}, "a": {}, "b": {}}
+	if got := ForRun(t.Context(), reports, &record.Run{}, cluster(), nil).Forecast; got != nil {
+		t.Errorf("want no forecast; got %+v", got)
+	}
+	reports["b"].Changes = []record.SettingChange{{Name: "size"}}
+	want := &record.Forecast{LeftOut: &record.SomeNodes{Nodes: []string{"b"}, Count: 1}}
+	if got := ForRun(t.Context(), reports, &record.Run{}, cluster(), nil).Forecast; !reflect.DeepEqual(got, want) {
+		t.Errorf("want only b, as left out; got %+v", got)
 	}
 }
 
@@ -131,6 +143,15 @@ func TestARefusalOfLimitsSaysWhatToDo(t *testing.T) {
 		}
 		if !strings.Contains(advice, c.want) {
 			t.Errorf("%+v: want the advice %q; got %q", c.limits, c.want, advice)
+		}
+	}
+}
+
+func TestAnUncheckedStandbyThatRestartsFirstCausesNoRefusal(t *testing.T) {
+	primary := &record.StartReport{Limits: []record.ReplicaLimit{{Name: "max", Before: 1, After: 2}}, Harms: []record.Harm{{Kind: record.HarmReplicaLimit}}}
+	for nodes, refused := range map[string]bool{"a b p": false, "p": true} {
+		if got := ForRun(t.Context(), answers{"p": primary}, &record.Run{}, cluster(), set(nodes)).Refusal; (got != nil) != refused {
+			t.Errorf("a run on %s: want refused %t; got %v", nodes, refused, got)
 		}
 	}
 }

@@ -13,10 +13,6 @@ import (
 const primaryFirstAdvice = "run builtin.restart with -p " + record.ParamPrimaryFirst + "=true. " +
 	"The primary then restarts first and in place, so writes stop until it is back."
 
-func changesLimit(r *record.StartReport) bool {
-	return slices.ContainsFunc(r.Limits, func(l record.ReplicaLimit) bool { return l.Before != l.After })
-}
-
 // member is a node with the limits that it has before and after the run.
 type member struct {
 	id     string
@@ -51,7 +47,7 @@ func judgeLimits(known []record.Node, reports map[string]*record.StartReport, re
 	}
 	judged = map[string]bool{}
 	for _, shard := range shards {
-		if len(primaries[shard]) > 1 || len(known) == 1 {
+		if len(primaries[shard]) > 1 || len(replicas[shard]) == 0 {
 			continue
 		}
 		found = append(found, judgeShard(primaries[shard][0], replicas[shard], primaryFirst)...)
@@ -83,9 +79,9 @@ func judgeShard(primary member, replicas []member, primaryFirst bool) []finding 
 			}
 			switch raises, lowers := p.After > p.Before, r.After < r.Before; {
 			case raises && r.After < p.After:
-				mismatched = append(mismatched, harm(primary.id, tooHigh(r.After), fmt.Sprintf("Set %s to %d on every standby too, and restart them first.", p.Name, p.After)))
+				mismatched = append(mismatched, harm(primary.id, tooHigh(r.After), fmt.Sprintf("Make sure that the files of every standby have %s %d, and that the run includes those standbys.", p.Name, p.After)))
 			case lowers && r.After < p.After:
-				mismatched = append(mismatched, harm(replica.id, tooLow(p.After), "Lower the limit on the primary too, and let the run include the primary. Then "+primaryFirstAdvice))
+				mismatched = append(mismatched, harm(replica.id, tooLow(p.After), "Make sure that the primary's files have the lower limit too, and that the run includes the primary. Then "+primaryFirstAdvice))
 			case raises && r.Before < p.After:
 				raised = append(raised, harm(primary.id, tooHigh(r.Before), "Start the run without "+record.ParamPrimaryFirst+", so that the standbys restart first."))
 			case lowers && r.After < p.Before:

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/internal/rules"
 	"github.com/replicante-io/playbooks/controller/policy"
@@ -69,7 +70,8 @@ func (s *NodeSelector) selectNodes(ctx context.Context, d *Draft, known []record
 		return nil, nil, &record.RejectedError{Code: record.CodeUnknownNodes, Data: data}
 	}
 	if needsStatus || where.NeedsFacts() || where.NeedsAllNodes() {
-		known = s.Inventory.CheckOnce(ctx, req.Cluster, known)
+		// Bypass the agents' caches, because a script may have edited a watched file just before its request.
+		known = s.Inventory.CheckOnce(wire.WithMaxAge(ctx, 0), req.Cluster, known)
 	}
 	run := record.Run{Cluster: req.Cluster, Params: params, Where: req.Where, Nodes: req.Nodes}
 	run.Playbook.Name = req.Playbook

@@ -479,6 +479,7 @@ export interface Wait {
 
 export interface Forecast {
   changes?: ForecastChange[]
+  left_out?: SomeNodes
   more_changes?: number
   nodes: number
   not_checked?: ForecastGap[]

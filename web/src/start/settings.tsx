@@ -3,13 +3,14 @@ import type {Forecast, SettingChange, SomeNodes, StartReport} from '../api/types
 import {type Column, Table} from '../ui/table'
 
 /** ForecastView shows which settings a run would change. A refused run never says that nothing changes, because its server may not even start. */
-export function ForecastView({of: {nodes: all, changes = [], more_changes, not_checked = []}, refused}: {of: Forecast; refused: boolean}): JSX.Element {
-  const names = ({nodes, count}: SomeNodes): string =>
-    count === all && all > 1 ? `all ${all} nodes` : nodes.join(', ') + (count > nodes.length ? ` and ${count - nodes.length} more` : '')
+export function ForecastView({of: {nodes: all, changes = [], more_changes, not_checked = [], left_out}, refused}: {of: Forecast; refused: boolean}): JSX.Element {
+  const listed = ({nodes, count}: SomeNodes): string => nodes.join(', ') + (count > nodes.length ? ` and ${count - nodes.length} more` : '')
+  const names = (some: SomeNodes): string => (some.count === all && all > 1 ? `all ${all} nodes` : listed(some))
   return (
     <>
       <Changes title="The restart changes these settings" before="Now" rows={changes} more={more_changes} extra={[{name: 'Nodes', cell: names}]} />
-      {changes.length + not_checked.length === 0 && !refused && <p class="soft">The restart changes no setting.</p>}
+      {all > 0 && changes.length + not_checked.length === 0 && !refused && <p class="soft">The restart changes no setting.</p>}
+      {left_out && <p class="soft">The run leaves out {listed(left_out)}, where a restart would change settings.</p>}
       {not_checked.map((gap) => (
         <p key={gap.why} class="soft">
           Settings not checked on {names(gap)}: {gap.why}

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -114,17 +112,9 @@ func (p *patroni) predictOwn(ctx context.Context, c *cluster) (next *pg.Predicti
 	return next
 }
 
-// readFile returns the first megabyte of a regular file, or "" if the file cannot be read.
+// readFile returns the content of a file, or "" if the file cannot be read.
 func readFile(path string) string {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return ""
-	}
-	file, err := os.Open(path)
-	if err != nil {
-		return ""
-	}
-	defer file.Close()
-	text, _ := io.ReadAll(io.LimitReader(file, 1<<20))
+	text, _, _ := machine.ReadFile(path)
 	return string(text)
 }
 

@@ -118,7 +118,7 @@ func SplitAddress(address string) (host string, port uint16, err error) {
 	}
 	number, wrong := strconv.ParseUint(digits, 10, 16)
 	if err != nil || wrong != nil {
-		return "", 0, fmt.Errorf("%q is neither HOST:PORT nor a socket such as /var/Run/postgresql/%s5432", address, SocketPrefix)
+		return "", 0, fmt.Errorf("%q is neither HOST:PORT nor a socket such as /var/run/postgresql/%s5432", address, SocketPrefix)
 	}
 	return host, uint16(number), nil
 }

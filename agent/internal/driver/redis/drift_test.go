@@ -25,7 +25,7 @@ func (l *lab) WrittenOn(ctx context.Context, s *drivertest.Server) (map[int]bool
 		}
 		others := 0
 		for _, primary := range l.Primaries(ctx) {
-			if history(primary) != history(s) && len(l.client(primary).ClusterSlots(ctx).Val()) > 0 {
+			if history(primary) != history(s) && !strings.Contains(l.client(primary).ClusterInfo(ctx).Val(), "cluster_slots_assigned:0") {
 				keys, others = append(keys, l.client(primary).Keys(ctx, "*").Val()...), others+1
 			}
 		}

@@ -178,6 +178,22 @@ func (p *prediction) judgeIdentity() {
 	}
 }
 
+// judgeOwnPassword checks that requirepass would take effect. If masterauth has the same value, the members use that password to
+// follow each other.
+func (p *prediction) judgeOwnPassword(as role) {
+	password := p.next["requirepass"].Text
+	rule, rejects := p.files.RejectsPassword(password)
+	followed := as == asSuccessor || len(p.own.replicaAddresses()) > 0
+	switch {
+	case password == "" || !rejects:
+	case followed && password == p.next["masterauth"].Text && p.next["masteruser"].Text == "":
+		p.harm(record.HarmCannotFollow, "requirepass", "It would reject the password in masterauth, because "+rule.String()+
+			" defines the user default, and so overrides requirepass.", "Remove that line, or add the password to it.")
+	case p.differs("requirepass"):
+		p.doubt("%s defines the user default, so the new requirepass has no effect", rule)
+	}
+}
+
 // judgeSource checks a new value of replicaof. Both arguments come from endpoints(), and are nil if they are unknown.
 func (p *prediction) judgeSource(source, members []string) {
 	address := p.next["replicaof"].Text
@@ -202,13 +218,13 @@ func (p *prediction) judgeLogin(results []login) {
 	all := func(result login) bool { return slices.Equal(slices.Compact(slices.Clone(results)), []login{result}) }
 	switch {
 	case all(loginRejected) && p.own.isPrimary() && p.differs("requirepass") && p.next["requirepass"].Text == p.next["masterauth"].Text:
-		p.doubt("its masterauth works only if its successor gets the same new requirepass first")
+		p.doubt("the replicas do not accept the new masterauth yet, so they must restart with the new requirepass first")
 	case all(loginRejected) && p.next["masterauth"].Text == "":
 		p.harm(record.HarmCannotFollow, "masterauth", "It would start without masterauth, but "+primary+" requires a password.",
 			"Write masterauth into "+p.place("masterauth")+", and also set it with CONFIG SET.")
 	case all(loginRejected):
 		p.harm(record.HarmCannotFollow, "masterauth", "It would start with a masterauth or masteruser that "+primary+" rejects.",
-			"Correct the login in "+p.place("masterauth")+". To change a password, first let all running servers accept the new password.")
+			"Correct the login in "+p.place("masterauth")+". To change a password, first add the new password on all running servers with ACL SETUSER.")
 	case all(loginWrongTLS):
 		p.harm(record.HarmCannotFollow, "tls-replication", "It would start with tls-replication "+p.next["tls-replication"].Text+", which does not match the port of "+primary+".",
 			"Correct tls-replication in "+p.place("tls-replication")+".")

@@ -61,6 +61,7 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (record.Sta
 	inPlace := p.own.isPrimary() && !restart.HandsOver
 	p.judgeData(dataOf(p.own), r.returningRole(p.own, inPlace))
 	p.judgeIdentity()
+	p.judgeOwnPassword(r.returningRole(p.own, inPlace))
 	ctx, cancel := peerContext(ctx)
 	defer cancel()
 	if !inPlace {

@@ -14,10 +14,20 @@ func Forecast(f *record.Forecast) []string {
 	switch {
 	case f == nil:
 		return nil
-	case len(f.Changes) == 0 && len(f.NotChecked) == 0:
-		return []string{"The restart changes no setting."}
+	case f.Nodes > 0 && len(f.Changes) == 0 && len(f.NotChecked) == 0:
+		return append([]string{"The restart changes no setting."}, ForecastGaps(f)...)
 	}
-	lines := changeTable(f, "The restart changes these settings:", "NOW")
+	return append(changeTable(f, "The restart changes these settings:", "NOW"), ForecastGaps(f)...)
+}
+
+// ForecastGaps shows what a forecast could not check, and which changes its run leaves unapplied. The argument may be nil.
+func ForecastGaps(f *record.Forecast) (lines []string) {
+	if f == nil {
+		return nil
+	}
+	if f.LeftOut != nil {
+		lines = append(lines, "The run leaves out "+someNodes(*f.LeftOut, 0)+", where a restart would change settings. See replictl node get.")
+	}
 	for _, gap := range f.NotChecked {
 		lines = append(lines, layout.OneLine("Settings not checked on "+someNodes(gap.SomeNodes, f.Nodes)+": "+gap.Why))
 	}
