@@ -91,7 +91,7 @@ func TestAnInvitationAdmitsOnlyWhatItIsFor(t *testing.T) {
 	u.awaits("replictl node list -c orders", "db-1 +HEALTHY")
 	u.fails(line+" --node db-1 --dir other", "has a node db-1 already", "invite -c orders --node db-1")
 	u.fails(u.invites("")+" --driver none --node db-1 --dir other", "has a node db-1 already")
-	u.fails("replictl node invite -c orders --node db-1 --uses 2", "only once")
+	u.fails("replictl node invite -c orders --node db-1 --uses 2", "cannot be more than 1")
 	u.fails(strings.TrimSpace(u.does("replictl node invite -c billing 2>/dev/null"))+" --node db-1", "is for cluster orders")
 
 	end(syscall.SIGTERM)
