@@ -76,8 +76,9 @@ func TestDriftedServersAreRefusedOnlyForRealHarms(t *testing.T) {
 				for i, client := range l.clients {
 					l.Must(client.ConfigRewrite(l.Context()).Err())
 					l.Must(client.Do(l.Context(), "ACL", "SETUSER", "default", ">rotated").Err())
-					l.appendToFile(i, "requirepass rotated\nmasterauth rotated")
+					l.appendToFile(i, "masterauth rotated")
 				}
+				l.appendToFile(0, "requirepass rotated")
 			})},
 		drift{Name: "no TLS on a replica", Start: pair(""), Apply: edit("tls-replication no", 1), Harm: record.HarmCannotFollow},
 		drift{Name: "a harmless change in a Cluster", Start: sharded, Apply: edit("hz 20", 0, 1, 2, 3, 4, 5), Changes: map[string]string{"hz": "20"}},
