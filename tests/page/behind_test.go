@@ -76,7 +76,7 @@ func rebootWhatNeedsIt(in *installation, tab *tab) {
 		tab.awaitText("Plan: 3 nodes in 2 clusters")
 	})
 	tab.awaitRows(1, "events-4,orders-1, orders-2")
-	tab.awaitIn(".command", "replictl run start builtin.reboot --cluster '*' --revision 1 --where 'has(node.needs_reboot) && node.needs_reboot'")
+	tab.awaitIn(".command", "replictl run start builtin.reboot --cluster '*' --revision 2 --where 'has(node.needs_reboot) && node.needs_reboot'")
 	tab.checkScreen("start-behind")
 	tab.click("Start this campaign")
 	tab.awaitIn("dialog", "3 nodes in 2 clusters")
