@@ -18,8 +18,14 @@ import (
 )
 
 // Check prints the server's status, whether the other members are reachable, and the privileges that the driver needs. Check changes
-// nothing. It returns an error if the built-in actions could not work. The function prediction() formats what a restart would do.
-func (d *Datastore) Check(ctx context.Context, out io.Writer, prediction func(*record.StartReport) [][]string) error {
+// nothing. It returns an error if the built-in actions could not work.
+func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
+	return d.CheckAndPredict(ctx, out, nil)
+}
+
+// CheckAndPredict prints the report of Check, and adds what a restart would do. The function prediction() formats those rows. If it
+// is nil, the rows are left out.
+func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, prediction func(*record.StartReport) [][]string) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	line := func(name, value string) {
 		if value != "" {
@@ -44,10 +50,12 @@ func (d *Datastore) Check(ctx context.Context, out io.Writer, prediction func(*r
 			problems = append(problems, errors.New(why))
 		}
 	}
-	if status.answers() {
+	if status.answers() && prediction != nil {
 		for _, row := range prediction(d.predict(ctx, &status, d.handsOver(&status))) {
 			fmt.Fprintln(table, strings.Join(row, "\t"))
 		}
+	}
+	if status.answers() {
 		problems = append(problems, d.checkPeers(ctx, line))
 	} else if err == nil && status.Unsupported == "" {
 		problems = append(problems, errors.New("the datastore does not answer: "+status.Reason))

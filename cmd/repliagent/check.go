@@ -67,7 +67,7 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 			err = healthOf(agent, nil).Check(cmd.Context(), &report)
 		}
 		if store != nil && !*offline {
-			err = errors.Join(err, store.Check(cmd.Context(), &report, func(predicted *record.StartReport) [][]string {
+			err = errors.Join(err, store.CheckAndPredict(cmd.Context(), &report, func(predicted *record.StartReport) [][]string {
 				if len(predicted.Harms) > 0 {
 					verdict = "the agent can work with its configuration, but runs refuse to restart the server; see \"Bad start\" above"
 				}

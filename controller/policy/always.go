@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -54,7 +53,7 @@ func (e *core) unwindForEnd(n *ledger.Node) {
 	case e.ledger.Step(n).Always:
 		e.ledger.Interrupt(n, "", nil)
 	default:
-		if end := choose.NodeEnd(e.view, n, e.ledger.Run.Outcome); end.Failure {
+		if end := e.view.NodeEnd(n, e.ledger.Run.Outcome); end.Failure {
 			e.unwindAfter(n, end.State, end.Cause)
 		} else {
 			e.unwindAfter(n, "", nil)

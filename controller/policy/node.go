@@ -157,7 +157,7 @@ func (e *core) finishNode(n *ledger.Node, outcome record.RunState) {
 		e.stopReopened(n)
 		return
 	}
-	end, member := choose.NodeEnd(e.view, n, outcome), n.BatchEntry() != nil
+	end, member := e.view.NodeEnd(n, outcome), n.BatchEntry() != nil
 	if end.Entry != "" {
 		end.Cause = e.withAlwaysLeft(n, n.LastEntry(), n.LastEntry().Step, end.Cause)
 		e.ledger.SetEntry(n, n.LastEntry(), end.Entry, end.EntryCause)

@@ -84,7 +84,7 @@ func (e *stager) startStage(t *choose.TargetsVerdict, seen *choose.Facts) {
 	}
 	for _, n := range t.Others {
 		if e.ledger.LastStage() && !e.ledger.Pass.AfterOutcome() && !n.Remains() {
-			state, cause := choose.Untaken(e.view, n, seen)
+			state, cause := e.view.Untaken(n, seen)
 			e.ledger.SetNode(n, state, cause)
 		}
 	}

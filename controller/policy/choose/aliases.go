@@ -32,3 +32,13 @@ func Patient(r *ledger.Records) bool { return WaitsWithoutTimeout(r) }
 
 // Hold is an alias of BlockedBy.
 func (s *Stops) Hold(n *ledger.Node, since *record.Wait) *record.Wait { return s.BlockedBy(n, since) }
+
+// NodeEnd decides the final state of an unfinished node. New code calls View.NodeEnd.
+func NodeEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Ending {
+	return NewView(r).NodeEnd(n, outcome)
+}
+
+// Untaken returns the final state of a node that has no stage left. New code calls View.Untaken.
+func Untaken(r *ledger.Records, n *ledger.Node) (record.NodeState, *record.Error) {
+	return NewView(r).Untaken(n, nil)
+}

@@ -25,7 +25,7 @@ type Ending struct {
 }
 
 // NodeEnd decides the final state of an unfinished node when its pass ends. The node must have no action in flight.
-func NodeEnd(v *View, n *ledger.Node, outcome record.RunState) Ending {
+func (v *View) NodeEnd(n *ledger.Node, outcome record.RunState) Ending {
 	if n.BatchEntry() != nil {
 		return memberEnd(v.Records, n, outcome)
 	}
@@ -36,7 +36,7 @@ func NodeEnd(v *View, n *ledger.Node, outcome record.RunState) Ending {
 	var end Ending
 	switch before, done := n.BeforeRetry(), outcome == record.RunDone; {
 	case done && n.State != record.NodeAdded:
-		end.State, end.Cause = Untaken(v, n, nil)
+		end.State, end.Cause = v.Untaken(n, nil)
 	case done: // the node joined when only the cleanup was left
 		end = Ending{State: record.NodeSkipped, Cause: &record.Error{Code: record.CauseJoined, Data: record.Document{"policy": "cleanup"}}}
 	case before != nil:
@@ -104,7 +104,7 @@ func withDone(n *ledger.Node, err *record.Error) *record.Error {
 
 // Untaken returns the final state of a node that has no stage left. If the node missed a stage because its role changed, the cause says so.
 // The argument seen may be nil.
-func Untaken(v *View, n *ledger.Node, seen *Facts) (record.NodeState, *record.Error) {
+func (v *View) Untaken(n *ledger.Node, seen *Facts) (record.NodeState, *record.Error) {
 	switch entry, excluded := n.LastWork(), whyExcluded(v, n, seen); {
 	case entry != nil && entry.Cause != nil && entry.Cause.Code == record.CauseRoleChanged:
 		return record.NodeSkipped, entry.Cause
