@@ -17,7 +17,7 @@ const (
 	viewInterval = 2 * time.Second
 	// maxViewQueries limits the open queries per cluster. In a larger cluster, the agents take turns.
 	maxViewQueries = 200
-	// maxViewCalls limits the concurrent calls over all clusters.
+	// maxViewCalls limits the concurrent status requests to agents, across all clusters.
 	maxViewCalls = 32
 	// viewTimeout is how long a viewer waits for responses, counted from the start of the round.
 	viewTimeout = time.Second

@@ -29,7 +29,7 @@ func TestARebootIsDueForANewKernelOrIfAPackageAsks(t *testing.T) {
 		{"boot/vmlinuz-6.1.0-10-amd64", before, "kernel 6.1.0-10-amd64"},
 		{"boot/vmlinuz-6.1.0-9-amd64", before, "kernel 6.1.0-9-amd64"}, // the running kernel was replaced
 		{"boot/vmlinuz-6.1.0-9-amd64", after, ""},
-		{"boot/vmlinuz-6.1.0-10-amd64", after, ""}, // the last boot did not choose this kernel
+		{"boot/vmlinuz-6.1.0-10-amd64", after, ""}, // no reboot is due, because this kernel was already installed at the last boot
 		{"boot/vmlinuz-5.10.0-30-amd64", before, ""},
 		{"boot/vmlinuz-0-rescue-1f", before, ""},
 		{"run/reboot-required", after, "reboot-required"},

@@ -91,7 +91,7 @@ func (r *Replica) checkInstallation(ctx context.Context) error {
 		return nil
 	}
 	term, err := r.store.Term(ctx)
-	if err != nil && !errors.Is(err, store.ErrNotFound) { // a store that was never prepared has no id
+	if err != nil && !errors.Is(err, store.ErrNotFound) { // skip the check if the store is unreadable; a new store just has no ID
 		return nil
 	}
 	r.installation.Store(&term.Installation)

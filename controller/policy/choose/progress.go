@@ -19,7 +19,7 @@ const (
 	PutBack                // requeue the nodes that a retry has selected
 	AwaitRunApproval
 	TimeOut     // spec.timeout has expired
-	StopNow     // apply a pause or cancel that was waiting for stages that run together
+	StopNow     // the `together` stages have ended, so apply the deferred pause or cancel
 	Pause       // become PAUSED, because no action is in flight any more
 	WorkOnStage // see Stage
 	LeavePass   // the outcome is decided, and no action is in flight
