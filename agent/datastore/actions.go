@@ -147,9 +147,6 @@ func (w *work) handOver(ctx context.Context) error {
 	case status.Status == wire.StatusUnknown:
 		return fmt.Errorf("nobody knows whether it is the primary: %s", status.Reason)
 	case w.handsOver(&status):
-		if err := w.refuseBadStart(ctx, &status); err != nil {
-			return err
-		}
 		return w.moveRole(ctx, &status)
 	case !w.stopsInPlace(&status):
 		return errors.New(noHandOver)

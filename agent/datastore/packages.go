@@ -137,14 +137,18 @@ func (w *work) restartOnce(ctx context.Context, before *serverStatus) error {
 	if err != nil || status.StartID != "" && status.StartID != before.last.startID && !runsOldProgram(&status) {
 		return err
 	}
-	if !w.stopsInPlace(&status) { // a failover during the installation may have made this server the primary
-		if status, err = w.leave(ctx); err != nil {
-			return fmt.Errorf("the packages are installed, but it was not restarted: %w", err)
-		}
-	}
 	// The installation may have replaced files. The old server would mistake a setting of the new version for an error.
 	if err := w.refuseBadStart(ctx, &status, record.HarmFileError); err != nil {
 		return fmt.Errorf("the packages are installed, but it was not restarted: %w", err)
+	}
+	// A failover during the installation or the start check may have made this server the primary.
+	if latest, _ := w.server.check(ctx); latest.answers() {
+		status = latest
+	}
+	if !w.stopsInPlace(&status) {
+		if _, err := w.leave(ctx); err != nil {
+			return fmt.Errorf("the packages are installed, but it was not restarted: %w", err)
+		}
 	}
 	return w.restartServer(ctx)
 }

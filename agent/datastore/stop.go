@@ -54,6 +54,9 @@ func (w *work) recovered(ctx context.Context) (serverStatus, error) {
 
 // moveRole hands over the primary role. It then resumes whatever the driver paused, even if the hand-over failed or was cancelled.
 func (w *work) moveRole(ctx context.Context, status *serverStatus) error {
+	if err := w.refuseBadStart(ctx, status); err != nil {
+		return err
+	}
 	if err := w.saveBaseline(ctx, status, true); err != nil {
 		return err
 	}
@@ -156,9 +159,6 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	}
 	wasPrimary := w.handsOver(&status)
 	if wasPrimary {
-		if err := w.refuseBadStart(ctx, &status); err != nil {
-			return status, err
-		}
 		if err := w.moveRole(ctx, &status); err != nil {
 			return status, err
 		}
