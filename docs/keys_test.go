@@ -141,7 +141,7 @@ func keyLink(path string) string {
 func (k describedKey) section() string {
 	about := k.About
 	if k.like != "" {
-		about += " It has the same keys as " + k.like + "."
+		about += " The nested keys are the same as for " + k.like + "."
 	}
 	if k.See != "" {
 		about += "\n\nSee " + k.See + "."

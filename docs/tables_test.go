@@ -21,7 +21,7 @@ var dataKey = regexp.MustCompile(`\((?:[^()]|\([^)]*\))*\)|[a-z_]+`)
 
 // constantTable returns a table with a row for each constant. The "Cure:" and "Data:" parts of comments become separate columns.
 func constantTable(t *testing.T, title string, list []constant) string {
-	rows := [][]string{{title, "meaning", "what to do", "data"}}
+	rows := [][]string{{title, "meaning", "what to do", "keys in `data`"}}
 	for _, c := range list {
 		meaning, data, _ := strings.Cut(c.comment, " Data: ")
 		meaning, cure, _ := strings.Cut(meaning, " Cure: ")
@@ -142,10 +142,10 @@ func keyRows(t *testing.T, prefix string, table *keys.Mapping, flags *pflag.Flag
 	for _, key := range table.Keys {
 		path, about, value := prefix+key.Name, statedDefault.ReplaceAllString(key.About, "."), key.About
 		if inner, ok := key.Type.(*keys.Mapping); ok && slices.ContainsFunc(inner.Keys, func(k keys.Key) bool { return k.Name == "credential" }) {
-			rows = append(rows, []string{"`" + path + "`", "", "A `file`, `env` or `credential`, as in `secrets.<name>`."})
+			rows = append(rows, []string{"`" + path + "`", "", "Where the agent reads the " + key.Name + " from. Set one of the subkeys `file`, `env` or `credential`."})
 			continue
 		} else if path == "health.readings.<name>.tls" {
-			rows = append(rows, []string{"`" + path + "`", "", "As `datastore.tls`."})
+			rows = append(rows, []string{"`" + path + "`", "", "The TLS settings for the request. The subkeys are the same as under `datastore.tls`."})
 			continue
 		} else if ok {
 			rows = append(rows, keyRows(t, path+".", inner, flags)...)

@@ -183,19 +183,21 @@ var specKeys = &keys.Mapping{
 			See: "[Maintenance](maintenance.md#maintenance)"},
 		{Name: "start_check", Type: keys.Bool{}, Default: false,
 			About: "Whether the built-in actions check what a restart does to each server. The plan then shows the settings that will change, and " +
-				"the rule `bad_start` refuses to stop a server that would not come back well.",
+				"the rule `bad_start` refuses to stop a server that would not restart correctly.",
 			Example: "start_check: true",
 			See:     "[What a restart changes](../datastores/settings.md)"},
 		{Name: "final_check", Type: timeValue, Unset: "no check",
-			About: "How long the run waits for the cluster after its last stage, and before the stages marked `always`. The run fails (`final_check`) " +
-				"if a node that was healthy at the start is not, or if a node still needs the restart or reboot that it got. " +
+			About: "The time limit for a final check of the cluster. The check runs after the last stage, but before the stages marked `always`. " +
+				"The run fails (`final_check`) " +
+				"if a node that was healthy at the start is no longer healthy. It also fails if a restarted or rebooted node still reports " +
+				"that it needs a restart or reboot. " +
 				"Held and disabled nodes do not count.\n\n" +
-				"A run that ends `DONE` says which nodes it has left out and why, and who the primary is. If the playbook has only one stage, " +
-				"the run also goes back for the nodes that match `targets` because they have come to need a restart or reboot.",
+				"A run that ends `DONE` says which nodes it has left out and why, and which node is the primary. If the playbook has only one stage, " +
+				"the run also picks up nodes that match `targets` only later, because their need for a restart or reboot arose during the run.",
 			Example: "final_check: 1m",
 			See:     "[The end of a run](../datastores/builtin.md#the-end-of-a-run)"},
 		{Name: "defaults", Type: keys.Int{Least: defaultsFirst, Most: DefaultsNow}, Default: DefaultsNow,
-			About: "Which version of the default values applies to the keys that you leave out. `apply` stores the version with the revision, so " +
+			About: "Selects the version of the default values, which apply to the keys that you omit. `apply` stores the version with the revision, so " +
 				"upgrading Replicante does not change how the revision behaves. " +
 				"If you omit this key, a new revision inherits the version from the previous revision. A stored revision without this key uses version 1.",
 			Example: "defaults: 2",

@@ -53,8 +53,8 @@ var campaignSpecKeys = &keys.Mapping{Keys: []keys.Key{
 			"playbook and its cluster.",
 		Example: `windows: [{cron: "0 9 * * 1-4", for: 6h, time_zone: Europe/Rome}]`},
 	{Name: "approval", Type: approvalValue, Default: approvalNone,
-		About: "Whether an approver must approve the campaign before it begins. The approval also counts for each child run that the same " +
-			"person is allowed to approve.",
+		About: "Whether an approver must approve the campaign before it begins. The approval also covers each child run, if the approver has " +
+			"the right to approve that run.",
 		Example: "approval: required"},
 	confirmationKey,
 	{Name: "stages", Type: keys.List{Of: campaignStageKeys, Items: "stages", Most: maxStages}, Required: "a campaign needs at least one stage",
@@ -73,7 +73,7 @@ var campaignStageKeys = &keys.Mapping{Keys: []keys.Key{
 		Example: `targets: 'cluster.labels.engine == "redis" && cluster.labels.env == "staging"'`},
 	{Name: "order_by", Type: exprValue, Unset: "by id",
 		About: "Sorts the clusters, smallest value first. If a cluster's run cannot begin yet, the campaign takes other clusters meanwhile. " +
-			"A cluster goes last if its run could begin, but its first batch would be blocked. Labels sort as text, so `\"10\"` comes before `\"2\"`.",
+			"If a cluster's run could begin but would be blocked at its first batch, that cluster goes last. Labels sort as text, so `\"10\"` comes before `\"2\"`.",
 		Example: "order_by: cluster.labels.tier"},
 	{Name: "allow_empty", Type: keys.Bool{}, Default: false,
 		About:   "Whether the campaign continues if the stage selects no cluster, or only clusters without nodes. By default the campaign fails.",
@@ -86,16 +86,16 @@ var campaignStageKeys = &keys.Mapping{Keys: []keys.Key{
 		Example: `at_once: [1, 5, "10%"]`},
 	{Name: "max_failures", Type: limitValue, Default: 0,
 		About: "How many clusters may fail before `on_failure` applies.\n\n" +
-			"A child run that is paused or waits for an approval also counts towards this limit, until an operator decides. Such a run keeps " +
-			"further runs from starting, but does not trigger `on_failure`. " +
+			"A child run that is paused or waits for an approval also counts towards this limit, until an operator decides. Such a run can " +
+			"prevent new child runs from starting, but does not trigger `on_failure`. " +
 			"A finished cluster counts as failed if one of its nodes becomes unhealthy and does not recover, even after the stage has ended.",
 		Example: "max_failures: 3"},
 	{Name: "on_failure", Type: keys.Choice{string(FailureAbort), string(FailureContinue), string(FailurePause)}, Default: string(FailureAbort),
 		About:   "What happens when more clusters have failed than `max_failures` allows. Child runs that are in progress finish first.",
 		Example: "on_failure: pause"},
 	{Name: "approval", Type: approvalValue, Default: approvalNone,
-		About: "Whether an approver must approve the stage before it begins. The approval also counts for each child run that the same person " +
-			"is allowed to approve.",
+		About: "Whether an approver must approve the stage before it begins. The approval also covers each child run, if the approver has the " +
+			"right to approve that run.",
 		Example: `approval: {message: "Staging has run for a day. Go on?"}`},
 	confirmationKey,
 	{Name: "run", Type: childRunKeys, Required: "write run: {playbook: <name>}",

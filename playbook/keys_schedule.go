@@ -50,13 +50,13 @@ var scheduleSpecKeys = &keys.Mapping{
 		{Name: "playbook", Type: startedValue, Required: "it is the name of the playbook to start",
 			About:   "The playbook to start. It must already exist, or be applied together with the schedule. Otherwise `apply` fails with `unknown_playbook`.",
 			Example: "playbook: backup"},
-		{Name: "revision", Type: keys.Int{Least: 1, Most: maxRevision}, Unset: "the latest at the due time",
+		{Name: "revision", Type: keys.Int{Least: 1, Most: maxRevision}, Unset: "the latest revision when the run is due",
 			About: "The revision to start. It must exist.\n\n" +
 				"Without this key, a new revision of the playbook can break the schedule, for example by adding a required param. " +
 				"`apply` and `validate` warn about this (`broken_schedules`). A broken schedule starts no runs until you correct the schedule, or set its " +
 				"`revision` to the previous revision.",
 			Example: "revision: 3"},
-		{Name: "cluster", Type: keys.Text{Most: maxClusterID}, Unset: "all, with `selector`",
+		{Name: "cluster", Type: keys.Text{Most: maxClusterID}, Unset: "all clusters that match `selector`",
 			About: "The cluster in which the playbook runs. A schedule needs `cluster` or `selector`.\n\n" +
 				"A pattern such as `\"redis-*\"` starts the playbook in each matching cluster. If the schedule starts a campaign, the pattern " +
 				"limits the campaign's clusters, and `\"*\"` allows all clusters.",
@@ -114,7 +114,7 @@ var freezeSpecKeys = &keys.Mapping{
 	AnyOf: []string{"clusters", "selector"},
 	Keys: []keys.Key{
 		{Name: "clusters", Type: keys.List{Of: keys.Text{Most: maxClusterID, Pattern: clusterPattern}, Items: "clusters", Most: maxPatterns},
-			Unset:   "all, with `selector`",
+			Unset:   "all clusters that match `selector`",
 			About:   "The frozen clusters, by id or by pattern. `*` matches any characters, and `?` matches one. A freeze needs `clusters` or `selector`.",
 			Example: `clusters: [orders, "stock-?"]`},
 		{Name: "selector", Type: selectorValue,

@@ -15,8 +15,8 @@ var stageKeys = &keys.Mapping{
 			About:   "The name of the stage: lower-case letters, digits and `_`. It must be unique in the playbook.",
 			Example: "name: restart_replicas"},
 		{Name: "targets", Type: exprValue, Unset: "all nodes",
-			About: "Selects the nodes of the stage. The expression is evaluated when the stage starts. If it uses the role, it is " +
-				"[checked again](runs.md#nodes-keep-to-their-targets) for a node whose role changes before its first action. " +
+			About: "Selects the nodes of the stage. The expression is evaluated when the stage starts. An expression that uses the role is " +
+				"[checked again](runs.md#nodes-keep-to-their-targets) if a node's role changes before the node's first action. " +
 				"If no node matches, the run ends `FAILED` (`no_targets`), unless `allow_empty` is `true`.",
 			Example: `targets: 'node.attributes.zone == "a"'`},
 		{Name: "order_by", Type: exprValue, Unset: "by id, `node-2` before `node-10`",
@@ -93,8 +93,8 @@ var stageKeys = &keys.Mapping{
 			About: "What happens when more nodes have failed than `max_failures` allows.\n\n" +
 				"- `abort`: no new action starts, and the run ends `FAILED`.\n" +
 				"- `continue`: the stage ignores `max_failures`.\n" +
-				"- `pause`: the run pauses, and an operator decides. If the operator resumes the run, the failures so far are accepted. Resuming from any " +
-				"other pause does not accept them.\n" +
+				"- `pause`: the run pauses, and an operator decides. If the operator resumes the run, the failures so far are accepted. If the " +
+				"run was paused for another reason, resuming it does not accept the failures.\n" +
 				"- `rollback`: this stage is rolled back, and the run ends `FAILED`.\n" +
 				"- `rollback_run`: this stage and the earlier ones are rolled back, and the run ends `FAILED`.",
 			Example: "on_failure: pause"},
@@ -172,7 +172,7 @@ var healthKeys = &keys.Mapping{
 				"restarts. For example, with `30s`, a server that crashes 20 seconds after each start never passes. The value must be shorter " +
 				"than `timeout`. " +
 				"A node skips this wait if it ran no actions, or only `agent.replicante.io/test.…` actions.\n\n" +
-				"A list gives the time for each batch in turn, and its last entry repeats. The run moves to the next entry only after a batch " +
+				"A list gives the settle time for each batch in turn, and its last entry repeats. The run moves to the next entry only after a batch " +
 				"that ran an action and passed.",
 			Example: "health: {settle: [2m, 10s], timeout: 5m}   # watch the first node longer",
 			See:     paceFromParams},

@@ -7,8 +7,9 @@ package record
 
 // Errors of actions.
 const (
-	CodeExit         = "exit"          // The command exited with a status other than 0.
-	CodeExpect       = "expect_false"  // The step's `expect` is false. Data: expect, values, failed_with (the action's own error).
+	CodeExit = "exit" // The command exited with a status other than 0.
+	// The step's `expect` is false. Data: expect (the condition), values (the values that it read), failed_with (the action's own error).
+	CodeExpect       = "expect_false"
 	CodeTimeout      = "timeout"       // The attempt did not end within the step's `timeout`.
 	CodeCancelled    = "cancelled"     // An operator cancelled the run. The run's own error has the same code.
 	CodeFailed       = "failed"        // The agent reported a failure without a code.
@@ -16,7 +17,7 @@ const (
 	CodeNeverStarted = "never_started" // The action never started. The agent stopped while the action was queued, or the agent received the cancellation first.
 	CodeRejected     = "rejected"      // The agent has no action with this name, or cannot read the arguments. The step is not tried again.
 	CodeUnreachable  = "unreachable"   // The agent does not answer, or belongs to another node. Nothing was sent.
-	CodeUnknown      = "unknown"       // It is unknown how, or whether, the action ended.
+	CodeUnknown      = "unknown"       // The action's outcome is unknown, and it may still be running.
 
 	// The command was not started, because its arguments name a secret that the agent does not have or cannot read.
 	// Data: feature (if the agent is too old to support secrets).
@@ -27,9 +28,9 @@ const (
 	CodeAgentLost = "agent_lost"
 	// The node has not been registered in etcd for `membership.grace`, and its agent does not answer. The action's outcome is unknown.
 	CodeNodeLost = "node_lost"
-	// The server has restarted, but [has not come back well](../datastores/settings.md). For example, it is empty although it keeps its
-	// data on disk.
-	// Data: node, harm, setting, cause, advice.
+	// The server has restarted, but [the restart has caused a problem](../datastores/settings.md). For example, the server is empty
+	// although persistence is on.
+	// Data: node, harm (the kind of problem), setting, cause, advice.
 	CodeStartedBadly = "started_badly"
 	// The action's payload cannot be stored. It is nested more than 64 levels deep, exceeds 256 KiB, or contains a NUL byte.
 	CodeBadPayload = "bad_payload"
@@ -37,8 +38,8 @@ const (
 	CodeBadArgs = "bad_args"
 	// The step's payload or arguments would make the node's record larger than 1 MiB. They are left out, and the step is not tried again.
 	CodeRecordTooLarge = "record_too_large"
-	// The primary store rejected a record. A node's record is then stored without payload and output. If the store rejected the run's
-	// own record, the run ends, provided that the store accepts the final state.
+	// The primary store rejected a record. A node's record is then stored without payload and output. If the rejected record is the run's
+	// own, the run ends, unless the store also rejects the run's final state.
 	CodeNotStorable = "record_not_storable"
 
 	CodeForgotten      = "forgotten"       // The agent has no record of an action that it accepted earlier.
@@ -56,7 +57,8 @@ const (
 	CodeRollbackFailed = "rollback_failed" // A stage could not be rolled back on the node. Data: stage, error.
 	CodeCleanupFailed  = "cleanup_failed"  // A stage with `always` failed on the node. Data: stage, error.
 
-	// The step was not started. The node does not report the `start_id` or `boot_id` that the step's `wait_for` needs. Data: step, wait_for, fact.
+	// The step was not started. The node does not report the `start_id` or `boot_id` that the step's `wait_for` needs. Data: step,
+	// wait_for, fact (the missing fact).
 	CodeCannotObserve = "cannot_observe"
 )
 
@@ -64,15 +66,16 @@ const (
 //
 // These errors can appear on a node, a stage or a run.
 const (
-	CodeExpression  = "expression_error" // An expression failed for a reason other than a missing fact. Data: part and check (of a health check).
-	CodeFactsAbsent = "facts_absent"     // An expression needs a fact that has been missing for two minutes, although the node's agent answers.
-	CodeUndecidable = "undecidable"      // An expression needs a fact from a node that has been unreachable or down for `membership.grace`.
+	// An expression failed for a reason other than a missing fact. Data: part and check (if the expression is a health check).
+	CodeExpression  = "expression_error"
+	CodeFactsAbsent = "facts_absent" // An expression needs a fact that has been missing for two minutes, although the node's agent answers.
+	CodeUndecidable = "undecidable"  // An expression needs a fact from a node that has been unreachable or down for `membership.grace`.
 )
 
 // Errors of stages and runs.
 const (
 	CodeNoTargets        = "no_targets"        // A stage selects no nodes.
-	CodeGuardTimeout     = "guard_timeout"     // A stage's guard did not become true in time. Data: why (its last result).
+	CodeGuardTimeout     = "guard_timeout"     // A stage's guard did not become true in time. Data: why (the guard's last result).
 	CodeNoCopies         = "no_copies"         // A stage sets `min_healthy_copies`, but no node reports shards. Only earlier versions produce this error. Data: stage.
 	CodeRestored         = "restored"          // The primary store was restored from a backup. The run pauses.
 	CodeMaxFailures      = "max_failures"      // More nodes failed than a stage allows.
@@ -83,24 +86,27 @@ const (
 	CodeNodeAdded        = "node_added"        // A node joined during the run, and the playbook's `membership` says to `pause` or `fail` in that case.
 	CodeNodeRemoved      = "node_removed"      // A node was removed during the run, and the playbook's `membership` says to `pause` or `fail` in that case.
 
-	// At the end of the run, a node that was healthy is not, or a node still needs the restart or reboot that it got.
-	// Data: timeout, nodes (how many), named (some, with `node`, and either `status` and `status_reason`, or `need` and `why`).
+	// The check at the end of the run failed. Either a node is no longer healthy, or a node was restarted or rebooted but still reports
+	// that it needs a restart or reboot.
+	// Data: timeout, nodes (the number of nodes), named (a sample of the nodes, each with `node`, and either `status` and
+	// `status_reason`, or `need` and `why`).
 	CodeFinalCheck = "final_check"
 	// A hold has ended early. Data: why (`gave_up`, `silent` or `superseded`).
 	CodeHoldWithdrawn = "hold_withdrawn"
 	// The run timed out while a safety rule prevented it from stopping the next node.
 	// Data: stage, timeout, on_timeout, why (`max_unavailable`, `copies`, `failover` or `unsafe_to_stop`).
 	CodeLimitTimeout = "limit_timeout"
-	// A stage with `pick` cannot get enough nodes. Data: at_least, picked (the most that it can get), nodes (of the stage), failed.
+	// A stage with `pick` cannot get enough nodes. Data: at_least, picked (the most nodes that the stage can get), nodes (the number of
+	// nodes in the stage), failed (the number of failed nodes).
 	CodePickTooFew = "pick_too_few"
 	// The run ended with unfinished nodes. Either a retry left them out, or an operator accepted them before all their steps had run.
-	// Data: nodes.
+	// Data: nodes (the number of unfinished nodes).
 	CodeNodesLeft = "nodes_left"
 	// The steps in `maintenance.enter` failed.
 	// Data: node and error (of the last failed step).
 	CodeMaintenanceFailed = "maintenance_failed"
-	// The cluster may still be in maintenance mode. The run gave up on `maintenance.exit`, an action of `maintenance.enter` ended
-	// after the run did, or the store was restored from a backup.
+	// The cluster may still be in maintenance mode. There are three possible causes: the run gave up on `maintenance.exit`, a
+	// `maintenance.enter` action outlasted the run, or the store was restored from a backup.
 	// Data: node, error, restored, before (the run's earlier error).
 	CodeMaintenanceLeftOn = "maintenance_left_on"
 	// A node went down during maintenance, and did not come back in time. Data: node, timeout.
@@ -109,11 +115,12 @@ const (
 
 // Plans that are not complete.
 const (
-	CodePlanTime    = "plan_time"    // There was not enough time for the whole plan. Data: within.
-	CodePlanEndless = "plan_endless" // The run would never end. Data: steps, stage, wait.
+	CodePlanTime = "plan_time" // There was not enough time for the whole plan. Data: within (the time limit).
+	// The run would never end. Data: steps (the number of simulation steps), stage, wait (what the run would wait for).
+	CodePlanEndless = "plan_endless"
 
 	// The plan cannot tell whether a stage will find enough nodes, because its expressions cannot be evaluated for some nodes yet.
-	// Data: stage, undecided, at_least and picked (with `pick`).
+	// Data: stage, undecided, at_least and picked (if the stage has `pick`).
 	CodePlanUndecided = "plan_undecided"
 )
 
@@ -125,37 +132,40 @@ const (
 	// Data: stage, count, nodes, settle.
 	CodeUnseenStart = "unseen_start"
 	// A shard needs all of its copies. The run stops these copies one at a time, and the shard is unavailable each time.
-	// Data: stage, shard (empty for the cluster), copies, needs, count (of such shards).
+	// Data: stage, shard (empty if the whole cluster counts as one shard), copies, needs (the number of copies required), count (the
+	// number of such shards).
 	CodeNoSpareCopy = "no_spare_copy"
 	// Stopping a node will interrupt clients, and waiting would not avoid the interruption.
-	// Data: node, why, others (some more nodes), count.
+	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeDowntime = "downtime"
-	// A primary has replicas, but cannot hand its role over to any of them. The built-in playbooks skip this primary. Data: node, why, others (some more nodes), count.
+	// A primary has replicas, but cannot hand its role over to any of them. The built-in playbooks skip this primary. Data: node, why
+	// (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeNoHandOver = "no_hand_over"
 	// A hold is refused because the node is a primary, and its agent's configuration does not allow a hand-over.
 	// Data: node, why.
 	CodeKeepsRole = "keeps_role"
 	// A step reboots a machine that also hosts another node.
-	// Data: node, why, others (some more nodes), count.
+	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeSharedReboot = "shared_reboot"
-	// A primary is down, and no other node has its role. Data: nodes (some), count, wait (how long the run waits for a failover, if a person starts it).
+	// A primary is down, and no other node has its role. Data: nodes (a sample of the nodes), count (their total number), wait (how long
+	// the run waits for a failover, if a person starts it).
 	CodePrimaryDown = "primary_down"
 	// A stage takes a primary out of service before the other nodes. Data: stage, node.
 	CodePrimaryFirst = "primary_first"
 	// An action's program or configuration differs between nodes.
-	// Data: action, part (`program` or `action`), groups (some, each with `digest`, `nodes`, `count`), count.
+	// Data: action, part (`program` or `action`), groups (a sample of the variants, each with `digest`, `nodes`, `count`), count.
 	CodeNodesDiffer = "nodes_differ"
 	// The attempts of one step ran different programs or configurations. This warning is added during the run.
 	// Data: stage, step, part, node, digest, other_node, other_digest.
 	CodeRanDifferently = "ran_differently"
 	// An agent is outdated: its built-in actions report success even if apt fails.
-	// Data: node, why, others (some more nodes), count.
+	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeHidesAptFailures = "hides_apt_failures"
 	// The run uses an earlier revision of a built-in playbook, because some replicas are too old for the latest revision.
-	// Data: playbook, revision (the latest), used, replicas.
+	// Data: playbook, revision (the latest revision), used (the revision that the run uses), replicas.
 	CodeEarlierRevision = "earlier_revision"
 	// An action succeeded, but skipped part of its work or could not verify it. This warning is added during the run.
-	// Data: node, why, others (some more nodes), count.
+	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeActionWarns = "action_warns"
 	// The playbook revision was applied with an earlier version of Replicante, and still uses that version's defaults.
 	// Data: playbook, revision, lacks (each with `message`, `code`, `stages`), pinned (if a schedule names the revision).
@@ -166,17 +176,19 @@ const (
 //
 // These causes are not failures of the node.
 const (
-	CauseNoStage       = "no_stage"       // No stage selected the node.
-	CauseNotPicked     = "not_picked"     // The stage had picked enough other nodes. Data: stage.
-	CauseRecovered     = "recovered"      // The node was down when it entered its batch, and has recovered since. The run waits until it is safe to stop the node.
-	CauseRoleChanged   = "role_changed"   // The node's role has changed, so it no longer matches the stage's `targets`. Data: stage, role.
-	CauseFailedBefore  = "failed_before"  // The node failed in an earlier stage, and that stage's `pick` chose another node instead. Data: stage.
-	CauseSubset        = "subset"         // The run was limited to other nodes. Data: where, named (how many), error.
-	CauseRunFailed     = "run_failed"     // The run failed before it finished its work on the node.
-	CauseRunCancelled  = "run_cancelled"  // The run was cancelled before it finished its work on the node.
-	CauseBeforeStep    = "before_step"    // The run ended before this step started on the node. Data: stage, step.
-	CauseBeforeHealth  = "before_health"  // The run ended before the node's health check. Data: stage.
-	CauseBetween       = "between_stages" // The node has passed a stage, and waits for its next one. Data: after.
+	CauseNoStage      = "no_stage"      // No stage selected the node.
+	CauseNotPicked    = "not_picked"    // The stage had picked enough other nodes. Data: stage.
+	CauseRecovered    = "recovered"     // The node was down when it entered its batch, and has recovered since. The run waits until it is safe to stop the node.
+	CauseRoleChanged  = "role_changed"  // The node's role has changed, so it no longer matches the stage's `targets`. Data: stage, role.
+	CauseFailedBefore = "failed_before" // The node failed in an earlier stage, and that stage's `pick` chose another node instead. Data: stage.
+	// The run was limited to other nodes. Data: where, named (the number of nodes named in the request), error.
+	CauseSubset       = "subset"
+	CauseRunFailed    = "run_failed"    // The run failed before it finished its work on the node.
+	CauseRunCancelled = "run_cancelled" // The run was cancelled before it finished its work on the node.
+	CauseBeforeStep   = "before_step"   // The run ended before this step started on the node. Data: stage, step.
+	CauseBeforeHealth = "before_health" // The run ended before the node's health check. Data: stage.
+	// The node has passed a stage, and waits for its next one. Data: after (the stage that the node has passed).
+	CauseBetween       = "between_stages"
 	CauseJoined        = "joined"         // The node joined during the run. Data: policy (if the playbook's `membership` left the node out).
 	CauseRemoved       = "removed"        // The node is no longer registered in etcd, and its agent does not answer.
 	CauseReturned      = "returned"       // The node was removed, and is back.
@@ -184,9 +196,9 @@ const (
 	CauseReopened      = "reopened"       // The node takes part in a rollback or a cleanup. Data: pass, stage.
 	CauseResolved      = "resolved"       // An operator set the node's outcome with `run resolve`.
 	CauseNodeForgotten = "node_forgotten" // An operator removed the node with `node forget`. The run stops waiting for its actions.
-	CauseDisabled      = "disabled"       // An operator disabled the node. Data: by, reason.
+	CauseDisabled      = "disabled"       // An operator disabled the node. Data: by (the operator), reason.
 	CauseNotNeeded     = "not_needed"     // The node did not need a restart or reboot. Data: need, unwatched (the driver, if the agent watches no files).
-	CauseNeededLater   = "needed_later"   // The node came to need a restart or reboot during the run. Data: need.
+	CauseNeededLater   = "needed_later"   // The node needs a restart or reboot, but the need arose only after the run had begun. Data: need.
 )
 
 // Why a node does not count as healthy.
@@ -206,8 +218,8 @@ const (
 	CauseLocked  = "locked"   // Another run is working on the node. Data: run.
 
 	// The stage's limit on unavailable nodes has been reached.
-	// Data: max_unavailable, default (if the playbook sets no limit), group (if the limit is a group's), nodes, out, named (some,
-	// with `node`, `status`, `status_reason`, `run`, `unsettled`).
+	// Data: max_unavailable, default (if the playbook sets no limit), group (if the limit applies to a group), nodes, out (the number of
+	// nodes out of service), named (a sample of the nodes, each with `node`, `status`, `status_reason`, `run`, `unsettled`).
 	CauseMaxUnavailable = "max_unavailable"
 	// The next batch would leave a shard with too few healthy copies.
 	// Data: shard, copies, healthy, needed, next (the node to take out), named (some missing copies, with `node`, `status`,
@@ -225,62 +237,71 @@ const (
 // The API answers with these codes.
 const (
 	CodePlaybookNotFound = "playbook_not_found" // The playbook or its revision does not exist. Data: playbook, revision.
-	CodeNoSuchNode       = "not_found"          // The request names an object that does not exist. Data: run and node (of a command).
-	CodeBadValue         = "bad_value"          // A value in the request is not allowed. Data: field, allowed.
-	CodeNoNodes          = "no_nodes"           // The cluster has no known nodes. Data: cluster, meant (a cluster with a similar name).
-	CodeBadWhere         = "bad_where"          // The request's `where` expression does not compile, or cannot be evaluated. See `problems`.
-	CodeUnknownNodes     = "unknown_nodes"      // The request names nodes that the cluster does not have. Data: cluster, nodes (some), count.
-	CodeNoneSelected     = "none_selected"      // No node matches the request's `where` and `nodes`. Data: cluster, where, of.
-	CodeFrozen           = "frozen"             // The cluster is frozen. Data: cluster, freeze, why, until.
-	CodeClusterBusy      = "cluster_busy"       // Another run is using the cluster, and the request has `if_busy: fail`. Data: cluster, run.
-	CodeWrongState       = "wrong_state"        // The state of the run or node does not allow the command. Data: verb, state, allowed.
-	CodeNothingToRetry   = "nothing_to_retry"   // No node of the run can be retried. Data: run, state, unsettled, failed (if the retry was limited to failed nodes).
-	CodeNodePresent      = "node_present"       // A node cannot be forgotten while its agent is registered. Data: cluster, node.
-	CodeHeld             = "held"               // An existing hold on the node prevents the request. Data: hold, verb, count (if the node has too many holds).
-	CodeNotHeld          = "not_held"           // There is no hold to release. Data: cluster, node.
-	CodeHoldNotAllowed   = "hold_not_allowed"   // A node requested a hold on itself, but the cluster's document does not set `nodes_may_hold`. Data: cluster, node.
-	CodeNoHolder         = "no_holder"          // Only a hold can have `wait_for: release`. Data: playbook.
-	CodeNoBootID         = "no_boot_id"         // The hold should end with a reboot, but the reboot could not be detected. The node is unreachable or reports no `boot_id`. Data: node, status.
-	CodeNotSupported     = "not_supported"      // This version does not support the request. Data: verb.
-	CodeNotLeading       = "no_leader"          // No replica is the leader at the moment. Try again. The message says why the answering replica is not ready.
+	// The request names an object that does not exist. Data: run and node (if the request is a command).
+	CodeNoSuchNode = "not_found"
+	CodeBadValue   = "bad_value" // A value in the request is not allowed. Data: field, allowed.
+	CodeNoNodes    = "no_nodes"  // The cluster has no known nodes. Data: cluster, meant (a cluster with a similar name).
+	CodeBadWhere   = "bad_where" // The request's `where` expression does not compile, or cannot be evaluated. See `problems`.
+	// The request names nodes that the cluster does not have. Data: cluster, nodes (a sample of the nodes), count (their total number).
+	CodeUnknownNodes = "unknown_nodes"
+	// No node matches the request's `where` and `nodes`. Data: cluster, where, of (the number of nodes that were considered).
+	CodeNoneSelected = "none_selected"
+	CodeFrozen       = "frozen"       // The cluster is frozen. Data: cluster, freeze, why, until.
+	CodeClusterBusy  = "cluster_busy" // Another run is using the cluster, and the request has `if_busy: fail`. Data: cluster, run.
+	// The state of the run or node does not allow the command. Data: verb (the refused command), state, allowed.
+	CodeWrongState     = "wrong_state"
+	CodeNothingToRetry = "nothing_to_retry" // No node of the run can be retried. Data: run, state, unsettled, failed (if the retry was limited to failed nodes).
+	CodeNodePresent    = "node_present"     // A node cannot be forgotten while its agent is registered. Data: cluster, node.
+	// An existing hold on the node prevents the request. Data: hold, verb (the refused command), count (if the node has too many holds).
+	CodeHeld           = "held"
+	CodeNotHeld        = "not_held"         // There is no hold to release. Data: cluster, node.
+	CodeHoldNotAllowed = "hold_not_allowed" // A node requested a hold on itself, but the cluster's document does not set `nodes_may_hold`. Data: cluster, node.
+	CodeNoHolder       = "no_holder"        // Only a hold can have `wait_for: release`. Data: playbook.
+	// The hold should end with a reboot, but a reboot would go undetected, because the node is unreachable or reports no `boot_id`. Data:
+	// node, status.
+	CodeNoBootID     = "no_boot_id"
+	CodeNotSupported = "not_supported" // This version does not support the request. Data: verb (the refused command).
+	CodeNotLeading   = "no_leader"     // No replica is the leader at the moment. Try again. The message says why the answering replica is not ready.
 
-	// The params are not valid for the playbook: see `problems`. This includes an empty required param, a key without a value, and
-	// an unescaped invisible character.
+	// The params are not valid for the playbook: see `problems`. Possible causes include an empty required param, a key without a value,
+	// and an unescaped invisible character.
 	CodeBadParams = "bad_params"
 	// Stopping a node would lose data, as with a standalone Redis server that has persistence switched off. If the risk arises
 	// during a run, the step waits. `--override data_loss` turns the refusal into a warning.
-	// Data: node, why, others (some more nodes), count.
+	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeDataLoss = "data_loss"
-	// A server [would not come back well](../datastores/settings.md) from a restart. If the risk arises during a run, the node fails
+	// Restarting a server [would cause a problem](../datastores/settings.md). If the risk arises during a run, the node fails
 	// before its server is stopped. `--override bad_start` turns the refusal into a warning.
-	// Data: node, harm, setting, cause, advice, others (some more nodes with this kind of harm), count, step (during a run).
+	// Data: node, harm (the kind of problem), setting, cause, advice, others (a sample of other nodes with this problem), count (the
+	// number of affected nodes), step (during a run).
 	CodeBadStart = "bad_start"
 	// A built-in upgrade, patch or reboot would affect another node or instance on the same machine. For example, two PostgreSQL
 	// instances share their packages. `--override shared_machine` turns the refusal into a warning.
-	// Data: node, why, others (some more nodes), count.
+	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeSharedMachine = "shared_machine"
 	// A built-in action is not safe on a node, because the driver does not support the topology or the systemd unit is wrong. This
 	// refusal cannot be overridden.
-	// Data: node, why, others (some more nodes), count.
+	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeUnsupported = "unsupported"
 	// Some of the nodes in the request are disabled.
-	// Data: cluster, disabled (some, with `node`, `reason`, `by`), count.
+	// Data: cluster, disabled (a sample of the nodes, each with `node`, `reason`, `by`), count.
 	CodeNodesDisabled = "nodes_disabled"
 	// The request's `where` expression needs facts that a node does not report. The response names the node and the facts.
-	// Data: cluster, where, undecided (some, with `node`, `error`, `status`, `status_reason`), count.
+	// Data: cluster, where, undecided (a sample of the nodes, each with `node`, `error`, `status`, `status_reason`), count.
 	CodeNodesUndecided = "nodes_undecided"
 	// The playbook uses an action that is missing on some agents of the cluster. No run was created.
-	// Data: cluster, unknown (each with `action`, `stage`, `step`, `nodes`, `count`, `of`), known.
+	// Data: cluster, unknown (each with `action`, `stage`, `step`, `nodes`, `count`, and the total number of nodes in `of`), known (the
+	// actions that the agents do have).
 	CodeUnknownAction = "unknown_action"
 	// A step passes an argument that an agent's config file does not allow. No run was created.
 	// Data: node, stage, step, error.
 	CodeArgumentRefused = "argument_refused"
 	// The document or run needs a feature that some replicas or agents lack. The message says which of them to upgrade.
-	// Data: run, playbook, revision, replicas, feature and unknown (of agents).
+	// Data: run, playbook, revision, replicas, feature and unknown (if agents lack the feature).
 	CodeUnknownFeature = "unknown_feature"
 	// A node named in the request cannot be retried. The node is done, was removed, may still be running an action, or did not fail
-	// in the paused run's current stage. A retry with another revision also refuses disabled nodes. Such a retry uses this code as
-	// a warning for the nodes that it leaves out.
+	// in the paused run's current stage. A retry with another revision also refuses disabled nodes. If such a retry merely leaves nodes
+	// out, this code is a warning.
 	// Data: run, node, state, why (`state`, `unsettled`, `removed`, `stage` or `disabled`).
 	CodeNotRetried = "not_retried"
 	// A run must end before it can be retried with another revision.

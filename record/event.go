@@ -9,8 +9,8 @@ type EventType string
 
 // The types of event. `make generated` writes the comments into docs/reference/events.md.
 const (
-	// The run was created. Data: playbook, revision, nodes (how many), disabled and disabled_total (nodes left out: the first names,
-	// and how many), no_probe and no_probe_total (nodes without a probe).
+	// The run was created. Data: playbook, revision, nodes (the number of nodes), disabled and disabled_total (a sample of the disabled
+	// nodes, and their total number), no_probe and no_probe_total (nodes without a probe).
 	EventRunCreated EventType = "run.created"
 	// The run began.
 	EventRunStarted EventType = "run.started"
@@ -18,14 +18,14 @@ const (
 	// already ended, and none of its actions can still be running.
 	// Data: for, since, until, message, about (the `data` of the wait), state.
 	EventRunWaiting EventType = "run.waiting"
-	// The run is going to pause. Data: reason, code and message (if it pauses by itself), together (the stages that end first).
+	// The run is going to pause. Data: reason, code and message (if it pauses by itself), together (the stages that must finish first).
 	EventRunPausing EventType = "run.pausing"
 	// The run has paused.
 	EventRunPaused EventType = "run.paused"
 	// The run was resumed. Data: reason.
 	EventRunResumed EventType = "run.resumed"
 	// The run was started with `--override-freeze`, so it ignores freezes.
-	// Data: reason, freeze and why and until (of the freeze in force, if any).
+	// Data: reason, freeze, why and until (the name, reason and end of the current freeze, if there is one).
 	EventFreezeOverridden EventType = "run.freeze_overridden"
 	// An operator overrode the limit on unavailable nodes. From now on, the run continues no matter how many nodes are down.
 	// Data: reason.
@@ -35,12 +35,12 @@ const (
 	EventOverridden EventType = "run.overridden"
 	// The primary store was restored from a backup. The run's record may be missing recent actions and commands.
 	EventRunRestored EventType = "run.restored"
-	// An operator retried nodes. Data: nodes (how many), named (the first 100), reason, pass and pass_number (if the run had ended).
+	// An operator retried nodes. Data: nodes (the number of nodes), named (the first 100), reason, pass and pass_number (if the run had ended).
 	EventRunRetried EventType = "run.retried"
-	// The run is being cancelled. Data: reason, together (the stages that end first).
+	// The run is being cancelled. Data: reason, together (the stages that must finish first).
 	EventRunCancelling EventType = "run.cancelling"
 	// The stage named in `stage` failed, and a rollback begins.
-	// Data: stages (to roll back), nodes (how many).
+	// Data: stages (the stages to roll back), nodes (the number of nodes).
 	EventRunRollingBack EventType = "run.rolling_back"
 	// All nodes are rolled back. Data: state, rolled_back.
 	EventRunRolledBack EventType = "run.rolled_back"
@@ -60,7 +60,7 @@ const (
 	EventStageApproved EventType = "stage.approved"
 	// The stage was rejected. Data: reason, code and message (`approval_timeout`, if nobody decided in time).
 	EventStageRejected EventType = "stage.rejected"
-	// The stage began. Data: nodes (how many).
+	// The stage began. Data: nodes (the number of nodes).
 	EventStageStarted EventType = "stage.started"
 	// The stage has ended. Data: state.
 	EventStageFinished EventType = "stage.finished"
@@ -69,10 +69,10 @@ const (
 	EventBatchStarted EventType = "batch.started"
 	// The batch's health check began. Data: batch, group, until (its deadline).
 	EventBatchChecking EventType = "batch.checking"
-	// The batch's health check was true, and is false again. Data: batch, group, message, about (the `data` of the wait `gate`).
+	// The batch's health check had become true, but is now false again. Data: batch, group, message, about (the `data` of the run's `gate` wait).
 	EventBatchUnhealthy EventType = "batch.unhealthy"
 	// The batch has ended. Every batch that started gets this event.
-	// Data: batch, group, state (`DONE`; `FAILED` if one of its nodes or the run failed; `CANCELLED` with the run).
+	// Data: batch, group, state (`DONE`; `FAILED` if one of its nodes or the run failed; `CANCELLED` if the run was cancelled).
 	EventBatchFinished EventType = "batch.finished"
 
 	// The node reached a final state. Data: state, code, message.
@@ -99,7 +99,7 @@ const (
 
 	// The step was skipped, because its `when` condition was false.
 	EventStepSkipped EventType = "step.skipped"
-	// An attempt failed, and another follows. Data: action, attempt, code, message, next_ts, attempts (the last possible one).
+	// An attempt failed, and another follows. Data: action, attempt, code, message, next_ts, attempts (the number of the last allowed attempt).
 	EventActionRetry EventType = "action.retry"
 	// The last attempt failed. Data: action, attempt, code, message.
 	EventActionFailed EventType = "action.failed"
@@ -109,7 +109,7 @@ const (
 	// Data: action.
 	EventActionCannotStop EventType = "action.cannot_stop"
 	// An `UNKNOWN` action no longer counts as running. Either the agent reported that the action ended, or the node rebooted or was forgotten.
-	// Data: action, state, rebooted, code (such as `lost` or `node_forgotten`, unless it is `DONE`).
+	// Data: action, state, rebooted, code (such as `lost` or `node_forgotten`; omitted if the action is `DONE`).
 	EventActionSettled EventType = "action.settled"
 
 	// The hold was granted, so the holder may take `node` out of service.

@@ -7,7 +7,9 @@ type Rule string
 
 // The rules. `make generated` writes the comments into docs/reference/runs.md.
 const (
-	RuleLimit         Rule = "limit"          // Limits how many nodes are down at once: the default limit, and `max_unavailable` in the cluster's document. With a limit of 1, `db-2` is not stopped while `db-1` is down.
+	// Limits how many nodes are down at once. This rule covers both the default limit and `max_unavailable` in the cluster's document.
+	// With a limit of 1, `db-2` is not stopped while `db-1` is down.
+	RuleLimit         Rule = "limit"
 	RuleCopies        Rule = "copies"         // Keeps enough healthy copies of each shard. If a shard needs 2 of its 3 copies and one is down, the other two are not stopped.
 	RuleFailover      Rule = "failover"       // Waits for a failover if a primary is down. If the primary `db-1` crashes during a run, the run restarts neither `db-1` nor its live replicas until there is a new primary.
 	RuleUnsafeToStop  Rule = "unsafe_to_stop" // Waits while a node's driver or probe reports that the node is not safe to stop, for example during a backup.
@@ -15,7 +17,9 @@ const (
 	RuleWindow        Rule = "window"         // Opens batches only during the `windows` in the cluster's document, for example only at night.
 	RuleDataLoss      Rule = "data_loss"      // Refuses to stop a node that would lose data, such as a standalone Redis server that has persistence switched off.
 	RuleSharedMachine Rule = "shared_machine" // Refuses to upgrade, patch or reboot a machine that hosts another node or instance, such as a second PostgreSQL server.
-	RuleBadStart      Rule = "bad_start"      // Refuses to stop a server that [would not come back well](../datastores/settings.md), for example because its config file has a typo.
+	// Refuses to stop a server that [would not restart correctly](../datastores/settings.md), for example because its config file has a
+	// typo.
+	RuleBadStart Rule = "bad_start"
 )
 
 // Rules are all rules.

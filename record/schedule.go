@@ -163,7 +163,7 @@ const (
 // If the request to start the run was rejected, the schedule shows that request's code instead, such as `playbook_not_found`.
 const (
 	// The run could not start before `start_within` expired or the next run was due.
-	// Data: start_within, later, run (the run that blocked it, if any).
+	// Data: start_within, later (a later due time that has come), run (the run that blocked it, if any).
 	CodeScheduleLate = "late"
 	// The schedule has `if_running: skip`, and its last run had not ended. Data: run.
 	CodeScheduleRunning = "running"

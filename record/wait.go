@@ -15,14 +15,14 @@ const (
 	// The run is paused, or waits between two batches.
 	// Cure: `run events` says why the run paused. If nodes have failed, repair them and use `run retry`. Otherwise use `run resume`
 	// or `run cancel`.
-	// Data: named (nodes with `always_left`), nodes (how many).
+	// Data: named (nodes with `always_left`), nodes (the number of nodes).
 	WaitPause WaitReason = "pause"
 	// An expression needs a fact that a node does not report.
-	// Cure: `node get` shows what the node reports. Repair the probe or the datastore. The run waits 2 minutes, or for
-	// `membership.grace` if the node is down or unreachable.
+	// Cure: `node get` shows what the node reports. Repair the probe or the datastore. The run waits 2 minutes. If the node is down or
+	// unreachable, the limit is `membership.grace` instead.
 	WaitFacts WaitReason = "facts"
 	// An agent does not answer. Either the agent is running an action, or its node is the next one in the run.
-	// Cure: Start the agent. The run waits for `membership.grace`, or for the step's `lost_after` if an action is running.
+	// Cure: Start the agent. The time limit is the step's `lost_after` if an action is running, and `membership.grace` otherwise.
 	WaitAgent WaitReason = "agent"
 	// A batch has not passed its health check.
 	// Cure: Repair the nodes within `health.timeout`. If the check is already true, the run is only waiting for the `settle` time to pass.
@@ -48,17 +48,17 @@ const (
 	// A freeze blocks the run or its next batch.
 	// Cure: Wait, or use `freeze delete`. For urgent work, start a new run with `--override-freeze`. If the waiting run has already
 	// begun, cancel it first.
-	// Data: freeze, why (its reason).
+	// Data: freeze, why (the reason for the freeze).
 	WaitFreeze WaitReason = "freeze"
 	// A node is gone, is locked by another run, or cannot be stopped safely.
 	// Cure: If the node is gone, start its agent. If it is locked, wait for the other run's batch to end. Otherwise [repair a node,
 	// or override the rule](runs.md#when-these-rules-block-a-run).
-	// Data: code (with [its data](codes.md#why-a-run-waits-for-a-node); also `data_loss`, `shared_machine` or `unsupported`), step (if one
-	// is blocked).
+	// Data: code (with [its data](codes.md#why-a-run-waits-for-a-node); also `data_loss`, `shared_machine` or `unsupported`), step (if a
+	// step is blocked).
 	WaitNode WaitReason = "node"
 	// An action has ended, but the condition in its step's `wait_for` is not met yet.
 	// Cure: Start or repair the datastore or machine within the step's `timeout`.
-	// Data: step, wait_for, error (why not), in_doubt (the action was cut off).
+	// Data: step, wait_for, error (why the condition is not met), in_doubt (true if the action was interrupted).
 	WaitEffect WaitReason = "effect"
 	// A step is waiting for its `sleep` time to pass.
 	// Cure: Wait, or cancel the run.
@@ -68,53 +68,56 @@ const (
 	// lost a healthy node.
 	// Cure: Repair the node before the deadline in `until`. In a campaign, `run pause` suspends the deadline, and `run resolve`
 	// accepts the cluster as it is. If the campaign's change caused the problem, cancel the campaign.
-	// Data: nodes (how many), restarted, campaign (true in a campaign; the keys after this one are set only in a campaign),
-	// clusters (how many), node, status, status_reason.
+	// Data: nodes (the number of nodes), restarted, campaign (true in a campaign; the keys after this one are set only in a campaign),
+	// clusters (the number of clusters), node, status, status_reason.
 	WaitHealth WaitReason = "health"
-	// All stages have ended, but a node that was healthy is not, or a node still needs the restart or reboot that it got.
-	// Cure: Repair or disable the node before the deadline in `until`. After that, `run retry` repeats the check.
-	// Data: nodes (how many), named (some of them).
+	// All stages have ended, but the final check has not passed. Either a node is no longer healthy, or a node was restarted or rebooted
+	// but still reports that it needs a restart or reboot.
+	// Cure: Repair or disable the node before the deadline in `until`. If the deadline has passed, `run retry` repeats the check.
+	// Data: nodes (the number of nodes), named (a sample of the nodes).
 	WaitFinalCheck WaitReason = "final_check"
 	// A running action is waiting for something on its node, such as dpkg's lock.
 	// Cure: Let the process named in the message finish. The action then continues by itself.
-	// Data: step, why, nodes (how many).
+	// Data: step, why, nodes (the number of nodes).
 	WaitStep WaitReason = "step"
 	// The next attempt of a step is not due yet.
 	// Cure: Wait. `run logs` shows the last failure.
-	// Data: attempt (the failed one, with its error), attempts (the last possible one).
+	// Data: attempt (the failed attempt, with its error), attempts (the number of the last allowed attempt).
 	WaitRetry WaitReason = "retry"
 	// An action of an earlier attempt or run may still be running on `node`.
 	// Cure: Check on the node whether the command is still running. Let it finish, or use `run resolve`.
-	// Data: actions (how many, if the run has ended).
+	// Data: actions (the number of such actions, if the run has ended).
 	WaitUnsettled WaitReason = "unsettled"
 	// The stages listed in `together` must all end before the run pauses or is cancelled. The field `stage` contains the last of them.
 	// Cure: Wait. `run resume` withdraws a pause, and `run cancel --kill` ends the run at once.
-	// Data: together (all of them), then (the next state).
+	// Data: together (the list of stages), then (the next state).
 	WaitTogether WaitReason = "together"
-	// Actions in flight have to end before the run pauses, is cancelled or fails.
+	// The run is about to pause, be cancelled or fail, but its running actions must end first.
 	// Cure: Wait, or stop them with `run cancel --kill`.
-	// Data: named (some of them), nodes (how many), then.
+	// Data: named (a sample of the actions), nodes (the number of nodes), then (the run's next state).
 	WaitAction WaitReason = "action"
 	// The run is entering or exiting maintenance. If the maintenance state is `OFF`, the run waits for a node that went down during
 	// maintenance.
 	// Cure: If a step fails, `run logs` shows why. Fix the cause, or end maintenance by hand. If a node is down, repair or disable it.
-	// Data: maintenance (the state), wait_for (not true yet), rounds (that failed), node and error (of the last failure).
+	// Data: maintenance (the state), wait_for (the condition that is not true yet), rounds (the number of failed rounds), node and error
+	// (of the last failure).
 	WaitMaintenance WaitReason = "maintenance"
 	// None of the campaign's remaining clusters can begin now. The field `node` contains the cluster that can begin soonest.
 	// Cure: Wait. `plan` shows what blocks each cluster.
-	// Data: clusters (how many), for (`queue`, `window` or `freeze`), about (the data of that wait).
+	// Data: clusters (the number of clusters), for (`queue`, `window` or `freeze`), about (the data of that wait).
 	WaitCluster WaitReason = "cluster"
 	// A campaign waits for child runs that need an operator, or that have to end first. The field `node` contains the cluster of one such run.
 	// Cure: `run get` lists these runs first. Approve or resume them, or repair their clusters and retry the campaign.
-	// Data: run, needs (`pause` or `approval`), clusters (how many), max_failures (if the waiting runs use up this limit), then.
+	// Data: run, needs (`pause` or `approval`), clusters (the number of clusters), max_failures (if the waiting runs use up this limit),
+	// then (the run's next state).
 	WaitChild WaitReason = "child"
 	// A campaign is waiting between two stages, for the time set in `wait_after`. The field `stage` contains the next stage.
 	// Cure: Wait.
-	// Data: after, wait_after.
+	// Data: after (the previous stage), wait_after.
 	WaitAfter WaitReason = "wait_after"
 	// A node is held, or has been released and is not healthy yet. If `until` is missing, the hold is overdue.
 	// Cure: Wait for the holder. If the holder is gone, check the node and use `node release`.
-	// Data: hold (also in the waits of other runs).
+	// Data: hold (the hold's details, which also appear if another run waits for the hold).
 	WaitHold WaitReason = "hold"
 	// This leader cannot continue the run.
 	// Cure: For `unknown_feature`, upgrade all replicas. For `not_storable`, remove the cause shown in the log, and restart the leader.

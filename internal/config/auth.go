@@ -16,7 +16,7 @@ type Auth struct {
 	OIDC     OIDC      `key:"oidc" usage:"the OpenID provider where people log in"`
 	// TrustedProxies are networks, or single addresses.
 	TrustedProxies []string       `key:"trusted_proxies" only:"file" usage:"networks or addresses of the reverse proxies whose X-Forwarded-For header is trusted"`
-	JWT            map[string]JWT `key:"jwt" only:"file" usage:"programs, such as CI jobs, that log in with a JWT from a trusted issuer. To give such a program a role, add a binding and set its token key to the entry's name"`
+	JWT            map[string]JWT `key:"jwt" only:"file" usage:"programs, such as CI jobs, that log in with a JWT from a trusted issuer. To give such a program a role, add a binding whose token field contains the name of the program's entry in this map"`
 }
 
 // Binding grants a role. Exactly one of User, Group and Token must be set.

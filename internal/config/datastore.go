@@ -29,7 +29,7 @@ type Datastore struct {
 	Unit       string   `key:"unit" usage:"the systemd unit that runs the server"`
 	Packages   []string `key:"packages" usage:"the datastore's packages. The upgrade action installs them, and the patch action leaves them alone. Write [none] if the datastore was not installed from packages"`
 	Allow      []string `key:"allow" usage:"the built-in actions that runs may use: restart, upgrade, patch, reboot, hand_over (default: none)"`
-	WatchFiles []string `key:"watch_files" usage:"files that the server reads at its start, as absolute paths. The file name may be a pattern, such as *.conf. If a file has other content than at the server's start, the node needs a restart"`
+	WatchFiles []string `key:"watch_files" usage:"files that the server reads at its start, as absolute paths. The file name may be a pattern, such as *.conf. If a file's content has changed since the server started, the node needs a restart"`
 	Primary    string   `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
 	Replace    Replace  `key:"replace" usage:"your own actions to run instead of built-in actions"`
 	BeforeStop string   `key:"before_stop" usage:"the name of an action to run before the datastore stops, for example to take the node out of a load balancer"`
