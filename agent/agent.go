@@ -210,7 +210,7 @@ func (a *Agent) Open(ctx context.Context) error {
 	state := a.state
 	a.mu.Unlock()
 	if state != stateNew {
-		return errors.New("open agent: it has been opened before")
+		return errors.New("open agent: an agent can be opened only once")
 	}
 	var err error
 	if a.cfg.DataDir == "" {

@@ -28,7 +28,7 @@ type Reaper struct {
 // NewReaper makes this process the subreaper of its descendants.
 func NewReaper() (*Reaper, error) {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-		return nil, fmt.Errorf("become the reaper of the commands' processes: %w", err)
+		return nil, fmt.Errorf("register the agent as a child subreaper: %w", err)
 	}
 	return &Reaper{own: map[int]bool{}}, nil
 }

@@ -109,15 +109,17 @@ type Store interface {
 	// consistent snapshot of the run and its node records, sorted by node name. It increments Run.Rev and keeps Run.CommitID. A term
 	// may claim a run more than once. Claim returns ErrStaleTerm if a later term has claimed the run.
 	Claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error)
-	// Commit applies a commit at most once. The stored run must belong to this term, its Rev must be commit.Run.Rev-1, and its
-	// CommitID must be commit.After.
+	// Commit writes a change to a run, at most once. The write requires that the given term owns the stored run, that the stored
+	// Rev equals commit.Run.Rev-1, and that the stored CommitID equals commit.After.
 	//
-	// Commit returns ErrStaleTerm if a later term has claimed the run. If commit.Fence is set, it does so as soon as a later term
-	// has begun. Commit returns ErrConflict if the run has changed in another way, and ErrNotFound if the run does not exist. After
-	// ErrUnavailable the commit may have been applied, so retry the same commit.
+	// Commit returns:
+	//   - ErrStaleTerm if a later term has claimed the run, or if commit.Fence is set and a later term has begun.
+	//   - ErrConflict if the stored run has changed in any other way.
+	//   - ErrNotFound if the run does not exist.
+	//   - ErrUnavailable if the outcome is unknown. The write may have been applied, so retry the same commit.
 	//
-	// Every commit resets Run.Stamped to false. A commit that reopens a finished run (FinishTS is nil again) also removes the
-	// finish_ts values that StampFinished set, in the same write. So no record of an open run can expire.
+	// Every commit resets Run.Stamped to false. A commit can reopen a finished run by setting FinishTS to nil. The same write then
+	// removes the finish_ts values that StampFinished set, so that the records of the reopened run do not expire.
 	Commit(ctx context.Context, term int64, commit record.Commit) error
 	// SetWaiting sets the wait reason of a run that this leader does not claim. It preserves all other fields, including fields that
 	// this version does not know. It returns ErrStaleTerm if a later term has claimed the run.

@@ -64,7 +64,7 @@ func explainNotForCampaign(v values) draft {
 		return v.headline("a limit cannot be overridden for a whole campaign").
 			advice("Override the limit in the blocked cluster's run. If the cluster has no run yet, start one there, and resolve the cluster in the campaign.")
 	}
-	return v.headline("the option {what} is only for the run of a campaign").cause("This is the run of a playbook.").advice("Leave the option out.")
+	return v.headline("the option {what} applies only to campaigns").cause("This is the run of a playbook.").advice("Leave the option out.")
 }
 
 func explainClusterWait(v values) draft {

@@ -25,7 +25,7 @@ func healthExplainers() map[string]explainer {
 				causeLines(v.inner("why").lines("")...).advice("Check the node. If it only needs more time, raise the step's timeout.")
 		},
 		record.CodeCannotObserve: func(v values) draft {
-			d := v.headline("step {step} was not started").cause("The step waits for a {wait_for}, but the node does not report the {fact} that would show it.")
+			d := v.headline("step {step} was not started").cause("The step waits for a {wait_for}, which cannot be detected because the node does not report its {fact}.")
 			return d.advice(when(v.text("fact") == "boot_id", "Upgrade the agent.")).defaultAdvice("Add {fact} to the probe.")
 		},
 		record.CodeGuardTimeout: func(v values) draft {

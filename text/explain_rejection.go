@@ -206,7 +206,7 @@ func explainUnknownAction(v values) draft {
 		everywhere = everywhere && action.number("count") == action.number("of")
 		return action.with("Lacking", capitalized(lackingText(action))).sentences("{Lacking} action {action} of step {step} (stage {stage}).", "Did you mean {meant}?")
 	})
-	return v.with("Known", values{"known": shortest(v["known"])}.list("known", "and")).headline("agents of cluster {cluster} lack an action of the playbook").
+	return v.with("Known", values{"known": shortest(v["known"])}.list("known", "and")).headline("agents of cluster {cluster} lack an action that the playbook needs").
 		causeLines(unknown...).cause("Known actions: {Known}.").
 		advice(nothingStarted, "Correct the name, or add the action to actions.d of these agents and reload them.",
 			when(!everywhere, "You can also leave these nodes out of the stage's targets."))
@@ -225,7 +225,7 @@ func explainNotStarted(reason *record.Error) draft {
 	case reason.Code == record.CodeScheduleError:
 		return v.headline("the run could not be created").cause("Reason: {error}.").advice(byHand)
 	case v.text("problems") != "":
-		return v.headline("the request does not fit the playbook").cause("{problems}").advice("Correct these problems.")
+		return v.headline("the request is not valid for the playbook").cause("{problems}").advice("Correct these problems.")
 	}
 	return explainRejection(&record.RejectedError{Code: reason.Code, Data: reason.Data})
 }

@@ -21,7 +21,7 @@ func startExplainers() map[string]explainer {
 	return map[string]explainer{
 		record.CodeBadStart: func(v values) draft {
 			v = v.with("Does", harmHeadlines[record.HarmKind(v.text("harm"))].predicted).with("Others", v.names("others", v.number("count")-1))
-			return v.headline("node {node} {Does} (bad_start)", "the server {Does} (bad_start)", "the server would not come back well (bad_start)").
+			return v.headline("node {node} {Does} (bad_start)", "the server {Does} (bad_start)", "the server would not restart correctly (bad_start)").
 				cause("{cause}", "{message}", "This also concerns {Others}.", when(v.text("step") != "", "The server was not stopped.")).advice("{advice}")
 		},
 		record.CodeEarlierRevision: func(v values) draft {
@@ -31,7 +31,7 @@ func startExplainers() map[string]explainer {
 		},
 		record.CodeStartedBadly: func(v values) draft {
 			return v.with("Does", harmHeadlines[record.HarmKind(v.text("harm"))].observed).
-				headline("node {node} {Does}", "the server has not come back well").cause("{cause}", "{message}").
+				headline("node {node} {Does}", "the server did not restart correctly").cause("{cause}", "{message}").
 				advice("{advice}", "Check the other nodes for the same problem before you retry the run.")
 		},
 	}

@@ -142,10 +142,10 @@ func explainUnsettled(v values) draft {
 func explainActions(v values) draft {
 	then := record.RunState(v.text("then"))
 	d := v.with("Unstoppable", v.list("cannot_stop", "and")).headline(
-		when(then == record.RunRollingBack, "the run is rolled back once its running actions have ended"),
-		when(then == record.RunPaused, "the run is paused once its running actions have ended"),
-		when(v["kill"] == true, "the run ends {then} once its running actions have been stopped"),
-		"the run ends {then} once its running actions have ended")
+		when(then == record.RunRollingBack, "the run will be rolled back once its running actions have ended"),
+		when(then == record.RunPaused, "the run will be paused once its running actions have ended"),
+		when(v["kill"] == true, "the run will end {then} once its running actions have been stopped"),
+		"the run will end {then} once its running actions have ended")
 	return d.causeLines(v.eachLine("named", v.number("nodes"), func(action values) []string {
 		return action.sentences("Step {step} is running on node {node}.")
 	})...).cause("The agent of {Unstoppable} cannot stop actions, so they have to end by themselves.").advice("The run waits until {Until} at most.")
@@ -154,7 +154,7 @@ func explainActions(v values) draft {
 func explainTogether(v values) draft {
 	cancelled := v.text("then") == string(record.RunCancelled)
 	return v.with("Stages", v.list("together", "and")).
-		headline(when(cancelled, "the run is cancelled once stage {Stage} has ended"), "the run is paused once stage {Stage} has ended").
+		headline(when(cancelled, "the run will be cancelled once stage {Stage} has ended"), "the run will be paused once stage {Stage} has ended").
 		cause("Stages {Stages} run together, so the run does not stop between them.").
 		advice(when(cancelled, "Their work will not be undone. To end the run now, cancel it with kill."))
 }

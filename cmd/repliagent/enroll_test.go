@@ -43,7 +43,7 @@ func enrolAndRun(t *testing.T, p *plane) {
 	}
 	early := exec.Command(os.Args[0], "--config", file)
 	early.Env = append(os.Environ(), asProgram+"=1")
-	if printed, err := early.CombinedOutput(); err == nil || !strings.Contains(string(printed), "to get the certificate of this node: replictl node invite -c orders --node") {
+	if printed, err := early.CombinedOutput(); err == nil || !strings.Contains(string(printed), "to get this node's certificate, run replictl node invite -c orders --node") {
 		t.Errorf("without a certificate: %s: %v", printed, err)
 	}
 	enroll := exec.Command(os.Args[0], "enroll", "--config", file, "--token", "-")

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"errors"
 	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/join"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func joinCommand() *cobra.Command {
@@ -27,7 +29,10 @@ file and gets a certificate for the node that the file names.`,
   repliagent join https://core.example:16016 --token-file token --user replicante --password-file pw --allow restart,patch`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return join.Run(cmd.Context(), args, o, os.Stdin, cmd.OutOrStdout())
+			if err := join.Run(cmd.Context(), args, o, os.Stdin, cmd.OutOrStdout()); err != nil {
+				return errors.New(text.Plain(err.Error()))
+			}
+			return nil
 		}}
 	flags := cmd.Flags()
 	flags.SortFlags = false

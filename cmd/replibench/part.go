@@ -20,7 +20,7 @@ func partCommand(log *config.Log) *cobra.Command {
 	return &cobra.Command{Use: "part", Hidden: true, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 		var part bench.Part
 		if err := json.NewDecoder(cmd.InOrStdin()).Decode(&part); err != nil {
-			return fmt.Errorf("read the part of the fleet: %w", err)
+			return fmt.Errorf("read the settings for this part of the fleet: %w", err)
 		}
 		ended := make(chan error, 2)
 		go func() {

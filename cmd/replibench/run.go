@@ -84,7 +84,7 @@ The memory figures are the control plane's peak memory, and its growth per node 
 		case replicas.Kill && replicas.Replicas < 2:
 			return errors.New("--kill requires --replicas to be at least 2")
 		case replicas.Replicas > 0 && (profile != "" || c.Limits):
-			return errors.New("--cpuprofile and --limits measure this process: leave out --replicas")
+			return errors.New("--cpuprofile and --limits cannot be used with --replicas, because they measure only this process")
 		case output != "text" && output != "json":
 			return fmt.Errorf("--output must be text or json, not %q", output)
 		}

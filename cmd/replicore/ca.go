@@ -40,7 +40,7 @@ var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9._-]{0,251}[a-z0-9])?$`)
 
 func checkInstallationName(name string) error {
 	if !dnsLabel.MatchString(name) {
-		return fmt.Errorf("--installation %q: use lower-case letters, digits and hyphens, at most 63", name)
+		return fmt.Errorf("--installation %q: use at most 63 lower-case letters, digits and hyphens", name)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func (i *initialiser) run(ctx context.Context, portGiven bool) (err error) {
 	}
 	i.user = cmp.Or(i.user, userName())
 	if access.CheckName(i.user) != nil {
-		return fmt.Errorf("%q is not a valid name of a user; give --user NAME", i.user)
+		return fmt.Errorf("%q is not a valid user name; give --user NAME", i.user)
 	}
 	service, verb := i.place.HasUnit(ctx), "start"
 	if !exists(i.place.File()) {

@@ -61,7 +61,7 @@ The exit code is 0 if you have the permission, and 1 if you do not.`,
 				t.Note("this is the answer for all clusters; use --cluster to check a single cluster")
 			case answer.Allowed && cluster != "" && permission == access.Write:
 				if everywhere, err := c.CanI(cmd.Context(), args[0], "", playbook); err == nil && !everywhere.Allowed {
-					t.Note("you may write schedules and freezes of cluster %s, but not playbooks, which need the role for all clusters", cluster)
+					t.Note("you may write schedules and freezes of cluster %s, but writing playbooks requires the role on all clusters", cluster)
 				}
 			}
 			shown := "yes\n"

@@ -85,7 +85,7 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 	if can, does := d.run("auth", "can-i", "audit"), d.run("audit"); can.code != does.code {
 		t.Errorf("can-i audit: %+v; audit: %+v", can, does)
 	}
-	if can := d.run("auth", "can-i", "write"); can.out != "yes\n" || !strings.Contains(can.err, "not playbooks") {
+	if can := d.run("auth", "can-i", "write"); can.out != "yes\n" || !strings.Contains(can.err, "writing playbooks requires") {
 		t.Errorf("want yes, with a note about playbooks; got %+v", can)
 	}
 }

@@ -88,7 +88,7 @@ current one.`,
 			}
 			if cmd.Flags().Changed("ca-file") {
 				if set.CAFile, err = filepath.Abs(t.settings.CAFile); err != nil {
-					return fmt.Errorf("find the file of --ca-file: %w", err)
+					return fmt.Errorf("resolve the --ca-file path: %w", err)
 				}
 			}
 			if tokenFile != "" {

@@ -200,7 +200,7 @@ func (t *tool) cluster() *cobra.Command {
 // unless --yes was given.
 func confirmClusterDelete(ctx context.Context, t *tool, c *client.Client, name string, yes bool) error {
 	if consequence, err := c.IfClusterDeleted(ctx, name); err == nil {
-		t.NoteWrapped("without the document of cluster " + name + ", " + consequence)
+		t.NoteWrapped("if you delete the document of cluster " + name + ", " + consequence)
 	} else if _, err := c.ClusterDocument(ctx, name); err != nil && t.Asks && !yes { // older replicas cannot report the consequences
 		return err
 	}

@@ -53,7 +53,7 @@ func showExec(t *tool, result *record.Exec) error {
 		return err
 	}
 	if t.ForPeople() && len(result.Disabled) > 0 {
-		t.NoteWrapped("left out, because they are disabled: " + text.List(result.Disabled))
+		t.NoteWrapped("disabled nodes are skipped: " + text.List(result.Disabled))
 	}
 	if slices.ContainsFunc(result.Answers, func(g record.ExecGroup) bool { return g.Result != record.ExecDone }) {
 		return &exit.Status{Code: exit.Failed}

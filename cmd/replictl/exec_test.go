@@ -16,7 +16,7 @@ func TestExecPrintsARowForEachNodeAndFoldsEqualAnswers(t *testing.T) {
 node-1  DONE         0     7.2
                            \x1b[2Jsecond
 node-3  DONE         0     (same as node-1)
-node-2  UNSUPPORTED  -     its agent does not know exec; upgrade it
+node-2  UNSUPPORTED  -     its agent does not support the exec command; upgrade it
 `
 	if got := d.fails(exit.Failed, "", "exec", "version"); got.out != want {
 		t.Errorf("want\n%sgot\n%s", want, got.out)

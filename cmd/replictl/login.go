@@ -80,7 +80,7 @@ func (t *tool) ownContext() (contexts.File, string, error) {
 		made := contexts.Context{Server: servers}
 		if t.settings.CAFile != "" {
 			if made.CAFile, err = filepath.Abs(t.settings.CAFile); err != nil {
-				return file, "", fmt.Errorf("find the file of --ca-file: %w", err)
+				return file, "", fmt.Errorf("resolve the --ca-file path: %w", err)
 			}
 		}
 		err = settings.SetContext(&file, name, made, t.settings.ContextsFile)

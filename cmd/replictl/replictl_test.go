@@ -477,7 +477,7 @@ func TestRunsAreReadAndGetCommands(t *testing.T) {
 		t.Fatalf("want only this run; got %+v", list)
 	}
 	for _, kind := range []string{"run", "node"} {
-		d.fails(exit.Error, `there is no known node of cluster "none"`, kind, "list", "--cluster", "none")
+		d.fails(exit.Error, `there are no known nodes in cluster "none"`, kind, "list", "--cluster", "none")
 	}
 	if out := d.ok("run", "get", run.ID); !strings.Contains(out, "node-3 UNKNOWN: its agent was restarted\n  node-10 UNKNOWN") {
 		t.Fatal(out)

@@ -30,7 +30,7 @@ const viaShell = `to give a shell a value, write [sh, -c, 'program "$1"', sh, "$
 // checkPlace returns an error if a value substituted into command[at] would be run as code, or would choose the program to run.
 func checkPlace(command []string, at int) error {
 	if at == 0 {
-		return errors.New("cannot be in the program; name the program itself")
+		return errors.New("cannot be in the program's name; use a fixed name")
 	}
 	if strings.ContainsFunc(command[at], unicode.IsSpace) {
 		return errors.New("cannot be in a word with spaces, which is probably a script; " + viaShell)
@@ -45,8 +45,8 @@ func checkPlace(command []string, at int) error {
 		}
 		if end := endOfCode(name, command[i+1:]); end >= 0 {
 			if at <= i+1+end {
-				return fmt.Errorf("cannot be where %s may take it for code or for a program; put it after the script or program, "+
-					"and write -- before that; %s", name, viaShell)
+				return fmt.Errorf("cannot be where %s could run it as code; put the argument after the script or program, "+
+					"and write -- before the script or program; %s", name, viaShell)
 			}
 			wrapped, inShell = true, shell.MatchString(name)
 		}

@@ -113,7 +113,7 @@ func (h *Hook) check(s *source, key string) {
 		if event != string(record.EventScheduleNotStarted) && !slices.Contains(record.EventTypes, record.EventType(event)) {
 			s.invalid(key+".events", "%q is not an event type; use a type from docs/reference/events.md, such as run.finished", event)
 		} else if h.Format == formatPagerDuty && !slices.Contains(defaultEvents, event) {
-			s.invalid(key+".events", "incidents are opened and resolved by run.finished, run.waiting and schedule.not_started, not by %s", event)
+			s.invalid(key+".events", "%s cannot open or resolve an incident; use run.finished, run.waiting or schedule.not_started", event)
 		}
 	}
 	switch {

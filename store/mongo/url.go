@@ -21,7 +21,7 @@ func checkURL(text string) error {
 		}
 		switch name := strings.ToLower(key); name {
 		case "w", "wtimeout", "wtimeoutms", "journal", "j", "safe", "fsync":
-			return fmt.Errorf("remove %q: writes are always acknowledged by a majority, in its journals", option)
+			return fmt.Errorf("remove %q: the store always uses journaled majority writes", option)
 		case "readpreference", "readpreferencetags", "maxstalenessseconds", "slaveok":
 			if name != "readpreference" || !strings.EqualFold(value, "primary") {
 				return fmt.Errorf("remove %q: reads always go to the primary", option)
@@ -36,7 +36,7 @@ func checkURL(text string) error {
 			}
 		default:
 			if strings.HasPrefix(name, "readconcern") {
-				return fmt.Errorf("remove %q: the read concern is chosen for each read", option)
+				return fmt.Errorf("remove %q: the store sets its own read concern", option)
 			}
 		}
 	}

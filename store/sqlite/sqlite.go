@@ -91,7 +91,7 @@ func pathOf(text string) (string, error) {
 		}
 	}
 	if path == "" || strings.HasSuffix(path, "/") || strings.HasPrefix(path, ":") {
-		return "", errors.New("it does not name a file, as in sqlite:///var/lib/replicante/core.db")
+		return "", errors.New("it does not name a file; write for example sqlite:///var/lib/replicante/core.db")
 	}
 	return filepath.Abs(path)
 }

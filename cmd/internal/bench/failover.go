@@ -106,7 +106,7 @@ func Failover(ctx context.Context, c FailoverConfig) (FailoverResult, error) {
 		return FailoverResult{}, err
 	}
 	if starts.Distinct != starts.Starts || starts.Starts != runs*c.Fleet.Nodes {
-		return FailoverResult{}, fmt.Errorf("the agents started %d actions, %d of them different, for %d runs over %d nodes",
+		return FailoverResult{}, fmt.Errorf("the agents started %d actions (%d distinct) for %d runs over %d nodes",
 			starts.Starts, starts.Distinct, runs, c.Fleet.Nodes)
 	}
 	result := FailoverResult{Nodes: c.Fleet.Nodes, Replicas: c.Replicas, LeaseTTLS: c.LeaseTTL.Seconds(), Starts: starts.Starts}

@@ -120,7 +120,7 @@ func (c Config) plainRun(ctx context.Context, api *client.Client, profiled bool)
 	}
 	after, err := c.Fleet.count(ctx)
 	if starts, distinct := after.Starts-before.Starts, after.Distinct-before.Distinct; err == nil && (starts != c.Fleet.Nodes || distinct != starts) {
-		err = fmt.Errorf("the agents started %d actions, %d of them different, for a run over %d nodes", starts, distinct, c.Fleet.Nodes)
+		err = fmt.Errorf("the agents started %d actions (%d distinct) for a run over %d nodes", starts, distinct, c.Fleet.Nodes)
 	}
 	return took, err
 }

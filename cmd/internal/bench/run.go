@@ -229,11 +229,11 @@ func (f Fleet) countAt(ctx context.Context, url string) (starts Starts, err erro
 	}
 	response, err := transport.NewClient(client).Do(request)
 	if err != nil {
-		return starts, fmt.Errorf("ask the fleet for its starts: %w", err)
+		return starts, fmt.Errorf("ask the fleet how many actions it started: %w", err)
 	}
 	defer response.Body.Close()
 	if err := json.NewDecoder(response.Body).Decode(&starts); err != nil {
-		return starts, fmt.Errorf("ask the fleet for its starts: %w", err)
+		return starts, fmt.Errorf("ask the fleet how many actions it started: %w", err)
 	}
 	return starts, nil
 }

@@ -45,7 +45,7 @@ func Path() (string, error) {
 	}
 	folder, err := os.UserConfigDir()
 	if err != nil {
-		return "", fmt.Errorf("find the file with the contexts of replictl: %w; name it by %s", err, variable)
+		return "", fmt.Errorf("find replictl's contexts file: %w; set its path in %s", err, variable)
 	}
 	return filepath.Join(folder, "replictl", "config.yaml"), nil
 }

@@ -88,7 +88,7 @@ func (h *Holder) Acquire(ctx context.Context, ask record.HoldRequest, timeout ti
 		if err != nil || elapsed(h.asked) <= lasts {
 			return status, err
 		}
-		h.Say("the grant is %s old, so it may have been released; asking again", elapsed(h.asked).Round(time.Second))
+		h.Say("the hold was granted %s ago, and may have been released since; asking again", elapsed(h.asked).Round(time.Second))
 		last = status
 	}
 }
@@ -373,7 +373,7 @@ func (h *Holder) End(ctx context.Context, release record.ReleaseRequest, timeout
 		case s.State == record.RunDone:
 			h.Say("node %s is healthy", h.Node)
 		case s.State.Final() && !s.Hold.Is(record.HoldWaiting):
-			return true, fmt.Errorf("the node is not known to be healthy: %s", h.why(s))
+			return true, fmt.Errorf("the node's health is not confirmed: %s", h.why(s))
 		}
 		return s.State.Final(), nil
 	})

@@ -29,7 +29,7 @@ func NewCredentials(c config.Core, log hclog.Logger) (Credentials, error) {
 	var ofPeers, ofEtcd, ofStore error
 	read.Peers, ofPeers = c.TLS.Credentials(ofReplica, log)
 	if errors.Is(ofPeers, fs.ErrNotExist) && c.CA != (config.CA{}) {
-		ofPeers = fmt.Errorf("%w; to make the certificate of this replica: replicore ca issue", ofPeers)
+		ofPeers = fmt.Errorf("%w; to create this replica's certificate, run: replicore ca issue", ofPeers)
 	}
 	read.Etcd, ofEtcd = c.Etcd.TLS.Credentials(log)
 	read.Store, ofStore = c.Store.TLS.Credentials(log)

@@ -53,7 +53,7 @@ func (r *Replica) stepDownForStore(ctx context.Context, stepDown context.CancelC
 			// Do not step down yet. The store may be recovering, and may simply have answered the other replica first.
 			readySince = time.Now()
 		case time.Since(readySince) > answerTimeout:
-			stepDown(fmt.Errorf("%w: it answers %s", errStoreElsewhere, others[at].Name))
+			stepDown(fmt.Errorf("%w (replica %s)", errStoreElsewhere, others[at].Name))
 			return
 		}
 	}

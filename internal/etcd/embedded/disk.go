@@ -30,7 +30,7 @@ func checkDisk(dir string) error {
 	}
 	free *= uint64(disk.Bsize)
 	if free < minFreeDisk {
-		return fmt.Errorf("the disk of %s is full: it has %d MB left, and the embedded etcd needs %d MB; make room on it, and start again",
+		return fmt.Errorf("the disk of %s is full: it has %d MB left, and the embedded etcd needs %d MB; free some space, and start again",
 			parent, free>>20, minFreeDisk>>20)
 	}
 	return nil

@@ -106,7 +106,7 @@ func TestAUnitThatStartsAnotherProgramFailsTheUpgradeAlsoInARetry(t *testing.T) 
 	next := s.publishRedis(t, "true")
 	before := s.states(t)
 	for _, command := range []string{upgrade, retry} {
-		wantTexts(t, s.follow(t, record.RunFailed, command), "is installed, but the datastore runs version", "its unit may start another program")
+		wantTexts(t, s.follow(t, record.RunFailed, command), "is installed, but the datastore runs version", "its systemd unit may point to a different binary")
 		if len(s.touched(t, before)) != 1 {
 			t.Fatalf("want one node touched; got %+v, and before %+v", s.states(t), before)
 		}
@@ -200,9 +200,9 @@ func TestAnAptThatIsKilledOrOnlyPretendsStopsTheRun(t *testing.T) {
 		}
 	}
 	configure(`APT::Update::Pre-Invoke { "systemctl kill --kill-whom=main -s KILL replicante-apt"; };`)
-	s.failsUntouched(t, upgrade, "apt cannot refresh its lists: apt-get has been ended by signal 9")
+	s.failsUntouched(t, upgrade, "apt cannot refresh its package lists: apt-get has been ended by signal 9")
 	configure(`APT::Update::Pre-Invoke { "false"; };`) // this failure is not caused by an apt source, so skipping a source cannot help
-	s.failsUntouched(t, patch+" -p skip_failed_sources=true", "apt cannot refresh its lists", "Problem executing scripts")
+	s.failsUntouched(t, patch+" -p skip_failed_sources=true", "apt cannot refresh its package lists", "Problem executing scripts")
 	configure(`APT::Get::Download-Only "true";`)
 	s.failsUntouched(t, patch, fmt.Sprintf("apt has reported success, but tool %d is not installed", s.version))
 	configure("")
@@ -282,7 +282,7 @@ func TestWhatSystemdRefusesOrCannotStartFailsTheRun(t *testing.T) {
 	run(t, m, "install -D refuse.conf "+dropIn+" && systemctl daemon-reload")
 	s.failsUntouched(t, "run start builtin.restart"+only, "restart unit redis-server.service", "refused")
 	run(t, m, "rm "+dropIn+" && systemctl daemon-reload && echo no-such-setting >>/etc/redis/redis.conf")
-	wantTexts(t, s.follow(t, record.RunFailed, retry), "the server of unit redis-server.service has exited with status 1")
+	wantTexts(t, s.follow(t, record.RunFailed, retry), "the server in systemd unit redis-server.service has exited with status 1")
 	run(t, m, "sed -i /no-such-setting/d /etc/redis/redis.conf")
 	s.follow(t, record.RunDone, retry)
 }

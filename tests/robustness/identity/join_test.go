@@ -122,7 +122,7 @@ func TestANodeOfAnotherDatastoreJoinsDisabled(t *testing.T) {
 		return u.does(line+" --password-file password --node "+node+" --address "+r.address, says)
 	}
 	line := u.invites("")
-	first := join(line, "db-1", orders, "nothing is allowed")
+	first := join(line, "db-1", orders, "no actions are allowed")
 	join(line, "lone", lone, "DISABLED: its redis server stands alone") // before any agent has started
 	u.starts(first)
 	u.awaits("replictl node list -c orders", "db-1 +HEALTHY")

@@ -113,7 +113,7 @@ func release(ctx context.Context, h *holder.Holder, runID string, code int, kill
 	defer stop()
 	reboot, err := h.AwaitsReboot(ctx, runID)
 	if reboot && (code == 0 || killed || !retry.Sleep(ctx, shutdownSignalTimeout)) {
-		h.Say("node %s stays held until its machine has rebooted, and it is healthy", h.Node)
+		h.Say("node %s stays held until it has rebooted and is healthy", h.Node)
 		return
 	}
 	if err == nil {
@@ -123,7 +123,7 @@ func release(ctx context.Context, h *holder.Holder, runID string, code int, kill
 		h.WarnStillHeld(err)
 		return
 	}
-	h.Say("node %s is released; its hold ends when it is healthy", h.Node)
+	h.Say("node %s is released; the hold ends once the node is healthy", h.Node)
 }
 
 // enclosingRun returns the ID of the run whose action or hold started this process, or "". A stale ID is harmless, because the

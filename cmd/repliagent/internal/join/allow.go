@@ -26,7 +26,7 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 	}
 	if len(store.Allow) == 0 {
 		if i.Allow == nil {
-			i.say("nothing is allowed, so built-in playbooks cannot run here\n" +
+			i.say("no actions are allowed, so built-in playbooks cannot run here\n" +
 				"  To allow actions, move the agent's config file away and join again.")
 		}
 		return nil
@@ -84,7 +84,7 @@ func (i *interview) askForRestartCommand(ctx context.Context) (err error) {
 		return errors.New(why + "\n  Name its unit with --unit, or give --restart-command.\n" +
 			"  That command must stop the server, and start it again in the background")
 	}
-	i.say("%s. Which shell command stops it, and starts it again in the background?\nIt runs as the user who joins, and must also work while the server is down. Use full paths.", why)
+	i.say("%s. Which shell command stops it, and starts it again in the background?\nThe command runs as the current user, and must also work while the server is down. Use full paths.", why)
 	for i.file.restart == "" && err == nil {
 		i.file.restart, err = i.ask(ctx, "Restart command:")
 		if wrong := checkCommand(ctx, i.file.restart); wrong != nil {

@@ -189,12 +189,12 @@ func (i *interview) askWhich(ctx context.Context, found []datastore.Found) (int,
 	for n, f := range found {
 		list += fmt.Sprintf("\n  %d  --driver %s --address %s", n+1, f.Driver, f.Address)
 	}
-	others := "To make another one a node too, join again with its flags, --node NAME and --dir DIRECTORY."
+	others := "To add another server as a separate node, join again with its flags, --node NAME and --dir DIRECTORY."
 	if i.Dir == "" && os.Geteuid() != 0 { // each node name gets its own directory, so --dir is not needed
-		others = "To make another one a node too, join again with its flags and --node NAME."
+		others = "To add another server as a separate node, join again with its flags and --node NAME."
 	}
 	if !i.interactive {
-		return 0, errors.New(list + "\nAdd the flags of one of them. " + others)
+		return 0, errors.New(list + "\nChoose a server by adding its flags to the command. " + others)
 	}
 	i.say("%s\n%s", list, others)
 	for {

@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
+
+	"github.com/replicante-io/playbooks/text"
 )
 
 var errNoAnswer = errors.New("the question was not answered")
@@ -28,7 +30,9 @@ func newTerminal(in *os.File, out io.Writer) *terminal {
 	return &terminal{in: in, lines: bufio.NewReader(in), out: out, interactive: term.IsTerminal(int(in.Fd()))}
 }
 
-func (t *terminal) say(format string, args ...any) { fmt.Fprintf(t.out, format+"\n", args...) }
+func (t *terminal) say(format string, args ...any) {
+	fmt.Fprintln(t.out, text.Plain(fmt.Sprintf(format, args...)))
+}
 
 // ask returns the answer to a question, which may be "".
 func (t *terminal) ask(ctx context.Context, question string) (string, error) {
@@ -75,17 +79,17 @@ func (t *terminal) confirm(ctx context.Context, question string) (bool, error) {
 // harmless because the program then exits.
 func (t *terminal) read(ctx context.Context, question string, read func() (string, error)) (string, error) {
 	answered := make(chan *string, 1)
-	fmt.Fprint(t.out, question+" ")
+	fmt.Fprint(t.out, text.Plain(question)+" ")
 	go func() {
-		if text, err := read(); err == nil {
-			answered <- &text
+		if line, err := read(); err == nil {
+			answered <- &line
 		}
 		close(answered)
 	}()
 	select {
-	case text := <-answered:
-		if text != nil {
-			return *text, nil
+	case line := <-answered:
+		if line != nil {
+			return *line, nil
 		}
 	case <-ctx.Done():
 	}

@@ -199,7 +199,7 @@ func (s *Set) add(name string, from io.Reader) error {
 		return unreadable(name, err)
 	}
 	if len(data) > record.MaxPlaybookText {
-		return fmt.Errorf("%s:1:1: the text has more than %d bytes, which is the most that a file of documents can have", name, record.MaxPlaybookText)
+		return fmt.Errorf("%s:1:1: the text has more than %d bytes, which is the size limit for a file", name, record.MaxPlaybookText)
 	}
 	s.size += len(data)
 	if s.size > maxTotalText {
