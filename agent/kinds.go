@@ -86,7 +86,7 @@ func (a *Agent) Kinds() []string {
 		}
 	}
 	if a.cfg.Predict != nil {
-		kinds = append(kinds, record.FeatureStartCheck)
+		kinds = append(kinds, record.FeatureStartCheck, record.FeaturePostpone)
 	}
 	for kind, builtin := range a.cfg.Builtins {
 		kinds = append(kinds, kind)

@@ -29,3 +29,16 @@ func (c *Caveat) AppliesTo(kind string, effect Effect, status Status) bool {
 
 // ExcludesNode reports whether the built-in playbooks leave a node with this caveat out of their targets.
 func (c *Caveat) ExcludesNode() bool { return c.Code == CodeNoHandOver }
+
+// Postponed reports whether the agent has postponed the action, and so has not stopped its server.
+func (a *Action) Postponed() bool { return a.Error != nil && a.Error.Code == CodePostponed }
+
+// HasDowntime reports whether a stop of the node is known to interrupt clients.
+func (n *Node) HasDowntime() bool {
+	return slices.ContainsFunc(n.Upkeep.AllCaveats(), func(c Caveat) bool { return c.Code == CodeDowntime })
+}
+
+// StopsInPlace reports whether the action causes downtime that its run has announced. The node has the facts from before the action.
+func (a *Action) StopsInPlace(node *Node) bool {
+	return node.HasDowntime() && a.Kind != ActionHandOver || a.Args["in_place"] == true && node.Role == RolePrimary
+}

@@ -32,6 +32,14 @@ const (
 	// although persistence is on.
 	// Data: node, harm (the kind of problem), setting, cause, advice.
 	CodeStartedBadly = "started_badly"
+	// The server was stopped, and is known not to have started again. For example, its unit has failed. Data: message.
+	CodeServerDown = "server_down"
+	// A hand-over has failed after it may have [stopped writes](../datastores/writes.md). The agent does not repeat the hand-over until
+	// a person retries the run. Data: message.
+	CodeHandOverFailed = "hand_over_failed"
+	// The action did not stop the server, because other work was under way or the hand-over could not begin. The run waits, and uses
+	// up no attempt. The node fails only if its step is postponed 60 times. Data: message.
+	CodePostponed = "postponed"
 	// The action's payload cannot be stored. It is nested more than 64 levels deep, exceeds 256 KiB, or contains a NUL byte.
 	CodeBadPayload = "bad_payload"
 	// The action was not sent. Its evaluated arguments are nested more than 64 levels deep, exceed 1 MiB, or contain a NUL byte.
@@ -138,6 +146,9 @@ const (
 	// Stopping a node will interrupt clients, and waiting would not avoid the interruption.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeDowntime = "downtime"
+	// Stopping a node has a risk that the driver cannot rule out. For example, a standby may miss the log that it needs to catch up.
+	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
+	CodeRisk = "risk"
 	// A primary has replicas, but cannot hand its role over to any of them. The built-in playbooks skip this primary. Data: node, why
 	// (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeNoHandOver = "no_hand_over"
@@ -230,6 +241,11 @@ const (
 	CauseFailover = "failover"
 	// The node's driver or probe reports that the node is not safe to stop now. Data: next (the node), why (the reported reason).
 	CauseUnsafeToStop = "unsafe_to_stop"
+	// A hand-over or a stop would break [other work](../datastores/other-work.md), such as a backup. The wait has no deadline.
+	// Data: next (the node), why (the work), kind, work_since, advice, overdue (true after 10 minutes).
+	CauseOtherWork = "other_work"
+	// A primary cannot begin its hand-over, for example because no replica has caught up. Data: next (the node), why.
+	CauseHandOverBlocked = "hand_over_blocked"
 )
 
 // Rejected starts and commands.
@@ -279,6 +295,10 @@ const (
 	// instances share their packages. `--override shared_machine` turns the refusal into a warning.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeSharedMachine = "shared_machine"
+	// A hand-over would leave a logical replication slot behind, so that its consumer misses changes. `--override lost_slot` turns the
+	// refusal into a warning.
+	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
+	CodeLostSlot = "lost_slot"
 	// A built-in action is not safe on a node, because the driver does not support the topology or the systemd unit is wrong. This
 	// refusal cannot be overridden.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).

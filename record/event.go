@@ -118,6 +118,13 @@ const (
 	// The hold was released. Data: reason, rebooted.
 	EventHoldReleased EventType = "hold.released"
 
+	// A shard has [taken no writes](../datastores/writes.md) for 15 seconds, and this downtime was not announced. The run goes on.
+	// Data: shard, since, cause, advice.
+	EventWritesDown EventType = "writes.down"
+	// The outage that `writes.down` reported is over.
+	// Data: shard, writes (`up`, or `unknown` if no node can tell), pause_ms.
+	EventWritesUp EventType = "writes.up"
+
 	// The run is entering maintenance. Data: already_on (if maintenance was on before).
 	EventMaintenanceEntering EventType = "maintenance.entering"
 	// Maintenance is on. Data: already_on (if somebody else had switched it on).
@@ -152,6 +159,7 @@ var EventTypes = []EventType{
 	EventStepSkipped, EventActionCannotStop, EventBatchUnhealthy, EventChildStarted, EventChildWaiting,
 	EventMaintenanceEntering, EventMaintenanceEntered, EventMaintenanceExiting, EventMaintenanceExited, EventMaintenanceStuck, EventMaintenanceLeftOn,
 	EventOverridden, EventRunRestored, EventMaintenanceSwitchedOff, EventMaintenanceReleased, EventHoldGranted, EventHoldReleased,
+	EventWritesDown, EventWritesUp,
 }
 
 // Event is one thing that happened in a run. Seq counts from 1 without gaps.

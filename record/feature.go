@@ -18,6 +18,9 @@ const (
 	// FeatureStartCheck means that the agent predicts restarts, and that its built-in actions accept the arguments start_check and
 	// in_place.
 	FeatureStartCheck = FeaturePrefix + "start_check"
+	// FeaturePostpone means that the agent reports on writes and other work, and can end an action with CodePostponed. Its built-in
+	// actions accept the arguments run_retries and ignore_other_work.
+	FeaturePostpone = FeaturePrefix + "postpone"
 )
 
 // AptActions are the built-in actions that use apt.
@@ -62,6 +65,20 @@ func (n *Node) WithStartCheck(kind string, args Document, check StartCheck) Docu
 	}
 	with := maps.Clone(args)
 	with["start_check"] = string(check)
+	return with
+}
+
+// Postpones reports whether the node's agent has FeaturePostpone.
+func (n *Node) Postpones() bool { return slices.Contains(n.Kinds, FeaturePostpone) }
+
+// WithPostponing adds the arguments of FeaturePostpone if the action and the node's agent accept them. It does not modify its input.
+func (n *Node) WithPostponing(kind string, args Document, runRetries int, ignoreOtherWork bool) Document {
+	if !slices.Contains(StopActions, kind) && kind != ActionHandOver || !n.Postpones() {
+		return args
+	}
+	with := Document{}
+	maps.Copy(with, args)
+	with["run_retries"], with["ignore_other_work"] = int64(runRetries), ignoreOtherWork
 	return with
 }
 

@@ -12,18 +12,21 @@ const (
 	RuleLimit         Rule = "limit"
 	RuleCopies        Rule = "copies"         // Keeps enough healthy copies of each shard. If a shard needs 2 of its 3 copies and one is down, the other two are not stopped.
 	RuleFailover      Rule = "failover"       // Waits for a failover if a primary is down. If the primary `db-1` crashes during a run, the run restarts neither `db-1` nor its live replicas until there is a new primary.
-	RuleUnsafeToStop  Rule = "unsafe_to_stop" // Waits while a node's driver or probe reports that the node is not safe to stop, for example during a backup.
+	RuleUnsafeToStop  Rule = "unsafe_to_stop" // Waits while a node's driver or probe reports that the node is not safe to stop, for example while its only replica lags.
 	RuleGuard         Rule = "guard"          // Waits until the `guard` in the cluster's document is true, for example until replication lag is low.
 	RuleWindow        Rule = "window"         // Opens batches only during the `windows` in the cluster's document, for example only at night.
 	RuleDataLoss      Rule = "data_loss"      // Refuses to stop a node that would lose data, such as a standalone Redis server that has persistence switched off.
 	RuleSharedMachine Rule = "shared_machine" // Refuses to upgrade, patch or reboot a machine that hosts another node or instance, such as a second PostgreSQL server.
 	// Refuses to stop a server that [would not restart correctly](../datastores/settings.md), for example because its config file has a
 	// typo.
-	RuleBadStart Rule = "bad_start"
+	RuleBadStart  Rule = "bad_start"
+	RuleOtherWork Rule = "other_work" // Waits while a hand-over or a stop would break [other work](../datastores/other-work.md), such as a backup or a resharding.
+	RuleLostSlot  Rule = "lost_slot"  // Refuses a hand-over that would leave a logical replication slot behind, such as a slot that only Patroni's leader has.
 )
 
 // Rules are all rules.
-var Rules = []Rule{RuleLimit, RuleCopies, RuleFailover, RuleUnsafeToStop, RuleGuard, RuleWindow, RuleDataLoss, RuleSharedMachine, RuleBadStart}
+var Rules = []Rule{RuleLimit, RuleCopies, RuleFailover, RuleUnsafeToStop, RuleGuard, RuleWindow, RuleDataLoss, RuleSharedMachine, RuleBadStart,
+	RuleOtherWork, RuleLostSlot}
 
 // RuleNames returns the names of rules.
 func RuleNames(rules []Rule) []string {
@@ -36,7 +39,7 @@ func RuleNames(rules []Rule) []string {
 
 // LiftedWithLimit reports whether override_limit lifts the rule.
 func (rule Rule) LiftedWithLimit() bool {
-	return !slices.Contains([]Rule{RuleFailover, RuleUnsafeToStop, RuleDataLoss, RuleSharedMachine, RuleBadStart}, rule)
+	return !slices.Contains([]Rule{RuleFailover, RuleUnsafeToStop, RuleDataLoss, RuleSharedMachine, RuleBadStart, RuleOtherWork, RuleLostSlot}, rule)
 }
 
 // Overrides reports whether a person has lifted a rule for the run.
@@ -52,7 +55,7 @@ func (r *Run) HeldBy() (rule Rule, why *Error) {
 	why = &Error{}
 	if w := r.Waiting; w != nil && (w.For == WaitWindow || w.For == WaitGuard) {
 		why.Code, why.Data = string(w.For), w.Data
-	} else if w != nil && w.For == WaitNode && (w.Until != nil || w.Data["hold"] != nil) {
+	} else if w != nil && w.For == WaitNode && (w.Until != nil || w.Data["hold"] != nil || w.Data["code"] == CauseOtherWork) {
 		why.Code, _ = w.Data["code"].(string)
 		why.Data = w.Data
 	} else if r.Error != nil && r.Error.Code == CodeGuardTimeout {
@@ -65,7 +68,7 @@ func (r *Run) HeldBy() (rule Rule, why *Error) {
 		return RuleBadStart, refusal
 	}
 	switch ofCluster := why.Data["cluster_rule"] == true; {
-	case why.Code == CauseCopies, why.Code == CauseFailover, why.Code == CauseUnsafeToStop, why.Code == CodeDataLoss, why.Code == CodeSharedMachine:
+	case slices.Contains([]string{CauseCopies, CauseFailover, CauseUnsafeToStop, CauseOtherWork, CodeDataLoss, CodeSharedMachine, CodeLostSlot}, why.Code):
 		return Rule(why.Code), why
 	case why.Code == CauseMaxUnavailable && (ofCluster || why.Data["default"] == true):
 		return RuleLimit, why

@@ -199,6 +199,10 @@ type Run struct {
 	// FinalCheck is set while the playbook's final_check waits for nodes. Conclusion is set once such a run is DONE.
 	FinalCheck *Wait       `json:"final_check,omitempty"`
 	Conclusion *Conclusion `json:"conclusion,omitempty"`
+	// Writes is nil if none of the run's nodes has a driver for its datastore. The state of writes is then unknown.
+	Writes *RunWrites `json:"writes,omitempty"`
+	// Retries counts how often a person has retried the run.
+	Retries int `json:"retries,omitempty"`
 	// HasPrimaries is true once the run has seen a primary in its cluster. From then on, a shard without a primary counts as having
 	// lost its primary.
 	HasPrimaries bool `json:"has_primaries,omitempty"`

@@ -124,6 +124,8 @@ type NodeStage struct {
 	FailedAttempts int `json:"failed_attempts,omitempty"`
 	// NeverStarted counts the attempts that never started because the agent restarted. It covers the current step in this pass.
 	NeverStarted int `json:"never_started,omitempty"`
+	// Postponed counts the actions of the current step that the agent has postponed. They do not count as attempts.
+	Postponed int `json:"postponed,omitempty"`
 	// Waiting says what the node waits for before its next step: a backoff, an unsettled action, its health, or facts.
 	Waiting *Wait `json:"waiting,omitempty"`
 	// WasHealthy is true if the node was HEALTHY before its first step. The default health check then requires it to be HEALTHY again.

@@ -104,7 +104,7 @@ func (r *StartReport) Storable() *StartReport {
 	if r == nil {
 		return nil
 	}
-	const maxItems, maxValue, maxSentences = 16, 200, 600
+	const maxItems, maxValue = 16, 200
 	short := func(text string) string { return CleanText(text, maxValue) }
 	stored := &StartReport{NotChecked: CleanText(r.NotChecked, maxSentences)}
 	for _, c := range r.Changes[:min(len(r.Changes), MaxSettingChanges)] {

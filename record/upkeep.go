@@ -64,6 +64,12 @@ type Upkeep struct {
 	Members []Member `json:"members,omitempty"`
 	// MemberCount is the number of members that the node knows, including itself. It is 0 if the node does not report it.
 	MemberCount int `json:"member_count,omitempty"`
+	// Writes is nil if the node cannot tell whether its shard takes writes.
+	Writes *WritesReport `json:"writes,omitempty"`
+	// OtherWork lists the work that a hand-over or a stop of this node would break, the oldest first.
+	OtherWork []OtherWork `json:"other_work,omitempty"`
+	// HandOverBlocked says why a hand-over cannot begin. An agent reports it only after it has postponed a hand-over.
+	HandOverBlocked string `json:"hand_over_blocked,omitempty"`
 }
 
 // Member is a server of a datastore, as reported by one of its peers. It does not necessarily have an agent.
@@ -111,7 +117,7 @@ func (u *Upkeep) AllMarks() []string {
 
 // Caveat is a risk of working on a node, such as data loss or downtime, that will not go away by waiting.
 type Caveat struct {
-	Code    string `json:"code"` // data_loss, shared_machine, unsupported, downtime, no_hand_over or keeps_role
+	Code    string `json:"code"` // data_loss, shared_machine, lost_slot, unsupported, downtime, risk, no_hand_over or keeps_role
 	Message string `json:"message"`
 	// Actions lists the action kinds that the caveat applies to. If it is empty, the caveat applies to every step that takes the
 	// node out of service.
@@ -121,7 +127,7 @@ type Caveat struct {
 // Forbids reports whether the caveat blocks the run. A caveat that does not block is only a warning.
 func (c *Caveat) Forbids(run *Run) bool {
 	switch c.Code {
-	case CodeDataLoss, CodeSharedMachine:
+	case CodeDataLoss, CodeSharedMachine, CodeLostSlot:
 		return !run.Overrides(Rule(c.Code))
 	case CodeNoHandOver, CodeKeepsRole: // these caveats block only holds; other runs skip the node, or are refused because an action is not allowed
 		return run.Hold != nil
@@ -160,6 +166,12 @@ func (u *Upkeep) Urgency() (urgency string) {
 	if u.UnfinishedPackages != "" {
 		urgency += "packages "
 	}
+	if u.Writes != nil {
+		urgency += string(u.Writes.State) + " "
+	}
+	if len(u.OtherWork) > 0 {
+		urgency += "work "
+	}
 	return urgency + u.LeftFor
 }
 
@@ -177,6 +189,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), 1<<20)
 	stored.WatchesFiles, stored.RestartUnknown = u.WatchesFiles, clean(u.RestartUnknown)
 	stored.LeftFor = CleanText(u.LeftFor, maxID)
+	stored.Writes, stored.OtherWork, stored.HandOverBlocked = u.Writes.storable(), storableWork(u.OtherWork), clean(u.HandOverBlocked)
 	for _, mark := range u.Marks[:min(len(u.Marks), MaxMarks)] {
 		stored.Marks = append(stored.Marks, CleanText(mark, maxID))
 	}

@@ -106,6 +106,8 @@ var overrides = map[record.Rule]struct{ name, does string }{
 	record.RuleWindow:        {"Ignore the window", "goes on outside the windows of the cluster"},
 	record.RuleDataLoss:      {"Accept the loss of data", "stops nodes that lose their data by it"},
 	record.RuleSharedMachine: {"Ignore shared machines", "works on machines that also serve other nodes"},
+	record.RuleOtherWork:     {"Ignore other work", "stops nodes during backups and reshardings, which breaks that work"},
+	record.RuleLostSlot:      {"Ignore lost slots", "leaves logical slots behind, so that their consumers miss changes"},
 	record.RuleBadStart:      {"Accept the harm", "stops servers that would not come back well, which can lose data"},
 }
 

@@ -272,6 +272,8 @@ func init() {
 		record.CodeSharedReboot:     caveatText("the reboot of ", " takes others down too"),
 		record.CodeDataLoss:         caveatText("", " would lose data"),
 		record.CodeSharedMachine:    caveatText("", " is not alone on its machine"),
+		record.CodeLostSlot:         caveatText("", " would leave a logical slot behind"),
+		record.CodeRisk:             caveatText("stopping ", " has a risk"),
 		record.CodeUnsupported:      caveatText("the built-in actions are not safe on ", ""),
 		record.CodeHidesAptFailures: caveatText("the agent of ", " hides failures of apt"),
 		record.CodeActionWarns:      caveatText("", ""),
@@ -337,11 +339,13 @@ func init() {
 			}
 			return "it waits for stage " + v.text("stage") + ", which always runs"
 		},
-		record.CauseMaxUnavailable: limitText,
-		record.CauseCopies:         copiesText,
-		record.CauseFailover:       failoverText,
-		record.CauseUnsafeToStop:   unsafeText,
-		record.CauseRecovered:      fixed("it is healthy again, and waits until the cluster can spare it"),
+		record.CauseMaxUnavailable:  limitText,
+		record.CauseCopies:          copiesText,
+		record.CauseFailover:        failoverText,
+		record.CauseUnsafeToStop:    unsafeText,
+		record.CauseOtherWork:       caveatText("other work is under way on ", ""),
+		record.CauseHandOverBlocked: caveatText("", " cannot hand its role over yet"),
+		record.CauseRecovered:       fixed("it is healthy again, and waits until the cluster can spare it"),
 		record.CauseRoleChanged: func(v values) string {
 			return "its role has changed" + optional(" to ", v.text("role")) + ", so stage " + v.text("stage") + " is no longer for it"
 		},

@@ -68,6 +68,8 @@ var eventWordings = map[record.EventType]wording{
 		message: func(e event) string { return e.fill("run {run} in cluster {node} {child_needs}", e.text) }},
 
 	record.EventHoldGranted: {summary: "the hold on node {node} was granted", line: "node {node} held by {holder}"},
+	record.EventWritesDown:  {summary: "writes are down", line: "writes are down: {cause}"},
+	record.EventWritesUp:    {summary: "writes are no longer down", line: "writes are no longer down"},
 	record.EventHoldReleased: {summary: "the hold on node {node} was released", line: "node {node} released{because}", message: func(e event) string {
 		return map[bool]string{true: "its machine has rebooted"}[e.values["rebooted"] == true]
 	}},

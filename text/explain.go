@@ -249,7 +249,7 @@ var explainers = map[string]explainer{}
 func init() {
 	for _, table := range []map[string]explainer{
 		actionExplainers(), nodeExplainers(), healthExplainers(), limitExplainers(), runExplainers(), warningExplainers(), campaignExplainers(),
-		startExplainers(), finalCheckExplainers(),
+		startExplainers(), writesExplainers(), finalCheckExplainers(),
 	} {
 		maps.Copy(explainers, table)
 	}

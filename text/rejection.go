@@ -66,7 +66,7 @@ func Rejection(e *record.RejectedError) string {
 		return holdRejection(e.Code, v)
 	case record.CodeNoHandOver, record.CodeKeepsRole:
 		return caveatText("", " cannot be held")(v)
-	case record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported:
+	case record.CodeDataLoss, record.CodeSharedMachine, record.CodeLostSlot, record.CodeUnsupported:
 		return caveatRejection(e)
 	case record.CodeBadStart:
 		return Error(&record.Error{Code: e.Code, Data: e.Data}) + " " + nothingStarted

@@ -87,8 +87,11 @@ type work struct {
 		SkipFailedSources bool              `json:"skip_failed_sources"`
 		StartCheck        record.StartCheck `json:"start_check"`
 		InPlace           bool              `json:"in_place"`
+		IgnoreOtherWork   bool              `json:"ignore_other_work"`
+		RunRetries        *int              `json:"run_retries"` // nil if the control plane does not know record.FeaturePostpone
 	}
-	inPlace bool // true if a primary skips its hand-over; see decideInPlace
+	inPlace  bool // true if a primary skips its hand-over; see decideInPlace
+	underWay bool // true once the action has gone too far to be postponed
 }
 
 func (d *Datastore) working(kind string, run func(*work, context.Context) error) func(context.Context, *agent.Call) error {

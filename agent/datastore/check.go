@@ -98,6 +98,12 @@ func describe(status *serverStatus, line func(name, value string)) {
 		line("Attribute", fmt.Sprintf("%s=%v", name, status.Attributes[name]))
 	}
 	line("Unsafe to stop", status.UnsafeToStop)
+	for _, work := range status.OtherWork {
+		line("Other work", work.What)
+	}
+	if writes := status.Writes; writes != nil {
+		line("Writes", strings.TrimSuffix(strings.TrimSpace(fmt.Sprintf("%s: %s %s", writes.State, writes.Cause, writes.Advice)), ":"))
+	}
 	facts := new(machine.Watch).Status(status.PID)
 	if status.PID != 0 {
 		line("Process", strings.TrimSpace(fmt.Sprintf("%d %s %s", status.PID, machine.Name(status.PID), machine.Service(status.PID))))

@@ -55,7 +55,8 @@ type Datastore struct {
 
 	// acting is the lock for pending work. A built-in action holds it while it may add work, and a status check holds it while it
 	// completes work. Take it before all other locks.
-	acting sync.Mutex
+	acting   sync.Mutex
+	blockage blockage // guarded by acting
 	// failure is set if the last attempt of after_start failed.
 	failure atomic.Pointer[failure]
 }
@@ -79,7 +80,7 @@ func New(c Config) (*Datastore, error) {
 		d.ReplaceProbe(c.Probe)
 		c.Probe = func(ctx context.Context) (agent.Info, error) { return (*d.probe.Load())(ctx) }
 	}
-	if d.server, err = newServer(c, kind, d.systemd); err != nil {
+	if d.server, err = newServer(c, kind, d.systemd, d.pending); err != nil {
 		return nil, fmt.Errorf("datastore: driver %s: %w", kind.Name, err)
 	}
 	return d, nil

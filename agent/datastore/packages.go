@@ -126,6 +126,9 @@ func (w *work) upgradeByCommand(ctx context.Context, name string) error {
 // restartOnce restarts the datastore after an installation, unless the installation has already restarted it with the new program.
 func (w *work) restartOnce(ctx context.Context, before *serverStatus) error {
 	status, err := w.await(ctx, func(status *serverStatus) (string, error) {
+		if status.StartID != "" && status.StartID == before.last.startID { // a backup may have begun during the installation
+			return w.workInTheWay(status), nil
+		}
 		if status.StartID != "" || w.file.Unit == "" {
 			return "", nil
 		}

@@ -28,6 +28,8 @@ type pendingWork struct {
 	Upgrade []apt.Change `json:"upgrade,omitempty"`
 	// Baseline is the server's state before the last stop that had a start check.
 	Baseline *baseline `json:"baseline,omitempty"`
+	// HandOver is set from the start of a hand-over until a hand-over succeeds.
+	HandOver *handOverRecord `json:"hand_over,omitempty"`
 }
 
 // stop records that the agent has ordered a restart or a reboot, or has taken the node out of service for a hold.
@@ -110,7 +112,7 @@ func (f *pendingFile) change(change func(*pendingWork)) error {
 
 // Get implements driver.Notes.
 func (f *pendingFile) Get(key string) string {
-	now, _ := f.read() // cannot fail: the file was read and cached before the driver was called
+	now, _ := f.read() // actions and status checks report a damaged file themselves
 	return now.Notes[key]
 }
 

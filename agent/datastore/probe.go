@@ -3,6 +3,7 @@ package datastore
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -23,7 +24,8 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	}
 	status.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: status.PendingRestart, Caveats: d.caveats(ctx, &status),
 		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
-		UnfinishedPackages: d.dpkg.Unfinished(ctx), WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown}
+		UnfinishedPackages: d.dpkg.Unfinished(ctx), WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown,
+		Writes: status.Writes, OtherWork: status.OtherWork, HandOverBlocked: d.handOverBlocked(ctx, &status)}
 	if err := d.server.files.Save(); err != nil {
 		d.log.Warn("the agent will forget the watched files when it restarts", "error", err)
 	}
@@ -34,6 +36,9 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	// Stopping this server before a hand-over could lose data, so report the stop as unsafe.
 	if status.Loss != "" && !d.stopsInPlace(&status) {
 		status.MarkUnsafe("%s", status.Loss)
+	}
+	if len(status.OtherWork) > 0 { // see record.Node.Objection
+		status.UnsafeToStop = cmp.Or(status.UnsafeToStop, status.OtherWork[0].What)
 	}
 	if status.hangs {
 		return status.Info, err
@@ -116,7 +121,7 @@ const noHandOver = "it is a primary with replicas, and cannot hand its role over
 
 // caveats returns the known consequences of stopping the node, such as downtime or data loss. A run checks them before the stop.
 func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.Caveat {
-	caveats := d.machineCheck.caveats(ctx, status)
+	caveats := slices.Concat(d.machineCheck.caveats(ctx, status), status.Caveats)
 	add := func(code, message string, actions ...string) {
 		if message != "" {
 			caveats = append(caveats, record.Caveat{Code: code, Message: message, Actions: actions})

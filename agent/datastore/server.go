@@ -45,6 +45,8 @@ type server struct {
 	process     process
 	last        start // the start ID and PID that the server last reported
 	marks       recentMarks
+	writes      writesMemory
+	workAges    workAges
 }
 
 // process caches the server's PID. The cache is valid until the server's start ID changes.
@@ -86,6 +88,8 @@ type serverStatus struct {
 	// driver's login.
 	last  start
 	files watched.Result
+	// writesDownAt is when a status check last found writes down.
+	writesDownAt time.Time
 }
 
 // answers reports whether the server itself has reported its status.
@@ -93,11 +97,12 @@ func (s *serverStatus) answers() bool {
 	return !s.closed && s.Status != wire.StatusUnavailable && s.Status != wire.StatusUnknown
 }
 
-func newServer(c Config, kind driver.Kind, systemd *units.Manager) (*server, error) {
+func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes driver.Notes) (*server, error) {
 	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary == config.PrimaryElected,
-		timeout: c.File.Timeout, marks: recentMarks{}, files: watched.New(c.File.WatchFiles, c.DataDir)}
+		timeout: c.File.Timeout, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir)}
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options,
-		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd}
+		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd,
+		Notes: notes, OwnHandOver: c.File.Replace.HandOver != ""}
 	if s.probe != nil && (!c.AskUnit || c.File.Unit == "") {
 		s.driver = probed{}
 		return s, nil
@@ -171,6 +176,7 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 		s.findProcess(&status)
 		s.last = start{status.StartID, status.PID}
 		status.Marks = s.marks.with(status.Marks, time.Now())
+		s.workAges.complete(status.OtherWork, time.Now())
 	}
 	s.down = status.Status == wire.StatusUnavailable
 	status.primaryAt, status.primaryDuty = s.primaryAt, s.primaryDuty
@@ -180,6 +186,7 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	if s.down {
 		s.askOthers(ctx, &status)
 	}
+	s.writes.complete(&status, &s.kind)
 	return status, err
 }
 

@@ -52,58 +52,6 @@ func (w *work) recovered(ctx context.Context) (serverStatus, error) {
 	return status, nil
 }
 
-// moveRole hands over the primary role. It then resumes whatever the driver paused, even if the hand-over failed or was cancelled.
-func (w *work) moveRole(ctx context.Context, status *serverStatus) error {
-	if err := w.refuseBadStart(ctx, status); err != nil {
-		return err
-	}
-	if err := w.saveBaseline(ctx, status, true); err != nil {
-		return err
-	}
-	if err := w.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil {
-		return err
-	}
-	w.call.Say("handing the primary's role over")
-	var err error
-	if name := w.file.Replace.HandOver; name != "" {
-		err = w.call.Command(ctx, name)
-	} else {
-		err = w.server.with(func(d driver.Driver) error { return d.HandOver(ctx, w.pending) })
-	}
-	undoing, cancel := w.call.Outlast(ctx)
-	defer cancel()
-	if err := errors.Join(err, driver.Await(undoing, finishTimeout, w.finish)); err != nil {
-		return fmt.Errorf("the hand-over has failed, and nothing was stopped: %w", err)
-	}
-	return w.checkRoleMoved(ctx)
-}
-
-var errStillPrimary = errors.New("it is still the primary after the hand-over; nothing was stopped")
-
-// checkRoleMoved waits until the server no longer reports that it is the primary.
-//
-// The server may be down after the hand-over. That is fine if the driver did the hand-over, because the driver has seen the new
-// primary. A replace.hand_over command may merely have stopped the server, so in that case the action gets a warning.
-func (w *work) checkRoleMoved(ctx context.Context) error {
-	down := errors.New("the server is down after the hand-over, so the agent could not check that its role has moved")
-	err := driver.Await(ctx, finishTimeout, func(ctx context.Context) error {
-		switch status, err := w.server.check(ctx); {
-		case err != nil:
-			return err
-		case status.Duty != driver.None:
-			return errStillPrimary
-		case !status.answers() && w.file.Replace.HandOver != "":
-			return down
-		}
-		return nil
-	})
-	if errors.Is(err, down) && ctx.Err() == nil {
-		w.call.Warn(down.Error())
-		return nil
-	}
-	return err
-}
-
 // refusal returns why this action must not stop the datastore, or nil. The run checks the same conditions, but on older facts and
 // not before every step.
 func (w *work) refusal(ctx context.Context, status *serverStatus) error {
@@ -136,6 +84,9 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	if err := w.refusal(ctx, &status); err != nil {
 		return status, err
 	}
+	if what := w.workInTheWay(&status); what != "" {
+		return status, w.postpone(what)
+	}
 	if err := w.pending.change(func(p *pendingWork) { p.AfterStart = w.file.AfterStart != "" }); err != nil {
 		return status, err
 	}
@@ -164,6 +115,9 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 		}
 		status, _ = w.server.check(ctx)
 	}
+	if status, err = w.checkBeforeStop(ctx, status); err != nil {
+		return status, err
+	}
 	if status.Status == wire.StatusUnavailable && began.Sub(status.primaryAt) < justNow {
 		w.call.Say("it has just gone down as the primary; waiting %s for its failover", failoverTime)
 		if !retry.Sleep(ctx, failoverTime) {
@@ -171,14 +125,14 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 		}
 		return w.leave(ctx)
 	}
-	if status, err = w.checkBeforeStop(ctx, status); err != nil {
-		return status, err
-	}
 	if w.handsOver(&status) { // a failover has just made this server the primary
 		if wasPrimary {
 			return status, errStillPrimary
 		}
 		return w.leave(ctx)
+	}
+	if what := w.workInTheWay(&status); what != "" {
+		return status, w.postpone(what)
 	}
 	if err := w.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil || !status.answers() {
 		return status, err
@@ -243,6 +197,7 @@ func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *s
 	if err != nil {
 		return after, err
 	}
+	w.underWay = true
 	order := &stop{Step: w.call.Step(), StartID: before.last.startID, Until: time.Now().Add(stopTimeout)}
 	if err := w.pending.change(func(p *pendingWork) { p.Stop = order }); err != nil {
 		return after, err

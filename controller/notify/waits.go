@@ -19,7 +19,7 @@ func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool
 	case record.WaitMaintenance: // a deadline means that a node went down and needs repair
 		return ends
 	case record.WaitNode: // a deadline with one of these codes means that nodes need repair first
-		return ends && slices.Contains([]any{record.CauseMaxUnavailable, record.CauseCopies, record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported}, about["code"])
+		return ends && slices.Contains([]any{record.CauseMaxUnavailable, record.CauseCopies, record.CodeDataLoss, record.CodeSharedMachine, record.CodeLostSlot, record.CodeUnsupported}, about["code"])
 	}
 	return false
 }

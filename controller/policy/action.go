@@ -17,6 +17,11 @@ const (
 	// unknownAttempts is the number of attempts for a step that has `on_unknown: retry` but only one attempt. Without this default, such
 	// a step would never retry.
 	unknownAttempts = 3
+	// maxPostponed limits how often an agent may postpone a step. One long wait counts once, so only a refusal that no status check
+	// shows can reach the limit. The agent lets up to a minute pass between such tries.
+	maxPostponed = 60
+	// postponedPause is the time between the tries of a postponed step that the safety rules do not block, as in a rollback.
+	postponedPause = 10 * time.Second
 )
 
 // nodeOfAction returns a node if its latest action has this id, or nil. Reports about other actions are stale.
@@ -123,6 +128,7 @@ func (e *stepper) endAction(n *ledger.Node, end Ended) {
 		return
 	}
 	e.hastenExit()
+	e.noteActionEnd(n)
 	e.agenda.add(n)
 	switch {
 	case a.State == record.ActionDone:
@@ -209,6 +215,10 @@ func (e *stepper) actionUnknown(n *ledger.Node) {
 // attemptFailed schedules the next attempt of a node's step, or ends the node.
 func (e *stepper) attemptFailed(n *ledger.Node) {
 	a, entry, step := n.LastAction(), n.LastEntry(), e.ledger.Step(n)
+	if a.Postponed() && entry.Postponed < maxPostponed && e.refusal(n) == "" {
+		e.stepPostponed(n)
+		return
+	}
 	retry := step.Retry
 	if a.State == record.ActionUnknown && step.OnUnknown == playbook.UnknownRetry && retry.Attempts == 1 {
 		retry.Attempts = unknownAttempts
@@ -231,12 +241,24 @@ func (e *stepper) attemptFailed(n *ledger.Node) {
 	}
 }
 
+// stepPostponed sends a node back to the safety checks before its step. The node waits there until its facts let the step begin.
+func (e *stepper) stepPostponed(n *ledger.Node) {
+	e.ledger.CountPostponed(n)
+	e.facts.cancelSteps(n)
+	e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageReady, nil)
+	if !choose.AtStop(e.view, n) {
+		data := record.Document{"attempt": int64(n.LastEntry().Postponed), "attempts": int64(maxPostponed + 1)}
+		e.await(n, record.NodeStageBackoff, record.WaitRetry, postponedPause, ledger.WithCause(data, n.LastAction().Error))
+	}
+}
+
 // failsAgain reports whether a retry would fail in the same way. That is the case if the agent rejects the action or the leader's term,
-// if the result cannot be stored, if an expression is invalid, or if a start check has found a harm.
+// if the result cannot be stored, if an expression is invalid, if a start check has found a harm, or if the agent will
+// not hand a role over.
 func failsAgain(a *record.Action) bool {
 	switch a.Error.Code {
 	case record.CodeRejected, record.CodeTermRefused, record.CodeRecordTooLarge, record.CodeNotStorable, record.CodeExpression,
-		record.CodeBadStart, record.CodeStartedBadly:
+		record.CodeBadStart, record.CodeStartedBadly, record.CodeHandOverFailed, record.CodePostponed:
 		return a.State == record.ActionFailed
 	}
 	return false

@@ -79,6 +79,7 @@ type stepper struct {
 	orders orders
 	stops  stops
 	holder holder
+	writes writesWatch
 }
 
 // stager opens and closes stages and their batches, and checks their health.
@@ -141,6 +142,7 @@ func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 			e.agenda.add(n)
 			e.checkGone(n)
 			e.ledger.TrackHealth(n)
+			e.noteWrites(n, &n.Fact)
 		}
 	}
 	e.ledger.RecountUnsettled()
@@ -229,6 +231,7 @@ func (e *Engine) finish() (record.Commit, Effects) {
 		e.ledger.SetFinalCheck(nil)
 	}
 	e.askBlockers()
+	e.watchWrites()
 	e.ledger.ReportStates()
 	e.ledger.StampFinish()
 	e.updateQueue()
@@ -237,7 +240,7 @@ func (e *Engine) finish() (record.Commit, Effects) {
 	effects.UnlockNodes = slices.DeleteFunc(effects.UnlockNodes, func(id string) bool { return e.view.Locked[e.ledger.Node(id)] })
 	e.updateTimers()
 	commit := e.ledger.Commit()
-	effects.WakeAt = e.nextWake(e.holderDeadlines())
+	effects.WakeAt = e.nextWake(append(e.holderDeadlines(), e.writesDeadlines()...))
 	effects.Unbroken = choose.Unbroken(e.Records())
 	return commit, *effects
 }

@@ -36,6 +36,7 @@ const (
 	ForLasting                        // whether the nodes that have passed are still healthy
 	ForMaintenance                    // how to run the steps that enter and exit maintenance
 	ForStop                           // whether steps may take their nodes out of service
+	ForWrites                         // whether a shard takes writes
 )
 
 // FactKey names a request for facts. Fields that its purpose does not need are empty.
@@ -173,6 +174,12 @@ func (f *factRequests) cancelSteps(n *ledger.Node) {
 
 func (e *Engine) onFacts(in Facts) {
 	if !e.facts.awaits(in.Key, in.ID) {
+		return
+	}
+	if in.Key.Purpose == ForWrites { // a slow answer must not replace newer facts that decisions depend on
+		for i := range in.Nodes {
+			e.noteWrites(e.ledger.Node(in.Nodes[i].NodeID), &in.Nodes[i])
+		}
 		return
 	}
 	seen := e.observe(in)

@@ -14,6 +14,7 @@ func (e *Engine) retry(c Command) {
 		e.ledger.AddRequesters(append([]string{c.Actor}, c.Also...)...)
 	}
 	e.override(c)
+	e.ledger.CountRetry()
 	e.invalidateStatuses()
 	ids := ledger.IDs(nodes)
 	data := record.Document{"nodes": int64(len(ids)), "named": ledger.ListData(ids[:min(len(ids), ledger.MaxEventNames)])}

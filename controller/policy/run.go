@@ -97,6 +97,9 @@ func (e *Engine) nextPass() bool {
 
 // closePass gives all nodes their final state. Then it begins the rollback or the cleanup, or ends the run.
 func (e *Engine) closePass() bool {
+	if e.awaitsWrites() {
+		return false
+	}
 	outcome := cmp.Or(e.ledger.Run.Outcome, record.RunDone)
 	finished := e.finishNodes(outcome) && e.endRollback()
 	if !finished {

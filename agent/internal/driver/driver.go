@@ -30,8 +30,8 @@ type Driver interface {
 	// If another member does not answer, Status reports that in the facts and returns no error. See PeerContext.
 	Status(ctx context.Context) (Facts, error)
 	// HandOver makes another member the primary without losing an acknowledged write. It is called only after Status has reported
-	// CanHandOver. It never forces a failover, and returns an error if no member can take over. Before it pauses anything, it
-	// records the pause in the notes, so that Finish can undo it.
+	// CanHandOver. It never forces a failover, and returns a NotBegunError if no member can take over. Before it pauses
+	// anything, it records the pause in the notes, so that Finish can undo it.
 	HandOver(ctx context.Context, notes Notes) error
 	// Prepare is called just before a stop, provided that the server answers. An error prevents the stop.
 	Prepare(ctx context.Context, notes Notes) error
@@ -134,6 +134,11 @@ type Facts struct {
 	Members []record.Member
 	// MemberID is the server's own id in Members, or "" if the driver cannot tell.
 	MemberID string
+	// Writes is nil if the driver cannot tell whether the shard takes writes. See WritesUp and WritesDown.
+	Writes *record.WritesReport
+	// OtherWork must not also appear in UnsafeToStop. See AddWork.
+	OtherWork []record.OtherWork
+	Caveats   []record.Caveat // see AddCaveat
 }
 
 // Duty says what has to happen before a server may stop.
@@ -191,6 +196,10 @@ type Config struct {
 	// Unit and Systemd are used by the generic driver "service".
 	Unit    string
 	Systemd *units.Manager
+	// Notes lets Status see a hand-over that has not finished. Status must only read the notes. They may be nil in tests.
+	Notes Notes
+	// OwnHandOver is true if a command from the agent's file replaces the driver's HandOver.
+	OwnHandOver bool
 }
 
 // Network returns "unix" for the path of a socket, and otherwise "tcp".

@@ -58,7 +58,7 @@ func MayStopNode(stage *playbook.Stage, fact *record.Node) bool {
 func stepsRun(n *ledger.Node, entry *record.NodeStage, steps []playbook.Step) []playbook.Step {
 	return slices.DeleteFunc(slices.Clone(steps), func(step playbook.Step) bool {
 		return !slices.ContainsFunc(n.Actions, func(a record.Action) bool {
-			return a.Stage == entry.Name && a.Step == step.Name && a.Pass != record.PassMaintenance
+			return a.Stage == entry.Name && a.Step == step.Name && a.Pass != record.PassMaintenance && !a.Postponed()
 		})
 	})
 }

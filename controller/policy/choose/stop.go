@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/controller/reservation"
@@ -29,6 +30,10 @@ func AtStop(v *View, n *ledger.Node) bool {
 	// Always check again before a hold step, because the hold may be granted long after the previous step.
 	if step.IsHold() {
 		return true
+	}
+	// A hand-over stops no node, but it waits in the same place. See obstacle.
+	if step.HandsOver() {
+		return n.Fact.Postpones()
 	}
 	effect, guessed := EffectOf(step, &n.Fact)
 	return effect.TakesOut() && !slices.ContainsFunc(stepsRun(n, entry, v.StageSpec().Steps[:entry.Step]), func(before playbook.Step) bool {
@@ -180,7 +185,11 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	timeout, onTimeout := WaitTimeout(v.Records)
 	var wait record.Wait
 	caveat := forbidding(&v.Run, v.Step(n), &n.Fact)
-	switch why := s.lacks(n, healthy); {
+	switch why, obstacle := s.lacks(n, healthy), obstacle(v, n); {
+	case v.Step(n).HandsOver() && caveat == nil && obstacle == nil:
+		return nil
+	case v.Step(n).HandsOver() && caveat == nil:
+		wait = *obstacle
 	case why != nil && (why.rule == record.RuleFailover || s.downOutside):
 		wait = why.wait(v, g, s.locked)
 	case caveat != nil:
@@ -191,7 +200,9 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 		wait = *OverLimit(v, g, explicitLimit(v, s.seen), s.out)
 	case s.why != nil:
 		wait, timeout, onTimeout = guardWait(v, s.guard, s.why), s.guard.Timeout, s.guard.OnTimeout
-	case n.Fact.UnsafeToStop != "" && !v.Run.Overrides(record.RuleUnsafeToStop):
+	case obstacle != nil:
+		wait = *obstacle
+	case n.Fact.Objection() != "" && !v.Run.Overrides(record.RuleUnsafeToStop):
 		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": record.CauseUnsafeToStop, "why": n.Fact.UnsafeToStop})
 	default:
 		return nil
@@ -199,9 +210,30 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	wait.Since, wait.Until, wait.Data = v.Now, v.After(timeout), atStep(v, n, wait.Data)
 	wait.Data["on_timeout"] = string(onTimeout)
 	if since != nil && since.For == wait.For && ByClusterRule(since) == ByClusterRule(&wait) {
-		wait.Since, wait.Until = since.Since, since.Until
+		wait.Since, wait.Until = since.Since, cmp.Or(since.Until, wait.Until)
+	}
+	if wait.Data["code"] == record.CauseOtherWork { // a backup may take many hours, so a person decides how long to wait
+		wait.Until = nil
+		delete(wait.Data, "on_timeout")
+		if v.Now.Sub(wait.Since) >= record.OtherWorkOverdueAfter {
+			wait.Data["overdue"] = true
+		}
 	}
 	return &wait
+}
+
+// obstacle returns the wait for other work on a node, or for a hand-over that cannot begin. It returns nil if there is neither.
+func obstacle(v *View, n *ledger.Node) *record.Wait {
+	upkeep, step := n.Fact.Upkeep, v.Step(n)
+	switch work := upkeep.AllOtherWork(); {
+	case upkeep == nil || n.Fact.Status == record.StatusUnreachable: // the facts of a silent agent are stale
+	case len(work) > 0 && !v.Run.Overrides(record.RuleOtherWork):
+		return v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": record.CauseOtherWork, "why": work[0].What,
+			"kind": string(work[0].Kind), "work_since": work[0].Since.Format(time.RFC3339), "advice": work[0].Advice})
+	case upkeep.HandOverBlocked != "" && (step.HandsOver() || n.LastEntry().Postponed > 0):
+		return v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": record.CauseHandOverBlocked, "why": upkeep.HandOverBlocked})
+	}
+	return nil
 }
 
 // AwaitsRepair reports whether a stop step waits for other nodes to return to service.

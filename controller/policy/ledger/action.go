@@ -85,7 +85,7 @@ func (n *Node) Stands(a *record.Action) bool {
 
 // TouchedBy reports whether an action of a stage may have reached the node, and has not been rolled back.
 func (n *Node) TouchedBy(stage string) bool {
-	return slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Stage == stage && n.Stands(&a) })
+	return slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Stage == stage && !a.Postponed() && n.Stands(&a) })
 }
 
 // sameStep reports whether two actions of a node are attempts of one step.

@@ -221,7 +221,8 @@ func (l *nodeWriter) DropEntry(n *Node) {
 // Requeue makes the node's last entry PENDING again. A later batch resumes the node at the given step.
 func (l *Ledger) Requeue(n *Node, step int, cause *record.Error) {
 	entry := n.LastEntry()
-	entry.Step, entry.FailedAttempts, entry.NeverStarted, entry.HealthyTS, entry.Batch, entry.Interrupted = step, 0, 0, nil, 0, nil
+	entry.Step, entry.HealthyTS, entry.Batch, entry.Interrupted = step, nil, 0, nil
+	entry.FailedAttempts, entry.NeverStarted, entry.Postponed = 0, 0, 0
 	l.SetEntry(n, entry, record.NodeStagePending, cause)
 	l.AddPending(l.byKey[entry.Group], n)
 }

@@ -142,7 +142,7 @@ func (l *Ledger) End(state record.RunState, err *record.Error) {
 	run.State, run.Error, run.AfterTogether, run.EndTS = state, err, false, new(l.Now)
 	l.SetRunWait(nil)
 	l.ReportStates() // report the nodes first, because the run's end must be the last event
-	l.AddEvent(record.Event{Type: record.EventRunFinished, Data: WithCause(record.Document{"state": string(state)}, err)})
+	l.AddEvent(record.Event{Type: record.EventRunFinished, Data: WithCause(l.endWrites(record.Document{"state": string(state)}), err)})
 }
 
 // SetFinalCheck records what the final check waits for. A nil wait ends the check.
@@ -166,10 +166,14 @@ func (l *runWriter) Reopen(place time.Time, stages []string) {
 	run := l.change()
 	run.EndTS, run.Outcome, run.Error, run.Rollback, run.Conclusion = nil, "", nil, nil, nil
 	l.SetRunWait(nil)
+	l.reopenWrites()
 	run.State, run.QueuedTS = record.RunPending, &place
 	l.BeginPass(record.PassRetry, stages)
 	l.fence = true
 }
+
+// CountRetry records that a person has retried the run.
+func (l *runWriter) CountRetry() { l.change().Retries++ }
 
 // SetPutBack records the finished nodes that a retry has yet to requeue.
 func (l *runWriter) SetPutBack(nodes []string) { l.change().PutBack = nodes }
@@ -221,7 +225,7 @@ func (l *runWriter) SetRunWait(next *record.Wait) {
 		return
 	}
 	old, next = l.worthAnEvent(old), l.worthAnEvent(next)
-	if old.Same(next) || next == nil && l.Ended() && old.For != record.WaitUnsettled {
+	if old.Same(next) && old.OtherWorkOverdue() == next.OtherWorkOverdue() || next == nil && l.Ended() && old.For != record.WaitUnsettled {
 		return
 	}
 	event := record.Event{Type: record.EventRunWaiting, Data: record.Document{}}

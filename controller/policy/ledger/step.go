@@ -44,6 +44,12 @@ func (l *nodeWriter) CountAttempt(n *Node, neverStarted bool) {
 	l.mark(n)
 }
 
+// CountPostponed records that the agent has postponed the node's step.
+func (l *nodeWriter) CountPostponed(n *Node) {
+	n.LastEntry().Postponed++
+	l.mark(n)
+}
+
 // NoteBefore saves the baseline for wait_for. The baseline is stored with the node's next change, at the latest with its action.
 func (l *nodeWriter) NoteBefore(n *Node, before record.Document) { n.LastEntry().Before = before }
 
@@ -60,7 +66,8 @@ func (l *Ledger) PassStep(n *Node) { l.SkipTo(n, n.LastEntry().Step+1) }
 // SkipTo moves a node in an open batch to the given step.
 func (l *Ledger) SkipTo(n *Node, step int) {
 	entry := n.LastEntry()
-	entry.Step, entry.FailedAttempts, entry.NeverStarted, entry.HealthyTS, entry.Before = step, 0, 0, nil, nil
+	entry.Step, entry.HealthyTS, entry.Before = step, nil, nil
+	entry.FailedAttempts, entry.NeverStarted, entry.Postponed = 0, 0, 0
 	l.SetEntry(n, entry, record.NodeStageReady, nil)
 }
 

@@ -295,6 +295,8 @@ var overridePurposes = map[record.Rule]string{
 	record.RuleBadStart:      "continue and accept the harm",
 	record.RuleDataLoss:      "continue and accept the data loss",
 	record.RuleSharedMachine: "continue although the machine is shared",
+	record.RuleOtherWork:     "continue, and break the other work",
+	record.RuleLostSlot:      "continue although the slot's consumer will miss changes",
 }
 
 // afterCampaign suggests commands for a campaign in its current state. The caller adds the commands for approvals.

@@ -1,0 +1,180 @@
+package datastore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// handOverRecord remembers the hand-overs of a run that may have stopped writes, and have not succeeded.
+type handOverRecord struct {
+	RunID      string `json:"run_id"`
+	RunRetries int    `json:"run_retries,omitempty"` // how often a person had retried the run
+	Begun      int    `json:"begun,omitempty"`
+	Failure    string `json:"failure,omitempty"` // empty if the agent was stopped or killed before the hand-over ended
+}
+
+// maxInterrupted is how many hand-overs may be cut off by the agent's own end. One crash says nothing about the datastore, but an
+// agent that crashes every time must not stop writes every time.
+const maxInterrupted = 2
+
+// earlierHandOvers returns the record for this run since its last retry. It fails if the hand-over must not be repeated.
+func (w *work) earlierHandOvers() (handOverRecord, error) {
+	earlier := handOverRecord{RunID: w.call.RunID()}
+	if w.args.RunRetries != nil {
+		earlier.RunRetries = *w.args.RunRetries
+	}
+	todo, err := w.pending.read()
+	if last := todo.HandOver; last != nil && last.RunID != "" && last.RunID == earlier.RunID && last.RunRetries == earlier.RunRetries {
+		earlier = *last
+	}
+	if earlier.Failure == "" && earlier.Begun >= maxInterrupted {
+		earlier.Failure = fmt.Sprintf("the agent was stopped or killed during %d hand-overs", earlier.Begun)
+	}
+	if earlier.Failure != "" {
+		return earlier, w.handOverFailed(earlier.Failure)
+	}
+	return earlier, err
+}
+
+func (w *work) handOverFailed(why string) error {
+	if w.args.RunRetries == nil { // an older control plane does not say when a person retries the run
+		return errors.New(failedPrefix + why + "; to repeat the hand-over, start a new run")
+	}
+	return &agent.CodedError{Code: record.CodeHandOverFailed, Message: why}
+}
+
+const failedPrefix = "the hand-over has failed, and nothing was stopped: "
+
+// moveRole hands over the primary role. It then resumes whatever the driver paused, even if the hand-over failed or was cancelled.
+func (w *work) moveRole(ctx context.Context, status *serverStatus) error {
+	earlier, err := w.earlierHandOvers()
+	if err == nil {
+		err = w.prepareHandOver(ctx, status)
+	}
+	if err != nil {
+		return err
+	}
+	this, began := earlier, time.Now()
+	this.Begun++
+	if err := w.pending.change(func(p *pendingWork) { p.Finish, p.HandOver = true, new(this) }); err != nil {
+		return err
+	}
+	remember := func(r *handOverRecord) error { return w.pending.change(func(p *pendingWork) { p.HandOver = r }) }
+	failed := w.requestHandOver(ctx)
+	unfinished := w.finishHandOver(ctx)
+	if _, notBegun := errors.AsType[*driver.NotBegunError](failed); notBegun && unfinished == nil {
+		w.blockage.set(failed, time.Now())
+		return errors.Join(w.postpone(failed.Error()), remember(&earlier))
+	}
+	w.blockage = blockage{}
+	if err = errors.Join(failed, unfinished); err == nil {
+		err = w.checkRoleMoved(ctx)
+	}
+	if err == nil {
+		return remember(nil)
+	}
+	checking, cancel := w.call.Outlast(ctx)
+	defer cancel()
+	after, _ := w.server.check(checking) // if the check fails, the status is UNKNOWN
+	byCommand := w.file.Replace.HandOver != ""
+	switch {
+	case !byCommand && unfinished == nil && ctx.Err() == nil && after.answers() && after.Duty == driver.None:
+		w.call.Say("the role has moved after all, although: %s", err)
+		return remember(nil)
+	case byCommand && after.writesDownAt.Before(began): // the step's attempts apply to a command that was not seen to stop writes
+		this = earlier
+	case !w.closing():
+		this.Failure = err.Error()
+		return errors.Join(w.handOverFailed(this.Failure), remember(&this))
+	}
+	if failed != nil || unfinished != nil {
+		err = fmt.Errorf("%s%w", failedPrefix, err)
+	}
+	return errors.Join(err, remember(&this))
+}
+
+func (w *work) closing() bool {
+	select {
+	case <-w.call.Closing():
+		return true
+	default:
+		return false
+	}
+}
+
+// prepareHandOver makes the checks that precede a hand-over. It checks for other work last, because such work can begin at any time.
+func (w *work) prepareHandOver(ctx context.Context, status *serverStatus) error {
+	for _, caveat := range status.Caveats {
+		if caveat.Code == record.CodeUnsupported {
+			return errors.New(caveat.Message)
+		}
+	}
+	if err := w.refuseBadStart(ctx, status); err != nil {
+		return err
+	}
+	if err := w.saveBaseline(ctx, status, true); err != nil {
+		return err
+	}
+	latest, _ := w.server.check(ctx) // if the check fails, the driver's own checks fail too
+	if len(latest.OtherWork) > 0 && !w.args.IgnoreOtherWork {
+		return w.postpone(latest.OtherWork[0].What)
+	}
+	return nil
+}
+
+func (w *work) requestHandOver(ctx context.Context) error {
+	w.call.Say("handing the primary's role over")
+	if name := w.file.Replace.HandOver; name != "" {
+		return w.call.Command(ctx, name)
+	}
+	return w.server.with(func(d driver.Driver) error { return d.HandOver(ctx, w.pending) })
+}
+
+// finishHandOver retries the driver's Finish. While writes are down, it goes on until the action is cancelled or times out, so that
+// the run keeps watching the outage. Afterwards, status checks take over the retries.
+func (w *work) finishHandOver(ctx context.Context) error {
+	undoing, cancel := w.call.Outlast(ctx)
+	defer cancel()
+	err := driver.Await(undoing, finishTimeout/6, w.finish) // shorter than a run waits for a cancelled action
+	for err != nil && ctx.Err() == nil {
+		if next := driver.Await(ctx, finishTimeout, w.finish); next == nil || ctx.Err() == nil {
+			err = next
+		}
+		if status, _ := w.server.check(undoing); !status.Writes.Is(record.WritesDown) {
+			break
+		}
+	}
+	return err
+}
+
+var errStillPrimary = errors.New("it is still the primary after the hand-over; nothing was stopped")
+
+// checkRoleMoved waits until the server no longer reports that it is the primary.
+//
+// The server may be down after the hand-over. That is fine if the driver did the hand-over, because the driver has seen the new
+// primary. A replace.hand_over command may merely have stopped the server, so in that case the action gets a warning.
+func (w *work) checkRoleMoved(ctx context.Context) error {
+	down := errors.New("the server is down after the hand-over, so the agent could not check that its role has moved")
+	err := driver.Await(ctx, finishTimeout, func(ctx context.Context) error {
+		switch status, err := w.server.check(ctx); {
+		case err != nil:
+			return err
+		case status.Duty != driver.None:
+			return errStillPrimary
+		case !status.answers() && w.file.Replace.HandOver != "":
+			return down
+		}
+		return nil
+	})
+	if errors.Is(err, down) && ctx.Err() == nil {
+		w.call.Warn(down.Error())
+		return nil
+	}
+	return err
+}

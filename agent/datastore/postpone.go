@@ -1,0 +1,83 @@
+package datastore
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// An action does not wait for other work, or for a hand-over to become possible. It ends with record.CodePostponed, and the node's
+// facts show the reason. The run waits on those facts, where an operator can pause, cancel or override it at once.
+
+// postpone returns the error of an action that has to wait. The error is an ordinary failure if the control plane is too old to
+// wait, or if the action has changed the node already.
+func (w *work) postpone(why string) error {
+	if w.args.RunRetries == nil || w.underWay {
+		return errors.New(failedPrefix + why)
+	}
+	return &agent.CodedError{Code: record.CodePostponed, Message: why}
+}
+
+// workInTheWay names the other work that the stop has to wait for, or returns "". An older control plane makes this check alone,
+// because it cannot tell the agent of an override.
+func (w *work) workInTheWay(status *serverStatus) string {
+	if len(status.OtherWork) == 0 || w.args.IgnoreOtherWork || w.args.RunRetries == nil {
+		return ""
+	}
+	return status.OtherWork[0].What
+}
+
+// blockage says why the last hand-over could not begin.
+type blockage struct {
+	why   string // empty once a hand-over could begin
+	since time.Time
+	// delay is the least time until the next try. It doubles with each try in a row, because some refusals show in no check.
+	delay time.Duration
+}
+
+func (b *blockage) set(why error, now time.Time) {
+	const longestDelay = time.Minute
+	if now.Sub(b.since) > 2*longestDelay {
+		b.delay = 0
+	}
+	b.why, b.since, b.delay = why.Error(), now, min(max(2*b.delay, time.Second/2), longestDelay)
+}
+
+// handOverBlocked returns why a hand-over still cannot begin, or "". It asks the driver only after a hand-over could not begin, so
+// that ordinary status checks stay cheap.
+func (d *Datastore) handOverBlocked(ctx context.Context, status *serverStatus) string {
+	const forgetAfter = 2 * time.Hour // longer than a run waits by default
+	if !d.acting.TryLock() {
+		return ""
+	}
+	defer d.acting.Unlock()
+	b := &d.blockage
+	switch age := time.Since(b.since); {
+	case b.why == "":
+	case age > forgetAfter || status.answers() && !d.handsOver(status):
+		*b = blockage{}
+	case !status.answers():
+		return ""
+	case age >= b.delay:
+		b.why = ""
+		if err := d.checkHandOver(ctx); err != nil {
+			b.why = err.Error()
+		}
+	}
+	return b.why
+}
+
+func (d *Datastore) checkHandOver(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
+	defer cancel()
+	return d.server.with(func(dr driver.Driver) error {
+		if checker, checks := dr.(driver.HandOverChecker); checks {
+			return checker.CheckHandOver(ctx)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,61 @@
+package datastore
+
+import (
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// writesMemory lets the agent report on writes while its server cannot answer.
+type writesMemory struct {
+	tookWrites bool      // true if the server was the primary when it last reported a role
+	downAt     time.Time // when a status check last found writes down
+}
+
+// complete reports that writes are down if the primary is down, hangs or is still starting. The agent cannot know of a failover
+// since, but the new primary's report overrules this one.
+func (m *writesMemory) complete(status *serverStatus, kind *driver.Kind) {
+	const advice = "Writes resume when this server is back, or when another member has taken over."
+	switch {
+	case status.answers() && (status.Role != "" || status.Status != wire.StatusJoining):
+		m.tookWrites = status.Duty != driver.None && (m.tookWrites || status.Writes != nil)
+	case !m.tookWrites || status.Writes != nil:
+	case status.Status == wire.StatusUnavailable:
+		status.WritesDown("The primary is down.", advice)
+	case status.Status == wire.StatusJoining:
+		status.WritesDown("The primary is still starting.", advice)
+	case status.hangs && !kind.Manager:
+		status.WritesDown("The primary does not answer.", advice)
+	}
+	if status.Writes.Is(record.WritesDown) {
+		m.downAt = time.Now()
+	}
+	status.writesDownAt = m.downAt
+}
+
+// workAges holds the time at which the agent first saw each kind of other work that is under way.
+type workAges map[record.WorkKind]time.Time
+
+// complete dates the work whose start the driver does not know, and sorts the oldest work first.
+func (a workAges) complete(work []record.OtherWork, now time.Time) {
+	const maxWhat = 190 // the text must survive unchanged as UnsafeToStop; see record.Node.Objection
+	for kind := range a {
+		if !slices.ContainsFunc(work, func(w record.OtherWork) bool { return w.Kind == kind }) {
+			delete(a, kind)
+		}
+	}
+	for i := range work {
+		w := &work[i]
+		if a[w.Kind].IsZero() {
+			a[w.Kind] = now
+		}
+		if w.Since.IsZero() {
+			w.Since = a[w.Kind]
+		}
+		w.Since, w.What = w.Since.UTC().Truncate(time.Second), record.FirstLine(w.What, maxWhat)
+	}
+	slices.SortStableFunc(work, func(x, y record.OtherWork) int { return x.Since.Compare(y.Since) })
+}

@@ -1,0 +1,88 @@
+package ledger
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// SetWrites records the state of all the run's shards, and keeps track of the longest pause. It adds an event when an alarm begins or ends.
+func (l *runWriter) SetWrites(shards []record.ShardWrites) {
+	old := l.Run.Writes
+	if old == nil && len(shards) == 0 {
+		return
+	}
+	slices.SortFunc(shards, byUrgency)
+	listed := min(len(shards), record.MaxShardWrites)
+	next := &record.RunWrites{Shards: append([]record.ShardWrites{}, shards[:listed]...), MoreShards: len(shards) - listed}
+	if old != nil {
+		next.LongestPause = old.LongestPause
+	}
+	for _, was := range old.Down() {
+		if is := findShard(shards, was.Shard); is.State != record.WritesDown {
+			next.LongestPause = l.longerPause(next.LongestPause, &was)
+			if was.Alarm {
+				l.AddEvent(record.Event{Type: record.EventWritesUp, Data: record.Document{"shard": was.Shard, "writes": string(is.State),
+					"pause_ms": l.Now.Sub(*was.Since).Milliseconds()}})
+			}
+		}
+	}
+	for _, is := range next.Down() {
+		if is.Alarm && !findShard(old.Down(), is.Shard).Alarm {
+			l.AddEvent(record.Event{Type: record.EventWritesDown, Node: is.Node, Data: is.Data()})
+		}
+	}
+	if !reflect.DeepEqual(old, next) {
+		l.change().Writes = next
+	}
+}
+
+// ShardWrites returns the recorded state of a shard's writes.
+func (r *Records) ShardWrites(shard string) record.ShardWrites {
+	return findShard(cmp.Or(r.Run.Writes, &record.RunWrites{}).Shards, shard)
+}
+
+func findShard(shards []record.ShardWrites, id string) record.ShardWrites {
+	if at := slices.IndexFunc(shards, func(s record.ShardWrites) bool { return s.Shard == id }); at >= 0 {
+		return shards[at]
+	}
+	return record.ShardWrites{Shard: id, State: record.WritesUnknown}
+}
+
+// byUrgency sorts first the shards that a truncated list must keep.
+func byUrgency(a, b record.ShardWrites) int {
+	rank := func(s *record.ShardWrites) int {
+		return slices.Index([]bool{s.State == record.WritesDown, s.Announced, s.State == record.WritesUnknown, true}, true)
+	}
+	if a.Since != nil && b.Since != nil && !a.Since.Equal(*b.Since) {
+		return a.Since.Compare(*b.Since)
+	}
+	return cmp.Or(cmp.Compare(rank(&a), rank(&b)), cmp.Compare(a.Shard, b.Shard))
+}
+
+// longerPause returns the outage of a shard until now, if that is longer than the given pause.
+func (r *Records) longerPause(longest *record.WritePause, down *record.ShardWrites) *record.WritePause {
+	if ms := r.Now.Sub(*down.Since).Milliseconds(); longest == nil || ms > longest.MS {
+		return &record.WritePause{Shard: down.Shard, Since: *down.Since, MS: ms}
+	}
+	return longest
+}
+
+// endWrites counts an outage that outlasts the run as a pause, and adds it to the data of the run's last event.
+func (l *runWriter) endWrites(data record.Document) record.Document {
+	if down := l.Run.Writes.Down(); len(down) > 0 {
+		ended := *l.Run.Writes
+		ended.LongestPause = l.longerPause(ended.LongestPause, &down[0])
+		l.change().Writes, data["writes_down"] = &ended, map[string]any(down[0].Data())
+	}
+	return data
+}
+
+// reopenWrites forgets the states from the end of the run, because the run has not watched its shards since.
+func (l *runWriter) reopenWrites() {
+	if w := l.Run.Writes; w != nil {
+		l.change().Writes = &record.RunWrites{Shards: []record.ShardWrites{}, LongestPause: w.LongestPause}
+	}
+}

@@ -1,0 +1,102 @@
+package record
+
+import (
+	"slices"
+	"time"
+)
+
+// WriteState says whether clients can write to a shard.
+type WriteState string
+
+// The states of writes.
+const (
+	WritesUp      WriteState = "up"
+	WritesDown    WriteState = "down"
+	WritesUnknown WriteState = "unknown" // no node can tell, for example because the agents are old or lack rights
+)
+
+// WritesAlarmAfter is how long writes may be down before the run raises an alarm.
+const WritesAlarmAfter = 15 * time.Second
+
+// WritesReport is one node's evidence on whether its shard takes writes. A node without evidence sends no report.
+type WritesReport struct {
+	State WriteState `json:"state"` // up or down
+	// Cause and Advice are whole sentences. Advice that suggests a command says what the command can lose.
+	Cause  string `json:"cause,omitempty"`
+	Advice string `json:"advice,omitempty"`
+	// ForMS is how long writes had already been down at the status check, if the driver knows. It is a duration, because the
+	// node's clock may differ from the leader's.
+	ForMS int64 `json:"for_ms,omitempty"`
+}
+
+// Is reports whether there is a report with the given state. The receiver may be nil.
+func (r *WritesReport) Is(state WriteState) bool { return r != nil && r.State == state }
+
+// maxSentences limits a cause or an advice from an agent.
+const maxSentences = 600
+
+func (r *WritesReport) storable() *WritesReport {
+	if !r.Is(WritesUp) && !r.Is(WritesDown) {
+		return nil
+	}
+	const year = 365 * 24 * time.Hour
+	return &WritesReport{r.State, CleanText(r.Cause, maxSentences), CleanText(r.Advice, maxSentences), min(max(r.ForMS, 0), year.Milliseconds())}
+}
+
+// RunWrites says whether the shards of a run's nodes take writes. After the run has ended, it shows the state at the end. Treat it
+// as immutable.
+type RunWrites struct {
+	// Shards lists at most MaxShardWrites shards. Those whose writes are down come first, the longest outage at the top.
+	Shards []ShardWrites `json:"shards"`
+	// MoreShards counts the shards that are not listed.
+	MoreShards int `json:"more_shards,omitempty"`
+	// LongestPause is nil if the run has seen no pause. It includes a pause that lasted until the end of the run.
+	LongestPause *WritePause `json:"longest_pause,omitempty"`
+}
+
+// MaxShardWrites limits RunWrites.Shards.
+const MaxShardWrites = 64
+
+// ShardWrites is the state of writes in one shard. The fields from Since to Alarm are set only while writes are down.
+type ShardWrites struct {
+	Shard  string     `json:"shard,omitempty"` // empty for the whole cluster
+	State  WriteState `json:"state"`
+	Since  *time.Time `json:"since,omitempty"`
+	Node   string     `json:"node,omitempty"` // the node that has reported the cause
+	Cause  string     `json:"cause,omitempty"`
+	Advice string     `json:"advice,omitempty"`
+	// Alarm is true once writes have been down for WritesAlarmAfter, unless the downtime was announced.
+	Alarm bool `json:"alarm,omitempty"`
+	// Announced is true while the run works on a node whose stop was known to interrupt clients.
+	Announced bool `json:"announced,omitempty"`
+	// Explanation is not stored. The API adds it if writes are down.
+	Explanation *Explanation `json:"explanation,omitempty"`
+}
+
+// Data returns the data of the events about a shard whose writes are down.
+func (s *ShardWrites) Data() Document {
+	return Document{"shard": s.Shard, "since": s.Since.Format(time.RFC3339Nano), "cause": s.Cause, "advice": s.Advice}
+}
+
+// WritePause is a time without writes. It is an estimate: the run asks about once a second, and so can miss a shorter pause.
+type WritePause struct {
+	Shard string    `json:"shard,omitempty"`
+	Since time.Time `json:"since"`
+	MS    int64     `json:"ms"`
+}
+
+// Down returns the shards whose writes are down, the longest outage first. The receiver may be nil.
+func (w *RunWrites) Down() []ShardWrites {
+	if w == nil {
+		return nil
+	}
+	if end := slices.IndexFunc(w.Shards, func(s ShardWrites) bool { return s.State != WritesDown }); end >= 0 {
+		return w.Shards[:end]
+	}
+	return w.Shards
+}
+
+// Alarmed reports whether any shard has an alarm. The receiver may be nil.
+func (w *RunWrites) Alarmed() bool {
+	return slices.ContainsFunc(w.Down(), func(s ShardWrites) bool { return s.Alarm })
+}
