@@ -170,7 +170,7 @@ type NodeRun struct {
 // MaxNodeSteps bounds NodeRun.Steps.
 const MaxNodeSteps = 20
 
-// NodeStep is a step that ran on a node. State is the state of the last attempt.
+// NodeStep is a step that ran on a node. State is the state of the last attempt. A postponed action is no attempt.
 type NodeStep struct {
 	Stage    string      `json:"stage"`
 	Step     string      `json:"step"`
@@ -188,6 +188,9 @@ func NewNodeRun(run *RunSummary, node *RunNode) (NodeRun, bool) {
 	steps := []NodeStep{}
 	for i := range node.Actions {
 		a := &node.Actions[i]
+		if a.Postponed() {
+			continue
+		}
 		step := NodeStep{Stage: a.Stage, Step: a.Step, Kind: a.Kind, Rollback: a.Pass == PassRollback, State: a.State, Attempts: 1}
 		if last := len(steps) - 1; last >= 0 && steps[last].Stage == step.Stage && steps[last].Step == step.Step && steps[last].Rollback == step.Rollback {
 			step.Attempts += steps[last].Attempts

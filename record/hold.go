@@ -144,4 +144,7 @@ type HoldStatus struct {
 	Waiting  *Wait   `json:"waiting,omitempty"`
 	Error    *Error  `json:"error,omitempty"`
 	Warnings []Error `json:"warnings,omitempty"`
+	// Activity and Writes are those of the run.
+	Activity Activity   `json:"activity,omitempty"`
+	Writes   *RunWrites `json:"writes,omitempty"`
 }

@@ -20,6 +20,8 @@ type Plan struct {
 	Behind string `json:"behind,omitempty"`
 	// WouldWait is what the run would wait for before its first action, if it began now.
 	WouldWait *Wait `json:"would_wait,omitempty"`
+	// OtherWork has a cause with the code other_work for each node on which such work is under way now. It lists at most 8 nodes.
+	OtherWork []Error `json:"other_work,omitempty"`
 	// Override describes the override that would avoid a refusal in Error, or else WouldWait, if there is one. The API adds it.
 	Override *PlanOverride `json:"override,omitempty"`
 	// Freeze is set if the cluster is frozen now, so that the run would be refused.

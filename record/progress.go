@@ -3,6 +3,7 @@ package record
 import (
 	"maps"
 	"slices"
+	"time"
 )
 
 // Activity describes what a run is doing, in cases where its state alone would mislead.
@@ -12,7 +13,7 @@ type Activity string
 const (
 	ActivityNeedsApproval     Activity = "NEEDS_APPROVAL"     // the run or a stage waits for an approval
 	ActivityNeedsConfirmation Activity = "NEEDS_CONFIRMATION" // the run or a stage waits for a confirmation
-	ActivityWaiting           Activity = "WAITING"            // the run is blocked
+	ActivityWaiting           Activity = "WAITING"            // the run is held up, so nobody can tell when it will end
 	ActivityFailing           Activity = "FAILING"            // the run will end FAILED after its actions in flight and its cleanup
 	ActivityHolding           Activity = "HOLDING"            // its hold is granted
 	ActivityOverdue           Activity = "OVERDUE"            // its hold is overdue
@@ -62,7 +63,10 @@ func (r *Run) Counted() *Progress {
 }
 
 // Doing returns the run's activity, or "" if its state says enough.
-func (r *Run) Doing() Activity {
+func (r *Run) Doing() Activity { return r.DoingAt(Now()) }
+
+// DoingAt returns the run's activity at the given time. The time matters, because some waits hold the run up only if they last.
+func (r *Run) DoingAt(now time.Time) Activity {
 	w := r.Waiting
 	switch {
 	case r.State != RunRunning && r.State != RunPendingApprove:
@@ -77,18 +81,39 @@ func (r *Run) Doing() Activity {
 		return ActivityOverdue
 	case r.Hold.Is(HoldGranted):
 		return ActivityHolding
-	case w != nil && r.stoppedBy(w):
+	case r.Writes.Alarmed(), w != nil && !w.Routine(now) && r.stoppedBy(w):
 		return ActivityWaiting
 	}
 	return ""
 }
 
+// RoutineFor is how long the usual effects of a restart or a hand-over count as progress. After that, the run is shown as waiting.
+const RoutineFor = 30 * time.Second
+
+// Routine reports whether a healthy run has this wait too, so that it is no reason to repair or override anything. The receiver may
+// be nil.
+func (w *Wait) Routine(now time.Time) bool {
+	switch {
+	case w == nil:
+		return false
+	case w.For == WaitGate, w.For == WaitStep, w.For == WaitEffect, w.FollowsHandOver():
+		return now.Sub(w.Since) < RoutineFor
+	}
+	return false
+}
+
+// FollowsHandOver reports whether the wait is for a cluster to settle after the run has moved a primary's role.
+func (w *Wait) FollowsHandOver() bool { return w != nil && w.Data["handed_over"] == true }
+
 // stoppedBy reports whether w blocks the whole run. Some waits are part of normal progress, and some block only one group.
 func (r *Run) stoppedBy(w *Wait) bool {
 	switch w.For {
-	case WaitAgent, WaitStore, WaitLeader, WaitUnsettled, WaitFacts:
+	case WaitAgent, WaitStore, WaitLeader, WaitUnsettled, WaitFacts, WaitStep, WaitEffect, WaitRetry:
 		return true
-	case WaitGate, WaitStep, WaitEffect, WaitSleep, WaitRetry, WaitAction, WaitTogether:
+	case WaitGate: // without these keys, the nodes are healthy and only have to stay so
+		named, _ := w.Data["named"].([]any)
+		return len(named) > 0 || w.Data["step"] != nil
+	case WaitSleep, WaitAction, WaitTogether:
 		return false
 	case WaitMaintenance:
 		return w.Node != "" // the node is down, or a maintenance step failed on it
@@ -99,8 +124,9 @@ func (r *Run) stoppedBy(w *Wait) bool {
 	})
 }
 
-// AwaitsPerson reports whether an operator has to make a decision, or check a node whose action may still be running.
+// AwaitsPerson reports whether an operator has to make a decision, restore writes, or check a node whose action may still be running.
 func (r *Run) AwaitsPerson() bool {
 	return slices.Contains([]Activity{ActivityNeedsApproval, ActivityNeedsConfirmation, ActivityOverdue}, r.Doing()) || r.State == RunPaused ||
-		r.Campaign != nil && r.Campaign.AttentionTotal > 0 || r.Unsettled+r.Counts[NodeUnknown] > 0
+		r.Campaign != nil && r.Campaign.AttentionTotal > 0 || r.Unsettled+r.Counts[NodeUnknown] > 0 ||
+		!r.State.Final() && r.Writes.Alarmed() || r.Waiting.OtherWorkOverdue()
 }

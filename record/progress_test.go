@@ -2,6 +2,7 @@ package record_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -14,6 +15,14 @@ func TestARunSaysWhetherItWorksWaitsOrFails(t *testing.T) {
 		}
 		return record.Run{State: record.RunRunning, Waiting: &record.Wait{For: reason, Data: data}, Stages: []record.RunStage{stage}}
 	}
+	fresh := func(run record.Run) record.Run {
+		run.Waiting.Since = record.Now().Add(time.Hour)
+		return run
+	}
+	down := func(state record.RunState, alarm bool) record.Run {
+		return record.Run{State: state, Writes: &record.RunWrites{Shards: []record.ShardWrites{{State: record.WritesDown, Alarm: alarm}}}}
+	}
+	unhealthy, handedOver := record.Document{"named": []any{"a"}}, record.Document{"step": "restart", "handed_over": true}
 	for name, c := range map[string]struct {
 		run    record.Run
 		want   record.Activity
@@ -21,6 +30,16 @@ func TestARunSaysWhetherItWorksWaitsOrFails(t *testing.T) {
 	}{
 		"works":                         {run: record.Run{State: record.RunRunning}},
 		"checks the health of a batch":  {run: waiting(record.WaitGate, nil, record.GroupChecking)},
+		"has just restarted a node":     {run: fresh(waiting(record.WaitGate, unhealthy, record.GroupChecking))},
+		"has a node that stays down":    {run: waiting(record.WaitGate, unhealthy, record.GroupChecking), want: record.ActivityWaiting},
+		"has just begun a slow step":    {run: fresh(waiting(record.WaitStep, nil, record.GroupOpen))},
+		"is stuck in a step":            {run: waiting(record.WaitStep, nil, record.GroupOpen), want: record.ActivityWaiting},
+		"has just handed over":          {run: fresh(waiting(record.WaitNode, handedOver, record.GroupOpen))},
+		"has handed over long ago":      {run: waiting(record.WaitNode, handedOver, record.GroupOpen), want: record.ActivityWaiting},
+		"repeats a failed step":         {run: fresh(waiting(record.WaitRetry, nil, record.GroupOpen)), want: record.ActivityWaiting},
+		"has paused writes":             {run: down(record.RunRunning, false)},
+		"has an alarm":                  {run: down(record.RunRunning, true), want: record.ActivityWaiting, person: true},
+		"has ended with an alarm":       {run: down(record.RunFailed, true)},
 		"waits for a window":            {run: waiting(record.WaitWindow, nil, record.GroupIdle), want: record.ActivityWaiting},
 		"waits in one of two groups":    {run: waiting(record.WaitNode, nil, record.GroupIdle, record.GroupOpen)},
 		"has a step that is blocked":    {run: waiting(record.WaitGuard, record.Document{"step": "restart"}, record.GroupOpen), want: record.ActivityWaiting},

@@ -59,6 +59,9 @@ func nodeErrorText(e *record.Error) string {
 		return text
 	}
 	how := " failed: "
+	if e.Code == record.CodePostponed {
+		how = " could not begin: "
+	}
 	if e.Code == record.CodeLost {
 		how = " has an unknown end: "
 	}
@@ -102,6 +105,11 @@ var outcomeTexts = map[string]func(values) string{
 	record.CodeFailed:       func(v values) string { return v.or("message", "its agent gave no reason") },
 	record.CodeLost:         func(v values) string { return v.or("message", "it was running when its agent stopped") },
 	record.CodeNeverStarted: func(v values) string { return v.or("message", "its agent stopped before it began") },
+	record.CodePostponed:    func(v values) string { return v.or("message", "its agent gave no reason") },
+	record.CodeHandOverFailed: func(v values) string {
+		return "the hand-over failed, and is not repeated until a retry" + optional(": ", v.text("message"))
+	},
+	record.CodeServerDown: func(v values) string { return "the server is down" + optional(": ", v.text("message")) },
 	record.CodeSecret: func(v values) string {
 		if v.text("feature") != "" {
 			return "its agent is too old to support secrets: upgrade it, then retry"
@@ -339,11 +347,13 @@ func init() {
 			}
 			return "it waits for stage " + v.text("stage") + ", which always runs"
 		},
-		record.CauseMaxUnavailable:  limitText,
-		record.CauseCopies:          copiesText,
-		record.CauseFailover:        failoverText,
-		record.CauseUnsafeToStop:    unsafeText,
-		record.CauseOtherWork:       caveatText("other work is under way on ", ""),
+		record.CauseMaxUnavailable: limitText,
+		record.CauseCopies:         copiesText,
+		record.CauseFailover:       failoverText,
+		record.CauseUnsafeToStop:   unsafeText,
+		record.CauseOtherWork: func(v values) string {
+			return caveatText("other work is under way on ", "")(v) + optional(", since ", v.text("work_since"))
+		},
 		record.CauseHandOverBlocked: caveatText("", " cannot hand its role over yet"),
 		record.CauseRecovered:       fixed("it is healthy again, and waits until the cluster can spare it"),
 		record.CauseRoleChanged: func(v values) string {

@@ -49,7 +49,9 @@ func (e event) explain() draft {
 	case e.text("message") != "" || e.text("reason") != "":
 		return draft{}
 	case e.Type == record.EventRunWaiting:
-		return explainWait(e.wait())
+		return explainWaitAt(e.wait(), e.TS)
+	case e.Type == record.EventWritesDown:
+		return e.alarm()
 	case e.Type == record.EventBatchUnhealthy:
 		return explainGate(waitValues(&record.Wait{Stage: e.Stage, Data: e.about()}))
 	case e.Type == record.EventMaintenanceStuck:

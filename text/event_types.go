@@ -31,7 +31,7 @@ var eventWordings = map[record.EventType]wording{
 	record.EventRunRollbackFailed: {summary: "the rollback ended {state} (nodes rolled back: {rolled_back}, not rolled back: {failed})",
 		line: "rollback failed: {rolled_back} ROLLED_BACK, {failed} ROLLBACK_FAILED{because}", message: func(e event) string { return rollbackText(e.values) }},
 	record.EventRunClaimed:  {summary: "a new leader continues the run", line: "a new leader continues the run (term {term})"},
-	record.EventRunFinished: {summary: "the run ended {state}", line: "run finished: {state}{because}"},
+	record.EventRunFinished: {summary: "the run ended {state}{still_down}", line: "run finished: {state}{because}{still_down}"},
 	record.EventRunApproved: {summary: "the run was {approved}", line: "run {approved}{because}"},
 	record.EventRunRejected: {summary: "the run was rejected", line: "run rejected{because}"},
 
@@ -68,11 +68,12 @@ var eventWordings = map[record.EventType]wording{
 		message: func(e event) string { return e.fill("run {run} in cluster {node} {child_needs}", e.text) }},
 
 	record.EventHoldGranted: {summary: "the hold on node {node} was granted", line: "node {node} held by {holder}"},
-	record.EventWritesDown:  {summary: "writes are down", line: "writes are down: {cause}"},
-	record.EventWritesUp:    {summary: "writes are no longer down", line: "writes are no longer down"},
 	record.EventHoldReleased: {summary: "the hold on node {node} was released", line: "node {node} released{because}", message: func(e event) string {
 		return map[bool]string{true: "its machine has rebooted"}[e.values["rebooted"] == true]
 	}},
+
+	record.EventWritesDown: {summary: "writes are down{in_shard}", line: "ALARM{because}", message: func(e event) string { return e.alarm().oneLine() }},
+	record.EventWritesUp:   {summary: "{alarm_ended}"},
 
 	record.EventMaintenanceEntering:    {summary: "the run is entering maintenance", line: "entering maintenance"},
 	record.EventMaintenanceEntered:     {summary: "maintenance is on", line: "maintenance is on{because}", message: event.alreadyOnMessage},

@@ -1,6 +1,10 @@
 package text
 
-import "github.com/replicante-io/playbooks/record"
+import (
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
 
 const continuesAfterwards = "This run continues by itself afterwards."
 
@@ -74,8 +78,12 @@ func waitValues(w *record.Wait) values {
 }
 
 // explainWait builds the explanation of a wait. The draft is empty for a reason that this version does not know.
-func explainWait(w *record.Wait) draft {
+func explainWait(w *record.Wait) draft { return explainWaitAt(w, record.Now()) }
+
+// explainWaitAt explains a wait as of the given time, which explainers find under the key "Now".
+func explainWaitAt(w *record.Wait, now time.Time) draft {
 	explain, v := waitExplainers[w.For], waitValues(w)
+	v["Now"], v["Routine"] = Time(now), w.Routine(now)
 	switch {
 	case explain == nil:
 		return draft{}

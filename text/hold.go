@@ -25,7 +25,8 @@ func ForHold(run record.Run) record.HoldStatus {
 		wait.Explanation = adviseResolve(explainWait(wait), unsettledInTheWay(wait)).done()
 		wait.Message += "; " + resolveText(unsettledInTheWay(wait))
 	}
-	return record.HoldStatus{RunID: run.ID, State: run.State, Hold: run.Hold, Waiting: wait, Error: failure, Warnings: shown.Warnings}
+	return record.HoldStatus{RunID: run.ID, State: run.State, Hold: run.Hold, Waiting: wait, Error: failure, Warnings: shown.Warnings,
+		Activity: run.Doing(), Writes: forWrites(run.Writes, run.State.Final())}
 }
 
 // holdFailure returns the error of a hold's run, with its messages filled in. A hold has only one node, so a max_failures error gets

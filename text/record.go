@@ -68,6 +68,7 @@ func namedWithTexts(data record.Document) record.Document {
 func ForRun(run record.Run) record.Run {
 	run.Activity, run.Progress, run.NeedsPerson = run.Doing(), run.Counted(), run.AwaitsPerson()
 	run.Error, run.Waiting = ForError(run.Error), ForWait(run.Waiting)
+	run.Writes = forWrites(run.Writes, run.State.Final())
 	run.FinalCheck, run.Conclusion = ForWait(run.FinalCheck), ForConclusion(run.Conclusion)
 	run.Warnings = slices.Clone(run.Warnings)
 	for i := range run.Warnings {
@@ -109,6 +110,13 @@ func ForPlan(plan record.Plan) record.Plan {
 	plan.Warnings = slices.Clone(plan.Warnings)
 	for i := range plan.Warnings {
 		plan.Warnings[i] = *ForError(&plan.Warnings[i])
+	}
+	plan.OtherWork = slices.Clone(plan.OtherWork)
+	for i := range plan.OtherWork {
+		work := &plan.OtherWork[i]
+		explained := explainOtherWork(values(work.Data).with("Now", Time(plan.ObservedTS)))
+		explained.Advice = "If the work is still under way at the node's turn, the run waits for it."
+		work.Message, work.Explanation = Error(work), explained.done()
 	}
 	plan.Stages = slices.Clone(plan.Stages)
 	for i := range plan.Stages {

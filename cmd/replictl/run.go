@@ -99,7 +99,11 @@ func (t *tool) showRun(ctx context.Context, c *client.Client, runID string) erro
 			overview = append(append(overview, ""), changed...)
 		}
 	}
-	return t.Show(run, layout.Lines(append(overview, render.SuggestionLines(render.AfterRun(shown), t.Width(render.MaxSuggestion))...)...))
+	overview = append(overview, render.SuggestionLines(render.AfterRun(shown), t.Width(render.MaxSuggestion))...)
+	if last := render.EndedWithoutWrites(&run); last != "" {
+		overview = append(overview, "", last)
+	}
+	return t.Show(run, layout.Lines(overview...))
 }
 
 func (t *tool) runNodes() *cobra.Command {

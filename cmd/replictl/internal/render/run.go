@@ -43,7 +43,7 @@ const MaxReasonLines = 6
 // Overview renders a run for "run get" and "run watch". It wraps each long message to width, and truncates it after maxLines lines.
 func Overview(v View, width, maxLines int, now time.Time) []string {
 	var lines []string
-	for _, line := range headLines(v, now) {
+	for _, line := range append(outageLines(&v.Run, now), headLines(v, now)...) {
 		lines = append(lines, layout.Wrap(line, width, maxLines)...)
 	}
 	if w := v.Run.Waiting; w != nil && v.StreamWaits == "" { // truncation may have removed the wait's deadline
@@ -75,7 +75,7 @@ func headLines(v View, now time.Time) []string {
 	run := &v.Run
 	lines := []string{
 		fmt.Sprintf("run %s  %s revision %d on %s", run.ID, run.Playbook.Name, run.Playbook.Revision, Place(run.Cluster)),
-		string(run.State) + age(run, now),
+		string(run.State) + age(run, now) + heldUp(run, now),
 		timesLine(run),
 	}
 	lines = append(lines, campaignLines(run)...)
@@ -111,7 +111,7 @@ func headLines(v View, now time.Time) []string {
 			lines = append(lines, Message("warning: ", w.Explained())...)
 		}
 	}
-	lines = append(lines, maintenanceLines(run)...)
+	lines = slices.Concat(lines, writesLines(run), maintenanceLines(run))
 	if line := rollbackLine(run.Rollback); line != "" {
 		lines = append(lines, line)
 	}
@@ -205,6 +205,17 @@ func age(run *record.Run, now time.Time) string {
 		now, format = *run.EndTS, " after %s"
 	}
 	return fmt.Sprintf(format, max(now.Sub(start), 0).Truncate(time.Second))
+}
+
+// heldUp returns the end of the line with the run's state, if the run is not making progress.
+func heldUp(run *record.Run, now time.Time) string {
+	switch {
+	case run.Activity != record.ActivityWaiting:
+		return ""
+	case run.Waiting == nil:
+		return "; waiting"
+	}
+	return "; waiting for " + text.Age(run.Waiting.Since, now)
 }
 
 // Summary describes a run in one line.
