@@ -121,8 +121,8 @@ func (d *Dialer) Connect(ctx context.Context) (io.ReadWriteCloser, error) {
 func (d *Dialer) reconnect(ctx context.Context, last *session) (*session, error) {
 	urls := d.ranked()
 	if last != nil {
-		// Try the same replica without delay, in case only this connection failed. No other agents are reconnecting then, and this
-		// agent must be back before its key is removed.
+		// Try the same replica without delay, in case only this connection failed. In that case there is no reconnect storm to
+		// avoid, and the agent must be back before the replica removes the node's etcd key.
 		if !last.dismissed.Load() {
 			if s, err := d.open(ctx, last.url); err == nil {
 				return s, nil

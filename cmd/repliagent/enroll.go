@@ -39,7 +39,7 @@ the root (tls).`,
 			return err
 		}
 		if len(c.Replicas) == 0 {
-			return errors.New("the setting replicas is missing\n  List the URLs of the control plane in the config file, or with --replicas")
+			return errors.New("the setting \"replicas\" is missing\n  List the URLs of the control plane in the config file, or with --replicas")
 		}
 		text := *token
 		if text == "-" {

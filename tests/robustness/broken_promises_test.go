@@ -128,7 +128,8 @@ func stopLeaderUntilTheRunEnds(in *installation) {
 	})
 }
 
-// killLeaderWithoutStore disconnects the leader from the store during the run, and kills it once it has started an unsaved action.
+// killLeaderWithoutStore disconnects the leader from the store during the run, and kills the leader once it has sent an
+// action that is not in the store.
 // If the disconnect interrupts a commit, no such action starts, so the function tries again.
 func killLeaderWithoutStore(in *installation) {
 	for try := 0; ; try++ {

@@ -63,8 +63,8 @@ func (s *Site) awaitAction(ctx context.Context, m *Machine) error {
 
 func TestARunContinuesWhenTheMachineOfTheLeaderLosesItsPower(t *testing.T) {
 	underLoad(t, func(ctx context.Context, s *Site, runs *Runs) error {
-		// If etcd also loses its leader, it first holds an election, and then resets all leases to their full TTL. The replicas do
-		// not wait for those leases to expire.
+		// If etcd's own leader runs on the same machine, etcd holds an election, and then resets all leases to their full TTL. The
+		// surviving replicore replicas take over without waiting for those leases to expire.
 		for other, where := range []string{"there", "elsewhere"} {
 			leader, err := s.leader(ctx)
 			if err != nil {
