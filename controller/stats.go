@@ -19,6 +19,8 @@ type Stats struct {
 	// Waiting holds the start time of the longest current wait, for each wait reason.
 	Waiting  map[record.WaitReason]time.Time
 	Clusters map[string]cluster.Stats // node counts, by cluster
+	// WritesDown holds the start of the longest outage for which an unfinished run has an alarm, by cluster.
+	WritesDown map[string]time.Time
 	// Unsettled counts the actions of all runs whose outcome is unknown and that may still be running.
 	Unsettled int
 	// DelayedRuns counts the runs whose next commit waits for the store. DelayReason is the store's error for one of those runs.
@@ -37,7 +39,7 @@ func (c *Controller) Stats() (Stats, bool) {
 		return Stats{}, false
 	}
 	stats := Stats{Runs: map[record.RunState]int{}, Waiting: map[record.WaitReason]time.Time{}, DispatcherQueue: t.shared.Limiter.Len(),
-		Campaigns: map[record.RunState]int{}, Hooks: t.notifier.Stats()}
+		Campaigns: map[record.RunState]int{}, WritesDown: map[string]time.Time{}, Hooks: t.notifier.Stats()}
 	for _, r := range t.runners.All() {
 		state, waiting, unsettled := r.Counted()
 		if !state.Final() {
@@ -46,6 +48,7 @@ func (c *Controller) Stats() (Stats, bool) {
 				stats.WaitingChildren += campaign.AttentionTotal
 			} else {
 				stats.Runs[state]++
+				stats.addAlarms(r.Cluster(), r.Writes())
 			}
 			if waiting != nil {
 				if oldest, ok := stats.Waiting[waiting.For]; !ok || waiting.Since.Before(oldest) {
@@ -65,4 +68,12 @@ func (c *Controller) Stats() (Stats, bool) {
 	}
 	stats.Clusters = t.shared.Inventory.Stats(t.shared.Capacity)
 	return stats, true
+}
+
+func (s *Stats) addAlarms(cluster string, writes *record.RunWrites) {
+	for _, shard := range writes.Down() {
+		if oldest, ok := s.WritesDown[cluster]; shard.Alarm && (!ok || shard.Since.Before(oldest)) {
+			s.WritesDown[cluster] = *shard.Since
+		}
+	}
 }

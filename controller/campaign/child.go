@@ -3,6 +3,7 @@ package campaign
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/playbook"
@@ -343,4 +344,22 @@ func (e *Engine) noteAttention() {
 			c.Attention = append(c.Attention, record.Attention{Cluster: n.ID(), RunID: n.Child().RunID, Needs: n.Child().Needs})
 		}
 	})
+}
+
+// noteOutages copies the alarms of open children to the campaign's record, so that the campaign shows them first. Each shard is named
+// CLUSTER/SHARD there. A campaign that has ended keeps the alarms from its end.
+func (e *Engine) noteOutages() {
+	if e.ledger.Ended() {
+		return
+	}
+	var down []record.ShardWrites
+	for _, child := range e.children {
+		for _, shard := range child.Writes.Down() {
+			if shard.Alarm && !child.State.Final() {
+				shard.Shard = strings.TrimSuffix(child.Cluster+"/"+shard.Shard, "/")
+				down = append(down, shard)
+			}
+		}
+	}
+	e.ledger.ShowOutages(down)
 }

@@ -236,6 +236,7 @@ func (e *Engine) finish() {
 	e.giveOrders()
 	e.askReviews()
 	e.noteAttention()
+	e.noteOutages()
 	e.ledger.ReportStates()
 	e.ledger.StampFinish()
 	if old := e.ledger.Run.Waiting; e.wait != nil {

@@ -38,7 +38,8 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 	}
 	still := standsStill(&run)
 	after := silenceAfter
-	if run.Hold != nil && run.Hold.Overdue != "" { // if the hold is overdue, the node is unlikely to come back soon
+	// The node of an overdue hold is unlikely to come back soon. During an outage, the datastore's own alerts must fire.
+	if run.Hold != nil && run.Hold.Overdue != "" || run.Writes.Alarmed() {
 		nodes, after = nil, time.Second
 	}
 	extend, failed := q.silenceOnly(ctx, e, d, nodes, still, after)

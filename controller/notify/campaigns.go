@@ -31,12 +31,12 @@ func (h *hook) isForSchedule(cluster string) bool {
 func (h *hook) addsToCampaign(e *record.Event) bool {
 	resolves := h.Format == FormatPagerDuty
 	switch e.Type {
-	case record.EventMaintenanceStuck, record.EventMaintenanceLeftOn:
+	case record.EventMaintenanceStuck, record.EventMaintenanceLeftOn, record.EventWritesDown, record.EventWritesUp:
 		return true
 	case record.EventMaintenanceExited:
 		return e.Data["was_stuck"] == true
 	case record.EventRunFinished:
-		return resolves && e.Data["state"] != string(record.RunFailed)
+		return endsWithWritesDown(e) || resolves && e.Data["state"] != string(record.RunFailed)
 	case record.EventRunWaiting:
 		if !waitsForPerson(e) {
 			return resolves

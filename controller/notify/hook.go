@@ -106,7 +106,7 @@ func (s *eventFilter) names(e *record.Event) bool {
 		if e.Type == record.EventNodeState { // work on a failed node has stopped, so its alerts must fire again
 			return e.Data["state"] == string(record.NodeFailed) || e.Data["state"] == string(record.NodeUnknown)
 		}
-		on = []record.EventType{record.EventBatchStarted, record.EventBatchFinished, record.EventRunWaiting}
+		on = []record.EventType{record.EventBatchStarted, record.EventBatchFinished, record.EventRunWaiting, record.EventWritesDown, record.EventWritesUp}
 	}
 	if e.Type != record.EventRunWaiting || s.hook.Format == FormatCloudEvents {
 		return slices.Contains(on, e.Type) || s.hook.alsoGets(e)
@@ -127,6 +127,8 @@ func (h *hook) alsoGets(e *record.Event) bool {
 		return slices.Contains(h.On, record.EventRunFinished)
 	case record.EventMaintenanceExited:
 		return e.Data["was_stuck"] == true && slices.Contains(h.On, record.EventRunFinished)
+	case record.EventWritesDown, record.EventWritesUp:
+		return slices.Contains(h.On, record.EventRunFinished) || slices.Contains(h.On, record.EventRunWaiting)
 	case record.EventChildWaiting:
 		// A hook that follows child runs already receives the child's own event.
 		return slices.Contains(h.On, record.EventRunWaiting) && !h.followsChildren()

@@ -77,6 +77,9 @@ func titleOf(run *record.Run, e *record.Event) string {
 		if c := conclusionOf(run, e); c != nil && len(c.LeftOut) > 0 {
 			title += ", with nodes left out"
 		}
+		if endsWithWritesDown(e) {
+			title += ", and writes are down"
+		}
 	case e.Type == record.EventRunWaiting && waitsForPerson(e):
 		title += " waits for a person"
 	case e.Type == record.EventRunWaiting && state != "":

@@ -28,12 +28,20 @@ type pagerDutyPayload struct {
 }
 
 // pagerDutyEvent triggers an incident if a run has failed, cannot exit maintenance or waits for an operator. Any other event
-// resolves the incident. A run has at most one incident.
+// resolves the incident. A run has at most one such incident. An outage of writes has an incident of its own, so that it
+// pages even if the run's incident is already open.
 func pagerDutyEvent(routingKey string, run *record.Run, e *record.Event, page string) pagerDutyBody {
 	body := pagerDutyBody{RoutingKey: routingKey, Action: "resolve", DedupKey: "replicante/" + run.ID}
 	severity := ""
 	switch {
-	case e.Type == record.EventMaintenanceStuck, e.Type == record.EventMaintenanceLeftOn,
+	case e.Type == record.EventWritesDown, e.Type == record.EventWritesUp:
+		const maxShard = 150 // PagerDuty accepts 255 characters in a key
+		shard, _ := e.Data["shard"].(string)
+		severity, body.DedupKey = "critical", body.DedupKey+"/writes/"+record.CleanText(shard, maxShard)
+		if e.Type == record.EventWritesUp {
+			return body
+		}
+	case endsWithWritesDown(e), e.Type == record.EventMaintenanceStuck, e.Type == record.EventMaintenanceLeftOn,
 		run.Maintenance != nil && run.Maintenance.State == record.MaintenanceLeftOn: // later events must not resolve this incident
 		severity = "critical"
 	case e.Type == record.EventRunFinished && e.Data["state"] == string(record.RunFailed):

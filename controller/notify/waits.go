@@ -18,7 +18,11 @@ func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool
 		return about["needs"] != nil
 	case record.WaitMaintenance: // a deadline means that a node went down and needs repair
 		return ends
-	case record.WaitNode: // a deadline with one of these codes means that nodes need repair first
+	case record.WaitNode:
+		if about["code"] == record.CauseOtherWork {
+			return about["overdue"] == true
+		}
+		// A deadline with one of these codes means that nodes need repair first.
 		return ends && slices.Contains([]any{record.CauseMaxUnavailable, record.CauseCopies, record.CodeDataLoss, record.CodeSharedMachine, record.CodeLostSlot, record.CodeUnsupported}, about["code"])
 	}
 	return false
@@ -34,4 +38,9 @@ func waitsForPerson(e *record.Event) bool {
 // standsStill reports whether a run is waiting for an operator.
 func standsStill(run *record.Run) bool {
 	return run.Waiting != nil && needsPerson(run.Waiting.For, run.Waiting.Until != nil, run.Waiting.Data)
+}
+
+// endsWithWritesDown reports whether an event is the end of a run that leaves a shard without writes, unannounced.
+func endsWithWritesDown(e *record.Event) bool {
+	return e.Type == record.EventRunFinished && e.Data["writes_down"] != nil && e.Data["announced"] == nil
 }

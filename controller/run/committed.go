@@ -70,6 +70,13 @@ func (r *Runner) Counted() (state record.RunState, waiting *record.Wait, unsettl
 	return r.committed.run.State, r.committed.run.Waiting, r.committed.run.Unsettled
 }
 
+// Writes returns the committed state of the run's writes, or nil.
+func (r *Runner) Writes() *record.RunWrites {
+	r.committed.mu.Lock()
+	defer r.committed.mu.Unlock()
+	return r.committed.run.Writes
+}
+
 // Nodes returns the committed node records, sorted by name. The caller must not change them.
 func (r *Runner) Nodes() []record.RunNode {
 	r.committed.mu.Lock()

@@ -111,6 +111,18 @@ groups:
         annotations:
           summary: "{{ $value }} nodes of {{ $labels.cluster }} are unreachable."
           description: "Runs count them as failed. `replictl node list --cluster {{ $labels.cluster }}` says why; `replictl node forget` removes nodes that are gone for good."
+      - alert: ReplicanteWritesDown
+        expr: max by (cluster) (replicante_writes_down_seconds) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} takes no writes during a run."
+          description: "`replictl run list` shows the run, and `replictl run get RUN` the shard, the cause and the next step."
+      - alert: ReplicanteRunLeftWritesDown
+        expr: sum(increase(replicante_runs_ended_with_writes_down_total[15m])) > 0
+        labels: {severity: page}
+        annotations:
+          summary: A run has ended while writes were down, and no longer watches them.
+          description: "`replictl run list` shows the run. Check with `replictl node get` whether writes are back."
       - alert: ReplicanteRunNeedsAPerson
         expr: max by (for) (replicante_oldest_wait_seconds{for=~"approval|pause"}) > 3600 or max by (for) (replicante_oldest_wait_seconds{for="maintenance"}) > 600
         labels: {severity: ticket}

@@ -223,3 +223,26 @@ tests:
       - {series: 'replicante_oldest_wait_seconds{instance="core-1",for="queue"}', values: '0+60x100'}
     promql_expr_test:
       - {expr: count(ALERTS), eval_time: 90m}
+
+  - name: writes are down, and the run ends
+    interval: 1m
+    input_series:
+      - {series: 'replicante_writes_down_seconds{instance="core-1",cluster="orders"}', values: '0 0 20 80 0x30'}
+      - {series: 'replicante_runs_ended_with_writes_down_total{instance="core-1"}', values: '0x3 1x30'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: ReplicanteWritesDown}
+      - eval_time: 2m
+        alertname: ReplicanteWritesDown
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: orders}
+            exp_annotations:
+              summary: Cluster orders takes no writes during a run.
+              description: "`replictl run list` shows the run, and `replictl run get RUN` the shard, the cause and the next step."
+      - {eval_time: 3m, alertname: ReplicanteRunLeftWritesDown}
+      - eval_time: 5m
+        alertname: ReplicanteRunLeftWritesDown
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: A run has ended while writes were down, and no longer watches them.
+              description: "`replictl run list` shows the run. Check with `replictl node get` whether writes are back."

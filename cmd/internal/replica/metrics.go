@@ -27,8 +27,9 @@ type metrics struct {
 	takeoverPhases           *prometheus.HistogramVec // labelled by phase
 	losses                   *prometheus.CounterVec   // labelled by reason
 	ended                    *prometheus.CounterVec   // labelled by state
-	rollbacks                *prometheus.CounterVec   // labelled by state
-	commits                  *prometheus.CounterVec   // labelled by result
+	leftDown                 prometheus.Counter
+	rollbacks                *prometheus.CounterVec // labelled by state
+	commits                  *prometheus.CounterVec // labelled by result
 	commit                   prometheus.Histogram
 	dispatches               *prometheus.CounterVec // labelled by result
 	storeErrors              *prometheus.CounterVec // labelled by call and kind
@@ -62,8 +63,10 @@ func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bo
 		takeoverPhases: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "replicante_takeover_phase_seconds",
 			Help:    "Duration of the phases of a takeover: term (beginning a term), runs (reading nodes and claiming runs).",
 			Buckets: takeoverBuckets}, []string{"phase"}),
-		losses:    counter("leaderships_lost_total", "How often this replica stopped leading, by the reason in the log.", "reason"),
-		ended:     counter("runs_ended_total", "Runs that ended while this replica was the leader, by their final state.", "state"),
+		losses: counter("leaderships_lost_total", "How often this replica stopped leading, by the reason in the log.", "reason"),
+		ended:  counter("runs_ended_total", "Runs that ended while this replica was the leader, by their final state.", "state"),
+		leftDown: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "replicante_runs_ended_with_writes_down_total", Help: "Runs that ended while one of their shards took no writes, unless that downtime was announced."}),
 		rollbacks: counter("rollbacks_total", "Rollbacks that ended while this replica was the leader, by result: DONE, FAILED, CANCELLED.", "state"),
 		commits: counter("commits_total",
 			"Attempts to commit a decision about a run, by result: ok, unavailable, stale_term, conflict, other.", "result"),
@@ -80,7 +83,7 @@ func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bo
 		notifyFailed: counter("notify_failed_total", "Failed attempts by this replica to send a message to a hook.", "hook"),
 	}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		m.leading, m.term, m.takeovers, m.takeover, m.takeoverPhases, m.losses, m.ended, m.rollbacks, m.commits, m.commit, m.dispatches,
+		m.leading, m.term, m.takeovers, m.takeover, m.takeoverPhases, m.losses, m.ended, m.leftDown, m.rollbacks, m.commits, m.commit, m.dispatches,
 		m.storeErrors, m.etcdErrors, m.schedules, m.notifySent, m.notifyFailed, statsCollector{stats}, credentials, playbooks,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "replicante_store_unavailable",
 			Help: "1 while the primary store does not answer this replica."}, func() float64 {
@@ -166,6 +169,9 @@ func (s countedStore) Commit(ctx context.Context, term int64, commit record.Comm
 			s.m.playbooks.runChanged(commit.Run.Playbook.Name)
 			if commit.Run.Campaign == nil {
 				s.m.ended.WithLabelValues(string(commit.Run.State)).Inc()
+				if data := commit.Events[i].Data; data["writes_down"] != nil && data["announced"] == nil {
+					s.m.leftDown.Inc()
+				}
 			}
 		case record.EventRunRolledBack, record.EventRunRollbackFailed:
 			s.m.rollbacks.WithLabelValues(string(commit.Run.Rollback.State)).Inc()

@@ -28,6 +28,8 @@ var (
 	childrenDesc   = prometheus.NewDesc("replicante_campaign_children_waiting", "Child runs that are paused or waiting for approval, in unfinished campaigns. Leader only.", nil, nil)
 	oldestWaitDesc = prometheus.NewDesc("replicante_oldest_wait_seconds",
 		"The longest current wait of a run, by reason for waiting. Leader only.", []string{"for"}, nil)
+	writesDownDesc = prometheus.NewDesc("replicante_writes_down_seconds",
+		"How long a shard of the cluster has taken no writes, while a run has an alarm for that shard; otherwise 0. Leader only.", []string{"cluster"}, nil)
 	unsettledDesc = prometheus.NewDesc("replicante_unsettled_actions",
 		"Actions whose result is unknown and that may still be running, including those of ended runs. Leader only.", nil, nil)
 	nodesDesc = prometheus.NewDesc("replicante_nodes", "Known nodes; OTHER stands for every status that is not a standard one. Leader only.",
@@ -56,7 +58,7 @@ var statuses = []record.Status{record.StatusHealthy, record.StatusUnhealthy, rec
 
 func (c statsCollector) Describe(descs chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{runsDesc, oldestWaitDesc, unsettledDesc, nodesDesc, presentDesc, outOfServiceDesc, mailboxDesc, dispatcherDesc, effectsDesc,
-		notifyLagDesc, undeliveredDesc, campaignsDesc, childrenDesc} {
+		notifyLagDesc, undeliveredDesc, campaignsDesc, childrenDesc, writesDownDesc} {
 		descs <- desc
 	}
 }
@@ -89,6 +91,11 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 			other -= counts[status]
 		}
 		gauge(nodesDesc, other, cluster, "OTHER")
+		down := 0
+		if since, alarmed := stats.WritesDown[cluster]; alarmed {
+			down = max(1, int(time.Since(since).Seconds()))
+		}
+		gauge(writesDownDesc, down, cluster)
 		gauge(presentDesc, counted.Present, cluster)
 		gauge(outOfServiceDesc, counted.OutOfService, cluster)
 	}

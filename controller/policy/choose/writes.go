@@ -92,16 +92,26 @@ func ShardWrites(r *ledger.Records, old record.ShardWrites, lastUp time.Time, no
 	case old.State == record.WritesDown && !lastUp.After(*old.Since) && !(heard && allHealthy(nodes)):
 		next = old // the witness can no longer tell, but nobody has seen the outage end
 	}
-	for _, n := range nodes {
-		if n.BatchEntry() != nil && (old.Announced || n.Acts() && n.LastAction().StopsInPlace(&n.Fact) || r.Run.Hold != nil && n.Fact.HasDowntime()) {
-			next.Announced = true
-		}
-	}
+	next.Announced = slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return causesAnnouncedDowntime(r, n, old.Announced) })
 	if next.State == record.WritesDown {
 		next.Announced = next.Announced || old.Announced
 		next.Alarm = old.Alarm || !next.Announced && r.Due(new(next.Since.Add(record.WritesAlarmAfter)))
 	}
 	return next, lastUp
+}
+
+// causesAnnouncedDowntime reports whether the run is stopping a node whose stop was known to interrupt clients. A stopped server no
+// longer reports that caveat, so the previous answer holds until the node is healthy again.
+func causesAnnouncedDowntime(r *ledger.Records, n *ledger.Node, before bool) bool {
+	switch {
+	case n.BatchEntry() == nil:
+		return false
+	case r.Run.Hold != nil:
+		return before || n.Fact.HasDowntime()
+	case n.Acts():
+		return before || n.LastAction().StopsInPlace(&n.Fact)
+	}
+	return before && (!n.Healthy() || n.Fact.HasDowntime())
 }
 
 func allHealthy(nodes []*ledger.Node) bool {

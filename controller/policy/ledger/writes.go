@@ -14,9 +14,7 @@ func (l *runWriter) SetWrites(shards []record.ShardWrites) {
 	if old == nil && len(shards) == 0 {
 		return
 	}
-	slices.SortFunc(shards, byUrgency)
-	listed := min(len(shards), record.MaxShardWrites)
-	next := &record.RunWrites{Shards: append([]record.ShardWrites{}, shards[:listed]...), MoreShards: len(shards) - listed}
+	next := listShards(shards)
 	if old != nil {
 		next.LongestPause = old.LongestPause
 	}
@@ -76,13 +74,41 @@ func (l *runWriter) endWrites(data record.Document) record.Document {
 		ended := *l.Run.Writes
 		ended.LongestPause = l.longerPause(ended.LongestPause, &down[0])
 		l.change().Writes, data["writes_down"] = &ended, map[string]any(down[0].Data())
+		if !slices.ContainsFunc(down, func(s record.ShardWrites) bool { return !s.Announced }) {
+			data["announced"] = true
+		}
 	}
 	return data
 }
 
-// reopenWrites forgets the states from the end of the run, because the run has not watched its shards since.
+// reopenWrites forgets the states from the end of the run, because the run has not watched its shards since. It also ends the alarms.
+// If writes are still down, the retry raises a new alarm.
 func (l *runWriter) reopenWrites() {
-	if w := l.Run.Writes; w != nil {
-		l.change().Writes = &record.RunWrites{Shards: []record.ShardWrites{}, LongestPause: w.LongestPause}
+	w := l.Run.Writes
+	if w == nil {
+		return
 	}
+	for _, was := range w.Down() {
+		if was.Alarm {
+			l.AddEvent(record.Event{Type: record.EventWritesUp, Data: record.Document{"shard": was.Shard, "writes": string(record.WritesUnknown)}})
+		}
+	}
+	l.change().Writes = &record.RunWrites{Shards: []record.ShardWrites{}, LongestPause: w.LongestPause}
+}
+
+// ShowOutages sets the writes of a campaign to the outages of its open child runs. It adds no event, because the children do.
+func (l *runWriter) ShowOutages(down []record.ShardWrites) {
+	var next *record.RunWrites
+	if len(down) > 0 {
+		next = listShards(down)
+	}
+	if !reflect.DeepEqual(l.Run.Writes, next) {
+		l.change().Writes = next
+	}
+}
+
+func listShards(shards []record.ShardWrites) *record.RunWrites {
+	slices.SortFunc(shards, byUrgency)
+	listed := min(len(shards), record.MaxShardWrites)
+	return &record.RunWrites{Shards: append([]record.ShardWrites{}, shards[:listed]...), MoreShards: len(shards) - listed}
 }

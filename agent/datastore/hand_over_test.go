@@ -1,0 +1,183 @@
+package datastore_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/client"
+	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+// primary is an agent with a fake driver, whose server is a primary.
+type primary struct {
+	driver.Plain
+	t     *testing.T
+	dir   string
+	store *datastore.Datastore
+	agent wire.Agent
+
+	mu                 sync.Mutex
+	obstacle, failure  error // what keeps a hand-over from beginning, and how a begun one ends
+	movesLate          bool
+	moved, down, works bool
+	pauses             int
+}
+
+func (p *primary) with(do func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	do()
+}
+
+func (p *primary) Status(context.Context) (f driver.Facts, err error) {
+	f.Status, f.Role, f.StartID, f.PID = wire.StatusHealthy, "SECONDARY", "1", 9000001
+	p.with(func() {
+		if !p.moved {
+			f.Role, f.Duty = record.RolePrimary, driver.CanHandOver
+			f.WritesUp()
+		}
+		if p.works {
+			f.AddWork(record.WorkBackup, time.Time{}, strings.Repeat("a backup is running ", 20), "")
+		}
+		if p.down {
+			err = errors.New("connection refused")
+		}
+	})
+	return f, err
+}
+
+func (p *primary) CheckHandOver(context.Context) (err error) {
+	p.with(func() { err = p.obstacle })
+	return err
+}
+
+func (p *primary) HandOver(ctx context.Context, _ driver.Notes) error {
+	err := driver.NotBegun(p.CheckHandOver(ctx))
+	if err == nil {
+		p.with(func() { p.pauses, p.moved, err = p.pauses+1, p.failure == nil || p.movesLate, p.failure })
+	}
+	return err
+}
+
+func (*primary) Peers(context.Context) (map[string]error, error) { return nil, nil }
+func (*primary) Close()                                          {}
+
+func (p *primary) start(t *testing.T) *primary {
+	t.Parallel()
+	p.t, p.dir = t, t.TempDir()
+	var err error
+	p.store, err = datastore.New(datastore.Config{DataDir: p.dir, Secret: func(*config.Secret) func() (string, error) { return nil }, Log: hclog.NewNullLogger(),
+		File: config.Datastore{Driver: "redis", Address: filepath.Join(p.dir, "s"), Timeout: time.Minute, Allow: []string{"hand_over"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.store.UseDriver(p)
+	a := agent.New(agent.Config{NodeID: "n", ClusterID: "c", DataDir: p.dir, NoMachine: true, Builtins: p.store.Builtins()})
+	if err := a.Open(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(a.Handler())
+	p.agent.URL = server.URL
+	t.Cleanup(func() {
+		_ = a.Close()
+		server.Close()
+	})
+	return p
+}
+
+// want runs an action of the run "r". It checks the error code, and how often writes have been paused in all.
+func (p *primary) want(kind, args, code string, pauses int) {
+	p.t.Helper()
+	request := wire.ActionRequest{ID: uuid.NewString(), Kind: kind, Args: json.RawMessage(args), Metadata: map[string]string{wire.MetaRun: "r"}}
+	action, err := client.New(client.Config{}).Post(p.t.Context(), p.agent, request, 30*time.Second)
+	var failure wire.Error
+	_ = json.Unmarshal(action.State.Error, &failure) // a successful action has no error
+	var paused int
+	p.with(func() { paused = p.pauses })
+	if err != nil || !action.State.Phase.Ended() || failure.Code != code || paused != pauses {
+		p.t.Fatalf("want the code %q after %d pauses; got %s %+v after %d, %v", code, pauses, action.State.Phase, failure, paused, err)
+	}
+}
+
+func (p *primary) facts() agent.Info {
+	info, _ := p.store.Probe(p.t.Context()) // an error also shows in the facts
+	return info
+}
+
+const firstTry = `{"run_retries": 0}`
+
+func TestAFailedHandOverIsRepeatedOnlyAfterARetry(t *testing.T) {
+	p := (&primary{failure: errors.New("no replica was promoted")}).start(t)
+	p.want(record.ActionHandOver, firstTry, record.CodeHandOverFailed, 1)
+	p.with(func() { p.failure = nil })
+	p.want(record.ActionLeave, firstTry, record.CodeHandOverFailed, 1)
+	p.want(record.ActionHandOver, `{}`, wire.CodeFailed, 1) // an older control plane
+	p.want(record.ActionHandOver, `{"run_retries": 1}`, "", 2)
+}
+
+func TestAnAgentThatKeepsCrashingStopsHandingOver(t *testing.T) {
+	p := new(primary).start(t)
+	if err := os.WriteFile(filepath.Join(p.dir, "datastore.json"), []byte(`{"hand_over": {"run_id": "r", "begun": 2}}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p.want(record.ActionHandOver, firstTry, record.CodeHandOverFailed, 0)
+}
+
+func TestAHandOverThatSucceedsLateIsDone(t *testing.T) {
+	(&primary{failure: context.DeadlineExceeded, movesLate: true}).start(t).want(record.ActionHandOver, firstTry, "", 1)
+}
+
+func TestAHandOverThatCannotBeginShowsInTheFacts(t *testing.T) {
+	p := (&primary{obstacle: errors.New("no replica has caught up")}).start(t)
+	p.want(record.ActionHandOver, firstTry, record.CodePostponed, 0)
+	if facts := p.facts(); facts.Upkeep.HandOverBlocked != "no replica has caught up" || facts.Status != wire.StatusHealthy {
+		t.Fatalf("want a healthy node with the obstacle; got %s, %+v", facts.Status, facts.Upkeep)
+	}
+	p.with(func() { p.obstacle = nil })
+	wait.Until(t, "the obstacle is gone", func() bool { return p.facts().Upkeep.HandOverBlocked == "" })
+	p.want(record.ActionHandOver, firstTry, "", 1)
+}
+
+func TestOtherWorkPostponesAHandOverAndAStop(t *testing.T) {
+	p := (&primary{works: true}).start(t)
+	facts := p.facts()
+	if n := (record.Node{UnsafeToStop: facts.UnsafeToStop, Upkeep: facts.Upkeep.Storable()}); n.UnsafeToStop == "" || len(n.UnsafeToStop) > 200 || n.Objection() != "" {
+		t.Errorf("want the work repeated for older control planes only; got %q, %+v", n.UnsafeToStop, n.Upkeep)
+	}
+	const overridden = `{"run_retries": 0, "ignore_other_work": true}`
+	p.want(record.ActionHandOver, firstTry, record.CodePostponed, 0)
+	p.want(record.ActionHandOver, `{}`, wire.CodeFailed, 0)
+	p.want(record.ActionHandOver, overridden, "", 1)
+	p.want(record.ActionLeave, firstTry, record.CodePostponed, 1)
+	p.want(record.ActionLeave, overridden, "", 1)
+}
+
+func TestOnlyADeadPrimaryMeansNoWrites(t *testing.T) {
+	for name, replica := range map[string]bool{"primary": false, "replica": true} {
+		t.Run(name, func(t *testing.T) {
+			p := (&primary{moved: replica}).start(t)
+			p.facts()
+			p.with(func() { p.down = true })
+			if facts := p.facts(); facts.Upkeep.Writes.Is(record.WritesDown) == replica {
+				t.Errorf("the server is %s, and the report is %+v", facts.Status, facts.Upkeep.Writes)
+			}
+		})
+	}
+}

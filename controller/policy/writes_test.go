@@ -1,0 +1,211 @@
+package policy_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/record"
+)
+
+var (
+	writesUp   = &record.WritesReport{State: record.WritesUp}
+	writesDown = &record.WritesReport{State: record.WritesDown, Cause: "Writes are paused."}
+)
+
+// withDrivers returns a run that hands over and restarts node-1, the primary of three nodes with drivers.
+func withDrivers(t *testing.T, change func(*record.Upkeep)) *world {
+	w := newWorld(t, 3, today+`  stages:
+    - name: s
+      targets: node.id == "node-1"
+      steps:
+        - {name: hand_over, action: `+record.ActionHandOver+`, retry: {attempts: 2}}
+        - {name: restart, action: `+record.ActionRestart+`}
+`)
+	w.checks = basicChecks // a new leader lacks the polled reports, and so would not decide the same at once
+	for name := range w.known {
+		n := healthy(w, name)
+		n.Kinds, n.Upkeep = []string{record.ActionHandOver, record.ActionRestart, record.FeaturePostpone}, &record.Upkeep{Driver: "redis"}
+		n.Effects = map[string]record.Effect{record.ActionHandOver: record.EffectNone, record.ActionRestart: record.EffectRestart}
+		w.known[name] = n
+	}
+	w.reportsWrites("node-1", writesUp)
+	if change != nil {
+		w.upkeep("node-1", change)
+	}
+	w.members(true)
+	w.admit()
+	return w
+}
+
+func (w *world) upkeep(node string, change func(*record.Upkeep)) {
+	w.says(node, func(n *record.Node) {
+		n.Upkeep = new(*n.Upkeep)
+		change(n.Upkeep)
+	})
+}
+
+func (w *world) reportsWrites(node string, report *record.WritesReport) {
+	w.upkeep(node, func(u *record.Upkeep) { u.Writes = report })
+}
+
+func (w *world) wantWrites(state record.WriteState, alarms int) {
+	w.t.Helper()
+	raised := 0
+	for _, e := range w.events {
+		if e.Type == record.EventWritesDown {
+			raised++
+		}
+	}
+	if got := w.run.Writes; got == nil || len(got.Shards) != 1 || got.Shards[0].State != state || raised != alarms {
+		w.t.Fatalf("want writes %s after %d alarms; got %+v after %d\n%s", state, alarms, got, raised, w.story())
+	}
+}
+
+func TestAnOutageRaisesOneAlarmAcrossLeadersAndFailsNothing(t *testing.T) {
+	w := withDrivers(t, nil)
+	w.does("hand_over")
+	w.wantWrites(record.WritesUp, 0)
+	w.reportsWrites("node-1", writesDown)
+	w.watch(14 * time.Second)
+	w.wantWrites(record.WritesDown, 0)
+	w.pass(2 * time.Second) // the alarm needs no further answer
+	w.wantWrites(record.WritesDown, 1)
+	w.crash()
+	w.watch(24 * time.Second)
+	w.wantWrites(record.WritesDown, 1)
+	w.reportsWrites("node-2", writesUp) // the successor refutes the old primary
+	w.does("hand_over restart -")
+	w.wantWrites(record.WritesUp, 1)
+	if pause := w.run.Writes.LongestPause; pause.MS < 39_000 || pause.MS > 42_000 || !w.had(record.EventWritesUp) || w.run.Error != nil {
+		t.Errorf("want a pause of 40 s, its end, and no error; got %+v\n%s", pause, w.story())
+	}
+}
+
+func TestTheReportsOfAShardAreWeighedByTheirAge(t *testing.T) {
+	silent := func(n *record.Node) { n.Status = record.StatusUnreachable }
+	for name, c := range map[string]struct {
+		happen func(*world)
+		want   record.WriteState
+		alarms int
+	}{
+		"a cut-off replica is wrong": {func(w *world) { w.reportsWrites("node-2", writesDown) }, record.WritesUp, 0},
+		"the primary's report is stale": {func(w *world) {
+			w.says("node-1", func(n *record.Node) { n.ObservedTS = new(w.now) })
+			w.reportsWrites("node-2", writesDown)
+		}, record.WritesDown, 1},
+		"the only witness dies": {func(w *world) {
+			w.reportsWrites("node-1", writesDown)
+			w.watch(2 * time.Second)
+			w.says("node-1", silent)
+		}, record.WritesDown, 1},
+		"a silent agent is no outage": {func(w *world) { w.says("node-1", silent) }, record.WritesUnknown, 0},
+		"the successor has an old agent": {func(w *world) {
+			w.reportsWrites("node-1", writesDown)
+			w.says("node-2", func(n *record.Node) { n.Role, n.Kinds = record.RolePrimary, nil })
+			w.members(true)
+		}, record.WritesUnknown, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := withDrivers(t, nil)
+			w.does("hand_over")
+			c.happen(w)
+			w.watch(time.Minute)
+			w.wantWrites(c.want, c.alarms)
+		})
+	}
+}
+
+func TestAnnouncedDowntimeRaisesNoAlarm(t *testing.T) {
+	w := withDrivers(t, func(u *record.Upkeep) { u.Caveats = []record.Caveat{{Code: record.CodeDowntime}} })
+	w.does("hand_over restart")
+	w.upkeep("node-1", func(u *record.Upkeep) { u.Caveats, u.Writes = nil, writesDown }) // a stopped server has no caveat
+	w.watch(time.Minute)
+	w.crash()
+	w.watch(time.Minute)
+	w.wantWrites(record.WritesDown, 0)
+}
+
+func TestTheEndOfARunTellsTheWritesAfterItsLastAction(t *testing.T) {
+	for before, after := range map[*record.WritesReport]*record.WritesReport{writesUp: writesDown, writesDown: writesUp} {
+		w := withDrivers(t, nil)
+		w.does("hand_over")
+		w.reportsWrites("node-1", before)
+		w.watch(2 * time.Second)
+		w.reportsWrites("node-1", after)
+		w.end("node-1", record.ActionFailed, record.CodeHandOverFailed)
+		w.does("-") // the step's second attempt does not apply
+		w.ended(record.RunFailed)
+		w.wantWrites(after.State, 0)
+		if last := w.events[len(w.events)-1]; (last.Data["writes_down"] != nil) != (after == writesDown) {
+			t.Errorf("writes are %s, but the last event is %+v", after.State, last)
+		}
+		w.retry()
+		w.admit()
+		if args := w.orders[w.does("hand_over")].Action.Args; args["run_retries"] != int64(1) {
+			t.Errorf("want the agent told of the retry; got %v", args)
+		}
+	}
+}
+
+func backsUp(u *record.Upkeep) {
+	u.OtherWork = []record.OtherWork{{Kind: record.WorkBackup, What: "a backup is running"}}
+}
+
+func TestOtherWorkBlocksWithoutADeadlineUntilItsOwnOverride(t *testing.T) {
+	w := withDrivers(t, backsUp)
+	w.says("node-1", func(n *record.Node) { n.UnsafeToStop = "a backup is running" })
+	w.apply(override(record.RuleLimit, record.RuleCopies))
+	w.does("-")
+	if rule, _ := w.run.HeldBy(); rule != record.RuleOtherWork || w.run.Waiting.OtherWorkOverdue() {
+		t.Fatalf("want a young wait for other work; got %+v", w.run.Waiting)
+	}
+	w.pass(3 * time.Hour)
+	w.does("-")
+	if about, _ := w.events[len(w.events)-1].Data["about"].(map[string]any); about["overdue"] != true {
+		t.Fatalf("want an event for the overdue wait\n%s", w.story())
+	}
+	w.apply(override(record.RuleOtherWork))
+	if args := w.orders[w.does("hand_over")].Action.Args; args["ignore_other_work"] != true {
+		t.Errorf("want the agent told of the override; got %v", args)
+	}
+	w.says("node-1", func(n *record.Node) { n.UnsafeToStop = "its only replica lags" })
+	w.does("hand_over -")
+	w.heldBy(record.CauseUnsafeToStop)
+	w.says("node-1", func(n *record.Node) { n.UnsafeToStop = "a backup is running" })
+	w.does("restart")
+}
+
+func TestAPostponedHandOverWaitsOutsideAnyActionAndUsesNoAttempt(t *testing.T) {
+	w := withDrivers(t, nil)
+	for range 5 {
+		w.does("hand_over")
+		w.upkeep("node-1", func(u *record.Upkeep) { u.HandOverBlocked = "no replica has caught up" })
+		w.end("node-1", record.ActionFailed, record.CodePostponed)
+		w.crash()
+		if w.does("-"); w.run.Waiting.Data["code"] != record.CauseHandOverBlocked || w.had(record.EventActionRetry) {
+			t.Fatalf("want a wait, and no failure; got %+v\n%s", w.run.Waiting, w.story())
+		}
+		w.upkeep("node-1", func(u *record.Upkeep) { u.HandOverBlocked = "" })
+	}
+	for range 100 { // a refusal that no status check shows must not go on for ever
+		if w.watch(2 * time.Second); len(acting(w)) > 0 {
+			w.end("node-1", record.ActionFailed, record.CodePostponed)
+		}
+	}
+	w.ended(record.RunFailed)
+}
+
+func TestAPrimaryThatDiesAfterAPostponedRestartGetsItsFailover(t *testing.T) {
+	w := withDrivers(t, nil)
+	w.does("hand_over restart")
+	w.upkeep("node-1", backsUp)
+	w.end("node-1", record.ActionFailed, record.CodePostponed)
+	w.does("-")
+	w.upkeep("node-1", func(u *record.Upkeep) { u.OtherWork = nil })
+	w.says("node-1", func(n *record.Node) { n.Status, n.Role, n.LastRole = record.StatusUnavailable, "", record.RolePrimary })
+	w.does("-")
+	w.heldBy(record.CauseFailover)
+	w.apply(policy.Command{Command: record.Command{Verb: record.VerbCancel}})
+	w.ended(record.RunCancelled)
+}
