@@ -17,11 +17,10 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// This test runs 50 agents, three replicas, and three members each of etcd and MongoDB.
-func TestTheLeaderIsKilledFiveTimes(t *testing.T) {
-	in := start(t, cluster.Config{Etcds: 3, Replicas: 3, Mongods: 3, Agents: 50})
-	t.Run("DuringARun", func(t *testing.T) { in.with(t).killDuringARun() })
-	t.Run("WhileRunsAreStartedThroughAFollower", func(t *testing.T) { in.with(t).killDuringStarts() })
+// kills_outside_test.go repeats this test on a large installation.
+func TestEachAcknowledgedRunExistsOnceThoughItsLeaderIsKilled(t *testing.T) {
+	t.Parallel()
+	start(t, cluster.Config{Replicas: 3, Agents: 4}).killDuringStarts()
 }
 
 // TestARunEndsThoughItsLeaderIsKilledAtEveryFailpoint starts two runs. The client repeats each request under one idempotency key.
@@ -111,15 +110,6 @@ func (in *installation) killLeader() {
 		in.leader(leader)
 	}
 	in.Must(leader.Start(in.T.Context()))
-}
-
-func (in *installation) killDuringARun() {
-	run := in.startRun("slow", 200*time.Millisecond)
-	for i := range 5 {
-		in.awaitStarts(run.ID, 5*(i+1))
-		in.killLeader()
-	}
-	in.awaitDone(run.ID, 2*time.Minute)
 }
 
 // killDuringStarts kills the leader while a client starts runs. The first server in the client's list is a follower.
