@@ -37,6 +37,8 @@ ROUNDS ?= 10
 # The Go packages and the extra `go test` flags for `make test`, `make test-long` and `make integration`.
 PKG ?= ./...
 ARGS ?=
+# Set SKIP_RACED=1 to make `make test-long` leave out the packages that `make race` runs in full.
+SKIP_RACED ?=
 # How many times `make test-loaded` runs the tests.
 TIMES ?= 20
 # How long `make fuzz` runs each fuzz target.
@@ -68,7 +70,7 @@ install: build ## install the programs, systemd units, user definitions, man pag
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system $(DESTDIR)$(PREFIX)/share/doc/replicante/examples
 	install $(addprefix $(BIN)/,$(PROGRAMS)) $(DESTDIR)$(PREFIX)/bin
 	umask 022 && for program in $(PROGRAMS); do \
-		GOOS= GOARCH= go run -tags manpages ./cmd/$$program $(DESTDIR)$(PREFIX)/share || exit; done
+		GOOS= GOARCH= $(COMPILING) go run -tags manpages ./cmd/$$program $(DESTDIR)$(PREFIX)/share || exit; done
 	for unit in deploy/systemd/*.service; do \
 		sed 's|/usr/bin/repli|$(PREFIX)/bin/repli|' $$unit >$(DESTDIR)$(PREFIX)/lib/systemd/system/$${unit##*/} || exit; done
 	$(if $(filter /usr /usr/local,$(PREFIX)),umask 022 && mkdir -p $(DESTDIR)/etc/replicante/actions.d || echo "make that folder as root")
@@ -110,7 +112,7 @@ test: ## run the tests that need only Go; PKG=./controller/policy ARGS="-run Bat
 	@RAPID_CHECKS=$${RAPID_CHECKS:-50} tools/gotest -lane $(if $(filter ./...,$(PKG)),quick,unit) $(PKG) -- -short -p $$(($(PROCESSORS) + 4)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
 
 test-long: ## run the tests that 'make test' shortens or skips, with more random inputs and large data
-	@tools/gotest -lane long $(PKG) -- -timeout 30m -p $$(($(PROCESSORS) + 2)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
+	@tools/gotest -lane long $(if $(SKIP_RACED),-skip-raced) $(PKG) -- -timeout 30m -p $$(($(PROCESSORS) + 2)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
 
 integration: race installations ## run 'make race' and 'make installations'
 
@@ -171,14 +173,14 @@ check-go: $(STATICCHECK) $(GOVULNCHECK) ## check formatting, import rules and kn
 	$(COMPILING) $(STATICCHECK) -tags failpoints,manpages $(TAGGED)
 	cd tests/page && $(COMPILING) go vet -tags $(LANES) . && $(COMPILING) ../../$(STATICCHECK) -tags $(LANES) .
 	cd tools && $(COMPILING) go vet ./...
-	tools/gotest ./internal/imports -- -count=1 # the test cache does not track the files that this test reads
+	tools/gotest ./internal/imports -- -count=1 -timeout 30m # the test cache does not track the files that this test reads
 	$(COMPILING) tools/vulncheck
 
 $(STATICCHECK): tools/go.mod tools/go.sum
-	cd tools && go build -o ../$@ honnef.co/go/tools/cmd/staticcheck
+	cd tools && $(COMPILING) go build -o ../$@ honnef.co/go/tools/cmd/staticcheck
 
 $(GOVULNCHECK): tools/go.mod tools/go.sum
-	cd tools && go build -o ../$@ golang.org/x/vuln/cmd/govulncheck
+	cd tools && $(COMPILING) go build -o ../$@ golang.org/x/vuln/cmd/govulncheck
 
 test-deps: ## install all servers and programs that tests use (needs root and the network); to install only one, run tools/test-deps NAME
 	tools/test-deps

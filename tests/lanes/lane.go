@@ -93,6 +93,9 @@ func (t test) belongsTo(lane string) bool {
 	return t.lane == lane
 }
 
+// racedInFull reports whether the race lane runs the whole test, although that lane uses -short.
+func (t test) racedInFull() bool { return t.belongsTo(race) && !t.shortened }
+
 // parts returns the names that select this test: its folder names, and the words in its file name.
 func (t test) parts() []string {
 	return strings.FieldsFunc(strings.TrimSuffix(t.file, "_test.go"), func(r rune) bool { return r == '/' || r == '_' })

@@ -28,6 +28,26 @@ func testFile(tag, name, body string) string {
 	return tag + "package p\n\nimport \"testing\"\n\nfunc " + name + "(t *testing.T) {" + body + "}\n"
 }
 
+func TestOnlyTestsThatTheRaceLaneRunsInFullCanBeLeftToIt(t *testing.T) {
+	const concurrent = "package p\n\nfunc f() { go f() }\n"
+	module(t, map[string]string{
+		"plain/a_test.go": testFile("", "TestPlain", ""),
+		"full/busy.go":    concurrent,
+		"full/a_test.go":  testFile("", "TestFull", ""),
+		"short/busy.go":   concurrent,
+		"short/a_test.go": testFile("", "TestShort", "_ = testing.Short()"),
+	})
+	all, err := findTests(nil)
+	if err != nil || len(all) != 3 {
+		t.Fatalf("want 3 tests; got %v, %v", all, err)
+	}
+	for _, test := range all {
+		if got, want := test.racedInFull(), test.name == "TestFull"; got != want {
+			t.Errorf("%s: want raced in full: %t; got %t", test.name, want, got)
+		}
+	}
+}
+
 func TestTagsAndGoroutinesSayWhereATestRuns(t *testing.T) {
 	module(t, map[string]string{
 		"plain/a_test.go":             testFile("", "TestPlain", "_ = testing.Short()"),

@@ -34,6 +34,7 @@ func run(args []string) error {
 	flags := flag.NewFlagSet("gotest", flag.ExitOnError)
 	lane := flags.String("lane", unit, "which tests: "+laneNames)
 	parts := flags.String("parts", "", "only the tests in folders or files with these names")
+	skipRaced := flags.Bool("skip-raced", false, "leave out the tests that the race lane runs in full")
 	list := flags.Bool("list", false, "name the tests, and run none")
 	compile := flags.Bool("compile", false, "compile the tests for a later call, and run none")
 	verbose := flags.Bool("v", false, "show the output of all tests as it comes")
@@ -58,6 +59,11 @@ func run(args []string) error {
 			fmt.Fprintf(os.Stderr, "gotest: %s: %v\n", pattern, err)
 		}
 	}
+	if *skipRaced {
+		if chosen = slices.DeleteFunc(chosen, test.racedInFull); len(chosen) == 0 {
+			return errors.New("no tests are left; make race runs them all")
+		}
+	}
 	if *list {
 		for _, t := range chosen {
 			fmt.Println(t.file, t.name)
@@ -79,10 +85,8 @@ func goCommand(lane, verb string, args ...string) *exec.Cmd {
 	case unit, quick, long:
 		env = append(env, "GOGC=400") // the tests have small heaps, and would spend a quarter of their time collecting garbage
 	case race:
-		// -race needs cgo, and recompiles everything. It also enables checkptr, which we disable for SQLite, because that code is
-		// translated from C and uses unsafe everywhere.
-		flags = append(flags, "-race", "-gcflags=modernc.org/...=-dwarf=false -d=checkptr=0", "-tags="+integration)
-		env = append(env, "CGO_ENABLED=1", "GOGC=200")
+		flags = append(flags, raceFlags()...)
+		env = append(env, "CGO_ENABLED=1", "GOGC=400") // -race needs cgo
 	case integration:
 		flags = append(flags, "-tags="+integration)
 	default:
@@ -91,6 +95,26 @@ func goCommand(lane, verb string, args ...string) *exec.Cmd {
 	command := exec.Command("go", append(flags, args...)...)
 	command.Env, command.Stderr = env, os.Stderr
 	return command
+}
+
+// raceFlags returns the build flags of the race lane. -race recompiles everything, so some libraries get cheaper compiler flags.
+// If several patterns match a package, the last one wins.
+func raceFlags() []string {
+	flags := []string{"-race", "-tags=" + integration}
+	compile := func(gcflags string, patterns ...string) {
+		for _, pattern := range patterns {
+			flags = append(flags, "-gcflags="+pattern+"=-dwarf=false "+gcflags)
+		}
+	}
+	// -race enables checkptr, but SQLite is translated from C and uses unsafe everywhere.
+	compile("-d=checkptr=0", "modernc.org/...")
+	// Instrumentation makes these packages slow. SQLite's engine keeps its data outside Go's heap, where the detector
+	// sees nothing. The other packages do the arithmetic of TLS handshakes.
+	const crypto = "crypto/internal/fips140/"
+	compile("-race=false", "modernc.org/sqlite/lib", crypto+"nistec/...", crypto+"edwards25519/...", crypto+"mlkem", crypto+"bigmod")
+	// These libraries are large, and the tests spend little time in them, so optimising them costs more than it saves.
+	compile("-N -l", "github.com/redis/...", "github.com/twmb/...", "github.com/jackc/...", "github.com/klauspost/...", "go.opentelemetry.io/...")
+	return flags
 }
 
 // packagesOf returns the packages of the tests. go test starts packages in this order. The packages that wait longest come first, so
