@@ -19,6 +19,7 @@ jobs:
       matrix:
         include:
           - {targets: demo test, deps: ""}
+          - {targets: test-long, deps: ""}
           - {targets: check, deps: npm systemd prometheus shellcheck pyflakes3 actionlint}
           - {targets: compat bench NODES=1000, deps: ""}
           - {targets: race, deps: mongo}
