@@ -100,13 +100,14 @@ func readServer(ctx context.Context, client *goredis.Client) (*server, error) {
 	pipe := client.Pipeline()
 	info, listeners := pipe.Info(ctx), pipe.PubSubNumSub(ctx, hello)
 	var settings []*goredis.MapStringStringCmd
-	for _, name := range []string{"save", "shutdown-on-sigterm", "min-replicas-to-write"} {
+	for _, name := range []string{"save", "shutdown-on-sigterm", "min-replicas-to-write", "stop-writes-on-bgsave-error"} {
 		settings = append(settings, pipe.ConfigGet(ctx, name))
 	}
 	if _, err := pipe.Exec(ctx); info.Err() != nil || info.Val() == "" {
 		return nil, withKeys(cmp.Or(info.Err(), err, errors.New("INFO is empty")), "datastore")
 	}
 	s := &server{Address: client.Options().Addr, Info: parseFields(info.Val(), "\n", ":"), Watched: listeners.Val()[hello] > 0}
+	s.Blocked = readBlocked(ctx, client, s)
 	if err := listeners.Err(); err != nil {
 		s.WatchedError = err.Error()
 	}

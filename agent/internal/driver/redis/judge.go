@@ -58,6 +58,11 @@ func judge(c driver.Config, a *answers) driver.Facts {
 		f.Loss = agent.JoinReasons(f.Loss,
 			fmt.Sprintf("the agent cannot tell whether a Sentinel would replace this primary (%s); allow PUBSUB NUMSUB for the driver", own.WatchedError))
 	}
+	if own.Info.is("cluster_enabled") {
+		judgeClusterWrites(a, &f)
+	} else if primary := a.primary(); primary != nil {
+		primary.judgeWrites(&f)
+	}
 	if a.Primary != nil && f.Status == wire.StatusHealthy {
 		a.Primary.judgeSpare(&f, missing, c.MaxLag)
 	}
@@ -97,7 +102,7 @@ func (s *server) judgePrimary(file fields, f *driver.Facts) {
 			f.MarkUnsafe("replica %s is copying all data from it", replica.address())
 		}
 	}
-	if state := s.Info.text("master_failover_state"); state != "" && state != "no-failover" {
+	if s.failsOver() {
 		f.MarkUnsafe("somebody's FAILOVER is under way")
 	}
 }

@@ -154,6 +154,10 @@ func (l *lab) Write(ctx context.Context, n int) error {
 	return err
 }
 
+func (l *lab) WriteOn(ctx context.Context, s *drivertest.Server, n int) error {
+	return l.client(s).Set(ctx, strconv.Itoa(n), 1, 0).Err()
+}
+
 func (l *lab) client(s *drivertest.Server) *goredis.Client {
 	return l.clients[slices.Index(l.servers, s)]
 }

@@ -39,9 +39,10 @@ func (f fields) address() string { return net.JoinHostPort(f["ip"], f["port"]) }
 type server struct {
 	Address      string // the address at which the server was queried
 	Info         fields
-	Settings     fields // nil if the driver may not run CONFIG GET
-	Watched      bool   `json:",omitempty"` // true if a Sentinel monitors the server
-	WatchedError string `json:",omitempty"` // why Watched could not be determined
+	Settings     fields  // nil if the driver may not run CONFIG GET
+	Watched      bool    `json:",omitempty"` // true if a Sentinel monitors the server
+	WatchedError string  `json:",omitempty"` // why Watched could not be determined
+	Blocked      blocked `json:",omitempty"`
 
 	modules int // how many modules were loaded from files; set by readStatistics
 }
