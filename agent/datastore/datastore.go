@@ -112,6 +112,9 @@ func kindOf(file *config.Datastore) (driver.Kind, error) {
 			problems = append(problems, fmt.Errorf("datastore.%s: is only for the driver %s", other.Section, other.Name))
 		}
 	}
+	if len(file.RenamedCommands) > 0 && kind.Name != "redis" {
+		problems = append(problems, errors.New("datastore.renamed_commands: is only for the driver redis"))
+	}
 	for _, name := range slices.Sorted(maps.Keys(file.Options)) {
 		if !slices.Contains(kind.Options, name) {
 			problems = append(problems, fmt.Errorf("datastore.options: the driver %s has no option %q; it has %q", kind.Name, name, kind.Options))

@@ -115,7 +115,9 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 		t.Warnings = append(t.Warnings, "it is "+status.Status+": "+status.Reason)
 	}
 	for _, caveat := range d.caveats(ctx, &status) {
-		if caveat.Code == record.CodeUnsupported {
+		// A driver's caveat only warns, because its cure may be a key in the file that the join has yet to write.
+		byDriver := slices.ContainsFunc(status.Caveats, func(c record.Caveat) bool { return c.Message == caveat.Message })
+		if caveat.Code == record.CodeUnsupported && !byDriver {
 			return t, fmt.Errorf("%w: %s", ErrUnsupported, caveat.Message)
 		}
 		t.Warnings = append(t.Warnings, caveat.Message)

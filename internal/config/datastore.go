@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"net"
 	"path"
 	"path/filepath"
@@ -25,6 +26,8 @@ type Datastore struct {
 	MaxLag   time.Duration     `key:"max_lag" usage:"how far a replica may lag behind its primary and still be HEALTHY. With 10s, the replica must have applied everything that the primary had 10 seconds ago (default: 10s)"`
 	Interval time.Duration     `key:"interval" usage:"the longest time between two status checks (default: 5s)"`
 	Timeout  time.Duration     `key:"timeout" usage:"how long a status check may take (default: 5s)"`
+
+	RenamedCommands map[string]string `key:"renamed_commands" usage:"the new names of Redis commands that rename-command has changed on all servers, such as {CONFIG: cfg-7f3a}"`
 
 	Unit       string   `key:"unit" usage:"the systemd unit that runs the server"`
 	Packages   []string `key:"packages" usage:"the datastore's packages. The upgrade action installs them, and the patch action leaves them alone. Write [none] if the datastore was not installed from packages"`
@@ -96,6 +99,7 @@ func (d *Datastore) complete(s *source) {
 var (
 	allowable   = []string{"restart", "upgrade", "patch", "reboot", "hand_over"}
 	unitName    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9:_.@\\-]{0,250}$`)
+	commandName = regexp.MustCompile(`^[A-Za-z]+$`)
 	packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]*[a-z0-9+]$`)
 )
 
@@ -121,6 +125,7 @@ func (d *Datastore) check(s *source, a *Agent) {
 	}
 	d.checkPackages(s)
 	d.checkWatchFiles(s)
+	d.checkRenamedCommands(s)
 	if s.given("datastore.primary") && d.Primary != "in_place" && d.Primary != PrimaryElected {
 		s.invalid("datastore.primary", "must be in_place or elected, not %q", d.Primary)
 	} else if d.Primary == PrimaryElected && d.Driver != "service" {
@@ -164,6 +169,9 @@ func (d *Datastore) DriverKeys() map[string]string {
 	if s := d.Sentinel; s != nil {
 		keys["sentinel.address"], keys["sentinel.name"], keys["sentinel.user"] = s.Address, s.Name, s.User
 	}
+	for usual, name := range d.RenamedCommands {
+		keys["renamed_commands."+usual] = name
+	}
 	return keys
 }
 
@@ -183,6 +191,24 @@ func (d *Datastore) checkConnection(s *source) {
 		if sentinel.Password != nil {
 			sentinel.Password.check(s, "datastore.sentinel.password", "password")
 		}
+	}
+}
+
+// checkRenamedCommands quotes no new name, because those names are secrets.
+func (d *Datastore) checkRenamedCommands(s *source) {
+	const key = "datastore.renamed_commands"
+	seen := map[string]bool{}
+	for _, written := range slices.Sorted(maps.Keys(d.RenamedCommands)) {
+		usual := strings.ToUpper(written)
+		switch {
+		case !commandName.MatchString(usual):
+			s.invalid(key, "each key must be the usual name of a command, without a subcommand; write for example {CONFIG: cfg-7f3a}")
+		case seen[usual]:
+			s.invalid(key, "names %s twice", usual)
+		case d.RenamedCommands[written] == "":
+			s.invalid(key, "has no new name for %s; the driver cannot use a command that is disabled", usual)
+		}
+		seen[usual] = true
 	}
 }
 

@@ -24,6 +24,7 @@ datastore:
   tls: {ca_file: /ca.crt, cert_file: /a.crt, key_file: /a.key, verify: ca}
   sentinel: {address: 127.0.0.1:26379, name: orders, user: agent, password: {file: /b.pw}}
   sql: {user: agent, password: {file: /c.pw}, database: postgres, tls: {ca_file: /ca.crt, cert_file: /a.crt, key_file: /a.key, verify: ca}}
+  renamed_commands: {CONFIG: cfg}
   options: {shard: a}
   watch_files: [/a.conf]
   max_lag: 10s

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -120,6 +121,21 @@ func readServer(ctx context.Context, client *goredis.Client) (*server, error) {
 	return s, nil
 }
 
+// briefContext limits one round of questions, so that a hung member leaves time for the next round.
+func briefContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	timeout := time.Second
+	if deadline, bounded := ctx.Deadline(); bounded {
+		timeout = min(timeout, time.Until(deadline)/2)
+	}
+	return context.WithTimeout(ctx, timeout)
+}
+
+// isRefusal reports whether err is a server's answer. After any other error, the server may still carry out the command.
+func isRefusal(err error) bool {
+	_, refused := errors.AsType[goredis.Error](err)
+	return refused
+}
+
 // withKeys extends an authentication error with the config keys that the operator should check. Other errors pass unchanged.
 func withKeys(err error, below string) error {
 	if goredis.HasErrorPrefix(err, "NOAUTH") || goredis.HasErrorPrefix(err, "WRONGPASS") {
@@ -165,6 +181,11 @@ func (r *redis) readCluster(ctx context.Context) (*cluster, error) {
 // server's status before Sentinel's view is considered.
 func (r *redis) askSentinel(ctx context.Context, a *answers, status string) *sentinelAnswers {
 	s := &sentinelAnswers{Address: r.sentinel.address, OwnEntry: -1}
+	if a.primary() == nil { // a hung primary may have used up the time in ctx
+		var cancel context.CancelFunc
+		ctx, cancel = briefContext(context.WithoutCancel(ctx))
+		defer cancel()
+	}
 	var err error
 	if s.Group, err = r.sentinel.group(ctx); err != nil {
 		s.Error = err.Error()
@@ -190,7 +211,7 @@ func (r *redis) find(ctx context.Context, entries []fields, s *server) int {
 	}), true)
 }
 
-// sentinel is the client of the Sentinel in datastore.sentinel.
+// sentinel is the client of one Sentinel.
 type sentinel struct {
 	client  *goredis.Client
 	address string
@@ -232,4 +253,16 @@ func (s *sentinel) group(ctx context.Context) (*group, error) {
 		g.QuorumError = err.Error()
 	}
 	return g, nil
+}
+
+func (s *sentinel) view(ctx context.Context) sentinelView {
+	g, err := s.group(ctx)
+	if err != nil {
+		return sentinelView{address: s.address, err: err}
+	}
+	parts, err := s.client.Do(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", g.Primary.text("name")).StringSlice()
+	if err != nil || len(parts) != 2 {
+		return sentinelView{address: s.address, err: fmt.Errorf("the Sentinel at %s names no primary: %w", s.address, cmp.Or(err, errors.ErrUnsupported))}
+	}
+	return sentinelView{address: s.address, group: g, named: net.JoinHostPort(parts[0], parts[1])}
 }

@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"syscall"
 	"time"
@@ -44,7 +46,7 @@ type savedFile struct {
 	RunID     string
 	Rewrites  int64
 	Digest    [sha256.Size]byte
-	Rewritten bool // true once the driver has run CONFIG REWRITE
+	Rewritten bool // true once the driver has saved the new role in the file
 }
 
 func (f *savedFile) read() error {
@@ -90,8 +92,26 @@ func (f *savedFile) putBack(own *server) error {
 	case sha256.Sum256(current) != f.Digest && !f.rewrittenSince(own):
 		return errEditedSince
 	}
+	return f.write(restored)
+}
+
+// writeWithPrimary replaces the file with the saved text, in which replicaof names the given address.
+func (f *savedFile) writeWithPrimary(address string) error {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return err
+	}
+	if !plainAddress.MatchString(address) {
+		return errors.New("the primary's address has unusual characters")
+	}
+	return f.write(conf.Restore(f.Text, fmt.Appendf(nil, "replicaof %s %s\n", host, port), nil))
+}
+
+var plainAddress = regexp.MustCompile(`^[\w.:%\[\]-]+$`)
+
+func (f *savedFile) write(text []byte) error {
 	// The server's user may own the directory, so no call here follows a symbolic link.
-	return atomicfile.WritePrepared(f.Path, restored, f.Mode, func(draft string) error {
+	return atomicfile.WritePrepared(f.Path, text, f.Mode, func(draft string) error {
 		if err := os.Lchown(draft, f.UID, f.GID); err != nil || f.ACL == nil {
 			return err
 		}
@@ -172,8 +192,8 @@ func (r *redis) warnOfReplicas(ctx context.Context, notes driver.Notes, p *predi
 	return errors.Join(errs...)
 }
 
-// rewriteFile makes the server write its new role into its file.
-func (r *redis) rewriteFile(ctx context.Context, notes driver.Notes) error {
+// rewriteFile makes the server write its new role into its file. If the server cannot, the driver tries to add the line itself.
+func (r *redis) rewriteFile(ctx context.Context, successor string, notes driver.Notes) error {
 	f := notedFile(notes)
 	if f != nil {
 		own, err := readStatistics(ctx, r.own())
@@ -185,8 +205,9 @@ func (r *redis) rewriteFile(ctx context.Context, notes driver.Notes) error {
 		}
 	}
 	if err := r.own().ConfigRewrite(ctx).Err(); err != nil {
-		return driver.Warn(notes, "CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that; "+
-			"add replicaof to its file", err)
+		if !isRefusal(err) || f == nil || f.writeWithPrimary(successor) != nil {
+			return err
+		}
 	}
 	if own, err := readStatistics(ctx, r.own()); err == nil && f != nil {
 		f.Rewritten = true

@@ -22,6 +22,7 @@ import (
 type prediction struct {
 	own       *server
 	launch    launch
+	names     renames
 	files     *conf.Files
 	now, next conf.Values // next lacks the settings whose values are in doubt
 	report    record.StartReport
@@ -79,7 +80,7 @@ func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &prediction{own: own, now: own.values()}
+	p := &prediction{own: own, now: own.values(), names: r.names}
 	if p.launch, err = r.findLaunch(ctx, own); err != nil {
 		return nil, err
 	}
@@ -137,7 +138,7 @@ func (p *prediction) adopt(outcome conf.Outcome, untouched bool, maxOpenFiles ui
 		p.next["loadmodule"] = conf.Value{Text: strconv.Itoa(outcome.Modules), Public: true}
 	}
 	for _, command := range []string{"config", "info"} { // these commands have just worked, so the directive is new
-		if place, renamed := outcome.Renamed[command]; renamed {
+		if place, renamed := outcome.Renamed[command]; renamed && p.names.name(command) == command {
 			p.now["rename-command"], p.next["rename-command"] = conf.Value{}, conf.Value{Text: command, Set: true, Place: place}
 		}
 	}

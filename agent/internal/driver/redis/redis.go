@@ -7,11 +7,13 @@ package redis
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -20,6 +22,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Kind describes the driver.
@@ -31,8 +34,9 @@ var serverPrograms = []string{"redis-server", "valkey-server"}
 
 const (
 	serverRights = "+ping +info +config|get +config|rewrite +pubsub|numsub +cluster|info +cluster|nodes +cluster|failover " +
-		"+client|pause +client|unpause +replicaof"
-	sentinelRights = "+ping +sentinel|masters +sentinel|replicas +sentinel|sentinels +sentinel|ckquorum +sentinel|get-master-addr-by-name +sentinel|failover"
+		"+client|pause +client|unpause +replicaof +acl|dryrun"
+	sentinelRights = "+ping +sentinel|masters +sentinel|replicas +sentinel|sentinels +sentinel|ckquorum +sentinel|get-master-addr-by-name +sentinel|failover " +
+		"+info +acl|dryrun"
 )
 
 func rights(c driver.Config) string {
@@ -50,51 +54,98 @@ type redis struct {
 	servers  driver.Pool[*goredis.Client]
 	sentinel *sentinel // nil if the config file names no Sentinel
 	lag      driver.LagTracker[int64]
-	// restored is set between a hand-over under Sentinel and the stop. Only HandOver, Prepare and Finish use it, and they never overlap.
-	restored *restoredFile
+	names    renames
+	findings findings
+
+	// The remaining fields are used only under Sentinel.
+	otherSentinels driver.Pool[*goredis.Client]
+	heartbeat      heartbeat             // only Status uses it
+	stall          atomic.Pointer[stall] // the latest reason to keep writes paused
+	demotion       atomic.Pointer[demotion]
+	// Only HandOver, Prepare and Finish use these fields, and they never overlap.
+	restored   *restoredFile // set between a hand-over and the stop
+	quietSince time.Time     // since when a requested failover has seemed to be over
 }
 
 func open(c driver.Config) (driver.Driver, error) {
 	logging.Disable() // go-redis would log each refused connection
-	r := &redis{config: c}
+	r := &redis{config: c, names: renamesOf(c)}
 	r.servers.Open = func(address string) *goredis.Client {
-		return newClient(c, driver.Login{Address: address, User: c.User, Password: c.Password})
+		return newClient(c, driver.Login{Address: address, User: c.User, Password: c.Password}, r.names)
 	}
 	r.servers.Close = func(client *goredis.Client) { _ = client.Close() }
 	if login := sentinelLogin(c); login.Address != "" {
-		r.sentinel = &sentinel{client: newClient(c, login), address: login.Address, name: c.Keys["sentinel.name"]}
+		r.sentinel = &sentinel{client: newClient(c, login, nil), address: login.Address, name: c.Keys["sentinel.name"]}
+		r.otherSentinels.Open = func(address string) *goredis.Client {
+			return newClient(c, driver.Login{Address: address, User: login.User, Password: login.Password}, nil)
+		}
+		r.otherSentinels.Close = r.servers.Close
 	}
 	return r, nil
 }
 
 // newClient returns a client that retries a command if the connection was closed. All commands of the driver are safe to retry.
-func newClient(c driver.Config, login driver.Login) *goredis.Client {
-	return goredis.NewClient(&goredis.Options{
+func newClient(c driver.Config, login driver.Login, names renames) *goredis.Client {
+	client := goredis.NewClient(&goredis.Options{
 		Addr: login.Address, Username: login.User, Password: login.Password, Protocol: 2, DisableIdentity: true,
-		Dialer:     func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) },
+		Dialer:     func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, c, address) },
 		MaxRetries: 2, MinRetryBackoff: -1, MaxRetryBackoff: -1, DialerRetries: 1, DialerRetryTimeout: time.Millisecond, ContextTimeoutEnabled: true, ReadTimeout: 30 * time.Second,
 		// The pool is large because go-redis slows down to one dial per second after PoolSize consecutive dials have failed.
 		PoolSize:                 1000,
 		MaxIdleConns:             2,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
+	client.AddHook(names)
+	return client
+}
+
+// dial returns a connection that drops its unsent data when it is closed. Otherwise the kernel could deliver a request that has timed
+// out minutes later, when the network is back.
+func dial(ctx context.Context, c driver.Config, address string) (net.Conn, error) {
+	conn, err := c.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	plain := conn
+	if secure, is := conn.(*tls.Conn); is {
+		plain = secure.NetConn()
+	}
+	if tcp, is := plain.(*net.TCPConn); is {
+		_ = tcp.SetLinger(0) // this fails only if the connection is already broken
+	}
+	return conn, nil
 }
 
 func (r *redis) own() *goredis.Client { return r.servers.Get(r.config.Address) }
 
 func (r *redis) Close() {
 	r.servers.CloseAll()
+	r.otherSentinels.CloseAll()
 	if r.sentinel != nil {
 		_ = r.sentinel.client.Close()
 	}
 }
 
 func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
+	asked := time.Now()
 	a, err := r.ask(ctx)
 	if err != nil {
 		return driver.Facts{}, err
 	}
-	return judge(r.config, a), nil
+	f, paused := judge(r.config, a), notedPause(r.config.Notes)
+	if a.Sentinel != nil {
+		if primary := a.primary(); primary != nil {
+			r.heartbeat.observe(primary, asked)
+		}
+		judgeSentinelWrites(a, &r.heartbeat, paused, r.stall.Load(), &f)
+		r.addReturnCaveat(ctx, a.Own, &f)
+	}
+	if r.handsOver(&f) && paused == nil {
+		if err := r.lack(ctx, a); err != nil {
+			f.AddCaveat(record.CodeUnsupported, "%s", err)
+		}
+	}
+	return f, nil
 }
 
 // These notes record the server's role before a stop. The role may have been set with REPLICAOF, so redis.conf may not have it.
@@ -121,7 +172,10 @@ func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
 	case err != nil || own.Info.is("cluster_enabled"):
 		return err
 	case r.sentinel != nil:
-		return r.restoreAgain(ctx)
+		if err := r.restoreAgain(ctx); err != nil {
+			return err
+		}
+		return r.prepareReturn(ctx, own, notes)
 	case own.isPrimary():
 		return notes.Set(noteReplicas, strings.Join(own.replicaAddresses(), " "))
 	}
@@ -129,20 +183,23 @@ func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
 }
 
 func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
-	if notes.Get(notePaused) != "" {
-		if err := r.endPause(ctx, notes); err != nil {
+	if p := notedPause(notes); p != nil {
+		if err := r.endPause(ctx, p, notes); err != nil {
 			return err
 		}
 	}
 	if err := r.restoreFile(ctx, notes); err != nil {
 		return err
 	}
-	if notes.Get(noteFollows)+notes.Get(noteReplicas) == "" {
+	if notes.Get(noteFollows)+notes.Get(noteReplicas)+notes.Get(noteDemoted) == "" {
 		return nil
 	}
 	own, err := readInfo(ctx, r.own())
 	if err != nil || !own.isPrimary() {
 		return err
+	}
+	if notes.Get(noteDemoted) != "" {
+		return r.demoteReturned(ctx, own)
 	}
 	if primary := notes.Get(noteFollows); primary != "" && len(own.replicas()) == 0 { // if the server has replicas, somebody promoted it on purpose
 		if err := r.followAgain(ctx, primary); err != nil {

@@ -83,7 +83,8 @@ func (g *group) obstacle() error {
 
 // candidates returns the replicas that Sentinel could promote now. It returns an error if there are none.
 func (g *group) candidates() ([]fields, error) {
-	up := slices.DeleteFunc(g.promotable(), isDown)
+	// After a failover, Sentinel has to read the INFO of each replica again, which also gives it the run ID.
+	up := slices.DeleteFunc(g.promotable(), func(f fields) bool { return isDown(f) || f["runid"] == "" })
 	if len(up) == 0 {
 		return nil, errors.New("the Sentinel knows no replica that is up and may be promoted")
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	errSettingsRefused = errors.New("the server refuses CONFIG GET; allow that command for the driver, under its usual name")
+	errSettingsRefused = errors.New("the server refuses CONFIG GET; allow that command for the driver, under its usual name or a name in datastore.renamed_commands")
 	errNoSettings      = errors.New("the server has not answered CONFIG GET")
 )
 
@@ -38,7 +38,7 @@ func readSettings(ctx context.Context, client *goredis.Client) (*server, error) 
 		return nil, err
 	}
 	s.Settings, err = client.ConfigGet(ctx, "*").Result()
-	if _, refused := errors.AsType[goredis.Error](err); refused {
+	if isRefusal(err) {
 		return nil, errSettingsRefused
 	} else if err != nil { // an error of the protocol could quote a value
 		return nil, errNoSettings

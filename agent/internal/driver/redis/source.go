@@ -97,7 +97,7 @@ func (r *redis) predictLogin(ctx context.Context, p *prediction) {
 
 // tryLogin logs in to a member as a replica with these settings does.
 func (r *redis) tryLogin(ctx context.Context, address string, settings conf.Values) login {
-	client := newClient(r.config, driver.Login{Address: address})
+	client := newClient(r.config, driver.Login{Address: address}, r.names)
 	defer client.Close()
 	command := []any{"PING"}
 	switch user, password := settings["masteruser"].Text, settings["masterauth"].Text; {

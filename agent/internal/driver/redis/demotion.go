@@ -1,0 +1,121 @@
+package redis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// After a hand-over under Sentinel, the old primary must start as a replica. Otherwise it accepts writes until Sentinel demotes it,
+// and then drops them.
+
+// demotion remembers that this agent has handed its server's role over. Treat it as immutable.
+type demotion struct {
+	runID string
+	saved bool // true if the server or the driver has written the successor into the file
+	// announced is true if a run has had the chance to see the caveat data_loss, and so stops the server only after an override.
+	announced bool
+}
+
+// noteDemoted is set while a server that would start as a second primary is being stopped.
+const noteDemoted = "demoted"
+
+// saveRole writes the successor into the old primary's file.
+func (r *redis) saveRole(ctx context.Context, successor string, notes driver.Notes) error {
+	own, err := readInfo(ctx, r.own())
+	if err != nil {
+		return err
+	}
+	d := &demotion{runID: own.Info.text("run_id"), announced: own.Info.text("config_file") == ""}
+	err = r.rewriteFile(ctx, successor, notes)
+	d.saved = err == nil
+	r.demotion.Store(d)
+	if !isRefusal(err) {
+		return err
+	}
+	if r.secondPrimary(ctx, own, d.saved) == "" {
+		return nil
+	}
+	return driver.Warn(notes, "CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that; "+
+		"add replicaof to its file", err)
+}
+
+// secondPrimary returns why the server would start as a primary, or "". Any replicaof will do, because a replica takes no writes, and
+// Sentinel corrects its source. The argument saved decides if the agent cannot read the server's file.
+func (r *redis) secondPrimary(ctx context.Context, own *server, saved bool) string {
+	title := r.own().ConfigGet(ctx, "set-proc-title").Val() // after an error, the arguments count as hidden
+	if launch, err := r.findLaunch(ctx, &server{Info: own.Info, Settings: title}); err == nil {
+		files := conf.Read(launch.Start)
+		source := files.FirstWord("replicaof", "slaveof")
+		saved = source != "" && source != "no" || saved && len(files.Paths) == 0
+	}
+	const harm = "it would start as a second primary after the hand-over, and lose the writes of clients that do not ask Sentinel; "
+	switch file := own.Info.text("config_file"); {
+	case saved:
+		return ""
+	case file == "":
+		return harm + "it has no configuration file in which to save replicaof"
+	default:
+		return fmt.Sprintf("%sadd replicaof %s %s to %s", harm, own.Info.text("master_host"), own.Info.text("master_port"), file)
+	}
+}
+
+// demoted returns nil unless this agent has made this very process a replica.
+func (r *redis) demoted(own *server) *demotion {
+	if d := r.demotion.Load(); d != nil && d.runID == own.Info.text("run_id") && !own.isPrimary() {
+		return d
+	}
+	return nil
+}
+
+// addReturnCaveat reports a server that would start as a second primary. The hand-over itself is harmless, so only stops are refused.
+func (r *redis) addReturnCaveat(ctx context.Context, own *server, f *driver.Facts) {
+	why := ""
+	if d := r.demoted(own); d != nil {
+		why = r.secondPrimary(ctx, own, d.saved)
+	} else if r.handsOver(f) && own.Info.text("config_file") == "" {
+		why = r.secondPrimary(ctx, own, false)
+	}
+	if why != "" {
+		f.Caveats = append(f.Caveats, record.Caveat{Code: record.CodeDataLoss, Message: why, Actions: record.StopActions})
+	}
+}
+
+// prepareReturn refuses the first stop of a server that would start as a second primary, because the run may have ordered that stop
+// before the caveat appeared.
+func (r *redis) prepareReturn(ctx context.Context, own *server, notes driver.Notes) error {
+	d := r.demoted(own)
+	if d == nil {
+		return nil
+	}
+	switch why := r.secondPrimary(ctx, own, d.saved); {
+	case why == "":
+		return nil
+	case !d.announced:
+		r.demotion.Store(&demotion{runID: d.runID, saved: d.saved, announced: true})
+		return errors.New(why)
+	}
+	return notes.Set(noteDemoted, "yes")
+}
+
+// demoteReturned makes a server that has started as a primary follow its successor, many seconds sooner than Sentinel would. Call it
+// only for a server that this agent has handed over. In any doubt, it leaves the server to Sentinel.
+func (r *redis) demoteReturned(ctx context.Context, own *server) error {
+	if r.sentinel == nil || !own.isPrimary() || len(own.replicas()) > 0 {
+		return nil
+	}
+	asking, cancel := briefContext(ctx)
+	defer cancel()
+	v := r.sentinel.view(asking)
+	if v.err != nil || v.named == v.group.Primary.address() && flagged(v.group.Primary, "failover_in_progress", "s_down") {
+		return nil // Sentinel may be promoting this server
+	}
+	if successor := r.askRole(ctx, v.named); !successor.primary || successor.runID == own.Info.text("run_id") {
+		return nil
+	}
+	return follow(ctx, r.own(), v.named)
+}

@@ -1,0 +1,186 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+)
+
+// This file checks that the servers have the version and the commands that a hand-over needs. No check changes a server.
+
+// need is a command that a hand-over sends.
+type need struct {
+	command string
+	args    string // arguments with which ACL DRYRUN accepts the command
+	// invalid are arguments that the server rejects after it has checked the user's rights. If the command takes no arguments, the
+	// server rejects them before that check, and so only shows that it has the command.
+	invalid string
+	// bySentinel is true if Sentinel sends the command, so that the driver's rights do not matter.
+	bySentinel bool
+}
+
+var (
+	needInfo = need{command: "INFO", invalid: "no-section"}
+
+	primaryNeeds = []need{
+		{command: "CLIENT PAUSE", args: "1 WRITE", invalid: "no-timeout WRITE"},
+		{command: "CLIENT UNPAUSE", invalid: "no-argument"},
+		{command: "REPLICAOF", args: "localhost 1", invalid: "localhost no-port"},
+		{command: "CONFIG REWRITE", invalid: "no-argument"},
+	}
+	// Sentinel promotes a replica in a transaction, which fails as a whole if one command is unknown.
+	successorNeeds = []need{
+		needInfo,
+		{command: "SLAVEOF", args: "localhost 1", bySentinel: true},
+		{command: "CONFIG REWRITE", invalid: "no-argument", bySentinel: true},
+		{command: "CLIENT KILL", args: "TYPE normal", bySentinel: true},
+	}
+	clusterSuccessorNeeds = []need{needInfo, {command: "CLUSTER FAILOVER", invalid: "no-option"}}
+	sentinelNeeds         = []need{
+		{command: "SENTINEL FAILOVER", args: "name", invalid: noSuchName},
+		{command: "SENTINEL GET-MASTER-ADDR-BY-NAME", args: "name", invalid: noSuchName},
+	}
+)
+
+const noSuchName = "replicante-only-checks-its-rights"
+
+// judge returns what a server's answer says against the command, or "". The answer is from ACL DRYRUN, or from the command itself.
+func (n need) judge(answer string) string {
+	switch name, _, _ := strings.Cut(n.command, " "); {
+	case strings.HasPrefix(answer, "ERR unknown command"), strings.HasPrefix(answer, "ERR Command '"):
+		return "has no command " + name + ", which a hand-over needs; if it is renamed, write its name into datastore.renamed_commands"
+	case strings.Contains(answer, "no permissions") && !n.bySentinel:
+		return fmt.Sprintf("refuses %s (NOPERM), which a hand-over needs; give the driver's user the right +%s", n.command,
+			strings.ToLower(strings.ReplaceAll(n.command, " ", "|")))
+	}
+	return ""
+}
+
+// demand is what a hand-over needs from one process.
+type demand struct {
+	who    string
+	client *goredis.Client
+	names  renames
+	needs  []need
+}
+
+// finding is the result of checking a demand.
+type finding struct {
+	lack  string // empty if nothing is known to be lacking
+	until time.Time
+}
+
+// check prefers ACL DRYRUN. Without the right to that command, it sends invalid commands, which the server counts as errors.
+func (d demand) check(ctx context.Context) finding {
+	const whileLacking, usually, withoutDryRun = 2 * time.Second, 10 * time.Second, time.Minute
+	validFor := usually
+	for _, n := range d.needs {
+		var answer string
+		var err error
+		if validFor == usually {
+			command := arguments(n.command + " " + n.args)
+			command[0] = d.names.name(command[0].(string))
+			answer, err = d.client.Do(ctx, append([]any{"ACL", "DRYRUN", cmp.Or(d.client.Options().Username, "default")}, command...)...).Text()
+			if isRefusal(err) && !goredis.HasErrorPrefix(err, "Command '") {
+				validFor = withoutDryRun
+			}
+		}
+		if validFor == withoutDryRun {
+			err = d.client.Do(ctx, arguments(n.command+" "+n.invalid)...).Err()
+		}
+		if isRefusal(err) {
+			answer = err.Error()
+		} else if err != nil {
+			break
+		}
+		if lack := n.judge(answer); lack != "" {
+			return finding{d.who + " " + lack, time.Now().Add(whileLacking)}
+		}
+	}
+	return finding{until: time.Now().Add(validFor)}
+}
+
+func arguments(command string) (args []any) {
+	for word := range strings.FieldsSeq(command) {
+		args = append(args, word)
+	}
+	return args
+}
+
+// findings caches the latest finding about each process.
+type findings struct {
+	mu     sync.Mutex // no other lock is taken while mu is held
+	latest map[string]finding
+}
+
+// lack returns the first unmet demand, or nil.
+func (f *findings) lack(ctx context.Context, demands []demand) error {
+	f.mu.Lock()
+	cached := f.latest
+	f.mu.Unlock()
+	latest, lack := map[string]finding{}, ""
+	for i, found := range driver.Each(demands, func(d demand) finding {
+		if known := cached[d.who]; time.Now().Before(known.until) {
+			return known
+		}
+		return d.check(ctx)
+	}) {
+		latest[demands[i].who], lack = found, cmp.Or(lack, found.lack)
+	}
+	f.replace(latest)
+	if lack == "" {
+		return nil
+	}
+	return errors.New(lack)
+}
+
+func (f *findings) replace(latest map[string]finding) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.latest = latest
+}
+
+// lackUnderSentinel returns what this primary, its Sentinel or a possible successor lacks for a hand-over, or nil.
+func (r *redis) lackUnderSentinel(ctx context.Context, own *server, g *group) error {
+	if v := own.version(); v.Major > 0 && v.Major < 7 {
+		return fmt.Errorf("a hand-over under Sentinel needs Redis 7.0 or newer, and this server has %d.%d; name an action in replace.hand_over", v.Major, v.Minor)
+	}
+	demands := []demand{{"this server", r.own(), r.names, primaryNeeds}, {"the Sentinel at " + r.sentinel.address, r.sentinel.client, nil, sentinelNeeds}}
+	for _, replica := range slices.DeleteFunc(g.promotable(), isDown) {
+		demands = append(demands, demand{"replica " + replica.address(), r.servers.Get(replica.address()), r.names, successorNeeds})
+	}
+	return r.findings.lack(ctx, demands)
+}
+
+// lackInCluster returns what a possible successor of this primary lacks for a hand-over, or nil.
+func (r *redis) lackInCluster(ctx context.Context, c *cluster) error {
+	var demands []demand
+	for _, m := range c.promotable() {
+		if !m.down() && c.Priorities[m.address] != "0" {
+			demands = append(demands, demand{"replica " + m.address, r.servers.Get(m.address), r.names, clusterSuccessorNeeds})
+		}
+	}
+	return r.findings.lack(ctx, demands)
+}
+
+// lack returns what is lacking for the hand-over of the primary that gave these answers, or nil.
+func (r *redis) lack(ctx context.Context, a *answers) error {
+	ctx, cancel := briefContext(ctx)
+	defer cancel()
+	switch {
+	case a.Cluster != nil:
+		return r.lackInCluster(ctx, a.Cluster)
+	case a.Sentinel != nil && a.Sentinel.Group != nil:
+		return r.lackUnderSentinel(ctx, a.Own, a.Sentinel.Group)
+	}
+	return nil
+}

@@ -1,0 +1,180 @@
+package redis
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// This file decides whether the pause of a hand-over under Sentinel may end. It sends no requests.
+
+// sentinelView is what one Sentinel says about the group. If err is set, only the address is valid.
+type sentinelView struct {
+	address string
+	group   *group
+	named   string // the primary's address that the Sentinel gives to clients; it changes as soon as a replica has been promoted
+	err     error
+}
+
+func (v sentinelView) failsOver() bool {
+	return v.err == nil && flagged(v.group.Primary, "failover_in_progress")
+}
+
+// roleView is what one server says about itself.
+type roleView struct {
+	address, runID string
+	primary        bool
+	err            error
+}
+
+// survey holds the answers of one round of questions.
+type survey struct {
+	at        time.Time
+	sentinels []sentinelView // the node's own Sentinel comes first
+	servers   []roleView     // the successor if a Sentinel names one, and otherwise the candidates
+	renamed   renames
+}
+
+// outcome says how a pause goes on. Without a stall or a successor, the server resumes writes as the primary.
+type outcome struct {
+	stall     *stall
+	successor string
+	warning   string
+	answered  []string // the Sentinels that have answered
+}
+
+// stall is a reason to keep writes paused. The cause is a clause, and the advice consists of sentences.
+type stall struct{ cause, advice string }
+
+func (s *stall) Error() string { return s.cause }
+
+var failingOver = &stall{cause: "the Sentinels are failing over"}
+
+const unpauseLoses = "CLIENT UNPAUSE on the old primary can lose every write that it accepts afterwards."
+
+// usualPause is longer than the pause of a healthy hand-over.
+const usualPause = 5 * time.Second
+
+// looksDown reports whether a Sentinel may consider the server down by now, or is about to. A pause blocks the Sentinels' pings.
+func (p *pause) looksDown(now time.Time) bool { return now.Sub(p.Since) > p.DownAfter*3/4 }
+
+// mayPromote reports whether the hand-over can have caused a failover.
+func (p *pause) mayPromote(now time.Time) bool { return p.asked || p.looksDown(now) }
+
+// justAsked reports whether the requested failover is taking its usual course, so that the other Sentinels need not be asked.
+func (p *pause) justAsked(now time.Time, own sentinelView) bool {
+	return own.failsOver() && now.Sub(p.Since) < usualPause
+}
+
+// named returns the successor in the newest configuration of any Sentinel, or "". Each promotion raises the epoch.
+func (p *pause) named(views []sentinelView) string {
+	named, epoch := p.address, p.Epoch-1
+	for _, v := range views {
+		if v.err == nil && v.group.Primary.number("config-epoch") > epoch {
+			named, epoch = v.named, v.group.Primary.number("config-epoch")
+		}
+	}
+	if epoch < p.Epoch && len(views) > 0 && views[0].err == nil {
+		named = views[0].named // somebody has set the Sentinels up anew
+	}
+	if named == p.address {
+		return ""
+	}
+	return named
+}
+
+// isGone reports whether nothing listens. A process that has ended has forgotten its unread requests.
+func isGone(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
+
+func (p *pause) judge(s survey) outcome {
+	if named := p.named(s.sentinels); named != "" {
+		if successor := s.servers[0]; successor.primary && successor.runID != p.runID {
+			return outcome{successor: named}
+		}
+		return outcome{stall: &stall{fmt.Sprintf("Sentinel names %s as the new primary, but that server has not confirmed its role", named),
+			"Bring that server back, or wait until the Sentinels promote another replica. " + unpauseLoses}}
+	}
+	o := outcome{stall: p.judgeSentinels(s)}
+	for _, v := range s.sentinels {
+		if v.err == nil {
+			o.answered = append(o.answered, v.address)
+		}
+	}
+	// A machine may never come back. Sentinel abandons a failover after its timeout, and demotes a replica that is promoted later.
+	const margin = 30 * time.Second
+	limit := p.Since.Add(p.DownAfter + p.FailoverTimeout + margin)
+	switch doubt := p.doubt(s); {
+	case o.stall != nil || doubt == "":
+	case s.at.Before(limit):
+		o.stall = &stall{doubt, fmt.Sprintf("Check that process. Unless a failover begins, the agent resumes writes at %s UTC at the latest. %s",
+			limit.UTC().Format(time.TimeOnly), unpauseLoses)}
+	default:
+		o.warning = "writes have resumed after Sentinel's failover-timeout, although " + doubt + "; check that there is only one primary"
+	}
+	return o
+}
+
+// judgeSentinels returns why a Sentinel can still promote a replica, or nil.
+func (p *pause) judgeSentinels(s survey) *stall {
+	if at := slices.IndexFunc(s.sentinels, sentinelView.failsOver); at >= 0 {
+		return p.explainFailover(s, s.sentinels[at])
+	}
+	promoted := slices.ContainsFunc(s.servers, func(v roleView) bool { return v.primary })
+	if own := s.sentinels[0]; own.err != nil && (promoted || p.asked && !isGone(own.err)) {
+		return &stall{fmt.Sprintf("the Sentinel at %s cannot be queried, and may still promote a replica", own.address),
+			fmt.Sprintf("Bring that Sentinel back. If you cannot, stop it, and run SENTINEL FAILOVER %s on another Sentinel; that loses nothing while writes are paused. %s",
+				p.Name, unpauseLoses)}
+	}
+	const election = 15 * time.Second
+	for _, v := range s.sentinels {
+		if v.err == nil && v.group.mayFailOver(p.Since.Add(p.DownAfter+election), s.at) {
+			return &stall{cause: "Sentinel considers the paused primary down, and may be about to fail over"}
+		}
+	}
+	return nil
+}
+
+// doubt names a process that may still act on a failover that no Sentinel reports. It returns "" if there is none.
+func (p *pause) doubt(s survey) string {
+	for _, v := range s.servers {
+		if v.primary {
+			return fmt.Sprintf("replica %s has become a primary that no Sentinel names", v.address)
+		} else if v.err != nil && !isGone(v.err) {
+			return fmt.Sprintf("replica %s cannot be queried, and may still carry out a promotion", v.address)
+		}
+	}
+	for _, v := range s.sentinels {
+		if v.err != nil && !isGone(v.err) && !isRefusal(v.err) && p.looksDown(s.at) { // another Sentinel may have another password
+			return fmt.Sprintf("the Sentinel at %s does not answer, and may have begun a failover", v.address)
+		}
+	}
+	return ""
+}
+
+// explainFailover says why a Sentinel's failover has not promoted a replica yet.
+func (p *pause) explainFailover(s survey, v sentinelView) *stall {
+	at := slices.IndexFunc(s.servers, func(server roleView) bool {
+		return slices.ContainsFunc(v.group.Replicas, func(f fields) bool { return flagged(f, "promoted") && f.address() == server.address })
+	})
+	if s.at.Sub(p.Since) < usualPause || at >= 0 && s.servers[at].primary {
+		return failingOver
+	}
+	if at < 0 {
+		return &stall{fmt.Sprintf("the Sentinel at %s has begun a failover, but has not chosen a replica", v.address), "See that Sentinel's log. " + unpauseLoses}
+	}
+	chosen, givesUp := s.servers[at], fmt.Sprintf("Sentinel gives up after its failover-timeout of %s. ", p.FailoverTimeout)
+	if chosen.err != nil {
+		return &stall{fmt.Sprintf("Sentinel is promoting replica %s, which cannot be queried", chosen.address), "Bring that replica back. " + givesUp + unpauseLoses}
+	}
+	likely, repair := "Sentinel's user probably lacks a right", "Correct the rights of Sentinel's user; ACL LOG on the replica shows what is missing."
+	if renamed := slices.DeleteFunc([]string{"CONFIG", "SLAVEOF", "CLIENT", "MULTI", "EXEC"}, func(name string) bool { return s.renamed[name] == "" }); len(renamed) > 0 {
+		likely = "Sentinel probably does not know the new name of " + strings.Join(renamed, " or ")
+		repair = fmt.Sprintf("Run SENTINEL SET %s rename-command %s NEW_NAME on each Sentinel.", p.Name, renamed[0])
+	}
+	return &stall{fmt.Sprintf("replica %s has not obeyed Sentinel's promotion, and %s", chosen.address, likely),
+		fmt.Sprintf("%s Then run REPLICAOF NO ONE on %s, which loses nothing while the failover lasts. %sAfter that, the command can lose the writes that the replica accepts.",
+			repair, chosen.address, givesUp)}
+}
