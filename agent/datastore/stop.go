@@ -113,7 +113,12 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 		if err := w.moveRole(ctx, &status); err != nil {
 			return status, err
 		}
+		isLoss := func(c record.Caveat) bool { return c.Code == record.CodeDataLoss }
+		known := slices.ContainsFunc(status.Caveats, isLoss)
 		status, _ = w.server.check(ctx)
+		if at := slices.IndexFunc(status.Caveats, isLoss); at >= 0 && !known { // only the run knows of an override
+			return status, w.postpone(status.Caveats[at].Message)
+		}
 	}
 	if status, err = w.checkBeforeStop(ctx, status); err != nil {
 		return status, err
