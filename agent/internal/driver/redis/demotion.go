@@ -2,7 +2,6 @@ package redis
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
@@ -17,8 +16,6 @@ import (
 type demotion struct {
 	runID string
 	saved bool // true if the server or the driver has written the successor into the file
-	// announced is true if a run has had the chance to see the caveat data_loss, and so stops the server only after an override.
-	announced bool
 }
 
 // noteDemoted is set while a server that would start as a second primary is being stopped.
@@ -30,14 +27,12 @@ func (r *redis) saveRole(ctx context.Context, successor string, notes driver.Not
 	if err != nil {
 		return err
 	}
-	d := &demotion{runID: own.Info.text("run_id"), announced: own.Info.text("config_file") == ""}
 	err = r.rewriteFile(ctx, successor, notes)
-	d.saved = err == nil
-	r.demotion.Store(d)
+	r.demotion.Store(&demotion{runID: own.Info.text("run_id"), saved: err == nil})
 	if !isRefusal(err) {
 		return err
 	}
-	if r.secondPrimary(ctx, own, d.saved) == "" {
+	if r.secondPrimary(ctx, own, false) == "" {
 		return nil
 	}
 	return driver.Warn(notes, "CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that; "+
@@ -85,19 +80,12 @@ func (r *redis) addReturnCaveat(ctx context.Context, own *server, f *driver.Fact
 	}
 }
 
-// prepareReturn refuses the first stop of a server that would start as a second primary, because the run may have ordered that stop
-// before the caveat appeared.
+// prepareReturn notes that Finish has to demote the server. That is needed only if a person has overridden the caveat.
 func (r *redis) prepareReturn(ctx context.Context, own *server, notes driver.Notes) error {
-	d := r.demoted(own)
-	if d == nil {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if d := r.demoted(own); d == nil || r.secondPrimary(ctx, own, d.saved) == "" {
 		return nil
-	}
-	switch why := r.secondPrimary(ctx, own, d.saved); {
-	case why == "":
-		return nil
-	case !d.announced:
-		r.demotion.Store(&demotion{runID: d.runID, saved: d.saved, announced: true})
-		return errors.New(why)
 	}
 	return notes.Set(noteDemoted, "yes")
 }

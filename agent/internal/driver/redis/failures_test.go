@@ -4,6 +4,8 @@ package redis
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -43,12 +45,17 @@ func TestEachRefusedCommandOfAHandOverBySentinelIsReported(t *testing.T) {
 	d := l.driver(0)
 	for _, refused := range []struct{ right, named string }{
 		{"client|pause", "client|pause"}, {"client|unpause", "client|unpause"}, {"client", "client|"}, {"replicaof", "replicaof"},
+		{"config|rewrite", "config|rewrite"}, {"acl|dryrun -replicaof", "replicaof"}, {"acl|dryrun -client|unpause", "client|unpause"},
 	} {
 		t.Log("the driver lacks the right", refused.right)
 		d.Await("may hand its role over", mayHandOver)
 		l.allow(0, "-"+refused.right)
 		notes := statustest.Notes{}
-		statustest.Fails(t, d.HandOver(ctx, notes), "NOPERM", refused.named)
+		err := d.HandOver(ctx, notes)
+		statustest.Fails(t, err, "NOPERM", refused.named)
+		if _, is := errors.AsType[*driver.NotBegunError](err); !is {
+			t.Fatalf("want a hand-over that has not begun; got %v", err)
+		}
 		l.Must(d.Finish(ctx, notes))
 		if err := l.Paused(ctx); err != nil || !l.leads(0) || l.leads(1) {
 			t.Fatalf("want the same primary, and no pause; got %v", err)
@@ -71,7 +78,10 @@ func TestEachRefusedCommandOfAHandOverBySentinelIsReported(t *testing.T) {
 	statustest.Fails(t, d.Finish(ctx, notes), "end the pause of writes", "NOPERM", "client|unpause")
 	l.allow(0, "-config|rewrite")
 	l.Must(d.Finish(ctx, notes))
-	notes.Warned(t, "NOPERM", "config|rewrite", "add replicaof")
+	notes.Warned(t)
+	if !strings.HasSuffix(l.file(0), fmt.Sprintln("replicaof 127.0.0.1", l.ports[1])) {
+		t.Errorf("want the driver to add replicaof itself; got:\n%s", l.file(0))
+	}
 	if err := l.Paused(ctx); err != nil || l.leads(0) || !l.leads(1) {
 		t.Fatalf("want the other server as the only primary, and no pause; got %v", err)
 	}
@@ -84,6 +94,7 @@ func TestAFailoverOfTheClusterThatIsRefusedOrGetsNoVotesIsReported(t *testing.T)
 	d.Await("may hand its role over", mayHandOver)
 	l.driver(3).Await("is healthy", statustest.Free)
 	l.allow(3, "-cluster|failover")
+	l.driver(0).Await("is refused", func(f driver.Facts) bool { return strings.Contains(fmt.Sprint(f.Caveats), "+cluster|failover") })
 	statustest.Fails(t, d.HandOver(ctx, statustest.Notes{}), "NOPERM", "cluster|failover")
 	l.allow(3, "")
 

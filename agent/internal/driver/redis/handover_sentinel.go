@@ -33,7 +33,7 @@ func (r *redis) handOverBySentinel(ctx context.Context, own *server, notes drive
 	asking, cancel := context.WithTimeout(ctx, 2*callTimeout) // this limit starts now, so that a stalled agent does not act on old checks
 	defer cancel()
 	if err := r.checkWhilePaused(pausing, p); err != nil {
-		return err
+		return fmt.Errorf("the driver gave up %s after it had paused writes, and requested no failover: %w", time.Since(p.Since).Round(time.Second), err)
 	}
 	if err := r.requestFailover(asking, p, notes); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (r *redis) preparePause(ctx context.Context, own *server, notes driver.Note
 func (r *redis) checkWhilePaused(ctx context.Context, p *pause) error {
 	own, err := readInfo(ctx, r.own())
 	if err != nil {
-		return fmt.Errorf("read the paused server's offset in time: %w", err)
+		return fmt.Errorf("read the paused server's offset: %w", err)
 	}
 	if err := r.allCaughtUp(ctx, own, p.Candidates); err != nil {
 		return err

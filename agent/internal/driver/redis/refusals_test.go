@@ -10,13 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	goredis "github.com/redis/go-redis/v9"
-
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
-	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // once returns a playbook that runs a built-in action once, without retries or health checks.
@@ -202,57 +199,38 @@ func TestAfterStartIsOwedUntilItHasSucceeded(t *testing.T) {
 	}
 }
 
-func TestSentinelHasToBeNamedAndAFailedHandOverLeavesNothingPaused(t *testing.T) {
+func TestSentinelHasToBeNamedAndMustAllowTheFailover(t *testing.T) {
 	t.Parallel()
 	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "replica-priority 0", "")
 	unnamed := l.servers[0].Datastore
 	l.watch()
-	f := l.attach()
 	primary, named := l.runID(0), l.servers[0].Datastore
 	l.Must(l.sentinels[0].Do(t.Context(), "ACL", "SETUSER", "watcher", "-sentinel|failover").Err())
+	f := l.attach()
 	f.Apply(once("restart"))
-	says(f, 3, "run start once --node redis-1 --yes --wait", "the hand-over has failed, and nothing was stopped", "NOPERM")
+	says(f, 1, "run start once --node redis-1 --yes --wait", "SENTINEL FAILOVER", "NOPERM")
+	says(f, 0, "plan once --node redis-2")
 	if err := l.Paused(t.Context()); err != nil || l.runID(0) != primary || l.Write(t.Context(), 0) != nil {
 		t.Fatalf("want the same primary, which takes writes; got %v", err)
 	}
 
 	l.servers[0].Datastore = unnamed
 	f.StartAgentOf(l.servers[0])
-	f.AwaitNode(l.servers[0], "is refused", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) > 0 })
+	f.AwaitNode(l.servers[0], "is refused", func(n record.Node) bool { return strings.Contains(n.StatusReason, "datastore.sentinel") })
 	f.Refuses("Sentinel watches this server", "datastore.sentinel")
 
 	l.servers[0].Datastore = named
 	f.StartAgentOf(l.servers[0])
 	f.AwaitNode(l.servers[0], "is well", func(n record.Node) bool { return n.Status == record.StatusHealthy })
 	l.Must(l.sentinels[0].Do(t.Context(), "ACL", "SETUSER", "watcher", "+sentinel|failover").Err())
+	f.AwaitNode(l.servers[0], "has no caveat", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 0 })
 	says(f, 0, "run start once --node redis-1 --yes --wait")
 	if now := l.Primaries(t.Context()); len(now) != 1 || now[0] != l.servers[2] {
 		t.Fatalf("want the replica promoted whose priority is not 0; got %v", now)
 	}
 
 	f.AwaitHealthy()
-	f.AwaitNode(l.servers[2], "may hand its role over", func(n record.Node) bool { return n.Role == record.RolePrimary && n.UnsafeToStop == "" })
-	l.awaitFailoverEnded(2)
-	l.allow(2, "-config|rewrite")
-	f.Apply(once("hand_over"))
-	says(f, 0, "run start once --node redis-3 --yes --wait", "CONFIG REWRITE has failed", "NOPERM")
-}
-
-// awaitFailoverEnded waits until the Sentinel of a new primary could fail over again. At the end of a failover, Sentinel rebuilds its list of
-// replicas, and cannot promote any until it has reconnected to them. The built-in playbooks retry; a single attempt would fail.
-func (l *lab) awaitFailoverEnded(primary int) {
-	wait.For(l, "Sentinel has reconnected to the replicas", func() error {
-		replicas := goredis.NewMapStringStringSliceCmd(l.Context(), "SENTINEL", "REPLICAS", "orders")
-		if err := l.sentinels[primary].Process(l.Context(), replicas); err != nil {
-			return err
-		}
-		for _, replica := range replicas.Val() {
-			if replica["flags"] != "slave" || replica["master-port"] != strconv.Itoa(l.ports[primary]) {
-				return fmt.Errorf("it lists %v", replica)
-			}
-		}
-		return nil
-	})
+	says(f, 0, "run start once --node redis-3 --yes --wait") // the run waits until Sentinel could fail over again
 }
 
 func TestAClusterKeepsPrioritiesAndKnowsOfServersWithoutAnAgent(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// heartbeat detects a pause of writes, which Redis does not report. Each Sentinel publishes a message on the primary every two
-// seconds, and the primary replicates it. So the offset of even an idle primary grows, unless a pause blocks these messages.
+// heartbeat detects a pause of writes, even if the driver cannot list the clients. Each Sentinel publishes a message on the primary
+// every two seconds, and the primary replicates it. So the offset of even an idle primary grows, unless a pause blocks these messages.
 type heartbeat struct {
 	history string // the primary's replication ID
 	offset  int64
@@ -59,7 +59,7 @@ func judgeSentinelWrites(a *answers, h *heartbeat, p *pause, why *stall, f *driv
 				"Writes resume when that server is back, or when the Sentinels have promoted a replica.")
 		}
 	case a.Own.isPrimary() && a.Sentinel.OwnEntry > 0 && flagged(g.entries()[a.Sentinel.OwnEntry], "promoted"):
-		f.WritesUp() // Sentinel already sends clients here, and lists the old primary until the other replicas follow
+		// Sentinel already sends clients here, but lists the old primary until the other replicas follow.
 	case a.Sentinel.OtherPrimary || a.Own.isPrimary() && a.Sentinel.OwnEntry != 0: // clients use another server
 		f.Writes = nil
 	case h.paused(primary):
@@ -67,7 +67,7 @@ func judgeSentinelWrites(a *answers, h *heartbeat, p *pause, why *stall, f *driv
 			"If a hand-over is under way, check the agent of that server, which ends the pause when that is safe. "+
 				"CLIENT UNPAUSE ends the pause too, but loses all later writes to that server if Sentinel promotes a replica.")
 	}
-	// A replica sees a pause only after some seconds, and must not refute the primary's agent meanwhile.
+	// A replica may see a pause only after some seconds, and must not refute the primary's agent meanwhile.
 	if !a.Own.isPrimary() && f.Writes.Is(record.WritesUp) {
 		f.Writes = nil
 	}

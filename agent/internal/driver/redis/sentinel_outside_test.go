@@ -1,0 +1,198 @@
+//go:build integration && outside
+
+package redis
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
+	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+const (
+	hasty       = "down-after-milliseconds 6000 failover-timeout 10000"
+	configAlias = "rename-command CONFIG cfg-secret"
+)
+
+// withRenamedConfig starts servers whose agents know the new name of CONFIG.
+func withRenamedConfig(sentinels string) func(*drivertest.Lab) drivertest.Direct {
+	return func(in *drivertest.Lab) drivertest.Direct {
+		l := &lab{Lab: in, program: testenv.Redis(in), base: configAlias + "\n"}
+		return l.replicate(", renamed_commands: {CONFIG: cfg-secret}", "", "replica-priority 1", "").watch().tellSentinels(sentinels)
+	}
+}
+
+// followAdvice does what the alarm suggests if the Sentinels do not know the new name of CONFIG.
+func (l *lab) followAdvice() error {
+	return l.tellSentinels(configAlias).clients[1].Do(l.Context(), "REPLICAOF", "NO", "ONE").Err()
+}
+
+func TestSentinelFaultsAreSeenAndLoseNoWrite(t *testing.T) {
+	t.Parallel()
+	type trial = drivertest.FaultTrial
+	denied := func(right string, phase int, names ...string) drivertest.Fault {
+		return drivertest.Fault{Name: fmt.Sprint(strings.ReplaceAll(right, "|", " "), " denied in phase ", phase), Start: underSentinel(patient), Phase: phase, Names: names,
+			Inject: func(tr *trial) func() error {
+				l := tr.Cluster.(*lab)
+				client, user := l.clients[0], "replicante"
+				if strings.HasPrefix(right, "sentinel") {
+					client, user = l.sentinels[0], "watcher"
+				}
+				l.Must(client.ACLSetUser(l.Context(), user, "-"+right).Err())
+				if phase == 0 {
+					if printed, ok := tr.Check(tr.Primary); ok || !strings.Contains(printed, "the right +"+right) {
+						l.Errorf("want repliagent check to fail, and to name the right; got:\n%s", printed)
+					}
+					tr.AwaitNode(tr.Primary, "is refused", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) > 0 })
+				}
+				return func() error { return client.ACLSetUser(l.Context(), user, "+"+right).Err() }
+			}}
+	}
+	frozen := func(server string, phase int, sentinels string) drivertest.Fault {
+		return drivertest.Fault{Name: fmt.Sprint(server, " frozen in phase ", phase), Start: underSentinel(sentinels), Phase: phase,
+			Inject: drivertest.Freezing(func(tr *trial) []*drivertest.Server { return []*drivertest.Server{tr.Server(server)} })}
+	}
+	drivertest.RunFaults(t,
+		denied("client|pause", 0, "CLIENT PAUSE"), denied("config|rewrite", 0, "CONFIG REWRITE"), denied("sentinel|failover", 1, "NOPERM"),
+		denied("config|rewrite", 1), denied("replicaof", 1), denied("client|unpause", 1),
+		frozen("redis-1", 1, patient), frozen("redis-2", 1, hasty), frozen("sentinel-1", 1, hasty),
+		frozen("redis-1", 2, hasty), frozen("redis-2", 2, hasty), frozen("sentinel-1", 2, patient),
+		agentFrozenInPause,
+		drivertest.Fault{Name: "agent frozen after the request", Start: underSentinel(hasty), Phase: 2, FreezeAgent: true},
+		drivertest.Fault{Name: "agent frozen until Sentinel fails over", Start: underSentinel(hasty), Phase: 1, FreezeAgent: true},
+		drivertest.Fault{Name: "Sentinel lacks the name of CONFIG", Start: withRenamedConfig(patient), Names: []string{"new name of CONFIG", "can lose"},
+			Inject: func(tr *trial) func() error { return tr.Cluster.(*lab).followAdvice }},
+		drivertest.Fault{Name: "all know the name of CONFIG", Start: withRenamedConfig(configAlias), Control: true},
+	)
+}
+
+func (l *lab) wantPaused() {
+	l.Helper()
+	soon, cancel := context.WithTimeout(l.Context(), 500*time.Millisecond)
+	defer cancel()
+	if l.WriteOn(soon, l.servers[0], 0) == nil {
+		l.Fatal("want the old primary to acknowledge no write")
+	}
+}
+
+func TestAKillBeforeTheRequestEndsThePauseAtOnce(t *testing.T) {
+	t.Parallel()
+	l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
+	f := l.attach()
+	defer f.ShowIfFailed()
+	agent := f.Agents["redis-1"]
+	l.Must(agent.Arm(t.Context(), failpoint.HandingOver, 1, "stop"))
+	run := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
+	f.Timeout.Until(t, "writes are paused", func() bool {
+		return strings.Contains(l.clients[0].Info(t.Context(), "all").Val(), "cmdstat_client|pause")
+	})
+	l.allow(2, "-info") // so that the hand-over waits until the kill arrives
+	says(f, 0, "run cancel last --kill --yes")
+	l.Must(syscall.Kill(agent.Pid(), syscall.SIGCONT))
+	l.Must(l.Paused(t.Context()))
+	f.AwaitState(run.ID, record.RunCancelled)
+	if down := f.Run(run.ID).Writes.Down(); len(down) > 0 || strings.Contains(l.sentinelServers[0].Log(), "try-failover") {
+		t.Fatalf("want no failover, and no outage at the end; got %+v", down)
+	}
+}
+
+func TestAKillAfterTheRequestKeepsThePauseUntilSentinelGivesUp(t *testing.T) {
+	t.Parallel()
+	l := withRenamedConfig(patient)(drivertest.NewLab(t)).(*lab)
+	f := l.attach()
+	defer f.ShowIfFailed()
+	run := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
+	f.Timeout.Until(t, "Sentinel fails over", func() bool { return strings.Contains(l.sentinelServers[0].Log(), "wait-promotion") })
+	says(f, 0, "run cancel last --kill --yes")
+	f.AwaitState(run.ID, record.RunCancelled)
+	says(f, 0, "run get last", "new name of CONFIG")
+	if strings.Contains(f.Do("run", "events", "last", "-o", "json")+f.Do("node", "list", "-o", "json"), "cfg-secret") {
+		t.Error("want the new name to stay on the node")
+	}
+	l.wantPaused()
+	l.tellSentinels("failover-timeout 1000")
+	f.AwaitHealthy()
+	l.Must(l.WriteOn(t.Context(), l.servers[0], 1))
+}
+
+func TestThePauseIsRenewedWhileAFrozenProcessHoldsTheRequest(t *testing.T) {
+	t.Parallel()
+	for reason, pick := range map[string]func(*lab) *drivertest.Server{
+		"may still promote":   func(l *lab) *drivertest.Server { return l.sentinelServers[0] },
+		"may still carry out": func(l *lab) *drivertest.Server { return l.servers[1] },
+	} {
+		t.Run(reason, func(t *testing.T) {
+			t.Parallel()
+			l, ctx := underSentinel("down-after-milliseconds 30000 failover-timeout 3000")(drivertest.NewLab(t)).(*lab), t.Context()
+			r, notes := l.driver(0).Driver.(*redis), statustest.Notes{}
+			own, err := readInfo(ctx, r.own())
+			l.Must(err)
+			p, err := r.preparePause(ctx, own, notes)
+			l.Must(err)
+			l.Must(r.own().Do(ctx, "CLIENT", "PAUSE", 1, "WRITE").Err()) // only a renewal makes this pause last
+			thaw := pick(l).Freeze()
+			l.Must(r.requestFailover(ctx, p, notes))
+			wait.Until(t, "the driver names the frozen process", func() bool {
+				err := r.Finish(ctx, notes)
+				statustest.Fails(t, err, "writes are paused")
+				return strings.Contains(err.Error(), reason)
+			})
+			l.wantPaused()
+			thaw()
+			l.Must(driver.Await(ctx, 90*time.Second, func(ctx context.Context) error { return r.Finish(ctx, notes) }))
+			notes.Warned(t)
+			if err := l.Paused(ctx); err != nil || len(l.Primaries(ctx)) != 1 {
+				t.Fatalf("want one primary, and no pause; got %v", err)
+			}
+		})
+	}
+}
+
+func TestAnOldPrimaryWhoseFileLacksItsSuccessorStopsOnlyAfterAnOverride(t *testing.T) {
+	t.Parallel()
+	for _, playbook := range []string{drivertest.Quick, "once"} {
+		t.Run(playbook, func(t *testing.T) {
+			t.Parallel()
+			l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
+			l.allow(0, "-config -acl") // nothing warns of the failed rewrite, and the driver has no copy of the file
+			f, before := l.attach(), l.runID(0)
+			defer f.ShowIfFailed()
+			f.Apply(once("restart"))
+			run := f.StartRun(record.RunRequest{Playbook: playbook, Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
+			f.AwaitRun(run.ID, "is held", func(r record.Run) bool { return r.Waiting != nil && r.Waiting.Data["code"] == record.CodeDataLoss })
+			says(f, 0, "run get last", "second primary", fmt.Sprint("replicaof 127.0.0.1 ", l.ports[1]))
+			if l.runID(0) != before {
+				t.Fatal("want no restart before the override")
+			}
+			says(f, 0, "run resume last --override data_loss --reason test")
+			f.AwaitDone(run.ID)
+			if log := l.servers[0].Log(); l.runID(0) == before || !strings.Contains(log[strings.LastIndex(log, "Ready to accept"):], "user=replicante") {
+				t.Fatal("want the server restarted, and demoted by the driver")
+			}
+		})
+	}
+}
+
+func TestAPrimaryWithoutAFileMayHandOverButNotStop(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "")
+	s := l.servers[0]
+	l.Must(s.Stop())
+	s.Command = []string{l.program, "--include", s.Command[1]}
+	l.Must(s.Start())
+	f := l.watch().attach()
+	defer f.ShowIfFailed()
+	f.Refuses("second primary", "--override data_loss")
+	f.Apply(once("hand_over"))
+	says(f, 0, "run start once --node redis-1 --yes --wait")
+}
