@@ -77,6 +77,7 @@ func Point(name string) {
 		if a.signal == syscall.SIGKILL {
 			select {}
 		}
+		time.Sleep(200 * time.Millisecond) // another thread takes the signal, so this thread could run past the point
 	}
 }
 
