@@ -26,8 +26,6 @@ type Restart struct {
 	Facts Facts // the result of a status check just before
 	// HandsOver is true if the server is a primary that hands its role over first, and so returns as a replica.
 	HandsOver bool
-	// Notes must only be read.
-	Notes Notes
 }
 
 // InPlaceRestarter is a Restarter whose Restart refuses a primary that could hand its role over.

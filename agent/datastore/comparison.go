@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -12,97 +11,6 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
-
-// This file predicts what a restart will do to the server, and checks afterwards what it did. An action makes these checks only if
-// its run passes the argument start_check. An older control plane passes no such argument, and could not override a refusal.
-
-// Predict reports what a restart would do to the server now.
-func (d *Datastore) Predict(ctx context.Context) *record.StartReport {
-	status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
-	return d.predict(ctx, &status, d.handsOver(&status))
-}
-
-func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver bool) *record.StartReport {
-	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
-	defer cancel()
-	var report record.StartReport
-	err := d.server.with(func(dr driver.Driver) (err error) {
-		predictor, predicts := dr.(driver.Predictor)
-		switch {
-		case !status.answers():
-			return errNoAnswer
-		case !predicts && len(d.file.WatchFiles) > 0:
-			report.NotChecked = status.files.Unknown
-			return nil
-		case !predicts:
-			return errors.New("the driver " + d.kind.Name + " does not read the server's files; list them in datastore.watch_files")
-		}
-		report, err = predictor.Predict(ctx, driver.Restart{Facts: status.Facts, HandsOver: handsOver, Notes: d.pending})
-		return err
-	})
-	if err != nil {
-		report = record.StartReport{NotChecked: err.Error()}
-	}
-	for _, pattern := range status.files.Changed {
-		// Name a file only if no changed setting explains its change.
-		if !slices.ContainsFunc(report.Changes, func(c record.SettingChange) bool { return c.File == pattern }) {
-			report.Changes = append(report.Changes, record.SettingChange{Name: pattern, Hidden: true})
-		}
-	}
-	return report.Storable()
-}
-
-var errNoAnswer = errors.New("the server does not answer")
-
-// refuseBadStart returns an error if the server would not come back well from a restart.
-func (w *work) refuseBadStart(ctx context.Context, status *serverStatus, ignored ...record.HarmKind) error {
-	if w.args.StartCheck == "" || w.args.StartCheck == record.WarnOnly {
-		return nil
-	}
-	harms := w.predict(ctx, status, w.handsOver(status)).Harms
-	harms = slices.DeleteFunc(harms, func(h record.Harm) bool { return slices.Contains(ignored, h.Kind) })
-	return cmp.Or(ctx.Err(), w.failFor(record.CodeBadStart, &record.StartReport{Harms: harms}))
-}
-
-// checkBeforeStop makes the last start check, saves the baseline, and returns the current status. A member that has just died can
-// delay the check by seconds, so the given status may be outdated afterwards.
-func (w *work) checkBeforeStop(ctx context.Context, status serverStatus) (serverStatus, error) {
-	began := time.Now()
-	err := w.refuseBadStart(ctx, &status)
-	if err == nil {
-		err = w.saveBaseline(ctx, &status, false)
-	}
-	if err != nil || !status.answers() || time.Since(began) < wire.MaxFactAge {
-		return status, err
-	}
-	return w.awaitSafe(ctx, status.UnsafeToStop != "")
-}
-
-// failFor returns an error for the first harm that blocks the run, or nil. It moves that harm to the front of the report, and
-// attaches the report to the action.
-func (w *work) failFor(code string, report *record.StartReport) error {
-	at := slices.IndexFunc(report.Harms, w.args.StartCheck.Refuses)
-	if at < 0 {
-		return nil
-	}
-	report.Harms[0], report.Harms[at] = report.Harms[at], report.Harms[0]
-	w.call.SetStartReport(report)
-	return &agent.CodedError{Code: code, Message: report.Harms[0].Cause}
-}
-
-// decideInPlace applies the argument in_place. The argument counts only if the restart lowers a limit that replicas have to match.
-// Any other primary hands over as usual, because a restart in place could make its datastore fail over and lose writes.
-func (w *work) decideInPlace(ctx context.Context, status *serverStatus) {
-	w.inPlace = w.args.InPlace && w.Datastore.handsOver(status) && w.predict(ctx, status, false).LowersLimit()
-}
-
-func (w *work) handsOver(status *serverStatus) bool {
-	return !w.inPlace && w.Datastore.handsOver(status)
-}
-
-func (w *work) stopsInPlace(status *serverStatus) bool {
-	return w.inPlace || w.Datastore.stopsInPlace(status)
-}
 
 // baseline is the state of the server before a run stopped it.
 type baseline struct {
