@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -32,8 +33,11 @@ type Call struct {
 	action wire.Action
 	files  *files
 
-	waiting, warning string
-	startReport      json.RawMessage
+	warning     string
+	startReport json.RawMessage
+
+	mu      sync.Mutex // guards waiting; take it before the agent's locks
+	waiting string
 }
 
 // CodedError makes a built-in action fail with a specific error code.
@@ -128,17 +132,32 @@ func (c *Call) Write(p []byte) (int, error) { return c.files.stdout.file.Write(p
 // Say prints a line.
 func (c *Call) Say(format string, args ...any) { fmt.Fprintf(c, format+"\n", args...) }
 
-// Wait prints why the action is waiting, and reports that reason to the run. An empty reason ends the wait.
+// Wait prints why the action is waiting, and reports that reason to the run. An empty reason ends the wait. Any goroutine may call
+// Wait. If a running Command has a reason of its own, such as processes that it has left behind, the run sees that reason instead.
 func (c *Call) Wait(why string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if why == c.waiting {
 		return
 	}
-	c.waiting = why
 	if why != "" {
 		c.Say("waiting: %s", why)
 	}
-	c.agent.showWait(c.task, why)
+	_ = c.agent.update(c.task, false, func(e *entry) { // only a durable update can fail
+		if e.Action.State.Waiting == c.waiting {
+			e.Action.State.Waiting = why
+		}
+	})
+	c.waiting = why
 }
+
+// Hide masks the agent's secrets and the datastore's passwords in a text.
+func (c *Call) Hide(text string) string {
+	return newMask(c.agent.secretsToHide(c.task), readSecrets(c.agent.cfg.Passwords)).text(text)
+}
+
+// Stderr returns the action's standard error.
+func (c *Call) Stderr() io.Writer { return c.files.stderr.file }
 
 // Warn prints a warning about something that the action skipped or could not check. If the action succeeds, its run shows the
 // warning.
@@ -178,6 +197,9 @@ func (c *Call) Command(ctx context.Context, name string) error {
 	}
 	c.Say("running action %s", name)
 	state := withTimeout(ctx, command.Timeout, func(ctx context.Context) wire.State { return c.agent.execute(ctx, c.task, c.action, c.files, command) })
+	c.mu.Lock()
+	c.agent.showWait(c.task, c.waiting) // ends the command's own wait
+	c.mu.Unlock()
 	if state.Phase != wire.PhaseDone {
 		return fmt.Errorf("action %s: %s", name, errorOf(state).Message)
 	}

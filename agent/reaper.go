@@ -1,17 +1,20 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
@@ -21,8 +24,21 @@ const reapInterval = 100 * time.Millisecond
 // Reaper adopts the orphaned descendants of this process and reaps them when they exit. This prevents zombies, even if the agent is
 // PID 1 in a container. Use it only in a process that runs a single agent and nothing else.
 type Reaper struct {
-	mu  sync.Mutex
-	own map[int]bool // the PIDs of commands and probes, which their callers reap
+	mu     sync.Mutex
+	own    map[int]bool // the PIDs of commands and probes, which their callers reap
+	failed []Orphan     // the last few adopted processes that have failed
+}
+
+// Orphan is a process that a command has left behind, such as a server that was started in the background.
+type Orphan struct {
+	Name    string
+	Started time.Time
+	// Failure says how the process has ended, such as "exited with status 1". It is empty while the process runs.
+	Failure string
+}
+
+func orphanOf(s status) Orphan {
+	return Orphan{Name: s.name, Started: *cmp.Or(machine.StartedExactly(s.pid), &time.Time{})}
 }
 
 // NewReaper makes this process the subreaper of its descendants.
@@ -60,9 +76,44 @@ func (r *Reaper) reap() {
 	}
 	for _, s := range all {
 		if s.zombie && s.parent == os.Getpid() && !r.own[s.pid] {
-			_, _ = unix.Wait4(s.pid, nil, unix.WNOHANG, nil)
+			r.reapOrphan(s)
 		}
 	}
+}
+
+func (r *Reaper) reapOrphan(s status) {
+	const kept = 32
+	orphan := orphanOf(s)
+	var end unix.WaitStatus
+	switch _, _ = unix.Wait4(s.pid, &end, unix.WNOHANG, nil); {
+	case end.Signaled():
+		orphan.Failure = fmt.Sprintf("been ended by signal %d", end.Signal())
+	case end.ExitStatus() > 0:
+		orphan.Failure = fmt.Sprintf("exited with status %d", end.ExitStatus())
+	default:
+		return
+	}
+	r.failed = append(r.failed[max(0, len(r.failed)+1-kept):], orphan)
+}
+
+// Orphans returns the adopted processes that are running, and the last few that have failed. r may be nil.
+func (r *Reaper) Orphans() []Orphan {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all, err := processes()
+	if err != nil {
+		return nil // the failures alone would suggest that nothing runs
+	}
+	orphans := slices.Clone(r.failed)
+	for _, s := range all {
+		if !s.zombie && s.parent == os.Getpid() && !r.own[s.pid] {
+			orphans = append(orphans, orphanOf(s))
+		}
+	}
+	return orphans
 }
 
 // RunCommand runs a command and waits for it. Use it instead of command.Run, or the reaper could consume the command's exit status.

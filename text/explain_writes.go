@@ -24,9 +24,7 @@ func writesExplainers() map[string]explainer {
 			return v.headline("the hand-over failed").quoted("message").cause("The agent does not repeat the hand-over, because each attempt can stop writes.").
 				advice("Fix the cause, then retry the run.")
 		},
-		record.CodeServerDown: func(v values) draft {
-			return v.headline("the server did not start, and is still down").quoted("message").advice("Fix the cause on the node, then retry the run.")
-		},
+		record.CodeServerDown: explainServerDown,
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/apt"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -92,6 +93,8 @@ type work struct {
 	}
 	inPlace  bool // true if a primary skips its hand-over; see decideInPlace
 	underWay bool // true once the action has gone too far to be postponed
+	progress progress
+	watch    *startWatch // nil until the action restarts the server or waits for its start
 }
 
 func (d *Datastore) working(kind string, run func(*work, context.Context) error) func(context.Context, *agent.Call) error {
@@ -114,6 +117,7 @@ func (d *Datastore) working(kind string, run func(*work, context.Context) error)
 		w.apt.Action, w.apt.SkipFailedSources = call, w.args.SkipFailedSources
 		d.acting.Lock()
 		defer d.acting.Unlock()
+		defer w.progress.publish(ctx, call.Wait)()
 		return run(w, ctx)
 	}
 }
@@ -150,7 +154,7 @@ func (w *work) handOver(ctx context.Context) error {
 	case status.Status == wire.StatusUnknown:
 		return fmt.Errorf("nobody knows whether it is the primary: %s", status.Reason)
 	case w.handsOver(&status):
-		return w.moveRole(ctx, &status)
+		return w.moveRoleWithProgress(ctx, &status)
 	case !w.stopsInPlace(&status):
 		return errors.New(noHandOver)
 	}
@@ -186,8 +190,27 @@ func (w *work) restart(ctx context.Context) error {
 	return err
 }
 
-// restartServer restarts the datastore through the replace.restart command, the driver or systemd, in that order of preference.
+// restartServer restarts the datastore. Call watchStart first.
 func (w *work) restartServer(ctx context.Context) error {
+	err := w.orderRestart(ctx)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	if _, notStarted := errors.AsType[*units.NotStartedError](err); notStarted {
+		return w.serverDown(ctx, err.Error())
+	}
+	status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
+	if w.watch.observe(ctx, &status).nothingRuns() {
+		return w.serverDown(ctx, agent.JoinReasons(err.Error(), status.Reason))
+	}
+	return err
+}
+
+// restartsByUnit reports whether datastore.unit is known to contain the server. The unit is not checked if a command restarts the server.
+func (d *Datastore) restartsByUnit() bool { return d.file.Unit != "" && d.file.Replace.Restart == "" }
+
+// orderRestart restarts the datastore through the replace.restart command, the driver or systemd, in that order of preference.
+func (w *work) orderRestart(ctx context.Context) error {
 	if name := w.file.Replace.Restart; name != "" {
 		return w.call.Command(ctx, name)
 	}

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
+	"slices"
+	"syscall"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -80,46 +83,71 @@ func (w *work) checkStart(ctx context.Context) error {
 	return nil
 }
 
-// snapshotRetries is how long the agent retries a snapshot of a restarted server that answers. Tests shorten it.
-var snapshotRetries = 10 * time.Second
+// How long the agent retries the snapshot of a restarted server. Tests shorten these times.
+var (
+	snapshotRetries = 10 * time.Second // if the server answers
+	loginRetries    = 30 * time.Second // if the server rejects the driver, as some servers do while they start
+)
 
 func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
 	todo, err := w.pending.read()
+	if err != nil {
+		return nil, err
+	}
 	before := todo.Baseline
+	if before == nil || before.RunID != w.call.RunID() {
+		before = &baseline{Missing: "the agent has no record of the settings before the stop"}
+	}
+	if before.Snapshot == nil && w.kind == record.ActionCheckStart { // a server that was down before the reboot may be meant to stay down
+		return &record.StartReport{NotChecked: before.Missing}, nil
+	}
+	after, missing, err := w.awaitSnapshot(ctx, before.Snapshot != nil)
 	switch {
 	case err != nil:
 		return nil, err
-	case before == nil || before.RunID != w.call.RunID():
-		return &record.StartReport{NotChecked: "the agent has no record of the settings before the stop"}, nil
-	case before.Snapshot == nil:
-		return &record.StartReport{NotChecked: before.Missing}, nil
+	case before.Snapshot == nil || after == nil:
+		return &record.StartReport{NotChecked: cmp.Or(before.Missing, missing)}, nil
 	}
-	var after *driver.Snapshot
-	var unread error
-	giveUp := time.Now().Add(snapshotRetries)
-	_, err = w.await(ctx, func(status *serverStatus) (string, error) {
+	return w.review(before.Snapshot, after), nil
+}
+
+// awaitSnapshot waits until the restarted server has loaded its data, and returns a snapshot or the reason why there is none. It
+// retries a failed snapshot only if the snapshot is needed.
+func (w *work) awaitSnapshot(ctx context.Context, needed bool) (taken *driver.Snapshot, missing string, err error) {
+	startingAt := time.Now() // when the server was last seen starting
+	silentAt := startingAt   // when the server was last seen starting or rejecting the driver
+	_, err = w.awaitServer(ctx, func(status *serverStatus) (string, error) {
 		// Finish may restore settings. Status checks cannot call it during an action, but they report its error later.
 		if todo, _ := w.pending.read(); todo.Finish && status.answers() && !todo.Stop.pending(status.StartID) {
 			_ = w.finish(ctx)
 		}
-		after, unread = w.snapshot(ctx, status)
-		if !status.answers() || errors.Is(unread, driver.ErrLoading) {
-			giveUp = time.Now().Add(snapshotRetries)
-		} else if unread == nil || time.Now().After(giveUp) {
+		var unread error
+		if taken, unread = w.snapshot(ctx, status); unread == nil {
 			return "", nil
 		}
-		if status.Status == wire.StatusUnavailable {
-			return agent.JoinReasons(unread.Error(), status.Reason), w.unitFailure(ctx)
+		if missing = unread.Error(); !status.answers() {
+			missing = agent.JoinReasons(missing, status.Reason)
 		}
-		return unread.Error(), nil
+		switch now := time.Now(); {
+		case status.rejects():
+			if silentAt = now; now.Sub(startingAt) > loginRetries {
+				return "", nil
+			}
+		case !status.answers() || errors.Is(unread, driver.ErrLoading):
+			startingAt, silentAt = now, now
+		case !needed || now.Sub(silentAt) > snapshotRetries:
+			return "", nil
+		}
+		return missing, nil
 	})
-	switch {
-	case err != nil:
-		return nil, err
-	case unread != nil:
-		return &record.StartReport{NotChecked: unread.Error()}, nil
-	}
-	return w.review(before.Snapshot, after), nil
+	return taken, missing, err
+}
+
+// rejects reports whether the server cannot be queried for a reason that waiting is unlikely to cure, such as a refused login. A
+// starting server may hang instead, and a proxy in front of it drops connections.
+func (s *serverStatus) rejects() bool {
+	dropped := []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.ECONNREFUSED, syscall.EPIPE}
+	return s.Status == wire.StatusUnknown && !s.hangs && !slices.ContainsFunc(dropped, func(err error) bool { return errors.Is(s.err, err) })
 }
 
 func (w *work) review(before, after *driver.Snapshot) *record.StartReport {

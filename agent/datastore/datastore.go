@@ -46,6 +46,7 @@ type Datastore struct {
 	kind         driver.Kind
 	log          hclog.Logger
 	systemd      *units.Manager
+	reaper       *agent.Reaper
 	apt          *apt.Apt
 	dpkg         *apt.Audit
 	server       *server
@@ -57,6 +58,7 @@ type Datastore struct {
 	// completes work. Take it before all other locks.
 	acting   sync.Mutex
 	blockage blockage // guarded by acting
+	traits   traits   // guarded by acting
 	// failure is set if the last attempt of after_start failed.
 	failure atomic.Pointer[failure]
 }
@@ -72,7 +74,7 @@ func New(c Config) (*Datastore, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Datastore{file: c.File, kind: kind, log: c.Log, systemd: &units.Manager{}, pending: newPendingFile(c.DataDir)}
+	d := &Datastore{file: c.File, kind: kind, log: c.Log, reaper: c.Reaper, systemd: &units.Manager{}, pending: newPendingFile(c.DataDir)}
 	d.apt = &apt.Apt{Systemd: d.systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
 	d.dpkg = &apt.Audit{Apt: d.apt}
 	d.machineCheck = &machineCheck{file: &d.file, systemd: d.systemd}

@@ -9,6 +9,7 @@ import (
 // The fake servers in these tests never change by themselves, so short timeouts are enough.
 func init() {
 	stopTimeout, finishTimeout, snapshotRetries = 300*time.Millisecond, 300*time.Millisecond, 0
+	loginRetries, proofTime, progressDelay, progressInterval = 0, 100*time.Millisecond, 0, 10*time.Millisecond
 }
 
 // UseDriver replaces the driver. The facts still come from the probe.

@@ -94,10 +94,7 @@ func (w *work) upgrade(ctx context.Context) error {
 		}
 	}
 	after, err := w.cycle(ctx, func(ctx context.Context, before *serverStatus) error {
-		if err := w.install(ctx, plan); err != nil {
-			return err
-		}
-		return w.restartOnce(ctx, before)
+		return w.installAndRestart(ctx, before, func() error { return w.install(ctx, plan) })
 	})
 	if err != nil {
 		return err
@@ -109,10 +106,7 @@ func (w *work) upgrade(ctx context.Context) error {
 // the datastore then reports a different version, the action only warns.
 func (w *work) upgradeByCommand(ctx context.Context, name string) error {
 	after, err := w.cycle(ctx, func(ctx context.Context, before *serverStatus) error {
-		if err := w.call.Command(ctx, name); err != nil {
-			return err
-		}
-		return w.restartOnce(ctx, before)
+		return w.installAndRestart(ctx, before, func() error { return w.call.Command(ctx, name) })
 	})
 	if err != nil {
 		return err
@@ -123,12 +117,30 @@ func (w *work) upgradeByCommand(ctx context.Context, name string) error {
 	return w.checkVersion(apt.Plan{}, &after, &after)
 }
 
+// installAndRestart calls install(), and sees to it that the datastore restarts. The progress line describes the server only if the
+// installation has stopped it, because apt reports its own waits.
+func (w *work) installAndRestart(ctx context.Context, before *serverStatus, install func() error) error {
+	watch := w.watch
+	w.progress.show(func(ctx context.Context) string {
+		if w.server.latest.Load().Status == before.Status {
+			return ""
+		}
+		return "the packages are being installed; " + watch.describe(ctx)
+	})
+	if err := install(); err != nil {
+		return err
+	}
+	return w.restartOnce(ctx, before)
+}
+
 // restartOnce restarts the datastore after an installation, unless the installation has already restarted it with the new program.
 func (w *work) restartOnce(ctx context.Context, before *serverStatus) error {
-	status, err := w.await(ctx, func(status *serverStatus) (string, error) {
+	status, err := w.awaitServer(ctx, func(status *serverStatus) (string, error) {
 		if status.StartID != "" && status.StartID == before.last.startID { // a backup may have begun during the installation
+			w.progress.say(w.workInTheWay(status))
 			return w.workInTheWay(status), nil
 		}
+		w.progress.show(w.watch.describe)
 		if status.StartID != "" || w.file.Unit == "" {
 			return "", nil
 		}
@@ -153,6 +165,7 @@ func (w *work) restartOnce(ctx context.Context, before *serverStatus) error {
 			return fmt.Errorf("the packages are installed, but it was not restarted: %w", err)
 		}
 	}
+	w.watchStart(ctx, status.last)
 	return w.restartServer(ctx)
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -31,6 +32,7 @@ type server struct {
 	elected     bool                                      // true if a primary reported by the probe needs no hand-over
 	timeout     time.Duration
 	files       *watched.Files
+	latest      atomic.Pointer[serverStatus] // the result of the last status check; nil before the first
 
 	// using guards the driver. It is read-locked while the driver is in use, and write-locked to replace the driver. Lock order:
 	// s.checking, then s.using.
@@ -84,6 +86,7 @@ type serverStatus struct {
 	primaryAt   time.Time
 	primaryDuty driver.Duty
 	hangs       bool
+	err         error // why the status check has failed
 	// last holds the start ID and PID that the server last reported. They remain valid while the server hangs or rejects the
 	// driver's login.
 	last  start
@@ -181,12 +184,13 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	s.down = status.Status == wire.StatusUnavailable
 	status.primaryAt, status.primaryDuty = s.primaryAt, s.primaryDuty
 	status.hangs = errors.Is(err, context.DeadlineExceeded)
-	status.last = s.last
+	status.last, status.err = s.last, err
 	s.compareFiles(&status)
 	if s.down {
 		s.askOthers(ctx, &status)
 	}
 	s.writes.complete(&status, &s.kind)
+	s.latest.Store(new(status))
 	return status, err
 }
 

@@ -45,6 +45,7 @@ func (w *work) recovered(ctx context.Context) (serverStatus, error) {
 	if err != nil || !todo.Finish || !status.answers() || todo.Stop.pending(status.StartID) {
 		return status, err
 	}
+	defer w.progress.say("an earlier hand-over or start is not finished")()
 	if err := driver.Await(ctx, finishTimeout, w.finish); err != nil {
 		return status, fmt.Errorf("an earlier hand-over or start is not finished: %w", err)
 	}
@@ -76,6 +77,8 @@ func (w *work) refusal(ctx context.Context, status *serverStatus) error {
 // leave prepares the datastore for a stop, and returns its latest status. If leave() fails, later status checks undo the
 // preparation.
 func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
+	const preparing = "the agent is preparing the server for its stop"
+	defer w.progress.say(preparing)()
 	began := time.Now()
 	if status, err = w.recovered(ctx); err != nil {
 		return status, err
@@ -102,15 +105,17 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 		if !w.handsOver(&status) || status.Status == wire.StatusHealthy && status.UnsafeToStop == "" {
 			return nil
 		}
+		w.progress.say(agent.JoinReasons("the primary is not ready for its hand-over", cmp.Or(status.Reason, status.UnsafeToStop)))
 		status, _ = w.server.check(ctx)
 		return errors.New("the node is unhealthy or unsafe to stop")
 	})
+	w.progress.say(preparing)
 	if err := cmp.Or(ctx.Err(), w.refusal(ctx, &status)); err != nil {
 		return status, err
 	}
 	wasPrimary := w.handsOver(&status)
 	if wasPrimary {
-		if err := w.moveRole(ctx, &status); err != nil {
+		if err := w.moveRoleWithProgress(ctx, &status); err != nil {
 			return status, err
 		}
 		isLoss := func(c record.Caveat) bool { return c.Code == record.CodeDataLoss }
@@ -125,6 +130,7 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	}
 	if status.Status == wire.StatusUnavailable && began.Sub(status.primaryAt) < justNow {
 		w.call.Say("it has just gone down as the primary; waiting %s for its failover", failoverTime)
+		w.progress.say("this primary has just gone down, and the datastore gets a minute to fail over")
 		if !retry.Sleep(ctx, failoverTime) {
 			return status, ctx.Err()
 		}
@@ -147,6 +153,7 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 
 // beforeStop runs the before_stop action, and returns the new status. See awaitSafe for the argument "objected".
 func (w *work) beforeStop(ctx context.Context, name string, objected bool) (status serverStatus, err error) {
+	defer w.progress.say("action " + name + " (before_stop) is running")()
 	if err := w.call.Command(ctx, name); err != nil {
 		return status, fmt.Errorf("before_stop has failed, and nothing was stopped: %w", err)
 	}
@@ -157,6 +164,7 @@ func (w *work) beforeStop(ctx context.Context, name string, objected bool) (stat
 // again. The argument "objected" is true if the server was already unsafe to stop. In that case the run has overridden the check, so
 // awaitSafe does not wait.
 func (w *work) awaitSafe(ctx context.Context, objected bool) (serverStatus, error) {
+	defer w.progress.show(func(context.Context) string { return w.server.latest.Load().UnsafeToStop })()
 	return w.await(ctx, func(status *serverStatus) (string, error) {
 		if objected {
 			return "", w.refusal(ctx, status)
@@ -165,19 +173,13 @@ func (w *work) awaitSafe(ctx context.Context, objected bool) (serverStatus, erro
 	})
 }
 
-// await polls the status until check() returns an error or an empty wait reason. It prints each new reason, at most once every ten
-// seconds.
+// await polls the status until check() returns an error or an empty wait reason. If ctx ends first, the wait reason is the error.
 func (w *work) await(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
-	said, saidAt := "", time.Time{}
 	for {
 		status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
 		waitsFor, err := check(&status)
 		if waitsFor == "" || err != nil {
 			return status, err
-		}
-		if waitsFor != said && time.Since(saidAt) > 10*time.Second {
-			w.call.Say("waiting: %s", waitsFor)
-			said, saidAt = waitsFor, time.Now()
 		}
 		if !retry.Sleep(ctx, pollInterval) {
 			return status, errors.New(waitsFor)
@@ -203,6 +205,7 @@ func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *s
 		return after, err
 	}
 	w.underWay = true
+	w.watchStart(ctx, before.last)
 	order := &stop{Step: w.call.Step(), StartID: before.last.startID, Until: time.Now().Add(stopTimeout)}
 	if err := w.pending.change(func(p *pendingWork) { p.Stop = order }); err != nil {
 		return after, err
@@ -249,7 +252,8 @@ func (w *work) restartedBefore(ctx context.Context) (bool, error) {
 	if err != nil || !w.continues(todo.Stop) {
 		return false, err
 	}
-	if w.file.Unit != "" && w.file.Replace.Restart == "" {
+	w.progress.say("an earlier attempt has ordered the restart, which is still under way")
+	if w.restartsByUnit() {
 		if _, err := w.systemd.Await(ctx, w.file.Unit, func(u units.Unit) bool { return !u.Busy }); err != nil {
 			return false, err
 		}
@@ -266,11 +270,10 @@ func (w *work) restartedBefore(ctx context.Context) (bool, error) {
 	return status.StartID != "" && status.StartID != todo.Stop.StartID, nil
 }
 
-// awaitStart waits until the datastore answers and reports that it has restarted. It fails if the unit has stopped and will not
-// start again.
+// awaitStart waits until the datastore answers and reports that it has restarted.
 func (w *work) awaitStart(ctx context.Context, before start) (serverStatus, error) {
 	began := time.Now()
-	return w.await(ctx, func(status *serverStatus) (string, error) {
+	return w.awaitServer(ctx, func(status *serverStatus) (string, error) {
 		switch {
 		case status.Unsupported != "":
 			return "", errors.New(status.Unsupported)
@@ -280,26 +283,18 @@ func (w *work) awaitStart(ctx context.Context, before start) (serverStatus, erro
 		case status.answers() && status.StartID == before.startID && time.Since(began) > stopTimeout:
 			return "", fmt.Errorf("the datastore has not restarted within %s", stopTimeout)
 		}
-		return agent.JoinReasons("the datastore has not started again", status.Reason), w.unitFailure(ctx)
+		return agent.JoinReasons("the datastore has not started again", status.Reason), nil
 	})
-}
-
-// unitFailure returns an error if the datastore's unit has stopped and will not start again.
-func (w *work) unitFailure(ctx context.Context) error {
-	if w.file.Unit == "" || w.file.Replace.Restart != "" {
-		return nil
-	}
-	if unit, err := w.systemd.Unit(ctx, w.file.Unit); err == nil && unit.Stopped() {
-		return unit.NotStarted(w.file.Unit)
-	}
-	return nil
 }
 
 // awaitPrimary checks that a primary that was restarted in place has come back as the only primary. It waits while the server recovers.
 func (w *work) awaitPrimary(ctx context.Context) error {
-	_, err := w.await(ctx, func(status *serverStatus) (string, error) {
-		if status.Status == wire.StatusJoining {
+	_, err := w.awaitServer(ctx, func(status *serverStatus) (string, error) {
+		switch {
+		case status.Status == wire.StatusJoining:
 			return agent.JoinReasons("it is still starting", status.Reason), nil
+		case !status.answers() && !status.rejects() && !status.hangs:
+			return agent.JoinReasons("it has gone down again", status.Reason), nil
 		}
 		return "", nil
 	})

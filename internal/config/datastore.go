@@ -33,6 +33,8 @@ type Datastore struct {
 	Packages   []string `key:"packages" usage:"the datastore's packages. The upgrade action installs them, and the patch action leaves them alone. Write [none] if the datastore was not installed from packages"`
 	Allow      []string `key:"allow" usage:"the built-in actions that runs may use: restart, upgrade, patch, reboot, hand_over (default: none)"`
 	WatchFiles []string `key:"watch_files" usage:"files that the server reads at its start, as absolute paths. The file name may be a pattern, such as *.conf. If a file's content has changed since the server started, the node needs a restart"`
+	LogFile    string   `key:"log_file" usage:"the absolute path of the server's log. If the server does not start, the error gives the command that reads this file"`
+	ShowLog    bool     `key:"show_log" usage:"if the server does not start, adds the last lines of log_file and of the unit's journal to the action's output. Logs can contain passwords and data (default: false)"`
 	Primary    string   `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
 	Replace    Replace  `key:"replace" usage:"your own actions to run instead of built-in actions"`
 	BeforeStop string   `key:"before_stop" usage:"the name of an action to run before the datastore stops, for example to take the node out of a load balancer"`
@@ -126,6 +128,12 @@ func (d *Datastore) check(s *source, a *Agent) {
 	d.checkPackages(s)
 	d.checkWatchFiles(s)
 	d.checkRenamedCommands(s)
+	if d.LogFile != "" && !filepath.IsAbs(d.LogFile) {
+		s.invalid("datastore.log_file", "%q is not an absolute path; write for example /var/log/redis/redis-server.log", d.LogFile)
+	}
+	if d.ShowLog && d.LogFile == "" && d.Unit == "" {
+		s.invalid("datastore.show_log", "the agent does not know where the log is; set datastore.log_file or datastore.unit")
+	}
 	if s.given("datastore.primary") && d.Primary != "in_place" && d.Primary != PrimaryElected {
 		s.invalid("datastore.primary", "must be in_place or elected, not %q", d.Primary)
 	} else if d.Primary == PrimaryElected && d.Driver != "service" {

@@ -123,6 +123,24 @@ func TestAMachineIsRebootedWhileItsDatastoreStaysStopped(t *testing.T) {
 	}
 }
 
+func TestAUnitThatDoesNotStartFailsItsStepAndASlowUnitDoesNot(t *testing.T) {
+	root := testenv.Machine(t, "../../tools/machine")
+	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
+	run(t, "cp", "-a", "testdata/.", root)
+	run(t, "mv", root+"/root/failed_start.sh", root+"/root/inside.sh")
+	want := strings.TrimSpace(`
+failed_unit=FAILED code=yes command=yes lines=no
+with_show_log=FAILED lines=yes earlier_lines=no
+crash_loop=FAILED yes
+late_exit=FAILED yes
+slow_start_after_the_repair=yes DONE
+slow_stop=yes DONE
+complete=yes`)
+	if got, all := testenv.Boot(t, root); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)
+	}
+}
+
 func run(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {

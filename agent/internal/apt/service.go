@@ -141,8 +141,10 @@ func (a *Apt) launch(ctx context.Context, args []string) (printed string, err er
 	if err := a.Systemd.Launch(ctx, unit, "apt for the Replicante agent", log.Name(), append([]string{program}, args...), slices.Concat(environment, proxies)); err != nil {
 		return "", fmt.Errorf("start apt in %s: %w", unit, err)
 	}
+	shown := &journalFilter{to: a.Action}
+	defer shown.flush()
 	u, err := a.Systemd.Await(ctx, unit, func(u units.Unit) bool {
-		_, _ = io.Copy(a.Action, log) // a failed copy does not affect the result
+		_, _ = io.Copy(shown, log) // a failed copy does not affect the result
 		return ended(u)
 	})
 	if err != nil {

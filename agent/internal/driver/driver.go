@@ -116,6 +116,8 @@ type Facts struct {
 	Unsupported string
 	// UnsupportedErr may accompany Unsupported. It lets repliagent join recognize a problem that the operator can fix on the spot.
 	UnsupportedErr error
+	// StartFailed is true while a Manager reports that its last attempt to start the server has failed.
+	StartFailed bool
 	// PendingRestart names settings that take effect only at the next start.
 	PendingRestart string
 	// Rewrites lists the paths of config files that this server writes itself, in addition to Kind.Rewrites.

@@ -72,6 +72,35 @@ func StartID(pid int) string {
 	return fmt.Sprintf("%.8s-%d-%d", BootID(), pid, stat.Starttime)
 }
 
+// Process identifies a process, even if its PID is reused later. The zero value is no process.
+type Process struct {
+	PID   int
+	start uint64
+}
+
+// Find returns the running process with this PID, or the zero Process. A zombie does not count as running.
+func Find(pid int) Process {
+	stat, err := statOf(pid)
+	if err != nil || stat.State == "Z" && stat.NumThreads <= 1 {
+		return Process{}
+	}
+	return Process{pid, stat.Starttime}
+}
+
+// Runs reports whether the process is still running.
+func (p Process) Runs() bool { return p.PID != 0 && Find(p.PID) == p }
+
+// Stderr returns the regular file to which a process writes its standard error, or "".
+func Stderr(pid int) string {
+	link := fmt.Sprintf("/proc/%d/fd/2", pid)
+	path, _ := os.Readlink(link)
+	open, _ := os.Stat(link)
+	if named, err := os.Stat(path); err != nil || !named.Mode().IsRegular() || !os.SameFile(named, open) {
+		return ""
+	}
+	return path
+}
+
 // Program returns the path of a process's program, and whether that file has been replaced since the process started.
 func Program(pid int) (path string, replaced bool) {
 	link, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))

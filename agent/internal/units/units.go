@@ -70,6 +70,7 @@ type Unit struct {
 	PID          int    // the main process, or 0
 	Result       string // "success", or the kind of failure
 	ExitStatus   int    // the exit status of the main process, or the signal that killed it
+	Restarts     int    // how often systemd has restarted the service by itself, because of Restart=
 }
 
 // End says how the main process of a failed service has ended, such as "exited with status 1".
@@ -85,9 +86,22 @@ func (u Unit) End() string {
 	return "failed (" + u.Result + ")"
 }
 
-// NotStarted returns the error for a service that failed to start. Such a service is still "activating" if systemd will retry.
-func (u Unit) NotStarted(name string) error {
-	return fmt.Errorf("the server of unit %s has %s; see journalctl -u %[1]s", name, u.End())
+// NotStartedError is the error of a service that failed to start. Such a service is still "activating" if systemd will retry.
+type NotStartedError struct {
+	Name string
+	Unit Unit
+}
+
+func (e *NotStartedError) Error() string {
+	return fmt.Sprintf("the server of unit %s has %s", e.Name, e.Unit.End())
+}
+
+// Exits returns how often the service has exited under Restart=, including an exit whose restart is still to come.
+func (u Unit) Exits() int {
+	if u.Sub == "auto-restart" {
+		return u.Restarts + 1
+	}
+	return u.Restarts
 }
 
 // Stopped reports whether the unit is down and has no pending job.
@@ -104,7 +118,8 @@ func (m *Manager) Unit(ctx context.Context, name string) (u Unit, err error) {
 		u = Unit{Loaded: property[string](all, "LoadState") == "loaded", Active: property[string](all, "ActiveState"), Sub: property[string](all, "SubState"),
 			Busy: len(job) > 0 && job[0] != uint32(0), InvocationID: fmt.Sprintf("%x", property[[]byte](all, "InvocationID")),
 			Group: property[string](all, "ControlGroup"), PID: int(property[uint32](all, "MainPID")),
-			Result: property[string](all, "Result"), ExitStatus: int(property[int32](all, "ExecMainStatus"))}
+			Result: property[string](all, "Result"), ExitStatus: int(property[int32](all, "ExecMainStatus")),
+			Restarts: int(property[uint32](all, "NRestarts"))}
 		return nil
 	})
 	return u, err
@@ -144,7 +159,8 @@ func (m *Manager) StartsAtBoot(ctx context.Context, name string) (starts bool, e
 	return starts, err
 }
 
-// Restart restarts a service, or starts it if it is stopped. It waits until systemd has finished the job.
+// Restart restarts a service, or starts it if it is stopped. It waits until systemd has finished the job, or is trying
+// again by itself. The caller has to check that the server comes up.
 func (m *Manager) Restart(ctx context.Context, name string) error {
 	err := m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		_ = conn.ResetFailedUnitContext(ctx, name) // otherwise the unit's start limit could block the restart
@@ -154,9 +170,9 @@ func (m *Manager) Restart(ctx context.Context, name string) error {
 	if err != nil {
 		return fmt.Errorf("restart unit %s: %w", name, err)
 	}
-	u, err := m.Await(ctx, name, func(u Unit) bool { return !u.Busy })
-	if err == nil && u.Active != "active" {
-		return u.NotStarted(name)
+	u, err := m.Await(ctx, name, func(u Unit) bool { return !u.Busy || u.Restarts > 0 && u.Active == "activating" })
+	if err == nil && !u.Busy && u.Active != "active" {
+		return &NotStartedError{name, u}
 	}
 	return err
 }

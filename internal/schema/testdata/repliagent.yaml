@@ -27,6 +27,8 @@ datastore:
   renamed_commands: {CONFIG: cfg}
   options: {shard: a}
   watch_files: [/a.conf]
+  log_file: /a.log
+  show_log: true
   max_lag: 10s
   interval: 5s
   timeout: 5s

@@ -100,6 +100,7 @@ func describe(own *status) (f driver.Facts) {
 
 // judgeNotRunning returns the facts of a member whose Patroni reports that PostgreSQL is not running.
 func judgeNotRunning(own *status) (f driver.Facts) {
+	f.StartFailed = strings.Contains(own.State, "start failed") // includes "restart failed"
 	switch own.State {
 	case "starting", "creating replica", "initializing new cluster", "running custom bootstrap script":
 		f.Degrade(wire.StatusJoining, "Patroni reports PostgreSQL as %s", own.State)

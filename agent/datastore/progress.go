@@ -1,0 +1,96 @@
+package datastore
+
+import (
+	"context"
+	"regexp"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/retry"
+)
+
+// An action shows its progress line after progressDelay, and updates the line every progressInterval. Tests shorten both.
+var progressDelay, progressInterval = 3 * time.Second, time.Second
+
+// progress is the one line in which a slow action says what it sees. A goroutine of its own writes the line, because the action may
+// be blocked in systemd, a command or the driver.
+type progress struct {
+	describe atomic.Pointer[func(context.Context) string]
+}
+
+// show makes describe() the source of the line, and returns a function that restores the previous source. describe() runs beside the
+// action. It should read server.latest, because a status check of its own would delay the action's checks of a hung server.
+func (p *progress) show(describe func(context.Context) string) (restore func()) {
+	previous := p.describe.Swap(&describe)
+	return func() { p.describe.Store(previous) }
+}
+
+// say shows a fixed line, and returns a function that restores the previous source.
+func (p *progress) say(line string) (restore func()) {
+	return p.show(func(context.Context) string { return line })
+}
+
+// number also matches a whole duration such as 1m5s.
+var number = regexp.MustCompile(`\d[\w.]*`)
+
+// publish passes each new line to report() until stop() is called. Each line costs the run a commit, so a change of numbers alone,
+// such as a lag in a driver's reason, is passed on only once a minute.
+func (p *progress) publish(ctx context.Context, report func(string)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // a cancelled action may still have to finish its hand-over
+	var running sync.WaitGroup
+	running.Go(func() {
+		shown, shownAt := "", time.Now()
+		for pause := progressDelay; retry.Sleep(ctx, pause); pause = progressInterval {
+			line := ""
+			if describe := p.describe.Load(); describe != nil {
+				line = (*describe)(ctx)
+			}
+			reworded := number.ReplaceAllString(line, "") != number.ReplaceAllString(shown, "")
+			if ctx.Err() == nil && (reworded || line != shown && time.Since(shownAt) >= time.Minute) {
+				shown, shownAt = line, time.Now()
+				report(line)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// moveRoleWithProgress hands the primary's role over, and describes the server meanwhile. Some datastores restart a primary to demote it.
+func (w *work) moveRoleWithProgress(ctx context.Context, status *serverStatus) error {
+	const line = "the primary is handing its role over"
+	old := machine.Find(status.PID)
+	defer w.progress.show(func(ctx context.Context) string {
+		if whom := w.stopWaitsFor(ctx, old); whom != "" {
+			return line + ", and its shutdown is waiting for " + whom
+		}
+		if latest := w.server.latest.Load(); !latest.answers() || latest.Status == wire.StatusJoining {
+			return agent.JoinReasons(line, latest.Reason)
+		}
+		return line
+	})()
+	return w.moveRole(ctx, status)
+}
+
+// stopWaitsFor asks the driver what keeps the old server process from stopping. It returns "" if that is unknown.
+func (d *Datastore) stopWaitsFor(ctx context.Context, old machine.Process) (whom string) {
+	if old.PID != 0 && !old.Runs() {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
+	defer cancel()
+	_ = d.server.with(func(dr driver.Driver) error {
+		if watcher, watches := dr.(driver.StopWatcher); watches {
+			whom = watcher.Stopping(ctx, old.PID)
+		}
+		return nil
+	})
+	return whom
+}

@@ -1,0 +1,135 @@
+package datastore
+
+import (
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/units"
+	"github.com/replicante-io/playbooks/agent/wire"
+)
+
+// observation is what the agent sees of a restarting server at one moment.
+type observation struct {
+	status  *serverStatus
+	managed bool // true if a manager such as Patroni starts and stops the server
+
+	oldRuns, oldAnswers bool   // about the process from before the restart
+	waitsFor            string // what keeps that process from stopping
+
+	unitName string // empty if no unit is known to contain the server
+	unit     units.Unit
+
+	exited bool // true if a new process had answered, and has exited since the previous observation
+	// These fields describe the processes that commands have left in the background.
+	orphanRuns    bool   // any such process runs; it could be a supervisor, or a script that starts the server later
+	newRuns       bool   // a new server runs
+	orphanFailure string // how a new server has failed
+}
+
+func (o *observation) stopping() bool {
+	if o.status.answers() && o.status.StartID != "" {
+		return o.oldAnswers
+	}
+	return o.oldRuns || o.oldAnswers || o.unit.Active == "deactivating"
+}
+
+// unitRuns reports whether systemd is running or starting the server. A manager's unit runs without the server too.
+func (o *observation) unitRuns() bool {
+	return o.unitName != "" && !o.managed && !o.unit.Stopped() && o.unit.Sub != "auto-restart"
+}
+
+// nothingRuns reports whether the server is down, and the agent knows of no process that is stopping or starting. That alone is no
+// proof of a failed start: a supervisor may be about to start the server, or the process may be hidden in a container.
+func (o *observation) nothingRuns() bool {
+	return o.status.Status == wire.StatusUnavailable && !o.stopping() && !o.unitRuns() && !o.orphanRuns
+}
+
+// line returns the progress line. It ends with seeLog if only the log can tell more.
+func (o *observation) line(seeLog string) string {
+	state, status := "the server is down, or still starting", o.status
+	switch {
+	case o.waitsFor != "":
+		return "the server has not stopped yet, and is waiting for " + o.waitsFor
+	case o.stopping():
+		return "the server has not stopped yet"
+	case status.Status == wire.StatusJoining:
+		return agent.JoinReasons("the server is starting", status.Reason)
+	case status.answers():
+		return agent.JoinReasons("the server has started", status.Reason)
+	case o.unit.Sub == "auto-restart":
+		state = "the server has exited, and systemd will start it again"
+	case status.Status == wire.StatusUnknown:
+		state = "the agent cannot tell whether the server has started"
+	case o.unitRuns() || o.newRuns:
+		state = "the server is starting"
+	}
+	return agent.JoinReasons(state, status.Reason) + seeLog
+}
+
+// failure returns how the start has failed, provided that nothing is starting the server now. The argument "exited" is true if the
+// last process that answered is gone.
+func (o *observation) failure(exited bool) string {
+	switch {
+	case o.unit.Stopped() && !o.status.answers():
+		return (&units.NotStartedError{Name: o.unitName, Unit: o.unit}).Error()
+	case !o.nothingRuns() || o.unitName != "" || o.managed: // systemd or the manager will try again
+		return ""
+	case o.orphanFailure != "":
+		return agent.JoinReasons(o.orphanFailure, o.status.Reason)
+	case exited:
+		return agent.JoinReasons("the server had started, but its process has exited", o.status.Reason)
+	}
+	return ""
+}
+
+// proofTime is how long a failure has to last, so that a quick second try can still succeed. Tests shorten it.
+var proofTime = 5 * time.Second
+
+// maxExits is the number of exits that proves a crash loop.
+const maxExits = 3
+
+// evidence collects the observations of one restart. Only something that has failed counts as evidence, never the time that a start takes.
+type evidence struct {
+	exited      bool      // see observation.failure
+	failedSince time.Time // zero unless the previous observation showed a failure
+	exits       int
+	firstExit   time.Time
+	unitExits   int  // the unit's count at the previous observation
+	startFailed bool // what the manager has reported last
+}
+
+// add takes the next observation, and returns the proof that the server is down, or "".
+func (e *evidence) add(o *observation, now time.Time) string {
+	// A crash loop counts only at the moment of an exit. A later try that stays up is a slow start.
+	if e.isNewExit(o) {
+		if e.exits++; e.exits == 1 {
+			e.firstExit = now
+		}
+		if e.exits >= maxExits && now.Sub(e.firstExit) >= proofTime {
+			return agent.JoinReasons("the server exits each time it is started", o.status.Reason)
+		}
+	}
+	e.exited = o.exited || e.exited && !o.status.answers()
+	switch failure := o.failure(e.exited); {
+	case failure == "":
+		e.failedSince = time.Time{}
+	case e.failedSince.IsZero():
+		e.failedSince = now
+	case now.Sub(e.failedSince) >= proofTime:
+		return failure
+	}
+	return ""
+}
+
+// isNewExit reports whether a start has failed since the previous observation. A manager may stop a healthy server by itself, for
+// example to rewind it, and it may go on reporting one failed start during such a repair. So only its new reports count.
+func (e *evidence) isNewExit(o *observation) (isNew bool) {
+	if o.status.Status != wire.StatusUnknown {
+		isNew, e.startFailed = o.status.StartFailed && !e.startFailed, o.status.StartFailed
+	}
+	if o.unitName == "" {
+		return isNew || o.exited && !o.managed
+	}
+	isNew, e.unitExits = isNew || o.unit.Exits() > e.unitExits, o.unit.Exits()
+	return isNew
+}

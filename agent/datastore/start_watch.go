@@ -1,0 +1,149 @@
+package datastore
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/units"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// traits describes the last server process that an action has stopped. A retry needs them while the server is down.
+type traits struct {
+	program string
+	stderr  string // the file that received the standard error, or ""
+}
+
+// startWatch observes one restart of the server. start_judge.go judges the observations.
+type startWatch struct {
+	// These fields never change, so the progress line may read them.
+	d             *Datastore
+	began         time.Time
+	before        start
+	old           machine.Process
+	oldInvocation string   // of the unit
+	programs      []string // the names that the server's process may have
+	log           serverLog
+
+	current  machine.Process // the new process, once it has answered
+	searched bool            // true if the agent has looked for that process since the server began to answer
+	evidence evidence
+}
+
+// watchStart begins to observe a restart, and describes it in the progress line. The argument "before" identifies the server that is
+// about to stop. It is zero if the stop is over already.
+func (w *work) watchStart(ctx context.Context, before start) {
+	const tick = 10 * time.Millisecond // the kernel rounds the start time of a process down
+	s := &startWatch{d: w.Datastore, began: time.Now().Add(-tick), before: before, old: machine.Find(before.pid)}
+	if s.old.Runs() {
+		w.traits = traits{machine.Name(s.old.PID), machine.Stderr(s.old.PID)}
+	}
+	s.programs, s.log = append([]string{w.traits.program}, w.Datastore.kind.Programs...), w.markLog()
+	if w.kind != record.ActionCheckStart {
+		s.oldInvocation = s.unit(ctx).InvocationID
+	}
+	w.watch = s
+	w.progress.show(s.describe)
+}
+
+// unit returns the state of the server's unit, or the zero Unit if that state is unknown.
+func (s *startWatch) unit(ctx context.Context) (unit units.Unit) {
+	if name := s.d.file.Unit; name != "" {
+		ctx, cancel := context.WithTimeout(ctx, s.d.file.Timeout)
+		defer cancel()
+		unit, _ = s.d.systemd.Unit(ctx, name)
+	}
+	return unit
+}
+
+// observe adds what the machine knows to a status.
+func (s *startWatch) observe(ctx context.Context, status *serverStatus) *observation {
+	o := &observation{status: status, oldRuns: s.old.Runs(), managed: s.d.kind.Manager}
+	o.oldAnswers = status.answers() && s.before != start{} && status.last == s.before
+	// A restart command need not use the unit, and may leave it stopped for a while. The unit then counts only once it has started again.
+	unit := s.unit(ctx)
+	startedAgain := unit.Active != "inactive" && unit.InvocationID != s.oldInvocation
+	if unit.Loaded && (s.d.restartsByUnit() || startedAgain) {
+		o.unitName, o.unit = s.d.file.Unit, unit
+	}
+	if status.answers() || s.d.file.Replace.Restart == "" {
+		return o
+	}
+	for _, orphan := range s.d.reaper.Orphans() {
+		isServer := orphan.Started.After(s.began) && slices.Contains(s.programs, orphan.Name)
+		if orphan.Failure == "" {
+			o.orphanRuns, o.newRuns = true, o.newRuns || isServer
+		} else if isServer {
+			o.orphanFailure = "the restart command has started " + orphan.Name + ", which has " + orphan.Failure
+		}
+	}
+	return o
+}
+
+// describe returns the progress line.
+func (s *startWatch) describe(ctx context.Context) string {
+	status := s.d.server.latest.Load()
+	if status == nil {
+		return ""
+	}
+	o := s.observe(ctx, status)
+	if o.stopping() || !status.answers() && s.before.startID != "" {
+		o.waitsFor = s.d.stopWaitsFor(ctx, s.old)
+	}
+	return o.line(s.log.advice())
+}
+
+// followProcess remembers the new process while it answers, and notes in the observation when that process has exited.
+func (s *startWatch) followProcess(o *observation) {
+	switch status := o.status; {
+	case status.Status == wire.StatusUnavailable:
+		s.searched = false
+		if o.exited = s.current.PID != 0 && !s.current.Runs(); o.exited {
+			s.current = machine.Process{}
+		}
+	case !status.answers() || o.stopping() || s.current.Runs():
+	case status.PID != 0:
+		s.follow(status.PID)
+	case !s.searched && !o.managed && s.d.file.Address != "": // a recovering PostgreSQL does not report its process
+		pid, _ := machine.Listener(s.d.file.Address) // after an error, pid is 0
+		s.searched = true
+		s.follow(pid)
+	}
+}
+
+// follow keeps the last known process if pid has exited since it answered.
+func (s *startWatch) follow(pid int) {
+	if process := machine.Find(pid); process.Runs() {
+		s.current = process
+	}
+}
+
+// awaitServer polls the status of a restarting server until check() returns an error or an empty wait reason. It fails with
+// record.CodeServerDown as soon as there is proof that the server is down.
+func (w *work) awaitServer(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
+	if w.watch == nil {
+		w.watchStart(ctx, start{})
+	}
+	return w.await(ctx, func(status *serverStatus) (string, error) {
+		o := w.watch.observe(ctx, status)
+		w.watch.followProcess(o)
+		proof := w.watch.evidence.add(o, time.Now())
+		waitsFor, err := check(status)
+		if proof != "" && waitsFor != "" && err == nil && ctx.Err() == nil {
+			err = w.serverDown(ctx, proof)
+		}
+		return waitsFor, err
+	})
+}
+
+// serverDown returns the error of a failed start. It prints the end of the server's log if the agent's file allows that.
+func (w *work) serverDown(ctx context.Context, proof string) error {
+	if w.file.ShowLog {
+		w.showLog(ctx, &w.watch.log)
+	}
+	return &agent.CodedError{Code: record.CodeServerDown, Message: proof + w.watch.log.advice()}
+}

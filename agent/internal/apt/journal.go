@@ -1,0 +1,42 @@
+package apt
+
+import (
+	"bytes"
+	"io"
+	"regexp"
+)
+
+// journalLine matches the start of a log line as systemctl status prints it.
+var journalLine = regexp.MustCompile(`^\S+ [ \d]\d \d\d:\d\d:\d\d \S+ .+?:\s`)
+
+// journalFilter copies apt's output without the lines of the systemd journal. If a package's script cannot start its service,
+// invoke-rc.d prints the end of that service's log, which can contain passwords and data.
+type journalFilter struct {
+	to     io.Writer
+	line   []byte
+	hiding bool // true if the previous line was left out
+}
+
+func (f *journalFilter) Write(p []byte) (int, error) {
+	const maxLine = 64 << 10
+	for part := range bytes.Lines(p) {
+		text, whole := bytes.CutSuffix(part, []byte("\n"))
+		f.line = append(f.line, text[:min(len(text), maxLine-len(f.line))]...)
+		if whole {
+			f.line = append(f.line, '\n')
+			f.flush()
+		}
+	}
+	return len(p), nil
+}
+
+// flush ends the current line. A failed write does not affect apt.
+func (f *journalFilter) flush() {
+	hide := journalLine.Match(f.line) || f.hiding && bytes.HasPrefix(f.line, []byte(" ")) // further lines of a message are indented
+	if !hide {
+		_, _ = f.to.Write(f.line)
+	} else if !f.hiding {
+		_, _ = io.WriteString(f.to, "(log lines are left out; see apt.log in the agent's data_dir)\n")
+	}
+	f.line, f.hiding = f.line[:0], hide
+}

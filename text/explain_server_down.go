@@ -1,0 +1,15 @@
+package text
+
+import "strings"
+
+// explainServerDown gives the command that reads the log a line of its own, so that the command can be copied.
+func explainServerDown(v values) draft {
+	proof, command, known := strings.Cut(v.text("message"), "; see ")
+	d := v.headline("the server did not start").causeLines(values{"Proof": proof}.sentences("The agent reports: {Proof}.")...)
+	if known {
+		d = d.causeLines("Read its log on the node: " + command)
+	} else {
+		d = d.cause("Read its log on the node. The agent does not know where that log is, because datastore.log_file is not set.")
+	}
+	return d.advice("Fix the cause, then retry the run. The retry starts the server.")
+}
