@@ -28,6 +28,8 @@ const (
 	// holdWait is the duration of a long poll. For this long, an unreachable agent looks the same as an agent whose action is still
 	// running.
 	holdWait = 10 * time.Second
+	// progressWait replaces holdWait for a built-in action, whose progress line reaches the run only when a poll ends.
+	progressWait = 2 * time.Second
 	// These constants limit the parts of an agent's response that are stored, in bytes.
 	maxPayload = 256 << 10
 	maxTail    = 32 << 10
@@ -303,16 +305,19 @@ func (d *dispatcher) forgotten() {
 
 // follow waits for the action to end. It uses long polls, or polls with backoff if the agent does not support them.
 func (d *dispatcher) follow(ctx context.Context) {
-	poll := retry.New(firstPoll, maxPoll)
+	poll, wait := retry.New(firstPoll, maxPoll), holdWait
+	if record.AllowedBy[d.Action.Kind] != "" || d.Action.Kind == record.ActionCheckStart {
+		wait = progressWait
+	}
 	for ctx.Err() == nil {
 		asked := time.Now()
-		action, err := d.get(ctx, holdWait)
+		action, err := d.get(ctx, wait)
 		switch {
 		case err == nil && d.reportEnd(action):
 			return
 		case err == nil:
 			d.answered()
-			if time.Since(asked) < holdWait/2 {
+			if time.Since(asked) < wait/2 {
 				poll.Wait(ctx)
 			}
 		case errors.Is(err, wire.ErrNotFound):
