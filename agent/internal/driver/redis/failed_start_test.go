@@ -56,8 +56,15 @@ func TestAFailedStartEndsTheStepAndARetryStartsTheServer(t *testing.T) {
 
 	t.Log("the server exits before it listens")
 	says(f, 0, "run start "+drivertest.Quick+" --yes")
-	shows("which has exited with status 1")
-	says(f, 0, "run get last", "FAILED", "tail -n 50 "+log)
+	var run record.Run
+	f.Read(&run, "run", "get", "last")
+	fails := func(texts ...string) {
+		t.Helper()
+		f.AwaitState(run.ID, record.RunFailed)
+		l.WriteFile("pid", "") // another process could get the dead server's PID
+		says(f, 0, "run get last", texts...)
+	}
+	fails("which has exited with status 1", "tail -n 50 "+log)
 	says(f, 0, "run nodes last -o json", record.CodeServerDown)
 	hides("maxmemroy")
 
@@ -66,7 +73,8 @@ func TestAFailedStartEndsTheStepAndARetryStartsTheServer(t *testing.T) {
 	f.StartAgentOf(s)
 	startWith(1, "--tmieout '"+drivertest.Password+"'")
 	says(f, 0, "run retry last")
-	shows("tmieout")
+	fails("Bad directive")
+	says(f, 0, "run logs last "+s.Name, "tmieout")
 	hides("s3cr")
 	hides("maxmemroy")
 
@@ -75,13 +83,11 @@ func TestAFailedStartEndsTheStepAndARetryStartsTheServer(t *testing.T) {
 	says(f, 0, "run retry last")
 	shows("loading its data")
 	s.Kill()
-	shows("ended by signal 9")
+	fails("ended by signal 9")
 
 	t.Log("after the repair, a slow start is no failure")
 	startWith(15, "")
 	says(f, 0, "run retry last")
 	shows("down, or still starting; nothing listens")
-	var run record.Run
-	f.Read(&run, "run", "get", "last")
 	f.AwaitDone(run.ID)
 }
