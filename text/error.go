@@ -107,7 +107,7 @@ var outcomeTexts = map[string]func(values) string{
 	record.CodeNeverStarted: func(v values) string { return v.or("message", "its agent stopped before it began") },
 	record.CodePostponed:    func(v values) string { return v.or("message", "its agent gave no reason") },
 	record.CodeHandOverFailed: func(v values) string {
-		return "the hand-over failed, and is not repeated until a retry" + optional(": ", v.text("message"))
+		return "the hand-over is not repeated until a person retries the run" + optional(": ", v.text("message"))
 	},
 	record.CodeServerDown: func(v values) string { return "the server is down" + optional(": ", v.text("message")) },
 	record.CodeSecret: func(v values) string {

@@ -21,6 +21,7 @@ var eventPhrases = map[string]func(event) string{
 	"in_shard":      func(e event) string { return inShard(e.text("shard")) },
 	"alarm_ended":   event.alarmEnded,
 	"still_down":    event.stillDown,
+	"step_failed":   event.stepFailed,
 	"noun":          event.noun,
 	"because":       event.because,
 	"left_out":      event.leftOut,
@@ -214,6 +215,18 @@ func (e event) nodesState() string {
 		return e.noun() + " " + names[0] + ": " + e.text("state")
 	default:
 		return Plural(len(names), e.noun()) + ": " + e.text("state") + ": " + List(names)
+	}
+}
+
+// stepFailed names the attempt that has failed. It omits the number for hand-overs, because postponed actions have numbers too.
+func (e event) stepFailed() string {
+	switch step := e.Stage + "/" + e.Step; e.text("code") {
+	case record.CodePostponed:
+		return step + " could not begin"
+	case record.CodeHandOverFailed:
+		return step + " failed"
+	default:
+		return "attempt " + e.text("attempt") + " of " + step + " failed"
 	}
 }
 

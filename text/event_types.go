@@ -54,7 +54,7 @@ var eventWordings = map[record.EventType]wording{
 	record.EventNodeResolved: {summary: "an operator resolved node {node} as {state}", line: "{noun} {node} resolved as {state}{because}"},
 
 	record.EventStepSkipped:  {summary: "step {step} of stage {stage} was skipped on node {node}: {why_skipped}", line: "node {node}: {stage}/{step} skipped: {why_skipped}"},
-	record.EventActionFailed: {summary: "step {step} of stage {stage} failed on node {node}", line: "node {node}: attempt {attempt} of {stage}/{step} failed{because}"},
+	record.EventActionFailed: {summary: "step {step} of stage {stage} failed on node {node}", line: "node {node}: {step_failed}{because}"},
 	record.EventActionRetry: {summary: "attempt {attempt} of step {step} of stage {stage} failed on node {node}, and the next one follows",
 		line: "node {node}: attempt {attempt} of {stage}/{step} failed{because}{next_attempt}"},
 	record.EventActionUnknown: {summary: "it is unknown how step {step} of stage {stage} ended on node {node}",

@@ -77,6 +77,11 @@ func (d draft) defaultAdvice(templates ...string) draft {
 	return d.advice(templates...)
 }
 
+func (d draft) withoutAdvice() draft {
+	d.Advice = ""
+	return d
+}
+
 func (d draft) command(template string) draft {
 	d.Command, _ = d.data.fill(template)
 	return d

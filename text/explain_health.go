@@ -123,13 +123,21 @@ func explainGate(v values) draft {
 	}
 	d := v.headline("the health check of stage {Stage} is not true yet")
 	if node := named[0].text("node"); total == 1 && node != "" {
-		d = v.with("Node", node).headline("node {Node} is not healthy yet").causeLines(named[0].inner("error").lines("")...)
+		d = v.with("Node", node).headline("node {Node} is not healthy yet")
+		why := named[0].inner("error")
+		if v["Routine"] == true && named[0].object("error").text("code") == record.CauseStatus && len(why.Cause) > 0 {
+			d = d.causeLines(why.Cause...) // without the status, which would read like a failure
+		} else {
+			d = d.causeLines(why.lines("")...)
+		}
+		d = d.adviceText(when(v["Routine"] == false, why.Advice))
 	} else {
 		d = d.causeLines(v.eachLine("named", total, nodeErrorLines)...)
 	}
 	return d.causeLines(v.eachLine("also_down", 0, func(node values) []string {
 		return node.sentences("Node {node} passed earlier, and is {status} now.")
-	})...).advice(deadline)
+	})...).defaultAdvice(when(v["Routine"] == true, "This is usual in the first seconds."),
+		when(v["Routine"] == false, "If nothing changes, check the datastore's log.")).advice(deadline)
 }
 
 // nodeErrorLines formats a list item that contains a node's name and its error.

@@ -87,7 +87,7 @@ var rejectionExplainers = map[string]explainer{
 	record.CodeBadStart:      refusedStart(record.CodeBadStart, ""),
 	record.CodeDataLoss:      refusedStart(record.CodeDataLoss, "To accept the loss, override the rule data_loss."),
 	record.CodeSharedMachine: refusedStart(record.CodeSharedMachine, "To go on anyway, override the rule shared_machine."),
-	record.CodeLostSlot:      refusedStart(record.CodeLostSlot, "To go on anyway, override the rule lost_slot."),
+	record.CodeLostSlot:      refusedStart(record.CodeLostSlot, "To let the slot's consumer miss changes, override the rule lost_slot."),
 	record.CodeUnsupported:   refusedStart(record.CodeUnsupported, ""),
 	record.CodeNoCopies:      refusedStart(record.CodeNoCopies, ""),
 

@@ -43,9 +43,14 @@ var waitExplainers = map[record.WaitReason]explainer{
 	},
 	record.WaitFacts: func(v values) draft { return explainUndecided(v).advice(supplyFact, atDeadline(v)) },
 	record.WaitStep: func(v values) draft {
-		return v.headline("step {step} waits on {Nodes}").reported("why").advice("The step continues by itself afterwards.")
+		return v.headline("step {step} waits on {Nodes}").quoted("why").
+			advice("The step continues by itself afterwards.", when(v["Routine"] == false, "If nothing changes, check the node."))
 	},
 	record.WaitRetry: func(v values) draft {
+		if v.text("code") == record.CodePostponed {
+			return v.with("Why", v.object("about")["message"]).headline("step {step} cannot begin on {Nodes} yet").reported("Why").
+				advice("The run tries again at {Until}.")
+		}
 		failure := explainError(&record.Error{Code: v.text("code"), Data: record.Document(v.object("about").with("step", v["step"]))})
 		return v.with("Next", v.number("attempt")+1).headline("step {step} will be tried again on {Nodes}").
 			causeLines(failure.lines("Attempt " + v.text("attempt"))...).advice("Attempt {Next} of {attempts} starts at {Until}.")
@@ -87,6 +92,8 @@ func explainWaitAt(w *record.Wait, now time.Time) draft {
 	switch {
 	case explain == nil:
 		return draft{}
+	case w.FollowsHandOver() && w.Routine(now):
+		return explainNewPrimary(v)
 	case v.hold() == nil || w.For == record.WaitHold:
 		return explain(v)
 	case onlyHoldBlocks(w):

@@ -35,6 +35,14 @@ func (d draft) quoted(key string) draft {
 	return d.causeLines(report.Details()...)
 }
 
+// explainNewPrimary explains the first seconds after a hand-over, in which the safety rules usually block the old primary's stop.
+func explainNewPrimary(v values) draft {
+	return v.headline("the cluster has to settle after the hand-over of node {next}").reported("why").
+		causeLines(v.eachLine("named", 0, func(node values) []string {
+			return node.with("Reason", Shorten(node.text("status_reason"))).sentences("Node {node} is not ready yet: {Reason}.")
+		})...).withoutAdvice().advice("This usually takes a few seconds. Step {step} then begins.", "The wait times out at {Until}.")
+}
+
 var workNouns = map[record.WorkKind]string{
 	record.WorkBackup: "a backup", record.WorkLock: "a lock on the data files", record.WorkResharding: "a resharding", record.WorkRewind: "a rewind",
 	record.WorkConsumer: "a consumer of changes",
@@ -161,4 +169,14 @@ func ActionState(state record.ActionState, err *record.Error) string {
 		return "POSTPONED"
 	}
 	return string(state)
+}
+
+// Outages describes each shard whose writes are down in one line. The run's texts must be filled in.
+func Outages(w *record.RunWrites) (lines []string) {
+	for _, s := range w.Down() {
+		if s.Explanation != nil {
+			lines = append(lines, draft{Explanation: *s.Explanation}.oneLine())
+		}
+	}
+	return lines
 }

@@ -115,7 +115,7 @@ func ForPlan(plan record.Plan) record.Plan {
 	for i := range plan.OtherWork {
 		work := &plan.OtherWork[i]
 		explained := explainOtherWork(values(work.Data).with("Now", Time(plan.ObservedTS)))
-		explained.Advice = "If the work is still under way at the node's turn, the run waits for it."
+		explained.Advice = "If the work is still under way at the node's turn, the run waits for it, unless the rule other_work is overridden."
 		work.Message, work.Explanation = Error(work), explained.done()
 	}
 	plan.Stages = slices.Clone(plan.Stages)

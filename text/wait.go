@@ -247,6 +247,9 @@ func actionText(w *record.Wait, v values) string {
 }
 
 func retryText(w *record.Wait, v values) string {
+	if v.text("code") == record.CodePostponed {
+		return explainWait(w).oneLine()
+	}
 	failed := v.number("attempt")
 	text := fmt.Sprintf("attempt %d of %d of step %s on node %s%s starts at %s: attempt %d failed", failed+1, v.number("attempts"),
 		v.text("step"), w.Node, others(v), Time(*w.Until), failed)

@@ -19,6 +19,8 @@ const (
 	Interval = 250 * time.Millisecond
 	// headInterval is how often a run is reread while no events arrive, because some fields of a run change without an event.
 	headInterval = 5 * time.Second
+	// writesInterval replaces headInterval for a running run that watches writes, because a short pause of writes has no event.
+	writesInterval = time.Second
 	// retryInterval is the delay before rereading a run after a read that failed or returned stale data.
 	retryInterval = 500 * time.Millisecond
 	// A head (the run without its nodes) that is larger than largeHead bytes is sent at most once per largeInterval. A head gets

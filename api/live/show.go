@@ -78,7 +78,7 @@ func (r *Runs) show(ctx context.Context, shared *Run) error {
 
 func (s *show) loop(ctx context.Context, events <-chan []record.Event, failed <-chan error) error {
 	last := time.Now() // when the last update was made
-	due := time.NewTimer(headInterval)
+	due := time.NewTimer(s.idleInterval())
 	defer due.Stop()
 	for {
 		select {
@@ -96,7 +96,7 @@ func (s *show) loop(ctx context.Context, events <-chan []record.Event, failed <-
 			if err := s.update(ctx); err != nil || s.finished() {
 				return err
 			}
-			due.Reset(headInterval)
+			due.Reset(s.idleInterval())
 			if s.behind {
 				due.Reset(retryInterval)
 			}
@@ -107,6 +107,14 @@ func (s *show) loop(ctx context.Context, events <-chan []record.Event, failed <-
 			return fmt.Errorf("follow run %s: %w", s.shared.id, err)
 		}
 	}
+}
+
+// idleInterval returns how soon the run is read again if no event arrives.
+func (s *show) idleInterval() time.Duration {
+	if s.latest.Writes != nil && s.latest.State == record.RunRunning {
+		return writesInterval
+	}
+	return headInterval
 }
 
 // finished reports whether the run has finished and its last update has been published.

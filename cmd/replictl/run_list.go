@@ -54,6 +54,11 @@ func (t *tool) runList() *cobra.Command {
 			}
 			searched := filter.RequestedBy+filter.Reason+filter.Search != ""
 			items = cutList(t, items, limit, "runs")
+			if t.ForPeople() && !t.OnlyNames() {
+				for _, line := range render.ListOutages(items, t.Now()) { // on stderr, because scripts parse the table
+					t.NoteWrapped(line)
+				}
+			}
 			return t.List(items, render.Runs(items, searched))
 		}}
 	cmd.Flags().StringP("cluster", "c", "", "only runs on this `cluster`")

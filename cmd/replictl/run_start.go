@@ -164,6 +164,7 @@ func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Pl
 			return err
 		}
 		t.NoteLines(start.OfPlaybook(applied, nodes, plan.Stages, open))
+		t.NoteLines(render.OtherWork(plan.OtherWork, nil))
 		t.NoteLines(render.PlanForecast(&plan))
 		if plan.Refused() && start.At.IsZero() {
 			return refusedBadStart(start.RunRequest)

@@ -163,6 +163,8 @@ func (s *standing) reason(campaign *record.Run, n record.RunNode, child *record.
 	switch {
 	case n.Worse():
 		return text.Worse(n.Watch)
+	case n.Followed() && child != nil && len(child.Writes.Down()) > 0:
+		return text.Outages(text.ForRun(*child).Writes)[0]
 	case n.Followed() && child != nil && child.Waiting != nil:
 		wait := text.ForWait(child.Waiting)
 		if needs := child.NeedsOperator(); needs != "" {
@@ -330,7 +332,7 @@ func (s *standing) judge(open map[string]*record.Run) rank {
 		}
 		s.Activity = cmp.Or(string(child.Doing()), string(child.State))
 		switch {
-		case child.NeedsOperator() != "":
+		case child.NeedsOperator() != "", child.Writes.Alarmed():
 			return needsPerson
 		case child.Outcome == record.RunFailed:
 			return failed

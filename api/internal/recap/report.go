@@ -129,6 +129,9 @@ func (p *report) facts() {
 			rows = append(rows, []string{name, value})
 		}
 	}
+	for _, outage := range text.Outages(run.Writes) {
+		add("Writes down", outage)
+	}
 	add("Result", state)
 	add("Cause", messageOf(run.Error))
 	if run.Waiting != nil {
@@ -138,6 +141,10 @@ func (p *report) facts() {
 	if c := run.Conclusion; c != nil {
 		add("At the end", c.Message)
 		add("Not checked", strings.Join(c.Notes, " "))
+	}
+	if run.Writes != nil {
+		add("Writes", text.WriteStates(run.Writes))
+		add("Longest pause of writes", text.LongestPause(run.Writes))
 	}
 	add("Playbook", strings.TrimSuffix(fmt.Sprintf("%s, revision %d, version %s", run.Playbook.Name, run.Playbook.Revision, run.Playbook.Version), ", version "))
 	add("Cluster", place)
@@ -267,14 +274,14 @@ func (p *report) failure(prefix string, n *record.RunNode) {
 	p.paragraph("Error: " + inline(endReason(n)))
 	var last *record.Action // the last unsuccessful action, or the last action if all succeeded
 	for i := range n.Actions {
-		if last == nil || last.State == record.ActionDone || n.Actions[i].State != record.ActionDone {
+		if last == nil || last.State == record.ActionDone || last.Postponed() || n.Actions[i].State != record.ActionDone {
 			last = &n.Actions[i]
 		}
 	}
 	if last == nil {
 		return
 	}
-	about := fmt.Sprintf("Step %s/%s, attempt %d, started %s: %s", last.Stage, last.Step, last.Attempt, text.Time(last.StartTS), words(last.State))
+	about := fmt.Sprintf("Step %s/%s, attempt %d, started %s: %s", last.Stage, last.Step, last.Attempt, text.Time(last.StartTS), words(text.ActionState(last.State, last.Error)))
 	if last.ExitCode != nil {
 		about += fmt.Sprint(", exit code ", *last.ExitCode)
 	}

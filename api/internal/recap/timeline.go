@@ -183,7 +183,9 @@ func laneSpans(n record.RunNode, waits []TimelineSpan, now time.Time) []Timeline
 	spans = append(spans, waits...)
 	for _, a := range n.Actions[max(0, len(n.Actions)-maxLaneActions):] {
 		label, state := a.Step, a.State
-		if a.Attempt > 1 {
+		if a.Postponed() {
+			label, state = label+", postponed", record.ActionState(record.ActivityWaiting)
+		} else if a.Attempt > 1 {
 			label += ", attempt " + strconv.Itoa(a.Attempt)
 		}
 		if state.InFlight() {

@@ -3,6 +3,7 @@
 package holder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,6 +62,7 @@ type Holder struct {
 	OnTerminal bool
 
 	said       string
+	outage     outage
 	quietUntil time.Time
 	asked      time.Time // when the last request was sent
 	replaced   string    // the ID of a run that the store lost and the leader has since replaced
@@ -133,7 +135,7 @@ func (h *Holder) acquire(ctx context.Context, ask record.HoldRequest, timeout ti
 		}
 		// The reason "silent" means that the hold ended only because of missed renewals. In that case, request the hold again.
 		if status.Error == nil || status.Error.Data["why"] != "silent" {
-			return status, fmt.Errorf("the hold was not granted: %s", h.why(&status))
+			return status, fmt.Errorf("the hold was not granted: %s%s", h.why(&status), h.stillDown(&status))
 		}
 	}
 }
@@ -162,6 +164,15 @@ func (h *Holder) why(s *record.HoldStatus) string {
 		return h.message(s.Waiting.Message, s.Waiting.Explanation, "")
 	}
 	return "run " + s.RunID + " is " + string(s.State)
+}
+
+// routine returns a calm line for a wait that every hold has, or "". The wait's own one-line message reads like a failure.
+func (h *Holder) routine(s *record.HoldStatus) string {
+	w := s.Waiting
+	if h.OnTerminal || s.Activity == record.ActivityWaiting || !w.Routine(time.Now()) || !w.FollowsHandOver() && w.Data["named"] == nil {
+		return ""
+	}
+	return oneLine(w.Explained())
 }
 
 func (h *Holder) ask(ctx context.Context, ask record.HoldRequest, noWait bool) (record.HoldStatus, error) {
@@ -198,7 +209,7 @@ func (h *Holder) awaitGrant(ctx context.Context, status record.HoldStatus, noWai
 		switch {
 		case s.State != record.RunRunning || !s.Hold.Is(record.HoldWaiting):
 			return true, nil
-		case noWait && s.Waiting != nil && time.Since(handedOver) > noWaitHandOverTimeout:
+		case noWait && s.Waiting != nil && s.Waiting.For != record.WaitStep && time.Since(handedOver) > noWaitHandOverTimeout:
 			return true, fmt.Errorf("%w: %s", ErrBusy, h.message(s.Waiting.Message, s.Waiting.Explanation, ""))
 		}
 		return false, nil
@@ -213,13 +224,14 @@ func (h *Holder) follow(ctx context.Context, status record.HoldStatus, done func
 		switch next, err := h.renew(ctx, status.RunID); {
 		case err == nil:
 			status, last = next, h.why(&next)
+			h.sayWrites(&status)
 			if over, err := done(&status); over {
 				return status, err
 			}
 			if status.Waiting == nil {
 				pause = fastPollInterval
 			} else {
-				h.progress("waiting: " + last)
+				h.progress("waiting: " + cmp.Or(h.routine(&status), last))
 			}
 		case refused(err):
 			return status, err
@@ -309,6 +321,8 @@ func (h *Holder) KeepAlive(ctx context.Context, runID string) {
 		case refused(err) && !warned: // keep retrying, because a new store may not know the node yet
 			h.Say("warning: the hold cannot be renewed (%s), so other nodes may leave service; to hold the node again, run: replictl node hold %s -c %s", err, h.Node, h.Cluster)
 			warned = true
+		case err == nil && (status.Writes.Alarmed() || h.outage != noOutage): // a stopped terminal blocks the renewals, so print little
+			h.sayWrites(&status)
 		}
 	}
 }
@@ -371,9 +385,9 @@ func (h *Holder) End(ctx context.Context, release record.ReleaseRequest, timeout
 	return h.follow(ctx, status, func(s *record.HoldStatus) (bool, error) {
 		switch {
 		case s.State == record.RunDone:
-			h.Say("node %s is healthy", h.Node)
+			h.Say("node %s is healthy%s", h.Node, h.stillDown(s))
 		case s.State.Final() && !s.Hold.Is(record.HoldWaiting):
-			return true, fmt.Errorf("the node's health is not confirmed: %s", h.why(s))
+			return true, fmt.Errorf("the node's health is not confirmed: %s%s", h.why(s), h.stillDown(s))
 		}
 		return s.State.Final(), nil
 	})

@@ -78,6 +78,7 @@ func (p *Planner) simulate(ctx context.Context, simulation *preview.Simulation, 
 		return record.Plan{}, runners.ErrNotLeading // a caller that is still waiting should ask the next leader
 	}
 	plan := simulation.Plan(stopped)
+	plan.OtherWork = otherWork(&plan, spec, known)
 	for i := range known {
 		if known[i].NoProbe {
 			plan.NoProbe = append(plan.NoProbe, known[i].NodeID)

@@ -209,6 +209,9 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	}
 	wait.Since, wait.Until, wait.Data = v.Now, v.After(timeout), atStep(v, n, wait.Data)
 	wait.Data["on_timeout"] = string(onTimeout)
+	if followsHandOver(n, &wait) {
+		wait.Data["handed_over"] = true
+	}
 	if since != nil && since.For == wait.For && ByClusterRule(since) == ByClusterRule(&wait) {
 		wait.Since, wait.Until = since.Since, cmp.Or(since.Until, wait.Until)
 	}
@@ -220,6 +223,13 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 		}
 	}
 	return &wait
+}
+
+// followsHandOver reports whether the node's own hand-over may have caused a wait, because nodes need a moment to follow a new primary.
+func followsHandOver(n *ledger.Node, wait *record.Wait) bool {
+	code := wait.Data["code"]
+	return len(n.Actions) > 0 && n.LastAction().Kind == record.ActionHandOver && n.LastAction().State == record.ActionDone &&
+		(AwaitsRepair(wait) || code == record.CauseFailover || code == record.CauseUnsafeToStop)
 }
 
 // obstacle returns the wait for other work on a node, or for a hand-over that cannot begin. It returns nil if there is neither.

@@ -424,6 +424,7 @@ export interface Run {
   reason?: string
   requested_by?: string
   restored_ts?: string
+  retries?: number
   rev: number
   rollback?: RunRollback
   seq: number
@@ -440,6 +441,7 @@ export interface Run {
   waiting?: Wait
   warnings?: Error[]
   where?: string
+  writes?: RunWrites
 }
 
 export interface Conclusion {
@@ -619,6 +621,30 @@ export interface StageGroup {
   size?: number
   state: string
   waiting?: Wait
+}
+
+export interface RunWrites {
+  longest_pause?: WritePause
+  more_shards?: number
+  shards: ShardWrites[]
+}
+
+export interface WritePause {
+  ms: number
+  shard?: string
+  since: string
+}
+
+export interface ShardWrites {
+  advice?: string
+  alarm?: boolean
+  announced?: boolean
+  cause?: string
+  explanation?: Explanation
+  node?: string
+  shard?: string
+  since?: string
+  state: string
 }
 
 export interface CampaignClusters {
@@ -993,6 +1019,7 @@ export interface Upkeep {
   boot_ts?: string
   caveats?: Caveat[]
   driver?: string
+  hand_over_blocked?: string
   left_for?: string
   marks?: string[]
   member_count?: number
@@ -1000,15 +1027,31 @@ export interface Upkeep {
   members?: Member[]
   needs_reboot?: string
   needs_restart?: string
+  other_work?: OtherWork[]
   restart_unknown?: string
   store_start_ts?: string
   unfinished_packages?: string
   watches_files?: boolean
+  writes?: WritesReport
 }
 
 export interface Member {
   address?: string
   id: string
+}
+
+export interface OtherWork {
+  advice?: string
+  kind: string
+  since: string
+  what: string
+}
+
+export interface WritesReport {
+  advice?: string
+  cause?: string
+  for_ms?: number
+  state: string
 }
 
 export interface EnrollTokenInputBody {
@@ -1202,6 +1245,7 @@ export interface HoldRequest {
 }
 
 export interface HoldStatus {
+  activity?: string
   error?: Error
   hold?: Hold
   inside?: boolean
@@ -1209,6 +1253,7 @@ export interface HoldStatus {
   state: string
   waiting?: Wait
   warnings?: Error[]
+  writes?: RunWrites
 }
 
 export interface IfEnrolsInputBody {
@@ -1620,6 +1665,7 @@ export interface NodeStage {
   opened?: Node
   pass: string
   pass_number: number
+  postponed?: number
   reason?: string
   restarted?: boolean
   resumed?: boolean
@@ -1931,6 +1977,7 @@ export interface Plan {
   no_probe?: string[]
   nodes?: string[]
   observed_ts: string
+  other_work?: Error[]
   override?: PlanOverride
   params: {
     [k: string]: unknown

@@ -3,7 +3,7 @@ import type {PictureCopy, PictureNode} from '../api/types'
 import {count} from '../data/runs'
 import {styleOf, Sign, wordsOf} from '../ui/state'
 import {Ago} from '../ui/time'
-import {lagOf, statusOf} from './statuses'
+import {lagOf, objectionOf, statusOf} from './statuses'
 
 /** Cards is the state that all node cards of one picture share. */
 export interface Cards {
@@ -49,7 +49,9 @@ interface Props {
 export function NodeCard({name, cards, linked}: Props): JSX.Element {
   const node = cards.nodes.get(name)!
   const {upkeep, hold, in_run: mark} = node
-  const status = statusOf(node)
+  const isHeldOut = hold?.state === 'GRANTED' && !hold.overdue && node.status !== 'HEALTHY' // that is what a hold is for
+  const status = isHeldOut ? 'OUT_OF_SERVICE' : statusOf(node)
+  const work = upkeep?.other_work?.[0]
   const chip = (need: string, why: string | undefined) => why && <span class={'chip ' + needs[need]![0]} title={why}>{needs[need]![1]}</span>
   const tone = mark?.state === 'RUNNING' ? 'busy' : status === 'HEALTHY' ? '' : styleOf(status).tone
   const next = mark?.state === 'PENDING' && cards.next.includes(name)
@@ -85,7 +87,8 @@ export function NodeCard({name, cards, linked}: Props): JSX.Element {
           </span>
         )}
         {hold && <span class={hold.overdue ? 'chip bad' : 'chip warn'}>{hold.overdue ? 'overdue: held' : hold.state === 'RELEASED' ? 'released' : 'held'} by {hold.holder}</span>}
-        {chip('unsafe', node.unsafe_to_stop)}
+        {chip('unsafe', objectionOf(node))}
+        {work && <span class="chip warn" title={work.what}>other work: {work.kind}</span>}
         {chip('reboot', upkeep?.needs_reboot)}
         {chip('restart', upkeep?.needs_restart)}
       </span>

@@ -18,7 +18,7 @@ import {Ago, Time} from '../ui/time'
 import {HoldBanner} from './hold'
 import {pathOf} from './links'
 import {Lag, roleOf, Version} from './node_card'
-import {lagOf, statusOf} from './statuses'
+import {lagOf, objectionOf, statusOf} from './statuses'
 
 interface Props {
   node: PictureNode
@@ -32,6 +32,7 @@ const pathOfNode = (node: Node): string => `${pathOf(node.cluster_id)}/nodes/${e
 export function NodePanel({node, again, close}: Props): JSX.Element {
   const args = ['--cluster', node.cluster_id]
   const {upkeep, present} = node
+  const current = node.silent || node.status === 'UNREACHABLE' ? undefined : upkeep
   const renamed = useLoaded('new name ' + present, async () => (present ? undefined : (await read<Node>(pathOfNode(node))).renamed_to), 0).value.value
   return (
     <Panel kind="Node" name={node.node_id} close={close}>
@@ -53,7 +54,10 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
           ['role', roleOf(node)],
           ['lag', node.lag && <Lag of={node} />],
           ['version', node.store_version && <Version of={node.store_version} older={node.older} />],
-          ['unsafe to stop', node.unsafe_to_stop],
+          ['writes', upkeep?.driver && (current?.writes ? [current.writes.state + (current.writes.cause ? ':' : ''), current.writes.cause, current.writes.advice].join(' ') : 'unknown')],
+          ['other work', current?.other_work?.map((work) => <p key={work.what}>{work.what}; began <Ago ts={work.since} />. {work.advice}</p>)],
+          ['hand-over blocked', current?.hand_over_blocked],
+          ['unsafe to stop', objectionOf(node)],
           ['restart due', upkeep?.needs_restart ?? (upkeep?.restart_unknown && 'unknown: ' + upkeep.restart_unknown)],
           ['reboot due', upkeep?.needs_reboot],
           ['attributes', pairs(node.attributes)],

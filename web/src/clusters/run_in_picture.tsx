@@ -2,12 +2,12 @@ import type {JSX} from 'preact'
 import {useEffect, useMemo, useState} from 'preact/hooks'
 import type {Plan, Run} from '../api/types'
 import {Live} from '../data/live'
-import {isFinal, messageOf, total} from '../data/runs'
+import {isFinal, total} from '../data/runs'
 import {StageBar} from '../now/progress'
-import {shownState} from '../run/figures'
+import {listedState} from '../run/figures'
+import {RunMessage} from '../run/writes'
 import {followedStage, plannedBatches, useAhead} from '../run/plan'
 import {Fold} from '../ui/fold'
-import {Message} from '../ui/message'
 import {State} from '../ui/state'
 import {Drawing, useReloadOnChange, usePicture} from './picture'
 
@@ -68,12 +68,12 @@ function Followed({run, again, setNext}: Omit<LineProps, 'id'> & {run: Run}): JS
   useReloadOnChange(again ?? nothing, run.seq)
   return (
     <>
-      <State of={shownState(run)} />
+      <State of={listedState(run)} />
       <a href={'/runs/' + run.id}>{run.playbook.name}</a>
       <StageBar run={run} />
       <div>
         <Fold>
-          <Message of={messageOf(run)} />
+          <RunMessage run={run} />
         </Fold>
       </div>
     </>

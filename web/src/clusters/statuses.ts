@@ -18,3 +18,6 @@ export function greatestLag(node: Node): string {
   const most = same.reduce<Shard | undefined>((most, shard) => (!most || shard.lag!.value > most.lag!.value ? shard : most), undefined)
   return most ? lagOf(most) : ''
 }
+
+/** objectionOf returns why a node is unsafe to stop, unless that reason only repeats the node's other work. */
+export const objectionOf = (node: Node): string | undefined => (node.unsafe_to_stop === node.upkeep?.other_work?.[0]?.what ? undefined : node.unsafe_to_stop)

@@ -1,5 +1,5 @@
 import {type Explained, headlineOf} from '../api/problem'
-import type {Counts, Run} from '../api/types'
+import type {Counts, Run, ShardWrites} from '../api/types'
 import {scopeOf} from '../clusters/selector'
 
 /** Runs in these states have not ended. */
@@ -49,6 +49,9 @@ export const needsConfirmation = (run: Run): boolean => run.activity === 'NEEDS_
 export function openStage(run: Run): Run['stages'][number] | undefined {
   return run.stages.findLast((stage) => stage.state === 'RUNNING')
 }
+
+/** outagesOf returns the shards whose writes are down, those with an alarm first. */
+export const outagesOf = (run: Run): ShardWrites[] => (run.writes?.shards ?? []).filter(({state}) => state === 'down').sort((a, b) => +!a.alarm - +!b.alarm)
 
 /** messageOf says what a run is doing or waiting for, or how it ended. A failing run leads with its error, and adds its wait. */
 export function messageOf(run: Run): Explained {

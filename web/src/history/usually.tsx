@@ -19,6 +19,7 @@ function Compared({run, since}: {run: Run; since: number}): JSX.Element | null {
   const past = now.value - since
   const isSubset = Boolean(run.where || run.nodes)
   const late = isLate(usual.median_ms, past)
+  if (run.activity === 'WAITING' && !late) return null // the usual duration would read like an estimate
   return (
     <p class="usually">
       <span class={late ? 'late' : undefined}>

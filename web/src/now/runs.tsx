@@ -4,12 +4,12 @@ import type {List, Run, RunNode} from '../api/types'
 import {RunLink} from '../campaigns/mark'
 import {pathOf} from '../clusters/links'
 import {useLoaded} from '../data/load'
-import {count, isFinal, needsApproval, needsConfirmation, placeOf, messageOf, unitOf} from '../data/runs'
+import {count, isFinal, needsApproval, needsConfirmation, placeOf, outagesOf, unitOf} from '../data/runs'
 import {isOwn} from '../data/status'
 import {go} from '../router'
-import {shownState} from '../run/figures'
+import {hasAlarm, listedState} from '../run/figures'
+import {RunMessage} from '../run/writes'
 import {Fold} from '../ui/fold'
-import {Message} from '../ui/message'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
 import {Ago} from '../ui/time'
@@ -33,7 +33,7 @@ export function Runs({id, title, runs, open = []}: {id: string; title: string; r
           id={(run) => run.id}
           open={(run) => go('/runs/' + run.id)}
           columns={[
-            {name: 'State', cell: (run) => <State of={shownState(run)} />},
+            {name: 'State', cell: (run) => <State of={listedState(run)} />},
             {name: 'Run', cell: (run) => <><RunLink run={run} /> <span class="place">{placeOf(run)}</span></>},
             {name: needs ? 'What to do' : 'Why', cell: (run) => <Why run={run} open={open} needs={needs} named={rows.length <= maxNamed} />, grows: true},
             {name: 'Progress', cell: (run) => <StageBar run={run} />, wide: true},
@@ -47,7 +47,7 @@ export function Runs({id, title, runs, open = []}: {id: string; title: string; r
 
 function sinceOf(run: Run): string {
   if (isFinal(run) && run.end_ts) return run.end_ts
-  return (needsPerson(run) || run.activity === 'WAITING' ? run.waiting?.since : run.state === 'PENDING' ? run.queued_ts : run.start_ts) ?? run.created_ts
+  return outagesOf(run)[0]?.since ?? (needsPerson(run) || run.activity === 'WAITING' ? run.waiting?.since : run.state === 'PENDING' ? run.queued_ts : run.start_ts) ?? run.created_ts
 }
 
 function Why({run, open, needs, named}: {run: Run; open: Run[]; needs: boolean | undefined; named: boolean}): JSX.Element {
@@ -60,7 +60,7 @@ function Why({run, open, needs, named}: {run: Run; open: Run[]; needs: boolean |
         </div>
       )}
       <Fold>
-        <Message of={messageOf(run)} />
+        <RunMessage run={run} />
         {waiting > 0 && <span class="cause"> {waiting} of its runs {waiting === 1 ? 'waits' : 'wait'}</span>}
       </Fold>
     </>
@@ -68,6 +68,8 @@ function Why({run, open, needs, named}: {run: Run; open: Run[]; needs: boolean |
 }
 
 function ToDo({run, named}: {run: Run; named: boolean}): JSX.Element {
+  if (hasAlarm(run)) return <>Restore writes</>
+  if (run.waiting?.data?.code === 'other_work') return <>Check the other work on {run.waiting.node}</>
   if (needsConfirmation(run)) return <>Confirm or cancel it</>
   if (needsApproval(run)) return <>{isOwn(run) ? 'Have somebody else approve it' : 'Approve or reject it'}</>
   if (run.activity === 'OVERDUE') return <>Look at <a class="in-text" href={pathWith(pathOf(run.cluster), {node: run.hold!.node})}>{run.hold!.node}</a></>

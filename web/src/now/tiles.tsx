@@ -4,7 +4,7 @@ import {Health} from '../clusters/health'
 import {pathOf} from '../clusters/links'
 import {count} from '../data/runs'
 import {query, setQuery} from '../router'
-import {shownState} from '../run/figures'
+import {listedState} from '../run/figures'
 import {Sign, State, wordsOf} from '../ui/state'
 import {Time} from '../ui/time'
 import {More} from './part'
@@ -90,7 +90,7 @@ function ClusterTile({tile}: {tile: Tile}): JSX.Element {
         </div>
       ))}
       {runs.slice(0, shownRuns).map((run) => {
-        const state = shownState(run)
+        const state = listedState(run)
         return (
           <div key={run.id}>
             <Sign state={state} />

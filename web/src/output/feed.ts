@@ -38,7 +38,7 @@ export class NodeOutput {
       log.append('stdout', attempt.stdout_tail ?? '')
       log.endLine()
       log.append('stderr', attempt.stderr_tail ?? '')
-      if (named && attempt.error) log.line('remark', `${attempt.state.toLowerCase()}: ${attempt.error.message}`)
+      if (named && attempt.error) log.line('remark', `${attempt.error.code === 'postponed' ? 'postponed' : attempt.state.toLowerCase()}: ${attempt.error.message}`)
     }
     this.frame ||= requestAnimationFrame(() => {
       this.frame = 0

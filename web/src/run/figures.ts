@@ -24,8 +24,14 @@ export const awaitsApproval = (stage: Stage): boolean => stage.waiting?.for === 
  */
 export const shownActivity = (activity: string): string => (activity === 'WAITING' ? 'STALLED' : activity)
 
+/** hasAlarm reports whether an open run has an alarm because writes are down. */
+export const hasAlarm = (run: Run): boolean => !run.end_ts && Boolean(run.writes?.shards.some(({alarm}) => alarm))
+
 /** shownState returns the state to display for a run. It prefers the activity that the server reports. */
 export const shownState = (run: Run): string => (run.state === 'PENDING' ? 'QUEUED' : shownActivity(run.activity ?? run.state))
+
+/** listedState returns the state to display in a list, which has no room for a banner about writes. */
+export const listedState = (run: Run): string => (hasAlarm(run) ? 'WRITES_DOWN' : shownState(run))
 
 /** retryOf returns the latest retry of a stage, if a retry has begun. */
 export const retryOf = (run: Run, stage: Stage): Stage | undefined =>
@@ -79,7 +85,7 @@ export const standsStill = (run: Run): boolean => run.state === 'PAUSED' && !run
  * Nor is there an estimate if the current batch takes much longer than the others.
  */
 export function timeLeft(run: Run, stage: Stage, batches: number, now: number): number | undefined {
-  if (run.campaign || run.outcome || (run.activity && run.waiting?.for !== 'pause') || stage.state !== 'RUNNING' || !stage.start_ts || !run.update_ts) return undefined
+  if (run.campaign || run.outcome || hasAlarm(run) || (run.activity && run.waiting?.for !== 'pause') || stage.state !== 'RUNNING' || !stage.start_ts || !run.update_ts) return undefined
   const open = (stage.groups ?? []).filter((group) => group.state !== 'IDLE').length
   const worked = Date.parse(stage.held_since ?? run.update_ts) - Date.parse(stage.start_ts) - (stage.held_ms ?? 0)
   const behind = stage.batch - open / 2

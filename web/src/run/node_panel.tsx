@@ -100,11 +100,12 @@ function Attempts({run, node: {node, state, stages = [], actions = []}}: {run: R
 function Attempt({run, node, action, latest}: {run: string; node: string; action: Action; latest: boolean}): JSX.Element {
   const [open, setOpen] = useState(latest)
   useLayoutEffect(() => setOpen(latest), [latest])
+  const postponed = action.error?.code === 'postponed'
   const args = Object.keys((action.args as object) ?? {}).length ? JSON.stringify(action.args) : ''
   return (
     <details open={open} class="attempt" onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
-        <State of={action.state} /> {action.stage} / {action.step}, attempt {action.attempt}{' '}
+        <State of={postponed ? 'POSTPONED' : action.state} /> {action.stage} / {action.step}{!postponed && `, attempt ${action.attempt}`}{' '}
         <span class="soft">
           · <Lasting from={action.start_ts} to={action.finish_ts} />
         </span>
@@ -136,7 +137,7 @@ function Attempt({run, node, action, latest}: {run: string; node: string; action
         )}
         {action.error && (
           <div>
-            <dt>error</dt>
+            <dt>{postponed ? 'why' : 'error'}</dt>
             <dd>
               <Message of={action.error} />
             </dd>

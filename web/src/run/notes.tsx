@@ -8,6 +8,7 @@ import {isOwn} from '../data/status'
 import {Ago} from '../ui/time'
 import {Message} from '../ui/message'
 import {Maintenance} from './maintenance'
+import {Writes} from './writes'
 
 /** Notes shows details below a run's message, such as its warnings, its parent campaign and its maintenance. */
 export function Notes({run}: {run: Run}): JSX.Element {
@@ -18,7 +19,7 @@ export function Notes({run}: {run: Run}): JSX.Element {
           <a href={pathOf(run.cluster)}>See the rules of {run.cluster}</a>
         </p>
       )}
-      {run.activity === 'WAITING' && <Waits wait={run.waiting} />}
+      {run.activity === 'WAITING' && run.waiting && <Waits wait={run.waiting} />}
       {run.hold && !isFinal(run) && (
         <p class="soft">
           <a href={pathWith(pathOf(run.cluster), {node: run.hold.node})}>See or release node {run.hold.node}</a>
@@ -37,6 +38,7 @@ export function Notes({run}: {run: Run}): JSX.Element {
           </p>
         ))}
       {run.conclusion?.notes && <p class="soft">{run.conclusion.notes.join(' ')}</p>}
+      <Writes run={run} />
       <Hint run={run} />
       {run.state !== 'DONE' && run.activity !== 'NEEDS_APPROVAL' && <Missing to={isFinal(run) ? 'retry it' : 'pause, resume or cancel it'} permission="control" cluster={run.cluster} playbook={run.playbook.name} />}
       <Maintenance run={run} />

@@ -22,6 +22,7 @@ import {useOffers} from '../run/offers'
 import {followedStage, useAhead, useSpecs} from '../run/plan'
 import {Progress, wholeRun} from '../run/progress'
 import {Stages} from '../run/stages'
+import {Outages} from '../run/writes'
 import {FailedNodes} from '../run/failed_nodes'
 import {CopyReport} from '../timeline/report'
 import {Timeline} from '../timeline/timeline'
@@ -68,6 +69,7 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
           </div>
           <CopyReport run={run} />
         </div>
+        <Outages run={run} />
         <div class={'card run-lead ' + styleOf(shownState(run)).tone}>
           <div class="run-reason">
             <p class="sentence">

@@ -6,15 +6,15 @@ import {RunLink} from '../campaigns/mark'
 import {placeAt} from '../data/history'
 import {useLast} from '../data/load'
 import {usePages} from '../data/pages'
-import {placeOf, messageOf} from '../data/runs'
+import {placeOf, messageOf, outagesOf} from '../data/runs'
 import {argsOf, filterInAddress, forAPI, RunFilter, type Filter} from '../history/filter'
 import {When} from '../history/when'
 import {StageBar} from '../now/progress'
 import {StartLink} from '../playbooks/start_link'
 import {go} from '../router'
-import {shownState} from '../run/figures'
+import {listedState} from '../run/figures'
+import {RunMessage} from '../run/writes'
 import {CommandLine} from '../ui/command_line'
-import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
@@ -63,7 +63,7 @@ function Runs(): JSX.Element {
               )
             }
             columns={[
-              {name: 'State', cell: (run) => <State of={shownState(run)} />},
+              {name: 'State', cell: (run) => <State of={listedState(run)} />},
               {name: 'Run', cell: (run) => <span title={run.playbook.name}><RunLink run={run} /></span>},
               {name: 'Cluster', cell: (run) => <Place run={run} filter={filter} />},
               {name: 'Created', cell: (run) => <When ts={run.created_ts} />},
@@ -98,10 +98,10 @@ function Place({run, filter}: {run: Run; filter: Filter}): JSX.Element {
 }
 
 function Outcome({run}: {run: Run}): JSX.Element {
-  const text = tooltipOf(messageOf(run))
+  const text = tooltipOf(outagesOf(run)[0] ?? messageOf(run))
   return (
     <span class="outcome" title={run.reason ? `${text}\nreason: ${run.reason}` : text}>
-      <span><Message of={messageOf(run)} /></span> {run.reason && <q>{run.reason}</q>}
+      <span><RunMessage run={run} /></span> {run.reason && <q>{run.reason}</q>}
     </span>
   )
 }

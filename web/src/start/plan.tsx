@@ -74,6 +74,7 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
     rules?.guard?.holds === false && <Message of={causedBy('The guard of the cluster is not true now', rules.guard.error)} />,
     plan.error && <Message label={isRefused(plan) ? 'Refused: ' : ''} of={plan.error} />,
     ...(plan.warnings ?? []).map((one) => <Message of={one} />),
+    ...(plan.other_work ?? []).map((one) => <Message of={one} />),
     ...(plan.disabled ?? []).map((one) => `${one.node_id} is disabled${one.disabled_by ? ' by ' + one.disabled_by : ''}${one.reason ? ': ' + one.reason : ''}. The run leaves it out.`),
     plan.no_probe?.length && `The health of ${namesOf(plan.no_probe)} is not known: there is no probe.`,
     ...(plan.undecided ?? []).map((one) => <Message label={`Node ${one.node}${one.stage ? ` in stage ${one.stage}` : ''}: `} of={one.error} />),

@@ -44,6 +44,8 @@ const styles: Record<string, Style> = {
   PENDING_APPROVE: {tone: 'warn', sign: 'bang'},
   NEEDS_APPROVAL: {tone: 'warn', sign: 'bang'},
   OVERDUE: {tone: 'bad', sign: 'bang'},
+  WRITES_DOWN: {tone: 'bad', sign: 'bang'},
+  POSTPONED: {tone: 'idle', sign: 'clock'},
   HOLDING: {tone: 'odd', sign: 'bars'},
   STALLED: {tone: 'warn', sign: 'clock'},
   FAILING: {tone: 'bad', sign: 'bang'},

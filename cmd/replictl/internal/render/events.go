@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/record"
@@ -17,10 +18,12 @@ type EventPrinter struct {
 	Campaign bool           // true if the events belong to a campaign, so print "cluster" instead of "node"
 	OneLine  bool           // if true, keep the whole message on the event's line, for scripts
 	kept     []record.Event // events that will share the next line
+	said     said
 }
 
 // Print prints an event, or buffers it if it may share a line with the next event. Call Flush after the last event.
 func (p *EventPrinter) Print(event record.Event) {
+	p.said.note(&event)
 	if len(p.kept) > 0 && untouchedText(p.kept[0]) != untouchedText(event) {
 		p.Flush()
 	}
@@ -36,10 +39,14 @@ func (p *EventPrinter) write(event record.Event) {
 		event.Explanation = nil
 	}
 	line, details := text.EventParts(event, p.Campaign)
-	stamp := text.Time(event.TS) + "  "
 	if event.Actor != "" {
 		line += " (by " + event.Actor + ")"
 	}
+	p.writeLines(event.TS, line, details)
+}
+
+func (p *EventPrinter) writeLines(at time.Time, line string, details []string) {
+	stamp := text.Time(at) + "  "
 	_, _ = fmt.Fprintln(p.To, layout.Cut(stamp+line, maxEventLine))
 	for _, detail := range details {
 		_, _ = fmt.Fprintln(p.To, layout.Cut(strings.Repeat(" ", len(stamp)+2)+layout.OneLine(detail), maxEventLine))

@@ -29,6 +29,10 @@ func Runs(items []record.Run, searched bool) layout.Listing {
 	if leftOut {
 		as.Columns, as.Text = as.Columns+"\tLEFT OUT", cmp.Or(as.Text, "LEFT OUT")
 	}
+	noted := slices.ContainsFunc(items, func(r record.Run) bool { return noteColumn(&r) != "" })
+	if noted {
+		as.Columns += "\tNOTE"
+	}
 	return layout.List(as, items, func(r *record.Run) []string {
 		row := []string{r.ID, r.Playbook.Name, strconv.FormatInt(r.Playbook.Revision, 10), r.Cluster, string(r.State),
 			counts(r.Counts), layout.When(&r.CreatedTS), layout.When(r.EndTS)}
@@ -39,8 +43,26 @@ func Runs(items []record.Run, searched bool) layout.Listing {
 		if leftOut {
 			row = append(row, layout.Dash(leftOutColumn(r)))
 		}
+		if noted {
+			row = append(row, layout.Dash(noteColumn(r)))
+		}
 		return row
 	})
+}
+
+// noteColumn says what the state of a run does not show: that writes are down, or that the run is held up.
+func noteColumn(r *record.Run) string {
+	switch down := len(r.Writes.Down()) > 0; {
+	case down && r.State.Final():
+		return "left writes down"
+	case r.Writes.Alarmed():
+		return "WRITES DOWN"
+	case down:
+		return "writes paused"
+	case r.Activity == record.ActivityWaiting:
+		return "waiting"
+	}
+	return ""
 }
 
 // leftOutColumn counts the nodes that a run has left out, by reason.

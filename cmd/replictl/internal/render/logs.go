@@ -48,7 +48,7 @@ func Logs(logs []ActionLog, wide bool) string {
 		if log.RunID != "" && (i == 0 || logs[i-1].RunID != log.RunID) {
 			fmt.Fprintf(w, "cluster %s, run %s:\n", log.Cluster, log.RunID)
 		}
-		line := fmt.Sprintf("%s  %s/%s  attempt %d  %s", log.Node, PassName(log.Stage, log.Pass, 0), log.Step, log.Attempt, log.State)
+		line := fmt.Sprintf("%s  %s/%s  attempt %d  %s", log.Node, PassName(log.Stage, log.Pass, 0), log.Step, log.Attempt, text.ActionState(log.State, log.Error))
 		if log.ExitCode != nil && (log.Error == nil || log.Error.Code != record.CodeExit || log.Error.Data["exit_code"] == nil) { // otherwise the error already includes the exit code
 			line += fmt.Sprintf("  exit code %d", *log.ExitCode)
 		}

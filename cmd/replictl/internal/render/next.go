@@ -49,7 +49,7 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 		return []Suggestion{Suggest("see the runs", "run list")}
 	case code == record.CodeFrozen:
 		return []Suggestion{Suggest("see the freezes", "freeze list"), Suggest("start the run anyway", "run start "+subject+" --cluster "+cluster+" --override-freeze --reason WHY")}
-	case (code == record.CodeDataLoss || code == record.CodeBadStart) && path == "node hold":
+	case (code == record.CodeDataLoss || code == record.CodeBadStart || code == record.CodeLostSlot) && path == "node hold":
 		return []Suggestion{Suggest(overridePurposes[record.Rule(code)], "node hold "+subject+" --cluster "+cluster+" --override "+code+" --reason WHY")}
 	case code == record.CodeNodesDisabled:
 		return []Suggestion{Suggest("enable a node again", "node enable NODE --cluster "+cluster)}
@@ -98,7 +98,7 @@ func nodeToAccept(v View) string {
 	}
 	name := ""
 	for i := range v.ProblemNodes {
-		if n := &v.ProblemNodes[i]; n.State == record.NodeFailed && len(n.Actions) > 0 && !n.Unsettled() && !failedInApt(n) {
+		if n := &v.ProblemNodes[i]; n.State == record.NodeFailed && len(n.Actions) > 0 && !n.Unsettled() && !leftUndone(n) {
 			if name != "" {
 				return "NODE"
 			}
@@ -108,10 +108,13 @@ func nodeToAccept(v View) string {
 	return name
 }
 
-// failedInApt reports whether a node's last action failed to download or install packages. Such a node should not be resolved as
-// DONE just because it is healthy.
-func failedInApt(n *record.RunNode) bool {
+// leftUndone reports whether a node's last action failed to download or install packages, to hand a role over, or to start the
+// server. Such a node should not be resolved as DONE just because it is healthy.
+func leftUndone(n *record.RunNode) bool {
 	last := &n.Actions[len(n.Actions)-1]
+	if last.Error != nil && slices.Contains([]string{record.CodeHandOverFailed, record.CodePostponed, record.CodeServerDown}, last.Error.Code) {
+		return true
+	}
 	return last.State == record.ActionFailed && slices.Contains(record.AptActions, last.Kind)
 }
 
@@ -230,7 +233,8 @@ func AfterRun(v View) []Suggestion {
 		add("resume it", "run resume "+run.ID)
 		add("end it", "run cancel "+run.ID)
 	}
-	if rule, held := run.HeldBy(); held != nil {
+	all = append(all, afterHoldUp(run)...)
+	if rule, held := run.HeldBy(); held != nil && !settlesAfterHandOver(run) {
 		if node := nodeDown(held.Data); node != "" && held.Data["hold"] == nil {
 			add("leave out node "+node+" while it is repaired", "node disable "+node+" --cluster "+run.Cluster+" --reason WHY")
 		}
@@ -282,6 +286,26 @@ func AfterRun(v View) []Suggestion {
 		add("see its campaign", "run get "+run.Parent.RunID)
 	}
 	return all
+}
+
+// settlesAfterHandOver reports whether the run has only the usual wait after a hand-over, which nobody should override.
+func settlesAfterHandOver(run *record.Run) bool {
+	return run.Waiting.FollowsHandOver() && run.Activity != record.ActivityWaiting
+}
+
+// afterHoldUp suggests what to type if a run is held up by something that no override lifts.
+func afterHoldUp(run *record.Run) []Suggestion {
+	nodes := Suggest("see the role and status of each node", "node list --cluster "+run.Cluster)
+	switch w := run.Waiting; {
+	case run.Writes.Alarmed() || EndedWithoutWrites(run) != "":
+		return []Suggestion{nodes}
+	case run.Activity != record.ActivityWaiting || w == nil:
+	case w.For == record.WaitStep:
+		return []Suggestion{Suggest("see the output of the step", "run logs "+run.ID+" "+w.Node+" --follow")}
+	case w.Data["code"] == record.CauseHandOverBlocked:
+		return []Suggestion{nodes, Suggest("end the run, and leave the primary as it is", "run cancel "+run.ID)}
+	}
+	return nil
 }
 
 // overridePurposes describes the effect of overriding each rule, for use in suggestions.

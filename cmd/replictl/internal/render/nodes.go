@@ -58,10 +58,10 @@ func Node(n record.Node) string {
 	if n.Hangs {
 		lines = append(lines, []string{"Hangs:", "its last two probes have timed out, so it counts as down"})
 	}
-	if n.UnsafeToStop != "" {
+	if n.Objection() != "" {
 		lines = append(lines, []string{"Unsafe to stop:", layout.OneLine(text.Plain(n.UnsafeToStop))})
 	}
-	lines = append(lines, upkeepLines(n.Upkeep)...)
+	lines = slices.Concat(lines, nodeWritesLines(&n), upkeepLines(n.Upkeep))
 	if n.Restart != nil {
 		lines = append(lines, text.Prediction(n.Restart)...)
 	}

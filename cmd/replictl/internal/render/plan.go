@@ -87,6 +87,7 @@ func planLines(plan *record.Plan, width int) []string {
 	if plan.WouldWait != nil {
 		lines = append(lines, Message("would wait now: ", plan.WouldWait.Explained())...)
 	}
+	lines = append(lines, OtherWork(plan.OtherWork, plan.WouldWait)...)
 	if plan.Freeze != nil {
 		lines = append(lines, Message("freeze: ", explainFreeze(plan))...)
 	}

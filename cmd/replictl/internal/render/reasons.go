@@ -120,7 +120,7 @@ func workReason(node *record.RunNode) string {
 	if last < 1 || node.Actions[last].FinishTS != nil || node.Actions[last].Pass == record.PassMaintenance {
 		return ""
 	}
-	if before := &node.Actions[last-1]; before.Error != nil && before.Step == node.Actions[last].Step && before.Stage == node.Actions[last].Stage {
+	if before := &node.Actions[last-1]; before.Error != nil && !before.Postponed() && before.Step == node.Actions[last].Step && before.Stage == node.Actions[last].Stage {
 		return fmt.Sprintf("attempt %d of step %s runs; attempt %d failed: %s", node.Actions[last].Attempt, before.Step, before.Attempt,
 			text.Plain(before.Error.Message))
 	}

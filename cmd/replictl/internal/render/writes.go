@@ -13,8 +13,8 @@ import (
 // maxOutages is the maximum number of shards without writes that an overview explains.
 const maxOutages = 3
 
-// outageLines explains the shards whose writes are down. These lines come first on every screen of a run.
-func outageLines(run *record.Run, now time.Time) (lines []string) {
+// Outages explains the shards whose writes are down. These lines come first on every screen of a run.
+func Outages(run *record.Run, now time.Time) (lines []string) {
 	down := alarmsFirst(run.Writes.Down())
 	for _, s := range down[:min(len(down), maxOutages)] {
 		explained := explainOutage(&s)
@@ -81,4 +81,53 @@ func EndedWithoutWrites(run *record.Run) string {
 		line += ", as in " + text.Plural(len(down)-1, "more shard")
 	}
 	return layout.OneLine(line)
+}
+
+// ListOutages explains the outages of the runs that have not ended. These lines come before a list of runs.
+func ListOutages(runs []record.Run, now time.Time) (lines []string) {
+	for i := range runs {
+		if run := &runs[i]; !run.State.Final() && len(run.Writes.Down()) > 0 {
+			outages := Outages(run, now)
+			outages[0] += ", on " + Place(run.Cluster) + " in run " + run.ID
+			lines = append(lines, outages...)
+		}
+	}
+	return lines
+}
+
+// OtherWork lists the work that is under way on the nodes of a plan. It omits the work of the wait w, which may be nil.
+func OtherWork(all []record.Error, w *record.Wait) (lines []string) {
+	for _, work := range all {
+		if w == nil || w.Data["code"] != work.Code || w.Node != Field(work.Data, "next") {
+			lines = append(lines, Message("other work: ", work.Explained())...)
+		}
+	}
+	return lines
+}
+
+// nodeWritesLines returns the rows for what a node reports on writes, on other work and on its hand-over.
+func nodeWritesLines(n *record.Node) (lines [][]string) {
+	add := func(name, value string) { lines = append(lines, []string{name, layout.OneLine(text.Plain(value))}) }
+	if !n.Upkeep.KnowsDatastore() {
+		return nil
+	}
+	if n.Status == record.StatusUnreachable {
+		return [][]string{{"Writes:", "unknown: the agent does not answer"}}
+	}
+	if report := n.Upkeep.Writes; report != nil {
+		add("Writes:", string(report.State)+optional(": ", report.Cause)+optional(" ", report.Advice))
+	} else {
+		add("Writes:", "unknown to this node")
+	}
+	for _, work := range n.Upkeep.OtherWork {
+		age := ""
+		if n.ObservedTS != nil {
+			age = " (" + text.Age(work.Since, *n.ObservedTS) + ")"
+		}
+		add("Other work:", work.What+", since "+text.Time(work.Since)+age+optional(". ", work.Advice))
+	}
+	if why := n.Upkeep.HandOverBlocked; why != "" {
+		add("Hand-over:", "cannot begin: "+why)
+	}
+	return lines
 }

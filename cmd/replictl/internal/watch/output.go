@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // Output fetches a run's output from a node's agent, and prints it. If "follow" is true, it keeps printing new output.
@@ -90,7 +91,7 @@ func (p *logPrinter) printEnd(attempt *record.OutputAttempt, note *record.Error)
 			return err
 		}
 	}
-	line := attemptName(attempt) + "  " + string(attempt.State)
+	line := attemptName(attempt) + "  " + text.ActionState(attempt.State, attempt.Error)
 	if attempt.Error != nil {
 		line += ": " + layout.OneLine(attempt.Error.Message)
 	}

@@ -23,7 +23,9 @@ const (
 	drawInterval = time.Second
 	// factsInterval is how often running nodes are polled. Polling is needed because a role change produces no event.
 	factsInterval = 2 * time.Second
-	readTimeout   = 3 * time.Second
+	// pollInterval is how often the run is read while no events arrive. Writes and the line of a long step change without an event.
+	pollInterval = time.Second
+	readTimeout  = 3 * time.Second
 )
 
 // Request says which run to show, and for how long.
@@ -46,6 +48,7 @@ type watcher struct {
 	lastSeq   int64        // the seq of the last event received
 	asked     *record.Wait // the last confirmation for which the user was prompted
 	stale     bool         // true if events have arrived since the run was read
+	runRead   time.Time    // when the run was last requested
 	factsRead time.Time    // when ReadFacts was last called
 	drawn     time.Time    // when the run was last drawn; the zero time forces a redraw
 }
@@ -88,6 +91,7 @@ func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
 		return err
 	}
 	if w.live == nil { // the live display already shows these warnings
+		w.NoteLines(render.Outages(&run, w.Now()))
 		w.Warn(slices.DeleteFunc(slices.Clone(run.Warnings), func(e record.Error) bool { return e.Code != record.CodeActionWarns }))
 	}
 	if !w.ForPeople() || w.OnlyNames() {
@@ -104,6 +108,11 @@ func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
 	defer cancel()
 	ReadFacts(reading, w.client, &w.shown)
 	w.Suggest(render.AfterRun(w.shown)...)
+	if last := render.EndedWithoutWrites(&run); last != "" && w.ForPeople() && !w.OnlyNames() {
+		w.Printf("%s", last)
+	} else if last != "" {
+		w.Note("%s", last)
+	}
 	return exit.Of(run)
 }
 
@@ -113,6 +122,9 @@ func (w *watcher) timedOut(ctx context.Context) error {
 	run, err := w.client.Run(ctx, w.RunID)
 	if err != nil {
 		return &exit.Status{Code: exit.NotFinished, Err: err}
+	}
+	if w.live == nil {
+		w.NoteLines(render.Outages(&run, w.Now()))
 	}
 	if !w.ForPeople() || w.OnlyNames() {
 		if err := w.Show(run, ""); err != nil {
@@ -133,6 +145,9 @@ func (w *watcher) watch(ctx context.Context, stream *connection.Stream) (record.
 	if w.lines != nil {
 		w.lines.Campaign = run.Campaign != nil
 		defer w.lines.Flush()
+		if !run.State.Final() {
+			w.NoteLines(render.Outages(&run, w.Now())) // the earlier events can fill many screens
+		}
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -191,6 +206,8 @@ func (w *watcher) event(event record.Event) {
 		if !render.EndsWait(event) && !render.WaitsForSwitch(event) && event.Type != record.EventNodesState {
 			w.lines.Print(event)
 		}
+	} else if w.live == nil && (event.Type == record.EventWritesDown || event.Type == record.EventWritesUp) {
+		(&render.EventPrinter{To: w.Err}).Print(event) // stdout is for a program, but a person may read stderr
 	}
 }
 
@@ -217,6 +234,11 @@ func (w *watcher) refresh(ctx context.Context) {
 	if w.stale || len(w.shown.Working) > 0 && w.shown.Lost == nil && w.Now().Sub(w.factsRead) >= factsInterval {
 		w.read(ctx)
 		w.stale, w.drawn = false, time.Time{}
+	} else if w.changesSilently() && w.Now().Sub(w.runRead) >= pollInterval {
+		w.readRun(ctx)
+	}
+	if w.lines != nil && w.lastSeq == w.shown.Run.Seq {
+		w.lines.PrintChanges(&w.shown.Run, w.Now())
 	}
 	if w.live != nil && w.Now().Sub(w.drawn) >= drawInterval {
 		w.live.Draw(func(width int) []string {
@@ -226,15 +248,31 @@ func (w *watcher) refresh(ctx context.Context) {
 	}
 }
 
-// read reads the run. If no server answers in time, the view keeps the previous state.
-func (w *watcher) read(ctx context.Context) {
+// changesSilently reports whether the displayed run can change without an event.
+func (w *watcher) changesSilently() bool {
+	run := &w.shown.Run
+	return (w.live != nil || w.lines != nil) && w.shown.Lost == nil && w.shown.StreamWaits == "" &&
+		(run.Writes != nil || run.State == record.RunRunning && run.Waiting != nil && run.Campaign == nil)
+}
+
+// readRun reads the run's own record. If no server answers in time, it returns false, and the view keeps the previous state.
+func (w *watcher) readRun(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	run, err := w.client.Run(ctx, w.RunID)
-	if err != nil {
+	if w.runRead = w.Now(); err == nil {
+		w.shown.Run = run
+	}
+	return err == nil
+}
+
+// read reads the run, and the nodes that the view shows.
+func (w *watcher) read(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	if !w.readRun(ctx) {
 		return
 	}
-	w.shown.Run = run
 	_ = ReadNodes(ctx, w.client, &w.shown) // after an error, the next refresh tries again
 	if w.live == nil {
 		return

@@ -1,0 +1,33 @@
+package plan
+
+import (
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// otherWork names the work that is under way on the nodes that a plan may stop.
+func otherWork(plan *record.Plan, spec *playbook.Spec, known []record.Node) (all []record.Error) {
+	const maxListed = 8
+	for i := range known {
+		n := &known[i]
+		if work := n.Upkeep.AllOtherWork(); len(work) > 0 && len(all) < maxListed && n.Status != record.StatusUnreachable && mayStop(plan, spec, n) {
+			all = append(all, record.Error{Code: record.CauseOtherWork, Data: record.Document{"next": n.NodeID, "why": work[0].What,
+				"kind": string(work[0].Kind), "work_since": work[0].Since.Format(time.RFC3339)}})
+		}
+	}
+	return all
+}
+
+func mayStop(plan *record.Plan, spec *playbook.Spec, n *record.Node) bool {
+	hasNode := func(batch record.PlanBatch) bool {
+		return slices.ContainsFunc(batch.Nodes, func(planned record.PlanNode) bool { return planned.Node == n.NodeID })
+	}
+	return slices.ContainsFunc(plan.Stages, func(planned record.PlanStage) bool {
+		at := slices.IndexFunc(spec.Stages, func(stage playbook.Stage) bool { return stage.Name == planned.Name })
+		return at >= 0 && choose.MayStopNode(&spec.Stages[at], n) && slices.ContainsFunc(planned.Batches, hasNode)
+	})
+}

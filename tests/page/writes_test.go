@@ -1,0 +1,55 @@
+//go:build integration
+
+package page_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+func TestThePageShowsOtherWorkAndPutsAnOutageFirst(t *testing.T) {
+	t.Parallel()
+	writes := func(report record.WritesReport) *record.Upkeep {
+		return &record.Upkeep{Driver: "redis", Writes: &report}
+	}
+	backup := []record.OtherWork{{Kind: record.WorkBackup, What: "a dump is being saved", Since: time.Now().Add(-time.Hour)}}
+	in, agents := installWith(t, []simulated{
+		{cluster: "orders", name: "db-1", primary: true, upkeep: writes(record.WritesReport{State: record.WritesUp}), restart: &record.StartReport{}},
+		{cluster: "orders", name: "db-2", upkeep: &record.Upkeep{Driver: "redis", OtherWork: backup}, restart: &record.StartReport{}},
+		{cluster: "orders", name: "db-3", upkeep: &record.Upkeep{Driver: "redis"}, restart: &record.StartReport{}},
+	})
+	tab := openTab(t, openBrowser(t), in.link())
+	tab.awaitText("orders")
+	tab.move("/start?playbook=builtin.restart&cluster=orders")
+	tab.awaitIn(".plan", "db-2 is busy with a backup")
+	tab.move("/clusters/orders?node=db-2")
+	tab.awaitIn("aside", "a dump is being saved; began 1 h")
+
+	id := in.begin("builtin.restart", "--cluster", "orders", "--yes")
+	tab.move("/runs/" + id)
+	tab.awaitMessage(".sentence", "db-2 is busy with a backup", "a dump is being saved", "without a deadline")
+	tab.awaitText("Ignore other work")
+	tab.awaitText("Writes: up.")
+
+	agents.change(0, func(n *simulated) {
+		n.upkeep = writes(record.WritesReport{State: record.WritesDown, Cause: "The disk is full.", Advice: "Make room."})
+	})
+	tab.awaitMessage(".outages .bad", "have been down since", "The disk is full.", "Make room.")
+	tab.checkRunScreen("writes-run")
+	tab.move("/runs")
+	tab.awaitIn(".outcome", "The disk is full.")
+	tab.move("/")
+	tab.awaitIn("#person", "Restore writes")
+	tab.checkRunScreen("writes-now")
+
+	in.Do("run", "cancel", id)
+	tab.move("/runs/" + id)
+	tab.awaitIn(".outages .bad", "still down when the run ended")
+	tab.awaitText("Longest pause: about")
+	if report := in.Do("run", "report", id); !strings.Contains(report, "Longest pause of writes") || !strings.Contains(report, "The disk is full") {
+		t.Errorf("want the outage and the longest pause in the report; got:\n%s", report)
+	}
+}
