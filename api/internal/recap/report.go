@@ -142,7 +142,7 @@ func (p *report) facts() {
 		add("At the end", c.Message)
 		add("Not checked", strings.Join(c.Notes, " "))
 	}
-	if run.Writes != nil {
+	if run.Writes != nil && run.Campaign == nil {
 		add("Writes", text.WriteStates(run.Writes))
 		add("Longest pause of writes", text.LongestPause(run.Writes))
 	}

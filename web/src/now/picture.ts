@@ -17,12 +17,12 @@ export type Sorted = Record<'person' | 'failed' | 'running' | 'waiting' | 'queue
 
 /**
  * sorted puts each run into at most one list, by its activity.
- * A listed campaign hides its open child runs, unless they have unknown results or an alarm. Runs with an alarm come first.
+ * A listed campaign hides its open child runs, unless they have unknown results. Runs with an alarm come first.
  * A run that ended before `since` is left out, unless it needs a person.
  */
 export function sorted(open: Run[], ended: Run[], since: number): Sorted {
   const ids = new Set(open.map((run) => run.id))
-  const own = open.filter((run) => !run.parent || !ids.has(run.parent.run_id) || unknownOf(run) > 0 || hasAlarm(run)).sort((a, b) => +hasAlarm(b) - +hasAlarm(a) || inLine(a, b))
+  const own = open.filter((run) => !run.parent || !ids.has(run.parent.run_id) || unknownOf(run) > 0).sort((a, b) => +hasAlarm(b) - +hasAlarm(a) || inLine(a, b))
   const past = ended.filter((run) => !ids.has(run.id) && (needsPerson(run) || Date.parse(run.end_ts ?? '') > since))
   const lists: Sorted = {person: [], failed: [], running: [], waiting: [], queued: []}
   for (const run of [...own, ...past]) {

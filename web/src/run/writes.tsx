@@ -31,9 +31,9 @@ export function RunMessage({run}: {run: Run}): JSX.Element {
   return <Message of={outagesOf(run)[0] ?? messageOf(run)} />
 }
 
-/** Writes gives the state of writes and the longest pause. It shows nothing for a run whose nodes have no driver. */
+/** Writes gives the state of writes and the longest pause. It shows nothing for a campaign, or a run whose nodes have no driver. */
 export function Writes({run}: {run: Run}): JSX.Element | null {
-  if (!run.writes) return null
+  if (!run.writes || run.campaign) return null
   const {shards, more_shards: more, longest_pause: pause} = run.writes
   const states = [...new Set(shards.map(({state}) => state))]
   const counted = states.map((state) => `${state} in ${count(shards.filter((shard) => shard.state === state).length, 'shard')}`)

@@ -59,7 +59,7 @@ func waitGist(reason record.WaitReason, e *record.Explanation) string {
 
 // PrintChanges prints what has changed in an open run without an event. Call it only after all the run's events have been printed.
 func (p *EventPrinter) PrintChanges(run *record.Run, now time.Time) {
-	if run.State.Final() || run.Campaign != nil {
+	if run.State.Final() {
 		return
 	}
 	p.printWrites(run, now)
@@ -75,9 +75,6 @@ func (p *EventPrinter) PrintChanges(run *record.Run, now time.Time) {
 }
 
 func (p *EventPrinter) printWrites(run *record.Run, now time.Time) {
-	if run.Writes == nil {
-		return
-	}
 	for _, s := range run.Writes.Down() {
 		if e := explainOutage(&s); p.said.outages[s.Shard].outdated(e.String(), now) {
 			p.said.setOutage(s.Shard, remark{e.String(), now})
@@ -86,13 +83,15 @@ func (p *EventPrinter) printWrites(run *record.Run, now time.Time) {
 	}
 	for _, shard := range slices.Sorted(maps.Keys(p.said.outages)) {
 		is := func(state record.WriteState) bool {
-			return slices.ContainsFunc(run.Writes.Shards, func(s record.ShardWrites) bool { return s.Shard == shard && s.State == state })
+			return run.Writes != nil && slices.ContainsFunc(run.Writes.Shards, func(s record.ShardWrites) bool { return s.Shard == shard && s.State == state })
 		}
 		if is(record.WritesDown) {
 			continue
 		}
 		line := "writes" + optional(" in shard ", shard) + " are up again"
-		if !is(record.WritesUp) {
+		if run.Campaign != nil { // a campaign knows only the alarms of its open children
+			line = "the alarm for " + shard + " has ended; the run of that cluster says whether writes are up"
+		} else if !is(record.WritesUp) {
 			line = "it is unknown whether " + line
 		}
 		delete(p.said.outages, shard)

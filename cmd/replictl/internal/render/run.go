@@ -43,7 +43,10 @@ const MaxReasonLines = 6
 // Overview renders a run for "run get" and "run watch". It wraps each long message to width, and truncates it after maxLines lines.
 func Overview(v View, width, maxLines int, now time.Time) []string {
 	var lines []string
-	for _, line := range append(Outages(&v.Run, now), headLines(v, now)...) {
+	for _, line := range Outages(&v.Run, now) { // never truncated, because the end of the advice says what a command can lose
+		lines = append(lines, layout.Wrap(line, width, layout.Unbounded)...)
+	}
+	for _, line := range headLines(v, now) {
 		lines = append(lines, layout.Wrap(line, width, maxLines)...)
 	}
 	if w := v.Run.Waiting; w != nil && v.StreamWaits == "" { // truncation may have removed the wait's deadline

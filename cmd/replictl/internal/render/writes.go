@@ -58,9 +58,9 @@ func outageLabel(run *record.Run, s *record.ShardWrites) string {
 	return ""
 }
 
-// writesLines gives the state of writes and the longest pause. It returns nothing for a run whose nodes have no driver.
+// writesLines gives the state of writes and the longest pause. It returns nothing for a campaign, or a run whose nodes have no driver.
 func writesLines(run *record.Run) []string {
-	if run.Writes == nil {
+	if run.Writes == nil || run.Campaign != nil {
 		return nil
 	}
 	label := "writes: "
@@ -120,10 +120,7 @@ func nodeWritesLines(n *record.Node) (lines [][]string) {
 		add("Writes:", "unknown to this node")
 	}
 	for _, work := range n.Upkeep.OtherWork {
-		age := ""
-		if n.ObservedTS != nil {
-			age = " (" + text.Age(work.Since, *n.ObservedTS) + ")"
-		}
+		age := " (" + text.Age(work.Since, time.Now()) + ")"
 		add("Other work:", work.What+", since "+text.Time(work.Since)+age+optional(". ", work.Advice))
 	}
 	if why := n.Upkeep.HandOverBlocked; why != "" {

@@ -252,7 +252,7 @@ func (w *watcher) refresh(ctx context.Context) {
 func (w *watcher) changesSilently() bool {
 	run := &w.shown.Run
 	return (w.live != nil || w.lines != nil) && w.shown.Lost == nil && w.shown.StreamWaits == "" &&
-		(run.Writes != nil || run.State == record.RunRunning && run.Waiting != nil && run.Campaign == nil)
+		(run.Writes != nil || run.Campaign != nil || run.State == record.RunRunning && run.Waiting != nil)
 }
 
 // readRun reads the run's own record. If no server answers in time, it returns false, and the view keeps the previous state.
