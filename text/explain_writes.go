@@ -95,7 +95,7 @@ func explainWrites(s *record.ShardWrites, ended bool) draft {
 		return v.headline("{Where} were still down when the run ended").cause("They had been down since {Since}.").cause(cause...).
 			advice("The run no longer watches writes, so check the cluster.", "{advice}")
 	case s.Alarm:
-		return v.headline("{Where} have been down since {Since}").cause(cause...).advice("{advice}").
+		return v.headline("{Where} have been down since {Since}", "{Where} are down").cause(cause...).advice("{advice}").
 			defaultAdvice("Check the primary and its log now.")
 	case s.Announced:
 		return v.headline("{Where} have been down since {Since}, as the plan announced").cause(cause[:2]...)
