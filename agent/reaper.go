@@ -85,7 +85,8 @@ func (r *Reaper) reapOrphan(s status) {
 	const kept = 32
 	orphan := orphanOf(s)
 	var end unix.WaitStatus
-	switch _, _ = unix.Wait4(s.pid, &end, unix.WNOHANG, nil); {
+	_, _ = unix.Wait4(s.pid, &end, unix.WNOHANG, nil)
+	switch {
 	case end.Signaled():
 		orphan.Failure = fmt.Sprintf("been ended by signal %d", end.Signal())
 	case end.ExitStatus() > 0:

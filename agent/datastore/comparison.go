@@ -122,15 +122,18 @@ func (w *work) awaitSnapshot(ctx context.Context, needed bool) (taken *driver.Sn
 			_ = w.finish(ctx)
 		}
 		var unread error
-		if taken, unread = w.snapshot(ctx, status); unread == nil {
+		taken, unread = w.snapshot(ctx, status)
+		if unread == nil {
 			return "", nil
 		}
-		if missing = unread.Error(); !status.answers() {
+		missing = unread.Error()
+		if !status.answers() {
 			missing = agent.JoinReasons(missing, status.Reason)
 		}
 		switch now := time.Now(); {
 		case status.rejects():
-			if silentAt = now; now.Sub(startingAt) > loginRetries {
+			silentAt = now
+			if now.Sub(startingAt) > loginRetries {
 				return "", nil
 			}
 		case !status.answers() || errors.Is(unread, driver.ErrLoading):

@@ -102,7 +102,8 @@ type evidence struct {
 func (e *evidence) add(o *observation, now time.Time) string {
 	// A crash loop counts only at the moment of an exit. A later try that stays up is a slow start.
 	if e.isNewExit(o) {
-		if e.exits++; e.exits == 1 {
+		e.exits++
+		if e.exits == 1 {
 			e.firstExit = now
 		}
 		if e.exits >= maxExits && now.Sub(e.firstExit) >= proofTime {

@@ -102,7 +102,8 @@ func (s *startWatch) followProcess(o *observation) {
 	switch status := o.status; {
 	case status.Status == wire.StatusUnavailable:
 		s.searched = false
-		if o.exited = s.current.PID != 0 && !s.current.Runs(); o.exited {
+		o.exited = s.current.PID != 0 && !s.current.Runs()
+		if o.exited {
 			s.current = machine.Process{}
 		}
 	case !status.answers() || o.stopping() || s.current.Runs():
