@@ -68,7 +68,11 @@ func (s *server) offers(ctx context.Context, in *offersInput) (*listOutput[offer
 	target := access.Target{Cluster: run.Cluster, Playbook: run.Playbook.Name}
 	own := caller.Kind != record.CallerAnonymous && run.AskedFor(caller.Actor())
 	var offers []offer
+	settling := stored.Waiting.FollowsHandOver() && stored.Waiting.Routine(record.Now())
 	for _, c := range commands {
+		if settling && (len(c.Override) > 0 || c.OverrideLimit) { // every hand-over has this wait, and overriding it can lose writes
+			continue
+		}
 		if access.Can(caller, bindings, permissionFor(c.Verb), target) && (!own || c.Verb != record.VerbApprove) {
 			o := offer{Verb: c.Verb, Stage: c.Stage, Kill: c.Kill, State: c.State, OverrideLimit: c.OverrideLimit, Override: c.Override,
 				All: c.All, Latest: c.Latest, Failed: c.Failed}

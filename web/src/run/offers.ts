@@ -9,7 +9,7 @@ import {isFinal} from '../data/runs'
  * It drops them at once when the run ends or restarts.
  */
 export function useOffers(run: Run): Offer[] {
-  const what = [run.id, run.state, run.waiting?.for, run.waiting?.stage, run.waiting?.data?.code, run.waiting?.until, run.override, run.unsettled, JSON.stringify(run.counts), run.campaign && run.last_command?.ts].join()
+  const what = [run.id, run.state, run.waiting?.for, run.waiting?.stage, run.waiting?.data?.code, run.waiting?.until, run.waiting?.data?.handed_over && run.waiting.explanation?.headline, run.override, run.unsettled, JSON.stringify(run.counts), run.campaign && run.last_command?.ts].join()
   const every = run.campaign && !isFinal(run) ? 3000 : 0 // a campaign's commands also depend on its child runs
   const loaded = useLoaded('offers ' + what, async () => ({...(await read<List<Offer>>(`/runs/${encodeURIComponent(run.id)}/commands`)), ended: isFinal(run)}), every)
   const last = useLast(loaded.value.value)
