@@ -69,16 +69,17 @@ func (p *pause) justAsked(now time.Time, own sentinelView) bool {
 	return own.failsOver() && now.Sub(p.Since) < usualPause
 }
 
-// named returns the successor in the newest configuration of any Sentinel, or "". Each promotion raises the epoch.
+// named returns the successor in the newest configuration of any Sentinel, or "". Another Sentinel counts only if a promotion has
+// raised its epoch, because it may be outdated, or know this server under another address.
 func (p *pause) named(views []sentinelView) string {
-	named, epoch := p.address, p.Epoch-1
+	named, newest := p.address, p.Epoch
 	for _, v := range views {
-		if v.err == nil && v.group.Primary.number("config-epoch") > epoch {
-			named, epoch = v.named, v.group.Primary.number("config-epoch")
+		if v.err != nil {
+			continue
 		}
-	}
-	if epoch < p.Epoch && len(views) > 0 && views[0].err == nil {
-		named = views[0].named // somebody has set the Sentinels up anew
+		if epoch := v.group.Primary.number("config-epoch"); epoch > newest || !slices.Contains(p.Sentinels, v.address) {
+			named, newest = v.named, max(epoch, newest)
+		}
 	}
 	if named == p.address {
 		return ""

@@ -46,11 +46,16 @@ func TestAPauseEndsAsEarlyAsIsSafe(t *testing.T) {
 		"promoted":                          {true, 1, views{moved}, primary, "follow new:1"},
 		"promoted by another Sentinel":      {true, 9, views{hung, quiet, moved}, primary, "follow new:1"},
 		"an outdated Sentinel":              {true, 61, views{quiet, view("new:1", "3", "")}, replica, "resume."},
+		"another name of this server":       {true, 61, views{gone, view("alias:1", "4", "")}, replica, "resume."},
 		"the successor hangs":               {true, 999, views{moved}, frozen, "keep…not confirmed"},
 		"the successor is a replica":        {true, 1, views{moved}, replica, "keep…not confirmed"},
 		"the successor is the same process": {true, 1, views{moved}, roleView{primary: true, runID: "own"}, "keep"},
 	} {
 		p := pause{Since: time.Unix(0, 0), Epoch: 4, DownAfter: 10 * time.Second, FailoverTimeout: time.Minute, address: "old:1", runID: "own", asked: row.asked}
+		p.Sentinels = []string{"1", "2"}
+		for i := range row.sentinels {
+			row.sentinels[i].address = fmt.Sprint(i)
+		}
 		row.server.address = "new:1"
 		o := p.judge(survey{p.Since.Add(row.seconds * time.Second), row.sentinels, []roleView{row.server}, renames{"CONFIG": "secret"}})
 		got := "resume" + o.warning + "."

@@ -97,7 +97,7 @@ func TestAKillBeforeTheRequestEndsThePauseAtOnce(t *testing.T) {
 		return strings.Contains(l.clients[0].Info(t.Context(), "all").Val(), "cmdstat_client|pause")
 	})
 	l.allow(2, "-info") // so that the hand-over waits until the kill arrives
-	says(f, 0, "run cancel last --kill --yes")
+	says(f, 0, "run cancel last --kill")
 	l.Must(syscall.Kill(agent.Pid(), syscall.SIGCONT))
 	l.Must(l.Paused(t.Context()))
 	f.AwaitState(run.ID, record.RunCancelled)
@@ -113,7 +113,7 @@ func TestAKillAfterTheRequestKeepsThePauseUntilSentinelGivesUp(t *testing.T) {
 	defer f.ShowIfFailed()
 	run := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
 	f.Timeout.Until(t, "Sentinel fails over", func() bool { return strings.Contains(l.sentinelServers[0].Log(), "wait-promotion") })
-	says(f, 0, "run cancel last --kill --yes")
+	says(f, 0, "run cancel last --kill")
 	f.AwaitState(run.ID, record.RunCancelled)
 	says(f, 0, "run get last", "new name of CONFIG")
 	if strings.Contains(f.Do("run", "events", "last", "-o", "json")+f.Do("node", "list", "-o", "json"), "cfg-secret") {
@@ -123,6 +123,18 @@ func TestAKillAfterTheRequestKeepsThePauseUntilSentinelGivesUp(t *testing.T) {
 	l.tellSentinels("failover-timeout 1000")
 	f.AwaitHealthy()
 	l.Must(l.WriteOn(t.Context(), l.servers[0], 1))
+}
+
+func TestWritesResumeEvenIfThePauseMakesTheSentinelsTryAgainInVain(t *testing.T) {
+	t.Parallel()
+	l := withRenamedConfig(hasty)(drivertest.NewLab(t)).(*lab)
+	f := l.attach()
+	defer f.ShowIfFailed()
+	run := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
+	f.AwaitState(run.ID, record.RunFailed)
+	says(f, 0, "run get last", "new name of CONFIG")
+	l.Must(l.WriteOn(t.Context(), l.servers[0], 1))
+	t.Logf("the longest pause: %+v", f.Run(run.ID).Writes.LongestPause)
 }
 
 func TestThePauseIsRenewedWhileAFrozenProcessHoldsTheRequest(t *testing.T) {
@@ -163,7 +175,7 @@ func TestAnOldPrimaryWhoseFileLacksItsSuccessorStopsOnlyAfterAnOverride(t *testi
 	for _, playbook := range []string{drivertest.Quick, "once"} {
 		t.Run(playbook, func(t *testing.T) {
 			t.Parallel()
-			l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
+			l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "appendonly yes", "").watch().tellSentinels(patient)
 			l.allow(0, "-config -acl") // nothing warns of the failed rewrite, and the driver has no copy of the file
 			f, before := l.attach(), l.runID(0)
 			defer f.ShowIfFailed()
