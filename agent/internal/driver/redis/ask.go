@@ -188,9 +188,10 @@ func (r *redis) askSentinel(ctx context.Context, a *answers, status string) *sen
 	}
 	var err error
 	if s.Group, err = r.sentinel.group(ctx); err != nil {
-		s.Error = err.Error()
+		s.Error, s.LastName = err.Error(), cmp.Or(r.sentinel.lastName, r.sentinel.name)
 		return s
 	}
+	r.sentinel.lastName = s.Group.Primary.text("name")
 	entries := s.Group.entries()
 	s.OwnEntry = r.find(ctx, entries, a.Own)
 	if a.Own.isPrimary() && s.OwnEntry <= 0 || !a.Own.isPrimary() && status == wire.StatusHealthy {
@@ -216,6 +217,8 @@ type sentinel struct {
 	client  *goredis.Client
 	address string
 	name    string // the primary's name in Sentinel; may be empty if the Sentinel monitors only one primary
+	// lastName is the name that the Sentinel has last reported. Only Status uses it.
+	lastName string
 }
 
 func (s *sentinel) list(ctx context.Context, args ...any) (all []fields, err error) {

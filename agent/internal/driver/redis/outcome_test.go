@@ -102,3 +102,8 @@ func TestAPauseShowsInTheOffsetOfThePrimary(t *testing.T) {
 		recorded.Text(t, name, got, row.want)
 	}
 }
+
+func TestAShardKeepsItsNameWhileItsSentinelIsSilent(t *testing.T) {
+	f := judgeRecording(t, "sentinel-unreachable", func(a *answers) { a.Sentinel.LastName = "orders" })
+	recorded.Text(t, "the shard", f.Shards[0].ID, "orders")
+}

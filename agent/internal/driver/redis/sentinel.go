@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -48,6 +49,7 @@ type sentinelAnswers struct {
 	Address  string
 	Group    *group // nil if the query failed
 	Error    string `json:",omitempty"` // why the query failed
+	LastName string `json:",omitempty"` // if the query failed, the primary's name as far as it is known
 	OwnEntry int    // the index of this server in Group.entries, or -1
 	// OtherPrimary is true if Sentinel and this server disagree on which process is the primary. It is not determined for a replica
 	// that is unhealthy anyway, or for a primary that Sentinel lists as a replica.
@@ -108,6 +110,7 @@ func judgeSentinel(own *server, s *sentinelAnswers, f *driver.Facts) (missing in
 	}
 	g := s.Group
 	if g == nil {
+		f.Shards[0].ID = cmp.Or(s.LastName, f.Shards[0].ID)
 		f.Degrade(wire.StatusUnhealthy, "%s", s.Error)
 		f.MarkUnsafe("nobody knows whether Sentinel could fail over")
 		return 0

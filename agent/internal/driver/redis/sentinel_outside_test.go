@@ -58,15 +58,15 @@ func TestSentinelFaultsAreSeenAndLoseNoWrite(t *testing.T) {
 				return func() error { return client.ACLSetUser(l.Context(), user, "+"+right).Err() }
 			}}
 	}
-	frozen := func(server string, phase int, sentinels string) drivertest.Fault {
-		return drivertest.Fault{Name: fmt.Sprint(server, " frozen in phase ", phase), Start: underSentinel(sentinels), Phase: phase,
+	frozen := func(server string, phase int, sentinels string, names ...string) drivertest.Fault {
+		return drivertest.Fault{Name: fmt.Sprint(server, " frozen in phase ", phase), Start: underSentinel(sentinels), Phase: phase, Names: names,
 			Inject: drivertest.Freezing(func(tr *trial) []*drivertest.Server { return []*drivertest.Server{tr.Server(server)} })}
 	}
 	drivertest.RunFaults(t,
 		denied("client|pause", 0, "CLIENT PAUSE"), denied("config|rewrite", 0, "CONFIG REWRITE"), denied("sentinel|failover", 1, "NOPERM"),
 		denied("config|rewrite", 1), denied("replicaof", 1), denied("client|unpause", 1),
 		frozen("redis-1", 1, patient), frozen("redis-2", 1, hasty), frozen("sentinel-1", 1, hasty),
-		frozen("redis-1", 2, hasty), frozen("redis-2", 2, hasty), frozen("sentinel-1", 2, patient),
+		frozen("redis-1", 2, hasty), frozen("redis-2", 2, hasty), frozen("sentinel-1", 2, patient, "shard orders"),
 		agentFrozenInPause,
 		drivertest.Fault{Name: "agent frozen after the request", Start: underSentinel(hasty), Phase: 2, FreezeAgent: true},
 		drivertest.Fault{Name: "agent frozen until Sentinel fails over", Start: underSentinel(hasty), Phase: 1, FreezeAgent: true},
