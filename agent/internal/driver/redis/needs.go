@@ -57,7 +57,7 @@ const noSuchName = "replicante-only-checks-its-rights"
 func (n need) judge(answer string) string {
 	switch name, _, _ := strings.Cut(n.command, " "); {
 	case strings.HasPrefix(answer, "ERR unknown command"), strings.HasPrefix(answer, "ERR Command '"):
-		return "has no command " + name + ", which a hand-over needs; if it is renamed, write its name into datastore.renamed_commands"
+		return "has no command " + name + ", which a hand-over needs; write its new name into datastore.renamed_commands, or enable the command"
 	case strings.Contains(answer, "no permissions") && !n.bySentinel:
 		return fmt.Sprintf("refuses %s (NOPERM), which a hand-over needs; give the driver's user the right +%s", n.command,
 			strings.ToLower(strings.ReplaceAll(n.command, " ", "|")))
