@@ -22,11 +22,14 @@ const (
 	RuleBadStart  Rule = "bad_start"
 	RuleOtherWork Rule = "other_work" // Waits while a hand-over or a stop would break [other work](../datastores/other-work.md), such as a backup or a resharding.
 	RuleLostSlot  Rule = "lost_slot"  // Refuses a hand-over that would leave a logical replication slot behind, such as a slot that only Patroni's leader has.
+	// Waits for a restarted node that is `UNHEALTHY` only because of a fault of its whole cluster, such as
+	// [etcd's full quota](../datastores/etcd.md#a-full-quota). Override it if the cure is a restart of all nodes.
+	RuleClusterFault Rule = "cluster_fault"
 )
 
 // Rules are all rules.
 var Rules = []Rule{RuleLimit, RuleCopies, RuleFailover, RuleUnsafeToStop, RuleGuard, RuleWindow, RuleDataLoss, RuleSharedMachine, RuleBadStart,
-	RuleOtherWork, RuleLostSlot}
+	RuleOtherWork, RuleLostSlot, RuleClusterFault}
 
 // RuleNames returns the names of rules.
 func RuleNames(rules []Rule) []string {
@@ -39,7 +42,8 @@ func RuleNames(rules []Rule) []string {
 
 // LiftedWithLimit reports whether override_limit lifts the rule.
 func (rule Rule) LiftedWithLimit() bool {
-	return !slices.Contains([]Rule{RuleFailover, RuleUnsafeToStop, RuleDataLoss, RuleSharedMachine, RuleBadStart, RuleOtherWork, RuleLostSlot}, rule)
+	return !slices.Contains([]Rule{RuleFailover, RuleUnsafeToStop, RuleDataLoss, RuleSharedMachine, RuleBadStart, RuleOtherWork, RuleLostSlot,
+		RuleClusterFault}, rule)
 }
 
 // Overrides reports whether a person has lifted a rule for the run.
@@ -58,6 +62,8 @@ func (r *Run) HeldBy() (rule Rule, why *Error) {
 	} else if w != nil && w.For == WaitNode && (w.Until != nil || w.Data["hold"] != nil || w.Data["code"] == CauseOtherWork) {
 		why.Code, _ = w.Data["code"].(string)
 		why.Data = w.Data
+	} else if w != nil && w.For == WaitGate && w.Data["cluster_fault"] == true {
+		return RuleClusterFault, &Error{Code: string(w.For), Data: w.Data}
 	} else if r.Error != nil && r.Error.Code == CodeGuardTimeout {
 		*why = *r.Error
 	} else if r.Error != nil && r.Error.Code == CodeLimitTimeout {

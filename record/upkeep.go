@@ -64,6 +64,9 @@ type Upkeep struct {
 	Members []Member `json:"members,omitempty"`
 	// MemberCount is the number of members that the node knows, including itself. It is 0 if the node does not report it.
 	MemberCount int `json:"member_count,omitempty"`
+	// ClusterFault is true if the node is UNHEALTHY only because of a fault of its whole cluster, whose cure may need a restart of
+	// all nodes. An example is etcd's full quota. The node is a full member otherwise.
+	ClusterFault bool `json:"cluster_fault,omitempty"`
 	// Writes is nil if the node cannot tell whether its shard takes writes.
 	Writes *WritesReport `json:"writes,omitempty"`
 	// OtherWork lists the work that a hand-over or a stop of this node would break, the oldest first.
@@ -188,7 +191,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	const maxID = 300 // a host's name and a port
 	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), 1<<20)
 	stored.WatchesFiles, stored.RestartUnknown = u.WatchesFiles, clean(u.RestartUnknown)
-	stored.LeftFor = CleanText(u.LeftFor, maxID)
+	stored.LeftFor, stored.ClusterFault = CleanText(u.LeftFor, maxID), u.ClusterFault
 	stored.Writes, stored.OtherWork, stored.HandOverBlocked = u.Writes.storable(), storableWork(u.OtherWork), clean(u.HandOverBlocked)
 	for _, mark := range u.Marks[:min(len(u.Marks), MaxMarks)] {
 		stored.Marks = append(stored.Marks, CleanText(mark, maxID))

@@ -26,6 +26,7 @@ const (
 	WaitAgent WaitReason = "agent"
 	// A batch has not passed its health check.
 	// Cure: Repair the nodes within `health.timeout`. If the check is already true, the run is only waiting for the `settle` time to pass.
+	// If only a fault of the whole cluster is in the way, and the cure is a restart of all nodes, use `--override cluster_fault`.
 	WaitGate WaitReason = "gate"
 	// The primary store does not answer.
 	// Cure: Repair the store. The run then continues by itself.

@@ -134,6 +134,8 @@ func explainGate(v values) draft {
 	} else {
 		d = d.causeLines(v.eachLine("named", total, nodeErrorLines)...)
 	}
+	d = d.advice(when(v["cluster_fault"] == true, "The whole cluster has this fault. If the cure is a restart of all nodes, override the rule "+
+		"cluster_fault. The run then still waits for each node to rejoin."))
 	return d.causeLines(v.eachLine("also_down", 0, func(node values) []string {
 		return node.sentences("Node {node} passed earlier, and is {status} now.")
 	})...).defaultAdvice(when(v["Routine"] == true, "This is usual in the first seconds."),

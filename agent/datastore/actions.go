@@ -129,7 +129,7 @@ func (d *Datastore) afterStart(ctx context.Context, call *agent.Call) error {
 	defer cancel()
 	status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
 	todo, err := d.pending.read()
-	if err != nil || !todo.AfterStart || todo.Finish || todo.Stop.pending(status.StartID) || status.Status != wire.StatusHealthy {
+	if err != nil || !todo.AfterStart || todo.Finish || todo.Stop.pending(status.StartID) || !status.rejoined() {
 		return err
 	}
 	if err = call.Command(ctx, d.file.AfterStart); err == nil {

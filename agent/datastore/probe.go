@@ -25,7 +25,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	status.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: status.PendingRestart, Caveats: d.caveats(ctx, &status),
 		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
 		UnfinishedPackages: d.dpkg.Unfinished(ctx), WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown,
-		Writes: status.Writes, OtherWork: status.OtherWork, HandOverBlocked: d.handOverBlocked(ctx, &status)}
+		ClusterFault: status.ClusterFault, Writes: status.Writes, OtherWork: status.OtherWork, HandOverBlocked: d.handOverBlocked(ctx, &status)}
 	if err := d.server.files.Save(); err != nil {
 		d.log.Warn("the agent will forget the watched files when it restarts", "error", err)
 	}
@@ -75,7 +75,7 @@ func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.
 			}
 		}
 	}
-	if todo, _ := d.pending.read(); todo.AfterStart && d.file.AfterStart != "" && status.Status == wire.StatusHealthy {
+	if todo, _ := d.pending.read(); todo.AfterStart && d.file.AfterStart != "" && status.rejoined() {
 		last := d.failure.Load()
 		if last == nil {
 			status.Degrade(wire.StatusUnhealthy, "action %s (after_start) has not run yet", d.file.AfterStart)

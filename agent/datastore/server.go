@@ -100,6 +100,9 @@ func (s *serverStatus) answers() bool {
 	return !s.closed && s.Status != wire.StatusUnavailable && s.Status != wire.StatusUnknown
 }
 
+// rejoined reports whether the server is healthy, apart from a fault of its whole cluster.
+func (s *serverStatus) rejoined() bool { return s.Status == wire.StatusHealthy || s.ClusterFault }
+
 func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes driver.Notes) (*server, error) {
 	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary == config.PrimaryElected,
 		timeout: c.File.Timeout, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir)}

@@ -136,6 +136,8 @@ type Facts struct {
 	Members []record.Member
 	// MemberID is the server's own id in Members, or "" if the driver cannot tell.
 	MemberID string
+	// ClusterFault is explained at record.Upkeep. Degrade clears it, because any further reason is a problem of this node.
+	ClusterFault bool
 	// Writes is nil if the driver cannot tell whether the shard takes writes. See WritesUp and WritesDown.
 	Writes *record.WritesReport
 	// OtherWork must not also appear in UnsafeToStop. See AddWork.
@@ -264,6 +266,7 @@ func (f *Facts) Degrade(status, format string, args ...any) {
 	if f.Status == "" || f.Status == wire.StatusHealthy {
 		f.Status = status
 	}
+	f.ClusterFault = false
 	f.Reason = agent.JoinReasons(f.Reason, fmt.Sprintf(format, args...))
 }
 

@@ -98,7 +98,8 @@ func unhealthy(v *View, n *ledger.Node, seen *Facts) *unmet {
 		return nil
 	case defaultCheck(v.Records):
 		was := n.LastEntry().WasHealthy
-		if excused := !v.SafeDefaults() && was != nil && !*was; excused || fact.Status == record.StatusHealthy {
+		excused := !v.SafeDefaults() && was != nil && !*was || hasOnlyClusterFault(fact) && v.Run.Overrides(record.RuleClusterFault)
+		if excused || fact.Status == record.StatusHealthy {
 			return nil
 		}
 		return &unmet{cause: StatusCause(fact)}
@@ -108,6 +109,21 @@ func unhealthy(v *View, n *ledger.Node, seen *Facts) *unmet {
 		return &unmet{cause: StatusCause(fact)}
 	}
 	return u
+}
+
+func hasOnlyClusterFault(fact *record.Node) bool {
+	return fact != nil && fact.Status == record.StatusUnhealthy && fact.Upkeep != nil && fact.Upkeep.ClusterFault
+}
+
+// heldByClusterFault reports whether only a fault of the whole cluster keeps the nodes from passing. The nodes must have been unhealthy
+// before their batch. Otherwise the steps may have caused the fault, and going on would spread it.
+func heldByClusterFault(v *View, reasons map[*ledger.Node]*unmet, seen *Facts) bool {
+	for n := range reasons {
+		if was := n.LastEntry().WasHealthy; was == nil || *was || !hasOnlyClusterFault(seen.Node(n.ID())) {
+			return false
+		}
+	}
+	return defaultCheck(v.Records) && !v.Run.Overrides(record.RuleClusterFault)
 }
 
 // defaultCheck reports whether the stage checks health by status alone.
@@ -153,6 +169,9 @@ func gateData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, 
 	data := record.Document{"nodes": int64(len(members)), "unhealthy": int64(len(reasons))}
 	if len(named) > 0 {
 		data["named"] = named
+		if heldByClusterFault(v, reasons, seen) {
+			data["cluster_fault"] = true
+		}
 		if down := passedAndDown(v.Records); len(down) > 0 {
 			data["also_down"] = down
 		}

@@ -45,6 +45,35 @@ func TestAHealthCheckEndsWhenAllNodesHaveSettledOrAtItsTimeout(t *testing.T) {
 	}, opened, inBatch("ab"), actionsDone, func(f *fixture) { f.OpenGate(f.Groups[0], nil) })
 }
 
+func TestAFaultOfTheWholeClusterPassesOnlyWithItsOverride(t *testing.T) {
+	const keys = "health: {settle: 0s}"
+	fault := reports("ab", func(n *record.Node) {
+		n.StartID, n.Status, n.Upkeep = "2", record.StatusUnhealthy, &record.Upkeep{ClusterFault: true}
+	})
+	ownProblem := reports("b", func(n *record.Node) { n.Upkeep = nil })
+	overridden := func(f *fixture) { f.Override([]record.Rule{record.RuleClusterFault}) }
+	older := func(f *fixture) {
+		for _, n := range f.nodes("ab") {
+			n.LastEntry().WasHealthy = new(false)
+		}
+	}
+	table(t, []row{
+		{"the override is offered", keys, given(fault, older), "wait cluster_fault"},
+		{"the steps may have caused the fault", keys, given(fault), "wait "},
+		{"a node has its own problem", keys, given(fault, older, ownProblem), "wait "},
+		{"overridden", keys, given(fault, older, overridden), "pass"},
+		{"overridden, but a node has its own problem", keys, given(fault, older, overridden, ownProblem), "wait "},
+		{"overridden, but the facts are stale", keys, given(fault, older, overridden, status("b", record.StatusUnreachable)), "wait "},
+		{"another override", keys, given(fault, older, func(f *fixture) { f.OverrideLimit() }), "wait cluster_fault"},
+	}, func(f *fixture) string {
+		if wait := f.health().Wait; wait != nil {
+			rule, _ := (&record.Run{Waiting: wait}).HeldBy()
+			return "wait " + string(rule)
+		}
+		return "pass"
+	}, opened, inBatch("ab"), actionsDone, func(f *fixture) { f.OpenGate(f.Groups[0], nil) })
+}
+
 func TestANodeThatHasPassedMustStayHealthy(t *testing.T) {
 	const keys = "health: {timeout: 1m}"
 	sick, recovering := status("a", record.StatusUnavailable), func(f *fixture) { f.BeginRecovery(f.Node("a")) }

@@ -320,6 +320,7 @@ var overridePurposes = map[record.Rule]string{
 	record.RuleDataLoss:      "continue and accept the data loss",
 	record.RuleSharedMachine: "continue although the machine is shared",
 	record.RuleOtherWork:     "continue, and break the other work",
+	record.RuleClusterFault:  "go on to the other nodes in turn, if their restart is the cure",
 	record.RuleLostSlot:      "continue although the slot's consumer will miss changes",
 }
 
