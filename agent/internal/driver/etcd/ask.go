@@ -24,6 +24,7 @@ type answers struct {
 	MembersError string           `json:",omitempty"` // why a learner could not get the member list from a voter
 	Scheme       string           `json:",omitempty"` // the scheme of the client URLs that the driver can use
 	Voters       map[uint64]reply `json:",omitempty"` // the other voters that were asked, by member ID
+	Snapshots    int              `json:",omitempty"` // how many clients are downloading a snapshot
 }
 
 // reply is another member's response to a status request.
@@ -50,6 +51,7 @@ func (e *etcd) ask(ctx context.Context) (a answers, err error) {
 	if err != nil || tooOld.MatchString(a.Own.Version) {
 		return a, err
 	}
+	a.Snapshots = e.snapshots.read(ctx, e.own)
 
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()

@@ -1,12 +1,10 @@
 package etcd
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -215,21 +213,4 @@ func (c *client) readStartID(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("the agent sees neither its process nor its metrics: %w", err)
 	}
 	return id, nil
-}
-
-func (c *client) readStartTime(ctx context.Context) (string, error) {
-	transport := &http.Transport{DisableKeepAlives: true, // Dial does the TLS handshake if TLS is enabled
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.config.Dial(ctx, c.address) }}
-	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/metrics", nil) // cannot fail with a constant method and URL
-	answer, err := transport.RoundTrip(request)
-	if err != nil {
-		return "", err
-	}
-	defer answer.Body.Close()
-	for lines := bufio.NewScanner(answer.Body); lines.Scan(); {
-		if started, found := strings.CutPrefix(lines.Text(), "process_start_time_seconds "); found {
-			return started, nil
-		}
-	}
-	return "", fmt.Errorf("/metrics has no start time (%s)", answer.Status)
 }

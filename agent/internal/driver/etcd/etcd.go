@@ -34,10 +34,11 @@ const (
 
 type etcd struct {
 	driver.Plain
-	config   driver.Config
-	own      *client
-	peers    driver.Pool[*client]
-	trackers map[uint64]*driver.LagTracker[uint64] // by member ID; only Status uses them
+	config    driver.Config
+	own       *client
+	peers     driver.Pool[*client]
+	trackers  map[uint64]*driver.LagTracker[uint64] // by member ID; only Status uses them
+	snapshots snapshotWatch                         // only Status uses it
 }
 
 func open(c driver.Config) (driver.Driver, error) {

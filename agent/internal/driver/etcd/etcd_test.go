@@ -21,7 +21,7 @@ import (
 
 func TestEtcdIsRestartedWithoutALoss(t *testing.T) {
 	eachVersion(t, func(t *testing.T, program string) {
-		drivertest.Run(t, drivertest.Topology{Name: "etcd, three voters and a learner", Elections: 1, FailsOver: true, HandOverPoints: 1,
+		drivertest.Run(t, drivertest.Topology{Name: "etcd, three voters and a learner", Elections: 1, FailsOver: true, HandOverPoints: 2,
 			Start: func(l *drivertest.Lab) drivertest.Cluster { return start(l, program, 3).addLearner() }})
 	})
 }

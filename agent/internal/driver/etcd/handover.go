@@ -13,48 +13,71 @@ import (
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
 
-// HandOver transfers the leadership to a voter that has caught up. Raft first sends that voter any missing log entries,
-// and aborts the transfer after an election timeout.
+// HandOver transfers the leadership to a voter that has caught up. Raft first sends that voter any missing log entries. The leader
+// takes no writes meanwhile, and aborts the transfer after an election timeout.
 func (e *etcd) HandOver(ctx context.Context, _ driver.Notes) error {
 	const timeout = 15 * time.Second
+	successor, err := e.findSuccessor(ctx)
+	if err != nil || successor == nil {
+		return driver.NotBegun(err)
+	}
+	failpoint.Point(failpoint.HandingOver)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	own, _, err := e.own.status(ctx)
-	if err == nil && leads(own) {
-		err = e.moveLeader(ctx, own)
-	}
-	if err != nil {
+	if err := e.moveLeader(ctx, successor); err != nil {
 		return err
 	}
-	// Wait for a new leader even if no transfer was needed, because the member may have stepped down after losing its quorum.
 	return driver.Await(ctx, timeout, func(ctx context.Context) error {
 		now, _, err := e.own.status(ctx)
 		if err == nil && (now.Leader == 0 || leads(now)) {
-			return errors.New("no other member has taken over; see the logs of the voters")
+			return errNoSuccessor
 		}
 		return err
 	})
 }
 
-// moveLeader chooses a successor and requests the transfer. It also returns nil if this member has just lost the leadership.
-func (e *etcd) moveLeader(ctx context.Context, own *pb.StatusResponse) error {
+var errNoSuccessor = errors.New("no other member has taken over; see the logs of the voters")
+
+// CheckHandOver implements driver.HandOverChecker.
+func (e *etcd) CheckHandOver(ctx context.Context) error {
+	_, err := e.findSuccessor(ctx)
+	return err
+}
+
+// findSuccessor returns the voter that should take over. It returns nil if another member leads already.
+func (e *etcd) findSuccessor(ctx context.Context) (*pb.Member, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	own, _, err := e.own.status(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case own.Leader == 0: // the member has stepped down, for example after losing its quorum
+		return nil, errNoSuccessor
+	case !leads(own):
+		return nil, nil
+	}
 	c, err := e.readCluster(ctx, own)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	best, err := c.chooseSuccessor(e.awaitCandidates(ctx, c))
-	if err != nil {
-		return err
-	}
-	_, err = e.own.call(ctx, pb.Maintenance_MoveLeader_FullMethodName, &pb.MoveLeaderRequest{TargetID: best.ID}, new(pb.MoveLeaderResponse))
+	return c.chooseSuccessor(e.awaitCandidates(ctx, c))
+}
+
+// moveLeader requests the transfer. It also returns nil if this member has just lost the leadership.
+func (e *etcd) moveLeader(ctx context.Context, to *pb.Member) error {
+	_, err := e.own.call(ctx, pb.Maintenance_MoveLeader_FullMethodName, &pb.MoveLeaderRequest{TargetID: to.ID}, new(pb.MoveLeaderResponse))
 	failpoint.Point(failpoint.HandingOver)
-	switch {
-	case errors.Is(err, rpctypes.ErrPermissionDenied):
-		return fmt.Errorf("move the leader to %s: %w; that needs the role root", name(best), err)
-	case err != nil && !errors.Is(err, rpctypes.ErrNotLeader):
-		return fmt.Errorf("move the leader to %s: %w", name(best), err)
+	if err == nil || errors.Is(err, rpctypes.ErrNotLeader) {
+		return nil
 	}
-	return nil
+	switch err = fmt.Errorf("move the leader to %s: %w", name(to), err); {
+	case errors.Is(err, rpctypes.ErrPermissionDenied):
+		return driver.NotBegun(fmt.Errorf("%w; that needs the role root", err))
+	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed), errors.Is(err, rpctypes.ErrBadLeaderTransferee):
+		return driver.NotBegun(err)
+	}
+	return err
 }
 
 // awaitCandidates gives every other voter a few seconds to catch up with this leader.

@@ -29,6 +29,7 @@ func judge(a answers) (f driver.Facts) {
 	if a.LoginError != "" {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.LoginError)
 		f.MarkUnsafe("the other members cannot be asked without a login")
+		judgeWritesWithoutLogin(a.LoginError, &f)
 		return f
 	}
 	if tooOld.MatchString(a.Own.Version) {
@@ -46,6 +47,11 @@ func judge(a answers) (f driver.Facts) {
 			f.Members = append(f.Members, record.Member{ID: hex(m.ID), Address: cmp.Or(addressOf(m, a.Scheme), m.Name)})
 		}
 		c.judgeReplication(a, &f)
+		c.judgeWrites(a.Voters, &f)
+	}
+	judgeAlarms(a.Own, &f)
+	if a.Snapshots > 0 {
+		f.AddWork(record.WorkBackup, time.Time{}, "a client is downloading a snapshot", "If that takes too long, check the backup job that runs etcdctl snapshot save.")
 	}
 	return f
 }
@@ -65,16 +71,6 @@ func describe(own *pb.StatusResponse, f *driver.Facts) {
 	f.Attributes = map[string]any{"cluster_id": hex(own.Header.GetClusterId()), "db_bytes": own.DbSize, "has_leader": own.Leader != 0}
 	if own.Leader == 0 {
 		f.Degrade(wire.StatusUnhealthy, "it has no leader")
-	}
-	var alarms []string
-	for _, text := range own.Errors {
-		if _, alarm, found := strings.Cut(text, "alarm:"); found {
-			alarms = append(alarms, strings.TrimSpace(alarm))
-		}
-	}
-	slices.Sort(alarms)
-	for _, alarm := range slices.Compact(alarms) {
-		f.Degrade(wire.StatusUnhealthy, "the cluster has the alarm %s, and refuses writes; see etcdctl alarm list", alarm)
 	}
 }
 

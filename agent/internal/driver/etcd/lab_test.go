@@ -33,13 +33,15 @@ func TestMain(m *testing.M) { drivertest.Main(m) }
 // eachVersion runs a test twice: with Debian's etcd and with the newest etcd release.
 func eachVersion(t *testing.T, test func(t *testing.T, program string)) {
 	t.Run("Debian", func(t *testing.T) { test(t, testenv.Program(t, "etcd", "etcd")) })
-	t.Run("newest", func(t *testing.T) {
-		built, _ := filepath.Glob("/usr/local/lib/datastores/etcd-*/bin/etcd")
-		if len(built) == 0 {
-			testenv.Absent(t, "other-versions", "the newest etcd is not installed")
-		}
-		test(t, built[len(built)-1])
-	})
+	t.Run("newest", func(t *testing.T) { test(t, newestProgram(t)) })
+}
+
+func newestProgram(t *testing.T) string {
+	built, _ := filepath.Glob("/usr/local/lib/datastores/etcd-*/bin/etcd")
+	if len(built) == 0 {
+		testenv.Absent(t, "other-versions", "the newest etcd is not installed")
+	}
+	return built[len(built)-1]
 }
 
 // lab is an etcd cluster. Its own clients do not use the driver.
@@ -92,16 +94,18 @@ func (l *lab) control(command string) {
 		strings.Fields(command)...)...)
 }
 
-func (l *lab) connect(user string) {
+func (l *lab) connect(user string) { l.admin = l.newClient(user, l.addresses...) }
+
+func (l *lab) newClient(user string, addresses ...string) *clientv3.Client {
 	again := grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 200 * time.Millisecond, Multiplier: 1, MaxDelay: time.Second}, MinConnectTimeout: 10 * time.Second}
-	config := clientv3.Config{Endpoints: slices.Clone(l.addresses), TLS: l.ClientTLS(), Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithConnectParams(again)}}
+	config := clientv3.Config{Endpoints: slices.Clone(addresses), TLS: l.ClientTLS(), Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithConnectParams(again)}}
 	if user != "" {
 		config.Username, config.Password = user, "admin-password"
 	}
 	client, err := clientv3.New(config)
 	l.Must(err)
 	l.Cleanup(func() { _ = client.Close() })
-	l.admin = client
+	return client
 }
 
 // reserve allocates the addresses of the next member. Its peers connect through the returned listener.

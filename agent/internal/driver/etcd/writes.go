@@ -1,0 +1,77 @@
+package etcd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+)
+
+const (
+	restoreQuorum = "Writes resume when most voters run and can reach each other. Check those servers and their network."
+	freeSpace     = "Raise quota-backend-bytes on all members, and restart them. Or compact and defragment, which drops old revisions. " +
+		"Afterwards, run etcdctl alarm disarm."
+)
+
+// judgeAlarms must be the last to judge the member's health, because it reports whether a full quota is the only problem.
+func judgeAlarms(own *pb.StatusResponse, f *driver.Facts) {
+	var alarms []string
+	for _, text := range own.Errors {
+		if _, alarm, found := strings.Cut(text, "alarm:"); found {
+			alarms = append(alarms, strings.TrimSpace(alarm))
+		}
+	}
+	slices.Sort(alarms)
+	for _, alarm := range slices.Compact(alarms) {
+		otherwiseHealthy := f.Status == wire.StatusHealthy
+		f.Degrade(wire.StatusUnhealthy, "the cluster has the alarm %s, and refuses writes; see etcdctl alarm list", alarm)
+		if alarm == pb.AlarmType_NOSPACE.String() {
+			f.ClusterFault = otherwiseHealthy
+			f.WritesDown("The database has reached its quota, and etcd has raised the alarm NOSPACE.", freeSpace)
+		} else {
+			f.WritesDown("The cluster has the alarm "+alarm+".", "Find the member with etcdctl alarm list, and read its log.")
+		}
+	}
+}
+
+// judgeWrites reports that writes are up if a quorum follows a leader that answers. They are down if no voter that answers has a leader.
+func (c *cluster) judgeWrites(replies map[uint64]reply, f *driver.Facts) {
+	if c.own.IsLearner {
+		return
+	}
+	statuses := []*pb.StatusResponse{c.own}
+	var silent []string
+	for _, m := range c.others {
+		if replies[m.ID].checkIdentity(m) == nil {
+			statuses = append(statuses, replies[m.ID].Status)
+		} else {
+			silent = append(silent, name(m))
+		}
+	}
+	following := map[uint64]int{}
+	for _, s := range statuses {
+		following[s.Leader]++
+	}
+	switch {
+	case slices.ContainsFunc(statuses, func(s *pb.StatusResponse) bool { return leads(s) && following[s.Leader] >= c.quorum() }):
+		f.WritesUp()
+	case following[0] < len(statuses):
+	case len(statuses) >= c.quorum():
+		f.WritesDown("The voters are electing a leader.", "If that takes more than a few seconds, check the network between their peer URLs.")
+	default:
+		f.WritesDown(fmt.Sprintf("The cluster has no leader. It needs %d of %d voters, and there is no answer from %s.",
+			c.quorum(), c.voters, strings.Join(silent, ", ")), restoreQuorum)
+	}
+}
+
+// judgeWritesWithoutLogin uses the only evidence that a driver has if it cannot log in.
+func judgeWritesWithoutLogin(loginError string, f *driver.Facts) {
+	if strings.Contains(loginError, rpctypes.ErrNoLeader.Error()) {
+		f.WritesDown("This member has no leader.", restoreQuorum)
+	}
+}
