@@ -56,6 +56,7 @@ func (r *redis) askPrimary(ctx context.Context, a *answers) {
 		return
 	}
 	if !a.Own.streams() {
+		a.LoginRejected = !a.Own.Info.is("master_sync_in_progress") && r.currentLogin(ctx, a.Own) == loginRejected
 		return
 	}
 	history := a.Primary.Info.text("master_replid")
@@ -149,7 +150,7 @@ func (r *redis) askCluster(ctx context.Context) (*cluster, error) {
 	// This query has its own timeout, because a hung primary may have used up the time in ctx.
 	ownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	c, err := r.readCluster(ownCtx)
+	c, err := readCluster(ownCtx, r.own())
 	if err != nil || c.self.firstSlot < 0 {
 		return c, err
 	}
@@ -167,8 +168,8 @@ func (r *redis) askCluster(ctx context.Context) (*cluster, error) {
 	return c, nil
 }
 
-func (r *redis) readCluster(ctx context.Context) (*cluster, error) {
-	pipe := r.own().Pipeline()
+func readCluster(ctx context.Context, client *goredis.Client) (*cluster, error) {
+	pipe := client.Pipeline()
 	info, nodes := pipe.ClusterInfo(ctx), pipe.ClusterNodes(ctx)
 	if _, err := pipe.Exec(ctx); err != nil {
 		return nil, err

@@ -19,7 +19,8 @@ type member struct {
 	id, address, primary string
 	flags                []string
 	firstSlot            int // -1 if the member has no slots
-	moving               bool
+	rangeStarts          []int
+	moving               string // an open slot, such as [3300->-ID]; only the server's own line has it
 }
 
 func (m *member) has(flag string) bool { return slices.Contains(m.flags, flag) }
@@ -66,10 +67,13 @@ func parseMember(words []string) member {
 	for _, slots := range words[8:] {
 		from, _, _ := strings.Cut(slots, "-")
 		if slot, err := strconv.Atoi(from); err != nil {
-			m.moving = true
-		} else if m.firstSlot < 0 || slot < m.firstSlot {
-			m.firstSlot = slot
+			m.moving = slots
+		} else {
+			m.rangeStarts = append(m.rangeStarts, slot)
 		}
+	}
+	if len(m.rangeStarts) > 0 {
+		m.firstSlot = slices.Min(m.rangeStarts)
 	}
 	return m
 }
@@ -81,6 +85,16 @@ func (c *cluster) where(matches func(*member) bool) (found []member) {
 		}
 	}
 	return found
+}
+
+func (c *cluster) epoch() int64 { return c.Info.number("cluster_current_epoch") }
+
+// otherOwners returns the addresses of the other primaries that have slots.
+func (c *cluster) otherOwners() (addresses []string) {
+	for _, m := range c.where(func(m *member) bool { return m.firstSlot >= 0 && m.id != c.self.id }) {
+		addresses = append(addresses, m.address)
+	}
+	return addresses
 }
 
 // promotable returns the replicas of this server that the cluster may promote.
@@ -164,9 +178,6 @@ func (c *cluster) judgeOwner(f *driver.Facts) {
 
 // obstacle returns an error if it is currently unsafe for a primary to stop or to hand over its role.
 func (c *cluster) obstacle() error {
-	if c.self.moving {
-		return errors.New("slots are moving to or from it")
-	}
 	if down := c.where(func(m *member) bool { return m.firstSlot >= 0 && m.down() }); len(down) > 0 {
 		return fmt.Errorf("primary %s is down, and its failover needs the votes of the others", down[0].address)
 	}

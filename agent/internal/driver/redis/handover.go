@@ -25,7 +25,7 @@ func (r *redis) HandOver(ctx context.Context, notes driver.Notes) error {
 	case err != nil:
 		return driver.NotBegun(err)
 	case own.Info.is("cluster_enabled"):
-		return r.handOverInCluster(ctx, own)
+		return r.handOverInCluster(ctx, own, notes)
 	case r.sentinel != nil:
 		return r.handOverBySentinel(ctx, own, notes)
 	}
@@ -35,7 +35,9 @@ func (r *redis) HandOver(ctx context.Context, notes driver.Notes) error {
 // CheckHandOver implements driver.HandOverChecker.
 func (r *redis) CheckHandOver(ctx context.Context) error {
 	own, err := readInfo(ctx, r.own())
-	if err == nil && r.sentinel != nil {
+	if err == nil && own.Info.is("cluster_enabled") {
+		_, _, err = r.checkClusterHandOver(ctx, own)
+	} else if err == nil && r.sentinel != nil {
 		_, _, err = r.checkSentinelHandOver(ctx, own)
 	}
 	return err

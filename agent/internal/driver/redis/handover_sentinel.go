@@ -83,7 +83,11 @@ func (s *sentinel) checkReady(ctx context.Context, g *group) error {
 
 // preparePause makes all checks, and notes what Finish needs to end the pause.
 func (r *redis) preparePause(ctx context.Context, own *server, notes driver.Notes) (*pause, error) {
+	began := time.Now()
 	g, candidates, err := r.checkSentinelHandOver(ctx, own)
+	if err == nil {
+		err = r.refuseNewWork(ctx, began)
+	}
 	if err != nil {
 		return nil, err
 	}

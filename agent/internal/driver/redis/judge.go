@@ -21,10 +21,11 @@ type answers struct {
 	File fields `json:",omitempty"` // the settings in redis.conf; read only for a primary
 
 	// These fields are set only for a replica.
-	Primary      *server    `json:",omitempty"` // nil if the primary is unreachable
-	PrimaryError string     `json:",omitempty"` // why the primary is unreachable
-	Lag          *agent.Lag `json:",omitempty"` // nil if the lag is unknown
-	Behind       string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
+	Primary       *server    `json:",omitempty"` // nil if the primary is unreachable
+	PrimaryError  string     `json:",omitempty"` // why the primary is unreachable
+	Lag           *agent.Lag `json:",omitempty"` // nil if the lag is unknown
+	Behind        string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
+	LoginRejected bool       `json:",omitempty"` // true if the primary rejects the replica's login
 
 	Cluster  *cluster         `json:",omitempty"` // nil outside Redis Cluster, and while the server is JOINING
 	Sentinel *sentinelAnswers `json:",omitempty"` // nil if the driver uses no Sentinel
@@ -119,6 +120,9 @@ func judgeReplica(a *answers, f *driver.Facts) {
 		f.Degrade(wire.StatusJoining, "it is copying all data from %s", own.upstream())
 	case !own.streams():
 		f.Degrade(wire.StatusUnhealthy, "it is not connected to its primary %s", own.upstream())
+		if a.LoginRejected {
+			f.Degrade(wire.StatusUnhealthy, "the primary refuses the login in masteruser and masterauth")
+		}
 	default:
 		f.Shards[0].Lag = a.Lag
 		if a.Behind != "" {

@@ -41,7 +41,7 @@ var states = map[string]recorded.Want{
 	"cluster-replica":       {Role: "SECONDARY"},
 	"cluster-priority-0":    {Duty: driver.CannotHandOver, Loss: noPersistence},
 	"cluster-no-replica-up": {Duty: driver.CanHandOver, Loss: noPersistence},
-	"cluster-moving-slot":   {Duty: driver.CanHandOver, Loss: noPersistence, UnsafeToStop: "slots are moving"},
+	"cluster-moving-slot":   {Duty: driver.CanHandOver, Loss: noPersistence},
 	"cluster-last-replica":  {UnsafeToStop: "its primary needs it…1 are down"},
 	"cluster-new-server":    {Status: wire.StatusNotInCluster, Reason: "has met no other server"},
 	"cluster-shard-dead": {Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Loss: noPersistence, Reason: "CLUSTERDOWN",

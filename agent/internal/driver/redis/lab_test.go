@@ -37,6 +37,7 @@ type lab struct {
 	clients   []*goredis.Client
 	sentinels []*goredis.Client
 	slots     *goredis.ClusterClient // nil without Cluster
+	keyTag    string                 // the prefix of the keys in a Cluster
 	writeTo   atomic.Int32           // the server that has acknowledged the last write
 
 	sentinelServers []*drivertest.Server
@@ -134,7 +135,7 @@ func clustered(in *drivertest.Lab, program string, replicas ...string) *lab {
 // would therefore see lost writes.
 func (l *lab) Write(ctx context.Context, n int) error {
 	if l.slots != nil {
-		err := l.slots.Set(ctx, strconv.Itoa(n), 1, 0).Err()
+		err := l.slots.Set(ctx, l.keyTag+strconv.Itoa(n), 1, 0).Err()
 		if err != nil {
 			l.slots.ReloadState(ctx)
 		}
@@ -155,7 +156,7 @@ func (l *lab) Write(ctx context.Context, n int) error {
 }
 
 func (l *lab) WriteOn(ctx context.Context, s *drivertest.Server, n int) error {
-	return l.client(s).Set(ctx, strconv.Itoa(n), 1, 0).Err()
+	return l.client(s).Set(ctx, l.keyTag+strconv.Itoa(n), 1, 0).Err()
 }
 
 func (l *lab) client(s *drivertest.Server) *goredis.Client {
@@ -170,7 +171,7 @@ func (l *lab) Written(ctx context.Context) (map[int]bool, error) {
 			return nil, err
 		}
 		for _, key := range keys {
-			n, _ := strconv.Atoi(key)
+			n, _ := strconv.Atoi(strings.TrimPrefix(key, l.keyTag))
 			stored[n] = true
 		}
 	}

@@ -34,7 +34,7 @@ var serverPrograms = []string{"redis-server", "valkey-server"}
 
 const (
 	serverRights = "+ping +info +config|get +config|rewrite +pubsub|numsub +cluster|info +cluster|nodes +cluster|failover " +
-		"+client|pause +client|unpause +replicaof +acl|dryrun"
+		"+client|list +client|pause +client|unpause +replicaof +acl|dryrun"
 	sentinelRights = "+ping +sentinel|masters +sentinel|replicas +sentinel|sentinels +sentinel|ckquorum +sentinel|get-master-addr-by-name +sentinel|failover " +
 		"+info +acl|dryrun"
 )
@@ -50,17 +50,18 @@ func rights(c driver.Config) string {
 const roleSecondary = "SECONDARY"
 
 type redis struct {
-	config   driver.Config
-	servers  driver.Pool[*goredis.Client]
-	sentinel *sentinel // nil if the config file names no Sentinel
-	lag      driver.LagTracker[int64]
-	names    renames
-	findings findings
+	config    driver.Config
+	servers   driver.Pool[*goredis.Client]
+	sentinel  *sentinel // nil if the config file names no Sentinel
+	lag       driver.LagTracker[int64]
+	names     renames
+	findings  findings
+	work      workWatch
+	heartbeat heartbeat             // only Status uses it
+	stall     atomic.Pointer[stall] // the latest reason to keep writes paused
 
 	// The remaining fields are used only under Sentinel.
 	otherSentinels driver.Pool[*goredis.Client]
-	heartbeat      heartbeat             // only Status uses it
-	stall          atomic.Pointer[stall] // the latest reason to keep writes paused
 	demotion       atomic.Pointer[demotion]
 	// Only HandOver, Prepare and Finish use these fields, and they never overlap.
 	restored   *restoredFile // set between a hand-over and the stop
@@ -133,6 +134,11 @@ func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
 		return driver.Facts{}, err
 	}
 	f, paused := judge(r.config, a), notedPause(r.config.Notes)
+	f.OtherWork = r.otherWork(ctx, a.Own, a.Cluster)
+	if a.Cluster != nil {
+		judgeElectionWrites(notedElection(r.config.Notes), r.stall.Load(), a.Own, asked, &f)
+		judgeStream(a, &r.heartbeat, asked, &f)
+	}
 	if a.Sentinel != nil {
 		if primary := a.primary(); primary != nil {
 			r.heartbeat.observe(primary, asked)
@@ -183,6 +189,10 @@ func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
 }
 
 func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
+	if e := notedElection(notes); e != nil {
+		_, err := r.settleElection(ctx, e, notes)
+		return err
+	}
 	if p := notedPause(notes); p != nil {
 		if err := r.endPause(ctx, p, notes); err != nil {
 			return err
@@ -281,4 +291,15 @@ func (r *redis) Peers(ctx context.Context) (map[string]error, error) {
 		}
 	}
 	return peers, nil
+}
+
+// Stopping implements driver.StopWatcher.
+func (r *redis) Stopping(ctx context.Context, _ int) string {
+	ctx, cancel := briefContext(ctx)
+	defer cancel()
+	own, err := readInfo(ctx, r.own())
+	if err != nil {
+		return ""
+	}
+	return own.awaitedAtStop()
 }

@@ -3,6 +3,7 @@ package redis
 import (
 	"errors"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -70,7 +71,13 @@ func (s *server) upstream() string {
 
 // replicas returns the connected replicas. Each has the fields ip, port, state, offset and lag. The lag is the number of seconds
 // since the replica's last acknowledgement.
-func (s *server) replicas() (all []fields) {
+func (s *server) replicas() []fields { return slices.DeleteFunc(s.syncClients(), isDump) }
+
+// isDump reports whether a client copies the data without being a server, as redis-cli --rdb does.
+func isDump(client fields) bool { return client["port"] == "0" && client["state"] != "online" }
+
+// syncClients returns the replicas, and the other clients that have asked for a copy of the data.
+func (s *server) syncClients() (all []fields) {
 	for i := 0; s.Info.text("slave"+strconv.Itoa(i)) != ""; i++ {
 		all = append(all, parseFields(s.Info.text("slave"+strconv.Itoa(i)), ",", "="))
 	}
@@ -104,8 +111,14 @@ func (s *server) savesAtStop() bool {
 }
 
 func (s *server) judgePersistence(f *driver.Facts) {
-	if s.Info.text("aof_last_write_status") == "err" || s.Info.text("rdb_last_bgsave_status") == "err" && s.persistence() == "rdb" {
-		f.Degrade(wire.StatusUnhealthy, "it cannot write its data to the disk; see its log")
+	failure := ""
+	if s.Info.text("aof_last_write_status") == "err" {
+		failure = "the last write to the append-only file failed (aof_last_write_status)"
+	} else if s.Info.text("rdb_last_bgsave_status") == "err" && s.persistence() == "rdb" {
+		failure = "the last background save failed (rdb_last_bgsave_status)"
+	}
+	if failure != "" {
+		f.Degrade(wire.StatusUnhealthy, "it cannot write its data to the disk; see its log; %s", failure)
 		f.MarkUnsafe("its data is not on the disk")
 	}
 	if err := s.refusesToExit(); err != nil {
@@ -133,6 +146,16 @@ func (s *server) loss(stored fields) string {
 		return "its file has appendonly yes, so it would start from an empty or old append-only file; first run CONFIG SET appendonly yes"
 	case stored["replicaof"] != "" && stored["replicaof"] != "no":
 		return "its file makes it a replica, so it would drop its data; remove replicaof from " + s.Info.text("config_file")
+	}
+	return ""
+}
+
+// awaitedAtStop names the replica for which a server delays its shutdown, or returns "".
+func (s *server) awaitedAtStop() string {
+	for _, replica := range s.replicas() {
+		if s.Info.text("shutdown_in_milliseconds") != "" && replica.number("offset") < s.Info.number("master_repl_offset") {
+			return "the lagging replica " + replica.address()
+		}
 	}
 	return ""
 }

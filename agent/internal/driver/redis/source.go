@@ -119,3 +119,16 @@ func (r *redis) tryLogin(ctx context.Context, address string, settings conf.Valu
 	}
 	return loginAccepted
 }
+
+// currentLogin tries the login that a running replica uses at its primary.
+func (r *redis) currentLogin(ctx context.Context, own *server) login {
+	settings := conf.Values{}
+	for _, name := range []string{"masterauth", "masteruser", "tls-auth-clients-user"} {
+		found, err := r.own().ConfigGet(ctx, name).Result()
+		if err != nil {
+			return loginUnknown
+		}
+		settings[name] = conf.Value{Text: found[name], Set: found[name] != "" && found[name] != "off"}
+	}
+	return r.tryLogin(ctx, own.upstream(), settings)
+}

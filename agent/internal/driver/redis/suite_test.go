@@ -21,7 +21,7 @@ func runSuite(t *testing.T, name, program string, only []string, topologies ...s
 		{Name: "Sentinel", Elections: 1, FailsOver: true, HandOverPoints: 2, Start: func(l *drivertest.Lab) drivertest.Cluster {
 			return replicated(l, program, "", `save ""`, `save ""`, `save ""`).watch()
 		}},
-		{Name: "Cluster", Elections: 3, FailsOver: true, HandOverPoints: 1, Start: func(l *drivertest.Lab) drivertest.Cluster {
+		{Name: "Cluster", Elections: 3, FailsOver: true, HandOverPoints: 2, Start: func(l *drivertest.Lab) drivertest.Cluster {
 			return clustered(l, program, "", "", "")
 		}},
 	} {

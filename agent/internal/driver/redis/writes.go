@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -34,8 +35,7 @@ func (s *server) judgeWrites(f *driver.Facts) {
 	case s.failsOver():
 		f.WritesDown("Writes are paused for somebody's FAILOVER.", "Writes resume when the chosen replica has caught up.")
 	case s.Info.text("paused_actions") == "write" || s.Blocked == blockedByPause:
-		f.WritesDown("Writes are paused on the primary.", "A hand-over, a shutdown or CLIENT PAUSE causes such a pause, which ends by itself. "+
-			"CLIENT UNPAUSE can lose writes if a replica is being promoted.")
+		f.WritesDown("Writes are paused on the primary, by a hand-over, a shutdown or CLIENT PAUSE.", "")
 	case s.Blocked == blockedUnknown, s.Settings == nil && (saveFailed || countsReplicas):
 	default:
 		f.WritesUp()
@@ -131,5 +131,17 @@ func judgeClusterWrites(a *answers, f *driver.Facts) {
 		if f.Writes.Is(record.WritesUp) { // only the primary's agent knows the primary's cluster_state, and whether a hand-over is under way
 			f.Writes = nil
 		}
+	}
+}
+
+// judgeStream lets a replica in a Cluster report that writes are up, if its primary has taken some since the last status check. That
+// ends an outage whose last report came from an agent that has died since.
+func judgeStream(a *answers, h *heartbeat, now time.Time, f *driver.Facts) {
+	if a.Primary == nil {
+		return
+	}
+	last := h.at
+	if h.observe(a.Primary, now); h.grewAfter.Equal(last) && now.Sub(last) < 3*time.Second {
+		f.WritesUp()
 	}
 }

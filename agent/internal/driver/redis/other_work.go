@@ -1,0 +1,240 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// workWatch remembers what earlier checks have seen of other people's work.
+type workWatch struct {
+	mu         sync.Mutex // no other lock is taken while mu is held
+	since      time.Time  // the first of the checks in a row that have found work
+	resharding resharding
+}
+
+// workAnswers holds what other members say about work that concerns this primary.
+type workAnswers struct {
+	replicas  []*server  // an element is nil if the replica has not answered
+	primaries []*cluster // the same applies here
+}
+
+// otherWork returns the work that a hand-over or a stop would break. The argument c is nil outside Cluster. Of the other primaries, it
+// asks only those at the given addresses, and the primary that last had an open slot.
+func (r *redis) otherWork(ctx context.Context, own *server, c *cluster, primaries ...string) []record.OtherWork {
+	var a workAnswers
+	if own.isPrimary() {
+		if open := r.work.openAt(); open != "" {
+			primaries = append(primaries, open)
+		}
+		a = r.askWork(ctx, own, primaries)
+	}
+	return r.work.judge(own, c, a, time.Now())
+}
+
+func (r *redis) askWork(ctx context.Context, own *server, primaries []string) (a workAnswers) {
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		a.primaries = driver.Each(primaries, func(address string) *cluster {
+			if theirs, err := readCluster(ctx, r.servers.Get(address)); err == nil {
+				theirs.self.address = address
+				return theirs
+			}
+			return nil
+		})
+	})
+	a.replicas = driver.Each(own.replicaAddresses(), func(address string) *server {
+		if text, err := r.servers.Get(address).Info(ctx, "replication").Result(); err == nil {
+			return &server{Address: address, Info: parseFields(text, "\n", ":")}
+		}
+		return nil
+	})
+	asking.Wait()
+	return a
+}
+
+// refuseNewWork is the last check of a hand-over that began at the given time. It lets older work pass: the agent has seen that work
+// in its own check, so the run must have an override.
+func (r *redis) refuseNewWork(ctx context.Context, began time.Time) error {
+	const sinceAgentsCheck = 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	own, err := readServer(ctx, r.own())
+	if err != nil {
+		return err
+	}
+	var c *cluster
+	var primaries []string
+	if own.Info.is("cluster_enabled") {
+		if c, err = readCluster(ctx, r.own()); err != nil {
+			return err
+		}
+		primaries = c.otherOwners()
+	}
+	if work := r.otherWork(ctx, own, c, primaries...); len(work) > 0 && r.work.beganAfter(began.Add(-sinceAgentsCheck)) {
+		return errors.New(work[0].What)
+	}
+	return nil
+}
+
+func (w *workWatch) openAt() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.resharding.openAt
+}
+
+func (w *workWatch) beganAfter(t time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.since.After(t)
+}
+
+func (w *workWatch) judge(own *server, c *cluster, a workAnswers, now time.Time) []record.OtherWork {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var f driver.Facts
+	own.judgeBackups(a.replicas, &f)
+	if c != nil {
+		// redis-cli tells every primary about each moved slot, and gives up if any of them has stopped or become a replica.
+		if what := w.resharding.observe(c, a.primaries, now); what != "" && c.self.has("master") {
+			f.AddWork(record.WorkResharding, time.Time{}, what,
+				"If no resharding is running any more, list the open slots with redis-cli --cluster check, and finish their move.")
+		}
+	}
+	if w.since = cmp.Or(w.since, now); len(f.OtherWork) == 0 {
+		w.since = time.Time{}
+	}
+	return f.OtherWork
+}
+
+// reshardingQuiet is how long no slot must have moved before a resharding counts as over.
+const reshardingQuiet = 15 * time.Second
+
+// resharding recognizes a resharding even between two slots, when no slot is open. Each move shifts the borders of the slot ranges
+// for good, so it cannot fall between two checks. A failover changes only the owner of the ranges.
+type resharding struct {
+	borders []int     // the first slot of each range, sorted
+	near    int       // the first border that this resharding has shifted
+	movedAt time.Time // when a check last found other borders
+
+	open     string // describes the slot that was last seen open
+	openSeen time.Time
+	openAt   string // the address of the primary with that slot; empty if that is this server
+}
+
+// observe describes the resharding that is under way, or returns "".
+func (r *resharding) observe(own *cluster, others []*cluster, now time.Time) string {
+	recent := func(t time.Time) bool { return now.Sub(t) < reshardingQuiet }
+	if borders := own.borders(); own.covered { // during a failover, slots can be without an owner for a moment
+		if slot, moved := shiftedBorder(r.borders, borders); moved && r.borders != nil {
+			if !recent(r.movedAt) {
+				r.near = slot
+			}
+			r.movedAt = now
+		}
+		r.borders = borders
+	}
+	if !recent(r.openSeen) {
+		r.openAt = ""
+	}
+	for _, c := range others {
+		if c != nil && c.openSlot() != "" {
+			r.open, r.openSeen, r.openAt = "on the primary "+c.self.address+", "+c.openSlot(), now, c.self.address
+		}
+	}
+	if slot := own.openSlot(); slot != "" {
+		r.open, r.openSeen, r.openAt = "slots are moving to or from it: "+slot, now, ""
+	}
+	switch {
+	case recent(r.movedAt): // unlike the open slot, this text does not change with each check
+		return fmt.Sprintf("a resharding has moved slots within the last %s, first near slot %d", reshardingQuiet, r.near)
+	case recent(r.openSeen):
+		return r.open
+	}
+	return ""
+}
+
+// shiftedBorder returns the lowest slot that only one of two sorted lists has.
+func shiftedBorder(a, b []int) (slot int, found bool) {
+	for len(a) > 0 && len(b) > 0 && a[0] == b[0] {
+		a, b = a[1:], b[1:]
+	}
+	if rest := slices.Concat(a, b); len(rest) > 0 {
+		return slices.Min(rest), true
+	}
+	return 0, false
+}
+
+func (c *cluster) borders() (all []int) {
+	for _, m := range c.members {
+		all = append(all, m.rangeStarts...)
+	}
+	slices.Sort(all)
+	return all
+}
+
+// openSlot describes a slot that is moving to or from the server, or returns "".
+func (c *cluster) openSlot() string {
+	for arrow, direction := range map[string]string{"->-": "to", "-<-": "from"} {
+		if slot, id, found := strings.Cut(strings.Trim(c.self.moving, "[]"), arrow); found {
+			other := append(c.where(func(m *member) bool { return m.id == id }), member{address: short(id)})[0]
+			return fmt.Sprintf("slot %s is on its way %s %s", slot, direction, other.address)
+		}
+	}
+	if c.self.moving != "" || c.Info.number("cluster_slot_migration_active_tasks") > 0 {
+		return "a slot migration is running"
+	}
+	return ""
+}
+
+// judgeBackups reports dumps and saves. A dump from a replica counts for the primary too, because a replica drops such a client when
+// its primary changes.
+func (s *server) judgeBackups(replicas []*server, f *driver.Facts) {
+	const checkJob = "If that takes too long, check the backup job on that machine, such as redis-cli --rdb."
+	for _, from := range append([]*server{s}, replicas...) {
+		if from == nil {
+			continue
+		}
+		for _, client := range from.syncClients() {
+			what := "a client at " + client["ip"] + " is downloading a dump"
+			if from != s {
+				what += " from the replica " + from.Address
+			}
+			if isDump(client) {
+				f.AddWork(record.WorkBackup, time.Time{}, what, checkJob)
+			}
+		}
+	}
+	if s.savesOnRequest() {
+		f.AddWork(record.WorkBackup, time.Time{}, "a BGSAVE is writing a dump", "INFO persistence shows its progress.")
+	}
+}
+
+// savesOnRequest reports whether a background save is running for which the server has no reason of its own. The server's own saves
+// are not waited for, because on a busy server they can follow each other without a gap.
+func (s *server) savesOnRequest() bool {
+	syncs := slices.ContainsFunc(s.syncClients(), func(client fields) bool { return client["state"] != "online" })
+	if !s.Info.is("rdb_bgsave_in_progress") || syncs || s.Settings == nil || s.Info.text("server_time_usec") == "" {
+		return false
+	}
+	began := s.Info.number("server_time_usec")/1e6 - s.Info.number("rdb_current_bgsave_time_sec")
+	for point := range slices.Chunk(strings.Fields(s.Settings["save"]), 2) {
+		seconds, _ := strconv.ParseInt(point[0], 10, 64)
+		changes, _ := strconv.ParseInt(point[len(point)-1], 10, 64)
+		if began-s.Info.number("rdb_last_save_time") >= seconds && s.Info.number("rdb_changes_since_last_save") >= changes {
+			return false
+		}
+	}
+	return true
+}
