@@ -48,13 +48,14 @@ func (old WritesEvidence) With(fact *record.Node, at time.Time) WritesEvidence {
 }
 
 // WriteShards groups the nodes that have a driver by shard. It leaves out the shards in which the run has no node to work on. A node
-// with several shards reports on the cluster as a whole.
+// with several shards reports on the first shard if it has a role there; the others may only count votes. Otherwise it reports on the
+// cluster as a whole.
 func WriteShards(r *ledger.Records) map[string][]*ledger.Node {
 	shards := map[string][]*ledger.Node{}
 	for _, n := range r.Nodes {
 		switch held := lastShards(&n.Fact); {
 		case !n.Fact.Upkeep.KnowsDatastore() || n.Fact.Disabled || len(held) == 0 && n.Fact.NeverHealthy:
-		case len(held) == 1:
+		case len(held) == 1, len(held) > 1 && held[0].Role != "":
 			shards[held[0].ID] = append(shards[held[0].ID], n)
 		default:
 			shards[wholeCluster] = append(shards[wholeCluster], n)
