@@ -3,6 +3,7 @@ package datastore
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -68,7 +69,7 @@ func (d *Datastore) handOverBlocked(ctx context.Context, status *serverStatus) s
 			b.why = err.Error()
 		}
 	}
-	return b.why
+	return strings.ReplaceAll(b.why, "\n", "; ") // errors.Join separates errors by lines
 }
 
 func (d *Datastore) checkHandOver(ctx context.Context) error {

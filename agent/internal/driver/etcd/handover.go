@@ -76,6 +76,8 @@ func (e *etcd) moveLeader(ctx context.Context, to *pb.Member) error {
 		return driver.NotBegun(fmt.Errorf("%w; that needs the role root", err))
 	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed), errors.Is(err, rpctypes.ErrBadLeaderTransferee):
 		return driver.NotBegun(err)
+	case !errors.As(err, new(rpctypes.EtcdError)):
+		return fmt.Errorf("%w; this member has not confirmed the move, so check whether it or %s hangs", err, name(to))
 	}
 	return err
 }
