@@ -14,8 +14,8 @@ import (
 
 const (
 	restoreQuorum = "Writes resume when most voters run and can reach each other. Check those servers and their network."
-	freeSpace     = "Raise quota-backend-bytes on all members, and restart them. Or compact and defragment, which drops old revisions. " +
-		"Afterwards, run etcdctl alarm disarm."
+	freeSpace     = "Once all members have been restarted with a larger quota-backend-bytes, run etcdctl alarm disarm. " +
+		"Instead of raising the quota, you can compact and defragment, which drops old revisions."
 )
 
 // judgeAlarms must be the last to judge the member's health, because it reports whether a full quota is the only problem.
