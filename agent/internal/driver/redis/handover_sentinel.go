@@ -154,7 +154,8 @@ func (r *redis) awaitSuccessor(ctx context.Context, p *pause) error {
 	var last outcome
 	var cause string
 	_ = driver.Await(ctx, timeout, func(context.Context) error { // the timeout must not cut a question short, and so change the cause
-		if last = r.askOutcome(ctx, p); last.stall == nil {
+		last = r.askOutcome(ctx, p)
+		if last.stall == nil {
 			return nil
 		}
 		if last.stall.advice != "" && ctx.Err() == nil {

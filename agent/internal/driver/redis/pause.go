@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/internal/retry"
 )
 
 // This file keeps and ends the pause of a hand-over under Sentinel. outcome.go decides when the pause may end.
@@ -137,9 +136,8 @@ func (r *redis) resumeAsPrimary(ctx context.Context, p *pause, o outcome, notes 
 	}
 	if p.looksDown(time.Now()) {
 		const answersArrive = 20 * time.Millisecond
-		ctx := context.WithoutCancel(ctx)
-		retry.Sleep(ctx, answersArrive)
-		views := r.askSentinels(ctx, p, o.answered)
+		time.Sleep(answersArrive)
+		views := r.askSentinels(context.WithoutCancel(ctx), p, o.answered)
 		if p.named(views) != "" || slices.ContainsFunc(views, sentinelView.failsOver) {
 			return r.keepPause(ctx, failingOver)
 		}

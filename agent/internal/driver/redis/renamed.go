@@ -54,7 +54,8 @@ func (n renames) ProcessPipelineHook(next goredis.ProcessPipelineHook) goredis.P
 		err := next(ctx, commands)
 		var first error
 		for i, command := range commands {
-			if command.SetErr(n.hide(usual[i], command.Err())); first == nil {
+			command.SetErr(n.hide(usual[i], command.Err()))
+			if first == nil {
 				first = command.Err()
 			}
 		}
