@@ -21,7 +21,7 @@ type Datastore struct {
 	Password *Secret           `key:"password" usage:"where to read the user's password"`
 	TLS      *DatastoreTLS     `key:"tls" usage:"enables TLS for connections to this server and to the other members. Write {} to trust the system's roots"`
 	Sentinel *Sentinel         `key:"sentinel" usage:"a Sentinel that watches this Redis server"`
-	SQL      *SQL              `key:"sql" usage:"an optional login to PostgreSQL, with which the driver patroni checks what a restart changes"`
+	SQL      *SQL              `key:"sql" usage:"an optional login to PostgreSQL, with which the driver patroni checks what a restart changes, and sees dumps and logical consumers"`
 	Options  map[string]string `key:"options" usage:"driver-specific settings, which the driver's page in the manual lists"`
 	MaxLag   time.Duration     `key:"max_lag" usage:"how far a replica may lag behind its primary and still be HEALTHY. With 10s, the replica must have applied everything that the primary had 10 seconds ago (default: 10s)"`
 	Interval time.Duration     `key:"interval" usage:"the longest time between two status checks (default: 5s)"`

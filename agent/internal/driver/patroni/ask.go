@@ -35,12 +35,34 @@ func (p *patroni) ask(ctx context.Context) (*answers, error) {
 	a := &answers{Own: own, Listens: p.listens}
 	switch {
 	case !own.supported():
+		return a, nil
 	case own.State == stateUnknown || own.State == "stop failed":
 		return p.confirmDown(ctx, "Patroni reports PostgreSQL as "+own.State)
 	case own.runs():
 		p.askCluster(ctx, a)
+	case p.writes.led || own.isPrimary() || p.handsOver():
+		p.askAsStoppedLeader(ctx, a)
 	}
+	p.askSigns(ctx, a)
 	return a, nil
+}
+
+// askAsStoppedLeader finds out whether another member has taken over. It also finds the process, if the agent has just started.
+func (p *patroni) askAsStoppedLeader(ctx context.Context, a *answers) {
+	c, err := p.api.survey(ctx, a.Own, p.edits.last)
+	if err != nil {
+		return
+	}
+	a.Cluster = c
+	if p.postmaster() == 0 && a.Own.State == "stopping" {
+		p.findPostmaster(p.addressOf(c, c.self))
+	}
+}
+
+func (p *patroni) findPostmaster(address string) int {
+	pid, _ := machine.Listener(address) // after an error pid is 0, which has no files in /proc
+	p.pid.Store(int64(pid))
+	return pid
 }
 
 // askCluster queries the other members, and measures the lags that judge() needs.
@@ -62,11 +84,16 @@ func (p *patroni) askCluster(ctx context.Context, a *answers) {
 		return
 	}
 	c.vanished = p.remember(c)
+	a.Work = p.askWork(ctx, c, p.workMaxAge())
 	switch {
 	case a.Own.isPrimary() && c.leader == c.self:
 		a.OthersBehind = p.findBehind(ctx, c, c.successors(c.others()), c.ineligible)
 	case !a.Own.isPrimary() && c.leaderless() == nil:
 		p.measureReplicas(ctx, a)
+		if a.Own.Log.Paused {
+			peers := p.askPeers(ctx, c, c.self, c.leader)
+			a.Limits, a.LeaderLimits = peers[0].Limits, peers[1].Limits
+		}
 	}
 }
 
@@ -197,8 +224,7 @@ func (p *patroni) hasCitus(own *status) bool {
 	if p.noCitus == own.Started || p.listens == "" {
 		return false
 	}
-	pid, _ := machine.Listener(p.listens) // after an error pid is 0, and the read below finds no file
-	loaded, _ := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
+	loaded, _ := os.ReadFile(fmt.Sprintf("/proc/%d/maps", p.findPostmaster(p.listens)))
 	if bytes.Contains(loaded, []byte("/citus.so")) {
 		return true
 	}

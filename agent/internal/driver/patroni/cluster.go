@@ -35,6 +35,7 @@ type status struct {
 // stream is a row of pg_stat_replication.
 type stream struct {
 	Name  string `json:"application_name"`
+	Host  string `json:"client_addr,omitempty"`
 	State string
 	Sync  string `json:"sync_state"`
 }
@@ -115,6 +116,9 @@ func (m *member) priority() int {
 	return max(priority, 0)
 }
 
+// synchronous reports whether Patroni lists the member as a synchronous standby.
+func (m *member) synchronous() bool { return m.Role == "sync_standby" || m.Role == "quorum_standby" }
+
 // maySync reports whether Patroni may make the member a synchronous standby.
 func (m *member) maySync() bool {
 	return !isSet(m.Tags["nosync"]) && !isSet(m.Tags["nostream"]) && m.Tags["sync_priority"] != 0.0
@@ -138,6 +142,7 @@ type settings struct {
 	Strict      any                `json:"synchronous_mode_strict"`
 	Standby     map[string]any     `json:"standby_cluster"`
 	LoopWait    any                `json:"loop_wait,omitempty"`
+	Slots       any                `json:"slots,omitempty"`
 	PostgreSQL  postgresqlSettings `json:"postgresql,omitzero"`
 
 	read time.Time
@@ -225,7 +230,7 @@ func (c *cluster) ineligible(m *member) error {
 	switch to := c.leader.status.streamTo(m.Name); {
 	case to.Name == "": // a stopping primary waits only for its direct replicas to receive all WAL
 		return fmt.Errorf("%s does not stream from the leader itself", m.Name)
-	case c.settings.synchronous() && (m.Role != "sync_standby" && m.Role != "quorum_standby" || !to.confirmsCommits()):
+	case c.settings.synchronous() && (!m.synchronous() || !to.confirmsCommits()):
 		return fmt.Errorf("%s is not a synchronous standby", m.Name)
 	case m.status.Log.Paused:
 		return fmt.Errorf("%s has paused its replay", m.Name)
@@ -237,22 +242,13 @@ func (c *cluster) ineligible(m *member) error {
 
 const paused = "somebody has paused Patroni, so nothing would fail over; run patronictl resume when that work is done"
 
-// busy returns an error if a switchover would interfere with a pause, a scheduled switchover or a base backup.
+// busy returns an error if a switchover would interfere with a pause or a scheduled switchover.
 func (c *cluster) busy() error {
 	switch {
 	case c.Pause:
 		return errors.New(paused)
 	case c.Scheduled != nil:
 		return fmt.Errorf("somebody has scheduled a switchover for %s, and another one would cancel it", c.Scheduled.At)
-	}
-	return c.self.status.backup()
-}
-
-func (s *status) backup() error {
-	for _, to := range s.Streams {
-		if to.State == "backup" {
-			return fmt.Errorf("%s is taking a base backup from it", to.Name)
-		}
 	}
 	return nil
 }

@@ -5,70 +5,124 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
 	"net/http/httptrace"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // noteAsked records the time at which the driver requested a switchover. Patroni completes the switchover even if the agent dies.
 const noteAsked = "switchover"
 
+// askTimeout limits each round of queries in a hand-over.
+const askTimeout = 8 * time.Second
+
+func (p *patroni) handsOver() bool {
+	return p.config.Notes != nil && p.config.Notes.Get(noteAsked) != ""
+}
+
+func noteNow(notes driver.Notes) error { return notes.Set(noteAsked, time.Now().Format(time.RFC3339)) }
+
 // HandOver requests a switchover, and blocks until this member follows the new leader. No write is lost, because Patroni shuts the
 // primary down cleanly, and a clean shutdown first sends all WAL to the replicas.
 func (p *patroni) HandOver(ctx context.Context, notes driver.Notes) error {
-	const chooseTimeout, returnTimeout = time.Minute, 10 * time.Minute
-	var from, to string
-	err := driver.Await(ctx, chooseTimeout, func(ctx context.Context) (err error) {
-		from, to, err = p.choose(ctx)
-		return err
-	})
+	accepted := p.reportedWork() // the agent calls HandOver despite this work only if the run overrides it
+	c, to, err := p.choose(ctx)
 	if err != nil || to == "" {
+		return driver.NotBegun(err)
+	}
+	failpoint.Point(failpoint.HandingOver)
+	if err = p.checkWork(ctx, c, accepted); err == nil {
+		err = noteNow(notes)
+	}
+	if err != nil {
+		return driver.NotBegun(err)
+	}
+	return p.switchOver(ctx, notes, c.self.Name, to)
+}
+
+func (p *patroni) CheckHandOver(ctx context.Context) error {
+	if err := p.api.mayCommand(ctx); err != nil {
 		return err
 	}
-	if err := notes.Set(noteAsked, time.Now().Format(time.RFC3339)); err != nil {
-		return err
+	_, _, err := p.choose(ctx)
+	return err
+}
+
+// checkWork returns an error if other work has begun since the last status check, or if a consumer has yet to show progress.
+func (p *patroni) checkWork(ctx context.Context, c *cluster, accepted []record.OtherWork) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if c.self.status, err = p.api.ownStatus(ctx); err != nil {
+		return fmt.Errorf("its Patroni cannot be asked: %w", err)
 	}
-	asking := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { failpoint.Point(failpoint.HandingOver) }})
-	err = p.api.post(asking, "/switchover", map[string]string{"leader": from, "candidate": to})
-	if refused, ok := errors.AsType[*refusal](err); ok && !strings.Contains(refused.text, "status unknown") { // "status unknown" only means that the switchover is slow
-		return errors.Join(fmt.Errorf("switch over to %s: %w", to, err), notes.Set(noteAsked, ""))
+	p.watch.demandProgress()
+	return p.askWork(ctx, c, 0).refuseNew(c, accepted)
+}
+
+// switchOver sends the request, and waits for its outcome. Patroni cannot take back a switchover that it has accepted.
+func (p *patroni) switchOver(ctx context.Context, notes driver.Notes, from, to string) error {
+	const answerTimeout, returnTimeout = 2 * time.Minute, 10 * time.Minute
+	var connected atomic.Bool
+	asking, cancel := context.WithTimeout(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn:      func(httptrace.GotConnInfo) { connected.Store(true) },
+		WroteRequest: func(httptrace.WroteRequestInfo) { failpoint.Point(failpoint.HandingOver) },
+	}), answerTimeout)
+	defer cancel()
+	err := p.api.post(asking, "/switchover", map[string]string{"leader": from, "candidate": to})
+	failed := fmt.Errorf("switch over to %s: %w", to, err)
+	_, unreachable := errors.AsType[*net.OpError](err)
+	switch refused, answered := errors.AsType[*refusal](err); {
+	case unreachable && !connected.Load(), answered && refused.code >= http.StatusBadRequest && refused.code < http.StatusInternalServerError:
+		return errors.Join(driver.NotBegun(failed), notes.Set(noteAsked, ""))
+	case answered && refused.text == "Switchover failed": // the request is gone from the DCS, but the leader may have stopped for it
+		return errors.Join(failed, notes.Set(noteAsked, ""))
+	case answered || asking.Err() != nil: // the request may be in the DCS, even if Patroni says that it could not write it
+		_ = noteNow(notes) // after an error, the earlier note remains
 	}
 	unfinished := driver.Await(ctx, returnTimeout, func(ctx context.Context) error { return p.Finish(ctx, notes) })
 	// If this member is no longer the primary, the switchover succeeded despite the error, and only the response was lost.
-	if own, _ := p.api.ownStatus(ctx); err != nil && own != nil && own.isPrimary() {
-		return fmt.Errorf("switch over to %s: %w", to, err)
+	checking, stop := context.WithTimeout(ctx, askTimeout)
+	defer stop()
+	if own, _ := p.api.ownStatus(checking); err != nil && own.servesAsPrimary() {
+		return failed
 	}
 	return unfinished
 }
 
-// choose returns the names of this member and of its best successor. Both are empty if another member has already taken over.
-func (p *patroni) choose(ctx context.Context) (from, to string, err error) {
-	const timeout = 10 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+// choose returns the cluster and the name of this member's best successor. The name is empty if another member has already taken over.
+func (p *patroni) choose(ctx context.Context) (c *cluster, to string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	own, err := p.api.ownStatus(ctx)
 	if err != nil {
-		return "", "", err
+		return nil, "", fmt.Errorf("its Patroni cannot be asked: %w", err)
 	}
-	c, err := p.api.survey(ctx, own, settings{})
-	if err != nil {
-		return "", "", err
+	if c, err = p.api.survey(ctx, own, settings{}); err != nil {
+		return nil, "", err
 	}
 	if needed, err := c.needsSwitchover(); !needed {
-		return "", "", err
+		return nil, "", err
 	}
-	replicas := c.byPriority()
+	replicas, w := c.byPriority(), p.askWork(ctx, c, 0)
 	var reasons []string
 	for i, err := range driver.Each(replicas, func(m *member) error { return p.ready(ctx, c, m) }) {
-		if err == nil {
-			return c.self.Name, replicas[i].Name, nil
+		switch lost := w.leftBehind(c, replicas[i]); {
+		case err != nil:
+			reasons = append(reasons, err.Error())
+		case len(lost) > len(w.leastLoss(c)):
+			reasons = append(reasons, replicas[i].Name+" lacks the logical slot "+lost[0])
+		default:
+			return c, replicas[i].Name, nil
 		}
-		reasons = append(reasons, err.Error())
 	}
-	return "", "", fmt.Errorf("no member can take over now: %s", cmp.Or(strings.Join(reasons, ", "), "there is no other"))
+	return nil, "", fmt.Errorf("no member can take over now: %s", cmp.Or(strings.Join(reasons, ", "), "there is no other"))
 }
 
 // ready returns an error unless m can take over as the leader immediately.
@@ -93,8 +147,13 @@ func (p *patroni) Finish(ctx context.Context, notes driver.Notes) error {
 	if err != nil {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	began := time.Now()
 	own, err := p.api.ownStatus(ctx)
 	switch {
+	case errors.Is(err, context.DeadlineExceeded) && time.Since(began) > time.Second: // a hung Patroni may still carry out the request when it wakes up
+		return errors.Join(fmt.Errorf("its Patroni does not answer after a switchover: %w", err), noteNow(notes))
 	case err != nil:
 		return err
 	case !own.runs():

@@ -12,18 +12,23 @@ import (
 	"github.com/replicante-io/playbooks/tests/drivertest"
 )
 
-// pair starts two members. With a login, the SQL user has only the rights that repliagent check prints.
+// pair starts two members.
 func pair(major int, login bool) func(*drivertest.Lab) drivertest.Copies {
 	return func(in *drivertest.Lab) drivertest.Copies {
 		l := newLab(in, major, "", "", "")
 		if login {
-			_, granted, _ := strings.Cut(rights(driver.Config{}), "\n--")
-			l.members[0].sql("--" + strings.Replace(granted, "PASSWORD'", drivertest.Password+"'", 1))
-			for _, n := range l.members {
-				n.Datastore += ", sql: {" + l.Secured() + "}"
-			}
+			l.grantSQL()
 		}
 		return l
+	}
+}
+
+// grantSQL gives the agents a SQL user with only the rights that repliagent check prints.
+func (l *lab) grantSQL() {
+	_, granted, _ := strings.Cut(rights(driver.Config{}), "\n--")
+	l.members[0].sql("--" + strings.Replace(granted, "PASSWORD'", drivertest.Password+"'", 1))
+	for _, n := range l.members {
+		n.Datastore += ", sql: {" + l.Secured() + "}"
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -20,9 +21,10 @@ type answers struct {
 	Own     *status // nil if Down is set
 	Listens string  // the address of PostgreSQL; empty if unknown
 	// Down is set if Patroni does not know the state of PostgreSQL and nothing listens at its address. It describes Patroni's problem.
-	Down string `json:",omitempty"`
+	Down  string `json:",omitempty"`
+	Signs signs  `json:",omitzero"`
 
-	// These fields are set only while PostgreSQL is running.
+	// These fields are set only while PostgreSQL is running. A leader that has stopped also sets Cluster.
 	Cluster      *cluster   `json:",omitempty"`
 	ClusterError string     `json:",omitempty"` // why Cluster is nil
 	Citus        bool       `json:",omitempty"`
@@ -35,6 +37,9 @@ type answers struct {
 	OthersBehind []string `json:",omitempty"`
 	// StandInsBehind names the members that could replace this replica as the synchronous standby, but exceed max_lag.
 	StandInsBehind []string `json:",omitempty"`
+	Work           work     `json:",omitzero"`
+	// Limits and LeaderLimits are set only while the replay is paused.
+	Limits, LeaderLimits map[string]int64 `json:",omitempty"`
 }
 
 // judge turns the answers of a status check into facts. It sends no requests.
@@ -51,6 +56,7 @@ func judge(a *answers) (f driver.Facts) {
 	}
 	f = describe(own)
 	f.Listens = a.Listens
+	own.reportBackups(&f, "")
 	if c == nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.ClusterError)
 		f.MarkUnsafe("nobody knows how the other members are")
@@ -61,6 +67,8 @@ func judge(a *answers) (f driver.Facts) {
 		f.PendingRestart = cmp.Or(f.PendingRestart, "these settings wait for a restart: "+strings.Join(a.Edited, ", "))
 		f.MarkUnsafe(unprocessed)
 	}
+	a.Work.report(c, &f)
+	a.Work.addCaveats(c, &f)
 	f.MemberID = c.self.Name
 	for _, m := range c.Members {
 		f.Members = append(f.Members, record.Member{ID: m.Name, Address: m.postgresql()})
@@ -74,6 +82,9 @@ func judge(a *answers) (f driver.Facts) {
 		judgePrimary(a, &f)
 	default:
 		judgeReplica(a, &f)
+		if own.Log.Paused {
+			pg.ExplainPause(&f, a.Limits, a.LeaderLimits)
+		}
 	}
 	return f
 }
@@ -139,7 +150,7 @@ func judgePrimary(a *answers, f *driver.Facts) {
 		f.MarkUnsafe("Patroni is about to demote it")
 		return
 	}
-	if c.settings.strict() && !slices.ContainsFunc(c.self.status.Streams, stream.confirmsCommits) {
+	if c.lacksStandby() {
 		f.Degrade(wire.StatusUnhealthy, "commits wait: synchronous_mode_strict is on, and there is no synchronous standby")
 	}
 	if err := c.busy(); err != nil {
@@ -189,9 +200,6 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	c := a.Cluster
 	if c.Pause {
 		f.MarkUnsafe(paused)
-	}
-	if err := c.self.status.backup(); err != nil {
-		f.MarkUnsafe("%s", err)
 	}
 	if c.self.status.Log.Paused {
 		f.MarkUnsafe("somebody has paused its replay, and a restart would resume it")

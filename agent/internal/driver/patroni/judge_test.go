@@ -122,7 +122,6 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"one replica is behind", "leader", func(r *recording) { r.OthersBehind = []string{"pg-2"} }, want{Duty: driver.CanHandOver}},
 		{"the synchronous standby is behind", "strict-leader", func(r *recording) { r.OthersBehind = []string{"pg-2"} },
 			want{Duty: driver.CanHandOver, UnsafeToStop: "pg-2 is behind, pg-3 is not a synchronous standby"}},
-		{"a base backup of the leader", "leader", startBackup, want{Duty: driver.CanHandOver, UnsafeToStop: "base backup"}},
 		{"a primary without the lock", "leader", loseLeaderLock,
 			want{Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Reason: "without the leader lock", UnsafeToStop: "about to demote"}},
 		{"no synchronous standby", "strict-leader", func(r *recording) { r.Own.Streams = nil },
@@ -130,7 +129,6 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 
 		{"Patroni is paused", "replica", func(r *recording) { r.Cluster.Pause = true }, want{UnsafeToStop: "paused Patroni"}},
 		{"replay is paused", "replica", func(r *recording) { r.Own.Log.Paused = true }, want{UnsafeToStop: "paused its replay"}},
-		{"a base backup of the replica", "replica", startBackup, want{UnsafeToStop: "base backup"}},
 		{"no leader", "replica", loseLeaderLock, want{Status: wire.StatusUnhealthy, Reason: "has no leader", UnsafeToStop: "no leader serves"}},
 		{"the leader is stopped", "replica", func(r *recording) { r.Statuses["pg-1"].State = "stopped" },
 			want{Status: wire.StatusUnhealthy, Reason: "does not run as a primary", UnsafeToStop: "no leader serves"}},

@@ -43,6 +43,7 @@ type lab struct {
 	*drivertest.Lab
 	patroni, programs string
 	store             *drivertest.Server
+	consumer          *drivertest.Server // see addConsumer
 	storeAddress      string
 	scope, settings   string
 	http              *http.Client

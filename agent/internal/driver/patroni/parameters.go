@@ -37,6 +37,7 @@ func isPlainAtStart(name string, version int) bool {
 type postgresqlSettings struct {
 	Parameters map[string]any
 	Rules      []string `json:"pg_hba"`
+	UseSlots   any      `json:"use_slots,omitempty"`
 }
 
 // UnmarshalJSON skips the parts that have an unexpected type. Patroni stores any JSON, and a status check must not fail for that.

@@ -9,12 +9,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Kind describes the driver.
@@ -26,7 +28,9 @@ func rights(c driver.Config) string {
 	return "# in the file of each Patroni, which has only this one user; the driver needs none in PostgreSQL\n" +
 		"restapi:\n  authentication: {username: " + cmp.Or(c.User, "patroni") + ", password: PASSWORD}\n" +
 		"-- optional, in PostgreSQL, for datastore.sql: plans then show all that a restart changes\n" +
-		"CREATE ROLE " + pg.QuotedUser(sqlConfig(c)) + " LOGIN PASSWORD 'PASSWORD' IN ROLE pg_read_all_settings;\n" + pg.FileGrants(sqlConfig(c))
+		"CREATE ROLE " + pg.QuotedUser(sqlConfig(c)) + " LOGIN PASSWORD 'PASSWORD' IN ROLE pg_read_all_settings;\n" + pg.FileGrants(sqlConfig(c)) + "\n" +
+		"-- optional: runs then also wait for pg_rewind and for backups that call pg_backup_start()\n" +
+		"GRANT pg_read_all_stats TO " + pg.QuotedUser(sqlConfig(c)) + ";"
 }
 
 // stateUnknown is the state that Patroni reports if PostgreSQL should be running but does not answer.
@@ -37,9 +41,13 @@ type patroni struct {
 	api    *api
 	// justEdited is true if the last status check found a change of /config that Patroni may not have processed.
 	justEdited atomic.Bool
+	pid        atomic.Int64 // see postmaster()
+	reported   atomic.Value // the []record.OtherWork of the last status check
+	watch      workWatch
 
 	// Only Status uses the fields below.
 	edits    edits
+	writes   writesMemory
 	known    map[string]*known // by member name
 	listens  string            // the address of PostgreSQL; "" until it is known
 	accepted time.Time         // when Patroni last accepted the login
@@ -60,14 +68,29 @@ func open(c driver.Config) (driver.Driver, error) {
 	return &patroni{config: c, api: newAPI(c), known: map[string]*known{}, listens: listens}, nil
 }
 
-func (p *patroni) Close() { p.api.client.CloseIdleConnections() }
+func (p *patroni) Close() {
+	p.api.client.CloseIdleConnections()
+	p.watch.close()
+}
+
+// postmaster returns the PID that a status check has last found for PostgreSQL, or 0.
+func (p *patroni) postmaster() int { return int(p.pid.Load()) }
+
+func (p *patroni) reportedWork() []record.OtherWork {
+	work, _ := p.reported.Load().([]record.OtherWork)
+	return work
+}
 
 func (p *patroni) Status(ctx context.Context) (driver.Facts, error) {
 	a, err := p.ask(ctx)
 	if err != nil {
 		return driver.Facts{}, err
 	}
-	return judge(a), nil
+	f := judge(a)
+	judgeWrites(a, &f)
+	p.writes.soften(f.Writes, p.handsOver(), time.Now())
+	p.reported.Store(slices.Clone(f.OtherWork))
+	return f, nil
 }
 
 func (p *patroni) Peers(ctx context.Context) (map[string]error, error) {

@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// This file collects the answers that show what a restart does. Only this file uses the optional SQL login.
+// This file collects the answers that show what a restart does.
 
 // owned lists the settings that Patroni changes with the roles of the members.
 var owned = []string{"primary_conninfo", "primary_slot_name", "synchronous_standby_names", "synchronized_standby_slots", "recovery_target",
@@ -28,14 +28,25 @@ func sqlConfig(c driver.Config) driver.Config {
 	return driver.Config{Login: driver.Login{User: c.Keys["sql.user"], Password: c.Keys["sql.password"]}, Options: map[string]string{"database": c.Keys["sql.database"]}}
 }
 
-// withSQL calls do() with a client of a member's PostgreSQL. It keeps no connection, because status checks need none.
-func (p *patroni) withSQL(c *cluster, m *member, do func(*pg.Client) error) (err error) {
+// newSQL returns a client with the optional login, or errNoLogin.
+func (p *patroni) newSQL(address string) (_ *pg.Client, err error) {
 	if _, given := p.config.Keys["sql.user"]; !given {
-		return errNoLogin
+		return nil, errNoLogin
 	}
 	login := sqlConfig(p.config)
-	if login.TLS, err = config.SQLTLS(p.config.Keys).Load(); err == nil {
-		client := pg.NewClient(login, p.addressOf(c, m))
+	if login.TLS, err = config.SQLTLS(p.config.Keys).Load(); err != nil {
+		return nil, err
+	}
+	return pg.NewClient(login, address), nil
+}
+
+// withSQL calls do() with a new client of a member's PostgreSQL.
+func (p *patroni) withSQL(c *cluster, m *member, do func(*pg.Client) error) error {
+	client, err := p.newSQL(p.addressOf(c, m))
+	if errors.Is(err, errNoLogin) {
+		return err
+	}
+	if err == nil {
 		defer client.Close()
 		err = do(client)
 	}

@@ -80,3 +80,19 @@ func AwaitReplay(ctx context.Context, replayed func(context.Context) bool) error
 		return errors.New("the standby cannot start with a lower limit before it has replayed the primary's restart; retry when it has caught up")
 	})
 }
+
+// ExplainPause adds the cause of a paused replay to a standby's facts. PostgreSQL itself pauses the replay if a limit is lower than
+// the primary's. The maps lack the limits that are unknown.
+func ExplainPause(f *driver.Facts, own, primary map[string]int64) {
+	why := "its replay is paused"
+	for _, name := range LimitNames {
+		if has, known := own[name]; known && has < primary[name] {
+			why = fmt.Sprintf("its replay is paused, and its %s (%d) is lower than the primary's (%d): raise the setting, and restart this standby", name, has, primary[name])
+			f.MarkUnsafe("%s", why)
+			break
+		}
+	}
+	if f.Reason != "" {
+		f.Degrade(f.Status, "%s", why)
+	}
+}

@@ -18,21 +18,28 @@ func (p *postgresql) ask(ctx context.Context) (*answers, error) {
 	asked := time.Now()
 	own, err := readServer(ctx, p.own())
 	if rejected := pg.WithCode(err, pg.CannotConnectNow); rejected != nil {
-		return &answers{Rejection: &rejection{rejected.Message, rejected.Detail}}, nil
+		return &answers{Rejection: &rejection{rejected.Message, rejected.Detail}, Shutdown: p.watchShutdown(rejected.Message)}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	a := &answers{Own: own}
-	switch {
-	case own.unsupported() != "":
-	case own.Standby:
-		p.askUpstreams(ctx, a)
-	default:
-		peerCtx, cancel := driver.PeerContext(ctx)
-		defer cancel()
-		a.CaughtUp = p.measureSenders(peerCtx, own, asked, own.standbys())
+	if own.unsupported() != "" {
+		return a, nil
 	}
+	if a.Activity, err = p.own().Activity(ctx); err != nil {
+		return nil, err
+	}
+	p.consumers.Mark(&a.Activity, asked)
+	p.stopping = 0
+	if own.Standby {
+		p.askUpstreams(ctx, a)
+		return a, nil
+	}
+	p.primary = own.Address
+	peerCtx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	a.CaughtUp = p.measureSenders(peerCtx, own, asked, own.relevantSenders())
 	return a, nil
 }
 
@@ -42,15 +49,19 @@ func (p *postgresql) askUpstreams(ctx context.Context, a *answers) {
 	peerCtx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	asked := time.Now()
+	if p.primary == a.Own.Address {
+		p.primary = ""
+	}
 	var err error
 	if a.Chain, err = p.chainAbove(peerCtx, a.Own); err != nil {
-		a.ChainError = err.Error()
-		return
-	}
-	if a.Own.Receiver == nil {
+		a.ChainError, a.Outage = err.Error(), p.primaryOutage(err)
 		return
 	}
 	primary := a.Chain[len(a.Chain)-1]
+	p.primary = primary.Address
+	if a.Own.Receiver == nil {
+		return
+	}
 	if a.Own.Receiver.Timeline == primary.Timeline {
 		a.Lag, a.Behind = p.measure(ctx, a.Own, primary, asked)
 	}

@@ -209,7 +209,7 @@ func TestABaseBackupAndPendingSettingsAreSeen(t *testing.T) {
 		seen := primary.driver()
 		slow := l.program("pg_basebackup", "-d", conninfoOf(primary.address), "-D", l.Dir+"/backup", "-X", "none", "-c", "fast", "-r", "32k")
 		backup := testenv.NewProgram(t, l.Dir+"/backup.log", slow[0], slow[1:]...)
-		seen.AwaitObjection("base backup")
+		awaitWork(seen, "base backup")
 		backup.Kill()
 		seen.Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.Alone })
 

@@ -11,19 +11,23 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // answers holds everything that one status check has found out. The fields are exported so that tests can record them as JSON.
 type answers struct {
-	Own       *server    // nil if Rejection is set
-	Rejection *rejection `json:",omitempty"`
-	CaughtUp  []int      `json:",omitempty"` // the PIDs of the primary's senders whose client is within max_lag
+	Own       *server      // nil if Rejection is set
+	Rejection *rejection   `json:",omitempty"`
+	CaughtUp  []int        `json:",omitempty"` // the PIDs of the primary's senders whose client is within max_lag
+	Activity  pg.Activity  `json:",omitzero"`
+	Shutdown  *pg.Shutdown `json:",omitempty"` // set while the primary shuts down
 
 	// These fields are set only for a standby.
 	Chain      []*server  `json:",omitempty"` // the upstream servers, with the primary last; empty if one of them is unreachable
 	ChainError string     `json:",omitempty"` // why Chain is empty
+	Outage     string     `json:",omitempty"` // a sentence; set if ChainError proves that the primary serves nobody
 	Lag        *agent.Lag `json:",omitempty"` // nil if the lag is unknown
 	Behind     string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
 }
@@ -35,7 +39,9 @@ type rejection struct{ Message, Detail string }
 // earlier status check last saw this server as a primary with a standby.
 func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Facts) {
 	if a.Rejection != nil {
-		return judgeRejection(a.Rejection.Message, a.Rejection.Detail)
+		f = judgeRejection(a.Rejection.Message, a.Rejection.Detail)
+		judgeWrites(a, &f)
+		return f
 	}
 	own := a.Own
 	if why := own.unsupported(); why != "" {
@@ -51,15 +57,23 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 	}
 	for _, to := range own.Senders {
 		if to.State == "backup" {
-			f.MarkUnsafe("%s is taking a base backup from it", to)
+			pg.AddBaseBackup(&f, to.String(), "")
 		}
 	}
+	a.Activity.Report(&f)
+	judgeWrites(a, &f)
 	if own.Standby {
 		judgeStandby(a, &f)
+		if own.Paused && len(a.Chain) > 0 {
+			pg.ExplainPause(&f, own.Limits, a.Chain[len(a.Chain)-1].Limits)
+		}
 	} else {
 		f.Role, f.Shards[0].Lag = record.RolePrimary, driver.Seconds(0)
 		f.MemberID, f.Members = driver.PrimaryID, own.family()
 		judgePrimary(a, sinceStandby, &f)
+	}
+	if c.OwnHandOver && f.Duty == driver.CannotHandOver {
+		pg.AddLostSlots(&f, pg.LeftBehind(a.Activity.Slots, func(s pg.Slot) bool { return s.Failover }), "from PostgreSQL 17, use failover slots")
 	}
 	f.Shards[0].Role = f.Role
 	return f
@@ -91,13 +105,7 @@ func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
 	if len(standbys) > 0 || needed > 0 || len(own.Slots) > 0 || sinceStandby < rememberFor {
 		f.Duty = driver.CannotHandOver
 	}
-	confirming := 0
-	for _, to := range own.Senders {
-		if to.Priority > 0 && to.State == "streaming" {
-			confirming++
-		}
-	}
-	if confirming < needed {
+	if confirming := len(own.confirming()); confirming < needed {
 		f.Degrade(wire.StatusUnhealthy, "commits wait: %d of the %d synchronous standbys that they need are connected", confirming, needed)
 		f.MarkUnsafe("it has commits that no standby has confirmed")
 	}
@@ -124,6 +132,10 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	upstream, primary := chain[0], chain[len(chain)-1]
 	f.Attributes["primary"], f.Attributes["upstream"] = primary.Address, upstream.Address
 	f.MemberID, f.Members = own.idAt(upstream), append(upstream.family(), own.family()[1:]...)
+	if own.Receiver != nil && own.Receiver.Slot == "" && !own.Restores && upstream.KeepsNoWAL {
+		f.AddCaveat(record.CodeRisk, "it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop; "+
+			"set primary_slot_name on the standby, or wal_keep_size on its upstream server", upstream.Address)
+	}
 	switch {
 	case own.Receiver == nil && own.Waits == waitsForDelay:
 		// A restarted standby connects only after it has replayed the WAL on its disk. For a delayed standby, that takes the whole delay.
@@ -198,7 +210,7 @@ func chooseUpstream(standby *server, candidates []peerAnswer) (*server, error) {
 	for _, a := range candidates {
 		switch {
 		case a.err != nil:
-			failure = fmt.Errorf("%s, from which it replicates, cannot be asked: %w", a.address, a.err)
+			failure = &upstreamError{a.address, a.err}
 		case a.server.System != standby.System:
 			failure = fmt.Errorf("%s, from which it replicates, has another database", a.address)
 		case !a.server.Standby:

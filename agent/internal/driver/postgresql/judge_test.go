@@ -67,8 +67,6 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 			want{Status: wire.StatusJoining, Reason: "starting up", UnsafeToStop: "its role is not known"}},
 
 		{"a setting needs a restart", "alone", func(a *answers) { a.Own.Pending = "port" }, want{Duty: driver.Alone, PendingRestart: "port"}},
-		{"a base backup is running", "alone", func(a *answers) { a.Own.Senders = []sender{{Name: "pg_basebackup", State: "backup"}} },
-			want{Duty: driver.Alone, UnsafeToStop: "taking a base backup"}},
 		{"only a slot shows a standby", "primary", func(a *answers) { a.Own.Senders = nil }, want{Duty: driver.CannotHandOver}},
 		{"the standbys have no slots", "primary", func(a *answers) { a.Own.Slots = nil }, want{Duty: driver.CannotHandOver}},
 		{"only synchronous_standby_names shows a standby", "primary-commits-wait", func(a *answers) { a.Own.Slots = nil }, states["primary-commits-wait"]},

@@ -42,6 +42,9 @@ type postgresql struct {
 	lag        driver.LagTracker[int64]
 	senderLags map[int]*driver.LagTracker[int64] // by the PID of the WAL sender
 	hadStandby time.Time                         // when the server was last seen as a primary with a standby
+	primary    string                            // the address of the server that was last seen as the primary
+	stopping   int                               // the PID of the postmaster, cached while it shuts down
+	consumers  pg.Consumers
 }
 
 func open(c driver.Config) (driver.Driver, error) {

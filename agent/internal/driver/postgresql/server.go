@@ -15,7 +15,7 @@ import (
 
 // statusQuery reads a server's status in one round trip. Positions are byte offsets in the write-ahead log (WAL). A view whose
 // columns depend on the PostgreSQL version is read as JSON.
-const statusQuery = `SELECT json_build_object(
+var statusQuery = `SELECT json_build_object(
  'Version', split_part(current_setting('server_version'), ' ', 1), 'Major', current_setting('server_version_num')::int / 10000,
  'Allowed', pg_has_role('pg_read_all_stats', 'usage') AND pg_has_role('pg_read_all_settings', 'usage'),
  'System', (SELECT system_identifier::text FROM pg_control_system()),
@@ -26,6 +26,8 @@ const statusQuery = `SELECT json_build_object(
  'Replayed', pg_last_wal_replay_lsn() - '0/0', 'ReplayedAge', extract(epoch FROM now() - pg_last_xact_replay_timestamp()),
  'Paused', CASE WHEN standby THEN pg_is_wal_replay_paused() END,
  'Waits', (SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'),
+ 'CommitWaits', EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '0.5s'),
+ 'Limits', limits, 'KeepsNoWAL', keeps_no_wal, 'Restores', restores,
  'Receiver', (SELECT to_jsonb(r) - 'conninfo' FROM pg_stat_wal_receiver r WHERE status = 'streaming'),
  'Senders', (SELECT json_agg(json_build_object('PID', pid, 'Name', r.application_name, 'State', r.state, 'Priority', sync_priority,
    'Host', coalesce(r.client_hostname, host(r.client_addr)), 'Flushed', flush_lsn - '0/0', 'Replays', replay_lsn IS NOT NULL AND datid IS NULL) ORDER BY pid)
@@ -37,7 +39,9 @@ const statusQuery = `SELECT json_build_object(
  'Settings', settings, 'Pending', pending)
 FROM pg_is_in_recovery() standby, (SELECT
  json_object_agg(name, setting) FILTER (WHERE name IN ('port', 'cluster_name', 'primary_conninfo', 'recovery_min_apply_delay',
-   'shared_preload_libraries', 'synchronous_standby_names')) settings,
+   'shared_preload_libraries', 'synchronous_commit', 'synchronous_standby_names')) settings,
+ json_object_agg(name, setting::int) FILTER (WHERE name = ANY ('{` + strings.Join(pg.LimitNames, ",") + `}')) limits,
+ bool_or(name IN ('wal_keep_size', 'wal_keep_segments') AND setting = '0') keeps_no_wal, bool_or(name = 'restore_command' AND setting <> '') restores,
  string_agg(name, ', ' ORDER BY name) FILTER (WHERE pending_restart) pending,
  count(*) FILTER (WHERE source = 'command line' AND name IN ('cluster_name', 'max_prepared_transactions', 'track_commit_timestamp', 'wal_log_hints')) given
  FROM pg_settings) s`
@@ -61,6 +65,11 @@ type server struct {
 	Paused      bool
 	Waits       string // the wait event of the process that replays the WAL
 	Receiver    *receiver
+
+	CommitWaits bool // true if a statement that is no longer new waits for a synchronous standby
+	KeepsNoWAL  bool // true if wal_keep_size is 0
+	Restores    bool // true if restore_command is set
+	Limits      map[string]int64
 
 	Senders []sender
 	Slots   []slot

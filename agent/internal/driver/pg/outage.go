@@ -1,0 +1,72 @@
+package pg
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"syscall"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+)
+
+// Ping returns nil if the server at an address would check a login now. Like pg_isready, it sends no password.
+func Ping(ctx context.Context, c driver.Config, address string) error {
+	conn, err := (&net.Dialer{}).DialContext(ctx, driver.Network(address), address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	client := pgproto3.NewFrontend(conn, conn)
+	client.SetMaxBodyLen(1 << 16)
+	client.Send(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": user(c), "database": "postgres"}})
+	if err := client.Flush(); err != nil {
+		return err
+	}
+	answer, err := client.Receive()
+	if refusal, is := answer.(*pgproto3.ErrorResponse); is && refusal.Code == CannotConnectNow {
+		return pgconn.ErrorResponseToPgError(refusal)
+	}
+	if err != nil && ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return err
+}
+
+// Outage returns a predicate such as "is down" if the error of a connection proves that the server serves nobody. Otherwise it
+// returns "".
+func Outage(err error) string {
+	switch rejected := WithCode(err, CannotConnectNow); {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return "is down"
+	case rejected == nil:
+		return ""
+	case strings.Contains(rejected.Message, "shutting down"):
+		return "is shutting down"
+	}
+	return "accepts no connections"
+}
+
+// RefusesLogin reports whether the server has rejected the user, the password or the database.
+func RefusesLogin(err error) bool {
+	refused, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (strings.HasPrefix(refused.Code, "28") || refused.Code == "3D000" || refused.Code == NotAllowed)
+}
+
+// WaitsForStandbys reports whether commits wait for synchronous standbys with this value of synchronous_commit.
+func WaitsForStandbys(value string) bool {
+	return value != "local" && value != "off" && value != "false"
+}
+
+// CommitsWait reports that writes are down for lack of a synchronous standby. The setting is what demands such a standby.
+func CommitsWait(f *driver.Facts, setting string, standbys []string) {
+	cause := "Commits wait for a synchronous standby"
+	if len(standbys) > 0 {
+		cause += ": " + strings.Join(standbys, ", ")
+	}
+	f.WritesDown(cause+".", "Start or repair a standby. You can also relax "+setting+", but a failover can then lose acknowledged writes.")
+}

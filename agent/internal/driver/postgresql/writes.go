@@ -1,0 +1,79 @@
+package postgresql
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+)
+
+// upstreamError is the error of an upstream server that cannot be queried.
+type upstreamError struct {
+	address string
+	err     error
+}
+
+func (e *upstreamError) Error() string {
+	return e.address + ", from which it replicates, cannot be asked: " + e.err.Error()
+}
+
+func (e *upstreamError) Unwrap() error { return e.err }
+
+// primaryOutage returns a sentence if the error of chainAbove() proves that the last known primary serves nobody, or else "".
+func (p *postgresql) primaryOutage(err error) string {
+	if failed, ok := errors.AsType[*upstreamError](err); ok && failed.address == p.primary && pg.Outage(err) != "" {
+		return "The primary at " + p.primary + " " + pg.Outage(err) + "."
+	}
+	return ""
+}
+
+// watchShutdown returns nil unless this server was the primary, and now rejects connections because it shuts down.
+func (p *postgresql) watchShutdown(message string) *pg.Shutdown {
+	if p.primary != p.config.Address || !strings.Contains(message, "shutting down") {
+		return nil
+	}
+	if machine.StartID(p.stopping) == "" {
+		p.stopping, _ = machine.Listener(p.config.Address) // after an error the PID is 0, which has no children
+	}
+	return new(pg.WatchShutdown(p.stopping))
+}
+
+func (p *postgresql) Stopping(_ context.Context, pid int) string { return pg.Stopping(pid) }
+
+// judgeWrites reports whether the primary takes writes.
+func judgeWrites(a *answers, f *driver.Facts) {
+	switch {
+	case a.Shutdown != nil:
+		f.WritesDown(a.Shutdown.Cause(), a.Shutdown.Advice)
+	case a.Outage != "":
+		f.WritesDown(a.Outage, "Writes resume when the primary is back. If it stays away, read its log.")
+	case a.Own == nil:
+	case !a.Own.Standby:
+		judgeCommits(a, a.Own, f)
+	case len(a.Chain) == 1 && a.Own.Receiver != nil: // only such a standby has measured the primary's senders
+		judgeCommits(a, a.Chain[0], f)
+	}
+}
+
+// judgeCommits reports whether a running primary can finish its commits. A synchronous standby that is connected but behind counts
+// as an outage only while a commit is seen waiting.
+func judgeCommits(a *answers, primary *server, f *driver.Facts) {
+	confirming, needed := primary.confirming(), primary.synchronous().needed
+	caughtUp, behind := a.splitSenders(confirming)
+	tooFew := len(confirming) < needed
+	switch {
+	case tooFew && pg.WaitsForStandbys(primary.Settings["synchronous_commit"]), primary.CommitWaits && (tooFew || len(behind) > 0):
+		pg.CommitsWait(f, "synchronous_standby_names", primary.awaited(behind))
+	case len(caughtUp) >= needed || !pg.WaitsForStandbys(primary.Settings["synchronous_commit"]):
+		f.WritesUp()
+	}
+}
+
+// confirming returns the senders whose client can confirm commits.
+func (s *server) confirming() []sender {
+	return slices.DeleteFunc(slices.Clone(s.Senders), func(to sender) bool { return to.Priority == 0 || to.State != "streaming" })
+}
