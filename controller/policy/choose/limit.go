@@ -116,7 +116,7 @@ func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]res
 			wait.Until = old.Until
 		}
 	}
-	return nil, &wait
+	return nil, forOtherWork(v, wait)
 }
 
 // SparedBesideOwn reports whether the cluster can spare the first node, counting only the locks of this run.

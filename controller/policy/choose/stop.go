@@ -215,6 +215,21 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	if since != nil && since.For == wait.For && ByClusterRule(since) == ByClusterRule(&wait) {
 		wait.Since, wait.Until = since.Since, cmp.Or(since.Until, wait.Until)
 	}
+	return forOtherWork(v, wait)
+}
+
+// forOtherWork completes a wait that other work causes, and returns any other wait unchanged.
+//
+// A backup can make its node unhealthy, for example with a lock that stops replication. A wait for that node's health then becomes a
+// wait for the backup. If a person overrides the other work, the wait for the node's health remains.
+func forOtherWork(v *View, wait record.Wait) *record.Wait {
+	if n := v.Node(wait.Node); n != nil && AwaitsRepair(&wait) && n.Fact.Status == record.StatusUnhealthy && !n.NeedsLock() && !v.Run.Overrides(record.RuleOtherWork) {
+		work := n.Fact.Upkeep.AllOtherWork()
+		if at := slices.IndexFunc(work, func(w record.OtherWork) bool { return w.Kind == record.WorkLock || w.Kind == record.WorkBackup }); at >= 0 {
+			wait.Data = workData(work[at])
+			wait.Data["next"] = n.ID()
+		}
+	}
 	if wait.Data["code"] == record.CauseOtherWork { // a backup may take many hours, so a person decides how long to wait
 		wait.Until = nil
 		delete(wait.Data, "on_timeout")
@@ -232,14 +247,17 @@ func followsHandOver(n *ledger.Node, wait *record.Wait) bool {
 		(AwaitsRepair(wait) || code == record.CauseFailover || code == record.CauseUnsafeToStop)
 }
 
+func workData(w record.OtherWork) record.Document {
+	return record.Document{"code": record.CauseOtherWork, "why": w.What, "kind": string(w.Kind), "work_since": w.Since.Format(time.RFC3339), "advice": w.Advice}
+}
+
 // obstacle returns the wait for other work on a node, or for a hand-over that cannot begin. It returns nil if there is neither.
 func obstacle(v *View, n *ledger.Node) *record.Wait {
 	upkeep, step := n.Fact.Upkeep, v.Step(n)
 	switch work := upkeep.AllOtherWork(); {
 	case upkeep == nil || n.Fact.Status == record.StatusUnreachable: // the facts of a silent agent are stale
 	case len(work) > 0 && !v.Run.Overrides(record.RuleOtherWork):
-		return v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": record.CauseOtherWork, "why": work[0].What,
-			"kind": string(work[0].Kind), "work_since": work[0].Since.Format(time.RFC3339), "advice": work[0].Advice})
+		return v.NewWait(record.WaitNode, 0, n.ID(), workData(work[0]))
 	case upkeep.HandOverBlocked != "" && (step.HandsOver() || n.LastEntry().Postponed > 0):
 		return v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": record.CauseHandOverBlocked, "why": upkeep.HandOverBlocked})
 	}
