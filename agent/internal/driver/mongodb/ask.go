@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"syscall"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -22,6 +24,7 @@ type answers struct {
 	OwnLag    measuredLag      `json:",omitzero"`  // measured only for a secondary without a delay
 	Delayed   reply            `json:",omitzero"`  // for a delayed secondary: its response to a second hello, sent after the primary has responded
 	Voters    map[string]reply `json:",omitempty"` // the other voters, by host
+	Activity  activity         `json:",omitzero"`
 }
 
 // view holds the responses that need a login. An arbiter has no users, so an arbiter's driver reads the view from the primary.
@@ -35,6 +38,7 @@ type view struct {
 type reply struct {
 	Hello      *hello `json:",omitempty"` // nil if Error is set
 	Error      string `json:",omitempty"`
+	Refused    bool   `json:",omitempty"` // true if nothing listens at the member's address
 	LagProblem string `json:",omitempty"` // empty if the lag is within max_lag, or if the lag does not matter
 }
 
@@ -73,12 +77,16 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 		return a, nil
 	}
 	a.Version = m.version(peers, own)
-	switch {
-	case err != nil:
+	if err != nil {
 		a.ViewError, a.Removed = err.Error(), hasCode(err, codeRemoved)
-	case !own.standalone():
+		return a, nil
+	}
+	var asking sync.WaitGroup // a hung member uses up all the time of askMembers
+	asking.Go(func() { a.Activity = m.askActivity(peers, own, newSet(a.View.Config, own.Me)) })
+	if !own.standalone() {
 		m.askMembers(peers, &a, asked)
 	}
+	asking.Wait()
 	return a, nil
 }
 
@@ -146,7 +154,7 @@ func (m *mongodb) hello(ctx context.Context, address string) (*hello, error) {
 func (m *mongodb) askMember(ctx context.Context, host string) reply {
 	theirs, err := m.hello(ctx, host)
 	if err != nil {
-		return reply{Error: err.Error()}
+		return reply{Error: err.Error(), Refused: errors.Is(err, syscall.ECONNREFUSED)}
 	}
 	return reply{Hello: theirs}
 }

@@ -37,6 +37,9 @@ func isRefusal(err error) bool {
 	return answered && refusal.Code != 0
 }
 
+// timedOut reports whether a command has failed for lack of time or of an answer.
+func timedOut(err error) bool { return err != nil && (!isRefusal(err) || mongo.IsTimeout(err)) }
+
 // client runs commands on one server. Unlike a plain mongo.Client, it fails at once if the server is down, and does not cache failures.
 type client struct {
 	config  driver.Config
@@ -93,7 +96,7 @@ func (c *client) drop(s *session) {
 func (c *client) close() { c.drop(c.session.Load()) }
 
 // run runs a command and decodes the response into the argument "answer", which may be nil. If a cached connection fails, run
-// retries once on a new connection. All commands are safe to repeat.
+// retries once on a new connection. The command must be safe to repeat.
 func (c *client) run(ctx context.Context, answer any, name string, value any, more ...bson.E) error {
 	for again := true; ; again = false {
 		s, fresh, err := c.connect()
@@ -109,6 +112,18 @@ func (c *client) run(ctx context.Context, answer any, name string, value any, mo
 			return err
 		}
 	}
+}
+
+// runOnce runs a command without a retry. It keeps the connection if the server refuses the command.
+func (c *client) runOnce(ctx context.Context, answer any, name string, value any, more ...bson.E) error {
+	s, _, err := c.connect()
+	if err != nil {
+		return err
+	}
+	if err = s.run(ctx, answer, append(bson.D{{Key: name, Value: value}}, more...)); err != nil && !isRefusal(err) {
+		c.drop(s)
+	}
+	return err
 }
 
 func (s *session) run(ctx context.Context, answer any, command bson.D) error {

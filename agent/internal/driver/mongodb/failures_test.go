@@ -4,6 +4,7 @@ package mongodb
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -44,7 +45,7 @@ func TestAStepDownOrAFreezeThatFailsIsReported(t *testing.T) {
 	l.await(d, "it leads", leading)
 
 	t.Log("the user lacks the right to step down")
-	right := bson.M{"privileges": bson.A{bson.M{"resource": bson.M{"cluster": true}, "actions": bson.A{"replSetStateChange"}}}}
+	right := privilege("replSetStateChange")
 	l.do(s, &root, "revokePrivilegesFromRole", "replicante", right)
 	notes := statustest.Notes{}
 	statustest.Fails(t, d.HandOver(ctx, notes), "replSetStepDown", "not authorized")
@@ -160,4 +161,22 @@ func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
 	wait.For(t, "the start is finished", func() error { return d.Finish(ctx, notes) })
 	l.awaitPrimary(s)
 	notes.Warned(t)
+}
+
+func TestAHandOverRefusesOnlyWorkThatTheAgentHasNotSeen(t *testing.T) {
+	l := startForDumps(drivertest.NewLab(t)).(directLab)
+	d, notes := l.open(l.Servers[0]), statustest.Notes{}
+	l.await(d, "it leads", leading)
+	finish := l.dump(l.Servers[0])
+	if err := d.HandOver(t.Context(), notes); !errors.As(err, new(*driver.NotBegunError)) || !strings.Contains(err.Error(), "mongodump") {
+		t.Fatalf("want the hand-over to wait for the dump; got %v", err)
+	}
+	l.await(d, "it reports the dump", func(f driver.Facts) bool { return f.OtherWork != nil })
+	l.do(l.Servers[0], &root, "configureFailPoint", "failCommand", bson.M{"mode": bson.M{"times": 1},
+		"data": bson.M{"failCommands": bson.A{"aggregate"}, "blockConnection": true, "blockTimeMS": 4000, "appName": "repliagent"}})
+	if f, err := l.status(d); err != nil || f.OtherWork == nil {
+		t.Fatalf("want the dump still reported after a timeout; got %+v, %v", f, err)
+	}
+	l.Must(d.HandOver(t.Context(), notes))
+	_ = finish() // the override accepts that the dump may break
 }

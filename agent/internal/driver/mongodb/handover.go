@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // A member with a higher priority takes the primary role back as soon as it may stand for election. The driver therefore keeps
@@ -25,6 +26,8 @@ const (
 const (
 	// successorTimeout is how long the other members get to catch up before a step-down.
 	successorTimeout = 3 * time.Second
+	// askTimeout limits each query of a hand-over.
+	askTimeout = 3 * time.Second
 	// returnTimeout is how long Finish waits for a restarted member to become the primary again.
 	// The wait needs a limit, because an operator may have frozen the member.
 	returnTimeout = 5 * time.Minute
@@ -53,46 +56,121 @@ func (m *mongodb) readOwn(ctx context.Context) (*hello, *set, error) {
 // HandOver makes the primary step down without force. MongoDB blocks writes until a majority, including an electable member,
 // has caught up. It then asks that member to start an election.
 func (m *mongodb) HandOver(ctx context.Context, notes driver.Notes) error {
-	const takeoverTimeout = 30 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, m.config.MaxLag+catchUpSeconds*time.Second+2*takeoverTimeout)
-	defer cancel()
-	own, s, err := m.readOwn(ctx)
-	if err == nil && s != nil && own.leads() {
-		err = m.resign(ctx, own, s, notes)
-	}
+	knownWork := *m.reportedWork.Load()
+	// A status check that fails closes its connection, so the step-down must not share that client.
+	primary := m.loggedIn.Open(m.config.Address)
+	defer primary.close()
+	own, s, err := m.checkHandOver(ctx, primary)
 	if err != nil {
+		return driver.NotBegun(err)
+	}
+	if s == nil || !own.leads() { // the member may have stepped down after losing its majority, so another primary is not certain
+		return driver.NotBegun(m.checkTakenOver(ctx))
+	}
+	if err := m.checkNoNewWork(ctx, own, s, knownWork); err != nil {
+		return driver.NotBegun(err)
+	}
+	if err := notes.Set(noteSteppedDown, own.startID()); err != nil {
+		return driver.NotBegun(err)
+	}
+	if err := m.resign(ctx, primary); err != nil {
 		return err
 	}
-	// Wait for a new primary even if no step-down was needed, because the member may have stepped down after losing its majority.
-	return driver.Await(ctx, takeoverTimeout, func(ctx context.Context) error {
-		now, err := m.hello(ctx, m.config.Address)
-		if err == nil && now.leads() {
-			err = errors.New("it is the primary again")
-		}
-		if err == nil {
-			_, err = writablePrimary(now, m.askPrimary(ctx, now))
-		}
-		if err != nil {
-			return fmt.Errorf("no other member has taken over: %w", err)
-		}
-		return nil
-	})
+	return m.awaitTakeover(ctx, s)
+}
+
+// CheckHandOver implements driver.HandOverChecker.
+func (m *mongodb) CheckHandOver(ctx context.Context) error {
+	_, _, err := m.checkHandOver(ctx, m.own())
+	return err
+}
+
+// checkHandOver returns the results of readOwn. If the member is the primary, it also checks that the client can make it step down.
+func (m *mongodb) checkHandOver(ctx context.Context, primary *client) (*hello, *set, error) {
+	asking, cancel := context.WithTimeout(ctx, 3*askTimeout) // includes a login
+	defer cancel()
+	own, s, err := m.readOwn(asking)
+	if err != nil || s == nil || !own.leads() {
+		return own, s, err
+	}
+	// Both commands need the same right. A primary checks that right first, and then rejects replSetFreeze without any effect.
+	switch err := primary.runOnce(asking, nil, "replSetFreeze", 0); {
+	case hasCode(err, codeUnauthorized):
+		return nil, nil, errors.New("the driver's user is not authorized to run replSetStepDown; grant it the action replSetStateChange")
+	case err != nil && !hasCode(err, codeNotSecondary):
+		return nil, nil, fmt.Errorf("replSetFreeze: %w", err)
+	}
+	return own, s, m.awaitSuccessor(ctx, own, s)
+}
+
+// checkNoNewWork refuses work that has begun since the agent's own check. The run has overridden the work that was known then.
+func (m *mongodb) checkNoNewWork(ctx context.Context, own *hello, s *set, known []record.OtherWork) error {
+	asking, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var f driver.Facts
+	s.judgeWork(own, m.askActivity(asking, own, s), &f)
+	if what := newWork(f.OtherWork, known); what != "" {
+		return errors.New(what)
+	}
+	return ctx.Err()
 }
 
 // resign makes this member step down. It ignores an error from replSetStepDown if the member is no longer the primary.
-func (m *mongodb) resign(ctx context.Context, own *hello, s *set, notes driver.Notes) error {
-	if err := m.awaitSuccessor(ctx, own, s); err != nil {
-		return err
-	}
-	if err := notes.Set(noteSteppedDown, own.startID()); err != nil {
-		return err
-	}
-	err := m.own().stepDown(ctx, stepDownSeconds, catchUpSeconds)
+func (m *mongodb) resign(ctx context.Context, primary *client) error {
 	failpoint.Point(failpoint.HandingOver)
+	stepping, cancel := context.WithTimeout(ctx, 2*catchUpSeconds*time.Second)
+	defer cancel()
+	err := primary.stepDown(stepping, stepDownSeconds, catchUpSeconds)
+	failpoint.Point(failpoint.HandingOver)
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("replSetStepDown: %w", err)
+	if hasCode(err, codeUnauthorized) {
+		return driver.NotBegun(err)
+	}
+	asking, stop := context.WithTimeout(ctx, askTimeout)
+	defer stop()
+	if now, unknown := m.hello(asking, m.config.Address); unknown == nil && !now.leads() {
+		return nil
+	}
+	if hasCode(err, codeTooSlow) { // MongoDB's message recommends force
+		return fmt.Errorf("%w; a forced step-down can lose writes, so first check whether the secondaries hang, lag or are frozen by replSetFreeze", err)
+	}
+	return err
+}
+
+// awaitTakeover waits for a new primary after the step-down. If no possible successor answers, it lets this member stand for election
+// again at once. That is safe, because an election needs a majority.
+func (m *mongodb) awaitTakeover(ctx context.Context, s *set) error {
+	const usual, longest = 5 * time.Second, 30 * time.Second
+	if driver.Await(ctx, usual, m.checkTakenOver) == nil {
+		return nil
+	}
+	answered := driver.Each(filter(s.others, member.electable), func(other member) bool {
+		asking, cancel := context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+		return m.askMember(asking, other.Host).Hello != nil
+	})
+	if !slices.Contains(answered, true) {
+		_ = driver.Await(ctx, askTimeout, m.thaw) // Finish tries again, and reports a failure
+	}
+	return driver.Await(ctx, longest-usual, m.checkTakenOver)
+}
+
+// checkTakenOver returns an error unless another member is the primary and takes writes.
+func (m *mongodb) checkTakenOver(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	now, err := m.hello(ctx, m.config.Address)
+	if err == nil && now.leads() {
+		err = errors.New("it is the primary again")
+	}
+	if err == nil {
+		_, err = writablePrimary(now, m.askPrimary(ctx, now))
+	}
 	if err != nil {
-		if now, unknown := m.hello(ctx, m.config.Address); unknown != nil || now.leads() {
-			return fmt.Errorf("replSetStepDown: %w", err)
-		}
+		return fmt.Errorf("no other member has taken over: %w", err)
 	}
 	return nil
 }
@@ -146,6 +224,8 @@ func (m *mongodb) Finish(ctx context.Context, notes driver.Notes) error {
 	switch planFinish(own, s, steppedDown, stopping) {
 	case unfreeze:
 		return m.thaw(ctx)
+	case awaitStepDown:
+		return errors.New("its step-down or its election is still under way")
 	case returnRole:
 		return m.awaitReturn(ctx, own, s, notes)
 	}
@@ -248,8 +328,9 @@ func (m *mongodb) freeze(ctx context.Context, members []member, seconds int, not
 	return nil
 }
 
+// stepDown never repeats its request, because each request can block writes.
 func (c *client) stepDown(ctx context.Context, asideSeconds, holdSeconds int) error {
-	return c.run(ctx, nil, "replSetStepDown", asideSeconds, bson.E{Key: "secondaryCatchUpPeriodSecs", Value: holdSeconds})
+	return c.runOnce(ctx, nil, "replSetStepDown", asideSeconds, bson.E{Key: "secondaryCatchUpPeriodSecs", Value: holdSeconds})
 }
 
 func (m *mongodb) thaw(ctx context.Context) error {

@@ -23,7 +23,7 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 	if role := a.shardedRole(); role != "" {
 		return driver.Facts{Unsupported: "this is " + role + " of a sharded cluster, and the driver knows only replica sets and standalone servers"}
 	}
-	own := a.Own
+	own, s := a.Own, newSet(a.View.Config, a.Own.Me)
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: own.role(), StartID: own.startID(), StoreID: cmp.Or(own.Me, c.Address), StoreVersion: a.Version}
 	f.SetProduct("MongoDB", driver.Release(f.StoreVersion))
 	if !own.standalone() {
@@ -35,11 +35,11 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 	case own.standalone():
 		f.Duty, f.Shards = driver.Alone, []agent.Shard{{ID: "data", Role: f.Role, Lag: driver.Seconds(0)}}
 	default:
-		s := newSet(a.View.Config, own.Me)
 		s.describe(own, &f)
 		judgeState(own, a.View.Status, &f)
 		s.judgeReplication(a, c.MaxLag, &f)
 	}
+	s.judgeWork(own, a.Activity, &f)
 	return f
 }
 
@@ -167,6 +167,9 @@ func (s *set) judgeReplication(a answers, maxLag time.Duration, f *driver.Facts)
 			measured = lagBeyondDelay(primary, a.Delayed, s.self.delay(), maxLag)
 		}
 		f.Shards[0].Lag = measured.Lag
+		if measured.Problem != "" && a.Activity.Locked[own.Me] {
+			measured.Problem += "; fsyncLock keeps this member from applying writes"
+		}
 		if measured.Problem != "" {
 			f.Degrade(wire.StatusUnhealthy, "%s", measured.Problem)
 		}
@@ -312,9 +315,10 @@ func (s *set) planStop(own *hello) (stopPlan, error) {
 type finishPlan int
 
 const (
-	doNothing  finishPlan = iota
-	unfreeze              // let the member stand for election again
-	returnRole            // make the restarted member the primary again
+	doNothing     finishPlan = iota
+	unfreeze                 // let the member stand for election again
+	returnRole               // make the restarted member the primary again
+	awaitStepDown            // wait until the step-down has succeeded or failed
 )
 
 // planFinish decides what remains to be done after a hand-over or a stop. The arguments "steppedDown" and "stopping" are start IDs
@@ -324,6 +328,8 @@ func planFinish(own *hello, s *set, steppedDown, stopping string) finishPlan {
 	switch {
 	case own.Writable:
 		return doNothing
+	case own.startID() == steppedDown && own.leads():
+		return awaitStepDown
 	case own.startID() == stopping: // the stop has not happened
 		return unfreeze
 	case own.startID() == steppedDown && knowsPrimary && s.outranks(own.Primary):

@@ -63,7 +63,7 @@ func TestAMemberIsJudgedByItsStateAndTheMajority(t *testing.T) {
 		{"standalone", "standalone", nil, want{Role: "PRIMARY", Duty: driver.Alone}},
 		{"set of one", "single", nil, want{Duty: driver.Alone, Downtime: "only member"}},
 		{"an arbiter acknowledges no writes", "secondary-with-arbiter", nil, want{Downtime: "w: majority"}},
-		{"lagging secondary", "lagging", nil, want{Status: unhealthy, Reason: "behind its primary"}},
+		{"lagging secondary", "lagging", nil, want{Status: unhealthy, Reason: "behind its primary…fsyncLock"}},
 		{"recovering", "recovering", nil, want{Role: "RECOVERING", Status: unhealthy, Reason: "serves no reads"}},
 		{"another member lags", "primary-with-lagging-member", nil, want{Duty: driver.CanHandOver, UnsafeToStop: "majority writes need 2…mongo-3"}},
 		{"another member is down", "secondary-with-member-down", nil, want{UnsafeToStop: "needs 2 votes…mongo-3"}},
@@ -187,6 +187,7 @@ func TestThePrimaryRoleReturnsOnlyAfterTheRestart(t *testing.T) {
 		{"restarted and sees no primary yet", "no-majority", nil, "", earlier, returnRole},
 		{"restarted with an equal priority", "secondary", nil, "", earlier, doNothing},
 		{"elected but not yet writable", "primary", func(a *answers) { a.Own.Writable = false }, "", earlier, returnRole},
+		{"still stepping down", "primary", func(a *answers) { a.Own.Writable = false }, current, "", awaitStepDown},
 		{"primary again", "primary", nil, "", earlier, doNothing},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -6,8 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Kind describes the driver.
@@ -21,7 +25,8 @@ func rights(c driver.Config) string {
 db.getSiblingDB("admin").createRole({role: "replicante", roles: [], privileges: [{resource: {cluster: true},
   actions: %s}]})
 db.getSiblingDB(%q).createUser({user: %q, pwd: "PASSWORD", roles: [{role: "replicante", db: "admin"}]})
-// optional actions: "getParameter" shows changed parameters; "serverStatus" (standalone: "listDatabases") detects an empty start`,
+// optional actions: "getParameter" shows changed parameters; "serverStatus" (standalone: "listDatabases") detects an empty start
+// optional action: "inprog" lets a run wait for mongodump and for backup cursors`,
 		actions, authSource(c), cmp.Or(c.User, "replicante"))
 }
 
@@ -37,6 +42,10 @@ type mongodb struct {
 	// Arbiters and new members have no users, so the driver sends hello without a login. It needs no other command from most members.
 	anonymous, loggedIn driver.Pool[*client]
 	trackers            map[string]*driver.LagTracker[position] // by host; only Status uses them
+	writes              writesHistory                           // only Status uses it
+
+	reportedWork   atomic.Pointer[[]record.OtherWork] // from the last status check
+	backupsRefused atomic.Pointer[time.Time]          // see readBackups
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -44,6 +53,7 @@ func open(c driver.Config) (driver.Driver, error) {
 		return nil, errors.New("datastore.password needs datastore.user")
 	}
 	m := &mongodb{config: c}
+	m.reportedWork.Store(new([]record.OtherWork))
 	m.anonymous.Open = func(address string) *client { return &client{config: c, address: address} }
 	m.loggedIn.Open = func(address string) *client { return &client{config: c, address: address, login: true} }
 	m.anonymous.Close, m.loggedIn.Close = (*client).close, (*client).close
@@ -58,11 +68,18 @@ func (m *mongodb) Close() {
 }
 
 func (m *mongodb) Status(ctx context.Context) (driver.Facts, error) {
+	asked := time.Now()
 	a, err := m.ask(ctx)
 	if err != nil {
 		return driver.Facts{}, err
 	}
-	return judge(a, m.config), nil
+	f := judge(a, m.config)
+	judgeWrites(a, &m.writes, m.config.Notes != nil && m.config.Notes.Get(noteSteppedDown) == a.Own.startID(), asked, &f)
+	if a.Activity.TimedOut && f.OtherWork == nil { // a backup can slow its server, so a timeout does not show that the backup is over
+		f.OtherWork = slices.Clone(*m.reportedWork.Load())
+	}
+	m.reportedWork.Store(new(slices.Clone(f.OtherWork)))
+	return f, nil
 }
 
 func (m *mongodb) Peers(ctx context.Context) (map[string]error, error) {

@@ -36,7 +36,7 @@ func TestMongoDBIsRestartedWithoutALoss(t *testing.T) {
 		{"arbiter", 1, []bson.M{nil, nil, arbiter}},
 	} {
 		t.Run(set.name, func(t *testing.T) {
-			drivertest.Run(t, drivertest.Topology{Name: "MongoDB, " + set.name, Elections: set.elections, FailsOver: true, HandOverPoints: 1,
+			drivertest.Run(t, drivertest.Topology{Name: "MongoDB, " + set.name, Elections: set.elections, FailsOver: true, HandOverPoints: 2,
 				WritesNeedAllCopies: set.name == "arbiter", // the client asks for a majority, and an arbiter stores nothing
 				Start:               func(l *drivertest.Lab) drivertest.Cluster { return replicated(l, set.members...) }})
 		})

@@ -23,7 +23,8 @@ type hello struct {
 		ProcessID bson.ObjectID `bson:"processId" json:",omitzero"`
 	} `bson:"topologyVersion" json:",omitzero"`
 	LastWrite struct {
-		OpTime position `bson:"opTime" json:",omitzero"`
+		OpTime   position `bson:"opTime" json:",omitzero"`
+		Majority position `bson:"majorityOpTime" json:",omitzero"` // the last write that a majority has confirmed
 	} `bson:"lastWrite" json:",omitzero"`
 }
 

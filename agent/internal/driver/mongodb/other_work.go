@@ -1,0 +1,139 @@
+package mongodb
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// activity holds the answers about other people's work.
+type activity struct {
+	// Locked says by host whether a member is under fsyncLock. A member that cannot tell is missing. A standalone server's host is "".
+	Locked   map[string]bool `json:",omitempty"`
+	Backups  []backup        `json:",omitempty"` // the backups that use this member
+	TimedOut bool            `json:",omitempty"` // true if this member has not answered in time
+}
+
+// backup is a connection of mongodump, or else a backup cursor.
+type backup struct {
+	Program string `bson:"appName" json:",omitzero"`
+	Cursor  struct {
+		Created time.Time `bson:"createdDate" json:",omitzero"`
+	} `bson:"cursor" json:",omitzero"`
+}
+
+const dumpProgram = "mongodump"
+
+// askActivity asks this member about its work. A voter also asks the members on which majority writes depend.
+func (m *mongodb) askActivity(ctx context.Context, own *hello, s *set) activity {
+	var hosts []string
+	if !own.Arbiter {
+		hosts = append(hosts, own.Me)
+	}
+	for _, other := range s.others {
+		if s.self.votes() && other.acknowledges() {
+			hosts = append(hosts, other.Host)
+		}
+	}
+	found := activity{Locked: map[string]bool{}}
+	for i, locked := range driver.Each(hosts, func(host string) *bool {
+		if host != own.Me {
+			locked, _ := m.loggedIn.Get(host).readLock(ctx)
+			return locked
+		}
+		locked, lockErr := m.own().readLock(ctx)
+		var err error
+		found.Backups, err = m.readBackups(ctx)
+		found.TimedOut = timedOut(err) || timedOut(lockErr)
+		return locked
+	}) {
+		if locked != nil {
+			found.Locked[hosts[i]] = *locked
+		}
+	}
+	return found
+}
+
+// readLock reports whether the server is under fsyncLock. Every user may list its own operations,
+// and the response shows the lock even if the filter matches no operation.
+func (c *client) readLock(ctx context.Context) (*bool, error) {
+	var answer struct {
+		Locked bool `bson:"fsyncLock"`
+	}
+	if err := c.run(ctx, &answer, "currentOp", 1, bson.E{Key: "$ownOps", Value: true}, bson.E{Key: "opid", Value: -1}); err != nil {
+		return nil, err
+	}
+	return &answer.Locked, nil
+}
+
+// backupPipeline finds the backups on a server. It leaves out idle connections, of which a server can have many thousands. An idle
+// mongodump still shows, because its client library always has a hello request open.
+var backupPipeline = bson.A{
+	bson.M{"$currentOp": bson.M{"allUsers": true, "idleCursors": true, "idleSessions": false}},
+	bson.M{"$match": bson.M{"$or": bson.A{
+		bson.M{"appName": dumpProgram},
+		bson.M{"cursor.originatingCommand.pipeline.0.$backupCursor": bson.M{"$exists": true}}}}},
+	bson.M{"$limit": 1},
+	bson.M{"$project": bson.M{"appName": 1, "cursor.createdDate": 1}},
+}
+
+// readBackups returns nothing without the optional right "inprog". The server logs each refusal, so the next try is a minute later.
+func (m *mongodb) readBackups(ctx context.Context) ([]backup, error) {
+	if refused := m.backupsRefused.Load(); refused != nil && time.Since(*refused) < time.Minute {
+		return nil, nil
+	}
+	var answer struct {
+		Cursor struct {
+			Backups []backup `bson:"firstBatch"`
+		} `bson:"cursor"`
+	}
+	err := m.own().runOnce(ctx, &answer, "aggregate", 1, bson.E{Key: "pipeline", Value: backupPipeline}, bson.E{Key: "cursor", Value: bson.M{}})
+	if hasCode(err, codeUnauthorized) {
+		m.backupsRefused.Store(new(time.Now()))
+	}
+	return answer.Cursor.Backups, err
+}
+
+const unlockAdvice = "If no backup is running, run db.fsyncUnlock() on the locked server. That spoils any copy of its files that is still being made."
+
+// judgeWork reports the work that a stop or a step-down of this member would break, and the locks that would then stall writes.
+func (s *set) judgeWork(own *hello, a activity, f *driver.Facts) {
+	if a.Locked[own.Me] {
+		f.AddWork(record.WorkLock, time.Time{}, "this server is locked with fsyncLock, probably for a backup", unlockAdvice)
+	}
+	for _, b := range a.Backups {
+		if b.Program == dumpProgram {
+			f.AddWork(record.WorkBackup, time.Time{}, "mongodump is connected to this server", "")
+		} else {
+			f.AddWork(record.WorkBackup, b.Cursor.Created, "a backup cursor is open on this server", "")
+		}
+	}
+	unlocked := count(s.others, func(m member) bool {
+		locked, known := a.Locked[m.Host]
+		return known && !locked
+	})
+	for _, other := range s.others {
+		switch what := other.Host + " is locked with fsyncLock"; {
+		case !a.Locked[other.Host]:
+		case s.self.acknowledges() && unlocked < s.writeMajority():
+			f.AddWork(record.WorkLock, time.Time{}, what+", so majority writes need this member", unlockAdvice)
+		case own.leads() && other.electable():
+			f.AddWork(record.WorkLock, time.Time{}, what+", and a step-down could elect that member", unlockAdvice)
+		}
+	}
+}
+
+// newWork names the first work whose kind is not among the known work, or returns "".
+func newWork(now, known []record.OtherWork) string {
+	for _, w := range now {
+		if !slices.ContainsFunc(known, func(k record.OtherWork) bool { return k.Kind == w.Kind }) {
+			return w.What
+		}
+	}
+	return ""
+}
