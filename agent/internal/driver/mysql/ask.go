@@ -14,10 +14,12 @@ import (
 
 // answers holds everything that one status check learns from the servers.
 type answers struct {
-	Own *server
+	Own      *server
+	Activity activity `json:",omitzero"`
 
 	// For a primary:
 	Replicas []member `json:",omitempty"` // the connected replicas
+	LogEnd   position `json:",omitzero"`  // read only if the server's activity is not visible
 
 	// For a replica:
 	Sources        []reply  `json:",omitempty"` // this server's chain of sources, with the primary last
@@ -27,7 +29,7 @@ type answers struct {
 	Siblings       []reply  `json:",omitempty"` // the replicas in Connected, and the replicas that were connected recently
 
 	// For a Galera node:
-	Nodes   []reply     `json:",omitempty"` // the other nodes of this Galera component, except nodes without an address
+	Nodes   []reply     `json:",omitempty"` // the other nodes of this node's last primary component, except nodes without an address
 	NodeLag measuredLag `json:",omitzero"`
 }
 
@@ -48,14 +50,23 @@ type hop struct {
 // ask sends the queries of one status check. It returns an error only if this server cannot be asked.
 func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 	a.Own, err = m.read(ctx, m.config.Address)
+	if err != nil || a.Own.unsupported() != "" {
+		return a, err
+	}
 	switch {
-	case err != nil || a.Own.unsupported() != "":
 	case a.Own.isGalera():
 		err = m.askGalera(ctx, &a)
 	case a.Own.link() == nil:
 		a.Replicas, err = a.Own.replicas(ctx)
 	default:
 		m.askReplication(ctx, &a, now)
+	}
+	// The optional queries come last, so that they cannot use up the time of the queries that decide on the server's health.
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	a.Activity = m.activity.read(ctx, a.Own, now)
+	if !a.Activity.Visible && !a.Own.isGalera() && a.Own.link() == nil {
+		a.LogEnd, _ = a.Own.logEnd(ctx) // a primary needs no binary log
 	}
 	return a, err
 }
@@ -158,7 +169,11 @@ func (m *mysql) measure(ctx context.Context, tracker *driver.LagTracker[position
 // because it includes nodes that are joining, are desynced, or have just died.
 func (m *mysql) askGalera(ctx context.Context, a *answers) (err error) {
 	own := a.Own
-	if own.cannotRejoin(m.size) != "" || !own.inPrimaryComponent() {
+	if own.cannotRejoin(m.size) != "" {
+		return nil
+	}
+	if !own.inPrimaryComponent() {
+		a.Nodes = m.askNodes(ctx)
 		return nil
 	}
 	m.component.peers, _ = own.galeraPeers()

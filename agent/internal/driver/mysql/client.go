@@ -23,8 +23,9 @@ const (
 	counterNames = `'uptime', 'threads_connected', 'slave_connections', 'slave_open_temp_tables', 'replica_open_temp_tables',
 		'rpl_semi_sync_master_status', 'rpl_semi_sync_master_clients', 'rpl_semi_sync_slave_status',
 		'rpl_semi_sync_source_status', 'rpl_semi_sync_source_clients', 'rpl_semi_sync_replica_status',
+		'rpl_semi_sync_master_wait_sessions', 'rpl_semi_sync_master_yes_tx', 'rpl_semi_sync_source_wait_sessions', 'rpl_semi_sync_source_yes_tx',
 		'wsrep_ready', 'wsrep_cluster_status', 'wsrep_cluster_size', 'wsrep_cluster_state_uuid', 'wsrep_local_state_comment', 'wsrep_local_index',
-		'wsrep_incoming_addresses', 'wsrep_last_committed', 'wsrep_local_recv_queue', 'wsrep_flow_control_requested'`
+		'wsrep_incoming_addresses', 'wsrep_last_committed', 'wsrep_local_recv_queue', 'wsrep_flow_control_requested', 'wsrep_flow_control_active'`
 )
 
 // read reads a server's settings, counters and replication status.

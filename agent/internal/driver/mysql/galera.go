@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -48,10 +49,11 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 		f.MarkUnsafe("it is catching up with the cluster")
 	case own.is("wsrep_desync"):
 		f.Degrade(wire.StatusUnhealthy, "it is desynced (wsrep_desync)")
-		f.MarkUnsafe("somebody has desynced it, perhaps for a backup")
+		f.AddWork(record.WorkBackup, time.Time{}, "somebody has desynced it, perhaps for a backup",
+			"If no backup is running, run SET GLOBAL wsrep_desync = OFF on the node.")
 	case strings.HasPrefix(state, "Donor"):
 		f.Degrade(wire.StatusUnhealthy, "it is a donor, or is locked for a backup")
-		f.MarkUnsafe("a joining node or a backup is copying its data")
+		f.MarkUnsafe("a joining node or a backup is copying its data") // a donor takes the same locks as a backup
 	case !own.isSynced():
 		f.Degrade(wire.StatusUnhealthy, "it does not serve: its state is %s, and wsrep_reject_queries is %s", state, own.Variables["wsrep_reject_queries"])
 	}

@@ -33,6 +33,7 @@ type options struct {
 type history struct {
 	hadReplicas time.Time // when this server was last a primary with a connected replica
 	siblings    siblings
+	writes      writesHistory
 }
 
 // judge turns the answers of one status check into facts, and updates the history.
@@ -58,6 +59,8 @@ func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 		judgeReplica(a, o.maxLag, h, now, &f)
 	}
 	f.Shards[0].Role = f.Role
+	a.Activity.judge(&f)
+	judgeWrites(a, &h.writes, now, &f)
 	return f
 }
 
@@ -170,9 +173,27 @@ func linkFault(link fields) string {
 	case link.is("replica_io_running"):
 		return ""
 	case link.number("last_io_errno") != 0:
-		return "it is not connected to its source, after error " + link["last_io_errno"] + "; see SHOW REPLICA STATUS"
+		return "it is not connected to its source, after error " + link["last_io_errno"] + "; see SHOW REPLICA STATUS" + refusedLogin(link.number("last_io_errno"))
 	}
 	return "it is not connected to its source"
+}
+
+// refusedLogin returns an addition to the reason if the error number means that the replica cannot log in, and otherwise "".
+func refusedLogin(number int64) string {
+	const refused = "; the source refuses the replication login: "
+	switch number {
+	case 1045, 1698:
+		return refused + "check the user, password and grants"
+	case 1129, 1130:
+		return refused + "this host is blocked or not allowed"
+	case 1820, 1862:
+		return refused + "the password has expired"
+	case 2061, 3159:
+		return refused + "check the TLS settings"
+	case 3118, 4151:
+		return refused + "the account is locked"
+	}
+	return ""
 }
 
 // position is a position in a source's binary log. A replica reports such positions even if it uses GTIDs.

@@ -90,6 +90,8 @@ func TestAServerIsJudgedByItsReplication(t *testing.T) {
 		{"failed applier", "replica", changes{setLink("replica_sql_running", "No"), setLink("last_sql_errno", "1062")},
 			want{Status: unhealthy, Reason: "failed with error 1062"}},
 		{"connecting", "replica", changes{setLink("replica_io_running", "Connecting")}, want{Status: unhealthy, Reason: "not connected"}},
+		{"refused login", "replica", changes{setLink("replica_io_running", "Connecting"), setLink("last_io_errno", "1045")},
+			want{Status: unhealthy, Reason: "error 1045…refuses the replication login"}},
 		{"temporary tables", "replica", changes{setOwn("replica_open_temp_tables", "1")}, want{UnsafeToStop: "temporary tables"}},
 		{"the wrong source answers", "replica", changes{setSource("server_id", "9")},
 			want{Status: unhealthy, Reason: "server_id 9", UnsafeToStop: "does not answer"}},
@@ -186,7 +188,7 @@ func TestAGaleraNodeIsJudgedByItsStateAndItsComponent(t *testing.T) {
 		want            want
 	}{
 		{"synced", "synced", nil, want{}},
-		{"desynced", "desynced", nil, want{Status: unhealthy, Reason: "wsrep_desync", UnsafeToStop: "desynced it"}},
+		{"desynced", "desynced", nil, want{Status: unhealthy, Reason: "wsrep_desync"}},
 		{"lagging", "lagging", nil, want{Status: unhealthy, Reason: "behind the cluster"}},
 		{"a node has left", "node-left", nil, want{UnsafeToStop: "cluster of 3 needs 2 other synced nodes, and has 1"}},
 		{"donor", "donor", nil, want{Status: unhealthy, Reason: "a donor", UnsafeToStop: "copying its data…3303 is joining or down"}},

@@ -31,11 +31,18 @@ const (
 		"GRANT SELECT ON performance_schema.user_variables_by_thread TO ACCOUNT;"
 )
 
+// The optional grants, with which the driver sees backups, dumps and locks.
+const (
+	optionalRights  = "GRANT PROCESS ON *.* TO ACCOUNT;\nGRANT SELECT ON performance_schema.session_connect_attrs TO ACCOUNT;"
+	mysqlLockRights = "GRANT SELECT ON performance_schema.metadata_locks TO ACCOUNT;\nGRANT SELECT (thread_id, processlist_id) ON performance_schema.threads TO ACCOUNT;"
+)
+
 const defaultUser = "replicante"
 
 func rights(c driver.Config) string {
 	return strings.ReplaceAll("CREATE USER ACCOUNT IDENTIFIED BY 'PASSWORD';\n-- MariaDB with replication\n"+mariaRights+
-		"\n-- MariaDB with Galera\n"+galeraRights+"\n-- MySQL; the last two lines find replicas that have no report_host\n"+mysqlRights,
+		"\n-- MariaDB with Galera\n"+galeraRights+"\n-- MySQL; the last two lines find replicas that have no report_host\n"+mysqlRights+
+		"\n-- optional, to see backups, dumps and locks; PROCESS also shows the statements of other users\n"+optionalRights+"\n-- optional, only on MySQL\n"+mysqlLockRights,
 		"ACCOUNT", "'"+cmp.Or(c.User, defaultUser)+"'@'%'")
 }
 
@@ -49,6 +56,7 @@ type mysql struct {
 	trackers      [longestChain]driver.LagTracker[position] // one tracker for each server in the replication chain, starting with this server
 	galeraTracker driver.LagTracker[int64]
 	component     component
+	activity      activityReader
 	history       history
 }
 
