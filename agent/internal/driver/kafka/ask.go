@@ -21,16 +21,17 @@ type answers struct {
 	Node            *node
 	Cluster         *kmsg.DescribeClusterResponse
 	Partitions      []partition `json:",omitempty"`
+	Degraded        []partition `json:",omitempty"` // the partitions of other brokers that lack a leader or an in-sync replica
 	Quorum          *quorum     `json:",omitempty"` // nil if the active controller cannot be asked
 	ControllerError string      `json:",omitempty"` // why Quorum is nil
 }
 
-// partition describes a partition that has a replica on this broker.
+// partition describes a partition of a topic.
 type partition struct {
 	Topic            string
 	Number, Leader   int32
 	Replicas, InSync []int32
-	MinInSync        int
+	MinInSync        int     // 0 if unknown, which only happens for a partition of other brokers
 	Moving           bool    `json:",omitempty"` // true if a reassignment is in progress
 	Adding           []int32 `json:",omitempty"` // the replicas that the reassignment adds
 }
@@ -58,7 +59,7 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 		return a, err
 	}
 	if a.Node.Broker {
-		if a.Partitions, err = k.readPartitions(ctx, a.Node.ID); err != nil {
+		if a.Partitions, a.Degraded, err = k.readPartitions(ctx, a.Node.ID); err != nil {
 			return a, err
 		}
 	}
@@ -67,7 +68,7 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 	defer cancel()
 	a.Quorum, err = k.readQuorum(ctx, a.Node, a.Cluster)
 	if err == nil && a.Node.Broker {
-		err = k.readMoves(ctx, a.Partitions)
+		err = k.readMoves(ctx, a.Partitions, a.Degraded)
 	}
 	if err != nil {
 		a.Quorum, a.ControllerError = nil, err.Error()
@@ -134,44 +135,50 @@ func (k *kafka) seesAllTopics(ctx context.Context) error {
 	return err
 }
 
-// readPartitions returns the broker's own view of its partitions, sorted by topic and number.
-func (k *kafka) readPartitions(ctx context.Context, id int32) (held []partition, err error) {
+// readPartitions returns the broker's own view of its partitions, and of the degraded partitions of other brokers. Both lists are
+// sorted by topic and number.
+func (k *kafka) readPartitions(ctx context.Context, id int32) (held, degraded []partition, err error) {
 	answer, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, k.own())
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	var all []partition
 	var topics []string
 	for _, topic := range answer.Topics {
-		before := len(held)
+		before := len(all)
 		for _, p := range topic.Partitions {
-			if slices.Contains(p.Replicas, id) && topic.Topic != nil {
-				held = append(held, partition{Topic: *topic.Topic, Number: p.Partition, Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR})
+			if (slices.Contains(p.Replicas, id) || p.Leader < 0 || len(p.ISR) < len(p.Replicas)) && topic.Topic != nil {
+				all = append(all, partition{Topic: *topic.Topic, Number: p.Partition, Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR})
 			}
 		}
-		if len(held) > before {
+		if len(all) > before {
 			topics = append(topics, *topic.Topic)
 		}
 	}
-	if len(held) == 0 {
-		return nil, nil
+	if len(all) == 0 {
+		return nil, nil, nil
 	}
 	const key = "min.insync.replicas"
 	values, failed, err := k.own().readConfigs(ctx, kmsg.ConfigResourceTypeTopic, topics, key)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	// Skip the topics that were deleted between the two requests.
-	held = slices.DeleteFunc(held, func(p partition) bool { return failed[p.Topic] == kerr.UnknownTopicOrPartition.Code })
-	for i, p := range held {
-		if err := refusal("DescribeConfigs of "+p.Topic, failed[p.Topic]); err != nil {
-			return nil, err
-		}
-		if held[i].MinInSync, err = strconv.Atoi(values[p.Topic][key]); err != nil {
-			return nil, fmt.Errorf("%s of %s: %w", key, p.Topic, err)
+	slices.SortFunc(all, comparePartitions)
+	for _, p := range all {
+		p.MinInSync, err = strconv.Atoi(values[p.Topic][key])
+		switch {
+		case failed[p.Topic] == kerr.UnknownTopicOrPartition.Code: // the topic was deleted between the two requests
+		case !slices.Contains(p.Replicas, id):
+			degraded = append(degraded, p)
+		case failed[p.Topic] != 0:
+			return nil, nil, refusal("DescribeConfigs of "+p.Topic, failed[p.Topic])
+		case err != nil:
+			return nil, nil, fmt.Errorf("%s of %s: %w", key, p.Topic, err)
+		default:
+			held = append(held, p)
 		}
 	}
-	slices.SortFunc(held, comparePartitions)
-	return held, nil
+	return held, degraded, nil
 }
 
 func comparePartitions(a, b partition) int {
@@ -182,15 +189,17 @@ func comparePartitions(a, b partition) int {
 }
 
 // readMoves marks the partitions that are being reassigned. The broker forwards the request to the active controller.
-func (k *kafka) readMoves(ctx context.Context, held []partition) error {
+func (k *kafka) readMoves(ctx context.Context, lists ...[]partition) error {
 	answer, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, k.own())
 	if err != nil {
 		return err
 	}
 	for _, topic := range answer.Topics {
 		for _, p := range topic.Partitions {
-			if at, found := slices.BinarySearchFunc(held, partition{Topic: topic.Topic, Number: p.Partition}, comparePartitions); found {
-				held[at].Moving, held[at].Adding = true, p.AddingReplicas
+			for _, list := range lists {
+				if at, found := slices.BinarySearchFunc(list, partition{Topic: topic.Topic, Number: p.Partition}, comparePartitions); found {
+					list[at].Moving, list[at].Adding = true, p.AddingReplicas
+				}
 			}
 		}
 	}

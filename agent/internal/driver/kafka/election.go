@@ -37,7 +37,7 @@ func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 
 // elect requests the preferred leader elections that the broker still needs. It returns nil only if no election was needed.
 func (k *kafka) elect(ctx context.Context, id int32) error {
-	held, err := k.readPartitions(ctx, id)
+	held, _, err := k.readPartitions(ctx, id)
 	if err != nil {
 		return err
 	}

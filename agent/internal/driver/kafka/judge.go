@@ -60,6 +60,7 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 	f.Shards = judgePartitions(a.Partitions, n.ID, q, len(cluster.Brokers), &f)
 	f.Members = q.members(n, cluster)
 	q.judge(n, &f)
+	judgeWrites(a, q, &f)
 	return f
 }
 
@@ -109,6 +110,11 @@ func (q *quorumHealth) members(n *node, cluster *kmsg.DescribeClusterResponse) (
 	return members
 }
 
+// silence returns how long ago a node last fetched the metadata.
+func (q *quorumHealth) silence(id int32) time.Duration {
+	return time.Duration(q.nodes[q.leader].LastFetch-q.nodes[id].LastFetch) * time.Millisecond
+}
+
 // measure returns a node's metadata lag, or nil if the lag is unknown.
 // It also returns an error unless the node has fetched recently and is within max_lag.
 func (q *quorumHealth) measure(id int32) (*agent.Lag, error) {
@@ -116,7 +122,7 @@ func (q *quorumHealth) measure(id int32) (*agent.Lag, error) {
 	if state.LastCaughtUp <= 0 || now <= 0 {
 		return nil, errors.New("has not caught up with the active controller")
 	}
-	silent := time.Duration(now-state.LastFetch) * time.Millisecond
+	silent := q.silence(id)
 	lag := time.Duration(now-state.LastCaughtUp) * time.Millisecond
 	switch {
 	case silent > maxSilence:
@@ -211,7 +217,8 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 		f.MarkUnsafe("%s would have too few replicas in sync; waiting for node %s", summarize(atRisk), join(slices.Sorted(maps.Keys(missing)), ", "))
 	}
 	if len(moving) > 0 {
-		f.MarkUnsafe("a reassignment is moving %s", summarize(moving))
+		f.AddWork(record.WorkResharding, time.Time{}, "a reassignment is moving "+summarize(moving),
+			"kafka-reassign-partitions.sh --list shows what is left. A reassignment cannot end while one of its target brokers is down.")
 	}
 	if len(noSpare) > 0 {
 		f.Downtime = fmt.Sprintf("without it, %s would be offline or below min.insync.replicas", summarize(noSpare))

@@ -46,7 +46,7 @@ func TestANodeMayStopIfItsPartitionsAndTheQuorumCanSpareIt(t *testing.T) {
 		{"another broker is out of sync", "other-out-of-sync", nil, want{UnsafeToStop: "too few replicas in sync; waiting for node 3"}},
 		{"topic with one replica", "single-replica", nil, want{Downtime: "lonely-0 would be offline"}},
 		{"the target of a reassignment is no replica yet", "reassignment", nil,
-			want{UnsafeToStop: "reassignment is moving lonely-0", Downtime: "lonely-0"}},
+			want{UnsafeToStop: "numbers-0…waiting for node 3", Downtime: "lonely-0"}},
 		{"a broker and a voter are down", "broker-and-voter-down", nil, want{UnsafeToStop: "waiting for node 3…2 of 3 voters, and node 4"}},
 		{"no quorum", "no-quorum", nil, want{Status: unhealthy, Reason: "controller cannot be asked", UnsafeToStop: "no active controller"}},
 		{"active controller", "controller", func(a *answers) { a.Quorum.Leader = 4 }, want{Role: "PRIMARY"}},
@@ -69,7 +69,7 @@ func TestANodeMayStopIfItsPartitionsAndTheQuorumCanSpareIt(t *testing.T) {
 		{"the target of a reassignment is healthy", "broker", func(a *answers) {
 			p := &a.Partitions[0]
 			p.Moving, p.Adding, p.InSync = true, []int32{3}, []int32{1, 2}
-		}, want{UnsafeToStop: "reassignment is moving numbers-0"}},
+		}, want{}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			a := recorded.Load[answers](t, row.recording)

@@ -19,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
@@ -63,7 +64,13 @@ func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool)
 	return f
 }
 
-func free(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.UnsafeToStop == "" }
+func free(f driver.Facts) bool {
+	return f.Status == wire.StatusHealthy && f.UnsafeToStop == "" && f.OtherWork == nil
+}
+
+func movesLonely(f driver.Facts) bool {
+	return len(f.OtherWork) == 1 && f.OtherWork[0].What == "a reassignment is moving lonely-0"
+}
 
 func objects(texts ...string) func(driver.Facts) bool {
 	return func(f driver.Facts) bool {
@@ -138,20 +145,51 @@ func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 
 	t.Log("a topic with one replica, and its reassignment to a broker that cannot fetch")
 	l.addTopic("lonely", 1, 1, 1)
-	move := func(to ...int32) {
-		l.until("it is reassigned", func(ctx context.Context) error {
-			moved, err := l.admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{"lonely": {0: to}})
-			return errors.Join(err, moved.Error())
-		})
-	}
-	move(1)
+	l.moveLonely(1)
 	l.await(first, "it announces downtime", func(f driver.Facts) bool { return free(f) && strings.Contains(f.Downtime, "lonely-0") })
 	lift := l.Lag(l.Servers[2])
-	move(1, 3)
-	l.await(first, "the source objects", objects("reassignment is moving lonely-0"))
-	l.await(third, "the target objects", objects("reassignment is moving lonely-0"))
+	l.moveLonely(1, 3)
+	l.await(first, "the source objects", movesLonely)
+	l.await(third, "the target objects", movesLonely)
 	lift()
 	l.await(first, "it may stop", func(f driver.Facts) bool { return free(f) && f.Downtime == "" })
+}
+
+func TestABrokerReportsTheWritesOfTheWholeCluster(t *testing.T) {
+	l := start(drivertest.NewLab(t), newest, combined, broker, broker)
+	first := l.open(l.brokers[0], "replicante")
+	up := func(f driver.Facts) bool { return f.Writes.Is(record.WritesUp) }
+	down := func(cause string) func(driver.Facts) bool {
+		return func(f driver.Facts) bool {
+			return f.Writes.Is(record.WritesDown) && strings.Contains(f.Writes.Cause, cause)
+		}
+	}
+	l.addTopic("lonely", 1, 2, 1)
+	l.moveLonely(2, 3)
+	l.await(first, "only the other brokers have the topic", func(f driver.Facts) bool { return up(f) && free(f) && len(f.Shards) == 2 })
+
+	l.Must(l.Servers[2].Stop())
+	l.await(first, "writes go on without one broker", func(f driver.Facts) bool { return up(f) && !free(f) })
+	l.until("a client writes", func(ctx context.Context) error { return l.Write(ctx, 1) })
+	l.Must(l.Servers[1].Stop())
+	l.await(first, "the topic has no leader", down("no leader for lonely-0"))
+	l.moveLonely(1, 2)
+	l.await(first, "it sees the reassignment", movesLonely)
+	_, err := l.admin.DeleteTopic(t.Context(), "lonely")
+	l.Must(err)
+	l.await(first, "too few replicas are in sync", down("fail for numbers-0"))
+
+	l.Must(l.Servers[1].Start())
+	l.await(first, "writes are back", up)
+	l.until("a client writes", func(ctx context.Context) error { return l.Write(ctx, 2) })
+}
+
+// moveLonely starts a reassignment of the topic "lonely".
+func (l *lab) moveLonely(to ...int32) {
+	l.until("it is reassigned", func(ctx context.Context) error {
+		moved, err := l.admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{"lonely": {0: to}})
+		return errors.Join(err, moved.Error())
+	})
 }
 
 func TestASingleNodeAnnouncesItsDowntime(t *testing.T) {

@@ -4,13 +4,10 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
@@ -59,19 +56,13 @@ func TestRecordAnswers(t *testing.T) {
 	writer.Stop()
 
 	l.addTopic("lonely", 1, 1, 1)
-	move := func(to ...int32) {
-		l.until("it is reassigned", func(ctx context.Context) error {
-			moved, err := l.admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{"lonely": {0: to}})
-			return errors.Join(err, moved.Error())
-		})
-	}
 	lift()
-	move(1)
+	l.moveLonely(1)
 	l.record("single-replica", first, func(f driver.Facts) bool { return free(f) && f.Downtime != "" })
 
 	l.Servers[2].Kill()
-	move(1, 3)
-	l.record("reassignment", first, objects("waiting for node 3", "reassignment"))
+	l.moveLonely(1, 3)
+	l.record("reassignment", first, func(f driver.Facts) bool { return objects("waiting for node 3")(f) && movesLonely(f) })
 	_, err := l.admin.DeleteTopic(t.Context(), "lonely")
 	l.Must(err)
 
