@@ -17,11 +17,15 @@ func TestANodeThatABackupMakesUnhealthyIsAwaitedAsOtherWork(t *testing.T) {
 	w.known["node-2"] = locked
 	w.members(true)
 	w.admit()
+	w.does("-")
 	w.pass(2 * time.Hour)
+	w.does("-")
 	if !w.run.Waiting.OtherWorkOverdue() {
-		t.Fatalf("want an overdue wait for other work; got %+v", w.run.Waiting)
+		t.Fatalf("want an overdue wait for other work; got %+v\n%s", w.run.Waiting, w.story())
 	}
 	w.apply(override(record.RuleOtherWork))
-	w.pass(time.Minute)
-	w.heldBy(record.CauseMaxUnavailable)
+	w.does("-")
+	if rule, _ := w.run.HeldBy(); rule != record.RuleLimit {
+		t.Errorf("want the limit to hold the run after the override; got %+v", w.run.Waiting)
+	}
 }
