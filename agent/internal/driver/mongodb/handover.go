@@ -135,7 +135,7 @@ func (m *mongodb) resign(ctx context.Context, primary *client) error {
 		return nil
 	}
 	if hasCode(err, codeTooSlow) { // MongoDB's message recommends force
-		return fmt.Errorf("%w; a forced step-down can lose writes, so first check whether the secondaries hang, lag or are frozen by replSetFreeze", err)
+		return fmt.Errorf("%w A forced step-down can lose writes, so first check whether the secondaries hang, lag or are frozen by replSetFreeze", err)
 	}
 	return err
 }
@@ -144,7 +144,9 @@ func (m *mongodb) resign(ctx context.Context, primary *client) error {
 // again at once. That is safe, because an election needs a majority.
 func (m *mongodb) awaitTakeover(ctx context.Context, s *set) error {
 	const usual, longest = 5 * time.Second, 30 * time.Second
-	if driver.Await(ctx, usual, m.checkTakenOver) == nil {
+	// The last try may outlast the wait, so that its error says more than "deadline exceeded".
+	takenOver := func(context.Context) error { return m.checkTakenOver(ctx) }
+	if driver.Await(ctx, usual, takenOver) == nil {
 		return nil
 	}
 	answered := driver.Each(filter(s.others, member.electable), func(other member) bool {
@@ -155,7 +157,7 @@ func (m *mongodb) awaitTakeover(ctx context.Context, s *set) error {
 	if !slices.Contains(answered, true) {
 		_ = driver.Await(ctx, askTimeout, m.thaw) // Finish tries again, and reports a failure
 	}
-	return driver.Await(ctx, longest-usual, m.checkTakenOver)
+	return driver.Await(ctx, longest-usual, takenOver)
 }
 
 // checkTakenOver returns an error unless another member is the primary and takes writes.

@@ -185,8 +185,7 @@ func lagBeyondDelay(primary *hello, secondary reply, delay, maxLag time.Duration
 	if secondary.Hello == nil {
 		return measuredLag{Problem: secondary.Error}
 	}
-	seconds := int64(primary.LastWrite.OpTime.Time.T) - int64(secondary.Hello.LastWrite.OpTime.Time.T)
-	lag := time.Duration(seconds)*time.Second - delay
+	lag := primary.LastWrite.OpTime.since(secondary.Hello.LastWrite.OpTime) - delay
 	measured := measuredLag{Lag: driver.Seconds(lag)}
 	if lag > maxLag+idleGap {
 		measured.Problem = fmt.Sprintf("it is %s further behind its primary than its delay of %s", lag, delay)

@@ -49,6 +49,11 @@ func (p position) reaches(other position) bool {
 	return cmp.Or(cmp.Compare(p.Term, other.Term), p.Time.Compare(other.Time)) >= 0
 }
 
+// since returns the time between an earlier position and p, in whole seconds.
+func (p position) since(earlier position) time.Duration {
+	return time.Duration(int64(p.Time.T)-int64(earlier.Time.T)) * time.Second
+}
+
 // member is an entry of the replica set's configuration.
 type member struct {
 	Host      string  `bson:"host" json:",omitzero"`

@@ -11,8 +11,10 @@ import (
 
 // writesHistory holds what earlier status checks have seen of the primary.
 type writesHistory struct {
-	primary string // the last primary that this member has known
-	commits driver.Stall[position]
+	primary  string    // the last primary that this member has known
+	answered string    // the last primary that has answered as writable
+	silentAt *position // this member's commit point at the previous status check, if the primary did not answer then
+	commits  driver.Stall[position]
 }
 
 const pausedForHandOver = "Writes are paused for a hand-over."
@@ -22,14 +24,20 @@ const pausedForHandOver = "Writes are paused for a hand-over."
 func judgeWrites(a answers, h *writesHistory, handingOver bool, now time.Time, f *driver.Facts) {
 	own, s := a.Own, newSet(a.View.Config, a.Own.Me)
 	h.primary = cmp.Or(own.Primary, h.primary)
+	silentAt := h.silentAt
+	h.silentAt = nil
 	switch primary := cmp.Or(a.Primary.Hello, own); {
 	case a.ViewError != "" || primary.SetName != own.SetName:
 	case primary.Writable:
+		h.answered = primary.Me
 		s.judgeCommits(a, primary, h, now, f)
 	case primary.leads() && handingOver:
 		f.WritesDown(pausedForHandOver, "")
 	case primary.leads():
 		f.WritesDown(fmt.Sprintf("The primary %s is stepping down, or has just been elected.", primary.Me), "")
+	case a.Primary.Error != "" && own.Primary == h.answered:
+		h.silentAt = new(own.LastWrite.Majority)
+		s.judgeSilence(a, silentAt, f)
 	case own.Primary == "" && s.self.votes():
 		s.judgeElection(a, h.primary == own.Me, handingOver, f)
 	}
@@ -39,15 +47,26 @@ func judgeWrites(a answers, h *writesHistory, handingOver bool, now time.Time, f
 func (s *set) judgeCommits(a answers, primary *hello, h *writesHistory, now time.Time, f *driver.Facts) {
 	written, committed := primary.LastWrite.OpTime, primary.LastWrite.Majority
 	stalled := h.commits.Observe(!committed.Time.IsZero() && !committed.reaches(written), committed, now)
-	behind := time.Duration(int64(written.Time.T)-int64(committed.Time.T)) * time.Second
 	switch locked, known := a.Activity.Locked[primary.Me]; {
 	case locked:
 		f.WritesDown(fmt.Sprintf("The primary %s is locked with fsyncLock.", cmp.Or(primary.Me, "server")), unlockAdvice)
 	case stalled >= driver.StalledAfter:
 		f.WritesDown(fmt.Sprintf("Writes with w: majority are stalled, because fewer than %d members confirm them.%s", s.writeMajority(), s.absences(a)),
 			"Bring back the secondaries that are down, locked or behind. rs.status() on the primary shows their state.")
-	case known && behind <= driver.StalledAfter:
+	case known && written.since(committed) <= driver.StalledAfter:
 		f.WritesUp()
+	}
+}
+
+// judgeSilence judges a primary that has stopped answering, before the set has noticed. The silence counts only if a majority of the
+// voters still answers, and no new commits arrive. The argument "before" is writesHistory.silentAt.
+func (s *set) judgeSilence(a answers, before *position, f *driver.Facts) {
+	_, heard := a.Activity.Locked[a.Own.Primary]
+	switch {
+	case before != nil && a.Own.LastWrite.Majority.since(*before) >= driver.StalledAfter:
+		f.WritesUp()
+	case !heard && len(a.Activity.Locked) >= s.majority():
+		f.WritesDown(fmt.Sprintf("The primary %s does not answer.", a.Own.Primary), "The other members elect a new primary after the election timeout.")
 	}
 }
 

@@ -16,6 +16,10 @@ func TestWritesAndOtherWorkAreJudgedByTwoStatusChecks(t *testing.T) {
 		a.addVoters(mongo3)
 		a.Activity.Locked["mongo-4:27017"], a.Activity.Locked["mongo-5:27017"] = false, false
 	}
+	silent := func(a *answers) {
+		a.Primary = reply{Error: "no answer in time"}
+		delete(a.Activity.Locked, mongo1)
+	}
 	cutOff := func(a *answers) {
 		a.Own.Writable, a.Own.Primary, a.Primary = false, "", reply{}
 		for host := range a.Voters {
@@ -44,7 +48,9 @@ func TestWritesAndOtherWorkAreJudgedByTwoStatusChecks(t *testing.T) {
 		{"busy", "primary", waiting, func(a *answers) { a.Own.LastWrite.Majority.Time.I++ }, "up:", ""},
 		{"far behind at the first sight", "primary", nil, func(a *answers) { a.Own.LastWrite.OpTime.Time.T += 60 }, "", ""},
 		{"stepping down", "secondary", nil, func(a *answers) { a.Primary.Hello.Writable = false }, "down: …stepping down", ""},
-		{"the primary does not answer", "secondary", nil, func(a *answers) { a.Primary = reply{Error: "timeout"} }, "", ""},
+		{"the primary stops answering", "secondary", nil, silent, "down: …mongo-1:27017 does not answer", ""},
+		{"the primary has never answered", "secondary", silent, nil, "", ""},
+		{"no member answers", "secondary", nil, func(a *answers) { silent(a); delete(a.Activity.Locked, mongo3) }, "", ""},
 		{"the others are down", "no-majority", nil, nil, "down: …needs 2 voters…mongo-1:27017 is down", ""},
 		{"a secondary is cut off", "secondary", nil, cutOff, "", ""},
 		{"the primary is cut off", "primary", nil, cutOff, "down: …mongo-2:27017 does not answer", ""},
