@@ -42,3 +42,6 @@ func (n *Node) HasDowntime() bool {
 func (a *Action) StopsInPlace(node *Node) bool {
 	return node.HasDowntime() && a.Kind != ActionHandOver || a.Args["in_place"] == true && node.Role == RolePrimary
 }
+
+// HandedOver reports whether the action is a hand-over that has succeeded.
+func (a *Action) HandedOver() bool { return a.Kind == ActionHandOver && a.State == ActionDone }

@@ -49,7 +49,8 @@ const (
 	EventRunRollbackFailed EventType = "run.rollback_failed"
 	// A new leader took over the run. Data: term.
 	EventRunClaimed EventType = "run.claimed"
-	// The run has ended. Data: state, code, message.
+	// The run has ended. Data: state, code, message, writes_down (the data of `writes.down`, if a shard takes no writes), announced
+	// (true if that downtime was announced).
 	EventRunFinished EventType = "run.finished"
 	// The run was approved or confirmed. Data: confirmation, reason, code and message (`approval_timeout`, if nobody decided in time).
 	EventRunApproved EventType = "run.approved"

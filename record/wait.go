@@ -55,7 +55,7 @@ const (
 	// Cure: If the node is gone, start its agent. If it is locked, wait for the other run's batch to end. Otherwise [repair a node,
 	// or override the rule](runs.md#when-these-rules-block-a-run).
 	// Data: code (with [its data](codes.md#why-a-run-waits-for-a-node); also `data_loss`, `shared_machine` or `unsupported`), step (if a
-	// step is blocked), handed_over (true if the node has just handed its role over).
+	// step is blocked), handed_over (true if the node has just handed its role over), overdue (true if that was over 30 s ago).
 	WaitNode WaitReason = "node"
 	// An action has ended, but the condition in its step's `wait_for` is not met yet.
 	// Cure: Start or repair the datastore or machine within the step's `timeout`.

@@ -22,6 +22,9 @@ func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool
 		if about["code"] == record.CauseOtherWork {
 			return about["overdue"] == true
 		}
+		if about["handed_over"] == true && about["overdue"] != true { // nodes need a moment to follow a new primary
+			return false
+		}
 		// A deadline with one of these codes means that nodes need repair first.
 		return ends && slices.Contains([]any{record.CauseMaxUnavailable, record.CauseCopies, record.CodeDataLoss, record.CodeSharedMachine, record.CodeLostSlot, record.CodeUnsupported}, about["code"])
 	}

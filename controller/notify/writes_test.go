@@ -27,6 +27,7 @@ func TestAnOutageAndOverdueWorkPageEvenInACampaign(t *testing.T) {
 			tell := func(kind record.EventType, data record.Document) {
 				w.must(w.commit("r", func(*record.Commit) {}, record.Event{Type: kind, Data: data}))
 			}
+			tell(record.EventRunWaiting, record.Document{"for": "node", "until": "later", "about": map[string]any{"code": record.CauseCopies, "handed_over": true}})
 			for _, overdue := range []bool{false, true} {
 				tell(record.EventRunWaiting, record.Document{"for": "node", "about": map[string]any{"code": record.CauseOtherWork, "overdue": overdue}})
 			}

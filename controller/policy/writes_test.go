@@ -209,3 +209,16 @@ func TestAPrimaryThatDiesAfterAPostponedRestartGetsItsFailover(t *testing.T) {
 	w.apply(policy.Command{Command: record.Command{Verb: record.VerbCancel}})
 	w.ended(record.RunCancelled)
 }
+
+func TestANodeThatStaysDownAfterAHandOverBecomesOverdue(t *testing.T) {
+	w := withDrivers(t, nil)
+	w.does("hand_over")
+	w.says("node-2", func(n *record.Node) { n.Status = record.StatusUnhealthy })
+	w.end("node-1", record.ActionDone, "")
+	for _, overdue := range []any{nil, true} {
+		w.watch(20 * time.Second)
+		if about, _ := w.events[len(w.events)-1].Data["about"].(map[string]any); about["handed_over"] != true || about["overdue"] != overdue {
+			t.Fatalf("want an event with overdue = %v; got %v", overdue, about)
+		}
+	}
+}

@@ -209,11 +209,14 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	}
 	wait.Since, wait.Until, wait.Data = v.Now, v.After(timeout), atStep(v, n, wait.Data)
 	wait.Data["on_timeout"] = string(onTimeout)
+	if since != nil && since.For == wait.For && ByClusterRule(since) == ByClusterRule(&wait) {
+		wait.Since, wait.Until = since.Since, cmp.Or(since.Until, wait.Until)
+	}
 	if followsHandOver(n, &wait) {
 		wait.Data["handed_over"] = true
 	}
-	if since != nil && since.For == wait.For && ByClusterRule(since) == ByClusterRule(&wait) {
-		wait.Since, wait.Until = since.Since, cmp.Or(since.Until, wait.Until)
+	if wait.FollowsHandOver() && !wait.Routine(v.Now) {
+		wait.Data["overdue"] = true
 	}
 	return forOtherWork(v, wait)
 }
@@ -243,7 +246,7 @@ func forOtherWork(v *View, wait record.Wait) *record.Wait {
 // followsHandOver reports whether the node's own hand-over may have caused a wait, because nodes need a moment to follow a new primary.
 func followsHandOver(n *ledger.Node, wait *record.Wait) bool {
 	code := wait.Data["code"]
-	return len(n.Actions) > 0 && n.LastAction().Kind == record.ActionHandOver && n.LastAction().State == record.ActionDone &&
+	return len(n.Actions) > 0 && n.LastAction().HandedOver() &&
 		(AwaitsRepair(wait) || code == record.CauseFailover || code == record.CauseUnsafeToStop)
 }
 

@@ -107,7 +107,7 @@ func causesAnnouncedDowntime(r *ledger.Records, n *ledger.Node, before bool) boo
 	switch {
 	case n.BatchEntry() == nil:
 		return false
-	case r.Run.Hold != nil:
+	case TraitsOf(r).ExternalWork:
 		return before || n.Fact.HasDowntime()
 	case n.Acts():
 		return before || n.LastAction().StopsInPlace(&n.Fact)

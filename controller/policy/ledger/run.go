@@ -217,7 +217,8 @@ func (l *runWriter) AddRequesters(names ...string) {
 	}
 }
 
-// SetRunWait records what the run waits for. A new wait causes an event, but new details of the same wait do not.
+// SetRunWait records what the run waits for. A new wait causes an event, and so does a wait that becomes overdue. Other new
+// details of the same wait do not.
 func (l *runWriter) SetRunWait(next *record.Wait) {
 	old := l.Run.Waiting
 	l.replaceWait(&l.Run.Waiting, next)
@@ -225,7 +226,7 @@ func (l *runWriter) SetRunWait(next *record.Wait) {
 		return
 	}
 	old, next = l.worthAnEvent(old), l.worthAnEvent(next)
-	if old.Same(next) && old.OtherWorkOverdue() == next.OtherWorkOverdue() || next == nil && l.Ended() && old.For != record.WaitUnsettled {
+	if old.Same(next) && (old == nil || old.Data["overdue"] == next.Data["overdue"]) || next == nil && l.Ended() && old.For != record.WaitUnsettled {
 		return
 	}
 	event := record.Event{Type: record.EventRunWaiting, Data: record.Document{}}
