@@ -22,7 +22,7 @@ func TestWhatIsWrongWithAHookIsReported(t *testing.T) {
 		`{name: a, url_file: /u, secret_file: /s, matchers: {a: b}}`:                         "applies only to the alertmanager format",
 		`{name: a, url_file: /u, secret_file: /s, format: slack}`:                            "whose URL is the secret",
 		`{name: a, url_file: /u, format: pagerduty}`:                                         "integration key",
-		`{name: a, url_file: /u, secret_file: /s, format: pagerduty, on: [node.state]}`:      "not by node.state",
+		`{name: a, url_file: /u, secret_file: /s, format: pagerduty, on: [node.state]}`:      "node.state cannot open or resolve",
 		`{name: a, url_file: /u, format: alertmanager, matchers: {a: b}}`:                    "all alerts would be silenced",
 		`{name: a, url_file: /u, secret_file: /s, events: [node.state], on: [node.state]}`:   "notify[0].on: means the same as events",
 		`{name: a, url_file: /u, format: alertmanager, matchers: {"a-b": "{node}"}}`:         "not a valid label name",

@@ -134,7 +134,7 @@ var allowed = map[string][]string{
 	ctl + "render":     {ctl + "layout", "internal/command", "internal/yamltree", "record", "text"},
 	ctl + "settings":   {"cmd/internal/contexts", ctl + "usage"},
 	ctl + "usage":      {ctl + "exit", ctl + "layout", ctl + "render", "internal/calendar", "internal/duration", "internal/schema", "internal/spelling", "internal/yamltree", "record"},
-	ctl + "watch":      {"api/client", ctl + "connection", ctl + "console", ctl + "exit", ctl + "layout", ctl + "render", "internal/escape", "record"},
+	ctl + "watch":      {"api/client", ctl + "connection", ctl + "console", ctl + "exit", ctl + "layout", ctl + "render", "internal/escape", "record", "text"},
 
 	"web": {},
 

@@ -36,6 +36,12 @@ func gaps(writers ...*Writer) (found []gap) {
 func (tr *FaultTrial) judgeAlarms(follower, stayer *Writer) {
 	var told []time.Time // the alarms, and the ends of the run that named an outage
 	for _, e := range tr.Events(tr.runID) {
+		// Without pause_ms, a retry has ended the alarm.
+		if e.Type == record.EventWritesUp && e.Data["pause_ms"] != nil && slices.ContainsFunc(gaps(follower, stayer), func(g gap) bool {
+			return e.TS.After(g.from) && e.TS.Before(g.to.Add(-alarmSlack))
+		}) {
+			tr.T.Errorf("want the alarm to last as long as the outage; got %+v, but the pauses were %v", e, gaps(follower, stayer))
+		}
 		if e.Type != record.EventWritesDown && e.Data["writes_down"] == nil {
 			continue
 		}

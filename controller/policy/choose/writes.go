@@ -119,18 +119,25 @@ func allHealthy(nodes []*ledger.Node) bool {
 	return !slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return n.Fact.Status != record.StatusHealthy })
 }
 
-// outageWitness returns a node whose report of "down" stands unrefuted, or nil. It prefers a node that the run works on, and then a
-// primary, because those know the cause best.
-func outageWitness(nodes []*ledger.Node, evidence map[*ledger.Node]WritesEvidence, lastUp time.Time) (witness *ledger.Node) {
-	for _, n := range nodes {
+// outageWitness returns a node whose report of "down" stands unrefuted, or nil. Among the fresh reports, it prefers a node that the
+// run works on, and then a primary, because those know the cause best.
+func outageWitness(nodes []*ledger.Node, evidence map[*ledger.Node]WritesEvidence, lastUp time.Time) *ledger.Node {
+	witnesses := slices.DeleteFunc(slices.Clone(nodes), func(n *ledger.Node) bool {
 		e := evidence[n]
-		refuted := lastUp.After(e.DownSince) && e.At.Sub(lastUp) < upLasts
-		if !e.Report.Is(record.WritesDown) || refuted {
-			continue
-		}
-		if witness == nil || !witness.NeedsLock() && (n.NeedsLock() || lastRole(&n.Fact) == record.RolePrimary) {
-			witness = n
+		return !e.Report.Is(record.WritesDown) || lastUp.After(e.DownSince) && e.At.Sub(lastUp) < upLasts
+	})
+	if len(witnesses) == 0 {
+		return nil
+	}
+	var newest time.Time
+	for _, n := range witnesses {
+		if evidence[n].At.After(newest) {
+			newest = evidence[n].At
 		}
 	}
-	return witness
+	rank := func(n *ledger.Node) int {
+		fresh := newest.Sub(evidence[n].At) < upLasts
+		return slices.Index([]bool{fresh && n.NeedsLock(), fresh && lastRole(&n.Fact) == record.RolePrimary, fresh, true}, true)
+	}
+	return slices.MinFunc(witnesses, func(a, b *ledger.Node) int { return cmp.Compare(rank(a), rank(b)) })
 }

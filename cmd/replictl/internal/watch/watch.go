@@ -260,7 +260,8 @@ func (w *watcher) readRun(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	run, err := w.client.Run(ctx, w.RunID)
-	if w.runRead = w.Now(); err == nil {
+	w.runRead = w.Now()
+	if err == nil {
 		w.shown.Run = run
 	}
 	return err == nil
