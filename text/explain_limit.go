@@ -80,9 +80,14 @@ func explainFailover(v values) draft {
 	if at := v.time("goes_on_ts"); at != nil {
 		v = v.with("GoesOn", Time(*at))
 	}
-	return v.with("Shard", shardText(v)).headline("the primary of {Shard} is down and has not failed over").
+	headline, advice := "the primary of {Shard} is down and has not failed over", "Promote another node if the datastore does not fail over by itself."
+	if status := record.Status(v.text("status")); status == record.StatusUnknown || status == record.StatusUnreachable {
+		headline = "the run cannot tell whether the primary of {Shard} is up"
+		advice = "Check the server and the agent on {primary}. Promote another node only if that server is down, because two primaries lose writes."
+	}
+	return v.with("Shard", shardText(v)).headline(headline).
 		causeLines(statusLines(v.with("node", v["primary"]))...).cause(why).
-		advice("Promote another node if the datastore does not fail over by itself.", "Without a failover, the run goes on at {GoesOn}.")
+		advice(advice, "Without a failover, the run goes on at {GoesOn}.")
 }
 
 // explainNodeWait explains the wait for a node that is locked or gone, or that the cluster cannot spare.

@@ -1018,6 +1018,7 @@ export interface Guest {
 export interface Upkeep {
   boot_ts?: string
   caveats?: Caveat[]
+  cluster_fault?: boolean
   driver?: string
   hand_over_blocked?: string
   left_for?: string
