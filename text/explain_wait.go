@@ -44,7 +44,7 @@ var waitExplainers = map[record.WaitReason]explainer{
 	record.WaitFacts: func(v values) draft { return explainUndecided(v).advice(supplyFact, atDeadline(v)) },
 	record.WaitStep: func(v values) draft {
 		return v.headline("step {step} waits on {Nodes}").quoted("why").
-			advice("The step continues by itself afterwards.", when(v["Routine"] == false, "If nothing changes, check the node."))
+			advice(when(v["Routine"] == false, "If nothing changes, check the node."))
 	},
 	record.WaitRetry: func(v values) draft {
 		if v.text("code") == record.CodePostponed {

@@ -114,6 +114,9 @@ func (e event) alarmEnded() string {
 	if e.text("writes") == string(record.WritesUp) {
 		return where + " are up again after " + pause
 	}
+	if e.values["pause_ms"] == nil {
+		return "the retry ends the alarm about " + where + ", and raises a new one if they are still down"
+	}
 	return where + " were down for " + pause + ", and no node can tell whether they are up again"
 }
 

@@ -111,6 +111,9 @@ func detailsOf(run *record.Run, e *record.Event) string {
 			parts = append(parts, "nodes: "+counts)
 		}
 	}
+	if down, _ := e.Data["writes_down"].(map[string]any); down != nil {
+		parts = append(parts, strings.TrimSpace(fmt.Sprintf("%v %v", down["cause"], down["advice"])))
+	}
 	if c := conclusionOf(run, e); c != nil && c.Message != "" {
 		parts = append(append(parts, c.Message), c.Notes...)
 	}

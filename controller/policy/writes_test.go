@@ -99,6 +99,14 @@ func TestTheReportsOfAShardAreWeighedByTheirAge(t *testing.T) {
 			w.watch(2 * time.Second)
 			w.says("node-1", silent)
 		}, record.WritesDown, 1},
+		"the agents restart": {func(w *world) {
+			w.reportsWrites("node-1", writesDown)
+			w.watch(2 * time.Second)
+			for name := range w.known {
+				w.says(name, func(n *record.Node) { n.Status, n.Upkeep = record.StatusUnknown, nil })
+			}
+			w.members(true)
+		}, record.WritesDown, 1},
 		"a silent agent is no outage": {func(w *world) { w.says("node-1", silent) }, record.WritesUnknown, 0},
 		"the successor has an old agent": {func(w *world) {
 			w.reportsWrites("node-1", writesDown)

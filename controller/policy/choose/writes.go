@@ -47,14 +47,14 @@ func (old WritesEvidence) With(fact *record.Node, at time.Time) WritesEvidence {
 	return next
 }
 
-// WriteShards groups the nodes that have a driver by shard. It leaves out the shards in which the run has no node to work on. A node
+// WriteShards groups the nodes by shard. It leaves out the shards without a driver, and those in which the run has no work. A node
 // with several shards reports on the first shard if it has a role there; the others may only count votes. Otherwise it reports on the
 // cluster as a whole.
 func WriteShards(r *ledger.Records) map[string][]*ledger.Node {
 	shards := map[string][]*ledger.Node{}
 	for _, n := range r.Nodes {
 		switch held := lastShards(&n.Fact); {
-		case !n.Fact.Upkeep.KnowsDatastore() || n.Fact.Disabled || len(held) == 0 && n.Fact.NeverHealthy:
+		case n.Fact.Disabled || len(held) == 0 && n.Fact.NeverHealthy:
 		case len(held) == 1, len(held) > 1 && held[0].Role != "":
 			shards[held[0].ID] = append(shards[held[0].ID], n)
 		default:
@@ -62,7 +62,10 @@ func WriteShards(r *ledger.Records) map[string][]*ledger.Node {
 		}
 	}
 	for id, nodes := range shards {
-		if !slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return n.State != record.NodeSkipped }) {
+		touched := slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return n.State != record.NodeSkipped })
+		// An agent that has just started does not name its driver yet. That must not end an alarm.
+		hasDriver := slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return n.Fact.Upkeep.KnowsDatastore() })
+		if (!touched || !hasDriver) && r.ShardWrites(id).State != record.WritesDown {
 			delete(shards, id)
 		}
 	}

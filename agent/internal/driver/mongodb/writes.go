@@ -35,11 +35,13 @@ func judgeWrites(a answers, h *writesHistory, handingOver bool, now time.Time, f
 		f.WritesDown(pausedForHandOver, "")
 	case primary.leads():
 		f.WritesDown(fmt.Sprintf("The primary %s is stepping down, or has just been elected.", primary.Me), "")
+	case a.Primary.Error != "" && handingOver: // the successor may have hung before its own agent saw it as the primary
+		f.WritesDown(fmt.Sprintf("The new primary %s does not answer.", own.Primary), "Bring that member back, or wait until the others elect a primary.")
 	case a.Primary.Error != "" && own.Primary == h.answered:
 		h.silentAt = new(own.LastWrite.Majority)
 		s.judgeSilence(a, silentAt, f)
 	case own.Primary == "" && s.self.votes():
-		s.judgeElection(a, h.primary == own.Me, handingOver, f)
+		s.judgeElection(a, h.primary == own.Me || h.answered == own.Me || handingOver, handingOver, f)
 	}
 }
 

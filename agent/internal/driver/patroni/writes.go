@@ -151,7 +151,7 @@ func judgeCommits(a *answers, f *driver.Facts) {
 		pg.CommitsWait(f, "synchronous_mode_strict", doubtful)
 	case hang != nil && *hang:
 		pg.CommitsWait(f, "synchronous_mode", doubtful)
-	case hang != nil || len(doubtful) == 0:
+	case len(doubtful) == 0: // that no commit hangs just now proves nothing, because the clients may have given up
 		f.WritesUp()
 	}
 }

@@ -78,7 +78,14 @@ func TestClusterFaultsAreSeenAndLoseNothing(t *testing.T) {
 			}
 		})},
 		fault{Name: "successor frozen before the request", Start: start(""), Phase: 1, Inject: freezing(successor, successor)},
-		fault{Name: "voters frozen before the request", Start: start(""), Phase: 1, Inject: freezing(1, 2), Names: []string{"CLUSTERDOWN"}},
+		fault{Name: "voters frozen before the request", Start: start(""), Phase: 1, Names: []string{"CLUSTERDOWN"}, Inject: func(tr *drivertest.FaultTrial) func() error {
+			thaw := freezing(1, 2)(tr)
+			return func() error {
+				// The thawed voters grant the stale request. For two node timeouts they then refuse another vote, and no command shows that.
+				defer time.Sleep(10 * time.Second)
+				return thaw()
+			}
+		}},
 		fault{Name: "primary frozen after the request", Start: start(""), Phase: 2, Inject: freezing(primary, primary)},
 		fault{Name: "agent frozen after the request", Start: start(""), Phase: 2, FreezeAgent: true},
 		fault{Name: "resharding begins before the request", Start: start(""), Phase: 1, Work: record.WorkResharding, Inject: inject(func(l *lab) func() error {

@@ -224,7 +224,7 @@ func (a electionAnswers) whyLost(e *election) string {
 	case silent >= 0:
 		return "it needs the votes of most primaries, and " + a.view.otherOwners()[silent] + " does not answer"
 	}
-	return "too few primaries have voted for it"
+	return "too few primaries have voted for it, perhaps because they have voted less than two cluster-node-timeouts ago"
 }
 
 // judgeElectionWrites reports the pause of this agent's hand-over. The argument why is nil unless the driver has extended that pause.

@@ -134,6 +134,14 @@ func clustered(in *drivertest.Lab, program string, replicas ...string) *lab {
 // Write keeps using the same server until a write fails, as Sentinel clients do. If a failover left the old primary writable, the test
 // would therefore see lost writes.
 func (l *lab) Write(ctx context.Context, n int) error {
+	if l.keyTag != "" { // try the servers in turn, because the library's cluster client can stay with a frozen primary
+		at := l.writeTo.Load()
+		err := l.WriteOn(ctx, l.servers[at], n)
+		if err != nil {
+			l.writeTo.CompareAndSwap(at, (at+1)%int32(len(l.clients)))
+		}
+		return err
+	}
 	if l.slots != nil {
 		err := l.slots.Set(ctx, l.keyTag+strconv.Itoa(n), 1, 0).Err()
 		if err != nil {

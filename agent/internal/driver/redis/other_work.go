@@ -112,7 +112,8 @@ func (w *workWatch) judge(own *server, c *cluster, a workAnswers, now time.Time)
 				"If no resharding is running any more, list the open slots with redis-cli --cluster check, and finish their move.")
 		}
 	}
-	if w.since = cmp.Or(w.since, now); len(f.OtherWork) == 0 {
+	w.since = cmp.Or(w.since, now)
+	if len(f.OtherWork) == 0 {
 		w.since = time.Time{}
 	}
 	return f.OtherWork

@@ -166,7 +166,7 @@ func (p *pause) explainFailover(s survey, v sentinelView) *stall {
 	if at < 0 {
 		return &stall{fmt.Sprintf("the Sentinel at %s has begun a failover, but has not chosen a replica", v.address), "See that Sentinel's log. " + unpauseLoses}
 	}
-	chosen, givesUp := s.servers[at], fmt.Sprintf("Sentinel gives up after its failover-timeout of %s. ", p.FailoverTimeout)
+	chosen, givesUp := s.servers[at], fmt.Sprintf("Sentinel can give up from %s UTC on. ", p.Since.Add(p.FailoverTimeout).UTC().Format(time.TimeOnly))
 	if chosen.err != nil {
 		return &stall{fmt.Sprintf("Sentinel is promoting replica %s, which cannot be queried", chosen.address), "Bring that replica back. " + givesUp + unpauseLoses}
 	}
@@ -176,6 +176,7 @@ func (p *pause) explainFailover(s survey, v sentinelView) *stall {
 		repair = fmt.Sprintf("Run SENTINEL SET %s rename-command %s NEW_NAME on each Sentinel.", p.Name, renamed[0])
 	}
 	return &stall{fmt.Sprintf("replica %s has not obeyed Sentinel's promotion, and %s", chosen.address, likely),
-		fmt.Sprintf("%s Then run REPLICAOF NO ONE on %s, which loses nothing while the failover lasts. %sAfter that, the command can lose the writes that the replica accepts.",
+		fmt.Sprintf("%s Then run REPLICAOF NO ONE and CONFIG REWRITE on %s, which loses nothing while the failover lasts. "+
+			"%sAfter that, these commands can lose the writes that the replica accepts.",
 			repair, chosen.address, givesUp)}
 }

@@ -34,7 +34,9 @@ func withRenamedConfig(sentinels string) func(*drivertest.Lab) drivertest.Direct
 
 // followAdvice does what the alarm suggests if the Sentinels do not know the new name of CONFIG.
 func (l *lab) followAdvice() error {
-	return l.tellSentinels(configAlias).clients[1].Do(l.Context(), "REPLICAOF", "NO", "ONE").Err()
+	successor := l.tellSentinels(configAlias).clients[1]
+	l.Must(successor.Do(l.Context(), "REPLICAOF", "NO", "ONE").Err())
+	return successor.Do(l.Context(), "cfg-secret", "REWRITE").Err()
 }
 
 func TestSentinelFaultsAreSeenAndLoseNoWrite(t *testing.T) {

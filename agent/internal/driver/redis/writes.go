@@ -141,7 +141,8 @@ func judgeStream(a *answers, h *heartbeat, now time.Time, f *driver.Facts) {
 		return
 	}
 	last := h.at
-	if h.observe(a.Primary, now); h.grewAfter.Equal(last) && now.Sub(last) < 3*time.Second {
+	h.observe(a.Primary, now)
+	if h.grewAfter.Equal(last) && now.Sub(last) < 3*time.Second {
 		f.WritesUp()
 	}
 }

@@ -47,9 +47,10 @@ func judgeSentinelWrites(a *answers, h *heartbeat, p *pause, why *stall, f *driv
 	g, primary := a.Sentinel.Group, a.primary()
 	ownPause := p != nil && a.Own.isPrimary() && p.runID == a.Own.Info.text("run_id") &&
 		(h.grewAfter.Before(p.Since.Add(usualPause)) || h.paused(primary)) // otherwise the pause has expired, or a person has ended it
+	const noteToPause = time.Second // the driver notes a pause a moment before it begins
 	switch {
 	case ownPause && why != nil && h.at.Sub(p.Since) >= usualPause:
-		down(h.at, "Writes are paused for a hand-over: "+why.cause+".", why.advice)
+		down(p.Since.Add(noteToPause), "Writes are paused for a hand-over: "+why.cause+".", why.advice)
 	case ownPause:
 		down(h.at, "Writes are paused for a hand-over.", "")
 	case g == nil:
