@@ -163,6 +163,9 @@ func LongestPause(w *record.RunWrites) string {
 		return ""
 	}
 	p := w.LongestPause
+	if down := w.Down(); len(down) > 0 && down[0].Since != nil && down[0].Since.Equal(p.Since) {
+		return pauseText(p.MS) + " or more" + inShard(p.Shard) + ", from " + Time(p.Since) + " (the run did not see its end)"
+	}
 	return pauseText(p.MS) + inShard(p.Shard) + ", from " + Time(p.Since) + " (an estimate)"
 }
 

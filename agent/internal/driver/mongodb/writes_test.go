@@ -80,3 +80,10 @@ func TestThePauseOfAHandOverGetsNoAdvice(t *testing.T) {
 		t.Errorf("want %+v; got %+v", want, f.Writes)
 	}
 }
+
+func TestASuccessorThatHangsAtOnceIsAnOutage(t *testing.T) {
+	a, _ := load(t, "secondary", func(a *answers) { a.Primary = reply{Error: "no answer in time"} })
+	var f driver.Facts
+	judgeWrites(a, new(writesHistory), true, time.Now(), &f)
+	recorded.WritesAndWork(t, f, "down: The new primary mongo-1…does not answer", "")
+}

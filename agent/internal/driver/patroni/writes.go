@@ -93,10 +93,13 @@ func (p *patroni) askSigns(ctx context.Context, a *answers) {
 	if c == nil {
 		return
 	}
+	silent := c.silentPrimaries()
 	if c.leader == c.self && own.runs() && len(a.doubtfulStandbys()) > 0 {
 		a.Signs.CommitsHang = pg.CommitsHang(ctx, p.postmaster())
+		if hang := a.Signs.CommitsHang; hang != nil && !*hang {
+			silent = slices.DeleteFunc(slices.Concat(c.Members, c.vanished), func(m *member) bool { return !m.silent() })
+		}
 	}
-	silent := c.silentPrimaries()
 	a.Signs.Outages = map[string]string{}
 	for i, err := range driver.Each(silent, func(m *member) error { return pg.Ping(ctx, sqlConfig(p.config), m.postgresql()) }) {
 		a.Signs.Outages[silent[i].Name] = pg.Outage(err)
@@ -151,7 +154,9 @@ func judgeCommits(a *answers, f *driver.Facts) {
 		pg.CommitsWait(f, "synchronous_mode_strict", doubtful)
 	case hang != nil && *hang:
 		pg.CommitsWait(f, "synchronous_mode", doubtful)
-	case len(doubtful) == 0: // that no commit hangs just now proves nothing, because the clients may have given up
+	case slices.ContainsFunc(doubtful, func(name string) bool { return a.Signs.Outages[name] != "" }):
+		// No commit hangs just now, but the clients may only have given up.
+	case hang != nil || len(doubtful) == 0:
 		f.WritesUp()
 	}
 }

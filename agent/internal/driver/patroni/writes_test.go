@@ -41,7 +41,10 @@ func TestWritesAreDownOnlyWithEvidence(t *testing.T) {
 		{"demoted without its store", "store-dead", func(r *recording) { r.Signs.Led = true }, "{down…DCS"},
 		{"no synchronous standby", "strict-leader", func(r *recording) { r.Own.Streams = nil }, "{down Commits wait"},
 		{"a silent standby", "strict-leader", silenceStandby, unknown},
-		{"a silent standby and no waiting commit", "strict-leader", all(silenceStandby, func(r *recording) { r.Signs.CommitsHang = new(false) }), unknown},
+		{"a silent standby that confirms", "strict-leader", all(silenceStandby, func(r *recording) { r.Signs.CommitsHang = new(false) }), up},
+		{"a hung standby and no waiting commit", "strict-leader", all(silenceStandby, func(r *recording) {
+			r.Signs.CommitsHang, r.Signs.Outages = new(false), map[string]string{"pg-2": "does not answer"}
+		}), unknown},
 		{"a hung standby", "strict-leader", all(silenceStandby, func(r *recording) { r.Signs.CommitsHang = new(true) }), "{down…pg-2"},
 	} {
 		var f driver.Facts
