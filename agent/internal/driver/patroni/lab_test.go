@@ -75,7 +75,7 @@ func newLab(in *drivertest.Lab, major int, settings string, tags ...string) *lab
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default=" + peer}})
 	first := l.add(tags[0])
 	first.awaitAPI("/primary")
-	first.sql("SET synchronous_commit = local; CREATE TABLE written (n int)")
+	first.sql("SET LOCAL synchronous_commit = local; CREATE TABLE written (n int)")
 	for _, its := range tags[1:] {
 		l.add(its)
 	}
