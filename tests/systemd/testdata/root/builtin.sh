@@ -135,7 +135,7 @@ apt-get -qq update && apt-get -qq -y install tool held replicante-agent >/dev/nu
 before=$(starts)
 echo "nothing_to_upgrade=$(outcome builtin.upgrade) starts=$(starts "$before")"
 redis_again "$now" 9.9.10
-echo "series_refused=$(refused 'another release series' upgrade)"
+echo "series_refused=$(refused 'release series' upgrade)"
 withdraw 9.9.10
 redis_again "$now" "$next" 'Conflicts: held'
 apt-mark hold redis-tools >/dev/null
