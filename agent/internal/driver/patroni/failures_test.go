@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // interceptor sits between a driver and Patroni. It passes each POST request to the carry() callback, which decides whether to
@@ -53,8 +54,12 @@ func TestASwitchoverThatFailsIsReported(t *testing.T) {
 	inVersions(t, func(t *testing.T, major int) {
 		l, ctx := newLab(drivertest.NewLab(t), major, "", "", ""), t.Context()
 		first, second := l.members[0], l.members[1]
+		ready := func() {
+			wait.For(t, "a hand-over can begin", func() error { return first.driver().Driver.(driver.HandOverChecker).CheckHandOver(ctx) })
+		}
 
 		t.Log("the password is wrong")
+		ready()
 		notes := statustest.Notes{}
 		statustest.Fails(t, first.driverWithWrongPassword().HandOver(ctx, notes), "switch over to pg-2", "401")
 		l.Must(first.driver().Finish(ctx, notes))
@@ -67,6 +72,7 @@ func TestASwitchoverThatFailsIsReported(t *testing.T) {
 		l.wantPrimary(first)
 
 		t.Log("the request is lost, and the time for a switchover to begin passes")
+		ready()
 		statustest.Fails(t, first.driverBehind(func(func() (*http.Response, error)) (*http.Response, error) {
 			notes[noteAsked] = time.Now().Add(-time.Hour).Format(time.RFC3339)
 			return nil, io.ErrUnexpectedEOF
