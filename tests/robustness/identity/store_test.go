@@ -76,7 +76,7 @@ func TestAReplicaThatEmbedsItsEtcdNamesItsFullDisk(t *testing.T) {
 	full := "the disk of " + disk + "/core"
 	for _, left := range []string{"0", "16K", "3M", "8M"} {
 		u.does(fill + "truncate -s -" + left + " disk/ballast")
-		u.does("timeout 120 "+server+" && exit 1; echo exit $?", full, "is full", "make room", "exit 1")
+		u.does("timeout 120 "+server+" && exit 1; echo exit $?", full, "is full", "free some space", "exit 1")
 	}
 
 	u.does("rm disk/ballast")
