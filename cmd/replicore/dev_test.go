@@ -113,7 +113,7 @@ func TestDevThatCannotTellReplictlWhereItIsEnds(t *testing.T) {
 	t.Setenv("RCTL_CONFIG", "")
 	t.Setenv("XDG_CONFIG_HOME", "")
 	t.Setenv("HOME", "")
-	if _, err, _ := run(t, "dev", "--agents", "0", "--listen", "127.0.0.1:0"); err == nil || !strings.Contains(err.Error(), "name it by RCTL_CONFIG") {
+	if _, err, _ := run(t, "dev", "--agents", "0", "--listen", "127.0.0.1:0"); err == nil || !strings.Contains(err.Error(), "set its path in RCTL_CONFIG") {
 		t.Errorf("got %v", err)
 	}
 }
