@@ -239,6 +239,10 @@ const (
 	// A primary is down, and its failover has not happened. Data: primary, status, status_reason, shard, next (the node to take out),
 	// goes_on_ts (when the run goes on without a failover).
 	CauseFailover = "failover"
+	// A shard [is split](../datastores/splits.md): it takes writes on several sides. Data: shard, sides (for each side, some nodes that
+	// take writes), stray (a node of the smallest side), tie (true if no side is the largest), repair, unsettled (true while the cause may
+	// be a hand-over), next (the node to take out).
+	CauseSplit = "split"
 	// The node's driver or probe reports that the node is not safe to stop now. Data: next (the node), why (the reported reason).
 	CauseUnsafeToStop = "unsafe_to_stop"
 	// A hand-over or a stop would break [other work](../datastores/other-work.md), such as a backup. The wait has no deadline.

@@ -25,11 +25,14 @@ const (
 	// Waits for a restarted node that is `UNHEALTHY` only because of a fault of its whole cluster, such as
 	// [etcd's full quota](../datastores/etcd.md#a-full-quota). Override it if the cure is a restart of all nodes.
 	RuleClusterFault Rule = "cluster_fault"
+	// Stops no copy of a [split shard](../datastores/splits.md), which takes writes on two sides. Override it only for a playbook that
+	// repairs the split.
+	RuleSplit Rule = "split"
 )
 
 // Rules are all rules.
 var Rules = []Rule{RuleLimit, RuleCopies, RuleFailover, RuleUnsafeToStop, RuleGuard, RuleWindow, RuleDataLoss, RuleSharedMachine, RuleBadStart,
-	RuleOtherWork, RuleLostSlot, RuleClusterFault}
+	RuleOtherWork, RuleLostSlot, RuleClusterFault, RuleSplit}
 
 // RuleNames returns the names of rules.
 func RuleNames(rules []Rule) []string {
@@ -43,7 +46,7 @@ func RuleNames(rules []Rule) []string {
 // LiftedWithLimit reports whether override_limit lifts the rule.
 func (rule Rule) LiftedWithLimit() bool {
 	return !slices.Contains([]Rule{RuleFailover, RuleUnsafeToStop, RuleDataLoss, RuleSharedMachine, RuleBadStart, RuleOtherWork, RuleLostSlot,
-		RuleClusterFault}, rule)
+		RuleClusterFault, RuleSplit}, rule)
 }
 
 // Overrides reports whether a person has lifted a rule for the run.

@@ -73,6 +73,10 @@ type Upkeep struct {
 	OtherWork []OtherWork `json:"other_work,omitempty"`
 	// HandOverBlocked says why a hand-over cannot begin. An agent reports it only after it has postponed a hand-over.
 	HandOverBlocked string `json:"hand_over_blocked,omitempty"`
+	// Side is nil unless the node takes the writes of a shard. Two sides of one shard are a split.
+	Side *Side `json:"side,omitempty"`
+	// RestartCures is true if the node is UNHEALTHY until it is restarted, such as a Kafka broker with an offline directory.
+	RestartCures bool `json:"restart_cures,omitempty"`
 }
 
 // Member is a server of a datastore, as reported by one of its peers. It does not necessarily have an agent.
@@ -125,6 +129,8 @@ type Caveat struct {
 	// Actions lists the action kinds that the caveat applies to. If it is empty, the caveat applies to every step that takes the
 	// node out of service.
 	Actions []string `json:"actions,omitempty"`
+	// Offline is true for a downtime during which some data cannot even be read.
+	Offline bool `json:"offline,omitempty"`
 }
 
 // Forbids reports whether the caveat blocks the run. A caveat that does not block is only a warning.
@@ -175,11 +181,17 @@ func (u *Upkeep) Urgency() (urgency string) {
 	if len(u.OtherWork) > 0 {
 		urgency += "work "
 	}
-	return urgency + u.LeftFor
+	if u.RestartCures {
+		urgency += "cure "
+	}
+	return urgency + u.Side.urgency() + u.LeftFor
 }
 
-// maxCaveats limits both the caveats per node and the actions per caveat.
-const maxCaveats = 16
+const (
+	maxCaveats     = 16  // limits both the caveats per node and the actions per caveat
+	maxID          = 300 // a host's name and a port
+	maxMemberCount = 1 << 20
+)
 
 // Storable returns a copy that is truncated to the store's limits. The receiver may be nil.
 func (u *Upkeep) Storable() *Upkeep {
@@ -188,8 +200,8 @@ func (u *Upkeep) Storable() *Upkeep {
 	}
 	clean := func(text string) string { return CleanText(text, MaxName) }
 	stored := &Upkeep{Driver: clean(u.Driver), NeedsRestart: clean(u.NeedsRestart), NeedsReboot: clean(u.NeedsReboot), UnfinishedPackages: clean(u.UnfinishedPackages)}
-	const maxID = 300 // a host's name and a port
-	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), 1<<20)
+	stored.Side, stored.RestartCures = u.Side.storable(), u.RestartCures
+	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), maxMemberCount)
 	stored.WatchesFiles, stored.RestartUnknown = u.WatchesFiles, clean(u.RestartUnknown)
 	stored.LeftFor, stored.ClusterFault = CleanText(u.LeftFor, maxID), u.ClusterFault
 	stored.Writes, stored.OtherWork, stored.HandOverBlocked = u.Writes.storable(), storableWork(u.OtherWork), clean(u.HandOverBlocked)
@@ -210,7 +222,7 @@ func (u *Upkeep) Storable() *Upkeep {
 		for i := range actions {
 			actions[i] = clean(actions[i])
 		}
-		stored.Caveats = append(stored.Caveats, Caveat{clean(caveat.Code), clean(caveat.Message), actions})
+		stored.Caveats = append(stored.Caveats, Caveat{clean(caveat.Code), clean(caveat.Message), actions, caveat.Offline})
 	}
 	return stored
 }

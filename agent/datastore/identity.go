@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -35,6 +36,34 @@ func (r recentMarks) with(marks []string, now time.Time) []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(r))
+}
+
+// sideSettles is how old a side must be before a second side of its shard is shown as a split. By then, the previous primary's agent has
+// reported its new role, or its key has expired.
+const sideSettles = 20 * time.Second
+
+// sideAge remembers since when the server has been on its current side.
+type sideAge struct {
+	shard, id string
+	since     time.Time
+}
+
+// complete fills in the parts of a side that drivers leave open. A shard's name from the agent's file counts as an origin, because the
+// operator has said that those servers belong together.
+func (a *sideAge) complete(f *driver.Facts, namedShard string, now time.Time) {
+	if f.Side == nil {
+		*a = sideAge{}
+		return
+	}
+	side := *f.Side
+	side.ID = cmp.Or(side.ID, f.StartID)
+	if side.Shard != a.shard || side.ID != a.id {
+		*a = sideAge{side.Shard, side.ID, now}
+	}
+	side.Settled = now.Sub(a.since) >= sideSettles
+	side.Origins = slices.DeleteFunc(append([]string{namedShard}, side.Origins...), func(origin string) bool { return origin == "" })
+	side.Origins = side.Origins[:min(len(side.Origins), record.MaxOrigins)]
+	f.Side = &side
 }
 
 // neighbours returns up to record.MaxMembers members that follow this member in ID order, wrapping around at the end. In a large

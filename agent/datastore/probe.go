@@ -25,7 +25,8 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	status.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: status.PendingRestart, Caveats: d.caveats(ctx, &status),
 		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
 		UnfinishedPackages: d.dpkg.Unfinished(ctx), WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown,
-		ClusterFault: status.ClusterFault, Writes: status.Writes, OtherWork: status.OtherWork, HandOverBlocked: d.handOverBlocked(ctx, &status)}
+		ClusterFault: status.ClusterFault, Writes: status.Writes, OtherWork: status.OtherWork, HandOverBlocked: d.handOverBlocked(ctx, &status),
+		Side: status.Side, RestartCures: status.RestartCures}
 	if err := d.server.files.Save(); err != nil {
 		d.log.Warn("the agent will forget the watched files when it restarts", "error", err)
 	}
@@ -128,7 +129,7 @@ func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.
 		}
 	}
 	add(record.CodeUnsupported, status.Unsupported, append([]string{record.ActionHandOver, record.ActionPatch}, record.StopActions...)...)
-	downtime := status.Downtime
+	downtime, offline := status.Downtime, status.Offline
 	switch {
 	case d.handsOver(status) && !d.allows(record.ActionHandOver):
 		add(record.CodeKeepsRole, "it is the primary, and its agent may not hand the role over; add hand_over to datastore.allow", record.ActionLeave)
@@ -137,12 +138,15 @@ func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.
 		add(record.CodeNoHandOver, noHandOver, record.StopActions...)
 		return caveats
 	case status.Duty == driver.Alone:
-		downtime = cmp.Or(downtime, "no other member can take its place")
+		downtime, offline = "", cmp.Or(agent.JoinReasons(offline, downtime), "no other member can take its place")
 	case status.Duty == driver.CannotHandOver:
 		downtime = cmp.Or(downtime, "it is the primary and stops in place, so nothing can be written until it is back")
 	}
 	if d.stopsInPlace(status) {
 		add(record.CodeDataLoss, status.Loss)
+	}
+	if offline != "" {
+		caveats = append(caveats, record.Caveat{Code: record.CodeDowntime, Message: offline, Actions: record.StopActions, Offline: true})
 	}
 	add(record.CodeDowntime, downtime, record.StopActions...)
 	return caveats

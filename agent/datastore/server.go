@@ -47,6 +47,7 @@ type server struct {
 	process     process
 	last        start // the start ID and PID that the server last reported
 	marks       recentMarks
+	side        sideAge
 	writes      writesMemory
 	workAges    workAges
 }
@@ -172,16 +173,18 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	case status.Unsupported != "":
 		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Unsupported},
 			Unsupported: status.Unsupported, UnsupportedErr: status.UnsupportedErr}
+	case status.Unknown != "":
+		s.rememberPrimary(status.Duty)
+		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Unknown}, Unknown: status.Unknown}
 	case status.answers():
 		if status.Role != "" || status.Status != wire.StatusJoining { // a recovering server does not report its role yet
 			s.primaryAt, s.primaryDuty = time.Time{}, driver.None
 		}
-		if status.Duty == driver.CanHandOver || status.Duty == driver.CannotHandOver {
-			s.primaryAt, s.primaryDuty = time.Now(), status.Duty
-		}
+		s.rememberPrimary(status.Duty)
 		s.findProcess(&status)
 		s.last = start{status.StartID, status.PID}
 		status.Marks = s.marks.with(status.Marks, time.Now())
+		s.side.complete(&status.Facts, s.config.Options["shard"], time.Now())
 		s.workAges.complete(status.OtherWork, time.Now())
 	}
 	s.down = status.Status == wire.StatusUnavailable
@@ -195,6 +198,12 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	s.writes.complete(&status, &s.kind)
 	s.latest.Store(new(status))
 	return status, err
+}
+
+func (s *server) rememberPrimary(duty driver.Duty) {
+	if duty == driver.CanHandOver || duty == driver.CannotHandOver {
+		s.primaryAt, s.primaryDuty = time.Now(), duty
+	}
 }
 
 // compareFiles adds the state of the watched files to a status.

@@ -110,6 +110,8 @@ type Facts struct {
 	// Downtime says why a stop would interrupt clients, if waiting cannot avoid that. The agent supplies a default text if Downtime
 	// is empty and Duty is Alone or CannotHandOver.
 	Downtime string
+	// Offline names data that cannot even be read during a stop. It becomes a downtime warning of its own, which comes before others.
+	Offline string
 	// Loss says why restarting the server now, without a hand-over, would lose acknowledged writes.
 	Loss string
 	// Unsupported says why the driver cannot work with this topology. If it is set, the agent ignores the other facts.
@@ -138,6 +140,12 @@ type Facts struct {
 	MemberID string
 	// ClusterFault is explained at record.Upkeep. Degrade clears it, because any further reason is a problem of this node.
 	ClusterFault bool
+	// RestartCures is true if the server stays UNHEALTHY until it is restarted. Runs then take this node first.
+	RestartCures bool
+	// Side is set by a server that takes the writes of a shard. The agent fills in Settled, and uses StartID if the ID is empty.
+	Side *record.Side
+	// Unknown is set by NotKnown. The agent then ignores the other facts, except that it remembers a primary.
+	Unknown string
 	// Writes is nil if the driver cannot tell whether the shard takes writes. See WritesUp and WritesDown.
 	Writes *record.WritesReport
 	// OtherWork must not also appear in UnsafeToStop. See AddWork.

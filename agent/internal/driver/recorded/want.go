@@ -16,9 +16,10 @@ type Want struct {
 	Status string // HEALTHY if empty
 	Duty   driver.Duty
 	// These fields are patterns, as described at Text(). If a field is omitted, the fact must be empty.
-	Reason, UnsafeToStop, Downtime, Loss, PendingRestart string
-	// Unsupported is a pattern too. If it is set, Check ignores the other facts, as the agent does.
-	Unsupported string
+	Reason, UnsafeToStop, Downtime, Offline, Loss, PendingRestart string
+	// Unsupported and Unknown are patterns too. If either is set, Check ignores the other facts, as the agent does.
+	Unsupported, Unknown string
+	RestartCures         bool
 	// Role is checked only if it is set. It is compared with the role of the node or, if the node has no role, of its first shard.
 	Role string
 }
@@ -36,7 +37,13 @@ func (w Want) Compare(f driver.Facts) error {
 	if w.Unsupported != "" || f.Unsupported != "" {
 		return compare("Unsupported", f.Unsupported, w.Unsupported)
 	}
+	if w.Unknown != "" || f.Unknown != "" {
+		return compare("Unknown", f.Unknown, w.Unknown)
+	}
 	var errs []error
+	if f.RestartCures != w.RestartCures {
+		errs = append(errs, fmt.Errorf("want RestartCures %t; got %t", w.RestartCures, f.RestartCures))
+	}
 	if status := cmp.Or(w.Status, wire.StatusHealthy); f.Status != status {
 		errs = append(errs, fmt.Errorf("want Status %s; got %q", status, f.Status))
 	}
@@ -54,6 +61,7 @@ func (w Want) Compare(f driver.Facts) error {
 		compare("Reason", f.Reason, w.Reason),
 		compare("UnsafeToStop", f.UnsafeToStop, w.UnsafeToStop),
 		compare("Downtime", f.Downtime, w.Downtime),
+		compare("Offline", f.Offline, w.Offline),
 		compare("Loss", f.Loss, w.Loss),
 		compare("PendingRestart", f.PendingRestart, w.PendingRestart))...)
 }

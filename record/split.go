@@ -1,0 +1,115 @@
+package record
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Side describes the servers that take the writes of a shard together: a primary with its replicas, or a Galera cluster. Only a node
+// that takes writes itself reports its side. A healthy shard has one side.
+type Side struct {
+	Shard string `json:"shard"`
+	ID    string `json:"id"`   // equal on all nodes of one side
+	Size  int    `json:"size"` // the number of servers on this side, with or without an agent
+	// Origins are values that show where the data comes from, such as PostgreSQL's system identifier. Two sides without a common origin
+	// are unrelated servers whose shards merely have the same name.
+	Origins []string `json:"origins,omitempty"`
+	// Repair says, in whole sentences, how this node can join another side.
+	Repair string `json:"repair,omitempty"`
+	// Settled is false for the first seconds of a side. The report of the previous primary may be outdated during that time.
+	Settled bool `json:"settled,omitempty"`
+}
+
+// MaxOrigins bounds Side.Origins.
+const MaxOrigins = 16
+
+func (s *Side) storable() *Side {
+	if s == nil {
+		return nil
+	}
+	stored := &Side{Shard: CleanText(s.Shard, maxID), ID: CleanText(s.ID, maxID), Size: min(max(s.Size, 1), maxMemberCount),
+		Repair: CleanText(s.Repair, MaxName), Settled: s.Settled}
+	for _, origin := range s.Origins[:min(len(s.Origins), MaxOrigins)] {
+		stored.Origins = append(stored.Origins, CleanText(origin, maxID))
+	}
+	return stored
+}
+
+func (s *Side) urgency() string {
+	switch {
+	case s == nil:
+		return ""
+	case s.Settled:
+		return s.Shard + " " + s.ID + " settled "
+	}
+	return s.Shard + " " + s.ID + " "
+}
+
+// Side returns the side that counts for a node. It is nil if the node takes no writes, is disabled, or has a silent agent.
+func (n *Node) Side() *Side {
+	if n.Upkeep == nil || n.Disabled || n.Status == StatusUnreachable {
+		return nil
+	}
+	return n.Upkeep.Side
+}
+
+// Split is a shard that takes writes on several sides, so that its copies diverge.
+type Split struct {
+	Shard string     `json:"shard"`
+	Sides [][]string `json:"sides"` // for each side, the nodes that take writes; the side with the most servers comes first
+	// Strays are the nodes outside the largest side. If no side is the largest, all nodes are strays.
+	Strays []string `json:"strays"`
+	Repair string   `json:"repair,omitempty"` // how a node of the last side can join another side
+	// Settled is false while the sides may still be the old and the new primary of a hand-over.
+	Settled bool `json:"-"`
+}
+
+// FindSplits returns the split shards, sorted by ID. The argument maps node IDs to the results of Node.Side that are not nil.
+func FindSplits(sides map[string]*Side) (splits []Split) {
+	type origin struct{ shard, value string }
+	firstID, contested := map[origin]string{}, map[origin]bool{}
+	for _, side := range sides {
+		for _, value := range side.Origins {
+			if id, seen := firstID[origin{side.Shard, value}]; !seen {
+				firstID[origin{side.Shard, value}] = side.ID
+			} else if id != side.ID {
+				contested[origin{side.Shard, value}] = true
+			}
+		}
+	}
+	if len(contested) == 0 {
+		return nil
+	}
+	rivals := map[string][]string{}
+	for node, side := range sides {
+		if slices.ContainsFunc(side.Origins, func(value string) bool { return contested[origin{side.Shard, value}] }) {
+			rivals[side.Shard] = append(rivals[side.Shard], node)
+		}
+	}
+	for shard, nodes := range rivals {
+		splits = append(splits, newSplit(shard, nodes, sides))
+	}
+	slices.SortFunc(splits, func(a, b Split) int { return strings.Compare(a.Shard, b.Shard) })
+	return splits
+}
+
+// newSplit groups nodes by their sides. The nodes must have at least two different sides.
+func newSplit(shard string, nodes []string, sides map[string]*Side) Split {
+	slices.SortFunc(nodes, CompareIDs)
+	byID, settled := map[string][]string{}, map[string]bool{}
+	for _, node := range nodes {
+		id := sides[node].ID
+		byID[id] = append(byID[id], node)
+		if sides[node].Settled {
+			settled[id] = true
+		}
+	}
+	size := func(nodes []string) int { return sides[nodes[0]].Size }
+	sorted := slices.SortedFunc(maps.Values(byID), func(a, b []string) int { return cmp.Or(cmp.Compare(size(b), size(a)), CompareIDs(a[0], b[0])) })
+	if size(sorted[0]) > size(sorted[1]) {
+		nodes = slices.Concat(sorted[1:]...)
+	}
+	return Split{Shard: shard, Sides: sorted, Strays: nodes, Repair: sides[sorted[len(sorted)-1][0]].Repair, Settled: len(settled) > 1}
+}
