@@ -2,7 +2,6 @@ package api_test
 
 import (
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
+	"github.com/replicante-io/playbooks/tests/porttest"
 )
 
 const startDemo = `{"playbook":"restart","cluster":"demo"}`
@@ -67,12 +67,7 @@ func TestAReplicaThatWasElectedAndDoesNotLeadYetDoesNotForward(t *testing.T) {
 
 func TestAWriteThatCannotBeForwardedIsNotInDoubt(t *testing.T) {
 	p := apitest.New(t)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = listener.Close()
-	p.Elect("core-1", "http://"+listener.Addr().String())
+	p.Elect("core-1", "http://"+porttest.Unused(t))
 	rejected(t, call(t, p.Replica("core-2"), "POST", "/api/v1/runs", startDemo), 503, "leader_unreachable", "nothing was changed")
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/apitest"
+	"github.com/replicante-io/playbooks/tests/porttest"
 )
 
 // olderReplica simulates a replica that does not know a new key. It rejects every upload that contains the word "newer".
@@ -60,10 +61,8 @@ func TestDocumentsThatAnotherReplicaCannotReadAreRejected(t *testing.T) {
 }
 
 func TestAReplicaThatDoesNotAnswerRejectsNothing(t *testing.T) {
-	gone := olderReplica(t)
-	gone.Close()
 	newer := record.Documents{Playbooks: []record.Playbook{{Name: "restart", Spec: record.Document{"newer": true}}}}
-	if err := others(election.Leader{Name: "core-2", Advertise: gone.URL, Version: "1.0"}).Know(t.Context(), newer); err != nil {
+	if err := others(election.Leader{Name: "core-2", Advertise: "http://" + porttest.Unused(t), Version: "1.0"}).Know(t.Context(), newer); err != nil {
 		t.Error(err)
 	}
 }

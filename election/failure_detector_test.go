@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/tests/porttest"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
@@ -50,7 +51,7 @@ type port struct {
 
 // newPort starts a presence server for the given instance.
 func newPort(t testing.TB, instance string) *port {
-	p := &port{t: t, address: "127.0.0.1:0", dropped: make(chan struct{})}
+	p := &port{t: t, address: porttest.Unused(t), dropped: make(chan struct{})}
 	t.Cleanup(p.close)
 	p.open(election.Presence(instance).ServeHTTP)
 	return p

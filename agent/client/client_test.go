@@ -18,6 +18,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/tests/porttest"
 )
 
 const id = "5a3c1f0e-7d0b-5f4e-9a51-3f6c0f0b8f11"
@@ -109,11 +110,6 @@ func talk(t *testing.T, serve func(net.Conn)) string {
 }
 
 func TestARequestIsNotSentOnlyWhereNoPartOfItWas(t *testing.T) {
-	refused, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	refused.Close()
 	plain := talk(t, func(c net.Conn) { _, _ = bufio.NewReader(c).ReadByte() })
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -123,7 +119,7 @@ func TestARequestIsNotSentOnlyWhereNoPartOfItWas(t *testing.T) {
 		url     string
 		notSent bool
 	}{
-		{"connection refused", t.Context(), "http://" + refused.Addr().String(), true},
+		{"connection refused", t.Context(), "http://" + porttest.Unused(t), true},
 		{"no such host", t.Context(), "http://no-such-host.invalid", true},
 		{"no URL", t.Context(), "agent-1:16018", true},
 		{"a broken URL", t.Context(), "http://[", true},

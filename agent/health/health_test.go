@@ -20,6 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/tests/porttest"
 	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
@@ -86,11 +87,7 @@ func serve(t *testing.T) string {
 	return server.URL
 }
 
-func closedURL() string {
-	server := httptest.NewServer(nil)
-	server.Close()
-	return server.URL
-}
+func closedURL(t *testing.T) string { return "http://" + porttest.Unused(t) }
 
 func TestReadingsGiveAllFactsOfAProbe(t *testing.T) {
 	pid := filepath.Join(t.TempDir(), "pid")
@@ -125,7 +122,7 @@ func TestAReadingThatFailsIsNeitherHealthyNorSafe(t *testing.T) {
 	must(t, syscall.Mkfifo(dir+"/pipe", 0o600))
 	const good = `echo "{\"ok\": true, \"busy\": false}"`
 	for reading, want := range map[string]string{
-		"url: '" + closedURL() + "'":                      "nothing listens at",
+		"url: '" + closedURL(t) + "'":                     "nothing listens at",
 		"url: '" + url + "/failed'":                       "it answers 503",
 		"url: '" + url + "/moved', any_code: true":        "it redirects (302)",
 		"url: '" + url + "/html'":                         "its text is not JSON",

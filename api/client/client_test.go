@@ -23,6 +23,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
+	"github.com/replicante-io/playbooks/tests/porttest"
 	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
@@ -33,17 +34,6 @@ func connect(t *testing.T, servers ...string) *client.Client {
 		t.Fatal(err)
 	}
 	return c
-}
-
-// unreachable returns an address that refuses connections.
-func unreachable(t *testing.T) string {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = listener.Close()
-	return listener.Addr().String()
 }
 
 var playbooks = []client.File{{Name: "restart.yaml", Data: []byte(apitest.Playbook)}}
@@ -153,7 +143,7 @@ func TestProblemsNameTheirFile(t *testing.T) {
 
 func TestACallGoesToTheNextServerIfOneRefusesTheConnection(t *testing.T) {
 	_, url := plane(t)
-	if _, err := connect(t, unreachable(t), url).Leader(t.Context()); err != nil {
+	if _, err := connect(t, porttest.Unused(t), url).Leader(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -169,7 +159,7 @@ func TestACallGoesToTheNextServerIfOneCannotServe(t *testing.T) {
 
 func TestACallGivesUpSoonIfEveryServerRefusesTheConnection(t *testing.T) {
 	var log strings.Builder
-	c, err := client.New(client.Config{Servers: []string{unreachable(t), unreachable(t)}, Patience: 5 * time.Second,
+	c, err := client.New(client.Config{Servers: []string{porttest.Unused(t), porttest.Unused(t)}, Patience: 5 * time.Second,
 		Log: hclog.New(&hclog.LoggerOptions{Output: &log, Level: hclog.Debug})})
 	if err != nil {
 		t.Fatal(err)
@@ -220,7 +210,7 @@ func TestARedirectedWriteIsRejectedWithTheAddressToUse(t *testing.T) {
 }
 
 func TestAReadThatIsRedirectedToNowhereNamesTheAddress(t *testing.T) {
-	nowhere := unreachable(t)
+	nowhere := porttest.Unused(t)
 	old := httptest.NewServer(http.RedirectHandler("http://"+nowhere+"/", http.StatusMovedPermanently))
 	defer old.Close()
 	_, err := connect(t, old.URL).Leader(t.Context())
@@ -335,7 +325,7 @@ func TestAStreamContinuesAtTheNextServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	var seqs []int64
-	err = connect(t, cutting.URL, unreachable(t)).Follow(t.Context(), run.ID, 0, func(event record.Event) error {
+	err = connect(t, cutting.URL, porttest.Unused(t)).Follow(t.Context(), run.ID, 0, func(event record.Event) error {
 		seqs = append(seqs, event.Seq)
 		switch event.Seq {
 		case 5:

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -27,6 +26,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/apitest"
+	"github.com/replicante-io/playbooks/tests/porttest"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
@@ -616,12 +616,7 @@ func TestAMistakeInTheCommandLineIsAUsageError(t *testing.T) {
 
 func TestNoServerHasItsOwnExitCode(t *testing.T) {
 	d := newOperator(t)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = listener.Close()
-	closed := "http://" + listener.Addr().String()
+	closed := "http://" + porttest.Unused(t)
 	d.fails(exit.NoServer, closed, "leader", "--server", closed)
 	// With several servers the next one answers.
 	d.ok("leader", "--server", closed+","+d.url)

@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/porttest"
 	"github.com/replicante-io/playbooks/tests/storetest"
 	"github.com/replicante-io/playbooks/tests/transporttest"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -31,7 +32,7 @@ func TestWhatAReceiverDoesIsExplainedWithoutItsURL(t *testing.T) {
 		t.Cleanup(server.Close)
 		return server.URL
 	}
-	closed := httptest.NewServer(nil)
+	closed := porttest.Serve(t, nil)
 	closed.Close()
 	for name, test := range map[string]struct {
 		url       string

@@ -106,7 +106,8 @@ var allowed = map[string][]string{
 	"internal/etcd":         {"internal/failpoint", "internal/retry"},
 	"internal/failpoint":    {},
 	"internal/imports":      {},
-	"internal/installation": {"internal/retry", "internal/transport"},
+	"internal/freeport":     {},
+	"internal/installation": {"internal/freeport", "internal/retry", "internal/transport"},
 	"internal/jsonkeys":     {},
 	"internal/manpages":     {},
 	"internal/openid":       {},
@@ -139,12 +140,13 @@ var allowed = map[string][]string{
 	"web": {},
 
 	"tests/storetest":           {"record", "store", "tests/wait"},
-	"tests/apitest":             {"api", "election", "internal/transport", "playbook", "record", "store", "tests/storetest"}, // used by the tests of API clients
+	"tests/apitest":             {"api", "election", "internal/transport", "playbook", "record", "store", "tests/porttest", "tests/storetest"}, // used by the tests of API clients
 	"tests/openapi":             {"api", "tests/apitest"},
 	"tests/testenv":             {"api/client", "internal/transport", "record", "tests/robustness/cluster", "tests/wait"},
 	"tests/example":             {"api/client", "record", "tests/testenv", "tests/wait"},
 	"tests/drivertest":          {"internal/failpoint", "internal/transport", "playbook/builtin", "record", "tests/robustness/cluster", "tests/testenv", "tests/transporttest", "tests/wait"},
 	"tests/wait":                {},
+	"tests/porttest":            {"internal/freeport"},
 	"tests/lanes":               {},
 	"tests/etcdtest":            {},
 	"tests/transporttest":       {"internal/transport"},
@@ -153,7 +155,7 @@ var allowed = map[string][]string{
 	"tests/golden":              {},
 	"tests/generated":           {},
 	"tests/robustness":          everything,
-	"tests/robustness/cluster":  {"internal/installation"},
+	"tests/robustness/cluster":  {"internal/freeport", "internal/installation"},
 	"tests/robustness/traffic":  {"access", "api/client", "internal/retry", "internal/transport", "record", "tests/robustness/cluster", "tests/robustness/harm", "tests/robustness/validate"},
 	"tests/robustness/faults":   {"internal/failpoint", "internal/retry", "tests/robustness/cluster", "tests/robustness/harm"},
 	"tests/robustness/harm":     {},                        // the model must be independent of the product

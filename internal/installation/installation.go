@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/freeport"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/internal/transport"
 )
@@ -150,7 +151,7 @@ func (in *Installation) StartReplicas(ctx context.Context, prepare func(*Member)
 }
 
 func (in *Installation) newReplica(ctx context.Context, name string) (*Member, error) {
-	port, err := FreePort()
+	port, err := freeport.Reserve()
 	if err != nil {
 		return nil, err
 	}

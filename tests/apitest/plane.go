@@ -21,6 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/porttest"
 	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
@@ -130,7 +131,7 @@ func (p *Plane) Replica(name string, change ...func(*api.Config)) http.Handler {
 
 // Serve serves a replica on a port of its own.
 func (p *Plane) Serve(name string, change ...func(*api.Config)) *httptest.Server {
-	server := httptest.NewServer(p.Replica(name, change...))
+	server := porttest.Serve(p.t, p.Replica(name, change...))
 	p.t.Cleanup(func() {
 		server.CloseClientConnections()
 		server.Close()

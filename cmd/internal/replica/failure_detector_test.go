@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/porttest"
 	"github.com/replicante-io/playbooks/tests/storetest"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
@@ -83,12 +84,7 @@ type front struct {
 }
 
 func newFront(t *testing.T) *front {
-	free := httptest.NewServer(nil) // started only to find a free port
-	behind, err := url.Parse(free.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	free.Close()
+	behind := &url.URL{Scheme: "http", Host: porttest.Unused(t)}
 	f := &front{behind: behind.Host, held: make(chan struct{})}
 	proxy := httputil.NewSingleHostReverseProxy(behind)
 	proxy.FlushInterval = -1
@@ -99,7 +95,7 @@ func newFront(t *testing.T) *front {
 		}
 		return nil
 	}
-	f.server = httptest.NewServer(proxy)
+	f.server = porttest.Serve(t, proxy)
 	t.Cleanup(f.server.Close)
 	return f
 }

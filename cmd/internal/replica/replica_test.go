@@ -32,6 +32,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/porttest"
 	"github.com/replicante-io/playbooks/tests/storetest"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
@@ -625,12 +626,7 @@ func oneFile(t *testing.T, i *installation) {
 }
 
 func noEtcd(t *testing.T, i *installation) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	nowhere := listener.Addr().String()
-	_ = listener.Close()
+	nowhere := porttest.Unused(t)
 	c := i.config("core-1", i.sqlite())
 	c.Etcd.Endpoints = []string{"http://" + nowhere}
 	r := i.start(c, nil)

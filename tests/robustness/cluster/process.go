@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/replicante-io/playbooks/internal/freeport"
 	"github.com/replicante-io/playbooks/internal/installation"
 )
 
@@ -33,7 +34,7 @@ func StartProcess(log string, env []string, program string, args ...string) (*Pr
 }
 
 // FreePort returns a port on loopback that is reserved until this process ends.
-func FreePort() (int, error) { return installation.FreePort() }
+func FreePort() (int, error) { return freeport.Reserve() }
 
 // Terminate sends SIGTERM, and waits for the program to exit. After timeout, it kills the program and returns an error.
 func (c control) Terminate(timeout time.Duration) error {

@@ -1,4 +1,5 @@
-package installation
+// Package freeport reserves loopback ports for the servers of tests and benchmarks.
+package freeport
 
 import (
 	"errors"
@@ -22,16 +23,16 @@ var reserved struct {
 	files []*os.File
 }
 
-// FreePort returns an unused TCP port on loopback. Until this process exits, no other call of FreePort on this machine returns the
+// Reserve returns an unused TCP port on loopback. Until this process exits, no other call of Reserve on this machine returns the
 // same port.
-func FreePort() (int, error) {
+func Reserve() (int, error) {
 	folder := filepath.Join(os.TempDir(), fmt.Sprintf("replicante-test-ports-%d", os.Getuid()))
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return 0, fmt.Errorf("reserve a port: %w", err)
 	}
 	for range 1000 {
 		port := strconv.Itoa(firstPort + rand.IntN(lastPort-firstPort+1))
-		if !reserve(filepath.Join(folder, port)) {
+		if !lock(filepath.Join(folder, port)) {
 			continue
 		}
 		listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", port))
@@ -44,8 +45,8 @@ func FreePort() (int, error) {
 	return 0, errors.New("1,000 random ports are all in use")
 }
 
-// reserve locks a file until this process ends. It returns false if any process holds the lock, including this one.
-func reserve(path string) bool {
+// lock locks a file until this process ends. It returns false if any process holds the lock, including this one.
+func lock(path string) bool {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o600)
 	if err != nil {
 		return false

@@ -1,4 +1,4 @@
-package installation
+package freeport
 
 import (
 	"path/filepath"
@@ -7,10 +7,10 @@ import (
 
 func TestAPortIsReservedOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "17000")
-	if !reserve(path) {
+	if !lock(path) {
 		t.Fatal("it cannot be reserved")
 	}
-	if reserve(path) {
+	if lock(path) {
 		t.Error("it is reserved twice")
 	}
 }
