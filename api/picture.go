@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 const (
@@ -85,7 +86,7 @@ func (r *pictureRoutes) picture(ctx context.Context, in *pictureInput) (*oneOutp
 	}
 	sees := r.rights.Sees(ctx)
 	picture := view.Draw(nodes, silent, survey.Newest(func(cluster string) bool { return sees(cluster, "") }), asked.Node, now)
-	picture.Freezes = cluster[0].Freezes
+	picture.Freezes, picture.Splits = cluster[0].Freezes, text.Splits(nodes)
 	for i := range picture.Nodes {
 		n := &picture.Nodes[i].Node
 		n.Kinds, n.Effects = record.ActionKinds(n.Kinds), nil

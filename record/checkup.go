@@ -131,6 +131,7 @@ const (
 	FindingUnfinishedPackages FindingCode = "unfinished_packages"
 	FindingNodeTwice          FindingCode = "node_claimed_twice"
 	FindingNodeForeign        FindingCode = "node_foreign"
+	FindingShardSplit         FindingCode = "shard_split"
 	FindingSeveralDatastores  FindingCode = "several_datastores"
 	FindingMemberWithoutAgent FindingCode = "member_without_agent"
 	FindingScheduleBroken     FindingCode = "schedule_cannot_start"

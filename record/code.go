@@ -230,7 +230,8 @@ const (
 
 	// The stage's limit on unavailable nodes has been reached.
 	// Data: max_unavailable, default (if the playbook sets no limit), group (if the limit applies to a group), nodes, out (the number of
-	// nodes out of service), named (a sample of the nodes, each with `node`, `status`, `status_reason`, `run`, `unsettled`).
+	// nodes out of service), named (a sample of the nodes, each with `node`, `status`, `status_reason`, `run`, `unsettled`,
+	// `restart_cures`).
 	CauseMaxUnavailable = "max_unavailable"
 	// The next batch would leave a shard with too few healthy copies.
 	// Data: shard, copies, healthy, needed, next (the node to take out), named (some missing copies, with `node`, `status`,
@@ -239,8 +240,8 @@ const (
 	// A primary is down, and its failover has not happened. Data: primary, status, status_reason, shard, next (the node to take out),
 	// goes_on_ts (when the run goes on without a failover).
 	CauseFailover = "failover"
-	// A shard [is split](../datastores/splits.md): it takes writes on several sides. Data: shard, sides (for each side, some nodes that
-	// take writes), stray (a node of the smallest side), tie (true if no side is the largest), repair, unsettled (true while the cause may
+	// A shard [is split](../datastores/splits.md): it takes writes on several sides. Data: shard, sides (each with the `nodes` that
+	// take writes, and their `count`), stray (a node of the smallest side), tie (true if no side is the largest), repair, unsettled (true while the cause may
 	// be a hand-over), next (the node to take out).
 	CauseSplit = "split"
 	// The node's driver or probe reports that the node is not safe to stop now. Data: next (the node), why (the reported reason).

@@ -128,5 +128,5 @@ func (r *Run) stoppedBy(w *Wait) bool {
 func (r *Run) AwaitsPerson() bool {
 	return slices.Contains([]Activity{ActivityNeedsApproval, ActivityNeedsConfirmation, ActivityOverdue}, r.Doing()) || r.State == RunPaused ||
 		r.Campaign != nil && r.Campaign.AttentionTotal > 0 || r.Unsettled+r.Counts[NodeUnknown] > 0 ||
-		!r.State.Final() && r.Writes.Alarmed() || r.Waiting.OtherWorkOverdue()
+		!r.State.Final() && r.Writes.Alarmed() || r.Waiting.OtherWorkOverdue() || r.Waiting.IsSplit()
 }

@@ -25,7 +25,7 @@ const (
 	// Waits for a restarted node that is `UNHEALTHY` only because of a fault of its whole cluster, such as
 	// [etcd's full quota](../datastores/etcd.md#a-full-quota). Override it if the cure is a restart of all nodes.
 	RuleClusterFault Rule = "cluster_fault"
-	// Stops no copy of a [split shard](../datastores/splits.md), which takes writes on two sides. Override it only for a playbook that
+	// Stops no node while a shard [is split](../datastores/splits.md), and takes writes on two sides. Override it only for a playbook that
 	// repairs the split.
 	RuleSplit Rule = "split"
 )

@@ -3,6 +3,7 @@ package record
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -47,6 +48,9 @@ func (s *Side) urgency() string {
 	return s.Shard + " " + s.ID + " "
 }
 
+// Equal reports whether two sides are equal. Both may be nil.
+func (s *Side) Equal(other *Side) bool { return s == other || reflect.DeepEqual(s, other) }
+
 // Side returns the side that counts for a node. It is nil if the node takes no writes, is disabled, or has a silent agent.
 func (n *Node) Side() *Side {
 	if n.Upkeep == nil || n.Disabled || n.Status == StatusUnreachable {
@@ -57,17 +61,54 @@ func (n *Node) Side() *Side {
 
 // Split is a shard that takes writes on several sides, so that its copies diverge.
 type Split struct {
-	Shard string     `json:"shard"`
-	Sides [][]string `json:"sides"` // for each side, the nodes that take writes; the side with the most servers comes first
+	Shard string
+	Sides [][]string // for each side, the nodes that take writes; the side with the most servers comes first
 	// Strays are the nodes outside the largest side. If no side is the largest, all nodes are strays.
-	Strays []string `json:"strays"`
-	Repair string   `json:"repair,omitempty"` // how a node of the last side can join another side
+	Strays []string
+	Repair string // how a node of the last side can join another side
 	// Settled is false while the sides may still be the old and the new primary of a hand-over.
-	Settled bool `json:"-"`
+	Settled bool
+}
+
+// Stray returns a node of the smallest side.
+func (s *Split) Stray() string { return s.Sides[len(s.Sides)-1][0] }
+
+// Data returns the data of a wait or a warning with the code CauseSplit.
+func (s *Split) Data() Document {
+	const maxNamed = 5
+	var sides []any
+	for _, nodes := range s.Sides[:min(len(s.Sides), maxNamed)] {
+		var named []any
+		for _, id := range nodes[:min(len(nodes), maxNamed)] {
+			named = append(named, id)
+		}
+		sides = append(sides, map[string]any{"nodes": named, "count": int64(len(nodes))})
+	}
+	return Document{"shard": s.Shard, "sides": sides, "stray": s.Stray(), "tie": slices.Contains(s.Strays, s.Sides[0][0]), "repair": s.Repair,
+		"unsettled": !s.Settled}
+}
+
+// SplitWarnings returns a warning for each of the first ten splits that cannot be a hand-over.
+func SplitWarnings(splits []Split) (warnings []Error) {
+	const maxWarnings = 10
+	for _, split := range splits {
+		if split.Settled && len(warnings) < maxWarnings {
+			warnings = append(warnings, Error{Code: CauseSplit, Data: split.Data()})
+		}
+	}
+	return warnings
+}
+
+// IsSplit reports whether the wait is for a split that a person has to repair. The receiver may be nil.
+func (w *Wait) IsSplit() bool {
+	return w != nil && w.Data["code"] == CauseSplit && w.Data["unsettled"] != true
 }
 
 // FindSplits returns the split shards, sorted by ID. The argument maps node IDs to the results of Node.Side that are not nil.
 func FindSplits(sides map[string]*Side) (splits []Split) {
+	if len(sides) < 2 {
+		return nil
+	}
 	type origin struct{ shard, value string }
 	firstID, contested := map[origin]string{}, map[origin]bool{}
 	for _, side := range sides {

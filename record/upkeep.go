@@ -114,6 +114,11 @@ func (u *Upkeep) Needs(effect Effect) string {
 	return ""
 }
 
+// RestartCures reports whether the node is UNHEALTHY, and its driver says that a restart is the cure.
+func (n *Node) RestartCures() bool {
+	return n.Upkeep != nil && n.Upkeep.RestartCures && n.Status == StatusUnhealthy
+}
+
 // AllMarks returns the marks. The receiver may be nil.
 func (u *Upkeep) AllMarks() []string {
 	if u == nil {

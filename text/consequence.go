@@ -109,6 +109,7 @@ var overrides = map[record.Rule]struct{ name, does string }{
 	record.RuleOtherWork:     {"Ignore other work", "stops nodes during backups and reshardings, which breaks that work"},
 	record.RuleLostSlot:      {"Ignore lost slots", "leaves logical slots behind, so that their consumers miss changes"},
 	record.RuleClusterFault:  {"Go on despite the cluster's fault", "accepts nodes whose only problem is a fault of the whole cluster"},
+	record.RuleSplit:         {"Ignore the split", "stops nodes although a shard is split, which can discard the writes of one side"},
 	record.RuleBadStart:      {"Accept the harm", "stops servers that would not come back well, which can lose data"},
 }
 

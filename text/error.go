@@ -350,6 +350,7 @@ func init() {
 		record.CauseMaxUnavailable: limitText,
 		record.CauseCopies:         copiesText,
 		record.CauseFailover:       failoverText,
+		record.CauseSplit:          splitText,
 		record.CauseUnsafeToStop:   unsafeText,
 		record.CauseOtherWork: func(v values) string {
 			return caveatText("other work is under way on ", "")(v) + optional(", since ", v.text("work_since"))

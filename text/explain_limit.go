@@ -17,6 +17,7 @@ func limitExplainers() map[string]explainer {
 				cause(byClusterRule(v)).advice(repairDown(v))
 		},
 		record.CauseFailover: explainFailover,
+		record.CauseSplit:    explainSplit,
 		record.CauseUnsafeToStop: func(v values) draft {
 			return v.headline("node {next} is not safe to stop now").reported("why").
 				defaultAdvice("If the problem does not clear by itself, fix its cause.")
@@ -64,6 +65,11 @@ func outLines(node values) []string {
 
 // repairDown advises a repair if a named node is down although no run is working on it.
 func repairDown(v values) string {
+	for _, node := range v.objects("named") {
+		if node["restart_cures"] == true && node.text("run") == "" {
+			return "Node " + node.text("node") + " recovers only by a restart, which this run cannot do now. Cancel the run, and restart only that node."
+		}
+	}
 	for _, node := range v.objects("named") {
 		if node.text("status") != "" && !restartedHealthy(node) && node.text("run") == "" {
 			return "Repair the nodes that are down."

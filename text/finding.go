@@ -89,6 +89,8 @@ var findings = map[record.FindingCode]finding{
 		"Run dpkg --configure -a and apt-get -f install there. That can restart the datastore, so take one node at a time."},
 	record.FindingNodeTwice: {record.SeverityWarning, "two agents want to be one node", "%d nodes are each claimed by two agents",
 		"Stop the agent that is refused, or give it another node id. Its machine may be a clone."},
+	record.FindingShardSplit: {record.SeverityError, "a shard is split, so its copies diverge", "%d shards are split, so their copies diverge",
+		"Send all clients to one side. To see the repair: replictl node list -c CLUSTER"},
 	record.FindingNodeForeign: {record.SeverityWarning, "a node is a member of another datastore than the rest of its cluster",
 		"%d nodes are members of other datastores than the rest of their clusters",
 		"Check datastore.address and node.cluster in the agent's file. To keep runs away from it meanwhile: replictl node disable NODE -c CLUSTER"},

@@ -121,8 +121,10 @@ func (w *work) prepareHandOver(ctx context.Context, status *serverStatus) error 
 	if err := w.saveBaseline(ctx, status, true); err != nil {
 		return err
 	}
-	latest, _ := w.server.check(ctx) // if the check fails, the driver's own checks fail too
-	if len(latest.OtherWork) > 0 && !w.args.IgnoreOtherWork {
+	switch latest, _ := w.server.check(ctx); { // if the check fails, the status is UNKNOWN
+	case !w.handsOver(&latest): // a command would otherwise take the role from another primary
+		return w.postpone(agent.JoinReasons("the server no longer reports that it is the primary", latest.Reason))
+	case len(latest.OtherWork) > 0 && !w.args.IgnoreOtherWork:
 		return w.postpone(latest.OtherWork[0].What)
 	}
 	return nil

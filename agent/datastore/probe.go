@@ -22,6 +22,9 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	if status.answers() {
 		status = d.settle(ctx, status, began)
 	}
+	if status.RestartCures {
+		status.PendingRestart = agent.JoinReasons(status.PendingRestart, "the server stays unhealthy until it restarts")
+	}
 	status.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: status.PendingRestart, Caveats: d.caveats(ctx, &status),
 		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
 		UnfinishedPackages: d.dpkg.Unfinished(ctx), WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown,

@@ -175,7 +175,8 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 			Unsupported: status.Unsupported, UnsupportedErr: status.UnsupportedErr}
 	case status.Unknown != "":
 		s.rememberPrimary(status.Duty)
-		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Unknown}, Unknown: status.Unknown}
+		err = errors.New(status.Unknown)
+		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Unknown}}
 	case status.answers():
 		if status.Role != "" || status.Status != wire.StatusJoining { // a recovering server does not report its role yet
 			s.primaryAt, s.primaryDuty = time.Time{}, driver.None

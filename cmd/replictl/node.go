@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,6 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (t *tool) node() *cobra.Command {
@@ -48,10 +51,26 @@ func (t *tool) nodeList() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			t.warnOfSplits(items)
 			return t.List(items, render.Nodes(items, t.settings.AllClusters))
 		}}
 	allClustersFlag(cmd)
 	return cmd
+}
+
+// warnOfSplits prints the split shards among the nodes of one or more clusters.
+func (t *tool) warnOfSplits(nodes []record.Node) {
+	writers := map[string][]record.Node{}
+	for i := range nodes {
+		if n := &nodes[i]; n.Side() != nil {
+			writers[n.ClusterID] = append(writers[n.ClusterID], *n)
+		}
+	}
+	for _, cluster := range slices.Sorted(maps.Keys(writers)) {
+		for _, split := range text.Splits(writers[cluster]) {
+			t.NoteMessage("warning: in cluster "+cluster+", ", split.Explained())
+		}
+	}
 }
 
 func (t *tool) nodeGet() *cobra.Command {

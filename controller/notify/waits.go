@@ -22,6 +22,9 @@ func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool
 		if about["code"] == record.CauseOtherWork {
 			return about["overdue"] == true
 		}
+		if about["code"] == record.CauseSplit {
+			return about["unsettled"] != true
+		}
 		if about["handed_over"] == true && about["overdue"] != true { // nodes need a moment to follow a new primary
 			return false
 		}

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
@@ -32,11 +33,9 @@ func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, b
 		if !l.SafeDefaults() || stage.Health == nil || l.Run.Overrides(record.RuleCopies) || slices.Index(spec.TogetherWith(stage.Name), stage.Name) > 0 {
 			continue
 		}
-		if tight := choose.TightShards(v, stage, nodes); len(tight) > 0 {
-			warnings = append(warnings, record.Error{Code: record.CodeNoSpareCopy, Data: record.Document{
-				"stage": stage.Name, "shard": tight[0].ID, "copies": int64(tight[0].Copies), "needs": int64(tight[0].Needs), "count": int64(len(tight))}})
-		}
+		warnings = append(warnings, noSpareCopies(stage.Name, choose.TightShards(v, stage, nodes))...)
 	}
+	warnings = append(warnings, record.SplitWarnings(v.Splits())...)
 	dead = ledger.IDs(v.DeadPrimaries())
 	if len(dead) == 0 || !stops || !byPerson || l.Run.Overrides(record.RuleFailover) {
 		return warnings, nil
@@ -45,20 +44,33 @@ func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, b
 		"nodes": ledger.ListData(dead[:min(len(dead), choose.MaxNamed)]), "count": int64(len(dead)), "wait": choose.FailoverTimeout.String()}}), dead
 }
 
-// Met is a caveat that applies to a run on some nodes. The message comes from the first node.
+// noSpareCopies returns one warning for all shards that have and need the same numbers of copies. The fewest copies come first.
+func noSpareCopies(stage string, tight []choose.Tight) (warnings []record.Error) {
+	slices.SortStableFunc(tight, func(a, b choose.Tight) int { return cmp.Compare(a.Copies, b.Copies) })
+	for len(tight) > 0 && len(warnings) < choose.MaxNamed {
+		first, all := tight[0], len(tight)
+		tight = slices.DeleteFunc(tight, func(t choose.Tight) bool { return t.Copies == first.Copies && t.Needs == first.Needs })
+		warnings = append(warnings, record.Error{Code: record.CodeNoSpareCopy, Data: record.Document{
+			"stage": stage, "shard": first.ID, "copies": int64(first.Copies), "needs": int64(first.Needs), "count": int64(all - len(tight))}})
+	}
+	return warnings
+}
+
+// Met is a caveat that applies to a run, with all nodes that report the same code and message.
 type Met struct {
 	record.Caveat
 	Nodes []string
 }
 
-// Caveats returns the caveats that apply to the steps of a new run, one for each code. It also lists a node that `targets` excludes
-// because of its caveat.
+// Caveats returns the caveats that apply to the steps of a new run. It also lists a node that `targets` excludes because of its caveat.
+// Data that goes offline comes first, and then the caveats of primaries.
 func Caveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (all []Met) {
 	l, err := ledger.Load(create.Run, spec, create.Nodes, known)
 	if err != nil {
 		return nil // the runner reports this error later
 	}
 	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
+	places := map[[2]string]int{}
 	for _, n := range l.Filter(l.TakesPart) {
 		for _, caveat := range n.Fact.Upkeep.AllCaveats() {
 			if !slices.ContainsFunc(spec.Stages, func(stage playbook.Stage) bool {
@@ -68,14 +80,24 @@ func Caveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (a
 			}) {
 				continue
 			}
-			at := slices.IndexFunc(all, func(met Met) bool { return met.Code == caveat.Code })
-			if at < 0 {
-				all = append(all, Met{caveat, []string{n.ID()}})
+			key := [2]string{caveat.Code, caveat.Message}
+			if at, listed := places[key]; !listed {
+				places[key], all = len(all), append(all, Met{caveat, []string{n.ID()}})
 			} else if nodes := all[at].Nodes; nodes[len(nodes)-1] != n.ID() {
 				all[at].Nodes = append(nodes, n.ID())
 			}
 		}
 	}
+	rank := func(met Met) int {
+		switch {
+		case met.Offline:
+			return 0
+		case l.Node(met.Nodes[0]).Fact.Role == record.RolePrimary:
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(all, func(a, b Met) int { return cmp.Compare(rank(a), rank(b)) })
 	return all
 }
 

@@ -17,7 +17,7 @@ func (f *Fleet) JudgeSplit(stray *Server, repair func(), texts ...string) {
 	for name := range f.Agents {
 		f.Server(name).OnStop(func() { stops.Add(1) })
 	}
-	f.awaitScreen([]string{"is split", stray.Name}, "cluster", "get", ClusterID)
+	f.awaitScreen([]string{"is split", stray.Name}, "node", "list")
 	f.Do("run", "start", Quick, "--yes")
 	var run record.Run
 	f.Read(&run, "run", "get", "last")

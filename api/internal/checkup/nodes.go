@@ -34,6 +34,7 @@ type member struct {
 	// upkeep may be nil. It is current only if the field live is true.
 	upkeep *record.Upkeep
 	live   bool
+	side   *record.Side // nil unless the node takes writes
 }
 
 // judgeNodes checks all nodes, page by page. To save memory, it keeps node summaries for only one cluster at a time.
@@ -62,7 +63,7 @@ func (x *exam) judgeNodes(ctx context.Context) error {
 			}
 			if visible {
 				x.judgeNode(n)
-				members = append(members, member{n.NodeID, n.Upkeep, n.Status != record.StatusUnreachable})
+				members = append(members, member{n.NodeID, n.Upkeep, n.Status != record.StatusUnreachable, n.Side()})
 			}
 		}
 		page.Cursor = next
@@ -143,6 +144,7 @@ func (x *exam) judgeCluster(cluster string, members []member) {
 		return
 	}
 	x.Fleet.Clusters++
+	x.judgeSides(cluster, members)
 	datastores, unknown := byDatastore(members)
 	if len(datastores) == 0 {
 		x.judgeMembers(cluster, unknown, nil)
@@ -169,6 +171,19 @@ func (x *exam) judgeCluster(cluster string, members []member) {
 	if several {
 		x.Findings.Add(record.FindingSeveralDatastores, record.Case{Cluster: cluster,
 			Detail: fmt.Sprintf("%d; for example, %s and %s are in different ones", len(datastores), largest[0].node, datastores[1][0].node)})
+	}
+}
+
+// judgeSides reports the split shards of a cluster.
+func (x *exam) judgeSides(cluster string, members []member) {
+	sides := map[string]*record.Side{}
+	for _, m := range members {
+		if m.side != nil {
+			sides[m.node] = m.side
+		}
+	}
+	for _, split := range record.SplitWarnings(record.FindSplits(sides)) {
+		x.Findings.Add(record.FindingShardSplit, record.Case{Cluster: cluster, Detail: text.Error(&split)})
 	}
 }
 

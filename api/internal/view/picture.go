@@ -50,6 +50,7 @@ type Picture struct {
 	Needs      map[string]int  `json:"needs,omitempty" doc:"How many nodes are behind, held, unsafe to stop or silent, or need a restart or a reboot."`
 	ObservedTS *time.Time      `json:"observed_ts,omitempty" doc:"When the oldest facts among the present nodes were observed."`
 	Freezes    []ClusterFreeze `json:"freezes,omitempty"`
+	Splits     []record.Error  `json:"splits,omitempty" doc:"A warning for each shard that takes writes on several sides; at most 10."`
 	RunID      string          `json:"run_id,omitempty" doc:"The run whose progress is shown on the nodes."`
 }
 

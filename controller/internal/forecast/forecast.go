@@ -91,33 +91,64 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 	return result
 }
 
-// addHarms adds one error for each kind of harm and setting. The error describes the first node, and names some of the others.
+// addHarms adds the refusal, and a warning for each other harm. Harms that can lose data come first. The refusal counts all nodes with
+// the same kind of harm and setting, whereas a warning counts only the nodes with an equal cause.
 func (r *Result) addHarms(found []finding, check record.StartCheck) {
 	const maxWarnings = 10
-	for len(found) > 0 {
-		first := found[0]
-		var others record.SomeNodes
-		counted := map[string]bool{first.node: true}
-		found = slices.DeleteFunc(found, func(f finding) bool {
-			same := f.Kind == first.Kind && f.Setting == first.Setting
-			if same && !counted[f.node] {
-				counted[f.node] = true
-				others.Add(f.node)
-			}
-			return same
-		})
-		named := []any{}
-		for _, id := range others.Nodes {
-			named = append(named, id)
+	if at := slices.IndexFunc(found, func(f finding) bool { return check.Refuses(f.Harm) }); at >= 0 {
+		r.Refusal, found = merge(found, found[at], sameKind)
+	}
+	for _, f := range worstFirst(found, maxWarnings) {
+		var warning *record.Error
+		warning, found = merge(found, f, sameHarm)
+		r.Warnings = append(r.Warnings, *warning)
+	}
+}
+
+func sameHarm(a, b record.Harm) bool { return a == b }
+func sameKind(a, b record.Harm) bool { return a.Kind == b.Kind && a.Setting == b.Setting }
+
+// worstFirst returns up to the given number of different harms. It picks one harm of each kind and setting before it picks a second
+// cause, so that many nodes with similar harms cannot crowd out another harm.
+func worstFirst(found []finding, most int) (picked []finding) {
+	rank := func(f finding) int {
+		if record.RefuseDataLoss.Refuses(f.Harm) {
+			return 0
 		}
-		err := record.Error{Code: record.CodeBadStart, Data: first.Data(first.node)}
-		err.Data["others"], err.Data["count"] = named, int64(others.Count+1)
-		if r.Refusal == nil && check.Refuses(first.Harm) {
-			r.Refusal = &err
-		} else if len(r.Warnings) < maxWarnings {
-			r.Warnings = append(r.Warnings, err)
+		return 1
+	}
+	worse := func(a, b finding) int { return cmp.Compare(rank(a), rank(b)) }
+	found = slices.SortedStableFunc(slices.Values(found), worse)
+	for _, same := range []func(a, b record.Harm) bool{sameKind, sameHarm} {
+		for _, f := range found {
+			if len(picked) < most && !slices.ContainsFunc(picked, func(p finding) bool { return same(p.Harm, f.Harm) }) {
+				picked = append(picked, f)
+			}
 		}
 	}
+	slices.SortStableFunc(picked, worse)
+	return picked
+}
+
+// merge returns an error that describes one finding and names some nodes with the same harm. It also returns the remaining findings.
+func merge(found []finding, first finding, same func(a, b record.Harm) bool) (*record.Error, []finding) {
+	var others record.SomeNodes
+	counted := map[string]bool{first.node: true}
+	found = slices.DeleteFunc(found, func(f finding) bool {
+		merges := same(f.Harm, first.Harm)
+		if merges && !counted[f.node] {
+			counted[f.node] = true
+			others.Add(f.node)
+		}
+		return merges
+	})
+	named := []any{}
+	for _, id := range others.Nodes {
+		named = append(named, id)
+	}
+	err := &record.Error{Code: record.CodeBadStart, Data: first.Data(first.node)}
+	err.Data["others"], err.Data["count"] = named, int64(others.Count+1)
+	return err, found
 }
 
 // combine returns the forecast for the nodes that are not among the others. It returns nil if there is nothing to say.

@@ -49,6 +49,7 @@ func (p *Planner) ForRequest(ctx context.Context, req start.Request) (record.Pla
 		return record.Plan{}, err
 	}
 	plan.Behind, plan.Warnings = behind, slices.Concat(plan.Warnings, create.Run.Warnings, p.differences(ctx, &plan, d.Spec, known))
+	record.SortWarnings(plan.Warnings)
 	plan.WouldWait = p.Fleet.FirstWait(req.RunRequest, d.Spec, known, true)
 	plan.Forecast, plan.Error = create.Run.Forecast, cmp.Or(d.BadStart, plan.Error)
 	return plan, nil

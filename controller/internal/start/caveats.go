@@ -18,21 +18,50 @@ func (s *Starter) checkCaveats(create *record.Commit, spec *playbook.Spec, known
 	if !anyCaveat(known) {
 		return nil
 	}
-	for _, met := range policy.Caveats(create, spec, known) {
-		data := record.Document{"node": met.Nodes[0], "why": met.Message, "count": int64(len(met.Nodes))}
-		var others []any
-		for _, id := range met.Nodes[1:min(len(met.Nodes), MaxListed)] {
-			others = append(others, id)
+	all, byCode := policy.Caveats(create, spec, known), map[string][]policy.Met{}
+	for _, met := range all {
+		byCode[met.Code] = append(byCode[met.Code], met)
+	}
+	for _, met := range all {
+		if met.Forbids(&create.Run) { // a refusal counts all nodes that an override would concern
+			return &record.RejectedError{Code: met.Code, Data: caveatData(met.Message, byCode[met.Code]...)}
 		}
-		if others != nil {
-			data["others"] = others
-		}
-		if met.Forbids(&create.Run) {
-			return &record.RejectedError{Code: met.Code, Data: data}
-		}
-		create.Run.Warnings = append(create.Run.Warnings, record.Error{Code: met.Code, Data: data})
+		create.Run.Warnings = append(create.Run.Warnings, caveatWarnings(byCode[met.Code])...)
+		delete(byCode, met.Code)
 	}
 	return nil
+}
+
+// caveatWarnings returns a warning for each of the first caveats of one code. One more warning names the nodes of the remaining caveats.
+func caveatWarnings(caveats []policy.Met) (warnings []record.Error) {
+	const maxReasons = 10
+	for i, met := range caveats {
+		if i == maxReasons {
+			const why = "there are too many different reasons to list; see replictl node get for each node"
+			return append(warnings, record.Error{Code: met.Code, Data: caveatData(why, caveats[i:]...)})
+		}
+		warnings = append(warnings, record.Error{Code: met.Code, Data: caveatData(met.Message, met)})
+	}
+	return warnings
+}
+
+// caveatData names the first node of the caveats, and some of the other nodes.
+func caveatData(why string, caveats ...policy.Met) record.Document {
+	var named []any
+	counted := map[string]bool{}
+	for _, met := range caveats {
+		for _, id := range met.Nodes {
+			if !counted[id] && len(named) < MaxListed {
+				named = append(named, id)
+			}
+			counted[id] = true
+		}
+	}
+	data := record.Document{"node": named[0], "why": why, "count": int64(len(counted))}
+	if len(named) > 1 {
+		data["others"] = named[1:]
+	}
+	return data
 }
 
 // Forecast asks the agents what a run's restarts would do. The result is empty unless the playbook has start_check.

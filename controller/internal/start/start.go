@@ -140,6 +140,7 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	predicted := s.fleet.Forecast(ctx, create, spec, known)
 	create.Run.Forecast, d.BadStart = predicted.Forecast, predicted.Refusal
 	create.Run.Warnings = append(create.Run.Warnings, predicted.Warnings...)
+	record.SortWarnings(create.Run.Warnings)
 	if req.ApprovedBy != "" {
 		policy.Preapprove(create, spec, req.ApprovedBy)
 	}

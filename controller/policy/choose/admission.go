@@ -15,6 +15,7 @@ type clusterState struct {
 	down      []*ledger.Node
 	shards    map[string]*shard
 	failovers failovers
+	splits    []record.Split
 }
 
 // Down returns the nodes that count against the default limit. It omits nodes that are disabled, were removed or were never HEALTHY.
@@ -22,7 +23,7 @@ func (v *View) Down() []*ledger.Node { return v.state().down }
 
 func (v *View) state() *clusterState {
 	if v.cluster == nil {
-		v.cluster = &clusterState{shards: countCopies(v), failovers: findFailovers(v), down: v.Filter(func(n *ledger.Node) bool {
+		v.cluster = &clusterState{shards: countCopies(v), failovers: findFailovers(v), splits: findSplits(v), down: v.Filter(func(n *ledger.Node) bool {
 			return !n.Steady() && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed()
 		})}
 	}
@@ -54,11 +55,12 @@ type admission struct {
 // shortage is why the cluster cannot spare a node.
 type shortage struct {
 	node    *ledger.Node
-	rule    record.Rule // limit, copies or failover
+	rule    record.Rule // limit, copies, failover or split
 	limit   int
 	ofGroup bool // true for a group's limit, false for the cluster's limit
 	shard   string
 	primary *ledger.Node
+	split   *record.Split
 }
 
 func newAdmission(v *View, g *ledger.Group, locked map[string]reservation.Holder) *admission {
@@ -110,7 +112,7 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	// clients.
 	stoppable := serves(n) || TraitsOf(v.Records).ExternalWork && !knownNotServing(n)
 	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !stoppable || !stopsNode(v.StageSpec().Steps, &n.Fact))
-	if why := v.awaitsFailover(n); why != nil || !protects(v.Records) || free {
+	if why := v.awaitsOnePrimary(n); why != nil || !protects(v.Records) || free {
 		return why
 	}
 	explicit, _ := v.mostOut(len(v.Nodes))
@@ -128,10 +130,25 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	return nil
 }
 
+// awaitsOnePrimary returns the split or the pending failover that keeps the current stage from touching a node, or nil.
+func (v *View) awaitsOnePrimary(n *ledger.Node) *shortage {
+	return cmp.Or(v.awaitsReunion(n), v.awaitsFailover(n))
+}
+
+// canCure reports whether the current stage would cure a node by stopping it, and can do so now without any risk.
+func canCure(v *View, g *ledger.Group, n *ledger.Node) bool {
+	if !n.Fact.RestartCures() || !protects(v.Records) || !stopsNode(v.StageSpec().Steps, &n.Fact) || n.Fact.UnsafeToStop != "" {
+		return false
+	}
+	a := newAdmission(v, g, v.ownLocks())
+	_, lacksHealthyCopies := a.copies.lacking(n, true, 0)
+	return !lacksHealthyCopies && a.admit(n) == nil
+}
+
 // admit counts one more node as out of service, or returns why the cluster cannot spare the node.
 func (a *admission) admit(n *ledger.Node) *shortage {
 	if a.stopped[n.ID()] || n.Fact.NeverHealthy {
-		return a.view.awaitsFailover(n)
+		return a.view.awaitsOnePrimary(n)
 	}
 	why := a.lacks(n, !a.out[n.ID()], 1)
 	if why == nil && (!a.view.Simulated || !a.out[n.ID()]) {

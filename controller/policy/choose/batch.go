@@ -24,7 +24,7 @@ const (
 	GuardHolds                         // the guards of the stage and of the cluster are true on fresh facts
 	FactsKnown                         // the facts for order_by, health and max_unavailable have arrived
 	NodesReady                         // at least one of the next nodes is ready, and none of them has timed out
-	Spared                             // the safety rules (`limit`, `copies`, `failover`) allow the first selected node
+	Spared                             // the safety rules (`limit`, `copies`, `failover`, `split`) allow the first selected node
 	NotHeld                            // no other run is known to work on the selected nodes
 	AllMet
 )

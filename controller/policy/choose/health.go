@@ -248,6 +248,9 @@ func lostData(n *ledger.Node, data map[string]any) map[string]any {
 	if n.Restarted() {
 		data["restarted"] = true
 	}
+	if currentStatus(n).RestartCures() {
+		data["restart_cures"] = true
+	}
 	return WithStatus(data, currentStatus(n))
 }
 

@@ -26,6 +26,8 @@ type Traits struct {
 	RepeatsLostSteps bool
 	// AgentOptionalOn is the ID of a node that the run works on even if its agent is silent, or "".
 	AgentOptionalOn string
+	// MayRepair is true if the run may take a stray node of a split shard.
+	MayRepair bool
 
 	// These traits exempt the run from rules that protect the cluster.
 	IgnoresAllRules     bool
@@ -43,7 +45,7 @@ func TraitsOf(r *ledger.Records) Traits {
 	t.IgnoresAllRules = h.IsReplacement() // the node of a stranded hold is already out of service
 	// An operator may hold a node whose machine is down. A node that requests its own hold is up, so its agent has to answer.
 	if !h.ByNode {
-		t.AgentOptionalOn = h.Node
+		t.AgentOptionalOn, t.MayRepair = h.Node, true
 	}
 	if n := r.Node(h.Node); n != nil {
 		t.IgnoresCalendar = knownNotServing(n) // stopping the node costs no availability

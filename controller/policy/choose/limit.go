@@ -86,7 +86,7 @@ func protects(r *ledger.Records) bool {
 }
 
 // admits reports whether any of the admission rules applies to the current stage.
-func admits(v *View) bool { return protects(v.Records) || v.heedsFailovers() }
+func admits(v *View) bool { return protects(v.Records) || v.heedsFailovers() || v.heedsSplits() }
 
 // DefaultLimit returns how many nodes of a group may be down: the stage's largest batch plus its allowed failures. It is 0 if there is no such limit.
 func DefaultLimit(stage *playbook.Stage, b ledger.Budget) int {
@@ -132,6 +132,9 @@ func (why *shortage) wait(v *View, g *ledger.Group, locked map[string]reservatio
 	switch why.rule {
 	case record.RuleFailover:
 		wait.Data, wait.Node = failoverData(why), why.primary.ID()
+	case record.RuleSplit:
+		wait.Data, wait.Node = why.split.Data(), why.split.Stray()
+		wait.Data["code"] = record.CauseSplit
 	case record.RuleCopies:
 		wait.Data = copiesData(v, why.shard, locked)
 	default:
@@ -160,6 +163,9 @@ func OverLimit(v *View, g *ledger.Group, limit *reservation.Limit, out []reserva
 		item := map[string]any{"node": o.Node}
 		if o.Status != "" && o.Status != record.StatusHealthy {
 			item["status"] = string(o.Status)
+		}
+		if fact := limit.Known[o.Node]; fact != nil && fact.RestartCures() {
+			item["restart_cures"] = true
 		}
 		if o.Holder.RunID != "" {
 			item["run"], item["unsettled"] = o.Holder.RunID, o.Holder.Unsettled

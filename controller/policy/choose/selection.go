@@ -200,9 +200,19 @@ func (s *selection) reachable(turn []candidate) (ready []candidate, unreachable 
 	return ready, unreachable
 }
 
-// sort sorts candidates by order_by, rank and ID. A candidate that lacks a fact for order_by is returned as undecided.
-// If the fact is missing because the node is down, the node goes first instead.
+// sort returns the candidates in the order of their turns. A node whose restart is its cure goes first whatever order_by says, because
+// all other nodes would wait for its recovery in vain.
 func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []blockedNode, err error) {
+	at := slices.IndexFunc(queue, func(c candidate) bool { return canCure(s.view, s.group, c.node) })
+	if at >= 0 {
+		return []candidate{queue[at]}, nil, nil // the node gets a batch of its own
+	}
+	return s.sortByOrder(queue)
+}
+
+// sortByOrder sorts candidates by order_by, rank and ID. A candidate that lacks a fact for order_by is returned as undecided.
+// If the fact is missing because the node is down, the node goes first instead.
+func (s *selection) sortByOrder(queue []candidate) (ordered []candidate, undecided []blockedNode, err error) {
 	if s.view.StageSpec().OrderBy == nil {
 		return s.ranked(queue), nil, nil
 	}

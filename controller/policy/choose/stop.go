@@ -186,6 +186,8 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	var wait record.Wait
 	caveat := forbidding(&v.Run, v.Step(n), &n.Fact)
 	switch why, obstacle := s.lacks(n, healthy), obstacle(v, n); {
+	case why != nil && why.rule == record.RuleSplit:
+		wait = why.wait(v, g, s.locked)
 	case v.Step(n).HandsOver() && caveat == nil && obstacle == nil:
 		return nil
 	case v.Step(n).HandsOver() && caveat == nil:
@@ -247,7 +249,7 @@ func forOtherWork(v *View, wait record.Wait) *record.Wait {
 func followsHandOver(n *ledger.Node, wait *record.Wait) bool {
 	code := wait.Data["code"]
 	return len(n.Actions) > 0 && n.LastAction().HandedOver() &&
-		(AwaitsRepair(wait) || code == record.CauseFailover || code == record.CauseUnsafeToStop)
+		(AwaitsRepair(wait) || code == record.CauseFailover || code == record.CauseUnsafeToStop || wait.Data["unsettled"] == true)
 }
 
 func workData(w record.OtherWork) record.Document {

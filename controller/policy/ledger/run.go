@@ -226,7 +226,8 @@ func (l *runWriter) SetRunWait(next *record.Wait) {
 		return
 	}
 	old, next = l.worthAnEvent(old), l.worthAnEvent(next)
-	if old.Same(next) && (old == nil || old.Data["overdue"] == next.Data["overdue"]) || next == nil && l.Ended() && old.For != record.WaitUnsettled {
+	if old.Same(next) && (old == nil || old.Data["overdue"] == next.Data["overdue"] && old.IsSplit() == next.IsSplit()) ||
+		next == nil && l.Ended() && old.For != record.WaitUnsettled {
 		return
 	}
 	event := record.Event{Type: record.EventRunWaiting, Data: record.Document{}}

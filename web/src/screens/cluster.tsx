@@ -14,6 +14,7 @@ import {InviteButton} from '../fleet/invite'
 import {StartLink} from '../playbooks/start_link'
 import {query, setQuery} from '../router'
 import {Banner} from '../ui/banner'
+import {Message} from '../ui/message'
 import {WithPanel} from '../ui/panel'
 import {Problems} from '../ui/problems'
 import {isLong} from '../ui/table'
@@ -58,6 +59,11 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
           <LabelLinks of={labels} /> {spec.description}
         </p>
       )}
+      {picture?.splits?.map((split) => (
+        <Banner key={split.message} like="FAILED">
+          <Message of={split} />
+        </Banner>
+      ))}
       {picture?.freezes?.map(({name, reason, until_ts}) => (
         <Banner key={name} like="FROZEN">
           <b>Frozen until {until_ts ? <Time ts={until_ts} /> : 'somebody lifts the freeze'}</b>

@@ -297,6 +297,12 @@ func settlesAfterHandOver(run *record.Run) bool {
 func afterHoldUp(run *record.Run) []Suggestion {
 	nodes := Suggest("see the role and status of each node", "node list --cluster "+run.Cluster)
 	switch w := run.Waiting; {
+	case w.IsSplit() && w.Data["hold"] == nil:
+		stray := w.Node
+		if w.Data["tie"] == true {
+			stray = "NODE"
+		}
+		return []Suggestion{nodes, Suggest("hold the stray node while you repair it", "node hold "+stray+" --cluster "+run.Cluster+" --reason WHY")}
 	case run.Writes.Alarmed() || EndedWithoutWrites(run) != "":
 		return []Suggestion{nodes}
 	case run.Activity != record.ActivityWaiting || w == nil:
@@ -304,8 +310,21 @@ func afterHoldUp(run *record.Run) []Suggestion {
 		return []Suggestion{Suggest("see the output of the step", "run logs "+run.ID+" "+w.Node+" --follow")}
 	case w.Data["code"] == record.CauseHandOverBlocked:
 		return []Suggestion{nodes, Suggest("end the run, and leave the primary as it is", "run cancel "+run.ID)}
+	case nodeToCure(w) != "":
+		restart := "run start builtin.restart --cluster " + run.Cluster + " --node " + nodeToCure(w)
+		return []Suggestion{Suggest("end the run", "run cancel "+run.ID), Suggest("restart only node "+nodeToCure(w), restart)}
 	}
 	return nil
+}
+
+// nodeToCure returns a node that the run waits for, and that only a restart can cure. It returns "" if there is no such node.
+func nodeToCure(w *record.Wait) string {
+	for _, one := range Items(w.Data, "named") {
+		if one["restart_cures"] == true && Field(one, "run") == "" {
+			return Field(one, "node")
+		}
+	}
+	return ""
 }
 
 // overridePurposes describes the effect of overriding each rule, for use in suggestions.
@@ -321,6 +340,7 @@ var overridePurposes = map[record.Rule]string{
 	record.RuleSharedMachine: "continue although the machine is shared",
 	record.RuleOtherWork:     "continue, and break the other work",
 	record.RuleClusterFault:  "go on to the other nodes in turn, if their restart is the cure",
+	record.RuleSplit:         "continue although a shard is split",
 	record.RuleLostSlot:      "continue although the slot's consumer will miss changes",
 }
 

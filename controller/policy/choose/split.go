@@ -1,0 +1,49 @@
+package choose
+
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Each side of a split shard has writes that the other side lacks. A restart or a hand-over can make one side follow the other, and
+// so discard those writes. Only a person can choose the side that survives. Until then, a run stops no node of the cluster, because
+// the nodes of other shards may vote on the split shard.
+
+func findSplits(v *View) []record.Split {
+	sides := map[string]*record.Side{}
+	for _, n := range v.Nodes {
+		if n.Fact.Upkeep == nil {
+			continue
+		}
+		if side := currentStatus(n).Side(); side != nil {
+			sides[n.ID()] = side
+		}
+	}
+	return record.FindSplits(sides)
+}
+
+// Splits returns the shards that take writes on several sides.
+func (v *View) Splits() []record.Split { return v.state().splits }
+
+// heedsSplits reports whether a split may block the current stage.
+func (v *View) heedsSplits() bool {
+	return !v.Simulated && mayBlock(v.Records) && !v.Run.Overrides(record.RuleSplit) && len(v.Splits()) > 0
+}
+
+// awaitsReunion returns the split that keeps the current stage from touching a node, or nil.
+func (v *View) awaitsReunion(n *ledger.Node) *shortage {
+	if !v.heedsSplits() {
+		return nil
+	}
+	stage, splits := v.StageSpec(), v.Splits()
+	handsOver := slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool { return step.HandsOver() })
+	strays := slices.ContainsFunc(splits, func(s record.Split) bool { return slices.Contains(s.Strays, n.ID()) })
+	if !handsOver && !MayStopNode(stage, &n.Fact) || TraitsOf(v.Records).MayRepair && (strays || knownNotServing(n)) {
+		return nil
+	}
+	settled := slices.IndexFunc(splits, func(s record.Split) bool { return s.Settled })
+	return &shortage{node: n, rule: record.RuleSplit, split: &splits[max(settled, 0)]}
+}

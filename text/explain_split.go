@@ -1,0 +1,51 @@
+package text
+
+import (
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Splits returns a warning for each split shard among the nodes of one cluster.
+func Splits(nodes []record.Node) (warnings []record.Error) {
+	sides := map[string]*record.Side{}
+	for i := range nodes {
+		if side := nodes[i].Side(); side != nil {
+			sides[nodes[i].NodeID] = side
+		}
+	}
+	for _, warning := range record.SplitWarnings(record.FindSplits(sides)) {
+		warnings = append(warnings, *ForError(&warning))
+	}
+	return warnings
+}
+
+// sidesText says which nodes take writes, as in "on db-1 and db-2, and separately on db-3".
+func sidesText(v values) string {
+	var sides []string
+	for _, side := range v.objects("sides") {
+		sides = append(sides, "on "+side.names("nodes", side.number("count")))
+	}
+	return strings.Join(sides, ", and separately ")
+}
+
+func splitText(v values) string {
+	if v["unsettled"] == true {
+		return "the nodes disagree on who takes the writes of " + shardText(v)
+	}
+	return shardText(v) + " is split: it takes writes " + sidesText(v)
+}
+
+func explainSplit(v values) draft {
+	v = v.with("Shard", shardText(v)).with("Sides", sidesText(v))
+	if v["unsettled"] == true {
+		return v.headline("the nodes disagree on who takes the writes of {Shard}").
+			cause("The agents report writes {Sides}.", "After a change of roles, that is normal for a few seconds.")
+	}
+	choice := "Node {stray} is on the smaller side. Unless its data must survive, hold it, and save the writes that only it has."
+	if v["tie"] == true {
+		choice = "Decide which side survives. Hold the node of the other side, and save the writes that only it has."
+	}
+	return v.headline("{Shard} is split").cause("It takes writes {Sides}.", "The sides do not receive each other's writes.").
+		advice("Send all clients to one side.", choice, "{repair}")
+}
