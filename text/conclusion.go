@@ -30,6 +30,9 @@ func explainFinalCheckWait(v values) draft {
 // explainUnfinished describes the nodes that do not pass the final check.
 func explainUnfinished(v values) draft {
 	one := func(node values) draft {
+		if split, is := node["split"].(map[string]any); is {
+			return explainSplit(split)
+		}
 		return node.headline("node {node} still needs a {need}", "node {node} is no longer healthy").
 			cause("Its status is {status}.", "The agent reports: {status_reason}.", "The agent reports: {why}.")
 	}

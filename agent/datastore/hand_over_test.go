@@ -38,6 +38,7 @@ type primary struct {
 	movesLate          bool
 	moved, down, works bool
 	pauses             int
+	adjust             func(*driver.Facts) // may be nil
 }
 
 func (p *primary) with(do func()) {
@@ -55,6 +56,9 @@ func (p *primary) Status(context.Context) (f driver.Facts, err error) {
 		}
 		if p.works {
 			f.AddWork(record.WorkBackup, time.Time{}, strings.Repeat("a backup is running ", 20), "")
+		}
+		if p.adjust != nil {
+			p.adjust(&f)
 		}
 		if p.down {
 			err = errors.New("connection refused")
@@ -179,5 +183,20 @@ func TestOnlyADeadPrimaryMeansNoWrites(t *testing.T) {
 				t.Errorf("the server is %s, and the report is %+v", facts.Status, facts.Upkeep.Writes)
 			}
 		})
+	}
+}
+
+func TestAnUnknownValueIsNamedAndKeepsAPrimaryRunning(t *testing.T) {
+	p := (&primary{adjust: func(f *driver.Facts) { f.NotKnown("read_only", "SOMETIMES") }}).start(t)
+	if facts := p.facts(); facts.Status != wire.StatusUnknown || !strings.Contains(facts.Reason, `read_only is "SOMETIMES"`) {
+		t.Errorf("want UNKNOWN with the value; got %s: %s", facts.Status, facts.Reason)
+	}
+	p.want(record.ActionLeave, firstTry, wire.CodeFailed, 0)
+}
+
+func TestANewSideIsNotSettled(t *testing.T) {
+	p := (&primary{adjust: func(f *driver.Facts) { f.Side = &record.Side{Shard: "data", Origins: []string{"", "o"}} }}).start(t)
+	if got, want := p.facts().Upkeep.Side, (&record.Side{Shard: "data", ID: "1", Origins: []string{"o"}}); !got.Equal(want) {
+		t.Errorf("want %+v; got %+v", want, got)
 	}
 }

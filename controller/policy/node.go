@@ -116,8 +116,7 @@ func (e *core) dismiss(n *ledger.Node) {
 }
 
 // putOff removes a node from its batch. A later batch continues the node at the same step.
-func (e *core) putOff(n *ledger.Node) {
-	cause := &record.Error{Code: record.CauseRecovered}
+func (e *core) putOff(n *ledger.Node, cause *record.Error) {
 	e.facts.cancelSteps(n)
 	e.ledger.PutOff(n, cause)
 	if n.Worked() || len(n.PassedStages()) > 0 {

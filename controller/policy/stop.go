@@ -101,9 +101,9 @@ func (e *stepper) advanceStops() (moved bool) {
 // decideStop returns why a node's stop step is blocked. If it returns nil, it has allowed the step, moved the node to a later batch,
 // or sent the node back to an earlier step.
 func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
-	if verdicts.Recovered(n) {
+	if cause := verdicts.PutsOff(n); cause != nil {
 		e.endClearanceWait(n)
-		e.putOff(n)
+		e.putOff(n, cause)
 		return nil
 	}
 	if step, due := e.skippedAndDue(n, seen); due {

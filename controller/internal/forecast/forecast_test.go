@@ -155,3 +155,15 @@ func TestAnUncheckedStandbyThatRestartsFirstCausesNoRefusal(t *testing.T) {
 		}
 	}
 }
+
+func TestSimilarHarmsNeitherMergeNorHideAWorseHarm(t *testing.T) {
+	var found []finding
+	for i := range 40 {
+		found = append(found, finding{fmt.Sprint("db-", i), record.Harm{Kind: record.HarmReplicaLimit, Cause: fmt.Sprint("cause ", i/2)}})
+	}
+	var r Result
+	r.addHarms(append(found, finding{"last", record.Harm{Kind: record.HarmForeignSource}}), record.WarnOnly)
+	if w := r.Warnings; len(w) != 10 || w[0].Data["node"] != "last" || w[1].Data["count"] != int64(2) || w[2].Data["cause"] != "cause 1" {
+		t.Errorf("want the loss of data, and then nine causes with two nodes each; got %+v", w)
+	}
+}

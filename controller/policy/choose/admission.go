@@ -23,7 +23,7 @@ func (v *View) Down() []*ledger.Node { return v.state().down }
 
 func (v *View) state() *clusterState {
 	if v.cluster == nil {
-		v.cluster = &clusterState{shards: countCopies(v), failovers: findFailovers(v), splits: findSplits(v), down: v.Filter(func(n *ledger.Node) bool {
+		v.cluster = &clusterState{shards: countCopies(v), failovers: findFailovers(v), splits: findSplits(v.Records), down: v.Filter(func(n *ledger.Node) bool {
 			return !n.Steady() && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed()
 		})}
 	}

@@ -52,6 +52,11 @@ type FinalVerdict struct {
 // recover. A healthy node that is still settling never fails this check: Lasting limits that wait.
 func FinalCheck(r *ledger.Records, seen *Facts) FinalVerdict {
 	var problems []any
+	for _, split := range findSplits(r) { // the last node may have returned as a second primary
+		if !r.Run.Overrides(record.RuleSplit) && !exempt(r, r.Node(split.Stray())) {
+			problems = append(problems, map[string]any{"node": split.Stray(), "split": map[string]any(split.Data())})
+		}
+	}
 	for _, n := range r.Nodes {
 		if problem := finalProblem(r, n, observed(n, seen)); problem != nil {
 			problems = append(problems, problem)

@@ -12,9 +12,9 @@ import (
 // so discard those writes. Only a person can choose the side that survives. Until then, a run stops no node of the cluster, because
 // the nodes of other shards may vote on the split shard.
 
-func findSplits(v *View) []record.Split {
+func findSplits(r *ledger.Records) []record.Split {
 	sides := map[string]*record.Side{}
-	for _, n := range v.Nodes {
+	for _, n := range r.Nodes {
 		if n.Fact.Upkeep == nil {
 			continue
 		}

@@ -169,11 +169,22 @@ func (s *Stops) lacks(n *ledger.Node, healthy bool) *shortage {
 	return s.admissions[g].lacks(n, healthy, 0)
 }
 
-// Recovered reports whether a node has to move to a later batch. That happens if the node was admitted while it was down, has recovered
-// since, and now exceeds a limit.
+// Recovered reports whether a node was admitted while it was down, has recovered since, and now exceeds a limit.
 func (s *Stops) Recovered(n *ledger.Node) bool {
 	was := n.LastEntry().WasHealthy
 	return was != nil && !*was && n.Healthy() && (len(s.out) > 0 || s.lacks(n, true) != nil)
+}
+
+// PutsOff returns why a node has to move to a later batch, or nil. During a split, an open batch would use up the limit, and so block
+// the hold that the repair needs.
+func (s *Stops) PutsOff(n *ledger.Node) *record.Error {
+	switch why := s.view.awaitsReunion(n); {
+	case why != nil && why.split.Settled && !TraitsOf(s.view.Records).ExternalWork:
+		return &record.Error{Code: record.CauseSplit, Data: why.split.Data()}
+	case s.Recovered(n):
+		return &record.Error{Code: record.CauseRecovered}
+	}
+	return nil
 }
 
 // BlockedBy returns why a node may not start its stop step now, or nil. The argument since is the previous wait, or nil. If the

@@ -227,9 +227,11 @@ func (l *Ledger) Requeue(n *Node, step int, cause *record.Error) {
 	l.AddPending(l.byKey[entry.Group], n)
 }
 
-// PutOff moves a node from its batch back to the pending nodes, because it has become HEALTHY since it entered the batch.
+// PutOff moves a node from its batch back to the pending nodes, before the step that would take it out of service.
 func (l *Ledger) PutOff(n *Node, cause *record.Error) {
-	n.LastEntry().WasHealthy = new(true)
+	if n.Healthy() {
+		n.LastEntry().WasHealthy = new(true)
+	}
 	l.Requeue(n, n.LastEntry().Step, cause)
 	l.TrackHealth(n)
 }

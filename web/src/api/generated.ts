@@ -677,6 +677,7 @@ export interface Caveat {
   actions?: string[]
   code: string
   message: string
+  offline?: boolean
 }
 
 export interface Certificate {
@@ -1029,7 +1030,9 @@ export interface Upkeep {
   needs_reboot?: string
   needs_restart?: string
   other_work?: OtherWork[]
+  restart_cures?: boolean
   restart_unknown?: string
+  side?: Side
   store_start_ts?: string
   unfinished_packages?: string
   watches_files?: boolean
@@ -1046,6 +1049,15 @@ export interface OtherWork {
   kind: string
   since: string
   what: string
+}
+
+export interface Side {
+  id: string
+  origins?: string[]
+  repair?: string
+  settled?: boolean
+  shard: string
+  size: number
 }
 
 export interface WritesReport {
@@ -1852,6 +1864,8 @@ export interface Picture {
   shard_count: number
   /** All shards for the shape trees. A matrix has at most 24, and prefers shards with a lagging or unhealthy copy. */
   shards?: PictureShard[]
+  /** A warning for each shard that takes writes on several sides; at most 10. */
+  splits?: Error[]
   /** The number of nodes in the cluster. */
   total: number
   /** The total number of nodes that need attention. Only for the shape summary. */
