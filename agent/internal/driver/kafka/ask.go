@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,12 @@ import (
 
 const metadataTopic = "__cluster_metadata"
 
+// These error codes of a Metadata response hide nothing from the driver. The topic is being created or deleted, or a broker is down.
+var (
+	topicErrors     = []int16{0, kerr.UnknownTopicOrPartition.Code, kerr.LeaderNotAvailable.Code}
+	partitionErrors = []int16{0, kerr.LeaderNotAvailable.Code, kerr.ReplicaNotAvailable.Code, kerr.ListenerNotFound.Code}
+)
+
 // answers holds everything that one status check learns from the servers.
 type answers struct {
 	Node            *node
@@ -24,11 +29,14 @@ type answers struct {
 	Degraded        []partition `json:",omitempty"` // the partitions of other brokers that lack a leader or an in-sync replica
 	Quorum          *quorum     `json:",omitempty"` // nil if the active controller cannot be asked
 	ControllerError string      `json:",omitempty"` // why Quorum is nil
+
+	Offline []offlineDirectory `json:",omitempty"`
 }
 
 // partition describes a partition of a topic.
 type partition struct {
 	Topic            string
+	topicID          [16]byte
 	Number, Leader   int32
 	Replicas, InSync []int32
 	MinInSync        int     // 0 if unknown, which only happens for a partition of other brokers
@@ -38,89 +46,44 @@ type partition struct {
 
 func (p *partition) String() string { return p.Topic + "-" + strconv.Itoa(int(p.Number)) }
 
-// quorum is the active controller's view of the nodes that fetch the metadata log. Brokers that do not vote are observers.
-type quorum struct {
-	Leader            int32
-	Voters, Observers []fetcher
-}
+func (p *partition) topicKey() topicKey { return topicKey{p.Topic, p.topicID} }
 
-// fetcher is a node's progress in fetching the metadata log. The times are Unix milliseconds on the active controller's clock.
-type fetcher struct {
-	ID                      int32
-	LastFetch, LastCaughtUp int64
-}
+// lacks reports whether a broker is no working in-sync replica of the partition.
+func (p *partition) lacks(id int32) bool { return p.Leader < 0 || !slices.Contains(p.InSync, id) }
 
 // ask sends the requests of one status check. It returns an error if this node cannot be asked or is unsupported.
 func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 	if a.Node, err = k.identify(ctx); err != nil {
 		return a, err
 	}
-	if a.Cluster, err = k.readNodes(ctx, a.Node.Broker); err != nil {
+	if a.Cluster, err = readNodes(ctx, k.own(), a.Node); err != nil {
 		return a, err
 	}
 	if a.Node.Broker {
-		if a.Partitions, a.Degraded, err = k.readPartitions(ctx, a.Node.ID); err != nil {
+		if a.Partitions, a.Degraded, err = readPartitions(ctx, k.own(), a.Node.ID); err != nil {
+			return a, err
+		}
+		if err := k.minimums.fill(ctx, k.own(), &a); err != nil {
 			return a, err
 		}
 	}
 
-	ctx, cancel := driver.PeerContext(ctx)
+	peerCtx, cancel := driver.PeerContext(ctx)
 	defer cancel()
-	a.Quorum, err = k.readQuorum(ctx, a.Node, a.Cluster)
+	a.Quorum, err = k.readQuorum(peerCtx, a.Node, a.Cluster)
 	if err == nil && a.Node.Broker {
-		err = k.readMoves(ctx, a.Partitions, a.Degraded)
+		err = k.readMoves(peerCtx, a.Partitions, a.Degraded)
 	}
 	if err != nil {
 		a.Quorum, a.ControllerError = nil, err.Error()
+		return a, nil
 	}
-	return a, nil
-}
 
-// readNodes lists the unfenced brokers if the server is a broker. Otherwise it lists the controllers.
-func (k *kafka) readNodes(ctx context.Context, broker bool) (*kmsg.DescribeClusterResponse, error) {
-	const controllers = 2
-	request := kmsg.NewPtrDescribeClusterRequest()
-	if !broker {
-		request.EndpointType = controllers
+	a.Offline, err = readOffline(ctx, k.own(), a.Node.ID, a.Partitions)
+	for i, directory := range a.Offline {
+		a.Offline[i].Fault = k.inspect(ctx, a.Node.PID, directory.Path)
 	}
-	answer, err := request.RequestWith(ctx, k.own())
-	if err != nil {
-		return nil, err
-	}
-	return answer, refusal("DescribeCluster", answer.ErrorCode)
-}
-
-// readQuorum asks the active controller for the state of the metadata log. A broker forwards the request, but a controller does not.
-func (k *kafka) readQuorum(ctx context.Context, n *node, cluster *kmsg.DescribeClusterResponse) (*quorum, error) {
-	from := k.own()
-	if !n.Broker && cluster.ControllerID != n.ID {
-		address := addressOf(cluster, cluster.ControllerID)
-		if address == "" {
-			return nil, errors.New("it knows none")
-		}
-		from = k.clients.Get(address)
-	}
-	request := kmsg.NewPtrDescribeQuorumRequest()
-	request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: metadataTopic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	answer, err := request.RequestWith(ctx, from)
-	switch {
-	case err != nil:
-		return nil, err
-	case answer.ErrorCode != 0:
-		return nil, refusal("DescribeQuorum", answer.ErrorCode)
-	case len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1:
-		return nil, errors.New("DescribeQuorum does not describe the metadata")
-	}
-	log := answer.Topics[0].Partitions[0]
-	q := &quorum{Leader: log.LeaderID, Voters: fetchers(log.CurrentVoters), Observers: fetchers(log.Observers)}
-	return q, refusal("DescribeQuorum", log.ErrorCode)
-}
-
-func fetchers(states []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) (all []fetcher) {
-	for _, state := range states {
-		all = append(all, fetcher{ID: state.ReplicaID, LastFetch: state.LastFetchTimestamp, LastCaughtUp: state.LastCaughtUpTimestamp})
-	}
-	return all
+	return a, err
 }
 
 // seesAllTopics checks that the user may describe every topic, by asking for a topic that does not exist.
@@ -136,49 +99,34 @@ func (k *kafka) seesAllTopics(ctx context.Context) error {
 }
 
 // readPartitions returns the broker's own view of its partitions, and of the degraded partitions of other brokers. Both lists are
-// sorted by topic and number.
-func (k *kafka) readPartitions(ctx context.Context, id int32) (held, degraded []partition, err error) {
-	answer, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, k.own())
+// sorted by topic and number, and lack MinInSync.
+func readPartitions(ctx context.Context, from kmsg.Requestor, id int32) (held, degraded []partition, err error) {
+	answer, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, from)
 	if err != nil {
 		return nil, nil, err
 	}
-	var all []partition
-	var topics []string
 	for _, topic := range answer.Topics {
-		before := len(all)
-		for _, p := range topic.Partitions {
-			if (slices.Contains(p.Replicas, id) || p.Leader < 0 || len(p.ISR) < len(p.Replicas)) && topic.Topic != nil {
-				all = append(all, partition{Topic: *topic.Topic, Number: p.Partition, Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR})
+		if topic.Topic == nil {
+			return nil, nil, unknownValue{"the name of a topic", "null"}
+		}
+		if !slices.Contains(topicErrors, topic.ErrorCode) {
+			return nil, nil, unknownValue{"the error of the topic " + *topic.Topic, errorName(topic.ErrorCode)}
+		}
+		for _, state := range topic.Partitions {
+			p := partition{Topic: *topic.Topic, topicID: topic.TopicID, Number: state.Partition, Leader: state.Leader, Replicas: state.Replicas, InSync: state.ISR}
+			switch {
+			case !slices.Contains(partitionErrors, state.ErrorCode):
+				return nil, nil, unknownValue{"the error of the partition " + p.String(), errorName(state.ErrorCode)}
+			case slices.Contains(p.Replicas, id):
+				held = append(held, p)
+			case p.Leader < 0 || len(p.InSync) < len(p.Replicas):
+				degraded = append(degraded, p)
 			}
 		}
-		if len(all) > before {
-			topics = append(topics, *topic.Topic)
-		}
 	}
-	if len(all) == 0 {
-		return nil, nil, nil
-	}
-	const key = "min.insync.replicas"
-	values, failed, err := k.own().readConfigs(ctx, kmsg.ConfigResourceTypeTopic, topics, key)
-	if err != nil {
-		return nil, nil, err
-	}
-	slices.SortFunc(all, comparePartitions)
-	for _, p := range all {
-		p.MinInSync, err = strconv.Atoi(values[p.Topic][key])
-		switch {
-		case failed[p.Topic] == kerr.UnknownTopicOrPartition.Code: // the topic was deleted between the two requests
-		case !slices.Contains(p.Replicas, id):
-			degraded = append(degraded, p)
-		case failed[p.Topic] != 0:
-			return nil, nil, refusal("DescribeConfigs of "+p.Topic, failed[p.Topic])
-		case err != nil:
-			return nil, nil, fmt.Errorf("%s of %s: %w", key, p.Topic, err)
-		default:
-			held = append(held, p)
-		}
-	}
-	return held, degraded, nil
+	slices.SortFunc(held, comparePartitions)
+	slices.SortFunc(degraded, comparePartitions)
+	return held, degraded, refusal("Metadata", answer.ErrorCode)
 }
 
 func comparePartitions(a, b partition) int {

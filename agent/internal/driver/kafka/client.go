@@ -93,22 +93,30 @@ func (c *client) Request(ctx context.Context, request kmsg.Request) (kmsg.Respon
 func refusal(what string, codes ...int16) error {
 	for _, code := range codes {
 		if code != 0 {
-			return fmt.Errorf("%s: %s", what, kerr.TypedErrorForCode(code).Message)
+			return fmt.Errorf("%s: %s", what, errorName(code))
 		}
 	}
 	return nil
 }
 
+// errorName returns Kafka's name for a nonzero error code, or the number if the code is unknown.
+func errorName(code int16) string {
+	if known := kerr.TypedErrorForCode(code); known.Code == code {
+		return known.Message
+	}
+	return fmt.Sprint("code ", code)
+}
+
 // readConfigs reads the given keys for each named broker or topic. If Kafka rejects a name, the result "failed" maps that name to
 // the error code.
-func (c *client) readConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string, keys ...string) (
+func readConfigs(ctx context.Context, from kmsg.Requestor, kind kmsg.ConfigResourceType, names []string, keys ...string) (
 	values map[string]map[string]string, failed map[string]int16, err error,
 ) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range names {
 		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: keys})
 	}
-	answer, err := request.RequestWith(ctx, c)
+	answer, err := request.RequestWith(ctx, from)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,8 +12,11 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
+var errOfflineDirectory = errors.New("a log directory is offline")
+
 // Finish waits until the broker is in sync in all its partitions, and then runs a preferred leader election for the broker.
-// After half an hour Finish gives up with a warning, because an unfinished start would block the next restart.
+// After half an hour Finish gives up with a warning, because an unfinished start would block the next restart. It gives up at once
+// if a log directory is offline, because only that next restart can bring the broker in sync.
 func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 	const noteBy, timeout = "elect_by", 30 * time.Minute
 	by, err := time.Parse(time.RFC3339, notes.Get(noteBy))
@@ -29,6 +33,8 @@ func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, errOfflineDirectory):
+		return driver.Warn(notes, "the broker has not regained the leadership of its partitions, because %s", err)
 	case time.Now().After(by):
 		return driver.Warn(notes, "the broker has not regained the leadership of its partitions after %s: %s; run a preferred election once it is in sync", timeout, err)
 	}
@@ -37,7 +43,7 @@ func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 
 // elect requests the preferred leader elections that the broker still needs. It returns nil only if no election was needed.
 func (k *kafka) elect(ctx context.Context, id int32) error {
-	held, _, err := k.readPartitions(ctx, id)
+	held, _, err := readPartitions(ctx, k.own(), id)
 	if err != nil {
 		return err
 	}
@@ -45,6 +51,12 @@ func (k *kafka) elect(ctx context.Context, id int32) error {
 	defer cancel()
 	if err := k.readMoves(ctx, held); err != nil {
 		return err
+	}
+	switch offline, err := readOffline(ctx, k.own(), id, held); {
+	case err != nil:
+		return err
+	case len(offline) > 0:
+		return fmt.Errorf("%w: %s", errOfflineDirectory, offline[0].Path)
 	}
 	topics, wanted, err := planElections(held, id)
 	if err != nil || wanted == 0 { // a request without topics would start elections for all partitions

@@ -45,7 +45,7 @@ func TestAnElectionThatIsRefusedIsReported(t *testing.T) {
 	notes = statustest.Notes{}
 	l.until("the start is finished", func(ctx context.Context) error { return d.Finish(ctx, notes) })
 	notes.Warned(t)
-	held, _, err := d.(*kafka).readPartitions(t.Context(), 2)
+	held, _, err := readPartitions(t.Context(), d.(*kafka).own(), 2)
 	l.Must(err)
 	for _, p := range held {
 		if p.Replicas[0] == 2 && p.Leader != 2 {

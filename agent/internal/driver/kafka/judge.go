@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,6 +25,8 @@ const (
 	maxSilence = 3 * time.Second
 	// maxElections limits the partitions in one ElectLeaders request, because the controller rejects very large requests.
 	maxElections = 1000
+	// These are the lengths of a list of topics in a reason, which the agent may cut at 200 bytes, and in a warning.
+	shortList, longList = 60, 500
 )
 
 // isBroker distinguishes a broker from a controller by the APIs that the server offers. It returns an error for an unsupported
@@ -47,7 +48,11 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: strconv.Itoa(int(n.ID)), StoreVersion: n.Version, StartID: n.StartID, PID: n.PID,
 		Attributes: map[string]any{"cluster_id": cluster.ClusterID, "broker": n.Broker}}
 	f.SetProduct("Kafka", driver.Release(n.Version), map[bool]string{true: "broker", false: "controller"}[n.Broker])
-	f.MemberID, f.Marks = f.StoreID, []string{cluster.ClusterID}
+	f.MemberID = f.StoreID
+	if cluster.ClusterID != "" {
+		f.Marks = []string{cluster.ClusterID}
+	}
+	judgeDirectories(a.Offline, &f)
 	if n.Broker && addressOf(cluster, n.ID) == "" {
 		f.Degrade(wire.StatusUnhealthy, "it is fenced")
 	}
@@ -58,17 +63,17 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 	}
 	q := newQuorumHealth(a.Quorum, maxLag)
 	f.Shards = judgePartitions(a.Partitions, n.ID, q, len(cluster.Brokers), &f)
-	f.Members = q.members(n, cluster)
+	f.Members, f.Side = q.members(n, cluster), sideOf(a, q)
 	q.judge(n, &f)
 	judgeWrites(a, q, &f)
 	return f
 }
 
-// addressOf returns the address of a node, or "" if the response does not list the node.
+// addressOf returns the address of a node, or "" if the response has no address for the node.
 func addressOf(cluster *kmsg.DescribeClusterResponse, id int32) string {
 	for _, n := range cluster.Brokers {
-		if n.NodeID == id {
-			return net.JoinHostPort(n.Host, strconv.Itoa(int(n.Port)))
+		if n.NodeID == id && n.Host != "" {
+			return endpoint{n.Host, n.Port}.String()
 		}
 	}
 	return ""
@@ -177,6 +182,7 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 		moving  []*partition // partitions that are being reassigned
 		atRisk  []*partition // partitions with too few other replicas in sync now
 		noSpare []*partition // partitions with too few other replicas in total, so waiting does not help
+		alone   []*partition // partitions with no other replica
 	)
 	needs, missing := map[string]int{}, map[int32]bool{}
 	for i := range held {
@@ -191,10 +197,12 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 		group := "brokers-" + join(replicas, "-")
 		needs[group] = max(needs[group], p.MinInSync)
 		others := len(replicas) - 1
-		if others < p.MinInSync {
+		if others == 0 {
+			alone = append(alone, p)
+		} else if others < p.MinInSync {
 			noSpare = append(noSpare, p)
 		}
-		if !slices.Contains(p.InSync, id) || p.Leader < 0 {
+		if p.lacks(id) {
 			behind = append(behind, p)
 			continue
 		}
@@ -220,8 +228,11 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 		f.AddWork(record.WorkResharding, time.Time{}, "a reassignment is moving "+summarize(moving),
 			"kafka-reassign-partitions.sh --list shows what is left. A reassignment cannot end while one of its target brokers is down.")
 	}
+	if len(alone) > 0 {
+		f.Offline = fmt.Sprintf("%s would be offline, because this broker has the only replica of a partition", nameTopics(alone, longList))
+	}
 	if len(noSpare) > 0 {
-		f.Downtime = fmt.Sprintf("without it, %s would be offline or below min.insync.replicas", summarize(noSpare))
+		f.Downtime = fmt.Sprintf("without it, %s would be offline or below min.insync.replicas", nameTopics(noSpare, longList))
 	}
 	if len(needs) > maxShards {
 		return []agent.Shard{{ID: "brokers", MinHealthyCopies: max(1, brokers-1)}}
@@ -257,12 +268,41 @@ func planElections(held []partition, id int32) (topics []kmsg.ElectLeadersReques
 	return topics, wanted, nil
 }
 
-// summarize names the first partition and counts the rest.
+// summarize names the first partition and counts the rest. If the sorted partitions belong to several topics, it names those too.
 func summarize(partitions []*partition) string {
 	if len(partitions) == 1 {
 		return partitions[0].String()
 	}
-	return fmt.Sprintf("%s and %d more partitions", partitions[0], len(partitions)-1)
+	summary := fmt.Sprintf("%s and %d more partitions", partitions[0], len(partitions)-1)
+	if partitions[0].Topic != partitions[len(partitions)-1].Topic {
+		summary += " of " + nameTopics(partitions, shortList)
+	}
+	return summary
+}
+
+// nameTopics names the topics of sorted partitions, and counts those that do not fit. Kafka's own topics, such as __consumer_offsets,
+// come first, because all clients depend on them.
+func nameTopics(partitions []*partition, maxLength int) string {
+	var internal, others []string
+	for _, p := range partitions {
+		if strings.HasPrefix(p.Topic, "__") {
+			internal = append(internal, p.Topic)
+		} else {
+			others = append(others, p.Topic)
+		}
+	}
+	topics := slices.Compact(append(internal, others...))
+	if len(topics) == 1 {
+		return "the topic " + topics[0]
+	}
+	list := "the topics " + topics[0]
+	for i, topic := range topics[1:] {
+		if len(list)+len(topic) > maxLength {
+			return fmt.Sprintf("%s and %d more", list, len(topics)-1-i)
+		}
+		list += ", " + topic
+	}
+	return list
 }
 
 func join(ids []int32, separator string) string {

@@ -3,6 +3,7 @@ package kafka
 import (
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // In the recordings, nodes 1, 2 and 3 are brokers, and nodes 1, 2 and 4 are voters. The topic "numbers" has three replicas,
@@ -31,6 +33,12 @@ func (a *answers) removeVoter(id int32) {
 	a.Quorum.Voters = slices.DeleteFunc(a.Quorum.Voters, func(f fetcher) bool { return f.ID == id })
 }
 
+func (a *answers) addTopics(replicas []int32, names ...string) {
+	for _, name := range names {
+		a.Partitions = append(a.Partitions, partition{Topic: name, Leader: replicas[0], Replicas: replicas, InSync: replicas, MinInSync: 2})
+	}
+}
+
 func TestANodeMayStopIfItsPartitionsAndTheQuorumCanSpareIt(t *testing.T) {
 	type want = recorded.Want
 	const unhealthy = wire.StatusUnhealthy
@@ -44,9 +52,9 @@ func TestANodeMayStopIfItsPartitionsAndTheQuorumCanSpareIt(t *testing.T) {
 		{"healthy controller", "controller", nil, want{}},
 		{"a broker that is out of sync may stop", "out-of-sync", nil, want{Status: unhealthy, Reason: "not in sync in numbers-"}},
 		{"another broker is out of sync", "other-out-of-sync", nil, want{UnsafeToStop: "too few replicas in sync; waiting for node 3"}},
-		{"topic with one replica", "single-replica", nil, want{Downtime: "lonely-0 would be offline"}},
+		{"topic with one replica", "single-replica", nil, want{Offline: "the topic lonely would be offline"}},
 		{"the target of a reassignment is no replica yet", "reassignment", nil,
-			want{UnsafeToStop: "numbers-0…waiting for node 3", Downtime: "lonely-0"}},
+			want{UnsafeToStop: "numbers-0…waiting for node 3", Offline: "lonely"}},
 		{"a broker and a voter are down", "broker-and-voter-down", nil, want{UnsafeToStop: "waiting for node 3…2 of 3 voters, and node 4"}},
 		{"no quorum", "no-quorum", nil, want{Status: unhealthy, Reason: "controller cannot be asked", UnsafeToStop: "no active controller"}},
 		{"active controller", "controller", func(a *answers) { a.Quorum.Leader = 4 }, want{Role: "PRIMARY"}},
@@ -65,7 +73,18 @@ func TestANodeMayStopIfItsPartitionsAndTheQuorumCanSpareIt(t *testing.T) {
 		{"one other replica is enough", "broker", func(a *answers) { a.Partitions[0].InSync, a.Partitions[0].MinInSync = []int32{1, 3}, 1 }, want{}},
 		{"last replica in sync", "broker", func(a *answers) { a.Partitions[0].InSync, a.Partitions[0].MinInSync = []int32{3}, 1 },
 			want{UnsafeToStop: "waiting for node 1, 2"}},
-		{"writes need all replicas", "broker", func(a *answers) { a.Partitions[0].MinInSync = 3 }, want{Downtime: "numbers-0 would be"}},
+		{"writes need all replicas", "broker", func(a *answers) { a.Partitions[0].MinInSync = 3 }, want{Downtime: "the topic numbers would be"}},
+		{"a topic with one replica is named apart", "broker", func(a *answers) {
+			a.addTopics([]int32{1, 3}, "pairs", "pairs", "twins")
+			a.addTopics([]int32{3}, "unique")
+		}, want{Offline: "the topic unique would", Downtime: "the topics pairs, twins would"}},
+		{"a long list hides no internal topic", "broker", func(a *answers) {
+			a.addTopics([]int32{3}, strings.Repeat("A", 249), strings.Repeat("B", 249), "__consumer_offsets")
+		}, want{Offline: "the topics __consumer_offsets, A…A and 1 more would"}},
+		{"offline directory", "out-of-sync", func(a *answers) { a.Offline = []offlineDirectory{{Path: "/a"}} },
+			want{Status: unhealthy, Reason: "/a is offline until the broker restarts", RestartCures: true}},
+		{"one of two disks is still broken", "out-of-sync", func(a *answers) { a.Offline = []offlineDirectory{{"/a", "the disk is full"}, {Path: "/b"}} },
+			want{Status: unhealthy, Reason: "/a is offline, and the disk is full; repair"}},
 		{"the target of a reassignment is healthy", "broker", func(a *answers) {
 			p := &a.Partitions[0]
 			p.Moving, p.Adding, p.InSync = true, []int32{3}, []int32{1, 2}
@@ -78,6 +97,42 @@ func TestANodeMayStopIfItsPartitionsAndTheQuorumCanSpareIt(t *testing.T) {
 			}
 			row.want.Check(t, judge(a, testMaxLag))
 		})
+	}
+}
+
+func TestTwoActiveControllersWithACommonOriginAreASplit(t *testing.T) {
+	example := exampleClusterIDs[0]
+	for _, row := range []struct {
+		name, ours, theirs, host string
+		change                   func(*answers)
+		split                    bool
+	}{
+		{"same cluster ID", "a", "a", "localhost", nil, true},
+		{"a listed voter has a new cluster ID", "a", "b", "10.0.0.4", nil, true},
+		{"unrelated, on loopback", "a", "b", "127.0.0.1", nil, false},
+		{"unrelated, from one image", example, example, "kafka", nil, false},
+		{"unrelated, without cluster IDs", "", "", "localhost.localdomain", nil, false},
+		{"a follower", "a", "a", "", func(a *answers) { a.Quorum.Leader = 2 }, false},
+		{"a leader without a majority", "a", "a", "", func(a *answers) { a.fetched(2, time.Minute, time.Minute) }, false},
+	} {
+		ours, stray := recorded.Load[answers](t, "combined"), recorded.Load[answers](t, "controller")
+		listed := map[int32]endpoint{4: {row.host, 9093}}
+		ours.Quorum.Leader, ours.Cluster.ClusterID, ours.Node.Voters = 1, row.ours, listed
+		ours.fetched(4, time.Hour, time.Hour)
+		stray.Quorum, stray.Cluster.ClusterID = &quorum{Leader: 4, Voters: []fetcher{{4, 1, 1}}, Endpoints: listed}, row.theirs
+		recorded.Want{Downtime: "no majority"}.Check(t, judge(stray, testMaxLag))
+		if row.change != nil {
+			row.change(&ours)
+		}
+		sides := map[string]*record.Side{}
+		for name, a := range map[string]answers{"ours": ours, "stray": stray} {
+			if side := judge(a, testMaxLag).Side; side != nil {
+				side.ID, sides[name] = name, side
+			}
+		}
+		if got := record.FindSplits(sides); len(got) > 0 != row.split || row.split && !slices.Equal(got[0].Strays, []string{"stray"}) {
+			t.Errorf("%s: want split=%t, with one stray node; got %+v", row.name, row.split, got)
+		}
 	}
 }
 

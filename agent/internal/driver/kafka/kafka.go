@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -36,6 +37,9 @@ type kafka struct {
 	config  driver.Config
 	clients driver.Pool[*client]
 	known   atomic.Pointer[node]
+
+	minimums   minimums
+	inspecting sync.Map // the paths for which findFault is running
 }
 
 // node holds the properties of the server that cannot change while its process runs.
@@ -44,12 +48,23 @@ type node struct {
 	StartID, Version string
 	ID               int32
 	Broker           bool
+	Voters           map[int32]endpoint `json:"-"` // from controller.quorum.voters; empty with a dynamic quorum
 }
 
 // unsupported is the error for a topology that the driver does not support.
 type unsupported string
 
 func (u unsupported) Error() string { return string(u) }
+
+// unknownValue is the error for a value that the driver does not understand.
+type unknownValue struct{ name, value string }
+
+func (u unknownValue) facts() (f driver.Facts) {
+	f.NotKnown(u.name, u.value)
+	return f
+}
+
+func (u unknownValue) Error() string { return u.facts().Unknown }
 
 func open(c driver.Config) (driver.Driver, error) {
 	login, err := mechanisms(c)
@@ -94,44 +109,82 @@ func (k *kafka) identify(ctx context.Context) (*node, error) {
 	if n.StartID == "" {
 		return nil, errors.New("the agent sees no process that listens at " + k.config.Address + "; run it on that machine, as root or as Kafka's user")
 	}
-	if err := k.readID(ctx, n); err != nil {
+	if err := readID(ctx, k.own(), n); err != nil {
 		return nil, err
+	}
+	if n.Broker {
+		if err := k.seesAllTopics(ctx); err != nil {
+			return nil, err
+		}
 	}
 	k.known.Store(n)
 	return n, nil
 }
 
-// readID finds the server's node ID. It requests the settings of every node, and the server returns only its own settings.
-func (k *kafka) readID(ctx context.Context, n *node) error {
-	cluster, err := k.readNodes(ctx, n.Broker)
+// readID finds the server's node ID and its configured voters. It requests the settings of every node, and the server returns only
+// its own settings.
+func readID(ctx context.Context, from kmsg.Requestor, n *node) error {
+	const rolesKey, votersKey = "process.roles", "controller.quorum.voters"
+	ids, err := possibleIDs(ctx, from, n)
 	if err != nil {
 		return err
 	}
-	var ids []string
-	for _, other := range cluster.Brokers {
-		ids = append(ids, strconv.Itoa(int(other.NodeID)))
-	}
-	values, failed, err := k.own().readConfigs(ctx, kmsg.ConfigResourceTypeBroker, ids, "process.roles")
+	values, failed, err := readConfigs(ctx, from, kmsg.ConfigResourceTypeBroker, ids, rolesKey, votersKey)
 	if err != nil {
 		return err
 	}
-	for _, other := range cluster.Brokers {
-		id := strconv.Itoa(int(other.NodeID))
-		switch settings, own := values[id]; {
+	for _, id := range ids {
+		settings, own := values[id]
+		switch {
 		case failed[id] == kerr.ClusterAuthorizationFailed.Code:
 			return refusal("DescribeConfigs", failed[id])
 		case !own:
 			continue
-		case !n.Broker && strings.Contains(settings["process.roles"], "broker"):
+		case !n.Broker && strings.Contains(settings[rolesKey], "broker"):
 			return unsupported("this is the controller's listener of a node that is a broker too; write the broker's listener into datastore.address")
 		}
-		n.ID = other.NodeID
-		if n.Broker {
-			return k.seesAllTopics(ctx)
+		for role := range strings.SplitSeq(settings[rolesKey], ",") {
+			if role = strings.TrimSpace(role); role != "broker" && role != "controller" {
+				return unknownValue{rolesKey, settings[rolesKey]}
+			}
 		}
-		return nil
+		number, err := strconv.ParseInt(id, 10, 32)
+		n.ID, n.Voters = int32(number), parseVoters(settings[votersKey])
+		return err
 	}
 	return errors.New("it is fenced, or has not registered with the active controller")
+}
+
+var expectedID = regexp.MustCompile(`expected (\d{1,10})\b`)
+
+// possibleIDs returns the node IDs that the server may have. A controller that cannot list the controllers reveals its ID only in the
+// error message for a wrong ID.
+func possibleIDs(ctx context.Context, from kmsg.Requestor, n *node) (ids []string, err error) {
+	cluster, err := readNodes(ctx, from, n)
+	if err != nil {
+		return nil, err
+	}
+	for _, other := range cluster.Brokers {
+		ids = append(ids, strconv.Itoa(int(other.NodeID)))
+	}
+	if n.Broker || cluster.ClusterID != "" {
+		return ids, nil
+	}
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "-1"}}
+	answer, err := request.RequestWith(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	for _, resource := range answer.Resources {
+		if resource.ErrorCode == kerr.ClusterAuthorizationFailed.Code {
+			return nil, refusal("DescribeConfigs", resource.ErrorCode)
+		}
+		if found := expectedID.FindStringSubmatch(*cmp.Or(resource.ErrorMessage, new(""))); found != nil {
+			return found[1:], nil
+		}
+	}
+	return nil, errors.New("this controller does not reveal its node ID; raise metadata.version to 3.7 or later with kafka-features.sh upgrade")
 }
 
 var clientsJar = regexp.MustCompile(`/kafka-clients-(\d[^/]*)\.jar`)
@@ -150,6 +203,9 @@ func versionOf(pid int) string {
 
 func (k *kafka) Status(ctx context.Context) (driver.Facts, error) {
 	a, err := k.ask(ctx)
+	if unknown, is := errors.AsType[unknownValue](err); is {
+		return unknown.facts(), nil
+	}
 	if errors.As(err, new(unsupported)) {
 		return driver.Facts{Unsupported: err.Error()}, nil
 	}
@@ -166,13 +222,13 @@ func (k *kafka) Peers(ctx context.Context) (map[string]error, error) {
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := k.readNodes(ctx, n.Broker)
+	cluster, err := readNodes(ctx, k.own(), n)
 	if err != nil {
 		return nil, err
 	}
 	var addresses []string
 	for _, other := range cluster.Brokers {
-		if !n.Broker && other.NodeID != n.ID {
+		if !n.Broker && other.NodeID != n.ID && other.Host != "" {
 			addresses = append(addresses, addressOf(cluster, other.NodeID))
 		}
 	}

@@ -146,13 +146,13 @@ func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 	t.Log("a topic with one replica, and its reassignment to a broker that cannot fetch")
 	l.addTopic("lonely", 1, 1, 1)
 	l.moveLonely(1)
-	l.await(first, "it announces downtime", func(f driver.Facts) bool { return free(f) && strings.Contains(f.Downtime, "lonely-0") })
+	l.await(first, "it announces downtime", func(f driver.Facts) bool { return free(f) && strings.Contains(f.Offline, "lonely") })
 	lift := l.Lag(l.Servers[2])
 	l.moveLonely(1, 3)
 	l.await(first, "the source objects", movesLonely)
 	l.await(third, "the target objects", movesLonely)
 	lift()
-	l.await(first, "it may stop", func(f driver.Facts) bool { return free(f) && f.Downtime == "" })
+	l.await(first, "it may stop", func(f driver.Facts) bool { return free(f) && f.Offline == "" && f.Downtime == "" })
 }
 
 func TestABrokerReportsTheWritesOfTheWholeCluster(t *testing.T) {
@@ -195,7 +195,7 @@ func (l *lab) moveLonely(to ...int32) {
 func TestASingleNodeAnnouncesItsDowntime(t *testing.T) {
 	l := start(drivertest.NewLab(t), oldest, combined)
 	l.await(l.open(l.brokers[0], "replicante"), "it announces downtime", func(f driver.Facts) bool {
-		return free(f) && strings.Contains(f.Downtime, "numbers-0") && strings.Contains(f.Downtime, "no majority")
+		return free(f) && strings.Contains(f.Offline, "numbers") && strings.Contains(f.Downtime, "no majority")
 	})
 }
 

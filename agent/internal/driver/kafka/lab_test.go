@@ -28,8 +28,9 @@ func TestMain(m *testing.M) { drivertest.Main(m) }
 
 // The versions that tools/test-deps installs.
 const (
-	oldest = "3.9.1"
-	newest = "4.3.2"
+	wildcards = "3.8.1" // the last version whose controllers register 0.0.0.0
+	oldest    = "3.9.1"
+	newest    = "4.3.2"
 )
 
 // The roles of a node.
@@ -44,6 +45,7 @@ type lab struct {
 	*drivertest.Lab
 	version              string
 	brokers, controllers []string // the listener addresses by node; empty if the node lacks that role
+	spareDisk            bool     // gives each node a second log directory, NAME-spare
 	client               *kgo.Client
 	admin                *kadm.Client
 }
@@ -84,7 +86,11 @@ controller.quorum.request.timeout.ms=6000
 
 // start starts one node per role and creates the topic "numbers". The driver's user gets only the rights that repliagent check prints.
 func start(in *drivertest.Lab, version string, roles ...string) *lab {
-	l := &lab{Lab: in, version: version, brokers: make([]string, len(roles)), controllers: make([]string, len(roles))}
+	return (&lab{Lab: in, version: version}).start(roles...)
+}
+
+func (l *lab) start(roles ...string) *lab {
+	l.brokers, l.controllers = make([]string, len(roles)), make([]string, len(roles))
 	var voters, principals []string
 	users := fmt.Sprintf(`user_admin="admin-password" user_replicante="%s" user_blind="%[1]s"`, drivertest.Password)
 	for i, role := range roles {
@@ -114,10 +120,14 @@ func start(in *drivertest.Lab, version string, roles ...string) *lab {
 		if role != broker {
 			listeners = append(listeners, "CONTROLLER://"+l.controllers[i])
 		}
+		directories := filepath.Join(l.Dir, name)
+		if l.spareDisk {
+			directories += "," + directories + "-spare"
+		}
 		file := l.WriteFile(name+".properties", common+fmt.Sprintf(jaas, "broker", "node"+strconv.Itoa(i+1), users)+
-			fmt.Sprintf("node.id=%d\nprocess.roles=%s\nlisteners=%s\nlog.dirs=%s\n", i+1, role, strings.Join(listeners, ","), filepath.Join(l.Dir, name)))
+			fmt.Sprintf("node.id=%d\nprocess.roles=%s\nlisteners=%s\nlog.dirs=%s\n", i+1, role, strings.Join(listeners, ","), directories))
 		l.format(file)
-		servers = append(servers, &drivertest.Server{Name: name, Command: java(l.T, version, "kafka.Kafka", file),
+		servers = append(servers, &drivertest.Server{Name: name, Command: java(l.T, l.version, "kafka.Kafka", file),
 			Datastore: fmt.Sprintf("driver: kafka, address: '%s', user: replicante, options: {sasl: %s}, %s", address, mechanism, l.Secured())})
 	}
 	for _, s := range servers {
@@ -147,8 +157,8 @@ func start(in *drivertest.Lab, version string, roles ...string) *lab {
 	return l
 }
 
-func (l *lab) format(file string) {
-	l.Command(java(l.T, l.version, "kafka.tools.StorageTool", "format", "--cluster-id", "q1Sh-9_ISia_zwGINzRvyQ", "--config", file)...)
+func (l *lab) format(file string, flags ...string) {
+	l.Command(append(java(l.T, l.version, "kafka.tools.StorageTool", "format", "--cluster-id", "q1Sh-9_ISia_zwGINzRvyQ", "--config", file), flags...)...)
 }
 
 func (l *lab) connect(more ...kgo.Opt) *kgo.Client {

@@ -20,9 +20,9 @@ func judgeWrites(a answers, q *quorumHealth, f *driver.Facts) {
 	doubt := slices.ContainsFunc(a.Partitions, func(p partition) bool { return p.Leader >= 0 && q.silence(p.Leader) > maxSilence })
 	for _, p := range slices.Concat(a.Partitions, a.Degraded) {
 		switch spare := len(p.Replicas) - len(p.Adding) - p.MinInSync; {
-		case p.MinInSync > 0 && p.Leader >= 0 && len(p.InSync) >= p.MinInSync, spare < 0: // writable, or never had enough replicas
+		case p.MinInSync > 0 && p.Leader >= 0 && (len(p.InSync) >= p.MinInSync || spare < 0): // writable, or never had enough replicas
 			continue
-		case p.MinInSync == 0 || spare == 0: // the plan announces the outage of a partition without a spare replica
+		case p.MinInSync == 0 || spare <= 0: // the plan announces the outage of a partition without a spare replica
 			doubt = true
 			continue
 		case p.Leader < 0:
@@ -31,7 +31,7 @@ func judgeWrites(a answers, q *quorumHealth, f *driver.Facts) {
 			short = append(short, new(p))
 		}
 		for _, id := range p.Replicas {
-			if p.Leader < 0 || !slices.Contains(p.InSync, id) {
+			if p.lacks(id) {
 				missing[id] = true
 			}
 		}

@@ -30,6 +30,7 @@ func TestWritesAreDownIfAPartitionFailsUnannounced(t *testing.T) {
 		{"a new replica is no spare", "broker", elsewhere(5, 2, 7), "", ""},
 		{"an announced outage hides no other", "broker", func(a *answers) { elsewhere(5, 2)(a); offline(a) }, "down: …numbers-0.", ""},
 		{"never writable", "broker", elsewhere(5, 3), "up:", ""},
+		{"offline, with fewer replicas than the minimum", "broker", elsewhere(-1, 3), "", ""},
 		{"unknown minimum", "broker", elsewhere(5, 0), "", ""},
 		{"a dead leader is still listed", "combined", func(a *answers) { a.fetched(3, time.Minute, time.Minute) }, "", ""},
 		{"stale metadata", "broker", func(a *answers) { offline(a); a.fetched(3, 0, time.Minute) }, "", ""},
