@@ -63,6 +63,9 @@ func TestAPackageCountsAsInstalledOnlyIfItIsConfiguredInItsVersion(t *testing.T)
 		{[]string{"ii \ta\t3\ta"}, false, true, ""},
 		{[]string{"rc \ta\t2\ta"}, false, false, ""},
 		{[]string{"iF \ta\t2\ta"}, false, false, "package a is not configured"},
+		{[]string{"iiR\ta\t2\ta"}, false, false, "package a is not configured"},
+		{[]string{"iX \ta\t2\ta"}, false, false, `dpkg has package a 2, with the unknown status "iX"`},
+		{[]string{"xi \ta\t2\ta"}, false, false, `dpkg has package a 2, with the unknown status "xi"`},
 		{[]string{"iU \ta\t2\ta", "ii \ta\t2\ta", "iHR\tb\t1\tb"}, false, false, "packages a, b are not configured"},
 	} {
 		after := readPackages(c.lines)
@@ -90,4 +93,34 @@ func TestALockIsHeldOnlyWhileSomebodyHoldsIt(t *testing.T) {
 	if got = append(got, heldLock(files)); !slices.Equal(got, []string{"", "another process holds the lock", ""}) {
 		t.Errorf("want it free, held and free; got %q", got)
 	}
+}
+
+const phasedPolicy = `db:
+  Installed: 7.0.1-1
+  Candidate: 7.0.2-1
+  Version table:
+     7.0.3-1 1 (phased 0%)
+        500 file:/srv ./ Packages
+     7.0.2-2 1 (phased 10%)
+     7.0.2-1 500 (phased 90%)
+ *** 7.0.1-1 1 (phased 10%)
+     7.0.1-0 500`
+
+func TestAPhasedUpdateIsChosenOnlyIfNothingElseMatches(t *testing.T) {
+	p := readPolicy(strings.Split(phasedPolicy, "\n"))
+	for asked, want := range map[string]string{"": "7.0.2-1", "7.0.2": "7.0.2-1", "7.0.2-2": "7.0.2-2", "7.0.3": "7.0.3-1", "7.0.1": "7.0.1-1"} {
+		if got := p.choose("7.0.1-1", asked); got != want {
+			t.Errorf("version %q: want %s; got %s", asked, want, got)
+		}
+	}
+}
+
+func FuzzOnlyAListedVersionIsChosen(f *testing.F) {
+	f.Add(phasedPolicy, "7.0.3")
+	f.Fuzz(func(t *testing.T, printed, version string) {
+		p := readPolicy(strings.Split(printed, "\n"))
+		if got := p.choose("now", version); got != "now" && !slices.Contains(p.available, got) {
+			t.Errorf("want one of %q; got %q", p.available, got)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -24,12 +25,15 @@ const dpkgDir = "/var/lib/dpkg"
 type installed struct {
 	version, source  string
 	held, configured bool
+	unknownStatus    string // dpkg's status, if this package does not understand it
 }
 
 func (p installed) String() string {
 	switch {
 	case p.version == "":
 		return "no such package"
+	case p.unknownStatus != "":
+		return fmt.Sprintf("%s, with the unknown status %.8q", p.version, p.unknownStatus)
 	case !p.configured:
 		return p.version + ", not configured"
 	}
@@ -44,8 +48,13 @@ func (a *Apt) packages(ctx context.Context) (database, error) {
 	return readPackages(lines), err
 }
 
+var (
+	knownStatus      = regexp.MustCompile(`^[uihrp][HUFWti]R?$`)
+	configuredStatus = regexp.MustCompile(`^[uihrp][Wti]$`) // a package in the state W or t only waits for triggers
+)
+
 // readPackages parses the output of dpkg-query. The first letter of a status is the desired action, such as h for hold. The second
-// letter is the package's state.
+// letter is the package's state. A third letter R means that the package has to be reinstalled.
 func readPackages(lines []string) database {
 	all := database{}
 	for _, line := range lines {
@@ -53,10 +62,13 @@ func readPackages(lines []string) database {
 		if len(fields) != 4 || len(fields[0]) < 2 || strings.ContainsAny(fields[0][1:2], "nc") { // the package is not installed, or only its config files remain
 			continue
 		}
-		status, name := fields[0], fields[1]
+		status, name := strings.TrimSpace(fields[0]), fields[1]
 		if other, twice := all[name]; !twice || other.configured { // if a package has two architectures, keep the unconfigured one
-			// The dpkg states W and t count as configured, because a package in these states only waits for triggers.
-			all[name] = installed{fields[2], fields[3], status[0] == 'h', strings.ContainsAny(status[1:2], "iWt")}
+			p := installed{version: fields[2], source: fields[3], held: strings.HasPrefix(status, "h"), configured: configuredStatus.MatchString(status)}
+			if !knownStatus.MatchString(status) {
+				p.unknownStatus = status
+			}
+			all[name] = p
 		}
 	}
 	return all
@@ -66,7 +78,9 @@ func readPackages(lines []string) database {
 func (all database) unfinished(dir string) string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return all[name].configured })
 	journal, _ := filepath.Glob(filepath.Join(dir, "updates/[0-9]*")) // dpkg empties this directory when it finishes
-	switch {
+	switch unknown := slices.IndexFunc(names, func(name string) bool { return all[name].unknownStatus != "" }); {
+	case unknown >= 0:
+		return fmt.Sprintf("dpkg has package %s %s", names[unknown], all[names[unknown]])
 	case len(names) == 1:
 		return "package " + names[0] + " is not configured"
 	case len(names) > 1:

@@ -32,15 +32,21 @@ func (c Change) String() string {
 	return c.Package + " " + c.From + " -> " + c.To
 }
 
+// planOptions returns the options that a simulation and its installation share. apt would take the agent's sandbox for a chroot, where it
+// ignores the phasing of updates, so the simulation would list packages that the installation leaves out.
+func (a *Apt) planOptions() []string {
+	return append(a.listOptions(), "-o", "Dir::Bin::ischroot=/bin/false")
+}
+
 // PlanUpgrade plans the upgrade of the datastore's packages. A package that is listed in the "chosen" map gets that exact version.
 // Any other package gets the newest version that matches the version argument, or apt's candidate if that argument is empty. Only
-// versions from apt's own lists are passed to apt.
+// versions from apt's own lists are passed to apt. Installed packages from the same sources follow, because a patch leaves them out.
 func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string, chosen map[string]string) (Plan, error) {
 	have, err := a.soundPackages(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
-	plan := Plan{Versions: map[string]string{}, args: append(a.listOptions(), "--only-upgrade", "install")}
+	plan := Plan{Versions: map[string]string{}, args: append(a.planOptions(), "--only-upgrade", "install")}
 	differs := false
 	for _, name := range packages {
 		now, known := have[name]
@@ -62,45 +68,15 @@ func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string
 	if version != "" && !slices.ContainsFunc(slices.Collect(maps.Values(plan.Versions)), func(v string) bool { return IsVersion(v, version) }) {
 		return Plan{}, fmt.Errorf("apt has no version %s of %s", version, strings.Join(packages, " or "))
 	}
-	if !differs {
+	siblings, err := a.siblings(ctx, have, plan.Versions)
+	if err != nil {
+		return Plan{}, err
+	}
+	plan.args = append(plan.args, siblings...)
+	if !differs && len(siblings) == 0 {
 		return plan, nil
 	}
 	return plan, a.simulate(ctx, &plan, packages)
-}
-
-// target returns the version to install for a package. PlanUpgrade describes the rules.
-func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (string, error) {
-	lines, err := a.ask(ctx, "apt-cache", append(a.listOptions(), "policy", name)...)
-	if err != nil {
-		return "", err
-	}
-	candidate, available := readPolicy(lines)
-	switch {
-	case chosen != "" && !slices.Contains(available, chosen):
-		return "", fmt.Errorf("this node's apt has no version %s of %s, which the others get; check its sources", chosen, name)
-	case chosen != "":
-		return chosen, nil
-	case version == "" && slices.Contains(available, candidate):
-		return candidate, nil
-	}
-	if at := slices.IndexFunc(available, func(v string) bool { return IsVersion(v, version) }); at >= 0 {
-		return available[at], nil
-	}
-	return now, nil
-}
-
-var policyVersion = regexp.MustCompile(`^ (?:\*\*\*|   ) (\S+) -?\d+`)
-
-// readPolicy parses the output of apt-cache policy. It returns the available versions newest first.
-func readPolicy(lines []string) (candidate string, available []string) {
-	for _, line := range lines {
-		if version, found := strings.CutPrefix(line, "  Candidate: "); found {
-			candidate = version
-		} else if match := policyVersion.FindStringSubmatch(line); match != nil {
-			available = append(available, match[1])
-		}
-	}
-	return candidate, available
 }
 
 // ownerOf returns the package that owns a systemd unit, or "".
@@ -141,7 +117,7 @@ func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (Pl
 	if err != nil {
 		return Plan{}, fmt.Errorf("write the pins of apt: %w", err)
 	}
-	plan := Plan{args: append(a.listOptions(), "-o", "Dir::Etc::Preferences="+pins, "--with-new-pkgs", "upgrade")}
+	plan := Plan{args: append(a.planOptions(), "-o", "Dir::Etc::Preferences="+pins, "--with-new-pkgs", "upgrade")}
 	if err := a.simulate(ctx, &plan, []string{"base-files"}); err != nil { // a new release series of base-files would mean a new OS release
 		return Plan{}, err
 	}

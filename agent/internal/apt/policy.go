@@ -1,0 +1,101 @@
+package apt
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// policy lists the versions of a package, newest first.
+type policy struct {
+	candidate string
+	available []string
+	phased    []string // the updates whose phased release has not reached this machine
+}
+
+func (a *Apt) policy(ctx context.Context, name string) (policy, error) {
+	// By default, only "apt-get upgrade" respects phasing. Phase-Policy applies it to the candidate, by giving other versions priority 1.
+	lines, err := a.ask(ctx, "apt-cache", append(a.planOptions(), "-o", "APT::Get::Phase-Policy=true", "policy", name)...)
+	return readPolicy(lines), err
+}
+
+var policyVersion = regexp.MustCompile(`^ (\*\*\*|   ) (\S+) (-?\d+)( \(phased)?`)
+
+// readPolicy parses the output of apt-cache policy.
+func readPolicy(lines []string) (p policy) {
+	isUpdate := true
+	for _, line := range lines {
+		if version, found := strings.CutPrefix(line, "  Candidate: "); found {
+			p.candidate = version
+		} else if match := policyVersion.FindStringSubmatch(line); match != nil {
+			p.available = append(p.available, match[2])
+			isUpdate = isUpdate && match[1] != "***"
+			if isUpdate && match[3] == "1" && match[4] != "" {
+				p.phased = append(p.phased, match[2])
+			}
+		}
+	}
+	return p
+}
+
+// choose returns the version to install. It takes a phased update only if nothing else matches the requested version.
+func (p policy) choose(now, version string) string {
+	released := slices.DeleteFunc(slices.Clone(p.available), func(v string) bool { return slices.Contains(p.phased, v) })
+	if version == "" && slices.Contains(released, p.candidate) {
+		return p.candidate
+	}
+	for _, v := range append(released, p.phased...) {
+		if version != "" && IsVersion(v, version) {
+			return v
+		}
+	}
+	return now
+}
+
+// target returns the version to install for a package. PlanUpgrade describes the rules.
+func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (string, error) {
+	p, err := a.policy(ctx, name)
+	switch {
+	case err != nil:
+		return "", err
+	case chosen != "" && !slices.Contains(p.available, chosen):
+		return "", fmt.Errorf("this node's apt has no version %s of %s, which the others get; check its sources", chosen, name)
+	case chosen != "":
+		return chosen, nil
+	}
+	target := p.choose(now, version)
+	if version == "" && len(p.phased) > 0 && slices.Index(p.available, p.phased[0]) < slices.Index(p.available, target) {
+		a.Action.Warn(fmt.Sprintf("%s %s is a phased update that has not reached this machine; to install it now, give -p version=%[2]s", name, p.phased[0]))
+	}
+	return target, nil
+}
+
+// siblings returns NAME=VERSION for the other installed packages that are built from the same sources as the given packages, and can
+// be upgraded to the same versions. Held packages stay as they are.
+func (a *Apt) siblings(ctx context.Context, have database, versions map[string]string) (args []string, err error) {
+	bySource := map[string]string{}
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		bySource[have[name].source] = versions[name]
+	}
+	for _, name := range slices.Sorted(maps.Keys(have)) {
+		now, target := have[name], bySource[have[name].source]
+		if target == "" || target == now.version || now.held || versions[name] != "" {
+			continue
+		}
+		p, err := a.policy(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		switch at := slices.Index(p.available, target); {
+		case p.choose(now.version, "") == now.version && !slices.Contains(p.phased, target): // there is no update, or a pin keeps the package
+		case at < 0:
+			a.Action.Warn(fmt.Sprintf("apt has no version %s of %s, which is built from the datastore's source; to upgrade it, add it to datastore.packages", target, name))
+		case at < slices.Index(p.available, now.version):
+			args = append(args, name+"="+target)
+		}
+	}
+	return args, nil
+}
