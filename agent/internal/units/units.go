@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -71,10 +72,19 @@ type Unit struct {
 	Result       string // "success", or the kind of failure
 	ExitStatus   int    // the exit status of the main process, or the signal that killed it
 	Restarts     int    // how often systemd has restarted the service by itself, because of Restart=
+	// Died is true if the unit is still "active", but the processes that it had are gone. A unit made from an init script stays so.
+	Died bool
+	Type string // such as "notify"
+	// systemd kills a service that exceeds one of these timeouts. They are 0 if there is no limit.
+	StartTimeout, StopTimeout time.Duration
+	LastStart                 time.Duration // how long the main process took to become ready; 0 if unknown
 }
 
 // End says how the main process of a failed service has ended, such as "exited with status 1".
 func (u Unit) End() string {
+	if u.Died {
+		return "exited"
+	}
 	switch u.Result {
 	case "exit-code", "success":
 		return fmt.Sprintf("exited with status %d", u.ExitStatus)
@@ -105,7 +115,17 @@ func (u Unit) Exits() int {
 }
 
 // Stopped reports whether the unit is down and has no pending job.
-func (u Unit) Stopped() bool { return !u.Busy && (u.Active == "failed" || u.Active == "inactive") }
+func (u Unit) Stopped() bool {
+	return !u.Busy && (u.Active == "failed" || u.Active == "inactive" || u.Died)
+}
+
+// IsActive reports whether systemd regards the unit as started.
+func (u Unit) IsActive() bool {
+	return u.Active == "active" || u.Active == "reloading" || u.Active == "refreshing"
+}
+
+// AwaitsRestart reports whether the service has exited, and systemd will start it again.
+func (u Unit) AwaitsRestart() bool { return u.Sub == "auto-restart" || u.Sub == "auto-restart-queued" }
 
 // Unit reads the state of a service. If the service does not exist, Loaded is false.
 func (m *Manager) Unit(ctx context.Context, name string) (u Unit, err error) {
@@ -114,15 +134,33 @@ func (m *Manager) Unit(ctx context.Context, name string) (u Unit, err error) {
 		if err != nil {
 			return fmt.Errorf("read unit %s: %w", name, err)
 		}
-		job := property[[]any](all, "Job")
-		u = Unit{Loaded: property[string](all, "LoadState") == "loaded", Active: property[string](all, "ActiveState"), Sub: property[string](all, "SubState"),
-			Busy: len(job) > 0 && job[0] != uint32(0), InvocationID: fmt.Sprintf("%x", property[[]byte](all, "InvocationID")),
-			Group: property[string](all, "ControlGroup"), PID: int(property[uint32](all, "MainPID")),
-			Result: property[string](all, "Result"), ExitStatus: int(property[int32](all, "ExecMainStatus")),
-			Restarts: int(property[uint32](all, "NRestarts"))}
+		u = readUnit(all)
 		return nil
 	})
 	return u, err
+}
+
+func readUnit(all map[string]any) Unit {
+	job := property[[]any](all, "Job")
+	u := Unit{Loaded: property[string](all, "LoadState") == "loaded", Active: property[string](all, "ActiveState"), Sub: property[string](all, "SubState"),
+		Busy: len(job) > 0 && job[0] != uint32(0), InvocationID: fmt.Sprintf("%x", property[[]byte](all, "InvocationID")),
+		Group: property[string](all, "ControlGroup"), PID: int(property[uint32](all, "MainPID")),
+		Result: property[string](all, "Result"), ExitStatus: int(property[int32](all, "ExecMainStatus")),
+		Restarts: int(property[uint32](all, "NRestarts"))}
+	duration := func(name string) time.Duration {
+		if micros := property[uint64](all, name); micros < math.MaxInt64/1000 { // the largest value means infinity
+			return time.Duration(micros) * time.Microsecond
+		}
+		return 0
+	}
+	u.Type, u.StartTimeout, u.StopTimeout = property[string](all, "Type"), duration("TimeoutStartUSec"), duration("TimeoutStopUSec")
+	began, ready := duration("ExecMainStartTimestampMonotonic"), duration("ActiveEnterTimestampMonotonic")
+	if began > 0 && ready > began {
+		u.LastStart = ready - began
+	}
+	// A unit that was empty from the start proves nothing, because its script may have started the server elsewhere, for example with su.
+	u.Died = u.Sub == "exited" && u.Type != "oneshot" && duration("StateChangeTimestampMonotonic") > ready
+	return u
 }
 
 func property[T any](all map[string]any, name string) T {
@@ -171,7 +209,7 @@ func (m *Manager) Restart(ctx context.Context, name string) error {
 		return fmt.Errorf("restart unit %s: %w", name, err)
 	}
 	u, err := m.Await(ctx, name, func(u Unit) bool { return !u.Busy || u.Restarts > 0 && u.Active == "activating" })
-	if err == nil && !u.Busy && u.Active != "active" {
+	if err == nil && !u.Busy && !u.IsActive() {
 		return &NotStartedError{name, u}
 	}
 	return err
@@ -190,7 +228,7 @@ func (m *Manager) Await(ctx context.Context, name string, holds func(Unit) bool)
 	}
 }
 
-// Reboot begins a reboot of the machine, as systemctl reboot does.
+// Reboot begins a reboot of the machine, regardless of inhibitors. See ShutdownBlockers.
 func (m *Manager) Reboot(ctx context.Context) error {
 	return m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		_, err := conn.StartUnitContext(ctx, "reboot.target", "replace-irreversibly", nil)

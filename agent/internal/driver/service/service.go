@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
@@ -27,25 +28,33 @@ type service struct {
 	config driver.Config
 }
 
-func (s *service) Status(ctx context.Context) (f driver.Facts, err error) {
-	name := s.config.Unit
-	unit, err := s.config.Systemd.Unit(ctx, name)
+func (s *service) Status(ctx context.Context) (driver.Facts, error) {
+	unit, err := s.config.Systemd.Unit(ctx, s.config.Unit)
 	if err != nil {
-		return f, err
+		return driver.Facts{}, err
 	}
+	return judge(s.config.Unit, unit), nil
+}
+
+// judge never sets RestartCures. A unit that a restart can cure is UNAVAILABLE, and runs take such a node first anyway.
+func judge(name string, unit units.Unit) (f driver.Facts) {
 	switch {
 	case !unit.Loaded:
 		f.Unsupported = "there is no unit " + name
-	case unit.Active == "active" && unit.Sub == "exited":
+	case !f.Knows("the state of unit "+name, unit.Active, "active", "reloading", "refreshing", "activating", "deactivating", "inactive", "failed", "maintenance"):
+	case unit.Active == "active" && !f.Knows("the substate of unit "+name, unit.Sub, "running", "exited"):
+	case unit.Died:
+		f.Status, f.Reason = wire.StatusUnavailable, "the processes of unit "+name+" have exited"
+	case unit.Sub == "exited":
 		f.Unsupported = "unit " + name + " has no process; name the unit that contains the server"
-	case unit.Active == "active" || unit.Active == "reloading":
+	case unit.IsActive():
 		f.Status, f.StartID, f.PID = wire.StatusHealthy, unit.InvocationID, unit.PID
-	case unit.Active == "activating" && unit.Sub != "auto-restart":
+	case unit.Active == "activating" && !unit.AwaitsRestart():
 		f.Status, f.Reason = wire.StatusJoining, "unit "+name+" is starting"
 	default:
 		f.Status, f.Reason = wire.StatusUnavailable, fmt.Sprintf("unit %s is %s (%s)", name, unit.Active, unit.Sub)
 	}
-	return f, nil
+	return f
 }
 
 func (s *service) Peers(context.Context) (map[string]error, error) { return nil, nil }
