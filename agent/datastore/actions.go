@@ -12,7 +12,6 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/apt"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -186,6 +185,16 @@ func (w *work) rejoin(ctx context.Context) error {
 }
 
 func (w *work) restart(ctx context.Context) error {
+	switch todo, _ := w.pending.read(); { // cycle() reports a read error
+	case todo.Runtime == nil:
+	case todo.Runtime.RunID == w.call.RunID() && w.allows(record.ActionPatch):
+		return w.restartWithRuntime(ctx, todo.Runtime)
+	default:
+		w.call.Warn(todo.Runtime.reason() + ", so an earlier patch has left it out; run builtin.patch to install it")
+		if err := w.saveRuntimeUpdate(nil); err != nil {
+			return err
+		}
+	}
 	_, err := w.cycle(ctx, func(ctx context.Context, _ *serverStatus) error { return w.restartServer(ctx) })
 	return err
 }
@@ -226,40 +235,4 @@ func (w *work) orderRestart(ctx context.Context) error {
 		w.call.Say("restarting unit %s", w.file.Unit)
 		return w.systemd.Restart(ctx, w.file.Unit)
 	})
-}
-
-// reboot returns once the reboot has been ordered. The agent completes the pending work after the machine has booted.
-func (w *work) reboot(ctx context.Context) error {
-	if err := w.apt.AwaitIdle(ctx); err != nil {
-		return err
-	}
-	if _, err := w.leave(ctx); err != nil {
-		return err
-	}
-	order := &stop{Step: w.call.Step(), BootID: machine.BootID(), Until: time.Now().Add(rebootTimeout)}
-	if err := w.pending.change(func(p *pendingWork) { p.Stop = order }); err != nil {
-		return err
-	}
-	var err error
-	if name := w.file.Replace.Reboot; name != "" {
-		err = w.call.Command(ctx, name)
-	} else {
-		w.call.Say("rebooting")
-		err = w.systemd.Reboot(ctx)
-	}
-	if err != nil && !w.closesSoon() {
-		return errors.Join(err, w.forgetStop())
-	}
-	return nil
-}
-
-// closesSoon reports whether the agent starts to shut down within a few seconds. A successful reboot can kill the command or the
-// systemd call that ordered it, so an error alone does not prove that the reboot failed.
-func (w *work) closesSoon() bool {
-	select {
-	case <-w.call.Closing():
-		return true
-	case <-time.After(3 * time.Second):
-		return false
-	}
 }

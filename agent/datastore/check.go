@@ -76,7 +76,7 @@ func (d *Datastore) CheckReboot(ctx context.Context) error {
 	file := d.file
 	file.Allow = []string{"reboot"}
 	var problems []error
-	for _, caveat := range (&machineCheck{file: &file, systemd: d.systemd}).caveats(ctx, &status) {
+	for _, caveat := range (&machineCheck{file: &file, systemd: d.systemd}).fresh(ctx, &status) {
 		problems = append(problems, errors.New(caveat.Message))
 	}
 	return errors.Join(problems...)

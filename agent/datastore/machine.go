@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// How long machineCheck caches its result. A result with caveats expires sooner, because an operator may be fixing them.
+// How long machineCheck caches its result. A result with a refusal expires sooner, because an operator may be fixing the cause.
 const (
 	keepClean   = 30 * time.Second
 	keepCaveats = 2 * time.Second
@@ -44,10 +44,12 @@ func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []reco
 		if len(s.found) > 0 {
 			s.until = time.Now().Add(keepCaveats)
 		}
+		s.found = append(s.found, s.risks(ctx, status)...)
 	}
 	return slices.Clone(s.found)
 }
 
+// fresh returns the problems that refuse an action, without using the cache.
 func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats []record.Caveat) {
 	var byUnit []string
 	if s.file.Replace.Restart == "" && s.file.Allows("restart", "upgrade") {
@@ -91,6 +93,12 @@ func (s *machineCheck) wrongUnit(ctx context.Context, status *serverStatus) stri
 		return "the server at " + s.file.Address + " is not on this machine; correct datastore.address"
 	case status.PID == 0 || status.Status == wire.StatusUnavailable || machine.InGroup(status.PID, unit.Group) || machine.Started(status.PID) == nil:
 		return ""
+	}
+	if proxy, _ := machine.SocketHolder(s.file.Address); machine.InContainer(proxy) && proxy != status.PID {
+		if machine.InGroup(proxy, unit.Group) { // the unit is Docker's own
+			return ""
+		}
+		return fmt.Sprintf("unit %s does not contain the server, which runs in a container; name commands in datastore.replace", name)
 	}
 	if right := machine.Service(status.PID); right != "" {
 		return fmt.Sprintf("unit %s does not contain the server, which runs in %s; correct datastore.unit", name, right)

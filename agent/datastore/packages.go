@@ -204,7 +204,10 @@ func (w *work) preparePatch(ctx context.Context) error {
 	if w.file.Replace.Patch != "" {
 		return w.call.SetPayload(map[string]any{"needed": true})
 	}
-	_, payload, err := w.download(ctx, w.planPatch)
+	plan, payload, err := w.download(ctx, w.planPatch)
+	if err == nil && len(runtimesIn(plan)) == 0 { // somebody may have installed the update that an earlier run left
+		err = w.saveRuntimeUpdate(nil)
+	}
 	if err != nil {
 		return err
 	}
@@ -217,6 +220,9 @@ func (w *work) patch(ctx context.Context) error {
 		return w.call.Command(ctx, name)
 	}
 	plan, err := w.planPatch(ctx)
+	if err == nil {
+		plan, err = w.withoutRuntime(ctx, plan)
+	}
 	if err != nil {
 		return err
 	}

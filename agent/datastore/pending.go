@@ -26,6 +26,8 @@ type pendingWork struct {
 	// Upgrade lists the package changes of the last upgrade that changed anything. A retry of that upgrade finds nothing to
 	// install, but must still check that these changes took effect.
 	Upgrade []apt.Change `json:"upgrade,omitempty"`
+	// Runtime is set while the update of a container runtime waits for a restart.
+	Runtime *runtimeUpdate `json:"runtime,omitempty"`
 	// Baseline is the server's state before the last stop that had a start check.
 	Baseline *baseline `json:"baseline,omitempty"`
 	// HandOver is set from the start of a hand-over until a hand-over succeeds.

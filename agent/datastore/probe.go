@@ -34,7 +34,9 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		d.log.Warn("the agent will forget the watched files when it restarts", "error", err)
 	}
 	// Ignore a read error here, because settle() reports it.
-	if todo, _ := d.pending.read(); todo.Stop.pending(status.StartID) {
+	todo, _ := d.pending.read()
+	status.Upkeep.NeedsRestart = agent.JoinReasons(status.Upkeep.NeedsRestart, todo.Runtime.reason())
+	if todo.Stop.pending(status.StartID) {
 		status.Upkeep.LeftFor = todo.Stop.RunID
 	}
 	// Stopping this server before a hand-over could lose data, so report the stop as unsafe.

@@ -35,7 +35,7 @@ func (o *observation) stopping() bool {
 
 // unitRuns reports whether systemd is running or starting the server. A manager's unit runs without the server too.
 func (o *observation) unitRuns() bool {
-	return o.unitName != "" && !o.managed && !o.unit.Stopped() && o.unit.Sub != "auto-restart"
+	return o.unitName != "" && !o.managed && !o.unit.Stopped() && !o.unit.AwaitsRestart()
 }
 
 // nothingRuns reports whether the server is down, and the agent knows of no process that is stopping or starting. That alone is no
@@ -56,7 +56,7 @@ func (o *observation) line(seeLog string) string {
 		return agent.JoinReasons("the server is starting", status.Reason)
 	case status.answers():
 		return agent.JoinReasons("the server has started", status.Reason)
-	case o.unit.Sub == "auto-restart":
+	case o.unit.AwaitsRestart():
 		state = "the server has exited, and systemd will start it again"
 	case status.Status == wire.StatusUnknown:
 		state = "the agent cannot tell whether the server has started"

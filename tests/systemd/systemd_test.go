@@ -68,16 +68,19 @@ check=yes
 empty_unit_refused=yes
 service_driver=HEALTHY
 empty_service_refused=yes
+quorum_warned=yes restart=0
 not_allowed=yes
 service_restarted=DONE yes
 file_changed=DONE restarted, then DONE kept
 restarted_by_hand=DONE kept
+init_script_crashed=exited DONE running
 readings_restarted=DONE yes
 readings_need_the_unit=yes
 stays_down_refused=yes
 other_instance_refused=yes
 other_node_refused=yes
 nothing_to_upgrade=DONE starts=0
+phase_respected=DONE yes starts=0
 series_refused=FAILED yes
 hold_respected=FAILED yes
 removal_refused=FAILED yes
@@ -85,15 +88,29 @@ unknown_version_refused=FAILED yes
 refusals_stopped_nothing=0
 library_patched=DONE starts=1 rebooted=no
 patch_kept=redis agent held configuration
+phased_package=1
 upgraded=DONE starts=1 runs_next=yes key=kept
+sibling_upgraded=yes
 downgrade_refused=FAILED yes
 apt_outside_the_sandbox=replicante-apt.service
 apt_survived_the_agent=yes
+inhibitor_awaited=yes secrets=0
 patched_and_rebooted=DONE tool=3 key=kept
 reboot_changed_a_setting=yes
 balancer=out in out in out in
 nothing_due=DONE rebooted=no
 complete=yes`)
+	if got, all := testenv.Boot(t, root); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)
+	}
+}
+
+func TestAServerInAContainerIsFoundAndLeavesServiceBeforeItsRuntimeIsUpdated(t *testing.T) {
+	root := testenv.Machine(t, "../../tools/machine", "docker")
+	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
+	run(t, "cp", "-a", "testdata/.", root)
+	run(t, "mv", root+"/root/docker.sh", root+"/root/inside.sh")
+	want := "server_found=yes\npatched=DONE order=tool out runtime in starts=2 key=kept\nsecond_server_refused=yes\ncomplete=yes"
 	if got, all := testenv.Boot(t, root); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)
 	}
@@ -135,6 +152,8 @@ crash_loop=FAILED yes
 late_exit=FAILED yes
 slow_start_after_the_repair=yes DONE
 slow_stop=yes DONE
+slow_load_warned=no, then yes
+slow_load_killed=timeout
 complete=yes`)
 	if got, all := testenv.Boot(t, root); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)

@@ -122,6 +122,8 @@ type Facts struct {
 	StartFailed bool
 	// PendingRestart names settings that take effect only at the next start.
 	PendingRestart string
+	// LoadBytes and SaveBytes estimate how much data the server loads before it is ready, and saves when it stops. They may be 0.
+	LoadBytes, SaveBytes int64
 	// Rewrites lists the paths of config files that this server writes itself, in addition to Kind.Rewrites.
 	Rewrites []string
 	// Listens is the address on which the server's process listens, if it differs from Config.Address.

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -186,10 +187,16 @@ func Service(pid int) (unit string) {
 // ErrNoListener means that nothing on this machine listens at an address.
 var ErrNoListener = errors.New("nothing on this machine listens there")
 
-// Listener returns the PID of the oldest process, other than PID 1, that listens at an address. The address is HOST:PORT or a socket
-// path. The result is 0 if this user may not inspect that process. Listener scans the open files of all processes, so callers should
-// cache the result.
+// Listener returns the process that serves an address. It is like SocketHolder, but follows Docker's published ports to the container.
 func Listener(address string) (int, error) {
+	pid, err := SocketHolder(address)
+	return cmp.Or(behindProxy(pid), pid), err
+}
+
+// SocketHolder returns the PID of the oldest process, other than PID 1, that listens at an address. The address is HOST:PORT or a socket
+// path. The result is 0 if this user may not inspect that process. The function scans the open files of all processes, so callers should
+// cache the result.
+func SocketHolder(address string) (int, error) {
 	sockets, err := listening(address)
 	if err != nil {
 		return 0, err
@@ -201,6 +208,10 @@ func Listener(address string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	return oldestHolder(all, sockets), nil
+}
+
+func oldestHolder(all procfs.Procs, sockets []string) int {
 	var oldest procfs.ProcStat
 	for _, p := range all {
 		if p.PID == 1 || !slices.ContainsFunc(openFiles(p.PID), func(target string) bool { return slices.Contains(sockets, target) }) {
@@ -210,11 +221,14 @@ func Listener(address string) (int, error) {
 			oldest = stat
 		}
 	}
-	return oldest.PID, nil
+	return oldest.PID
 }
 
 // Instances returns the other processes that run the same program as pid. It skips workers, whose parent runs that program too.
 func Instances(pid int) (others []int) {
+	if isStandIn(pid) { // its other instances belong to any port or container
+		return nil
+	}
 	own := identity(pid)
 	all, _ := procfs.AllProcs()
 	for _, p := range all {

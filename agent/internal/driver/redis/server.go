@@ -111,6 +111,11 @@ func (s *server) savesAtStop() bool {
 }
 
 func (s *server) judgePersistence(f *driver.Facts) {
+	if size := s.Info.number("used_memory"); s.savesAtStop() {
+		f.LoadBytes, f.SaveBytes = size, size
+	} else if s.Info.is("aof_enabled") {
+		f.LoadBytes = size
+	}
 	failure := ""
 	if s.Info.text("aof_last_write_status") == "err" {
 		failure = "the last write to the append-only file failed (aof_last_write_status)"

@@ -3,25 +3,10 @@ exec >>/root/result 2>>/root/errors
 export RCTL_SERVER=http://127.0.0.1:16016 RCTL_CLUSTER=redis
 file=/etc/replicante/repliagent.yaml
 
-wait_for() { for _ in $(seq 600); do "$@" >/dev/null 2>&1 && return; sleep 0.2; done; echo "# not in time: $*"; }
-state() { replictl run get last -o json | sed -n 's/^  "state": "\(.*\)",$/\1/p'; }
-ended() { case $(state) in DONE | FAILED | CANCELLED) ;; *) false ;; esac; }
-note() { sed 's/^/# /'; }
-# has TEXT COMMAND… prints "yes" if the command's output contains TEXT.
-has() { if "${@:2}" 2>&1 | tee /root/printed | tr -s ' \n' ' ' | grep -qF -- "$1"; then echo yes; else echo no; note </root/printed; fi; }
-node_has() { replictl node get r1 | grep -q "$1"; }
-# outcome starts a run, and prints how it has ended.
-outcome() { replictl run start "$@" --yes >/root/printed 2>&1 || note </root/printed; wait_for ended; state; }
-refused() { echo "$(outcome "${@:2}") $(has "$1" replictl run get last)"; }
+. /root/runs.sh
 starts() { echo $(($(grep -c 'Ready to accept' /var/log/redis/redis-server.log) - ${1:-0})); }
-version() { dpkg-query -W -f '${Version}' "$1"; }
 boot() { cat /proc/sys/kernel/random/boot_id; }
 rebooted() { if [ "$(boot)" = "$(cat /root/boot)" ]; then echo no; else echo yes; fi; }
-end() {
-  { cat /root/errors; replictl run get last; journalctl -u repliagent -n 30; } 2>&1 | note
-  echo complete=yes
-  exec systemctl poweroff
-}
 
 if [ -e /root/boot ]; then
   wait_for ended
@@ -89,6 +74,8 @@ echo "service_driver=$(repliagent check --config /root/other.yaml | sed -n 's/^S
 sed "s/unit: plain/unit: empty/" /root/other.yaml >/root/empty.yaml
 echo "empty_service_refused=$(has 'has no process' repliagent check --config /root/empty.yaml)"
 
+echo "quorum_warned=$(has 'also runs etcd' replictl plan builtin.reboot) restart=$(replictl plan restart 2>&1 | grep -c 'also runs etcd')"
+
 # Cases in which the start is refused.
 systemd-run -q --unit other-agent repliagent --config /root/other.yaml
 wait_for replictl node get p1 --cluster plain
@@ -104,6 +91,12 @@ echo 2 >/srv/plain.conf
 echo "file_changed=$(if_needed), then $(if_needed)"
 echo 3 >/srv/plain.conf && sleep 0.1 && systemctl restart plain
 echo "restarted_by_hand=$(if_needed)"
+printf '#!/bin/sh\n[ $1 != start ] || { sleep infinity & echo $! >/run/legacy.pid; }\n[ $1 != stop ] || kill $(cat /run/legacy.pid)\n' | install /dev/stdin /etc/init.d/legacy
+systemctl daemon-reload && systemctl start legacy && kill -9 "$(cat /run/legacy.pid)"
+sed -i.kept 's/unit: plain/unit: legacy/' /root/other.yaml && systemctl restart other-agent
+wait_for sh -c 'replictl node get p1 --cluster plain | grep -q legacy'
+echo "init_script_crashed=$(systemctl show -P SubState legacy) $(RCTL_CLUSTER=plain outcome restart) $(systemctl show -P SubState legacy)"
+mv /root/other.yaml.kept /root/other.yaml
 sed -i 's/unit: plain/unit: plain, primary: elected/' /root/other.yaml
 echo "health: {readings: {up: {command: ['true']}}, status: up.exit_code == 0, role: '\"PRIMARY\"'}" >>/root/other.yaml
 systemctl restart other-agent
@@ -131,9 +124,14 @@ sleep 3
 now=$(redis-cli info server | sed -n 's/^redis_version:\([0-9.]*\).*/\1/p')
 next=${now%.*}.$((${now##*.} + 1))
 own tool 1 true && own held 1 true && own replicante-agent 1 true
-apt-get -qq update && apt-get -qq -y install tool held replicante-agent >/dev/null
+own phased 1 true && own libsibling "$(version redis-server)" true 'Source: redis'
+apt-get -qq update && apt-get -qq -y install phased libsibling tool held replicante-agent >/dev/null
 before=$(starts)
 echo "nothing_to_upgrade=$(outcome builtin.upgrade) starts=$(starts "$before")"
+echo 'APT::Machine-ID "1";' >/etc/apt/apt.conf.d/phase # apt lets one machine in 101 take part even in phase 0
+for name in redis-server redis-tools; do again $name "$now" "$next" 'Phased-Update-Percentage: 0'; done
+echo "phase_respected=$(refused 'is a phased update' upgrade) starts=$(starts "$before")"
+withdraw "$next"
 redis_again "$now" 9.9.10
 echo "series_refused=$(refused 'release series' upgrade)"
 withdraw 9.9.10
@@ -155,14 +153,17 @@ echo mine >/etc/tool.conf
 apt-mark hold held >/dev/null
 own tool 2 'sed "s|.*/||" /proc/self/cgroup | tail -1 >/srv/apt-unit' && own held 2 true && own replicante-agent 2 true
 redis=$(version redis-server)
+own phased 2 true 'Phased-Update-Percentage: 0' && own libsibling "${redis/$now/$next}" true 'Source: redis'
 sed -i.kept 's/packages: .*/packages: [none]/; s/ upgrade,//' $file && systemctl restart repliagent && sleep 3 # now only its unit excludes Redis from the patch
 echo "library_patched=$(outcome patch) starts=$(starts "$before") rebooted=$(rebooted)"
 echo "patch_kept=$([ "$(version redis-server)" = "$redis" ] && echo redis) $([ "$(version replicante-agent)" = 1 ] && echo agent)" \
   "$([ "$(version held)" = 1 ] && echo held) $([ "$(version tool) $(cat /etc/tool.conf)" = "2 mine" ] && echo configuration)"
+echo "phased_package=$(version phased)"
 mv $file.kept $file && systemctl restart repliagent && sleep 3
 
 before=$(starts)
 echo "upgraded=$(outcome builtin.upgrade) starts=$(starts "$before") runs_next=$(has "redis_version:$next" redis-cli info server) key=$(redis-cli get key)"
+echo "sibling_upgraded=$(has "$next" version libsibling)"
 redis_again "$next" "$now"
 echo "downgrade_refused=$(refused 'is a downgrade' upgrade -p "version=$now")"
 echo "apt_outside_the_sandbox=$(cat /srv/apt-unit)"
@@ -170,9 +171,15 @@ echo "apt_outside_the_sandbox=$(cat /srv/apt-unit)"
 # The agent is killed while apt installs a package that asks for a reboot.
 own tool 3 'touch /srv/installing; sleep 6; echo tool >/run/reboot-required.pkgs; touch /run/reboot-required; echo apt_survived_the_agent=yes >>/root/result'
 redis-cli config set timeout 777 >/dev/null
+systemd-run -q --unit firmware systemd-inhibit --what shutdown --who secret --why secret sleep infinity
+systemd-run -q systemd-inhibit --what shutdown --mode delay sleep infinity
+systemd-run -q systemd-inhibit --what sleep sleep infinity
 replictl run start builtin.patch --yes >/dev/null
 wait_for test -e /srv/installing
 systemctl kill -s KILL repliagent
+wait_for sh -c 'replictl run get last | grep -q firmware.service'
+echo "inhibitor_awaited=$(has 'the reboot is blocked by process' replictl run get last) secrets=$(grep -c secret /root/printed)"
+systemctl stop firmware
 sleep 120
 echo rebooted=no
 end

@@ -61,6 +61,16 @@ echo "slow_start_after_the_repair=$(answer wait_for shows 'server is starting; n
 replictl run start restart --yes >&2
 echo "slow_stop=$(answer wait_for shows 'has not stopped yet') $(touch /var/lib/redis/stop; outcome)"
 
+# Redis tells systemd that it is ready only after it has loaded its data. These keys take three seconds to load.
+warns() { repliagent check --config $file | grep -q 'raise TimeoutStartSec'; }
+unit
+redis-cli mset a 1 b 2 c 3 >&2
+echo 'key-load-delay 1000000' >>/etc/redis/redis.conf
+systemctl restart redis-server
+echo "slow_load_warned=$(answer warns), then $(unit TimeoutStartSec=2; answer warns)"
+unit TimeoutStartSec=2 Restart=no
+echo "slow_load_killed=$(systemctl restart redis-server; systemctl show -P Result redis-server)"
+
 sed 's/^/# /' /root/errors
 echo complete=yes
 systemctl poweroff
