@@ -155,7 +155,7 @@ func (w *work) handOver(ctx context.Context) error {
 	case w.handsOver(&status):
 		return w.moveRoleWithProgress(ctx, &status)
 	case !w.stopsInPlace(&status):
-		return errors.New(noHandOver)
+		return w.refuseWithoutHandOver(&status)
 	}
 	w.call.Say("there is no role to hand over")
 	return nil

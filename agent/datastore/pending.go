@@ -32,6 +32,8 @@ type pendingWork struct {
 	Baseline *baseline `json:"baseline,omitempty"`
 	// HandOver is set from the start of a hand-over until a hand-over succeeds.
 	HandOver *handOverRecord `json:"hand_over,omitempty"`
+	// Memory is explained at driver.Facts.
+	Memory string `json:"memory,omitempty"`
 }
 
 // stop records that the agent has ordered a restart or a reboot, or has taken the node out of service for a hold.
@@ -126,4 +128,17 @@ func (f *pendingFile) Set(key, value string) error {
 		}
 		p.Notes[key] = value
 	})
+}
+
+func (f *pendingFile) memory() string {
+	now, _ := f.read() // status checks report a damaged file themselves
+	return now.Memory
+}
+
+// remember saves a driver's memory if it has changed.
+func (f *pendingFile) remember(memory string) error {
+	if memory == "" || memory == f.memory() {
+		return nil
+	}
+	return f.change(func(p *pendingWork) { p.Memory = memory })
 }

@@ -23,6 +23,15 @@ func (w *work) postpone(why string) error {
 	return &agent.CodedError{Code: record.CodePostponed, Message: why}
 }
 
+// refuseWithoutHandOver returns the error for a primary that may neither hand its role over nor stop in place.
+func (w *work) refuseWithoutHandOver(status *serverStatus) error {
+	if status.NoSuccessor == "" {
+		return errors.New(noHandOver)
+	}
+	w.blockage.set(errors.New(status.NoSuccessor), time.Now())
+	return w.postpone(status.NoSuccessor)
+}
+
 // workInTheWay names the other work that the stop has to wait for, or returns "". An older control plane makes this check alone,
 // because it cannot tell the agent of an override.
 func (w *work) workInTheWay(status *serverStatus) string {
@@ -59,6 +68,8 @@ func (d *Datastore) handOverBlocked(ctx context.Context, status *serverStatus) s
 	b := &d.blockage
 	switch age := time.Since(b.since); {
 	case b.why == "":
+	case age <= forgetAfter && status.NoSuccessor != "" && !d.handsOver(status) && !d.stopsInPlace(status):
+		b.why = status.NoSuccessor
 	case age > forgetAfter || status.answers() && !d.handsOver(status):
 		*b = blockage{}
 	case !status.answers():

@@ -33,6 +33,9 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	if err := d.server.files.Save(); err != nil {
 		d.log.Warn("the agent will forget the watched files when it restarts", "error", err)
 	}
+	if err := d.pending.remember(status.Memory); err != nil {
+		d.log.Warn("the agent cannot save what its driver has learned", "error", err)
+	}
 	// Ignore a read error here, because settle() reports it.
 	todo, _ := d.pending.read()
 	status.Upkeep.NeedsRestart = agent.JoinReasons(status.Upkeep.NeedsRestart, todo.Runtime.reason())
@@ -140,7 +143,7 @@ func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.
 		add(record.CodeKeepsRole, "it is the primary, and its agent may not hand the role over; add hand_over to datastore.allow", record.ActionLeave)
 	case d.handsOver(status):
 	case !d.stopsInPlace(status):
-		add(record.CodeNoHandOver, noHandOver, record.StopActions...)
+		add(record.CodeNoHandOver, agent.JoinReasons(status.NoSuccessor, noHandOver), record.StopActions...)
 		return caveats
 	case status.Duty == driver.Alone:
 		downtime, offline = "", cmp.Or(agent.JoinReasons(offline, downtime), "no other member can take its place")

@@ -104,12 +104,12 @@ func (s *serverStatus) answers() bool {
 // rejoined reports whether the server is healthy, apart from a fault of its whole cluster.
 func (s *serverStatus) rejoined() bool { return s.Status == wire.StatusHealthy || s.ClusterFault }
 
-func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes driver.Notes) (*server, error) {
+func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes *pendingFile) (*server, error) {
 	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary == config.PrimaryElected,
 		timeout: c.File.Timeout, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir)}
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options,
 		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd,
-		Notes: notes, OwnHandOver: c.File.Replace.HandOver != ""}
+		Notes: notes, Memory: notes.memory, OwnHandOver: c.File.Replace.HandOver != ""}
 	if s.probe != nil && (!c.AskUnit || c.File.Unit == "") {
 		s.driver = probed{}
 		return s, nil

@@ -62,7 +62,7 @@ func (w *work) refusal(ctx context.Context, status *serverStatus) error {
 	case status.Status == wire.StatusUnknown && !w.args.EvenUnknown:
 		return fmt.Errorf("nobody knows whether a stop is safe: %s; to go on, give even_unknown", status.Reason)
 	case !w.handsOver(status) && !w.stopsInPlace(status):
-		return errors.New(noHandOver)
+		return w.refuseWithoutHandOver(status)
 	case status.Status == wire.StatusUnknown && !status.hangs && status.primaryDuty != driver.None && w.file.Primary == "":
 		return fmt.Errorf("it was the primary when it last answered, and may still serve: %s", status.Reason)
 	}

@@ -146,6 +146,11 @@ type Facts struct {
 	RestartCures bool
 	// Side is set by a server that takes the writes of a shard. The agent fills in Settled, and uses StartID if the ID is empty.
 	Side *record.Side
+	// NoSuccessor says why a primary has the duty CannotHandOver, if a setting of its replicas is the only reason. A step that has
+	// already begun then waits instead of failing.
+	NoSuccessor string
+	// Memory is kept on the node's disk for Config.Memory, unless it is empty. It should change rarely.
+	Memory string
 	// Unknown is set by NotKnown. The agent then ignores the other facts, except that it remembers a primary.
 	Unknown string
 	// Writes is nil if the driver cannot tell whether the shard takes writes. See WritesUp and WritesDown.
@@ -212,6 +217,8 @@ type Config struct {
 	Systemd *units.Manager
 	// Notes lets Status see a hand-over that has not finished. Status must only read the notes. They may be nil in tests.
 	Notes Notes
+	// Memory returns the last Facts.Memory that was saved, even before a restart of the agent. It may be nil in tests.
+	Memory func() string
 	// OwnHandOver is true if a command from the agent's file replaces the driver's HandOver.
 	OwnHandOver bool
 }
