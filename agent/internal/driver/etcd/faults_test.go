@@ -5,6 +5,7 @@ package etcd
 import (
 	"context"
 	"io"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -158,4 +159,24 @@ func TestThePrintedAdviceCuresAFullQuota(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAWipedMemberThatFoundsAClusterIsASplit(t *testing.T) {
+	l := start(drivertest.NewLab(t), testenv.Program(t, "etcd", "etcd"), 3)
+	f, stray := l.Attach(), l.Servers[2]
+	f.AwaitHealthy()
+	id, command := f.Node(stray).StoreID, stray.Command
+	startEmpty := func(dir string, flags ...string) {
+		stray.Command = slices.Concat(command, []string{"--data-dir", filepath.Join(l.Dir, dir)}, flags)
+		l.Must(stray.Start())
+	}
+	l.Must(stray.Stop())
+	startEmpty("wiped", "--initial-cluster", stray.Name+"="+l.peerURLs[2])
+	f.AwaitNode(l.Servers[0], "does not count the stray's vote", func(n record.Node) bool { return strings.Contains(n.UnsafeToStop, "another cluster") })
+	f.JudgeSplit(stray, func() {
+		l.Must(stray.Stop())
+		l.control("member remove " + id)
+		l.control("member add " + stray.Name + " --peer-urls " + l.peerURLs[2])
+		startEmpty("joined", "--initial-cluster-state", "existing")
+	}, "member add")
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -48,8 +49,10 @@ func judge(a answers) (f driver.Facts) {
 		}
 		c.judgeReplication(a, &f)
 		c.judgeWrites(a.Voters, &f)
+		f.Side = c.side(a.Voters, machine.BootID())
 	}
 	judgeAlarms(a.Own, &f)
+	checkErrors(a.Own, &f)
 	if a.Snapshots > 0 {
 		f.AddWork(record.WorkBackup, time.Time{}, "a client is downloading a snapshot", "If that takes too long, check the backup job that runs etcdctl snapshot save.")
 	}
@@ -147,7 +150,7 @@ func (c *cluster) judgeReplication(a answers, f *driver.Facts) {
 	}
 	var unfit []string
 	for _, m := range c.others {
-		if err := a.Voters[m.ID].checkHealth(m); err != nil {
+		if err := c.checkFollows(m, a.Voters[m.ID]); err != nil {
 			unfit = append(unfit, fmt.Sprintf("%s (%s)", name(m), err))
 		}
 	}
@@ -198,9 +201,56 @@ func (r reply) checkHealth(m *pb.Member) error {
 	return nil
 }
 
+// checkFollows returns an error unless m is healthy, and has the same leader as this member. A member that has founded a cluster of
+// its own can keep its ID, and looks healthy by itself.
+func (c *cluster) checkFollows(m *pb.Member, r reply) error {
+	if err := r.checkIdentity(m); err != nil {
+		return err
+	}
+	var theirs driver.Facts
+	switch checkErrors(r.Status, &theirs); {
+	case r.Status.Header.GetClusterId() != c.own.Header.GetClusterId():
+		return errors.New("it belongs to another cluster")
+	case r.Status.Leader != c.own.Leader && r.Status.Leader != 0 && c.own.Leader != 0:
+		return errors.New("it has another leader")
+	case theirs.Unknown != "":
+		return errors.New(theirs.Unknown)
+	}
+	return r.checkHealth(m)
+}
+
+// side returns nil unless this member leads. A forced new cluster keeps the cluster ID, and a wiped member keeps its peer URL, so both
+// are origins. etcd derives its IDs from the peer URLs, so with loopback URLs both are valid only on one machine.
+func (c *cluster) side(replies map[uint64]reply, bootID string) *record.Side {
+	if !leads(c.own) {
+		return nil
+	}
+	clusterID := hex(c.own.Header.GetClusterId())
+	side := &record.Side{Shard: "raft", ID: clusterID + "/" + hex(c.own.Leader), Size: 1, Origins: []string{clusterID + " " + bootID},
+		Repair: "Stop etcd on the node, move its data directory away, and run etcdctl member remove and member add on the other side. " +
+			"Then start etcd with the settings that member add prints, and without force-new-cluster."}
+	for _, m := range c.all {
+		for _, origin := range m.PeerURLs {
+			if u, err := url.Parse(origin); err != nil || isLoopback(u) {
+				origin += " " + bootID
+			} else {
+				side.Origins[0] = clusterID
+			}
+			side.Origins = append(side.Origins, origin)
+		}
+	}
+	slices.Sort(side.Origins[1:])
+	for _, m := range c.others {
+		if r := replies[m.ID]; r.checkIdentity(m) == nil && r.Status.Leader == c.own.Leader {
+			side.Size++
+		}
+	}
+	return side
+}
+
 // checkCaughtUp returns an error unless m is healthy and has applied every entry that this member has committed.
 func (c *cluster) checkCaughtUp(m *pb.Member, r reply) error {
-	err := r.checkHealth(m)
+	err := c.checkFollows(m, r)
 	if err == nil && !hasApplied(r.Status, c.own.RaftIndex) {
 		err = fmt.Errorf("it is %d entries behind", c.own.RaftIndex-r.Status.RaftAppliedIndex)
 	}
@@ -243,9 +293,15 @@ func addressOf(m *pb.Member, scheme string) (address string) {
 			continue
 		}
 		address = u.Host
-		if ip := net.ParseIP(u.Hostname()); !ip.IsLoopback() && !ip.IsUnspecified() && u.Hostname() != "localhost" {
+		if !isLoopback(u) {
 			break
 		}
 	}
 	return address
+}
+
+// isLoopback reports whether a URL leads to another server on each machine.
+func isLoopback(u *url.URL) bool {
+	ip := net.ParseIP(u.Hostname())
+	return ip.IsLoopback() || ip.IsUnspecified() || u.Hostname() == "localhost"
 }

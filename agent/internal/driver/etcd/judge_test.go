@@ -32,7 +32,7 @@ func (a *answers) addVoter(down bool) {
 	a.Members = append(a.Members, &pb.Member{ID: id, Name: fmt.Sprint("etcd-", id)})
 	a.Voters[id] = reply{Error: "connection refused"}
 	if !down {
-		a.Voters[id] = reply{Status: &pb.StatusResponse{Header: &pb.ResponseHeader{MemberId: id}, Leader: a.Own.Leader, RaftAppliedIndex: a.Own.RaftIndex}}
+		a.Voters[id] = reply{Status: &pb.StatusResponse{Header: &pb.ResponseHeader{MemberId: id, ClusterId: a.Own.Header.ClusterId}, Leader: a.Own.Leader, RaftAppliedIndex: a.Own.RaftIndex}}
 	}
 }
 
@@ -62,6 +62,14 @@ func TestAMemberIsJudgedByItsLeaderAndTheQuorum(t *testing.T) {
 			want{UnsafeToStop: "etcd-3 (5s behind)"}},
 		{"the wrong member answers", "follower", func(a *answers) { a.changeVoter(3, func(r *reply) { r.Status = a.Own }) },
 			want{UnsafeToStop: "another member answers at etcd-3:2379"}},
+		{"a voter has forced a new cluster", "follower", func(a *answers) { a.changeVoter(3, func(r *reply) { r.Status.Leader = a.Members[2].ID }) },
+			want{UnsafeToStop: "etcd-3 (it has another leader)"}},
+		{"a voter is in another cluster", "follower", func(a *answers) { a.changeVoter(3, func(r *reply) { r.Status.Header.ClusterId++ }) },
+			want{UnsafeToStop: "etcd-3 (it belongs to another cluster)"}},
+		{"unknown error", "follower", func(a *answers) { a.Own.Errors = []string{"new"} }, want{Unknown: `status is "new"`}},
+		{"unknown alarm", "follower", func(a *answers) { a.Own.Errors = []string{"memberID:1 alarm:NEW "} }, want{Unknown: `an alarm is "NEW"`}},
+		{"unknown error of a voter", "follower", func(a *answers) { a.changeVoter(3, func(r *reply) { r.Status.Errors = []string{"new"} }) },
+			want{UnsafeToStop: `etcd-3…"new"`}},
 		{"two voters", "leader", withoutThird, want{Duty: driver.CanHandOver, Downtime: "two voters"}},
 		{"learner beside two voters", "learner", withoutThird, want{}},
 		{"one of five voters is down", "follower", func(a *answers) { a.addVoter(true); a.addVoter(false) }, want{}},
@@ -135,5 +143,29 @@ func TestALoopbackURLIsTheLastChoice(t *testing.T) {
 		"http://etcd-1:2379": "",
 	} {
 		recorded.Text(t, "the address", addressOf(&pb.Member{ClientURLs: strings.Fields(urls)}, "https"), want)
+	}
+}
+
+func TestOnlyRelatedLeadersAreASplit(t *testing.T) {
+	side := func(clusterID, leader uint64, hosts ...string) *record.Side {
+		var members []*pb.Member
+		for i, host := range hosts {
+			members = append(members, &pb.Member{ID: leader + uint64(i), PeerURLs: []string{"http://" + host + ":2380"}})
+		}
+		own := &pb.StatusResponse{Header: &pb.ResponseHeader{ClusterId: clusterID, MemberId: leader}, Leader: leader}
+		return newCluster(own, members).side(nil, fmt.Sprint("machine-", leader))
+	}
+	for name, row := range map[string]struct {
+		a, b   *record.Side
+		splits int
+	}{
+		"forced, and removed":      {side(7, 1, "a", "b"), side(7, 3, "c"), 1},
+		"wiped":                    {side(7, 1, "a", "b", "c"), side(8, 3, "c"), 1},
+		"unrelated":                {side(7, 1, "a", "b"), side(8, 3, "c"), 0},
+		"loopback on two machines": {side(7, 1, "localhost", "127.0.0.2"), side(7, 2, "127.0.0.2", "localhost"), 0},
+	} {
+		if got := record.FindSplits(map[string]*record.Side{"a": row.a, "b": row.b}); len(got) != row.splits {
+			t.Errorf("%s: want %d splits; got %v", name, row.splits, got)
+		}
 	}
 }

@@ -18,6 +18,17 @@ const (
 		"Instead of raising the quota, you can compact and defragment, which drops old revisions."
 )
 
+// checkErrors reports unknown errors in a member's status. etcd 3.4 to 3.7 list only alarms and a missing leader there.
+func checkErrors(s *pb.StatusResponse, f *driver.Facts) {
+	for _, text := range s.Errors {
+		if _, alarm, found := strings.Cut(text, "alarm:"); found {
+			f.Knows("an alarm", strings.TrimSpace(alarm), pb.AlarmType_NOSPACE.String(), pb.AlarmType_CORRUPT.String())
+		} else {
+			f.Knows("an error in the member's status", text, rpctypes.ErrNoLeader.Error())
+		}
+	}
+}
+
 // judgeAlarms must be the last to judge the member's health, because it reports whether a full quota is the only problem.
 func judgeAlarms(own *pb.StatusResponse, f *driver.Facts) {
 	var alarms []string
