@@ -24,8 +24,8 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &answers{Own: own}
-	if own.isSentinel() {
+	a := &answers{Own: own, past: recall(r.config)}
+	if own.isSentinel() || unknownError(own.checkRole) != nil {
 		return a, nil
 	}
 	ctx, cancel := driver.PeerContext(ctx)
@@ -44,6 +44,7 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 	case r.sentinel != nil:
 		a.Sentinel = r.askSentinel(ctx, a, status)
 	}
+	r.askRivals(ctx, a)
 	return a, err
 }
 
@@ -77,6 +78,9 @@ func (r *redis) primaryOf(ctx context.Context, replica *server) (*server, error)
 	const longestChain = 4
 	for range longestChain {
 		upstream, err := readServer(ctx, r.servers.Get(replica.upstream()))
+		if err == nil {
+			err = unknownError(upstream.checkReplication)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("its primary %s cannot be asked: %w", replica.upstream(), err)
 		}
@@ -88,12 +92,17 @@ func (r *redis) primaryOf(ctx context.Context, replica *server) (*server, error)
 	return nil, fmt.Errorf("none of the %d servers above it is a primary", longestChain)
 }
 
+// readInfo fails if the server has an unknown role, so that no caller takes such a server for a replica.
 func readInfo(ctx context.Context, client *goredis.Client) (*server, error) {
 	text, err := client.Info(ctx).Result()
 	if err != nil {
 		return nil, err
 	}
-	return &server{Info: parseFields(text, "\n", ":")}, nil
+	s := &server{Info: parseFields(text, "\n", ":")}
+	if err := unknownError(s.checkRole); err != nil {
+		return nil, err
+	}
+	return s, nil
 }
 
 // readServer reads INFO, the relevant settings, and whether a Sentinel monitors the server, all in one round trip.
@@ -193,12 +202,36 @@ func (r *redis) askSentinel(ctx context.Context, a *answers, status string) *sen
 		return s
 	}
 	r.sentinel.lastName = s.Group.Primary.text("name")
+	r.addUnannounced(ctx, s.Group, a.primary())
 	entries := s.Group.entries()
 	s.OwnEntry = r.find(ctx, entries, a.Own)
 	if a.Own.isPrimary() && s.OwnEntry <= 0 || !a.Own.isPrimary() && status == wire.StatusHealthy {
 		s.OtherPrimary = r.find(ctx, entries[:1], a.primary()) < 0
 	}
 	return s
+}
+
+// addUnannounced adds the replicas with replica-announced no to the group. Sentinel counts them and may promote them, but does not
+// list them. So the driver looks for them among the replicas of the primary, which may be nil.
+func (r *redis) addUnannounced(ctx context.Context, g *group, primary *server) {
+	if g.unlisted() == 0 || primary == nil {
+		return
+	}
+	ctx, cancel := briefContext(ctx)
+	defer cancel()
+	found := slices.Concat(driver.Each(primary.replicas(), func(replica fields) []fields {
+		if slices.ContainsFunc(g.entries(), func(entry fields) bool { return entry.address() == replica.address() }) {
+			return nil
+		}
+		theirs, err := readInfo(ctx, r.servers.Get(replica.address()))
+		if err != nil || theirs.Info.text("replica_announced") != "0" {
+			return nil
+		}
+		return []fields{{"ip": replica["ip"], "port": replica["port"], "flags": "slave", "runid": theirs.Info["run_id"], "slave-priority": theirs.Info["slave_priority"]}}
+	})...)
+	if len(found) <= g.unlisted() { // otherwise Sentinel has yet to discover some of them
+		g.Replicas = append(g.Replicas, found...)
+	}
 }
 
 // find returns the index of the server s among Sentinel's entries, or -1. It compares run IDs. Sentinel takes seconds to learn the

@@ -14,6 +14,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
+// memberColumns is the number of columns that CLUSTER NODES prints before the slots.
+const memberColumns = 8
+
 // member is a line of CLUSTER NODES.
 type member struct {
 	id, address, primary string
@@ -35,18 +38,20 @@ type cluster struct {
 	Priorities map[string]string `json:",omitempty"`
 
 	// parse() derives the fields below from Info and Nodes.
-	members []member
-	self    member
-	state   string
-	covered bool // true if every slot has a known owner
+	members  []member
+	self     member
+	state    string
+	covered  bool // true if every slot has a known owner
+	migrates bool // true if the server takes part in an atomic migration, which opens no slot
 }
 
 func (c *cluster) parse() error {
 	const slots = 16384
 	c.state = c.Info["cluster_state"]
 	c.covered = c.Info.number("cluster_slots_assigned") == slots
+	c.migrates = c.Info.nonzero("cluster_slot_migration_active_tasks")
 	for _, line := range c.Nodes {
-		if words := strings.Fields(line); len(words) >= 8 {
+		if words := strings.Fields(line); len(words) >= memberColumns {
 			c.members = append(c.members, parseMember(words))
 		}
 	}
@@ -64,7 +69,7 @@ func parseMember(words []string) member {
 	if colon := strings.LastIndexByte(address, ':'); colon >= 0 { // CLUSTER NODES prints IPv6 addresses without brackets
 		m.address = net.JoinHostPort(strings.Trim(address[:colon], "[]"), address[colon+1:])
 	}
-	for _, slots := range words[8:] {
+	for _, slots := range words[memberColumns:] {
 		from, _, _ := strings.Cut(slots, "-")
 		if slot, err := strconv.Atoi(from); err != nil {
 			m.moving = slots
@@ -121,13 +126,13 @@ func (c *cluster) identify(f *driver.Facts) {
 	}
 }
 
-// judgeCluster adds the cluster's view of the server to the facts. It returns how many replicas of the server's shard are down.
+// judgeCluster adds the cluster's view of the server to the facts. It returns the replicas of the server's shard that are down.
 // The argument c is nil if the server is JOINING.
-func judgeCluster(c *cluster, f *driver.Facts) (missing int) {
+func judgeCluster(c *cluster, f *driver.Facts) (missing absentees) {
 	f.Attributes["topology"] = "cluster"
 	if f.Status == wire.StatusJoining {
 		f.Shards = nil // the shard is known from earlier status checks
-		return 0
+		return absentees{}
 	}
 	f.StoreID, f.Attributes["cluster_state"] = c.self.address, c.state
 	c.identify(f)
@@ -145,16 +150,25 @@ func judgeCluster(c *cluster, f *driver.Facts) (missing int) {
 	owners := c.where(func(m *member) bool { return m.firstSlot >= 0 && (m.id == c.self.id || m.id == c.self.primary) })
 	if len(owners) == 0 {
 		f.Shards, f.Duty, f.Loss = []agent.Shard{}, driver.None, ""
-		return 0
+		return absentees{}
 	}
 	f.Shards[0].ID = "slot-" + strconv.Itoa(owners[0].firstSlot)
 	if c.self.firstSlot >= 0 {
 		c.judgeOwner(f)
 	}
-	shard := c.where(func(m *member) bool { return m.id == owners[0].id || m.primary == owners[0].id })
-	return len(c.where(func(m *member) bool { // a replica that went down before a failover is still listed under the old primary
+	return c.absentees(owners[0].id)
+}
+
+// absentees returns the replicas of an owner's shard that are down.
+func (c *cluster) absentees(owner string) absentees {
+	shard := c.where(func(m *member) bool { return m.id == owner || m.primary == owner })
+	down := c.where(func(m *member) bool { // a replica that went down before a failover is still listed under the old primary
 		return m.down() && slices.ContainsFunc(shard, func(in member) bool { return in.id == m.primary })
-	}))
+	})
+	if len(down) == 0 {
+		return absentees{}
+	}
+	return absentees{len(down), fmt.Sprintf("if replica %s is gone for good, run CLUSTER FORGET %s on all members within a minute", down[0].address, down[0].id)}
 }
 
 // judgeOwner judges a primary that owns hash slots.
@@ -168,11 +182,11 @@ func (c *cluster) judgeOwner(f *driver.Facts) {
 	}
 	f.Duty = driver.Alone
 	if len(c.where(func(m *member) bool { return m.primary == c.self.id })) > 0 {
-		f.Duty = driver.CannotHandOver
+		f.Duty, f.NoSuccessor = driver.CannotHandOver, allPriorityZero+" or cluster-replica-no-failover yes"
 	}
 	// An unreachable replica counts as a successor, because it may be able to take over once it is back.
 	if slices.ContainsFunc(c.promotable(), func(m member) bool { return c.Priorities[m.address] != "0" }) {
-		f.Duty = driver.CanHandOver
+		f.Duty, f.NoSuccessor = driver.CanHandOver, ""
 	}
 }
 

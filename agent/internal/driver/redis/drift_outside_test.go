@@ -199,3 +199,10 @@ func TestEditsBehindALinkSurviveALateRewrite(t *testing.T) {
 	says(f, 0, quickly+" --node redis-1")
 	checkFile()
 }
+
+func TestAServerThatWouldFollowItselfIsRefused(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "")
+	l.appendToFile(1, fmt.Sprint("replicaof localhost ", l.ports[1]))
+	says(l.attach(), 1, quickly, "replica of itself", "bad_start")
+}

@@ -144,7 +144,7 @@ func (p *prediction) expectRewrite() {
 		}
 	}
 	if names := changedNames(p.changes()); len(names) > 0 && !mayReplace(path) {
-		p.doubt("the failover rewrites %s, and would undo the change of %s; let the agent replace that file", path, someOf(names))
+		p.doubt("the failover rewrites %s, and would undo the change of %s; let the agent replace that file", path, machine.Some(names))
 		p.next = conf.Values{}
 	}
 }
@@ -175,7 +175,7 @@ func (r *redis) warnOfReplicas(ctx context.Context, notes driver.Notes, p *predi
 	if len(edited) == 0 {
 		return nil
 	}
-	ctx, cancel := peerContext(ctx)
+	ctx, cancel := briefContext(ctx)
 	defer cancel()
 	var errs []error
 	for _, address := range p.own.replicaAddresses() {
@@ -186,7 +186,7 @@ func (r *redis) warnOfReplicas(ctx context.Context, notes driver.Notes, p *predi
 		theirs := replica.values()
 		if pending := slices.DeleteFunc(slices.Clone(edited), func(name string) bool { return theirs[name].Text != p.now[name].Text }); len(pending) > 0 {
 			errs = append(errs, driver.Warn(notes, "Sentinel rewrites the file of replica %s, which still has the old value of %s; "+
-				"if you have edited that file too, repeat the edit", address, someOf(pending)))
+				"if you have edited that file too, repeat the edit", address, machine.Some(pending)))
 		}
 	}
 	return errors.Join(errs...)
@@ -238,7 +238,7 @@ func (r *redis) restoreFile(ctx context.Context, notes driver.Notes) error {
 		if len(f.Edited) == 0 {
 			return nil
 		}
-		return driver.Warn(notes, "the driver has not put %s back after the failover (%s); check %s in that file", f.Path, err, someOf(f.Edited))
+		return driver.Warn(notes, "the driver has not put %s back after the failover (%s); check %s in that file", f.Path, err, machine.Some(f.Edited))
 	}
 	f.Rewrites = own.calls("config|rewrite")
 	r.restored = &restoredFile{*f, own.calls("replicaof", "slaveof"), time.Now()}

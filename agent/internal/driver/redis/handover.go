@@ -21,6 +21,9 @@ func (r *redis) HandOver(ctx context.Context, notes driver.Notes) error {
 	asking, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	own, err := readInfo(asking, r.own())
+	if err == nil {
+		err = unknownError(own.checkValues)
+	}
 	switch {
 	case err != nil:
 		return driver.NotBegun(err)

@@ -56,13 +56,13 @@ func (r *redis) checkClusterHandOver(ctx context.Context, own *server) (c *clust
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if c, err = readCluster(ctx, r.own()); err == nil {
-		err = c.obstacle()
+		err = cmp.Or(unknownError(c.checkValues), c.obstacle())
 	}
 	if err != nil {
 		return nil, "", err
 	}
 	successor, err = bestCandidate(driver.Each(c.promotable(), func(m member) candidate { return r.awaitCandidate(ctx, own, m.address) }))
-	return c, successor, err
+	return c, successor, c.absentees(c.self.id).explain(err)
 }
 
 func (r *redis) handOverInCluster(ctx context.Context, own *server, notes driver.Notes) error {

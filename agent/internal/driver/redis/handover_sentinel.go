@@ -53,6 +53,7 @@ func (r *redis) checkSentinelHandOver(ctx context.Context, own *server) (g *grou
 	if r.find(ctx, []fields{g.Primary}, own) < 0 {
 		return nil, nil, fmt.Errorf("the Sentinel does not name this server as the primary, but %s", g.Primary.address())
 	}
+	r.addUnannounced(ctx, g, own)
 	if err := r.sentinel.checkReady(ctx, g); err != nil {
 		return nil, nil, err
 	}
@@ -72,10 +73,13 @@ func (r *redis) checkSentinelHandOver(ctx context.Context, own *server) (g *grou
 
 // checkReady returns an error if the Sentinel would refuse or delay a failover now.
 func (s *sentinel) checkReady(ctx context.Context, g *group) error {
-	if _, err := g.candidates(); err != nil {
+	if err := unknownError(g.checkValues); err != nil {
 		return err
 	}
-	if about, err := readInfo(ctx, s.client); err == nil && about.Info.is("sentinel_tilt") { // the right to INFO is optional
+	if _, err := g.candidates(); err != nil {
+		return g.absentees().explain(err)
+	}
+	if about, err := readInfo(ctx, s.client); err == nil && about.Info.nonzero("sentinel_tilt") { // the right to INFO is optional
 		return fmt.Errorf("the Sentinel at %s is in TILT mode, and promotes no replica for up to 30 seconds", s.address)
 	}
 	return g.obstacle()
@@ -122,7 +126,7 @@ func (r *redis) checkWhilePaused(ctx context.Context, p *pause) error {
 	case view.named != p.address:
 		return fmt.Errorf("the Sentinel has meanwhile promoted %s", view.named)
 	default:
-		return view.group.obstacle()
+		return cmp.Or(unknownError(view.group.checkValues), view.group.obstacle())
 	}
 }
 

@@ -99,7 +99,10 @@ func (d data) hiddenBy(now, next driver.Settings) string {
 func (d data) evictedBy(now, next driver.Settings, as role) string {
 	evicts := func(s driver.Settings) bool {
 		policy := s["maxmemory-policy"].Text
-		return strings.HasPrefix(policy, "allkeys") && d.Keys > 0 || strings.HasPrefix(policy, "volatile") && d.Expiring > 0
+		if strings.HasPrefix(policy, "volatile") {
+			return d.Expiring > 0
+		}
+		return policy != "" && policy != "noeviction" && d.Keys > 0
 	}
 	leads := as == asPrimary || as == asSuccessor && next["replica-priority"].Text != "0" && next["cluster-replica-no-failover"].Text != "yes"
 	switch was, limit := number(now["maxmemory"].Text), number(next["maxmemory"].Text); {

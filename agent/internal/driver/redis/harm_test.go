@@ -110,3 +110,17 @@ func TestAPlanSaysIfEditsCannotBePutBack(t *testing.T) {
 		t.Errorf("want the edit not checked; got %q and %v", p.report.NotChecked, p.changes())
 	}
 }
+
+func TestAServerMustNotFollowItself(t *testing.T) {
+	for _, row := range []struct {
+		source, bind string
+		want         bool
+	}{
+		{"127.0.0.1:6379", "* -::*", true}, {"localhost:6379", "-127.0.0.1", true},
+		{"127.0.0.1:6380", "*", false}, {"127.0.0.2:6379", "127.0.0.1", false}, {"192.0.2.77:6379", "*", false},
+	} {
+		if got := followsItself(t.Context(), conf.Values{"port": {Text: "6379"}, "replicaof": {Text: row.source}, "bind": {Text: row.bind}}); got != row.want {
+			t.Errorf("want %+v; got %v", row, got)
+		}
+	}
+}

@@ -29,6 +29,9 @@ type answers struct {
 
 	Cluster  *cluster         `json:",omitempty"` // nil outside Redis Cluster, and while the server is JOINING
 	Sentinel *sentinelAnswers `json:",omitempty"` // nil if the driver uses no Sentinel
+
+	Stray bool `json:",omitempty"` // see askRivals
+	past  past
 }
 
 // primary returns the answers of the primary, which may be this server. It returns nil if the primary is unreachable.
@@ -45,14 +48,18 @@ func judge(c driver.Config, a *answers) driver.Facts {
 	if own.isSentinel() {
 		return driver.Facts{Unsupported: "this is a Sentinel; write its server into datastore.address, and it into datastore.sentinel"}
 	}
-	f := judgeReplication(c, a)
+	var f driver.Facts
+	if own.checkRole(&f); f.Unknown != "" {
+		return f
+	}
+	f = judgeReplication(c, a)
 	identify(c, a, &f)
-	missing := 0
+	var missing absentees
 	switch {
 	case own.Info.is("cluster_enabled"):
 		missing = judgeCluster(a.Cluster, &f)
 	case a.Sentinel != nil:
-		missing = judgeSentinel(own, a.Sentinel, &f)
+		missing = judgeSentinel(a, &f)
 	case own.Watched:
 		f.Unsupported, f.UnsupportedErr = noSentinel, ErrNoSentinel
 	case own.WatchedError != "" && f.Duty == driver.CannotHandOver:
@@ -64,9 +71,13 @@ func judge(c driver.Config, a *answers) driver.Facts {
 	} else if primary := a.primary(); primary != nil {
 		primary.judgeWrites(&f)
 	}
-	if a.Primary != nil && f.Status == wire.StatusHealthy {
+	if a.Primary != nil && f.Status == wire.StatusHealthy && a.Primary.Address == own.upstream() { // a primary does not count chained replicas
 		a.Primary.judgeSpare(&f, missing, c.MaxLag)
 	}
+	if a.Stray && f.Duty != driver.None {
+		f.Duty = driver.Alone
+	}
+	a.checkValues(&f)
 	return f
 }
 
@@ -131,9 +142,22 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	}
 }
 
-// judgeSpare judges whether the primary s can do without one of its healthy replicas. The argument "missing" is the number of
-// replicas that Sentinel or Cluster reports as down.
-func (s *server) judgeSpare(f *driver.Facts, missing int, maxLag time.Duration) {
+// absentees are the replicas that Sentinel or Cluster reports as down. Both keep a retired replica until they are told to forget it.
+type absentees struct {
+	count  int
+	advice string // names the first replica, and the command that removes its entry
+}
+
+// explain adds the advice to an error. It returns nil for nil.
+func (a absentees) explain(err error) error {
+	if err == nil || a.advice == "" {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, a.advice)
+}
+
+// judgeSpare judges whether the primary s can do without one of its healthy, direct replicas.
+func (s *server) judgeSpare(f *driver.Facts, down absentees, maxLag time.Duration) {
 	others, unhealthy := -1, 0
 	for _, replica := range s.replicas() {
 		if replica["state"] == "online" && replica.number("lag") <= max(1, int64(maxLag.Seconds())) {
@@ -142,15 +166,18 @@ func (s *server) judgeSpare(f *driver.Facts, missing int, maxLag time.Duration) 
 			unhealthy++
 		}
 	}
-	others, missing = max(others, 0), max(missing, unhealthy)
+	others, missing := max(others, 0), max(down.count, unhealthy)
 	needed := int(s.Settings.number("min-replicas-to-write"))
 	switch {
 	case missing > 0 && others < max(needed, 1):
 		f.MarkUnsafe("its primary needs it: of its other replicas %d are well, and %d are down or behind", others, missing)
+		f.UnsafeToStop = agent.JoinReasons(f.UnsafeToStop, down.advice)
 	case others < needed:
 		f.Downtime = fmt.Sprintf("its primary has min-replicas-to-write %d, and refuses writes without it", needed)
 	}
 }
+
+const allPriorityZero = "all its replicas have replica-priority 0"
 
 // candidate is a replica that may become the primary.
 type candidate struct {
@@ -163,7 +190,9 @@ type candidate struct {
 // judgeCandidate judges whether a replica is connected to the primary and has fully caught up.
 func judgeCandidate(primary, replica *server, address string) candidate {
 	c := candidate{address: address, priority: replica.Info.number("slave_priority"), offset: replica.Info.number("slave_repl_offset")}
-	switch {
+	switch unknown := unknownError(replica.checkValues); {
+	case unknown != nil:
+		c.err = fmt.Errorf("replica %s: %w", address, unknown)
 	case replica.isPrimary() || replica.Info.text("master_link_status") != "up" || replica.Info.text("master_replid") != primary.Info.text("master_replid"):
 		c.err = fmt.Errorf("replica %s is not connected", address)
 	case c.offset < primary.Info.number("master_repl_offset"):
@@ -191,11 +220,7 @@ func identify(c driver.Config, a *answers, f *driver.Facts) {
 	if primary == nil || len(primary.replicas()) == 0 { // report no replication ID yet, because it changes when the first replica connects
 		return
 	}
-	for _, name := range []string{"master_replid", "master_replid2"} { // master_replid2 is the ID from before the last failover
-		if id := primary.Info.text(name); strings.Trim(id, "0") != "" {
-			f.Marks = append(f.Marks, short(id))
-		}
-	}
+	f.Marks = primary.replicationIDs()
 	f.Members = []record.Member{{ID: driver.PrimaryID, Address: primary.Address}}
 	if own.isPrimary() {
 		f.MemberID = driver.PrimaryID
@@ -207,6 +232,16 @@ func identify(c driver.Config, a *answers, f *driver.Facts) {
 			f.MemberID = replica.address()
 		}
 	}
+}
+
+// replicationIDs returns the current replication ID, and the ID from before the last failover.
+func (s *server) replicationIDs() (ids []string) {
+	for _, name := range []string{"master_replid", "master_replid2"} {
+		if id := s.Info.text(name); strings.Trim(id, "0") != "" {
+			ids = append(ids, short(id))
+		}
+	}
+	return ids
 }
 
 // short returns a prefix of a random ID that is long enough to be unique.
@@ -222,6 +257,8 @@ func bestCandidate(candidates []candidate) (string, error) {
 			reasons = append(reasons, c.err)
 		} else if c.priority > 0 {
 			eligible = append(eligible, c)
+		} else {
+			reasons = append(reasons, fmt.Errorf("replica %s has replica-priority 0", c.address))
 		}
 	}
 	if len(eligible) == 0 {

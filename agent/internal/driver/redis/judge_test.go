@@ -30,8 +30,8 @@ var states = map[string]recorded.Want{
 
 	"sentinel-primary":        {Role: "PRIMARY", Duty: driver.CanHandOver},
 	"sentinel-replica":        {Role: "SECONDARY"},
-	"sentinel-last-replica":   {UnsafeToStop: "its primary needs it…1 are down"},
-	"sentinel-one-down":       {Duty: driver.CanHandOver, UnsafeToStop: "the others have none to spare"},
+	"sentinel-last-replica":   {UnsafeToStop: "its primary needs it…1 are down…replica 127.0.0.1:…SENTINEL RESET orders"},
+	"sentinel-one-down":       {Duty: driver.CanHandOver, UnsafeToStop: "the others have none to spare…SENTINEL RESET orders"},
 	"sentinel-no-quorum":      {Duty: driver.CanHandOver, UnsafeToStop: "could not fail over: NOQUORUM"},
 	"sentinel-second-primary": {Status: wire.StatusUnhealthy, Role: "RECOVERING", Reason: "but Sentinel names", UnsafeToStop: "role is not settled"},
 	"sentinel-unreachable": {Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Reason: "the Sentinel at…refused",
@@ -42,7 +42,7 @@ var states = map[string]recorded.Want{
 	"cluster-priority-0":    {Duty: driver.CannotHandOver, Loss: noPersistence},
 	"cluster-no-replica-up": {Duty: driver.CanHandOver, Loss: noPersistence},
 	"cluster-moving-slot":   {Duty: driver.CanHandOver, Loss: noPersistence},
-	"cluster-last-replica":  {UnsafeToStop: "its primary needs it…1 are down"},
+	"cluster-last-replica":  {UnsafeToStop: "its primary needs it…1 are down…replica 127.0.0.1:…CLUSTER FORGET"},
 	"cluster-new-server":    {Status: wire.StatusNotInCluster, Reason: "has met no other server"},
 	"cluster-shard-dead": {Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Loss: noPersistence, Reason: "CLUSTERDOWN",
 		UnsafeToStop: "its failover needs the votes"},
@@ -120,6 +120,9 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"the other replica is at max_lag", "replica", func(a *answers) { a.Primary.Info["slave1"] += ",lag=5" }, want{}},
 		{"the other replica is syncing", "replica", func(a *answers) { a.Primary.Info["slave1"] += ",state=wait_bgsave" },
 			want{UnsafeToStop: "its primary needs it"}},
+		{"a chained replica does not count for writes", "replica", func(a *answers) {
+			a.Own.Info["master_port"], a.Primary.Settings["min-replicas-to-write"] = "7003", "2"
+		}, want{}},
 		{"writes need one replica", "replica", withSettings(fields{"min-replicas-to-write": "1"}), want{}},
 		{"writes need both replicas", "replica", withSettings(fields{"min-replicas-to-write": "2"}), want{Downtime: "min-replicas-to-write 2"}},
 
@@ -132,6 +135,8 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 			want{Status: wire.StatusUnhealthy, Reason: "does not yet count it"}},
 		{"Sentinel considers the replica down", "sentinel-replica", func(a *answers) { a.Sentinel.Group.entries()[a.Sentinel.OwnEntry]["flags"] += ",s_down" },
 			want{Status: wire.StatusUnhealthy, Reason: "does not yet count it"}},
+		{"Sentinel does not demote a stray", "sentinel-second-primary", func(a *answers) { a.Stray, a.Sentinel.Group.Sentinels, a.Sentinel.Group.QuorumError = true, nil, "" },
+			want{Status: wire.StatusUnhealthy, Reason: "but Sentinel names"}},
 		{"one of five Sentinels is down", "sentinel-one-down", func(a *answers) {
 			a.Sentinel.Group.Sentinels = append(a.Sentinel.Group.Sentinels, fields{"flags": "sentinel"}, fields{"flags": "sentinel"})
 		}, want{Duty: driver.CanHandOver}},
@@ -259,6 +264,66 @@ func TestASentinelIsRecognizedByItsProgramOrTitle(t *testing.T) {
 		"redis-server *:6379": false, "other --sentinel": false} {
 		if got := Kind.IsCompanion(strings.Fields(title)[0], title); got != want {
 			t.Errorf("%s: want %v; got %v", title, want, got)
+		}
+	}
+}
+
+func TestAnUnknownValueIsNamedAndNeverReadAsSafe(t *testing.T) {
+	check := func(recording, want string, change func(*answers)) {
+		t.Helper()
+		recorded.Want{Unknown: want + `…is "new"`}.Check(t, judgeRecording(t, recording, change))
+	}
+	for name := range strings.FieldsSeq("role redis_mode server_mode loading cluster_enabled repl_backlog_active master_sync_in_progress " +
+		"replica_announced aof_enabled aof_rewrite_in_progress aof_rewrite_scheduled rdb_bgsave_in_progress aof_last_write_status " +
+		"rdb_last_bgsave_status master_link_status master_failover_state master_repl_offset slave_repl_offset slave_priority") {
+		check("cluster-replica", name, withInfo(fields{name: "new"}))
+		a := recorded.Load[*answers](t, "replica")
+		a.Own.Info[name] = "new"
+		recorded.Error(t, judgeCandidate(a.Primary, a.Own, "b").err, name+` is "new"`)
+	}
+	for _, name := range []string{"shutdown-on-sigterm", "min-replicas-to-write"} {
+		check("primary", name, withSettings(fields{name: "new"}))
+	}
+	for _, name := range []string{"state", "lag"} {
+		check("primary", name, func(a *answers) { a.Own.Info["slave1"] += "," + name + "=new" })
+	}
+	for _, name := range []string{"flags", "quorum", "num-slaves", "config-epoch", "down-after-milliseconds", "failover-timeout"} {
+		check("sentinel-replica", "Sentinel's entry", func(a *answers) { a.Sentinel.Group.Primary[name] = "new" })
+	}
+	check("sentinel-primary", "8002", func(a *answers) { a.Sentinel.Group.Sentinels[0]["flags"] += ",new" })
+	check("cluster-primary", "cluster_state", func(a *answers) { a.Cluster.Info["cluster_state"] = "new" })
+	check("cluster-primary", "a flag of member", withNodes(" slave ", " slave,new "))
+	check("cluster-primary", "a slot of member", withNodes(" 0-5460", " new"))
+	if f := judgeRecording(t, "sentinel-primary", withInfo(fields{"loading": "2"})); f.Duty != driver.CanHandOver {
+		t.Errorf("want the primary to keep its duty; got %v", f.Duty)
+	}
+}
+
+func TestOnlyAServerThatTakesWritesHasASide(t *testing.T) {
+	for _, row := range []struct {
+		recording string
+		info      fields
+		size      int
+	}{
+		{"primary", nil, 3}, {"primary-syncing", nil, 3}, {"sentinel-second-primary", nil, 1}, {"valkey-alone", nil, 1},
+		{"replica", nil, 0}, {"cluster-new-server", nil, 0}, {"cluster-shard-dead", nil, 0},
+		{"primary", fields{"paused_actions": "write"}, 0}, {"cluster-replica", fields{"role": "master"}, 0},
+	} {
+		var asked *answers
+		f := judgeRecording(t, row.recording, withInfo(row.info), func(a *answers) { asked = a })
+		if judgeSide(asked, &f); (f.Side == nil) != (row.size == 0) || f.Side != nil && f.Side.Size != row.size {
+			t.Errorf("want %+v; got %+v", row, f.Side)
+		}
+	}
+}
+
+func TestAServerKeepsItsOriginsUntilItCopiesUnrelatedData(t *testing.T) {
+	for _, row := range []struct{ recording, marks, want string }{
+		{"valkey-alone", "", "a b"}, {"primary", "c", "a b c"}, {"replica", "c b", "a c b"}, {"replica", "c", "c"}, {"replica-syncing", "c", "a b"},
+	} {
+		got := past{Marks: []string{"a", "b"}}.with(recorded.Load[*answers](t, row.recording).Own, strings.Fields(row.marks))
+		if strings.Join(got.Marks, " ") != row.want {
+			t.Errorf("want %+v; got %v", row, got.Marks)
 		}
 	}
 }

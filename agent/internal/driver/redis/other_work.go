@@ -104,13 +104,16 @@ func (w *workWatch) judge(own *server, c *cluster, a workAnswers, now time.Time)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var f driver.Facts
-	own.judgeBackups(a.replicas, &f)
 	if c != nil {
+		c.migrates = c.migrates || own.migratesSlots()
 		// redis-cli tells every primary about each moved slot, and gives up if any of them has stopped or become a replica.
 		if what := w.resharding.observe(c, a.primaries, now); what != "" && c.self.has("master") {
 			f.AddWork(record.WorkResharding, time.Time{}, what,
 				"If no resharding is running any more, list the open slots with redis-cli --cluster check, and finish their move.")
 		}
+	}
+	if c == nil || !c.migrates || !own.isPrimary() { // Redis reports the snapshot of a migration as a BGSAVE
+		own.judgeBackups(a.replicas, &f)
 	}
 	w.since = cmp.Or(w.since, now)
 	if len(f.OtherWork) == 0 {
@@ -193,10 +196,16 @@ func (c *cluster) openSlot() string {
 			return fmt.Sprintf("slot %s is on its way %s %s", slot, direction, other.address)
 		}
 	}
-	if c.self.moving != "" || c.Info.number("cluster_slot_migration_active_tasks") > 0 {
+	if c.self.moving != "" || c.migrates {
 		return "a slot migration is running"
 	}
 	return ""
+}
+
+// migratesSlots reports whether Valkey has a connection for CLUSTER MIGRATESLOTS. Unlike CLUSTER GETSLOTMIGRATIONS, these fields need
+// no further right.
+func (s *server) migratesSlots() bool {
+	return s.Info.nonzero("mem_cluster_slot_import") || s.Info.nonzero("mem_cluster_slot_export") || s.Info.nonzero("slot_migration_fork_in_progress")
 }
 
 // judgeBackups reports dumps and saves. A dump from a replica counts for the primary too, because a replica drops such a client when

@@ -15,3 +15,11 @@ func TestRedisIsRestartedWithoutALoss(t *testing.T) {
 func TestValkeyIsRestartedWithoutALoss(t *testing.T) {
 	runSuite(t, "Valkey", testenv.Program(t, "valkey", "valkey-server"), nil, "replication", "Sentinel", "Cluster")
 }
+
+func newestRedis(t *testing.T) string {
+	return testenv.Program(t, "other-redis", "/usr/local/lib/datastores/redis-server-8.8/bin/redis-server")
+}
+
+func TestTheNewestRedisIsRestartedWithoutALoss(t *testing.T) {
+	runSuite(t, "Redis 8.8", newestRedis(t), []string{"check", "load"}, "replication", "Sentinel", "Cluster")
+}

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -63,12 +62,14 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (record.Sta
 	p.judgeData(dataOf(p.own), r.returningRole(p.own, inPlace))
 	p.judgeIdentity()
 	p.judgeOwnPassword(r.returningRole(p.own, inPlace))
-	ctx, cancel := peerContext(ctx)
+	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	if !inPlace {
 		r.predictLogin(ctx, p)
 	}
-	if p.differs("replicaof") {
+	if p.differs("replicaof") && followsItself(ctx, p.next) {
+		p.harm(record.HarmCannotFollow, "replicaof", "It would start as a replica of itself.", "Correct or remove replicaof in "+p.place("replicaof")+".")
+	} else if p.differs("replicaof") {
 		p.judgeSource(endpoints(ctx, p.next["replicaof"].Text), r.members(ctx, p.own))
 	}
 	return p.report, nil
@@ -149,13 +150,13 @@ func (p *prediction) adopt(outcome conf.Outcome, untouched bool, maxOpenFiles ui
 	}
 	switch {
 	case p.launch.hidden != "" && len(names) > 0:
-		p.doubt("%s (its files differ in %s)", p.launch.hidden, someOf(names))
+		p.doubt("%s (its files differ in %s)", p.launch.hidden, machine.Some(names))
 	case p.launch.hidden != "":
 		p.doubt("%s", p.launch.hidden)
 	case !outcome.Exact && slices.ContainsFunc(names, func(name string) bool { return !p.next[name].Set }):
 		p.doubt("the agent does not know this release, and assumes the defaults of an earlier release")
 	case len(outcome.NoDefault) > 0 && !untouched:
-		p.doubt("the agent knows no default for %s", someOf(outcome.NoDefault))
+		p.doubt("the agent knows no default for %s", machine.Some(outcome.NoDefault))
 	}
 	if p.launch.hidden != "" {
 		p.next, conflicts = conf.Values{}, nil
@@ -197,14 +198,6 @@ func changedNames(changes []record.SettingChange) (names []string) {
 		names = append(names, change.Name)
 	}
 	return names
-}
-
-func someOf(names []string) string {
-	const most = 5
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
 }
 
 // number parses a number or a size. It returns 0 for any other text.

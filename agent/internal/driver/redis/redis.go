@@ -50,15 +50,16 @@ func rights(c driver.Config) string {
 const roleSecondary = "SECONDARY"
 
 type redis struct {
-	config    driver.Config
-	servers   driver.Pool[*goredis.Client]
-	sentinel  *sentinel // nil if the config file names no Sentinel
-	lag       driver.LagTracker[int64]
-	names     renames
-	findings  findings
-	work      workWatch
-	heartbeat heartbeat             // only Status uses it
-	stall     atomic.Pointer[stall] // the latest reason to keep writes paused
+	config     driver.Config
+	servers    driver.Pool[*goredis.Client]
+	sentinel   *sentinel // nil if the config file names no Sentinel
+	lag        driver.LagTracker[int64]
+	names      renames
+	findings   findings
+	work       workWatch
+	heartbeat  heartbeat             // only Status uses it
+	rivalSince time.Time             // only Status uses it; see askRivals
+	stall      atomic.Pointer[stall] // the latest reason to keep writes paused
 
 	// The remaining fields are used only under Sentinel.
 	otherSentinels driver.Pool[*goredis.Client]
@@ -134,6 +135,9 @@ func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
 		return driver.Facts{}, err
 	}
 	f, paused := judge(r.config, a), notedPause(r.config.Notes)
+	if f.Unknown != "" {
+		return f, nil
+	}
 	f.OtherWork = r.otherWork(ctx, a.Own, a.Cluster)
 	if a.Cluster != nil {
 		judgeElectionWrites(notedElection(r.config.Notes), r.stall.Load(), a.Own, asked, &f)
@@ -146,6 +150,7 @@ func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
 		judgeSentinelWrites(a, &r.heartbeat, paused, r.stall.Load(), &f)
 		r.addReturnCaveat(ctx, a.Own, &f)
 	}
+	judgeSide(a, &f)
 	if r.handsOver(&f) && paused == nil {
 		if err := r.lack(ctx, a); err != nil {
 			f.AddCaveat(record.CodeUnsupported, "%s", err)
@@ -173,6 +178,9 @@ func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
 	})
 	if err == nil && own == nil {
 		own, err = readInfo(ctx, r.own())
+	}
+	if err == nil {
+		err = unknownError(own.checkValues)
 	}
 	switch {
 	case err != nil || own.Info.is("cluster_enabled"):

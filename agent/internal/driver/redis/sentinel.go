@@ -44,6 +44,25 @@ type group struct {
 // entries returns the primary, followed by the replicas.
 func (g *group) entries() []fields { return append([]fields{g.Primary}, g.Replicas...) }
 
+// unlisted returns how many replicas Sentinel knows besides those in g.Replicas. They have replica-announced no.
+func (g *group) unlisted() int { return max(int(g.Primary.number("num-slaves"))-len(g.Replicas), 0) }
+
+// absentees returns the replicas that Sentinel reports as down, or that the driver cannot find.
+func (g *group) absentees() absentees {
+	down := slices.DeleteFunc(slices.Clone(g.Replicas), func(replica fields) bool { return !isDown(replica) })
+	missing := absentees{count: len(down) + g.unlisted()}
+	if len(down) > 0 {
+		missing.advice = g.resetAdvice("replica " + down[0].address())
+	} else if missing.count > 0 {
+		missing.advice = g.resetAdvice("a replica with replica-announced no")
+	}
+	return missing
+}
+
+func (g *group) resetAdvice(entry string) string {
+	return fmt.Sprintf("if %s is gone for good, run SENTINEL RESET %s on each Sentinel, 30 seconds apart", entry, g.Primary.text("name"))
+}
+
 // sentinelAnswers are the Sentinel's answers in one status check.
 type sentinelAnswers struct {
 	Address  string
@@ -78,15 +97,18 @@ func (g *group) obstacle() error {
 	case g.QuorumError != "":
 		return fmt.Errorf("the Sentinels could not fail over: %s", g.QuorumError)
 	case len(down) > 0 && othersUp < max(g.Primary.number("quorum"), majority):
-		return fmt.Errorf("the Sentinel at %s is down, and the others have none to spare", down[0].address())
+		return fmt.Errorf("the Sentinel at %s is down, and the others have none to spare; %s", down[0].address(), g.resetAdvice("that Sentinel"))
 	}
 	return nil
 }
 
-// candidates returns the replicas that Sentinel could promote now. It returns an error if there are none.
+// candidates returns the replicas that Sentinel could promote now. It returns an error if there are none, or if some are unknown.
 func (g *group) candidates() ([]fields, error) {
 	// After a failover, Sentinel has to read the INFO of each replica again, which also gives it the run ID.
 	up := slices.DeleteFunc(g.promotable(), func(f fields) bool { return isDown(f) || f["runid"] == "" })
+	if g.unlisted() > 0 {
+		return nil, errors.New("the Sentinel may promote an unannounced replica that is not connected to this primary, or cannot be queried")
+	}
 	if len(up) == 0 {
 		return nil, errors.New("the Sentinel knows no replica that is up and may be promoted")
 	}
@@ -99,8 +121,9 @@ func (g *group) mayFailOver(riskUntil, now time.Time) bool {
 	return flagged(g.Primary, "failover_in_progress") || flagged(g.Primary, "s_down", "o_down") && now.Before(riskUntil)
 }
 
-// judgeSentinel adds Sentinel's view of this server to the facts. It returns how many replicas Sentinel reports as down.
-func judgeSentinel(own *server, s *sentinelAnswers, f *driver.Facts) (missing int) {
+// judgeSentinel adds Sentinel's view of this server to the facts. It returns the replicas that are down.
+func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
+	own, s := a.Own, a.Sentinel
 	f.Attributes["topology"], f.Companions = "sentinel", []string{s.Address}
 	if file := own.Info.text("config_file"); file != "" {
 		f.Rewrites = []string{file}
@@ -113,7 +136,7 @@ func judgeSentinel(own *server, s *sentinelAnswers, f *driver.Facts) (missing in
 		f.Shards[0].ID = cmp.Or(s.LastName, f.Shards[0].ID)
 		f.Degrade(wire.StatusUnhealthy, "%s", s.Error)
 		f.MarkUnsafe("nobody knows whether Sentinel could fail over")
-		return 0
+		return absentees{}
 	}
 	f.Shards[0].ID, f.Attributes["sentinel_primary"] = g.Primary.text("name"), g.Primary.address()
 	if err := g.obstacle(); err != nil {
@@ -133,16 +156,18 @@ func judgeSentinel(own *server, s *sentinelAnswers, f *driver.Facts) (missing in
 		f.Role, f.Shards[0].Role, f.Shards[0].Lag = "RECOVERING", "RECOVERING", nil
 		f.Duty, f.Loss = driver.None, ""
 		f.Degrade(wire.StatusUnhealthy, "it takes itself for the primary, but Sentinel names %s", g.Primary.address())
-		f.MarkUnsafe("its role is not settled")
+		if !a.Stray {
+			f.MarkUnsafe("its role is not settled")
+		}
 	case f.Status != wire.StatusHealthy && !own.isPrimary(): // the facts already have a more specific reason
 	case s.OtherPrimary:
 		f.Degrade(wire.StatusUnhealthy, "Sentinel does not yet agree on the primary: it names %s", g.Primary.address())
 	case !own.isPrimary() && (listed <= 0 || isDown(entries[listed])):
 		f.Degrade(wire.StatusUnhealthy, "Sentinel does not yet count it as a replica that is up")
-	case own.isPrimary() && len(g.Replicas)+len(own.replicas()) == 0:
+	case own.isPrimary() && len(g.Replicas)+g.unlisted()+len(own.replicas()) == 0:
 		f.Duty = driver.Alone
-	case own.isPrimary() && len(g.Replicas) > 0 && len(g.promotable()) == 0:
-		f.Duty = driver.CannotHandOver
+	case own.isPrimary() && len(g.Replicas) > 0 && len(g.promotable())+g.unlisted() == 0:
+		f.Duty, f.NoSuccessor = driver.CannotHandOver, allPriorityZero
 	}
-	return len(slices.DeleteFunc(slices.Clone(g.Replicas), func(replica fields) bool { return !isDown(replica) }))
+	return g.absentees()
 }

@@ -28,6 +28,9 @@ func (f fields) text(name string) string { return f[name] }
 
 func (f fields) is(name string) bool { return f[name] == "1" }
 
+// nonzero reports whether a field is present, and has any other value than 0.
+func (f fields) nonzero(name string) bool { return f[name] != "" && f[name] != "0" }
+
 // number returns a field as an integer, or 0 if the field is absent.
 func (f fields) number(name string) int64 {
 	n, _ := strconv.ParseInt(f[name], 10, 64)

@@ -79,6 +79,7 @@ type state struct {
 	Data            data
 	Source, Members []string // endpoints; nil if they are unknown
 	Login           login    // set only for a replica that is not connected
+	FollowsItself   bool
 }
 
 const factState = "state"
@@ -92,7 +93,7 @@ func (r *redis) Snapshot(ctx context.Context) (driver.Snapshot, error) {
 	if own.Info.is("loading") && !own.Info.is("master_sync_in_progress") {
 		return driver.Snapshot{}, driver.ErrLoading
 	}
-	ctx, cancel := peerContext(ctx)
+	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	values, now := own.values(), state{Role: r.returningRole(own, own.isPrimary()), Data: dataOf(own)}
 	if own.isPrimary() || own.Info.is("cluster_enabled") {
@@ -101,7 +102,7 @@ func (r *redis) Snapshot(ctx context.Context) (driver.Snapshot, error) {
 		now.Source = endpoints(ctx, own.upstream())
 	}
 	if !own.isPrimary() && !own.streams() {
-		now.Login = r.tryLogin(ctx, own.upstream(), values)
+		now.Login, now.FollowsItself = r.tryLogin(ctx, own.upstream(), values), followsItself(ctx, values)
 	}
 	now.Members = r.members(ctx, own)
 	encoded, err := json.Marshal(now)
@@ -136,6 +137,8 @@ func (r *redis) Review(before, after driver.Snapshot) (harms []record.Harm) {
 		add(record.HarmLosesData, name, fmt.Sprintf("It held %s, and has started with %s.", was.Data.size(), eviction(after.Settings, is.Role)), correct(name))
 	}
 	switch {
+	case is.FollowsItself:
+		add(record.HarmCannotFollow, "replicaof", "It has started as a replica of itself.", correct("replicaof"))
 	case isForeign(is.Source, was.Members):
 		add(record.HarmForeignSource, "replicaof", "It has started as a replica of "+is.Source[0]+", which was not a member of its cluster.", correct("replicaof"))
 	case is.Login == loginRejected:

@@ -1,11 +1,12 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
 	"slices"
-	"time"
+	"strings"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -14,11 +15,6 @@ import (
 )
 
 // This file asks the other members whether a restarted server can replicate from them.
-
-// peerContext limits these questions, so that a plan still gets its answer if a member hangs.
-func peerContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, 2*time.Second)
-}
 
 // members returns the endpoints of the servers that replicate with this server. It returns nil if some may be missing.
 func (r *redis) members(ctx context.Context, own *server) []string {
@@ -64,6 +60,23 @@ func endpoints(ctx context.Context, addresses ...string) []string {
 		}
 	}
 	return all
+}
+
+// followsItself reports whether replicaof names an address on which a server with these settings listens.
+func followsItself(ctx context.Context, settings conf.Values) bool {
+	host, port, err := net.SplitHostPort(settings["replicaof"].Text)
+	if err != nil || port != settings["port"].Text && port != settings["tls-port"].Text {
+		return false
+	}
+	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host) // judgeSource reports a name that cannot be resolved
+	for bound := range strings.FieldsSeq(cmp.Or(settings["bind"].Text, "*")) {
+		for _, ip := range ips {
+			if driver.IsLocal(ip.String()) && slices.Contains([]string{"*", "0.0.0.0", "::*", "::", host, ip.String()}, strings.TrimPrefix(bound, "-")) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // login is the result of logging in as a replica.

@@ -36,6 +36,7 @@ func (s *server) judgeWrites(f *driver.Facts) {
 		f.WritesDown("Writes are paused for somebody's FAILOVER.", "Writes resume when the chosen replica has caught up.")
 	case s.Info.text("paused_actions") == "write" || s.Blocked == blockedByPause:
 		f.WritesDown("Writes are paused on the primary, by a hand-over, a shutdown or CLIENT PAUSE.", "")
+	case !slices.Contains([]string{"", "none"}, s.Info.text("paused_actions")):
 	case s.Blocked == blockedUnknown, s.Settings == nil && (saveFailed || countsReplicas):
 	default:
 		f.WritesUp()

@@ -1,0 +1,157 @@
+//go:build integration && outside
+
+package redis
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+func TestAnAtomicSlotMigrationIsAResharding(t *testing.T) {
+	t.Parallel()
+	for name, program := range map[string]string{"Redis": newestRedis(t), "Valkey": testenv.Program(t, "valkey", "valkey-server")} {
+		t.Run(name, func(t *testing.T) {
+			l := clustered(drivertest.NewLab(t), program)
+			l.do(0, "MSET {b}1 1 {b}2 1") // slot 3300
+			l.do(0, "CONFIG SET rdb-key-save-delay 20000000")
+			if name == "Redis" {
+				l.do(1, "CLUSTER MIGRATION IMPORT 3300 3300")
+			} else {
+				l.do(0, "CLUSTER MIGRATESLOTS SLOTSRANGE 3300 3300 NODE "+l.nodeID(1))
+			}
+			wait.Until(t, "the source has forked", func() bool { return strings.Contains(l.clients[0].Info(t.Context()).Val(), "_in_progress:1") })
+			for i := range 2 {
+				l.driver(i).Await("sees the migration", func(f driver.Facts) bool {
+					return len(f.OtherWork) == 1 && strings.Contains(f.OtherWork[0].What, "a slot migration is running")
+				})
+			}
+			if name == "Redis" {
+				l.do(1, "CLUSTER MIGRATION CANCEL ALL")
+			} else {
+				l.do(0, "CLUSTER CANCELSLOTMIGRATIONS")
+			}
+			for i := range 2 {
+				l.driver(i).Await("sees its end", func(f driver.Facts) bool { return statustest.Free(f) && len(f.OtherWork) == 0 })
+			}
+		})
+	}
+}
+
+func TestAHandOverWaitsForAnUnannouncedReplica(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "replica-announced no\nreplica-priority 1", "").watch().tellSentinels(patient)
+	ctx, d := t.Context(), l.driver(0)
+	checker := d.Driver.(driver.HandOverChecker)
+	wait.For(t, "a hand-over could begin", func() error { return checker.CheckHandOver(ctx) })
+	resume := l.Lag(l.servers[1])
+	l.Must(l.Write(ctx, 1))
+	statustest.Fails(t, checker.CheckHandOver(ctx), l.clients[1].Options().Addr, "is behind")
+	resume()
+	l.driver(1).Await("is healthy", statustest.Free)
+
+	l.servers[1].Kill()
+	statustest.Fails(t, checker.CheckHandOver(ctx), "unannounced", "SENTINEL RESET orders")
+	l.Must(l.servers[1].Start())
+	f := l.attach()
+	defer f.ShowIfFailed()
+	says(f, 0, quickly)
+	if stored, err := l.Written(ctx); !l.leads(1) || !stored[1] {
+		t.Fatalf("want the unannounced replica promoted, with the write; got %v, %v", stored, err)
+	}
+}
+
+func TestTheAdviceRemovesARetiredReplica(t *testing.T) {
+	t.Parallel()
+	t.Run("Sentinel", func(t *testing.T) {
+		l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "", "").watch()
+		l.servers[2].Kill()
+		d := l.driver(1)
+		d.AwaitObjection(l.clients[2].Options().Addr, "SENTINEL RESET orders")
+		l.Must(l.sentinels[1].Do(t.Context(), "SENTINEL", "RESET", "orders").Err())
+		d.Await("may stop", statustest.Free)
+	})
+	t.Run("Cluster", func(t *testing.T) {
+		l := clustered(drivertest.NewLab(t), testenv.Redis(t), "", "", "", "")
+		d, forget := l.driver(3), "CLUSTER FORGET "+l.nodeID(6)
+		l.servers[6].Kill()
+		d.AwaitObjection(l.clients[6].Options().Addr, forget)
+		for i := range 6 {
+			l.do(i, forget)
+		}
+		d.Await("may stop", statustest.Free)
+	})
+}
+
+func TestARunWaitsIfAllReplicasGetPriorityZero(t *testing.T) {
+	t.Parallel()
+	l := clustered(drivertest.NewLab(t), testenv.Redis(t), "")
+	f := l.attach()
+	defer f.ShowIfFailed()
+	f.Apply(strings.Replace(once("hand_over"), "health: none", "health: none, approval: required", 1))
+	run := f.StartRun(record.RunRequest{Playbook: "once", Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
+	f.AwaitRun(run.ID, "waits for its approval", func(r record.Run) bool { return r.Waiting != nil && r.Waiting.For == record.WaitApproval })
+	l.do(3, "CONFIG SET replica-priority 0")
+	says(f, 0, "run approve last --stage s --yes")
+	f.AwaitRun(run.ID, "waits", func(r record.Run) bool {
+		return r.Waiting != nil && r.Waiting.Data["code"] == record.CauseHandOverBlocked
+	})
+	says(f, 0, "run get last", "replica-priority 0")
+	l.do(3, "CONFIG SET replica-priority 1")
+	f.AwaitDone(run.ID)
+}
+
+func TestASplitIsSeenAndRepaired(t *testing.T) {
+	t.Parallel()
+	promote := func(l *lab) {
+		l.do(2, "REPLICAOF NO ONE")
+		l.do(2, "CONFIG REWRITE")
+	}
+	judgeSplit := func(l *lab, f *drivertest.Fleet) {
+		f.JudgeSplit(l.servers[2], func() {
+			l.do(2, fmt.Sprint("REPLICAOF 127.0.0.1 ", l.ports[0]))
+			l.do(2, "ACL SETUSER default +@all")
+			l.do(2, "CONFIG REWRITE")
+		}, "REPLICAOF")
+	}
+	t.Run("after Redis and the agent have forgotten", func(t *testing.T) {
+		t.Parallel()
+		l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "", "enable-debug-command yes")
+		f := l.attach()
+		promote(l)
+		l.do(2, "DEBUG CHANGE-REPL-ID") // as after repl-backlog-ttl
+		f.StartAgentOf(l.servers[2])
+		judgeSplit(l, f)
+	})
+	t.Run("if Sentinel may not demote the stray", func(t *testing.T) {
+		t.Parallel()
+		l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
+		f := l.attach()
+		l.do(2, "ACL SETUSER default -slaveof")
+		promote(l)
+		judgeSplit(l, f)
+	})
+	t.Run("in a Cluster", func(t *testing.T) {
+		t.Parallel()
+		l := clustered(drivertest.NewLab(t), testenv.Redis(t), "save 3600 1", "", "", "")
+		f := l.attach()
+		for _, i := range []int{0, 1, 2, 4, 5, 6} {
+			l.do(i, "CLUSTER FORGET "+l.nodeID(3))
+		}
+		l.do(3, "CLUSTER RESET HARD")
+		l.do(3, "CLUSTER ADDSLOTSRANGE 0 16383")
+		f.JudgeSplit(l.servers[3], func() {
+			l.do(3, "FLUSHALL")
+			l.do(3, "CLUSTER RESET")
+			l.do(3, fmt.Sprintln("CLUSTER MEET 127.0.0.1", l.ports[0], l.clients[0].ConfigGet(t.Context(), "cluster-port").Val()["cluster-port"]))
+			wait.For(t, "it replicates", func() error { return l.clients[3].ClusterReplicate(t.Context(), l.nodeID(0)).Err() })
+		}, "CLUSTER MEET")
+	})
+}
