@@ -208,7 +208,8 @@ func (c *cluster) checkFollows(m *pb.Member, r reply) error {
 		return err
 	}
 	var theirs driver.Facts
-	switch checkErrors(r.Status, &theirs); {
+	checkErrors(r.Status, &theirs)
+	switch {
 	case r.Status.Header.GetClusterId() != c.own.Header.GetClusterId():
 		return errors.New("it belongs to another cluster")
 	case r.Status.Leader != c.own.Leader && r.Status.Leader != 0 && c.own.Leader != 0:

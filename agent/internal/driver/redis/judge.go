@@ -49,7 +49,8 @@ func judge(c driver.Config, a *answers) driver.Facts {
 		return driver.Facts{Unsupported: "this is a Sentinel; write its server into datastore.address, and it into datastore.sentinel"}
 	}
 	var f driver.Facts
-	if own.checkRole(&f); f.Unknown != "" {
+	own.checkRole(&f)
+	if f.Unknown != "" {
 		return f
 	}
 	f = judgeReplication(c, a)

@@ -311,7 +311,8 @@ func TestOnlyAServerThatTakesWritesHasASide(t *testing.T) {
 	} {
 		var asked *answers
 		f := judgeRecording(t, row.recording, withInfo(row.info), func(a *answers) { asked = a })
-		if judgeSide(asked, &f); (f.Side == nil) != (row.size == 0) || f.Side != nil && f.Side.Size != row.size {
+		judgeSide(asked, &f)
+		if (f.Side == nil) != (row.size == 0) || f.Side != nil && f.Side.Size != row.size {
 			t.Errorf("want %+v; got %+v", row, f.Side)
 		}
 	}

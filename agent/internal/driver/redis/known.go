@@ -21,7 +21,8 @@ const (
 // unknownError returns an error that names the unknown values that a check finds, or nil.
 func unknownError(check func(*driver.Facts)) error {
 	var f driver.Facts
-	if check(&f); f.Unknown != "" {
+	check(&f)
+	if f.Unknown != "" {
 		return errors.New(f.Unknown)
 	}
 	return nil
