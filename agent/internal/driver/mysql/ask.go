@@ -18,8 +18,9 @@ type answers struct {
 	Activity activity `json:",omitzero"`
 
 	// For a primary:
-	Replicas []member `json:",omitempty"` // the connected replicas
-	LogEnd   position `json:",omitzero"`  // read only if the server's activity is not visible
+	Replicas      []member `json:",omitempty"` // the connected replicas
+	LogEnd        position `json:",omitzero"`  // read only if the server's activity is not visible
+	FormerSources []string `json:"-"`          // see relatives.Sources
 
 	// For a replica:
 	Sources        []reply  `json:",omitempty"` // this server's chain of sources, with the primary last
@@ -31,6 +32,7 @@ type answers struct {
 	// For a Galera node:
 	Nodes   []reply     `json:",omitempty"` // the other nodes of this node's last primary component, except nodes without an address
 	NodeLag measuredLag `json:",omitzero"`
+	Absent  []reply     `json:",omitempty"` // the nodes that may have a primary component without this node
 }
 
 // measuredLag is the result of LagTracker.Measure.
@@ -56,8 +58,10 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 	switch {
 	case a.Own.isGalera():
 		err = m.askGalera(ctx, &a)
+		a.Absent = m.askAbsent(ctx, a.Own)
 	case a.Own.link() == nil:
 		a.Replicas, err = a.Own.replicas(ctx)
+		a.FormerSources = m.relatives.Load().Sources
 	default:
 		m.askReplication(ctx, &a, now)
 	}
@@ -173,15 +177,13 @@ func (m *mysql) askGalera(ctx context.Context, a *answers) (err error) {
 		return nil
 	}
 	if !own.inPrimaryComponent() {
-		a.Nodes = m.askNodes(ctx)
+		a.Nodes = m.askNodes(ctx, m.component.peers)
 		return nil
 	}
 	m.component.peers, _ = own.galeraPeers()
-	if all, index := own.galeraMembers(), own.number("wsrep_local_index"); index >= 0 && index < int64(len(all)) && all[index] != noAddress {
-		m.component.own = all[index]
-	}
+	m.component.own = cmp.Or(own.incomingAddress(), m.component.own)
 	asked := time.Now()
-	a.Nodes = m.askNodes(ctx)
+	a.Nodes = m.askNodes(ctx, m.component.peers)
 	others := summarizeNodes(own, a.Nodes)
 	if others.cutOff {
 		return nil
@@ -203,11 +205,19 @@ type component struct {
 	peers []string
 }
 
-// askNodes reads the other nodes of the component concurrently.
-func (m *mysql) askNodes(ctx context.Context) []reply {
+// askAbsent reads the nodes that may have a primary component without this node.
+func (m *mysql) askAbsent(ctx context.Context, own *server) []reply {
+	if !own.inPrimaryComponent() {
+		return nil
+	}
+	return m.askNodes(ctx, m.relatives.Load().absentNodes(own))
+}
+
+// askNodes reads other Galera nodes concurrently.
+func (m *mysql) askNodes(ctx context.Context, addresses []string) []reply {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
-	return driver.Each(m.component.peers, func(address string) reply { return m.askServer(ctx, address) })
+	return driver.Each(addresses, func(address string) reply { return m.askServer(ctx, address) })
 }
 
 // Joining implements driver.Joiner. A Galera node does not listen during a full state transfer, so Joining asks the other nodes.
@@ -215,7 +225,7 @@ func (m *mysql) Joining(ctx context.Context) string {
 	if m.component.own == "" {
 		return ""
 	}
-	if donor := findDonor(m.component.own, m.askNodes(ctx)); donor != "" {
+	if donor := findDonor(m.component.own, m.askNodes(ctx, m.component.peers)); donor != "" {
 		return "it is copying all data from " + donor
 	}
 	return ""

@@ -8,14 +8,15 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 
 	gomysql "github.com/go-sql-driver/mysql"
-	"strings"
 )
 
 // The settings and counters that the driver reads. A server ignores the names that it does not know.
 const (
 	settingNames = `'version', 'server_id', 'hostname', 'port', 'read_only', 'super_read_only', 'group_replication_group_name',
+		'server_uuid', 'server_uid', 'binlog_storage_engine', 'wsrep_sst_method', 'wsrep_provider_options',
 		'rpl_semi_sync_master_enabled', 'rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave', 'rpl_semi_sync_master_wait_for_slave_count',
 		'rpl_semi_sync_source_enabled', 'rpl_semi_sync_source_timeout', 'rpl_semi_sync_source_wait_no_replica', 'rpl_semi_sync_source_wait_for_replica_count',
 		'rpl_semi_sync_slave_enabled', 'rpl_semi_sync_replica_enabled',
@@ -39,6 +40,7 @@ func (m *mysql) read(ctx context.Context, address string) (*server, error) {
 		s.Variables.set(row["variable_name"], row["value"])
 		s.names = append(s.names, row["variable_name"])
 	}
+	s.Variables.keepBaseAddress()
 	if s.unsupported() != "" {
 		return s, nil
 	}
@@ -153,12 +155,14 @@ func (s *server) logEnd(ctx context.Context) (position, error) {
 	statement := "SHOW MASTER STATUS"
 	if !s.isMaria() && s.atLeast(8, 2) {
 		statement = "SHOW BINARY LOG STATUS"
+	} else if s.Variables["binlog_storage_engine"] != "" {
+		statement = "SELECT @@global.gtid_binlog_pos AS gtids"
 	}
 	rows, err := s.query(ctx, statement)
 	if err != nil || len(rows) == 0 {
 		return position{}, cmp.Or(err, errors.New("its source has no binary log"))
 	}
-	return newPosition(rows[0]["file"], rows[0].number("position")), nil
+	return parseLogEnd(rows[0])
 }
 
 // controlThreads starts or stops replication threads. The verb is START or STOP. Starting a running thread has no effect.

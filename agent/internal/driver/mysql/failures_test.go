@@ -112,6 +112,7 @@ func TestAReplicaThatStartsWithoutItsSourceIsNoPrimary(t *testing.T) {
 		l.Log("it has been promoted, and its source follows it")
 		restartWithoutSource()
 		primary.follow(replica, true, "")
+		wait.For(l, "the old source has connected", func() error { return w.Finish(l.Context(), w) })
 		w.finish("")
 		w.warned()
 

@@ -23,7 +23,7 @@ const (
 // judgeGalera judges a Galera node. Every node accepts writes, so a node has no role and nothing to hand over.
 func judgeGalera(a answers, o options, f *driver.Facts) {
 	own := a.Own
-	members, listed := int(own.number("wsrep_cluster_size")), own.listedNodes()
+	members, listed := own.componentSize(), own.listedNodes()
 	size := own.galeraSize(o.size)
 	f.StoreID = own.Variables["wsrep_node_name"]
 	own.identifyInGalera(f)
@@ -31,6 +31,10 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 	f.Shards[0].MinHealthyCopies = size/2 + 1
 	f.Attributes["topology"], f.Attributes["cluster_size"], f.Attributes["desync"] = "galera", members, own.is("wsrep_desync")
 	f.Attributes["receive_queue"], f.Attributes["flow_control"] = own.number("wsrep_local_recv_queue"), own.is("wsrep_flow_control_requested")
+	if rival := findRival(own, a.Absent); rival != nil { // the repair needs a stop, so the node is not marked as unsafe to stop
+		f.Degrade(wire.StatusUnhealthy, "it is in a cluster of its own, apart from the primary component of %s; check its %s", rival.Address, clusterAddress)
+		return
+	}
 	f.Unsupported = own.cannotRejoin(o.size)
 	if f.Unsupported != "" {
 		return
@@ -38,6 +42,7 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 	if listed == 0 {
 		f.Duty = driver.Alone
 	}
+	f.Downtime = own.blockedDonor(size)
 
 	switch state := own.Variables["wsrep_local_state_comment"]; {
 	case !own.inPrimaryComponent():
@@ -76,10 +81,24 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 	}
 }
 
+// blockedDonor returns a warning if this node's return could block the only other data node. The joining node chooses the method.
+func (s *server) blockedDonor(size int) string {
+	const ifNeeded = "if it needs a full state transfer after the stop, "
+	switch method := s.Variables["wsrep_sst_method"]; {
+	case len(s.dataNodes()) != 2 || s.componentSize() < size, slices.Contains([]string{"mariabackup", "mariadb-backup", "xtrabackup", "xtrabackup-v2"}, method):
+		return ""
+	case slices.Contains([]string{"rsync", "rsync_wan", "mysqldump"}, method):
+		return ifNeeded + method + " blocks writes on the only other data node; wsrep_sst_method = mariabackup avoids that"
+	}
+	return ifNeeded + "its custom wsrep_sst_method may block writes on the only other data node"
+}
+
+func (s *server) componentSize() int { return int(s.number("wsrep_cluster_size")) }
+
 // galeraSize returns how many members the cluster should have. The configured size is 0 if the option is not set.
 // wsrep_cluster_size is only a lower bound, because it shrinks whenever a node leaves.
 func (s *server) galeraSize(configured int) int {
-	return max(int(s.number("wsrep_cluster_size")), cmp.Or(configured, s.listedNodes()))
+	return max(s.componentSize(), cmp.Or(configured, s.listedNodes()))
 }
 
 // cannotRejoin returns why the node's configuration would keep it out of its cluster after a restart, or "" if it can rejoin.
@@ -149,7 +168,7 @@ func summarizeNodes(own *server, nodes []reply) nodeSummary {
 		case r.Refused:
 			n.faults = append(n.faults, "; "+r.Address+" is joining or down")
 		case r.err() != nil:
-			n.faults = append(n.faults, "; "+r.Address+" cannot be asked: "+r.Error)
+			n.faults = append(n.faults, "; "+r.Address+" cannot be asked: "+r.err().Error())
 		case r.Server.Variables["wsrep_cluster_state_uuid"] != own.Variables["wsrep_cluster_state_uuid"]:
 			n.faults = append(n.faults, "; "+r.Address+" is in another cluster")
 		case !r.Server.isSynced():
@@ -172,16 +191,30 @@ func (s *server) isSynced() bool {
 // isLastNode reports whether two conditions hold: this is the only data node in the primary component, and it is configured to join
 // other nodes when it starts.
 func (s *server) isLastNode() bool {
-	withData := slices.DeleteFunc(s.galeraMembers(), func(address string) bool { return address == arbitrator })
-	return s.inPrimaryComponent() && len(withData) <= 1 && s.listedNodes() > 0
+	return s.inPrimaryComponent() && len(s.dataNodes()) <= 1 && s.listedNodes() > 0
 }
 
 // listedNodes counts the nodes in wsrep_cluster_address. If the list is empty, every start bootstraps a new cluster.
 func (s *server) listedNodes() int { return countNodes(s.Variables[clusterAddress]) }
 
-func countNodes(address string) int {
+func countNodes(address string) int { return len(splitNodes(address)) }
+
+func splitNodes(address string) []string {
 	list, _, _ := strings.Cut(strings.TrimPrefix(address, "gcomm://"), "?")
-	return len(strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' }))
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+}
+
+// dataNodes returns the members of the component without the arbitrators.
+func (s *server) dataNodes() []string {
+	return slices.DeleteFunc(s.galeraMembers(), func(address string) bool { return address == arbitrator })
+}
+
+// incomingAddress returns this node's entry in wsrep_incoming_addresses, or "" if the node has no address.
+func (s *server) incomingAddress() string {
+	if all, index := s.galeraMembers(), s.number("wsrep_local_index"); index >= 0 && index < int64(len(all)) && all[index] != noAddress {
+		return all[index]
+	}
+	return ""
 }
 
 func (s *server) galeraMembers() []string {

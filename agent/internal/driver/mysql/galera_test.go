@@ -3,10 +3,12 @@
 package mysql
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
@@ -92,15 +94,28 @@ func (l *lab) arbitrate() {
 func TestAnArbitratorCountsForTheMajority(t *testing.T) {
 	l := clustered(drivertest.NewLab(t), 2, "wsrep_node_incoming_address=AUTO")
 	w := l.nodes[0].watch()
-	w.sees(healthy, spare)
+	w.sees(healthy, "unsafe=()", "rsync blocks writes")
 	if peers, err := w.Peers(t.Context()); err != nil || peers[noAddress] == nil {
 		t.Errorf("want the check to ask for addresses; got %v, %v", peers, err)
 	}
 	l.arbitrate()
 	wait.Until(t, "the arbitrator has joined", func() bool { return w.sees().Attributes["cluster_size"] == 3 })
-	w.sees(healthy, spare)
+	w.sees(healthy, "unsafe=()", "rsync blocks writes")
 	l.Must(l.nodes[1].Stop())
 	w.sees(healthy, "unsafe=("+lastNode)
+
+	t.Log("a full state transfer blocks the only donor")
+	l.Command("rm", "db-2/data/grastate.dat")
+	gate := l.WriteFile("gate", "")
+	l.Must(l.nodes[1].Start())
+	wait.For(t, "the donor sends its files", func() error { return os.Remove(l.Dir + "/db-1/gated") })
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	defer cancel()
+	if _, err := l.nodes[0].app.ExecContext(ctx, "INSERT INTO shop.written VALUES (1)"); err == nil {
+		t.Error("want the donor to take no write")
+	}
+	l.Must(os.Remove(gate))
+	l.awaitSynced()
 }
 
 func TestGaleraNodesThatWouldNotReturnAreRefused(t *testing.T) {

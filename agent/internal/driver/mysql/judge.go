@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -44,7 +42,7 @@ func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 	}
 	f.Info = agent.Info{Status: wire.StatusHealthy, StartID: own.startID(), StoreID: own.id(), StoreVersion: own.version(),
 		Shards:     []agent.Shard{{ID: cmp.Or(o.shard, "data")}},
-		Attributes: map[string]any{"topology": "replication", "flavor": "mysql", "read_only": own.is("read_only"), "clients": own.number("threads_connected")}}
+		Attributes: map[string]any{"topology": "replication", "flavor": "mysql", "read_only": own.isReadOnly(), "clients": own.number("threads_connected")}}
 	if own.isMaria() {
 		f.Attributes["flavor"] = "mariadb"
 	}
@@ -61,6 +59,13 @@ func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 	f.Shards[0].Role = f.Role
 	a.Activity.judge(&f)
 	judgeWrites(a, &h.writes, now, &f)
+	judgeSide(a, &f)
+	own.judgeValues("", &f)
+	for _, source := range a.Sources {
+		if source.Server != nil {
+			source.Server.judgeValues(" on its source "+source.Address, &f)
+		}
+	}
 	return f
 }
 
@@ -83,7 +88,7 @@ func judgePrimary(a answers, h *history, now time.Time, f *driver.Facts) {
 	if own.is("rpl_semi_sync_source_enabled") {
 		f.Attributes["semi_sync"] = own.is("rpl_semi_sync_source_status")
 	}
-	if own.is("read_only") { // for example after a crash, or after a failover to another server
+	if own.isReadOnly() { // for example after a crash, or after a failover to another server
 		f.Degrade(wire.StatusUnhealthy, "it is read-only and replicates from no source; make it writable, or a replica")
 		return
 	}
@@ -137,7 +142,7 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 // checkSourceOf returns an error if the source could not be read, or if the replica is connected to a different server.
 func (r reply) checkSourceOf(replica *server) error {
 	err := r.err()
-	if err == nil && replica.link().is("replica_io_running") && !replica.follows(r.Server.id()) {
+	if err == nil && replica.link().is("replica_io_running") && !replica.mayFollow(r.Server.id()) {
 		return fmt.Errorf("the server there has server_id %s, and the replica is connected to %s", r.Server.id(), replica.link()["source_server_id"])
 	}
 	return err
@@ -172,6 +177,9 @@ func linkFault(link fields) string {
 		return "its replication has failed with error " + link["last_sql_errno"] + "; see SHOW REPLICA STATUS"
 	case link.is("replica_io_running"):
 		return ""
+	case failedToConnect(link):
+		return "it is not connected to its source, after error " + link["last_io_errno"] + "; see SHOW REPLICA STATUS; " +
+			"it no longer tries to connect, until you run START REPLICA IO_THREAD"
 	case link.number("last_io_errno") != 0:
 		return "it is not connected to its source, after error " + link["last_io_errno"] + "; see SHOW REPLICA STATUS" + refusedLogin(link.number("last_io_errno"))
 	}
@@ -194,27 +202,6 @@ func refusedLogin(number int64) string {
 		return refused + "the account is locked"
 	}
 	return ""
-}
-
-// position is a position in a source's binary log. A replica reports such positions even if it uses GTIDs.
-type position struct{ File, Offset int64 }
-
-func newPosition(file string, offset int64) position {
-	number, _ := strconv.ParseInt(file[strings.LastIndexByte(file, '.')+1:], 10, 64)
-	return position{number, offset}
-}
-
-func (p position) reaches(other position) bool {
-	return cmp.Or(cmp.Compare(p.File, other.File), cmp.Compare(p.Offset, other.Offset)) >= 0
-}
-
-// replicaPosition returns how far a replica has applied its source's log. For a delayed replica it returns how far the replica has
-// received the log. Otherwise a new agent would not know the lag until it had watched the replica for the whole delay.
-func replicaPosition(link fields, delayed bool) position {
-	if delayed {
-		return newPosition(link["source_log_file"], link.number("read_source_log_pos"))
-	}
-	return newPosition(link["relay_source_log_file"], link.number("exec_source_log_pos"))
 }
 
 // judgeLag judges each hop of the chain from this server up to the primary, and reports the sum of their lags.

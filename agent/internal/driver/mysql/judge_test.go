@@ -54,6 +54,10 @@ func setSibling(name, value string) func(*answers) {
 	return func(a *answers) { a.Siblings[0].Server.Variables[name] = value }
 }
 
+func setSiblingLink(name, value string) func(*answers) {
+	return func(a *answers) { a.Siblings[0].Server.link()[name] = value }
+}
+
 func detachSibling(a *answers) { a.Siblings[0].Server.Links = nil }
 
 func noReplicas(a *answers) { a.Replicas = nil }
@@ -76,6 +80,7 @@ func TestAServerIsJudgedByItsReplication(t *testing.T) {
 	}{
 		{"healthy primary", "primary", nil, want{Role: "PRIMARY", Duty: driver.CannotHandOver}},
 		{"read-only primary", "primary", changes{setOwn("read_only", "ON")}, want{Duty: driver.CannotHandOver, Status: unhealthy, Reason: "read-only"}},
+		{"fenced primary", "primary", changes{setOwn("read_only", "NO_LOCK")}, want{Duty: driver.CannotHandOver, Status: unhealthy, Reason: "read-only"}},
 		{"never had replicas", "primary", changes{noReplicas, semiSyncOff, setOwn("replica_connections", "0")}, want{Duty: driver.Alone}},
 		{"had replicas", "primary", changes{noReplicas, semiSyncOff, setOwn("replica_connections", "1")}, want{Duty: driver.CannotHandOver}},
 		{"expects replicas", "primary", changes{noReplicas, setOwn("replica_connections", "0")}, want{Duty: driver.CannotHandOver}},
@@ -117,6 +122,7 @@ func TestAServerIsJudgedByItsReplication(t *testing.T) {
 		{"the sibling is asynchronous", "replica", changes{setSibling("rpl_semi_sync_replica_status", "OFF")}, want{Downtime: "commits block"}},
 		{"both replicas must acknowledge", "replica", changes{setSource("rpl_semi_sync_source_wait_for_replica_count", "2")}, want{Downtime: "commits block"}},
 		{"the source still counts a dead sibling", "sibling-down", changes{setSource("rpl_semi_sync_source_clients", "2")}, want{UnsafeToStop: "waiting…3303"}},
+		{"a sibling has an unknown value", "replica", changes{setSiblingLink("replica_io_running", "NEW")}, want{UnsafeToStop: "waiting…3303…NEW"}},
 		{"the wrong sibling answers", "replica", changes{setSibling("server_id", "9")}, want{UnsafeToStop: "waiting…3303"}},
 		{"siblings cannot be listed", "replica", changes{func(a *answers) { a.ConnectedError = "denied" }}, want{UnsafeToStop: "listed: denied"}},
 
@@ -179,6 +185,7 @@ func TestAGaleraNodeIsJudgedByItsStateAndItsComponent(t *testing.T) {
 	setNode := func(name, value string) func(*answers) {
 		return func(a *answers) { a.Nodes[0].Server.Variables[name] = value }
 	}
+	two, rsync := setOwn("wsrep_cluster_address", "gcomm://a,b"), setOwn("wsrep_sst_method", "rsync")
 	addMember := func(entry string) func(*answers) {
 		return func(a *answers) { a.Own.Variables["wsrep_incoming_addresses"] += "," + entry }
 	}
@@ -198,7 +205,12 @@ func TestAGaleraNodeIsJudgedByItsStateAndItsComponent(t *testing.T) {
 		{"an arbitrator has no data", "last-node", changes{addMember(arbitrator)}, want{UnsafeToStop: "without a bootstrap"}},
 		{"an arbitrator has a vote", "node-left", changes{addMember(arbitrator)}, want{}},
 		{"a node without an address has a vote", "node-left", changes{addMember(noAddress)}, want{}},
-		{"cluster of two", "node-left", changes{setOwn("wsrep_cluster_address", "gcomm://a,b")}, want{}},
+		{"cluster of two", "node-left", changes{two, setOwn("wsrep_sst_method", "mariabackup")}, want{}},
+		{"two with rsync", "node-left", changes{two, rsync}, want{Downtime: "rsync blocks writes"}},
+		{"two with a custom script", "node-left", changes{two, setOwn("wsrep_sst_method", "mine")}, want{Downtime: "may block writes"}},
+		{"two and an arbitrator with rsync", "node-left", changes{addMember(arbitrator), setOwn("wsrep_cluster_size", "3"), rsync}, want{Downtime: "rsync"}},
+		{"three with rsync", "synced", changes{rsync}, want{}},
+		{"another node has an unknown state", "synced", changes{setNode("wsrep_local_state_comment", "NEW")}, want{UnsafeToStop: "and has 1…NEW"}},
 		{"joining", "synced", changes{setOwn("wsrep_local_state_comment", "Joined")},
 			want{Status: wire.StatusJoining, Reason: "catching up", UnsafeToStop: "catching up"}},
 		{"rejects queries", "synced", changes{setOwn("wsrep_reject_queries", "ALL")}, want{Status: unhealthy, Reason: "does not serve"}},

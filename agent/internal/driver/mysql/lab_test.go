@@ -36,6 +36,10 @@ func mariaDB(t *testing.T) flavor {
 	return flavor{"MariaDB", testenv.Program(t, "galera", "/usr/sbin/mariadbd"), true}
 }
 
+func newerMariaDB(t *testing.T) flavor {
+	return flavor{"MariaDB 11.8", testenv.Program(t, "mysql", "/usr/local/lib/datastores/mariadb-11.8/usr/sbin/mariadbd"), true}
+}
+
 func mySQL(t *testing.T, version string) flavor {
 	return flavor{"MySQL " + version, testenv.Program(t, "mysql", "/usr/local/lib/datastores/mysql-server-"+version+"/bin/mysqld"), false}
 }
@@ -88,10 +92,12 @@ func (l *lab) add(settings string, wrap func(command []string) []string) *node {
 	dir := filepath.Join(l.Dir, name)
 	base := fmt.Sprintf("[mysqld]\ndatadir=%[1]s/data\ntmpdir=%[1]s\nsocket=%[1]s/sock\ninnodb_buffer_pool_size=32M\ninnodb_use_native_aio=OFF\n"+
 		"innodb_flush_log_at_trx_commit=2\nsync_binlog=0\n%s\n", dir, l.choose("innodb_log_file_size=8M", "innodb_redo_log_capacity=8M\nmysqlx=OFF\ninnodb_doublewrite=OFF"))
+	home := filepath.Dir(filepath.Dir(l.program))
+	base += l.choose("basedir="+home+"\n", "")
 	file := "--defaults-file=" + l.WriteFile(name+"/my.cnf", base)
 	l.Own(dir)
 	if l.maria {
-		l.Command(l.Unprivileged("mariadb-install-db", file, "--auth-root-authentication-method=normal", "--skip-test-db")...)
+		l.Command(l.Unprivileged(home+"/bin/mariadb-install-db", file, "--auth-root-authentication-method=normal", "--skip-test-db")...)
 	} else {
 		l.Command(l.Unprivileged(l.program, file, "--initialize-insecure")...)
 	}
@@ -129,8 +135,8 @@ func (n *node) status(ctx context.Context, name string) (value string) {
 }
 
 func (n *node) writable(ctx context.Context) bool {
-	var readOnly bool
-	return n.root.QueryRowContext(ctx, "SELECT @@read_only").Scan(&readOnly) == nil && !readOnly
+	var readOnly string
+	return n.root.QueryRowContext(ctx, "SELECT @@read_only").Scan(&readOnly) == nil && (readOnly == "0" || readOnly == "OFF")
 }
 
 // hold runs statements in a session that lasts until release() is called.
@@ -212,7 +218,7 @@ func replicated(in *drivertest.Lab, f flavor, gtid bool, primary string, replica
 // clustered starts a Galera cluster. State transfers block while a file named "gate" exists in the lab's directory.
 func clustered(in *drivertest.Lab, size int, settings string) *lab {
 	l := &lab{Lab: in, flavor: mariaDB(in.T), galera: true}
-	l.Must(os.Chmod(l.WriteFile("bin/rsync", fmt.Sprintf("#!/bin/sh\ncase $* in *rsync://*) while [ -e %s/gate ]; do sleep 0.2; done; esac\nexec %s \"$@\"\n",
+	l.Must(os.Chmod(l.WriteFile("bin/rsync", fmt.Sprintf("#!/bin/sh\ncase $* in *rsync://*) while [ -e %s/gate ]; do touch %[1]s/db-1/gated; sleep 0.2; done; esac\nexec %[2]s \"$@\"\n",
 		l.Dir, testenv.Program(in, "galera", "rsync"))), 0o755))
 	for range size {
 		l.group = append(l.group, fmt.Sprintf("127.0.0.1:%d", l.Port()))
@@ -220,13 +226,14 @@ func clustered(in *drivertest.Lab, size int, settings string) *lab {
 	for i, address := range l.group {
 		// Like Debian's systemd unit, the wrapper recovers the Galera position after a crash.
 		// It bootstraps the cluster only at the first start of the first node.
+		// MariaDB puts "/usr//bin" at the front of PATH unless PATH contains that spelling, which would bypass the gate.
 		n := l.add(fmt.Sprintf("binlog_format=ROW\nwsrep_on=ON\nwsrep_provider=/usr/lib/galera/libgalera_smm.so\nwsrep_cluster_name=shop\nwsrep_sync_wait=1\n"+
 			"wsrep_node_incoming_address=ADDRESS\n"+
 			"wsrep_cluster_address=gcomm://%s\nwsrep_node_name=db-%d\nwsrep_node_address=%s\nwsrep_sst_method=rsync\nwsrep_sst_receive_address=127.0.0.1:%d\n"+
 			"wsrep_provider_options='gmcast.listen_addr=tcp://%[3]s;ist.recv_addr=127.0.0.1:%[5]d;gcache.size=16M;gmcast.peer_timeout=PT10S;"+
 			"evs.suspect_timeout=PT10S;evs.inactive_timeout=PT30S;pc.wait_prim_timeout=PT3M'\n%s\n[sst]\nssl-mode=DISABLED", strings.Join(l.group, ","), i+1, address, l.Port(), l.Port(), settings),
 			func(command []string) []string {
-				return append([]string{"sh", "-c", `state=${1#*=}; state=${state%/*}/data/grastate.dat PATH=${state%/db-*}/bin:$PATH
+				return append([]string{"sh", "-c", `state=${1#*=}; state=${state%/*}/data/grastate.dat PATH=${state%/db-*}/bin:$PATH:/usr//bin/
 					if [ ! -e "$state" ]; then case $state in */db-1/*) exec "$0" "$1" --wsrep-new-cluster; esac
 					elif grep -q 'seqno: *-1' "$state"; then
 						exec "$0" "$1" "--wsrep-start-position=$("$0" "$1" --wsrep-recover 2>&1 | sed -n 's/.*Recovered position: *\([^,]*\).*/\1/p')"

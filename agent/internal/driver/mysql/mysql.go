@@ -5,11 +5,13 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	gomysql "github.com/go-sql-driver/mysql"
@@ -37,12 +39,16 @@ const (
 	mysqlLockRights = "GRANT SELECT ON performance_schema.metadata_locks TO ACCOUNT;\nGRANT SELECT (thread_id, processlist_id) ON performance_schema.threads TO ACCOUNT;"
 )
 
+// mysqlFilterRights is optional. It shows whether a replication filter was set by command.
+const mysqlFilterRights = "GRANT SELECT ON performance_schema.replication_applier_filters TO ACCOUNT;"
+
 const defaultUser = "replicante"
 
 func rights(c driver.Config) string {
 	return strings.ReplaceAll("CREATE USER ACCOUNT IDENTIFIED BY 'PASSWORD';\n-- MariaDB with replication\n"+mariaRights+
 		"\n-- MariaDB with Galera\n"+galeraRights+"\n-- MySQL; the last two lines find replicas that have no report_host\n"+mysqlRights+
-		"\n-- optional, to see backups, dumps and locks; PROCESS also shows the statements of other users\n"+optionalRights+"\n-- optional, only on MySQL\n"+mysqlLockRights,
+		"\n-- optional, to see backups, dumps and locks; PROCESS also shows the statements of other users\n"+optionalRights+"\n-- optional, only on MySQL\n"+mysqlLockRights+
+		"\n"+mysqlFilterRights,
 		"ACCOUNT", "'"+cmp.Or(c.User, defaultUser)+"'@'%'")
 }
 
@@ -51,6 +57,8 @@ type mysql struct {
 	config  driver.Config
 	size    int // the configured size of a Galera cluster; 0 if the option is not set
 	clients driver.Pool[*sql.DB]
+
+	relatives atomic.Pointer[relatives] // only Status replaces the value
 
 	// Only Status and Joining use the remaining fields, and they never run concurrently.
 	trackers      [longestChain]driver.LagTracker[position] // one tracker for each server in the replication chain, starting with this server
@@ -69,6 +77,11 @@ func open(c driver.Config) (driver.Driver, error) {
 		}
 		m.size = size
 	}
+	var known relatives
+	if c.Memory != nil {
+		_ = json.Unmarshal([]byte(c.Memory()), &known) // a new agent has no memory
+	}
+	m.relatives.Store(&known)
 	m.clients.Open = func(address string) *sql.DB {
 		settings := gomysql.NewConfig()
 		settings.Net, settings.Addr, settings.TLS = driver.Network(address), address, c.TLSFor(address)
@@ -89,7 +102,12 @@ func (m *mysql) Status(ctx context.Context) (driver.Facts, error) {
 	if err != nil {
 		return driver.Facts{}, err
 	}
-	return judge(a, m.options(), &m.history, now), nil
+	f := judge(a, m.options(), &m.history, now)
+	known := m.relatives.Load().with(a, m.size)
+	m.relatives.Store(&known)
+	memory, _ := json.Marshal(known) // encoding strings cannot fail
+	f.Memory = string(memory)
+	return f, nil
 }
 
 func (m *mysql) options() options {

@@ -57,6 +57,8 @@ func (n *nextStart) judge() record.StartReport {
 		case n.restores(name):
 		case known:
 			report.Changes = append(report.Changes, driver.Diff(now, driver.Settings{name: after})...)
+		case source == fromUnknown:
+			report.NotChecked = agent.JoinReasons(report.NotChecked, "the restart drops the filter "+name+" unless an option file sets it")
 		case source == fromAnyScope:
 			unclear = append(unclear, name)
 		case source != fromStart: // this includes a value that RESET PERSIST has removed
@@ -85,8 +87,8 @@ func (n *nextStart) restores(name string) bool {
 	if n.own.isGalera() || !slices.Contains(guards, guard) {
 		return false
 	}
-	writablePrimary := n.own.link() == nil && !n.own.is("read_only")
-	return n.own.is(guard) || writablePrimary && strings.HasSuffix(guard, "read_only")
+	writablePrimary := n.own.link() == nil && !n.own.isReadOnly()
+	return n.own.isGuarded(guard) || writablePrimary && strings.HasSuffix(guard, "read_only")
 }
 
 // doubt says what else is not checked, or returns "". The argument lists the variables whose origin is unclear.

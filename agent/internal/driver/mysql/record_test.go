@@ -27,12 +27,13 @@ var linkColumns = regexp.MustCompile(`^(source_(host|port|server_id)|(relay_)?so
 // trim removes the fields that the driver does not use, and replaces the values that describe the test machine.
 func (a *answers) trim() {
 	unused := func(name, _ string) bool { return !linkColumns.MatchString(name) }
-	for _, r := range slices.Concat([]reply{{Server: a.Own}}, a.Sources, a.Siblings, a.Nodes) {
+	for _, r := range slices.Concat([]reply{{Server: a.Own}}, a.Sources, a.Siblings, a.Nodes, a.Absent) {
 		s := r.Server
 		if s == nil {
 			continue
 		}
 		s.Variables["hostname"] = "db-" + s.id()
+		delete(s.Variables, "server_uid")
 		s.Variables["wsrep_provider"] = filepath.Base(cmp.Or(s.Variables["wsrep_provider"], "none"))
 		otherTopology := "wsrep_"
 		if s.isGalera() {

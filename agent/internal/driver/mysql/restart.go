@@ -14,10 +14,19 @@ import (
 
 const noteBefore = "before"
 
+// readOwn reads this server, and fails if the server reports a value that the driver does not know.
+func (m *mysql) readOwn(ctx context.Context) (*server, error) {
+	own, err := m.read(ctx, m.config.Address)
+	if err != nil {
+		return nil, err
+	}
+	return own, own.checkValues()
+}
+
 // Prepare saves the server's replication state in the notes.
 // It also verifies the privileges that Finish will need, by running statements that change nothing.
 func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
-	own, err := m.read(ctx, m.config.Address)
+	own, err := m.readOwn(ctx)
 	if err != nil {
 		return err
 	}
@@ -25,8 +34,11 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	if own.number("uptime") == 0 && !retry.Sleep(ctx, time.Second) {
 		return ctx.Err()
 	}
+	// Other servers get a short timeout, because the deadline of ctx can be hours away.
+	asking, cancel := context.WithTimeout(ctx, 4*time.Second)
+	defer cancel()
 	if own.isGalera() {
-		if own.isLastNode() {
+		if own.isLastNode() && findRival(own, m.askAbsent(asking, own)) == nil {
 			return errors.New(lastNode)
 		}
 		return nil
@@ -34,22 +46,20 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	if err := own.exec(ctx, "SET GLOBAL read_only = @@global.read_only"); err != nil {
 		return fmt.Errorf("read_only could not be restored after the start; see repliagent check: %w", err)
 	}
-	var replicas []reply
-	if own.link() == nil {
-		connected, err := own.replicas(ctx)
-		if err != nil {
-			return err
-		}
-		// Use a short timeout, because the deadline of ctx can be hours away.
-		asking, cancel := context.WithTimeout(ctx, 2*time.Second)
-		defer cancel()
-		replicas = m.askReplicas(asking, connected)
+	connected, err := own.replicas(ctx)
+	if err != nil {
+		return err
 	}
-	was := stateOf(own, replicas)
+	was := stateOf(own, m.askReplicas(asking, connected))
+	filters, err := own.readFilters(ctx)
+	if err != nil {
+		return fmt.Errorf("read its replication filters: %w", err)
+	}
+	was.Filters = filters.filtersFrom(fromSQL, fromUnknown)
 	if err := own.controlThreads(ctx, "START", was.Threads); err != nil {
 		return fmt.Errorf("replication could not be started after the start; see repliagent check: %w", err)
 	}
-	text, _ := json.Marshal(was) // encoding strings and booleans cannot fail
+	text, _ := json.Marshal(was) // encoding plain values cannot fail
 	return notes.Set(noteBefore, string(text))
 }
 
@@ -62,7 +72,7 @@ func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 	if err := json.Unmarshal([]byte(notes.Get(noteBefore)), &was); err != nil {
 		return fmt.Errorf("read the notes about its stop: %w", err)
 	}
-	own, err := m.read(ctx, m.config.Address)
+	own, err := m.readOwn(ctx)
 	if err != nil {
 		return err
 	}
@@ -74,12 +84,37 @@ func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 		return m.checkPromoted(ctx, own, was.Source, notes)
 	}
 	for _, guard := range was.On {
-		if err := own.turnOn(ctx, guard, notes); err != nil {
+		if err := own.turnOn(ctx, guard, was.valueToRestore(guard, own), notes); err != nil {
 			return err
 		}
 	}
+	connected, err := own.replicas(ctx)
+	if err != nil {
+		return err
+	}
+	asking, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	replicas := m.askReplicas(asking, was.Replicas)
 	if plan == restoreWrites {
-		return m.makeWritable(ctx, own, was)
+		err = was.makeWritable(ctx, own, connected, replicas)
+	} else {
+		err = was.startReplication(ctx, own, notes)
+	}
+	if err != nil {
+		return err
+	}
+	return was.startReceivers(ctx, own, connected, replicas, notes)
+}
+
+// startReplication starts the replication threads that were running, unless a filter is missing.
+func (was savedState) startReplication(ctx context.Context, own *server, notes driver.Notes) error {
+	switch problem, blocks := was.judgeFilters(own); {
+	case blocks:
+		return errors.New(problem)
+	case problem != "":
+		if err := driver.Warn(notes, "%s", problem); err != nil {
+			return err
+		}
 	}
 	stop, start := was.planThreads(own)
 	if err := own.controlThreads(ctx, "STOP", stop); err != nil {
@@ -92,16 +127,16 @@ func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 }
 
 // turnOn re-enables a protective setting, such as read_only. If the setting's plugin is missing, turnOn only warns, because an
-// operator may have removed the plugin on purpose.
-func (s *server) turnOn(ctx context.Context, guard string, notes driver.Notes) error {
+// operator may have removed the plugin on purpose. An empty value leaves the setting as it is.
+func (s *server) turnOn(ctx context.Context, guard, value string, notes driver.Notes) error {
 	at := slices.IndexFunc(s.names, func(name string) bool { return newWords.Replace(name) == guard })
 	switch {
 	case at < 0:
 		return driver.Warn(notes, "%s was on before the restart, and the server no longer knows it; load its plugin, and turn it on", guard)
-	case s.is(guard):
+	case value == "":
 		return nil
 	}
-	if err := s.exec(ctx, "SET GLOBAL "+s.names[at]+" = ON"); err != nil {
+	if err := s.exec(ctx, "SET GLOBAL "+s.names[at]+" = "+value); err != nil {
 		return fmt.Errorf("turn %s on again: %w", s.names[at], err)
 	}
 	return nil
@@ -120,14 +155,8 @@ func (m *mysql) checkPromoted(ctx context.Context, own *server, address string, 
 }
 
 // makeWritable makes a restarted primary writable again, unless one of its replicas may have been promoted.
-func (m *mysql) makeWritable(ctx context.Context, own *server, was savedState) error {
-	connected, err := own.replicas(ctx)
-	if err != nil {
-		return err
-	}
-	asking, cancel := driver.PeerContext(ctx)
-	defer cancel()
-	if err := was.checkStillPrimary(own, connected, m.askReplicas(asking, was.Replicas)); err != nil || !own.is("read_only") {
+func (was savedState) makeWritable(ctx context.Context, own *server, connected []member, replicas []reply) error {
+	if err := was.checkStillPrimary(own, connected, replicas); err != nil || !own.isReadOnly() {
 		return err
 	}
 	if err := own.exec(ctx, "SET GLOBAL read_only = OFF"); err != nil { // this also turns super_read_only off

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -14,32 +15,65 @@ type savedState struct {
 	StartID string `json:"start_id"`
 	// On lists the protective settings that were enabled, such as read_only.
 	On []string `json:"on,omitempty"`
+	// ReadOnlyMode is the value of read_only. Older agents have not saved it.
+	ReadOnlyMode string `json:"read_only_mode,omitempty"`
+	// Time is the server's clock in Unix seconds.
+	Time int64 `json:"time,omitempty"`
 	// Primary is true if the server had no source.
 	Primary bool `json:"primary,omitempty"`
-	// Replicas lists the replicas that were connected to the primary.
+	// Replicas lists the replicas that were connected to the server.
 	Replicas []member `json:"replicas,omitempty"`
 	// ReadOnly lists the IDs of the replicas that were known to be read-only.
 	ReadOnly []string `json:"read_only,omitempty"`
+	// KnownAs maps the IDs of the replicas to the address by which each replica reached the server.
+	KnownAs map[string]string `json:"known_as,omitempty"`
+	// Filters maps the replication filters that a restart may drop to the hashes of their rules.
+	Filters map[string]string `json:"filters,omitempty"`
 	// Source is the address of a replica's source.
 	Source string `json:"source,omitempty"`
 	// Threads lists the replication threads that were running.
 	Threads []string `json:"threads,omitempty"`
 }
 
-// stateOf returns the state to save. For a primary, pass the replies of its connected replicas.
+// stateOf returns the state to save, given the replies of the server's connected replicas.
 func stateOf(own *server, replicas []reply) savedState {
 	was := savedState{StartID: own.startID(), Primary: own.link() == nil, Threads: own.threads(),
-		On: slices.DeleteFunc(slices.Clone(guards), func(guard string) bool { return !own.is(guard) })}
+		ReadOnlyMode: own.Variables["read_only"], Time: own.number("now"), KnownAs: map[string]string{},
+		On: slices.DeleteFunc(slices.Clone(guards), func(guard string) bool { return !own.isGuarded(guard) })}
 	if !was.Primary {
 		was.Source = own.sourceAddress()
 	}
 	for _, r := range replicas {
 		was.Replicas = append(was.Replicas, r.member)
-		if r.err() == nil && r.Server.is("read_only") {
+		if r.err() == nil && r.Server.isReadOnly() {
 			was.ReadOnly = append(was.ReadOnly, r.ID)
+		}
+		if r.err() == nil && r.Server.follows(own.id()) {
+			was.KnownAs[r.ID] = r.Server.sourceAddress()
 		}
 	}
 	return was
+}
+
+// valueToRestore returns the value that a guard had before the stop, or "" if its current value is at least as strict.
+func (was savedState) valueToRestore(guard string, own *server) string {
+	value := "ON"
+	if guard == "read_only" {
+		value = cmp.Or(was.ReadOnlyMode, value)
+	}
+	if slices.Index(readOnlyModes, own.Variables[guard]) >= slices.Index(readOnlyModes, value) {
+		return ""
+	}
+	return value
+}
+
+// stillFollows reports whether a former replica is connected to this server, or would connect to the same address as before.
+func (was savedState) stillFollows(r reply, own *server) bool {
+	address, known := was.KnownAs[r.ID]
+	if !known {
+		return r.Server.link()["source_server_id"] == own.id()
+	}
+	return r.Server.follows(own.id()) || r.Server.mayFollow(own.id()) && r.Server.sourceAddress() == address
 }
 
 // finishPlan says what Finish has to do.
@@ -84,9 +118,11 @@ func (was savedState) planThreads(own *server) (stop, start []string) {
 // is a warning.
 func judgePromotion(own *server, source reply) (warning string, err error) {
 	switch answered := source.err() == nil; {
+	case source.Server != nil && !answered:
+		return "", fmt.Errorf("it has started without its source %s, where %w", source.Address, source.err())
 	case answered && source.Server.follows(own.id()):
 		return "", nil
-	case answered && !source.Server.is("read_only"):
+	case answered && !source.Server.isReadOnly():
 		return "", fmt.Errorf("it was a replica of %s, which is still writable, and has started without a source; make one of the two a replica of the other",
 			source.Address)
 	}
@@ -100,16 +136,18 @@ func (was savedState) checkStillPrimary(own *server, connected []member, formerR
 	for _, r := range formerReplicas {
 		switch {
 		case r.Refused: // the replica is down
-		case r.err() != nil && slices.ContainsFunc(connected, func(m member) bool { return m.ID == r.ID }): // the replica has reconnected
+		case r.Server != nil && r.Server.checkValues() != nil:
+			doubt = fmt.Errorf("on its replica %s, %w", r, r.Server.checkValues())
+		case r.err() != nil && r.isAmong(connected): // the replica has reconnected
 		case r.err() != nil:
 			doubt = fmt.Errorf("its replica %s has not connected again, and cannot be asked (%w)", r, r.err())
-		case !r.Server.is("read_only") && (slices.Contains(was.ReadOnly, r.ID) || !r.Server.follows(own.id())):
+		case !r.Server.isReadOnly() && (slices.Contains(was.ReadOnly, r.ID) || !was.stillFollows(r, own)):
 			return fmt.Errorf("its replica %s has become writable; make one of the two a read-only replica of the other", r)
-		case !r.Server.follows(own.id()):
+		case !was.stillFollows(r, own):
 			doubt = fmt.Errorf("its replica %s no longer follows it", r)
 		}
 	}
-	if doubt != nil && own.is("read_only") {
+	if doubt != nil && own.isReadOnly() {
 		return fmt.Errorf("it stays read-only, because %w; if no other server is the primary, run SET GLOBAL read_only = OFF", doubt)
 	}
 	return nil

@@ -37,6 +37,14 @@ type server struct {
 
 func (s *server) is(name string) bool { return s.Variables.is(name) }
 
+// isReadOnly is true for every value of read_only but OFF, including unknown values.
+func (s *server) isReadOnly() bool { return s.Variables["read_only"] != "OFF" }
+
+// isGuarded reports whether one of the guards is on.
+func (s *server) isGuarded(guard string) bool {
+	return s.is(guard) || guard == "read_only" && s.isReadOnly()
+}
+
 func (s *server) number(name string) int64 { return s.Variables.number(name) }
 
 // link returns the server's replication status, or nil if the server has no source or is unsupported.
@@ -107,10 +115,15 @@ func (s *server) sourceAddress() string {
 	return net.JoinHostPort(s.link()["source_host"], s.link()["source_port"])
 }
 
-// follows reports whether the server is a replica of the server with this server_id. It also returns true for a replica that
-// has not connected yet, because such a replica does not know the ID of its source.
+// follows reports whether the server is connected to the source with this server_id. Without a connection, the source's ID is
+// either 0 or left over from an earlier connection.
 func (s *server) follows(id string) bool {
-	return s.link() != nil && (s.link()["source_server_id"] == id || s.link().number("source_server_id") == 0)
+	return s.link().is("replica_io_running") && s.link()["source_server_id"] == id
+}
+
+// mayFollow reports whether the server is a replica whose last known source, if any, has this server_id.
+func (s *server) mayFollow(id string) bool {
+	return s.link() != nil && (s.link()["source_server_id"] == id || s.link()["source_server_id"] == "0")
 }
 
 // The names of the replication threads.
@@ -143,6 +156,10 @@ func (r member) String() string {
 	return r.Address
 }
 
+func (r member) isAmong(members []member) bool {
+	return slices.ContainsFunc(members, func(other member) bool { return other.ID == r.ID })
+}
+
 func byID(a, b member) int { return strings.Compare(a.ID, b.ID) }
 
 // reply is the result of reading another server.
@@ -153,7 +170,7 @@ type reply struct {
 	Refused bool    `json:",omitempty"` // true if the connection was refused, which means that nothing listens at the address
 }
 
-// err returns an error if the server could not be read, or if a server_id was expected and the server has a different ID.
+// err returns an error if the server could not be read, has another server_id than expected, or reports an unknown value.
 func (r reply) err() error {
 	switch {
 	case r.Server == nil:
@@ -161,5 +178,5 @@ func (r reply) err() error {
 	case r.ID != "" && r.Server.id() != r.ID:
 		return fmt.Errorf("the server there has server_id %s, not %s; correct report_host and report_port", r.Server.id(), r.ID)
 	}
-	return nil
+	return r.Server.checkValues()
 }

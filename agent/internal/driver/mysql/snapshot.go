@@ -20,6 +20,8 @@ const (
 	factCheckpoint = "checkpoint"  // the log sequence number that survives even a crash
 	factSources    = "sources"     // the marks of the servers from which this server replicates, directly or not
 	factRelatives  = "relatives"   // the marks of this server, of its sources, and of the direct replicas of all these servers
+	factFilters    = "filters"     // the names of the replication filters that were set by command
+	factApplies    = "applies"     // set unless the SQL thread is stopped without an error
 )
 
 // settingSource is the name under which a snapshot lists the address of a replica's source.
@@ -53,6 +55,10 @@ func (m *mysql) Snapshot(ctx context.Context) (none driver.Snapshot, err error) 
 	s.Settings[settingSource] = driver.Public("")
 	if own.link() != nil {
 		s.Settings[settingSource] = driver.Public(own.sourceAddress())
+		s.Facts[factFilters] = strings.Join(slices.Sorted(maps.Keys(all.filtersFrom(fromSQL))), " ")
+		if !stopped(own.link(), "sql") {
+			s.Facts[factApplies] = "true"
+		}
 	}
 	return s, nil
 }
@@ -109,6 +115,13 @@ func (*mysql) Review(before, after driver.Snapshot) []record.Harm {
 		harms = append(harms, record.Harm{Kind: record.HarmForeignSource, Setting: settingSource,
 			Cause:  "Its replication source is now " + source.Text + ", which was not in its cluster before the stop.",
 			Advice: "Stop its replication, and check its data. Look for the stale source in init_file and in its saved replication settings."})
+	}
+	for name := range strings.FieldsSeq(was[factFilters]) {
+		if is.is(factApplies) && after.Settings[name] != before.Settings[name] {
+			harms = append(harms, record.Harm{Kind: record.HarmCannotFollow, Setting: name,
+				Cause:  "Its replication has started without the filter " + name + " that was set by command.",
+				Advice: "Stop its replication, set the filter again, and check its data. Add the filter to the option files of the replicas that need it."})
+		}
 	}
 	return harms
 }

@@ -36,8 +36,8 @@ func (s siblings) recent(source string, now time.Time) siblings {
 // expected returns the connected siblings together with the remembered siblings, sorted by ID.
 func (s siblings) expected(connected []member) []member {
 	connected = slices.Clone(connected)
-	for id, known := range s.byID {
-		if !slices.ContainsFunc(connected, func(r member) bool { return r.ID == id }) {
+	for _, known := range s.byID {
+		if !known.isAmong(connected) {
 			connected = append(connected, known.member)
 		}
 	}
@@ -51,7 +51,7 @@ func (s siblings) note(r reply, semiSync bool, now time.Time) (healthy, missed b
 	known := s.byID[r.ID]
 	switch {
 	case r.err() != nil:
-	case !r.Server.follows(s.source):
+	case !r.Server.mayFollow(s.source):
 		delete(s.byID, r.ID)
 		return false, false
 	case r.Server.link().is("replica_io_running"):
@@ -90,13 +90,17 @@ func judgeSpare(a answers, source *server, h *history, now time.Time, f *driver.
 	var healthy int64
 	var missed, silent []string
 	for _, r := range a.Siblings {
+		name := r.String()
+		if r.Server != nil && r.Server.checkValues() != nil {
+			name += " (" + r.Server.checkValues().Error() + ")"
+		}
 		switch isHealthy, isMissed := h.siblings.note(r, semiSync, now); {
 		case isHealthy:
 			healthy++
 		case isMissed:
-			missed = append(missed, r.String())
+			missed = append(missed, name)
 		case r.err() != nil:
-			silent = append(silent, r.String())
+			silent = append(silent, name)
 		}
 	}
 	if !semiSync {

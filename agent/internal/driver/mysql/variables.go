@@ -28,6 +28,7 @@ const (
 	fromPersisted               // MySQL's mysqld-auto.cnf
 	fromSQL                     // SET GLOBAL or SET PERSIST
 	fromAnyScope                // SET GLOBAL, or just a client's SET SESSION; MySQL records both in the same way
+	fromUnknown                 // a replication filter whose origin the driver may not read
 )
 
 // variables maps names to variables. The names are in lower case, and are otherwise spelled as the server spells them.
@@ -69,12 +70,23 @@ func (all variables) settings() driver.Settings {
 	return settings
 }
 
-// readVariables reads all global variables. That needs no privilege.
+// readVariables reads all global variables, and a replica's filters. That needs no privilege.
 func (s *server) readVariables(ctx context.Context) (variables, error) {
+	read := s.readMySQLVariables
 	if s.isMaria() {
-		return s.readMariaVariables(ctx)
+		read = s.readMariaVariables
 	}
-	return s.readMySQLVariables(ctx)
+	all, err := read(ctx)
+	if err != nil || s.link() == nil {
+		return all, err
+	}
+	filters, err := s.readFilters(ctx)
+	for name, filter := range filters {
+		if filter.value != "" || all[name].value != "" || all[name].origin != fromSQL { // MariaDB also reports a filter that a command has emptied
+			all[name] = filter
+		}
+	}
+	return all, err
 }
 
 func (s *server) readMariaVariables(ctx context.Context) (variables, error) {

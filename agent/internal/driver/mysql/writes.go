@@ -21,7 +21,7 @@ func judgeWrites(a answers, h *writesHistory, now time.Time, f *driver.Facts) {
 	if hops := len(a.Hops); hops > 0 && hops == len(a.Sources) {
 		end = a.Hops[hops-1].LogEnd
 	}
-	logGrew := end.File == h.logEnd.File && end.Offset > h.logEnd.Offset // a restart begins a new file without any write
+	logGrew := end.grewSince(h.logEnd)
 	h.logEnd = end
 
 	switch own := a.Own; {
@@ -46,7 +46,7 @@ func (h *writesHistory) judgeCommits(primary *server, now time.Time, f *driver.F
 	waiting := primary.is("rpl_semi_sync_source_status") && primary.number("rpl_semi_sync_source_wait_sessions") > 0
 	connected, needed := primary.number("rpl_semi_sync_source_clients"), max(1, primary.number("rpl_semi_sync_source_wait_for_replica_count"))
 	switch stalled := h.commits.Observe(waiting, primary.number("rpl_semi_sync_source_yes_tx"), now); {
-	case primary.is("read_only"):
+	case primary.isReadOnly():
 		f.WritesDown("The primary is read-only.", "If no other server has become the primary, run SET GLOBAL read_only = OFF on the primary. "+
 			"With two writable servers, the writes of one server get lost.")
 	case stalled >= driver.StalledAfter:
@@ -92,7 +92,7 @@ func (h *writesHistory) judgeComponent(a answers, now time.Time, f *driver.Facts
 	case stalled >= driver.StalledAfter:
 		f.WritesDown("Galera's flow control has paused the cluster.",
 			"Find the node with the longest wsrep_local_recv_queue, and check what keeps that node from applying writes.")
-	case stalled == 0 && lock == "" && !own.is("read_only") && !summarizeNodes(own, a.Nodes).cutOff:
+	case stalled == 0 && lock == "" && !own.isReadOnly() && !summarizeNodes(own, a.Nodes).cutOff:
 		f.WritesUp()
 	}
 }
