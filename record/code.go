@@ -95,9 +95,9 @@ const (
 	CodeNodeRemoved      = "node_removed"      // A node was removed during the run, and the playbook's `membership` says to `pause` or `fail` in that case.
 
 	// The check at the end of the run failed. Either a node is no longer healthy, or a node was restarted or rebooted but still reports
-	// that it needs a restart or reboot.
+	// that it needs a restart or reboot, or a shard is split.
 	// Data: timeout, nodes (the number of nodes), named (a sample of the nodes, each with `node`, and either `status` and
-	// `status_reason`, or `need` and `why`).
+	// `status_reason`, or `need` and `why`, or `split`).
 	CodeFinalCheck = "final_check"
 	// A hold has ended early. Data: why (`gave_up`, `silent` or `superseded`).
 	CodeHoldWithdrawn = "hold_withdrawn"

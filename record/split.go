@@ -104,6 +104,32 @@ func (w *Wait) IsSplit() bool {
 	return w != nil && w.Data["code"] == CauseSplit && w.Data["unsettled"] != true
 }
 
+// SplitsAmong returns the split shards among the nodes of one cluster.
+func SplitsAmong(nodes []Node) []Split {
+	sides := map[string]*Side{}
+	for i := range nodes {
+		if side := nodes[i].Side(); side != nil {
+			sides[nodes[i].NodeID] = side
+		}
+	}
+	return FindSplits(sides)
+}
+
+// AwaitedStrays returns the stray nodes whose repair the run will wait for. The harm of restarting such a node does not refuse the
+// run's start, because a refusal would advise an override instead of the repair. The harm is checked again before the node's stop.
+func (r *Run) AwaitedStrays(known []Node) map[string]bool {
+	if r.Hold != nil || r.Overrides(RuleSplit) {
+		return nil
+	}
+	strays := map[string]bool{}
+	for _, split := range SplitsAmong(known) {
+		for _, id := range split.Strays {
+			strays[id] = true
+		}
+	}
+	return strays
+}
+
 // FindSplits returns the split shards, sorted by ID. The argument maps node IDs to the results of Node.Side that are not nil.
 func FindSplits(sides map[string]*Side) (splits []Split) {
 	if len(sides) < 2 {

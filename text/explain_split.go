@@ -8,13 +8,7 @@ import (
 
 // Splits returns a warning for each split shard among the nodes of one cluster.
 func Splits(nodes []record.Node) (warnings []record.Error) {
-	sides := map[string]*record.Side{}
-	for i := range nodes {
-		if side := nodes[i].Side(); side != nil {
-			sides[nodes[i].NodeID] = side
-		}
-	}
-	for _, warning := range record.SplitWarnings(record.FindSplits(sides)) {
+	for _, warning := range record.SplitWarnings(record.SplitsAmong(nodes)) {
 		warnings = append(warnings, *ForError(&warning))
 	}
 	return warnings

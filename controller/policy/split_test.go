@@ -150,6 +150,22 @@ func TestANodeThatIsDownGoesBeforeACure(t *testing.T) {
 	w.wantDone("node-3/restart")
 }
 
+func (w *builtinWorld) caveats() []policy.Met {
+	return policy.Caveats(&record.Commit{Run: w.run, Nodes: slices.Collect(maps.Values(w.nodes))}, w.spec, slices.Collect(maps.Values(w.known)))
+}
+
+func TestTheDataLossOfAStrayBlocksItsStopButNotTheStart(t *testing.T) {
+	w := copyOf(t, "restart").split()
+	w.known["node-3"].Upkeep.Caveats = []record.Caveat{{Code: record.CodeDataLoss, Message: "it would start as a replica"}}
+	if met := w.caveats(); len(met) > 0 {
+		t.Fatalf("want no refusal; got %+v", met)
+	}
+	w.waitsForSplit()
+	w.set("node-3", rejoins)
+	w.moveUntil(func() bool { return w.run.Waiting != nil && w.run.Waiting.Data["code"] == record.CodeDataLoss })
+	w.wantDone("node-2/restart")
+}
+
 func TestOnlyEqualCaveatsAreMergedAndTheWorstIsFirst(t *testing.T) {
 	w := copyOf(t, "restart")
 	downtime := func(why string) record.Caveat {
@@ -159,7 +175,7 @@ func TestOnlyEqualCaveatsAreMergedAndTheWorstIsFirst(t *testing.T) {
 	w.known["node-2"].Upkeep.Caveats = []record.Caveat{downtime("two copies")}
 	w.known["node-3"].Upkeep.Caveats = []record.Caveat{downtime("two copies"), downtime("one copy")}
 	got := ""
-	for _, met := range policy.Caveats(&record.Commit{Run: w.run, Nodes: slices.Collect(maps.Values(w.nodes))}, w.spec, slices.Collect(maps.Values(w.known))) {
+	for _, met := range w.caveats() {
 		got += fmt.Sprint(met.Message, met.Nodes)
 	}
 	if want := "one copy[node-3]primary[node-1]two copies[node-2 node-3]"; got != want {

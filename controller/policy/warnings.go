@@ -70,9 +70,12 @@ func Caveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (a
 		return nil // the runner reports this error later
 	}
 	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
-	places := map[[2]string]int{}
+	places, strays := map[[2]string]int{}, l.Run.AwaitedStrays(known)
 	for _, n := range l.Filter(l.TakesPart) {
 		for _, caveat := range n.Fact.Upkeep.AllCaveats() {
+			if caveat.Code == record.CodeDataLoss && strays[n.ID()] {
+				continue
+			}
 			if !slices.ContainsFunc(spec.Stages, func(stage playbook.Stage) bool {
 				matches, err := v.Matches(stage.Targets, n, seen)
 				return (matches || err != nil || caveat.ExcludesNode()) &&

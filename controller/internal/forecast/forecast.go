@@ -87,7 +87,8 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 			}
 		}
 	}
-	result.addHarms(found, run.StartCheck())
+	strays := run.AwaitedStrays(known)
+	result.addHarms(slices.DeleteFunc(found, func(f finding) bool { return strays[f.node] }), run.StartCheck())
 	return result
 }
 
