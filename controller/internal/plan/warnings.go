@@ -52,7 +52,7 @@ func unseenRoles(spec *playbook.Spec, known []record.Node) []record.Error {
 }
 
 // primaryFirst warns if a stage takes a primary out of service in its first batch, ahead of nodes with other roles. Only the
-// first such stage is reported.
+// first such stage is reported. A primary whose restart is its cure goes first on purpose.
 func primaryFirst(plan *record.Plan, spec *playbook.Spec, known []record.Node) []record.Error {
 	if plan.Params[record.ParamPrimaryFirst] == true {
 		return nil
@@ -66,7 +66,7 @@ func primaryFirst(plan *record.Plan, spec *playbook.Spec, known []record.Node) [
 		stage := &spec.Stages[slices.IndexFunc(spec.Stages, func(s playbook.Stage) bool { return s.Name == st.Name })]
 		for i := range known {
 			n := &known[i]
-			if n.Role == record.RolePrimary && choose.MayStopNode(stage, n) &&
+			if n.Role == record.RolePrimary && !n.RestartCures() && choose.MayStopNode(stage, n) &&
 				slices.ContainsFunc(st.Batches[0].Nodes, func(first record.PlanNode) bool { return first.Node == n.NodeID }) {
 				return []record.Error{{Code: record.CodePrimaryFirst, Data: record.Document{"stage": st.Name, "node": n.NodeID}}}
 			}
