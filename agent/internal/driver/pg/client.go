@@ -63,6 +63,27 @@ func (c *Client) Run(ctx context.Context, statement string) ([]byte, error) {
 	return c.runOn(ctx, conn, statement)
 }
 
+// Checkpoint writes a checkpoint, on a connection of its own that has no timeouts. The checkpoint is optional, so it is no error if the
+// user lacks the right, no connection is free, or somebody cancels the statement.
+func (c *Client) Checkpoint(ctx context.Context) error {
+	conn, err := c.connect(ctx, map[string]string{"search_path": "pg_catalog", "statement_timeout": "0"})
+	if WithCode(err, tooManyClients) != nil {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx)
+	// Versions before 17 would refuse a login that sets transaction_timeout.
+	if _, err = firstValue(ctx, conn, "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout'"); err == nil {
+		_, err = firstValue(ctx, conn, "CHECKPOINT")
+	}
+	if WithCode(err, NotAllowed) != nil || WithCode(err, cancelled) != nil {
+		return ctx.Err()
+	}
+	return err
+}
+
 func (c *Client) runOn(ctx context.Context, conn *pgconn.PgConn, statement string) (value []byte, err error) {
 	value, err = firstValue(ctx, conn, statement)
 	if !conn.IsClosed() {
@@ -135,6 +156,8 @@ func JoinAddress(host, port string) string {
 const (
 	CannotConnectNow = "57P03"
 	NotAllowed       = "42501"
+	cancelled        = "57014"
+	tooManyClients   = "53300"
 	noSuchFile       = "58P01"
 )
 

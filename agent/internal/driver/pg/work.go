@@ -77,6 +77,11 @@ func (a Activity) Report(f *driver.Facts) {
 	}
 }
 
+// CheckSender reports a WAL sender whose state the driver does not know, because a stop might break that sender's work.
+func CheckSender(f *driver.Facts, client, state string) {
+	f.Knows("the state of the WAL sender for "+client, state, "startup", "catchup", "streaming", "backup", "stopping")
+}
+
 // AddBaseBackup reports a base backup. The source is the name of another member, or "" for this server.
 func AddBaseBackup(f *driver.Facts, client, source string) {
 	f.AddWork(record.WorkBackup, time.Time{}, client+" is taking a base backup from "+cmp.Or(source, "it"), breaksBackup)

@@ -40,6 +40,7 @@ func (p *postgresql) ask(ctx context.Context) (*answers, error) {
 	peerCtx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	a.CaughtUp = p.measureSenders(peerCtx, own, asked, own.relevantSenders())
+	a.Rival = p.findRival(peerCtx, own)
 	return a, nil
 }
 

@@ -7,9 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -314,4 +318,47 @@ func TestOnlyTheFileSaysHowToLogIn(t *testing.T) {
 	fails("", "password")
 	primary.sql("REVOKE pg_read_all_stats FROM replicante")
 	fails(drivertest.Password, "pg_read_all_stats")
+}
+
+func TestASlowCheckpointOutlastsTheServersTimeouts(t *testing.T) {
+	inVersions(t, func(t *testing.T, l *lab, primary *member) {
+		pid, err := strconv.Atoi(primary.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'"))
+		l.Must(err)
+		for name := range strings.FieldsSeq(primary.sql("SELECT string_agg(name, ' ') FROM pg_settings WHERE name IN ('statement_timeout', 'transaction_timeout')")) {
+			primary.sql("ALTER ROLE ALL SET " + name + " = '2s'")
+		}
+		l.Must(syscall.Kill(pid, syscall.SIGSTOP))
+		resume := sync.OnceFunc(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
+		defer resume()
+		done := make(chan error, 1)
+		d := statustest.Open(t, Kind, l.config(primary.address, "postgres", adminPassword)) // version 12 has no pg_checkpoint
+		go func() { done <- d.Prepare(t.Context(), statustest.Notes{}) }()
+		wait.Until(t, "the checkpoint is older than the timeouts", func() bool {
+			if len(done) > 0 {
+				t.Fatalf("want Prepare to wait for the checkpoint; got %v", <-done)
+			}
+			return primary.sql("SELECT count(*) FROM pg_stat_activity WHERE query = 'CHECKPOINT' AND query_start < now() - interval '3s'") == "1"
+		})
+		resume()
+		l.Must(<-done)
+	})
+}
+
+// The promoted standby has the primary's synchronous_standby_names, so its own commits wait.
+func TestAPromotedStandbyIsASplit(t *testing.T) {
+	const names = `synchronous_standby_names = 'ANY 1 ("pg-2", "pg-3")'`
+	l := newLab(drivertest.NewLab(t), conda(t, "18"), names)
+	primary := l.members[0]
+	l.standby(primary.address, true, names)
+	stray := l.standby(primary.address, true, names)
+	fleet := l.withAgents(", primary: in_place").Attach()
+	fleet.AwaitHealthy()
+	stray.sql("SELECT pg_promote()")
+	fleet.JudgeSplit(stray.Server, func() {
+		stray.stop()
+		l.Must(os.Rename(stray.data, l.Dir+"/diverged"))
+		l.Command(l.program("pg_basebackup", "-d", conninfoOf(primary.address), "-D", stray.data, "-R", "-N", "-c", "fast", "-S", "pg_3")...)
+		l.Must(os.Rename(l.Dir+"/diverged/postgresql.conf", stray.data+"/postgresql.conf"))
+		stray.startAgain()
+	}, "pg_rewind")
 }

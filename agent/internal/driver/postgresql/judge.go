@@ -23,6 +23,7 @@ type answers struct {
 	CaughtUp  []int        `json:",omitempty"` // the PIDs of the primary's senders whose client is within max_lag
 	Activity  pg.Activity  `json:",omitzero"`
 	Shutdown  *pg.Shutdown `json:",omitempty"` // set while the primary shuts down
+	Rival     string       `json:",omitempty"` // see findRival
 
 	// These fields are set only for a standby.
 	Chain      []*server  `json:",omitempty"` // the upstream servers, with the primary last; empty if one of them is unreachable
@@ -70,13 +71,29 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 	} else {
 		f.Role, f.Shards[0].Lag = record.RolePrimary, driver.Seconds(0)
 		f.MemberID, f.Members = driver.PrimaryID, own.family()
+		f.Side = own.side(f.Shards[0].ID, c.Options["shard"] != "")
 		judgePrimary(a, sinceStandby, &f)
 	}
 	if c.OwnHandOver && f.Duty == driver.CannotHandOver {
 		pg.AddLostSlots(&f, pg.LeftBehind(a.Activity.Slots, func(s pg.Slot) bool { return s.Failover }), "from PostgreSQL 17, use failover slots")
 	}
 	f.Shards[0].Role = f.Role
+	checkValues(a, &f)
 	return f
+}
+
+// checkValues reports the values that the driver does not know. Another server's sender in an unknown state counts as behind.
+func checkValues(a *answers, f *driver.Facts) {
+	for _, to := range a.Own.Senders {
+		pg.CheckSender(f, to.String(), to.State)
+	}
+	primary := a.Own
+	if len(a.Chain) > 0 {
+		primary = a.Chain[0]
+	}
+	if !primary.Standby && primary.synchronous().unknown {
+		f.NotKnown("the primary's synchronous_standby_names", primary.Settings["synchronous_standby_names"])
+	}
 }
 
 // judgeRejection returns the facts of a server that rejects all connections. PostgreSQL uses one error code for all causes, so only
@@ -107,7 +124,11 @@ func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
 	}
 	if confirming := len(own.confirming()); confirming < needed {
 		f.Degrade(wire.StatusUnhealthy, "commits wait: %d of the %d synchronous standbys that they need are connected", confirming, needed)
-		f.MarkUnsafe("it has commits that no standby has confirmed")
+		if a.Rival != "" { // no standby will come, and the repair needs a stop
+			f.Degrade(wire.StatusUnhealthy, "%s is a primary too", a.Rival)
+		} else {
+			f.MarkUnsafe("it has commits that no standby has confirmed")
+		}
 	}
 	_, behind := a.splitSenders(standbys)
 	for _, to := range behind {
@@ -236,7 +257,7 @@ func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had in
 	for _, a := range members {
 		if a.err != nil {
 			unknown = fmt.Errorf("%s cannot be asked: %w", a.address, a.err)
-		} else if !a.server.Standby && a.server.System == own.System && !a.server.is(own) {
+		} else if a.rivals(own) {
 			return "", fmt.Errorf("%s is a primary too; stop one of the two, and make it a standby of the other", a.address)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // states holds the expected facts for each recording in testdata. record_test.go shows how each state comes about.
@@ -57,6 +58,13 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		change          func(*answers)
 		want            want
 	}{
+		{"an unknown state of a sender", "primary", func(a *answers) { a.Own.Senders[0].State = "cloning" }, want{Unknown: `WAL sender…"cloning"`}},
+		{"an unknown kind of quorum", "primary", setting("synchronous_standby_names", "MOST (a, b)"), want{Unknown: "MOST (a, b)"}},
+		{"an unknown kind of quorum on the primary", "synchronous", func(a *answers) { a.Chain[0].Settings["synchronous_standby_names"] = "ANY 1 (a, ANY 2 (b, c))" },
+			want{Unknown: "synchronous_standby_names"}},
+		{"brackets in a quoted name", "synchronous", func(a *answers) { a.Chain[0].Settings["synchronous_standby_names"] = `ANY 1 (*, "a (b)")` }, want{}},
+		{"a second primary without standbys", "primary-commits-wait", func(a *answers) { a.Rival = "pg-2:5432" },
+			want{Status: wire.StatusUnhealthy, Duty: driver.CannotHandOver, Reason: "pg-2:5432 is a primary too"}},
 		{"Patroni", "alone", func(a *answers) { a.Own.Patroni = true }, want{Unsupported: "use the driver patroni"}},
 		{"pg_auto_failover", "alone", func(a *answers) { a.Own.AutoFailover = true }, want{Unsupported: "pg_auto_failover"}},
 		{"repmgr", "alone", setting("shared_preload_libraries", `auto_explain, "$libdir/repmgr.so"`), want{Unsupported: "repmgr"}},
@@ -191,5 +199,28 @@ func TestARestartedPrimaryMustBeTheOnlyPrimary(t *testing.T) {
 			recorded.Text(t, "the warning", warning, row.warning)
 			recorded.Error(t, err, row.err)
 		})
+	}
+}
+
+func TestOnlyAFormerStandbyThatTakesWritesIsASplit(t *testing.T) {
+	for name, row := range map[string]struct {
+		change func(*server)
+		splits int
+	}{
+		"a clone of the same image":      {func(*server) {}, 0},
+		"promoted":                       {func(s *server) { s.Timeline++ }, 1},
+		"started without standby.signal": {func(s *server) { s.Settings["primary_conninfo"] = "host=pg-1" }, 1},
+		"fenced":                         {func(s *server) { s.Timeline, s.ReadOnly = 2, true }, 0},
+		"another database":               {func(s *server) { s.Timeline, s.System = 2, "7" }, 0},
+	} {
+		sides, other := map[string]*record.Side{"pg-1": firstFacts(load(t, "primary")).Side}, load(t, "primary")
+		other.Own.Started, other.Own.Senders = "1", nil
+		row.change(other.Own)
+		if side := firstFacts(other).Side; side != nil {
+			sides["other"] = side
+		}
+		if got := record.FindSplits(sides); len(got) != row.splits || len(got) > 0 && !slices.Equal(got[0].Strays, []string{"other"}) {
+			t.Errorf("%s: want %d splits, with the other server as the stray; got %+v", name, row.splits, got)
+		}
 	}
 }

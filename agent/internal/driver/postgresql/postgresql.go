@@ -118,7 +118,7 @@ func (p *postgresql) Prepare(ctx context.Context, notes driver.Notes) error {
 	if err != nil {
 		return err
 	}
-	if _, err := p.own().Run(ctx, "CHECKPOINT"); err != nil && pg.WithCode(err, pg.NotAllowed) == nil {
+	if err := p.own().Checkpoint(ctx); err != nil {
 		return fmt.Errorf("write a checkpoint: %w", err)
 	}
 	return nil

@@ -27,7 +27,7 @@ var statusQuery = `SELECT json_build_object(
  'Paused', CASE WHEN standby THEN pg_is_wal_replay_paused() END,
  'Waits', (SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'),
  'CommitWaits', EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '0.5s'),
- 'Limits', limits, 'KeepsNoWAL', keeps_no_wal, 'Restores', restores,
+ 'Limits', limits, 'KeepsNoWAL', keeps_no_wal, 'Restores', restores, 'ReadOnly', read_only,
  'Receiver', (SELECT to_jsonb(r) - 'conninfo' FROM pg_stat_wal_receiver r WHERE status = 'streaming'),
  'Senders', (SELECT json_agg(json_build_object('PID', pid, 'Name', r.application_name, 'State', r.state, 'Priority', sync_priority,
    'Host', coalesce(r.client_hostname, host(r.client_addr)), 'Flushed', flush_lsn - '0/0', 'Replays', replay_lsn IS NOT NULL AND datid IS NULL) ORDER BY pid)
@@ -42,6 +42,7 @@ FROM pg_is_in_recovery() standby, (SELECT
    'shared_preload_libraries', 'synchronous_commit', 'synchronous_standby_names')) settings,
  json_object_agg(name, setting::int) FILTER (WHERE name = ANY ('{` + strings.Join(pg.LimitNames, ",") + `}')) limits,
  bool_or(name IN ('wal_keep_size', 'wal_keep_segments') AND setting = '0') keeps_no_wal, bool_or(name = 'restore_command' AND setting <> '') restores,
+ bool_or(name = 'default_transaction_read_only' AND setting = 'on' AND source IN ('configuration file', 'command line')) read_only,
  string_agg(name, ', ' ORDER BY name) FILTER (WHERE pending_restart) pending,
  count(*) FILTER (WHERE source = 'command line' AND name IN ('cluster_name', 'max_prepared_transactions', 'track_commit_timestamp', 'wal_log_hints')) given
  FROM pg_settings) s`
@@ -69,6 +70,7 @@ type server struct {
 	CommitWaits bool // true if a statement that is no longer new waits for a synchronous standby
 	KeepsNoWAL  bool // true if wal_keep_size is 0
 	Restores    bool // true if restore_command is set
+	ReadOnly    bool // true if default_transaction_read_only is on for the whole server
 	Limits      map[string]int64
 
 	Senders []sender

@@ -57,8 +57,9 @@ func parseConninfo(text string) conninfo {
 // standbyNames is the parsed value of synchronous_standby_names. It ignores FIRST and ANY, because both need the same number of
 // connected standbys.
 type standbyNames struct {
-	needed int
-	names  []string // "*" matches every standby
+	needed  int
+	names   []string // "*" matches every standby
+	unknown bool     // true if the text has a syntax that the driver does not know
 }
 
 var (
@@ -66,7 +67,7 @@ var (
 	standbyName = regexp.MustCompile(`"((?:[^"]|"")*)"|([^\s,"]+)`)
 )
 
-// parseStandbyNames parses synchronous_standby_names. It does not validate the text, because the server has already accepted it.
+// parseStandbyNames parses synchronous_standby_names. The server has already accepted the text.
 func parseStandbyNames(text string) (s standbyNames) {
 	if parts := counted.FindStringSubmatch(text); parts != nil {
 		s.needed, _ = strconv.Atoi(parts[1])
@@ -75,6 +76,7 @@ func parseStandbyNames(text string) (s standbyNames) {
 	for _, name := range standbyName.FindAllStringSubmatch(text, -1) {
 		s.names = append(s.names, strings.ReplaceAll(name[1], `""`, `"`)+name[2])
 		s.needed = max(s.needed, 1)
+		s.unknown = s.unknown || strings.ContainsAny(name[2], "()[]{}")
 	}
 	return s
 }

@@ -25,11 +25,11 @@ func TestOnlyHostsAndTheNameAreTakenFromAConnectionString(t *testing.T) {
 func TestAllFormsOfSynchronousStandbyNamesAreRead(t *testing.T) {
 	for text, want := range map[string]standbyNames{
 		"":                        {},
-		"*":                       {1, []string{"*"}},
-		"a, b":                    {1, []string{"a", "b"}},
-		"2 (a,b,c)":               {2, []string{"a", "b", "c"}},
-		`first 2("a, ""1""", b) `: {2, []string{`a, "1"`, "b"}},
-		"ANY 1 (*)":               {1, []string{"*"}},
+		"*":                       {1, []string{"*"}, false},
+		"a, b":                    {1, []string{"a", "b"}, false},
+		"2 (a,b,c)":               {2, []string{"a", "b", "c"}, false},
+		`first 2("a, ""1""", b) `: {2, []string{`a, "1"`, "b"}, false},
+		"ANY 1 (*)":               {1, []string{"*"}, false},
 	} {
 		if got := parseStandbyNames(text); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: want %v; got %v", text, want, got)
