@@ -2,29 +2,23 @@ package patroni
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// api is a client of Patroni's REST API. Patroni closes the connection after each response.
+// api is a client of Patroni's REST API.
 type api struct {
 	client *http.Client
 	login  driver.Login
 	own    string // the URL of this member, without a path
-	// sessions caches a TLS session for each member, so that only the first handshake is expensive.
-	sessions driver.Pool[tls.ClientSessionCache]
 }
 
 func newAPI(c driver.Config) *api {
@@ -32,16 +26,8 @@ func newAPI(c driver.Config) *api {
 	if c.TLS != nil {
 		a.own = "https://" + c.Address
 	}
-	a.sessions.Open = func(string) tls.ClientSessionCache { return tls.NewLRUClientSessionCache(1) }
-	a.sessions.Close = func(tls.ClientSessionCache) {}
-	dialer := &net.Dialer{Timeout: 30 * time.Second} // net/http does not cancel a dial when its request ends
-	secure := func(ctx context.Context, network, address string) (net.Conn, error) {
-		config := cmp.Or(c.TLSFor(address), &tls.Config{MinVersion: tls.VersionTLS12})
-		config.ClientSessionCache = a.sessions.Get(address)
-		return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext(ctx, network, address)
-	}
 	a.client = &http.Client{
-		Transport:     &http.Transport{DialContext: dialer.DialContext, DialTLSContext: secure}, // ignores HTTP_PROXY and HTTPS_PROXY
+		Transport:     newTransport(c),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return a
@@ -86,7 +72,7 @@ func (a *api) post(ctx context.Context, path string, arguments map[string]string
 }
 
 func (a *api) do(request *http.Request) ([]byte, error) {
-	const maxAnswer, maxText = 1 << 20, 200
+	const maxText = 200
 	answer, err := a.client.Do(request)
 	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		return nil, wrapped.Err
