@@ -133,14 +133,14 @@ func (p *patroni) findBehind(ctx context.Context, c *cluster, replicas []*member
 	return names
 }
 
-// measure returns the lag of a streaming replica. It also returns an error unless the lag is known to be within max_lag.
+// measure returns the lag of a replica. It also returns an error unless the lag is known to be within max_lag.
 func (p *patroni) measure(ctx context.Context, c *cluster, m *member) (*agent.Lag, error) {
-	leader, address := c.leader.status, m.URL
+	leader, address, reached := c.leader.status, m.URL, c.progress(m)
 	// The first try reuses the status that was already fetched. That try usually succeeds if the lag tracker has earlier samples.
 	now, fresh := m.status, true
 	if m == c.self {
 		// The agent reports this member's own lag, so fetch a new position unless the known position has already reached the leader's.
-		address, fresh = p.api.own+"/patroni", now.applied(leader.Log.Written)
+		address, fresh = p.api.own+"/patroni", reached(now, leader.Log.Written)
 	}
 	lag, behind, err := p.known[m.Name].lag.Measure(ctx, p.config.MaxLag, driver.Measurement[int64]{
 		History: leader.System + "/" + strconv.Itoa(leader.Timeline), Position: leader.Log.Written, Asked: c.asked,
@@ -149,11 +149,13 @@ func (p *patroni) measure(ctx context.Context, c *cluster, m *member) (*agent.La
 				now, err = p.api.status(ctx, address)
 			}
 			fresh = false
-			return func(position int64) bool { return now.applied(position) }, err
+			return func(position int64) bool { return reached(now, position) }, err
 		}})
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("its lag cannot be measured: %w", err)
+	case behind != "" && c.fromArchive(m):
+		return lag, errors.New(behind + "; its WAL comes from the archive, so check archive_command and restore_command")
 	case behind != "":
 		return lag, errors.New(behind)
 	}

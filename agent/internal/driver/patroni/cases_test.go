@@ -210,3 +210,63 @@ func TestAServerThatHasLoadedALibraryNamedCitusIsRefused(t *testing.T) {
 	only.command(http.MethodPost, "/restart", "{}")
 	seen.AwaitRefusal("Citus")
 }
+
+// recoverWith adds a recovery setting to the member's own file, and waits until PostgreSQL uses it.
+func (n *node) recoverWith(name, value string) {
+	text, err := os.ReadFile(filepath.Join(n.lab.Dir, n.Name, "patroni.yml"))
+	n.lab.Must(err)
+	n.lab.WriteFile(n.Name+"/patroni.yml", fmt.Sprintf("%s  recovery_conf: {%s: '%s'}\n", text, name, value))
+	n.command(http.MethodPost, "/reload", "")
+	wait.ForText(n.lab, value, func() string { return n.sql("SHOW " + name) })
+}
+
+func TestADelayedMemberDoesNotBlockTheOnlyOrdinaryReplica(t *testing.T) {
+	l := newLab(drivertest.NewLab(t), 4, "", "", "", "nofailover: true")
+	leader, ordinary, delayed := l.members[0], l.members[1].driver(), l.members[2]
+	leader.awaitStreams(2)
+	delayed.recoverWith("recovery_min_apply_delay", "1h")
+	leader.sql("INSERT INTO written VALUES (1)")
+	ordinary.Await("may stop", statustest.Free)
+
+	receiver, err := strconv.Atoi(delayed.sql("SELECT pid FROM pg_stat_wal_receiver"))
+	l.Must(err)
+	l.Must(syscall.Kill(receiver, syscall.SIGSTOP))
+	defer func() { _ = syscall.Kill(receiver, syscall.SIGCONT) }()
+	leader.sql("INSERT INTO written VALUES (2)")
+	ordinary.AwaitObjection("the leader needs it", "pg-3 is behind")
+}
+
+func TestAMemberWithNostreamIsMeasuredAgainstTheArchive(t *testing.T) {
+	in := drivertest.NewLab(t)
+	archive := filepath.Dir(in.WriteFile("archive/keep", ""))
+	in.Own(archive)
+	l := newLab(in, 4, fmt.Sprintf(`, postgresql: {recovery_conf: {restore_command: "cp %s/%%f %%p"},
+    parameters: {archive_mode: "on", archive_command: "cp %%p %[1]s/new && mv %[1]s/new %[1]s/%%f"}}`, archive), "", "nostream: true")
+	leader, seen := l.members[0], l.members[1].driver()
+	leader.sql("INSERT INTO written VALUES (1)")
+	seen.Await("is healthy", statustest.Free)
+	leader.driver().Await("cannot hand over", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.CannotHandOver })
+
+	l.Must(os.Rename(archive, archive+".away"))
+	leader.sql("SELECT pg_switch_wal(); INSERT INTO written VALUES (2)")
+	seen.AwaitStatus(wire.StatusUnhealthy, "archive_command")
+	l.Must(os.Rename(archive+".away", archive))
+	leader.sql("SELECT pg_switch_wal(); INSERT INTO written VALUES (3)") // wakes the archiver
+	seen.Await("is healthy again", statustest.Free)
+}
+
+// Patroni demotes a second primary by itself, except during a pause.
+func TestAReplicaThatIsPromotedDuringAPauseIsASplit(t *testing.T) {
+	l := newLab(drivertest.NewLab(t), 4, "", "", "", "")
+	leader, stray := l.members[0], l.members[2]
+	fleet := l.Attach()
+	fleet.AwaitHealthy()
+	leader.configure(`{"pause": true}`)
+	wait.ForText(t, "PAUSE: no action", stray.Log)
+	stray.sql("SELECT pg_promote()")
+	fleet.JudgeSplit(stray.Server, func() {
+		stray.command(http.MethodPost, "/reinitialize", `{"force": true}`)
+		leader.configure(`{"pause": false}`)
+		stray.awaitAPI("/replica")
+	}, "patronictl reinit")
+}

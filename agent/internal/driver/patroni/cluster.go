@@ -16,6 +16,7 @@ type status struct {
 	Started     string `json:"postmaster_start_time"`
 	Version     int    `json:"server_version"`
 	System      string `json:"database_system_identifier"`
+	Source      string `json:"replication_state,omitempty"` // how a replica gets its WAL
 	Timeline    int
 	Pause       bool
 	NoWatchdog  bool           `json:"watchdog_failed"`
@@ -72,6 +73,18 @@ func (s *status) applied(position int64) bool {
 	return s.Log.Replayed >= position || position%page == 0 && s.Log.Received >= position && position-s.Log.Replayed <= 4*page && !s.Log.Paused
 }
 
+// received reports whether a replica has the WAL up to the given position, replayed or not.
+func (s *status) received(position int64) bool {
+	return max(s.Log.Received, s.Log.Replayed) >= position
+}
+
+// restored reports whether a replica has replayed the WAL segments that were complete at the given position. Only those can be in
+// the archive. The last record of a segment may continue in the next segment. The API does not show wal_segment_size.
+func (s *status) restored(position int64) bool {
+	const segment, lastRecord = 16 << 20, 1 << 20
+	return s.Log.Replayed >= position-position%segment-lastRecord
+}
+
 const timeLayout = "2006-01-02 15:04:05.999999Z07:00"
 
 // replayedStart reports whether a replica has replayed the leader's last start. A delayed replica may never catch up, so a commit
@@ -121,7 +134,8 @@ func (m *member) synchronous() bool { return m.Role == "sync_standby" || m.Role 
 
 // maySync reports whether Patroni may make the member a synchronous standby.
 func (m *member) maySync() bool {
-	return !isSet(m.Tags["nosync"]) && !isSet(m.Tags["nostream"]) && m.Tags["sync_priority"] != 0.0
+	priority, err := strconv.Atoi(fmt.Sprint(m.Tags["sync_priority"]))
+	return !isSet(m.Tags["nosync"]) && !isOn(m.Tags["nostream"]) && (err != nil || priority > 0)
 }
 
 // cluster is a snapshot of the whole cluster: the response to GET /cluster, the settings, and each member's status.
@@ -146,11 +160,6 @@ type settings struct {
 	PostgreSQL  postgresqlSettings `json:"postgresql,omitzero"`
 
 	read time.Time
-}
-
-// isOn parses a boolean setting. Patroni accepts the same spellings as postgresql.conf.
-func isOn(value any) bool {
-	return slices.Contains([]string{"on", "true", "yes", "1", "quorum"}, strings.ToLower(fmt.Sprint(value)))
 }
 
 func (s settings) synchronous() bool { return isOn(s.Synchronous) }
@@ -190,23 +199,56 @@ func (c *cluster) replicas() []*member {
 
 // leaderless returns an error unless the leader is reachable and runs as a primary.
 func (c *cluster) leaderless() error {
-	switch {
-	case c.leader == nil:
+	if c.leader == nil {
 		return errors.New("the cluster has no leader")
-	case c.leader.err != nil:
-		return fmt.Errorf("its leader %s cannot be asked: %w", c.leader.Name, c.leader.err)
+	}
+	switch err := c.leader.unreadable(); {
+	case err != nil:
+		return fmt.Errorf("its leader %w", err)
 	case !c.leader.status.runs() || !c.leader.status.isPrimary():
 		return fmt.Errorf("its leader %s does not run as a primary", c.leader.Name)
 	}
 	return nil
 }
 
-// detached returns an error unless m streams from the leader or from the member in its replicatefrom tag. Call it only after
-// leaderless() has returned nil.
-func (c *cluster) detached(m *member) error {
+// fromArchive reports whether m gets its WAL from the archive, because m or a member above it has the tag nostream. Old versions of
+// Patroni ignore that tag, so a member that streams from the leader does not count.
+func (c *cluster) fromArchive(m *member) bool {
+	for range c.Members { // the tags may form a circle
+		if m == c.leader || c.leader != nil && c.leader.status != nil && c.leader.status.streamTo(m.Name).Name != "" {
+			return false
+		}
+		if isOn(m.Tags["nostream"]) {
+			return true
+		}
+		above := slices.IndexFunc(c.Members, func(from *member) bool { return from.Name == m.Tags["replicatefrom"] })
+		if above < 0 {
+			return false
+		}
+		m = c.Members[above]
+	}
+	return false
+}
+
+// progress returns the test of whether the replica m has reached a position of the leader. Another member that cannot take over
+// serves only as a copy, so it need not have replayed the WAL. Its replay may be delayed on purpose, which the API does not show.
+func (c *cluster) progress(m *member) func(*status, int64) bool {
+	commitsNeedReplay := c.settings.synchronous() && m.maySync() && c.settings.PostgreSQL.Parameters["synchronous_commit"] == "remote_apply"
 	switch {
-	case m.err != nil:
-		return fmt.Errorf("%s cannot be asked: %w", m.Name, m.err)
+	case c.fromArchive(m):
+		return (*status).restored
+	case m != c.self && !c.maySucceed(m) && !commitsNeedReplay:
+		return (*status).received
+	}
+	return (*status).applied
+}
+
+// detached returns an error unless m streams from the leader, or gets its WAL as its tags replicatefrom and nostream say. Call it only
+// after leaderless() has returned nil.
+func (c *cluster) detached(m *member) error {
+	switch err := m.unreadable(); {
+	case err != nil:
+		return err
 	case !m.status.runs() || m.status.isPrimary():
 		return fmt.Errorf("%s does not run as a replica", m.Name)
 	}
@@ -215,7 +257,13 @@ func (c *cluster) detached(m *member) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s does not stream", m.Name)
+	switch {
+	case !isOn(m.Tags["nostream"]):
+		return fmt.Errorf("%s does not stream", m.Name)
+	case m.status.Source != "in archive recovery":
+		return fmt.Errorf("%s has the tag nostream, but its replication_state is %.64q; check that it has a restore_command", m.Name, m.status.Source)
+	}
+	return nil
 }
 
 // ineligible returns why m cannot become the leader now, or nil. It does not check the lag. Call it only after leaderless() has

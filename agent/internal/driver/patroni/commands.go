@@ -151,6 +151,9 @@ func (p *patroni) Finish(ctx context.Context, notes driver.Notes) error {
 	defer cancel()
 	began := time.Now()
 	own, err := p.api.ownStatus(ctx)
+	if err == nil {
+		err = unknownValues(own.checkValues)
+	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && time.Since(began) > time.Second: // a hung Patroni may still carry out the request when it wakes up
 		return errors.Join(fmt.Errorf("its Patroni does not answer after a switchover: %w", err), noteNow(notes))

@@ -43,7 +43,19 @@ type answers struct {
 }
 
 // judge turns the answers of a status check into facts. It sends no requests.
-func judge(a *answers) (f driver.Facts) {
+func judge(a *answers) driver.Facts {
+	f := judgeMember(a)
+	switch {
+	case a.Own == nil || f.Unsupported != "":
+	case a.Cluster != nil && a.Own.runs():
+		a.Cluster.checkValues(&f)
+	default:
+		a.Own.checkValues(&f)
+	}
+	return f
+}
+
+func judgeMember(a *answers) (f driver.Facts) {
 	own, c := a.Own, a.Cluster
 	switch {
 	case a.Down != "":
@@ -55,7 +67,7 @@ func judge(a *answers) (f driver.Facts) {
 		return judgeNotRunning(own)
 	}
 	f = describe(own)
-	f.Listens = a.Listens
+	f.Listens, f.Side = a.Listens, a.side()
 	own.reportBackups(&f, "")
 	if c == nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.ClusterError)
@@ -109,14 +121,27 @@ func describe(own *status) (f driver.Facts) {
 	return f
 }
 
+// side returns the side of a running primary, with or without the leader lock. It returns nil for a replica.
+func (a *answers) side() *record.Side {
+	if !a.Own.isPrimary() {
+		return nil
+	}
+	side := &record.Side{Shard: a.Own.Patroni.Scope, Size: 1, Origins: []string{a.Own.System},
+		Repair: "Check that all members use the same DCS and namespace, and run patronictl reinit for the node. " +
+			"If Patroni is paused, save the writes before patronictl resume, which can rewind the node."}
+	if c := a.Cluster; c != nil {
+		side.Size += len(slices.DeleteFunc(c.others(), func(m *member) bool { return a.Own.streamTo(m.Name).Name == "" }))
+	}
+	return side
+}
+
 // judgeNotRunning returns the facts of a member whose Patroni reports that PostgreSQL is not running.
 func judgeNotRunning(own *status) (f driver.Facts) {
 	f.StartFailed = strings.Contains(own.State, "start failed") // includes "restart failed"
-	switch own.State {
-	case "starting", "creating replica", "initializing new cluster", "running custom bootstrap script":
+	if slices.Contains(joiningStates, own.State) {
 		f.Degrade(wire.StatusJoining, "Patroni reports PostgreSQL as %s", own.State)
 		f.MarkUnsafe("it is starting or copying its data")
-	default:
+	} else {
 		f.Degrade(wire.StatusUnavailable, "Patroni reports PostgreSQL as %s", own.State)
 	}
 	if own.Pause {
@@ -147,7 +172,11 @@ func judgePrimary(a *answers, f *driver.Facts) {
 	c, others := a.Cluster, a.Cluster.others()
 	if c.leader != c.self {
 		f.Degrade(wire.StatusUnhealthy, "it is a primary without the leader lock")
-		f.MarkUnsafe("Patroni is about to demote it")
+		if c.Pause && c.leaderless() == nil { // a paused Patroni leaves a second primary alone, so a person has to stop it
+			f.Duty = driver.Alone
+		} else {
+			f.MarkUnsafe("Patroni is about to demote it")
+		}
 		return
 	}
 	if c.lacksStandby() {
@@ -170,10 +199,12 @@ func judgePrimary(a *answers, f *driver.Facts) {
 
 // successors returns the members whose tags allow them to take over, whether or not they are healthy now.
 func (c *cluster) successors(members []*member) []*member {
-	return slices.DeleteFunc(slices.Clone(members), func(m *member) bool {
-		cascaded := slices.ContainsFunc(c.Members, func(from *member) bool { return from != c.leader && from.Name == m.Tags["replicatefrom"] && from != m })
-		return cascaded || m.priority() == 0 || c.settings.synchronous() && !m.maySync()
-	})
+	return slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return !c.maySucceed(m) })
+}
+
+func (c *cluster) maySucceed(m *member) bool {
+	cascaded := slices.ContainsFunc(c.Members, func(from *member) bool { return from != c.leader && from.Name == m.Tags["replicatefrom"] && from != m })
+	return !cascaded && !c.fromArchive(m) && m.priority() > 0 && (!c.settings.synchronous() || m.maySync())
 }
 
 // standIns returns the other members that could replace this replica as the synchronous standby. The result "needed" is true if
@@ -183,16 +214,18 @@ func (c *cluster) standIns() (members []*member, needed bool) {
 	if !c.settings.strict() || c.leader.status.streamTo(c.self.Name).Name == "" || !c.self.maySync() {
 		return nil, false
 	}
-	return slices.DeleteFunc(c.others(), func(m *member) bool { return !m.maySync() || m.Tags["replicatefrom"] == c.self.Name }), true
+	return slices.DeleteFunc(c.others(), func(m *member) bool {
+		return !m.maySync() || c.fromArchive(m) || m.Tags["replicatefrom"] == c.self.Name
+	}), true
 }
 
 // fallbacks returns the replicas that can cover for this replica. At least one of them must be healthy while this replica is down.
 // Normally all other replicas qualify. But if this replica is one of several failover candidates, only the other candidates qualify.
 func (c *cluster) fallbacks() []*member {
-	if successors := c.successors(c.others()); len(successors) > 0 && len(c.successors([]*member{c.self})) > 0 {
+	if successors := c.successors(c.others()); len(successors) > 0 && c.maySucceed(c.self) {
 		return successors
 	}
-	return c.others()
+	return slices.DeleteFunc(c.others(), c.fromArchive) // such a member never has the latest writes
 }
 
 // judgeReplica judges the health of a replica, and whether the cluster can do without it.
@@ -229,13 +262,18 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	}
 	if why := whyNoneReady(c.fallbacks(), c.detached, a.OthersBehind); why != "" {
 		f.MarkUnsafe("the leader needs it: %s", why)
+		if slices.ContainsFunc(c.successors(c.replicas()), func(m *member) bool {
+			return slices.Contains(a.OthersBehind, m.Name) && m.status.Log.Received > m.status.Log.Replayed
+		}) {
+			f.MarkUnsafe("if a member is delayed on purpose, give it the tag nofailover")
+		}
 	}
 }
 
 // needsSwitchover reports whether this member should request a switchover now. It returns false without an error if another member
 // has already taken over.
 func (c *cluster) needsSwitchover() (bool, error) {
-	if err := c.leaderless(); err != nil {
+	if err := cmp.Or(unknownValues(c.checkValues), c.leaderless()); err != nil {
 		return false, err
 	}
 	if own := c.self.status; own.runs() && !own.isPrimary() {
@@ -263,7 +301,9 @@ func (c *cluster) byPriority() []*member {
 // For a server that is down it returns nil, and leaves the start to Patroni. POST /restart would start a former leader as a primary
 // without the leader lock.
 func judgeRestart(own *status, c *cluster, inPlace bool) (map[string]string, error) {
-	switch {
+	switch err := unknownValues(own.checkValues); {
+	case err != nil:
+		return nil, err
 	case own.Role == "replica" && (own.runs() || own.State == stateUnknown):
 		return map[string]string{"role": "replica"}, nil // Patroni then refuses the restart if the member has just been promoted
 	case own.State == stateUnknown:

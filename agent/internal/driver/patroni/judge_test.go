@@ -1,6 +1,7 @@
 package patroni
 
 import (
+	"cmp"
 	"errors"
 	"reflect"
 	"slices"
@@ -83,6 +84,16 @@ func without(names ...string) func(*recording) {
 	}
 }
 
+// restoring gives a replica the tag nostream and this replication_state, in the recording of a replica.
+func restoring(name, source string) func(*recording) {
+	return func(r *recording) {
+		tagged("nostream", true, name)(r)
+		cmp.Or(r.Statuses[name], r.Own).Source = source
+		leader := r.Statuses["pg-1"]
+		leader.Streams = slices.DeleteFunc(leader.Streams, func(to stream) bool { return to.Name == name })
+	}
+}
+
 func loseLeaderLock(r *recording) { r.member("pg-1").Role = "replica" }
 
 func startBackup(r *recording) {
@@ -113,6 +124,21 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 			want{PendingRestart: "restart: port"}},
 
 		{"no replicas", "leader", without("pg-2", "pg-3"), want{Duty: driver.Alone}},
+		{"an unknown state", "replica", func(r *recording) { r.Own.State = "upgrading" }, want{Unknown: `state…"upgrading"`}},
+		{"a failed restart in Patroni 3", "replica", func(r *recording) { r.Own.State = "restart failed (stopped)" },
+			want{Status: wire.StatusUnavailable, Reason: "restart failed"}},
+		{"an unknown role", "replica", func(r *recording) { r.Own.Role = "writer" }, want{Unknown: `role…"writer"`}},
+		{"an unknown role in the cluster", "replica", func(r *recording) { r.member("pg-2").Role = "witness" }, want{Unknown: `"witness"`}},
+		{"an unknown mode", "leader", func(r *recording) { r.Settings.Synchronous = "zones" }, want{Unknown: `synchronous_mode is "zones"`}},
+		{"an unknown strictness", "strict-replica", func(r *recording) { r.Settings.Strict = "auto" }, want{Unknown: `strict is "auto"`}},
+		{"an unknown state of a stream", "leader", func(r *recording) { r.Own.Streams[0].State = "cloning" }, want{Unknown: `"cloning"`}},
+		{"an unknown sync_state", "leader", func(r *recording) { r.Own.Streams[0].Sync = "zone" }, want{Unknown: `sync_state…"zone"`}},
+		{"a leader without a position", "leader", func(r *recording) { r.Own.Log.Written = 0 }, want{Unknown: "WAL position"}},
+		{"an unknown role of the other replica", "replica", func(r *recording) { r.Statuses["pg-3"].Role = "writer" }, want{UnsafeToStop: `pg-3…"writer"`}},
+		{"a negative sync_priority", "strict-replica", tagged("sync_priority", -1.0, "pg-3"), want{Downtime: "commits wait"}},
+		{"nostream", "replica", restoring("pg-2", "in archive recovery"), want{}},
+		{"nostream without an archive", "replica", restoring("pg-2", ""), want{Status: wire.StatusUnhealthy, Reason: "restore_command"}},
+		{"the other replica has nostream", "replica", restoring("pg-3", "in archive recovery"), want{}},
 		{"all replicas have nofailover", "leader", tagged("nofailover", true, "pg-2", "pg-3"), want{Duty: driver.CannotHandOver}},
 		{"all replicas have nosync", "strict-leader", tagged("nosync", true, "pg-2", "pg-3"), want{Duty: driver.CannotHandOver}},
 		{"the only promotable replica is cascaded", "leader", func(r *recording) {
@@ -198,7 +224,7 @@ func TestOnlyAnUndisturbedLeaderRequestsASwitchover(t *testing.T) {
 		{"leader-scheduled", nil, false, "scheduled a switchover"},
 		{"replica", nil, false, ""},
 		{"replica-leader-dead", nil, false, "cannot be asked"},
-		{"replica", func(r *recording) { r.Own.Role = "primary" }, false, "without the leader lock"},
+		{"replica", func(r *recording) { r.Own.Role, r.Own.Log.Written = "primary", r.Own.Log.Replayed }, false, "without the leader lock"},
 	} {
 		got, err := load(t, row.recording, row.change).Cluster.needsSwitchover()
 		recorded.Error(t, err, row.err)
@@ -222,6 +248,7 @@ func TestARestartNeitherStopsALeaderWithASuccessorNorStartsAStoppedServer(t *tes
 		{"leader", without("pg-2", "pg-3"), map[string]string{}, ""},
 		{"leader", hang, nil, "does not answer Patroni"},
 		{"leader", func(r *recording) { r.Own.State = "stopped" }, nil, ""},
+		{"replica", func(r *recording) { r.Own.State = "upgrading" }, nil, `"upgrading"`},
 		{"stopped-and-paused", nil, nil, "while it is paused"},
 	} {
 		a := load(t, row.recording, row.change)
@@ -241,6 +268,33 @@ func TestReceivedWALCountsAsAppliedOnlyJustBeforeAPageBoundary(t *testing.T) {
 	for position, want := range map[int64]bool{own.Log.Replayed: true, boundary: true, boundary + 1: false, boundary + 4*page: false} {
 		if got := own.applied(position); got != want {
 			t.Errorf("position %d with %+v: want %v; got %v", position, own.Log, want, got)
+		}
+	}
+}
+
+func TestAReplicaIsMeasuredByWhatTheClusterNeedsFromIt(t *testing.T) {
+	const segment, position = 16 << 20, 40 << 20
+	copyOnly, archive := tagged("nofailover", true, "pg-3"), restoring("pg-3", "in archive recovery")
+	for name, row := range map[string]struct {
+		change             func(*recording)
+		received, replayed int64
+		want               bool
+	}{
+		"a delayed candidate":   {nil, position, 1, false},
+		"a delayed copy":        {copyOnly, position, 1, true},
+		"a copy that lacks WAL": {copyOnly, position - 1, 1, false},
+		"all complete segments": {archive, 0, 2*segment - 100, true},
+		"a missing segment":     {archive, 0, segment, false},
+		"a delayed copy with remote_apply": {func(r *recording) {
+			copyOnly(r)
+			r.Settings.Synchronous, r.Settings.PostgreSQL.Parameters = true, map[string]any{"synchronous_commit": "remote_apply"}
+		}, position, 1, false},
+	} {
+		c := load(t, "replica", row.change).Cluster
+		other := c.replicas()[0]
+		other.status.Log.Received, other.status.Log.Replayed = row.received, row.replayed
+		if got := c.progress(other)(other.status, position); got != row.want {
+			t.Errorf("%s: want %t; got %t", name, row.want, got)
 		}
 	}
 }

@@ -160,7 +160,8 @@ func (p *patroni) Prepare(ctx context.Context, _ driver.Notes) error {
 	asking, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	c, _ := p.surveyRunning(asking)
-	if c == nil || !c.self.status.Pending || c.leaderless() != nil || c.detached(c.self) != nil || !p.predictOwn(asking, c).LowersLimit() {
+	if c == nil || !c.self.status.Pending || c.leaderless() != nil || c.detached(c.self) != nil || c.fromArchive(c.self) ||
+		!p.predictOwn(asking, c).LowersLimit() {
 		return nil
 	}
 	return pg.AwaitReplay(ctx, func(ctx context.Context) bool {

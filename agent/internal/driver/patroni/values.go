@@ -1,0 +1,85 @@
+package patroni
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+)
+
+// These are the values of Patroni 3.0 to 4.1.
+var (
+	joiningStates = []string{"starting", "creating replica", "initializing new cluster", "running custom bootstrap script", "starting after custom bootstrap"}
+	knownStates   = append([]string{"running", "restarting", "stopping", "stopped", "crashed", stateUnknown,
+		"initdb failed", "custom bootstrap failed", "start failed", "restart failed", "stop failed"}, joiningStates...)
+	serverRoles = []string{"primary", "master", "replica", "standby_leader", "promoted", "demoted", "uninitialized"}
+	memberRoles = []string{"leader", "standby_leader", "sync_standby", "quorum_standby", "replica"}
+	onValues    = []string{"on", "true", "yes", "1", "quorum"}
+	offValues   = []string{"off", "false", "no", "0", ""}
+)
+
+// isOn parses a boolean setting. Patroni accepts the same spellings as postgresql.conf.
+func isOn(value any) bool { return slices.Contains(onValues, strings.ToLower(fmt.Sprint(value))) }
+
+// checkValues reports the values of a status that the driver does not know.
+func (s *status) checkValues(f *driver.Facts) {
+	if !strings.HasPrefix(s.State, "restart failed (") { // Patroni 3 appends the previous state
+		f.Knows("the state of PostgreSQL", s.State, knownStates...)
+	}
+	if !s.runs() {
+		return
+	}
+	f.Knows("the role of PostgreSQL", s.Role, serverRoles...)
+	if s.isPrimary() && s.Log.Written <= 0 { // every replica would seem to have caught up
+		f.NotKnown("the primary's WAL position", s.Log.Written)
+	}
+	for _, to := range s.Streams {
+		pg.CheckSender(f, to.Name, to.State)
+		if to.State == "streaming" {
+			f.Knows("the sync_state of "+to.Name, to.Sync, "async", "potential", "sync", "quorum")
+		}
+	}
+}
+
+// checkValues may be called only for a member that has answered.
+func (m *member) checkValues(f *driver.Facts) {
+	m.status.checkValues(f)
+	f.Knows("the member's role", m.Role, memberRoles...)
+}
+
+// checkValues checks the settings and this node's member. Another member with an unknown value merely counts as not fit.
+func (c *cluster) checkValues(f *driver.Facts) {
+	c.self.checkValues(f)
+	mode := func(name string, value any) {
+		if value != nil && !isOn(value) {
+			f.Knows(name, strings.ToLower(fmt.Sprint(value)), offValues...)
+		}
+	}
+	mode("synchronous_mode", c.settings.Synchronous)
+	if c.settings.synchronous() {
+		mode("synchronous_mode_strict", c.settings.Strict)
+	}
+}
+
+// unknownValues returns the findings of a checkValues method as an error, or nil.
+func unknownValues(check func(*driver.Facts)) error {
+	var f driver.Facts
+	if check(&f); f.Unknown != "" {
+		return errors.New(f.Unknown)
+	}
+	return nil
+}
+
+// unreadable returns an error if the member has not answered, or has answered with a value that the driver does not know.
+func (m *member) unreadable() error {
+	if m.err != nil {
+		return fmt.Errorf("%s cannot be asked: %w", m.Name, m.err)
+	}
+	if err := unknownValues(m.checkValues); err != nil {
+		return fmt.Errorf("%s cannot be judged: %w", m.Name, err)
+	}
+	return nil
+}
