@@ -25,6 +25,9 @@ type answers struct {
 	Delayed   reply            `json:",omitzero"`  // for a delayed secondary: its response to a second hello, sent after the primary has responded
 	Voters    map[string]reply `json:",omitempty"` // the other voters, by host
 	Activity  activity         `json:",omitzero"`
+
+	Concern    concern          `json:",omitzero"`
+	Confirmers map[string]reply `json:",omitempty"` // the other members on which Concern relies, by host
 }
 
 // view holds the responses that need a login. An arbiter has no users, so an arbiter's driver reads the view from the primary.
@@ -80,6 +83,9 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 	if err != nil {
 		a.ViewError, a.Removed = err.Error(), hasCode(err, codeRemoved)
 		return a, nil
+	}
+	if (own.Writable || own.Secondary) && count(a.View.Config.Members, member.hasData) > 1 {
+		a.Concern = m.askConcern(peers, a.View.Config)
 	}
 	var asking sync.WaitGroup // a hung member uses up all the time of askMembers
 	asking.Go(func() { a.Activity = m.askActivity(peers, own, newSet(a.View.Config, own.Me)) })
@@ -188,21 +194,27 @@ func (m *mongodb) askMembers(ctx context.Context, a *answers, asked time.Time) {
 	default:
 		a.OwnLag = m.measure(ctx, s.self, primary, asked, func(ctx context.Context) (*hello, error) { return m.hello(ctx, m.config.Address) })
 	}
-	if !s.self.votes() {
-		return
+	confirms := map[string]bool{}
+	for _, other := range s.confirmers(a.Concern) {
+		confirms[other.Host] = true
 	}
-	voters := filter(s.others, member.votes)
-	a.Voters = map[string]reply{}
-	for i, r := range driver.Each(voters, func(other member) reply { return m.askVoter(ctx, own, primary, other, asked) }) {
-		a.Voters[voters[i].Host] = r
+	votes := func(other member) bool { return s.self.votes() && other.votes() }
+	needed := filter(s.others, func(other member) bool { return votes(other) || confirms[other.Host] })
+	a.Voters, a.Confirmers = map[string]reply{}, map[string]reply{}
+	for i, r := range driver.Each(needed, func(other member) reply { return m.askOther(ctx, own, primary, other, asked) }) {
+		if votes(needed[i]) {
+			a.Voters[needed[i].Host] = r
+		}
+		if confirms[needed[i].Host] {
+			a.Confirmers[needed[i].Host] = r
+		}
 	}
 }
 
-// askVoter sends hello to another voter, and measures the voter's lag if majority writes depend on that voter. The primary may be
-// nil.
-func (m *mongodb) askVoter(ctx context.Context, own, primary *hello, other member, asked time.Time) reply {
+// askOther sends hello to another member, and measures its lag unless it is delayed. The primary may be nil.
+func (m *mongodb) askOther(ctx context.Context, own, primary *hello, other member, asked time.Time) reply {
 	r := m.askMember(ctx, other.Host)
-	if r.check(own, other.Host) != nil || primary == nil || !r.Hello.Secondary || !other.acknowledges() {
+	if r.check(own, other.Host) != nil || primary == nil || !r.Hello.Secondary || !other.prompt() {
 		return r
 	}
 	r.LagProblem = m.measure(ctx, other, primary, asked, func(ctx context.Context) (*hello, error) {

@@ -18,12 +18,13 @@ import (
 
 // MongoDB error codes that the driver recognizes.
 const (
-	codeUnauthorized = 13
-	codeRemoved      = 93 // InvalidReplicaSetConfig
-	codeNoConfig     = 94 // NotYetInitialized
-	codeNotSecondary = 95
-	codeNotElected   = 125 // CommandFailed
-	codeTooSlow      = 262 // ExceededTimeLimit
+	codeUnauthorized  = 13
+	codeNoSuchCommand = 59
+	codeRemoved       = 93 // InvalidReplicaSetConfig
+	codeNoConfig      = 94 // NotYetInitialized
+	codeNotSecondary  = 95
+	codeNotElected    = 125 // CommandFailed
+	codeTooSlow       = 262 // ExceededTimeLimit
 )
 
 func hasCode(err error, codes ...int32) bool {

@@ -93,6 +93,10 @@ func (m *mongodb) checkHandOver(ctx context.Context, primary *client) (*hello, *
 	if err != nil || s == nil || !own.leads() {
 		return own, s, err
 	}
+	var f driver.Facts
+	if s.checkValues(own, &f); f.Unknown != "" {
+		return nil, nil, errors.New(f.Unknown)
+	}
 	// Both commands need the same right. A primary checks that right first, and then rejects replSetFreeze without any effect.
 	switch err := primary.runOnce(asking, nil, "replSetFreeze", 0); {
 	case hasCode(err, codeUnauthorized):

@@ -38,7 +38,13 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 		s.describe(own, &f)
 		judgeState(own, a.View.Status, &f)
 		s.judgeReplication(a, c.MaxLag, &f)
+		s.judgeConcern(a, &f)
+		s.checkValues(cmp.Or(a.Primary.Hello, own), &f)
+		if own.Writable {
+			f.Side = s.side(own, a.View.Status)
+		}
 	}
+	f.Knows("msg in the response to hello", own.Msg, "")
 	s.judgeWork(own, a.Activity, &f)
 	return f
 }
@@ -117,6 +123,8 @@ func (s *set) describe(own *hello, f *driver.Facts) {
 // judgeState judges a member that is syncing, rolling back or recovering, or that is the source of an initial sync.
 func judgeState(own *hello, current status, f *driver.Facts) {
 	switch {
+	case !knownState(current.State):
+		f.NotKnown("myState", current.State)
 	case own.serves():
 	case current.State == stateInitialSync:
 		f.Degrade(wire.StatusJoining, "it is starting, or copying the data of the set")
@@ -128,7 +136,11 @@ func judgeState(own *hello, current status, f *driver.Facts) {
 		f.Degrade(wire.StatusUnhealthy, "it is RECOVERING, and serves no reads")
 	}
 	for _, other := range current.Members {
-		if other.State == stateInitialSync && other.SyncSource == own.Me {
+		switch {
+		case other.SyncSource != own.Me:
+		case !knownState(other.State):
+			f.MarkUnsafe("%s replicates from this member, and this version of the agent does not know its state %d", other.Name, other.State)
+		case other.State == stateInitialSync:
 			f.MarkUnsafe("%s is copying its data from this member", other.Name)
 		}
 	}
@@ -203,14 +215,11 @@ func (s *set) judgeVoters(own *hello, replies map[string]reply, f *driver.Facts)
 			healthy = append(healthy, other)
 			continue
 		}
-		problem := replies[other.Host].LagProblem
-		if err := replies[other.Host].check(own, other.Host); err != nil {
-			problem = err.Error()
-		} else {
+		if replies[other.Host].check(own, other.Host) == nil {
 			voting = append(voting, other) // a lagging member still votes
 		}
-		if problem != "" {
-			problems = append(problems, fmt.Sprintf("%s (%s)", other.Host, problem))
+		if problem := replies[other.Host].problem(own, other.Host); problem != "" {
+			problems = append(problems, problem)
 		} else {
 			healthy = append(healthy, other)
 		}
@@ -241,6 +250,17 @@ func (r reply) check(own *hello, host string) error {
 		return errors.New("it sees no primary")
 	}
 	return nil
+}
+
+// problem names the member and says why it cannot confirm writes now. It returns "" for a healthy member.
+func (r reply) problem(own *hello, host string) string {
+	if err := r.check(own, host); err != nil {
+		return fmt.Sprintf("%s (%s)", host, err)
+	}
+	if r.LagProblem != "" {
+		return fmt.Sprintf("%s (%s)", host, r.LagProblem)
+	}
+	return ""
 }
 
 // writablePrimary extracts the primary's hello response from the result of askPrimary. It returns an error if no primary accepts

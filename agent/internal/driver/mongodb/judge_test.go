@@ -6,9 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
+
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // The hosts in the recordings, which come from TestRecordAnswers. The first host is the primary.
@@ -29,6 +32,17 @@ func priorities(values ...float64) func(*answers) {
 	return func(a *answers) {
 		for i, value := range values {
 			a.View.Config.Members[i].Priority = value
+		}
+	}
+}
+
+// defaultW sets the default write concern, and the tag "site" of mongo-1, mongo-2 and so on. The mode "sites" needs two sites.
+func defaultW(w any, sites ...string) func(*answers) {
+	return func(a *answers) {
+		kind, value, _ := bson.MarshalValue(w)
+		a.Concern, a.Confirmers = newConcern(bson.RawValue{Type: kind, Value: value}, map[string]map[string]int{"sites": {"site": 2}}), a.Voters
+		for i, site := range sites {
+			a.View.Config.Members[i].Tags = map[string]string{"site": site}
 		}
 	}
 }
@@ -57,6 +71,25 @@ func TestAMemberIsJudgedByItsStateAndTheMajority(t *testing.T) {
 		change          func(*answers)
 		want            want
 	}{
+		{"an unknown state", "secondary", func(a *answers) { a.View.Status.State = 11 }, want{Unknown: `myState is "11"`}},
+		{"an unknown kind of server", "standalone", func(a *answers) { a.Own.Msg = "proxy" }, want{Unknown: `"proxy"`}},
+		{"two votes", "secondary", func(a *answers) { a.View.Config.Members[2].Votes = 2 }, want{Unknown: `votes of mongo-3…"2"`}},
+		{"a primary without a position", "secondary", func(a *answers) { a.Primary.Hello.LastWrite.OpTime = position{} }, want{Unknown: "opTime"}},
+		{"an unknown state of a follower", "secondary", func(a *answers) { a.View.Status.Members[2].State, a.View.Status.Members[2].SyncSource = 11, mongo2 },
+			want{UnsafeToStop: "mongo-3…state 11"}},
+		{"w: majority", "secondary", defaultW("majority"), want{}},
+		{"w: 2", "secondary", defaultW(2), want{}},
+		{"w: 3", "secondary", defaultW(3.0), want{Downtime: "(w: 3) wait"}},
+		{"the only member of its site", "secondary", defaultW("sites", "a", "b", "a"), want{Downtime: "(w: sites) wait"}},
+		{"another member in its site", "secondary", defaultW("sites", "a", "b", "b"), want{}},
+		{"a document of tags", "secondary", defaultW(bson.M{"site": 2}, "a", "b"), want{Downtime: "site:2"}},
+		{"an unknown mode", "secondary", defaultW("all"), want{Unknown: `write concern is "all"`}},
+		{"an unknown type of w", "secondary", defaultW(true), want{Unknown: `write concern is "true"`}},
+		{"w: 4 with one of five members down", "secondary", func(a *answers) {
+			a.addVoters(mongo3)
+			a.Voters[mongo3] = reply{Error: "down"}
+			defaultW(4)(a)
+		}, want{UnsafeToStop: "(w: 4) cannot count on mongo-3"}},
 		{"healthy primary", "primary", nil, want{Role: "PRIMARY", Duty: driver.CanHandOver}},
 		{"healthy secondary", "secondary", nil, want{Role: "SECONDARY"}},
 		{"healthy arbiter", "arbiter", nil, want{Role: "ARBITER"}},
@@ -197,5 +230,30 @@ func TestThePrimaryRoleReturnsOnlyAfterTheRestart(t *testing.T) {
 				t.Errorf("want plan %d; got %d", row.want, got)
 			}
 		})
+	}
+}
+
+func TestTwoPrimariesAreASplitIfTheirSetsShareAnIDOrAMember(t *testing.T) {
+	side := func(id byte, hosts ...string) *record.Side {
+		var config setConfig
+		config.Settings.ID = bson.ObjectID{id}
+		for _, host := range hosts {
+			config.Members = append(config.Members, member{Host: host})
+		}
+		return newSet(config, hosts[0]).side(&hello{SetName: "rs0", Me: hosts[0]}, status{})
+	}
+	for name, row := range map[string]struct {
+		a, b   *record.Side
+		splits int
+	}{
+		"a forced configuration":     {side(1, mongo1, mongo2), side(1, mongo3), 1},
+		"a wiped member":             {side(1, mongo1, mongo2, mongo3), side(2, mongo3), 1},
+		"the same name":              {side(1, mongo1), side(2, mongo2), 0},
+		"clones of an image":         {side(1, "mongo:27017"), side(1, "mongo:27017"), 0},
+		"local sets on two machines": {side(1, "localhost:1", "127.0.0.1:2"), side(2, "127.0.0.1:2", "localhost:1"), 0},
+	} {
+		if got := record.FindSplits(map[string]*record.Side{"a": row.a, "b": row.b}); len(got) != row.splits {
+			t.Errorf("%s: want %d splits; got %+v", name, row.splits, got)
+		}
 	}
 }

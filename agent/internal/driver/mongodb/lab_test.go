@@ -108,6 +108,14 @@ func (l *lab) do(s *drivertest.Server, as *options.Credential, name string, valu
 	}
 	wait.For(l, name+" succeeds on "+s.Name, func() (err error) {
 		answer, err = l.try(s, as, 5*time.Second, command)
+		// On a busy machine, an earlier try may have failed only after it had taken effect. The first user ends the access without a login.
+		const roleExists, userExists = 51002, 51003
+		if name == "createUser" && as == nil && hasCode(err, codeUnauthorized) {
+			answer, err = l.try(s, &root, 5*time.Second, command)
+		}
+		if hasCode(err, roleExists, userExists) {
+			return nil
+		}
 		return err
 	})
 	return answer

@@ -18,7 +18,7 @@ import (
 var Kind = driver.Kind{Name: "mongodb", Address: "127.0.0.1:27017", Programs: []string{"mongod"},
 	Options: []string{"auth_source"}, Rights: rights, Open: open}
 
-const actions = `["replSetGetStatus", "replSetGetConfig", "replSetStateChange", "getCmdLineOpts"]`
+const actions = `["replSetGetStatus", "replSetGetConfig", "replSetStateChange", "getCmdLineOpts", "getDefaultRWConcern"]`
 
 func rights(c driver.Config) string {
 	return fmt.Sprintf(`// in mongosh, on the primary
@@ -43,6 +43,7 @@ type mongodb struct {
 	anonymous, loggedIn driver.Pool[*client]
 	trackers            map[string]*driver.LagTracker[position] // by host; only Status uses them
 	writes              writesHistory                           // only Status uses it
+	concernRefused      time.Time                               // only Status uses it; see askConcern
 
 	reportedWork   atomic.Pointer[[]record.OtherWork] // from the last status check
 	backupsRefused atomic.Pointer[time.Time]          // see readBackups

@@ -285,3 +285,71 @@ func TestAShardedClusterIsRefused(t *testing.T) {
 		l.await(l.open(s), "it is refused as "+what, func(f driver.Facts) bool { return strings.Contains(f.Unsupported, what) })
 	}
 }
+
+// useNewest makes the test's labs start the newest release of MongoDB.
+func useNewest(t *testing.T) {
+	t.Setenv("MONGOD", testenv.Program(t, "newest-mongo", "/usr/local/lib/datastores/mongodb-8.3/bin/mongod"))
+}
+
+func TestTheNewestMongoDBIsRestartedWithoutALoss(t *testing.T) {
+	useNewest(t)
+	drivertest.Run(t, drivertest.Topology{Name: "MongoDB 8.3", Elections: 1, FailsOver: true, Only: []string{"check", "load"},
+		Start: func(l *drivertest.Lab) drivertest.Cluster { return replicated(l, nil, nil, nil) }})
+}
+
+// reconfigure changes the configuration of the set that the server has.
+func (l *lab) reconfigure(s *drivertest.Server, change func(config bson.M)) {
+	var config bson.M
+	l.Must(l.do(s, &root, "replSetGetConfig", 1, nil).Lookup("config").Unmarshal(&config))
+	config["version"] = config["version"].(int32) + 1
+	change(config)
+	l.do(s, &root, "replSetReconfig", config, nil)
+}
+
+func TestTheDefaultWriteConcernCountsForAStop(t *testing.T) {
+	in := func(site string) bson.M { return bson.M{"tags": bson.M{"site": site}, "priority": 0} }
+	l := replicated(drivertest.NewLab(t), bson.M{"tags": bson.M{"site": "east"}}, in("east"), in("west"))
+	primary, east, west := l.Servers[0], l.open(l.Servers[1]), l.open(l.Servers[2])
+	l.await(east, "it may stop", statustest.Free)
+	l.await(west, "it may stop", statustest.Free)
+	l.reconfigure(primary, func(config bson.M) {
+		config["settings"] = bson.M{"getLastErrorModes": bson.M{"sites": bson.M{"site": 2}}}
+	})
+	for _, w := range []any{3, "sites"} {
+		l.do(primary, &root, "setDefaultRWConcern", 1, bson.M{"defaultWriteConcern": bson.M{"w": w, "wtimeout": 1000}, "writeConcern": bson.M{"w": 3}})
+		l.Must(l.Servers[2].Stop())
+		_, err := l.try(primary, &root, 5*time.Second, bson.D{{Key: "insert", Value: "numbers"}, {Key: "documents", Value: bson.A{bson.M{}}}})
+		statustest.Fails(t, err, "waiting for replication timed out")
+		l.Must(l.Servers[2].Start())
+		l.await(west, "it announces downtime", func(f driver.Facts) bool { return free(f) && strings.Contains(f.Downtime, fmt.Sprint("w: ", w)) })
+	}
+	l.await(east, "it may stop, because its site has another member", statustest.Free)
+
+	l.do(primary, &root, "revokePrivilegesFromRole", "replicante", bson.M{"writeConcern": bson.M{"w": 3},
+		"privileges": bson.A{bson.M{"resource": bson.M{"cluster": true}, "actions": bson.A{"getDefaultRWConcern"}}}})
+	l.await(west, "it names the missing right", func(f driver.Facts) bool {
+		return free(f) && strings.Contains(fmt.Sprint(f.Caveats), "getDefaultRWConcern")
+	})
+}
+
+func TestAMemberThatIsForcedIntoItsOwnSetIsASplit(t *testing.T) {
+	l := replicated(drivertest.NewLab(t), nil, nil, nil)
+	fleet := l.Attach()
+	fleet.AwaitHealthy()
+	primary, stray := l.Primaries(t.Context())[0], l.Servers[2]
+	// Remove the member first, because the others would adopt its forced configuration as long as they can reach it.
+	var all bson.A
+	l.reconfigure(primary, func(config bson.M) {
+		all = config["members"].(bson.A)
+		config["members"] = all[:2]
+	})
+	l.await(l.open(stray), "it has been removed", func(f driver.Facts) bool { return f.Status == wire.StatusNotInCluster })
+	l.do(stray, &root, "replSetReconfig", bson.M{"_id": "rs0", "version": 1, "members": all[2:]}, bson.M{"force": true})
+	fleet.JudgeSplit(stray, func() {
+		l.Must(stray.Stop())
+		l.Must(os.RemoveAll(l.Dir + "/data-3"))
+		l.WriteFile("data-3/keep", "")
+		l.Must(stray.Start())
+		l.reconfigure(primary, func(config bson.M) { config["members"] = all })
+	}, "dbPath")
+}

@@ -3,9 +3,12 @@ package mongodb
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
 // hello is the response to the hello command, which needs no login. The json tags in this file keep the test recordings small.
@@ -63,6 +66,8 @@ type member struct {
 	Votes     int     `bson:"votes" json:",omitzero"`
 	DelaySecs int64   `bson:"secondaryDelaySecs" json:",omitzero"`
 	OldDelay  int64   `bson:"slaveDelay" json:",omitzero"` // the name of secondaryDelaySecs before MongoDB 5.0
+
+	Tags map[string]string `bson:"tags" json:",omitempty"`
 }
 
 func (m member) delay() time.Duration { return time.Duration(m.DelaySecs+m.OldDelay) * time.Second }
@@ -71,8 +76,11 @@ func (m member) votes() bool { return m.Votes > 0 }
 
 func (m member) hasData() bool { return !m.Arbiter }
 
+// prompt reports whether the member stores writes without a delay.
+func (m member) prompt() bool { return m.hasData() && m.delay() == 0 }
+
 // acknowledges reports whether a write with {w: "majority"} can count on the member. A delayed member acknowledges too late.
-func (m member) acknowledges() bool { return m.votes() && m.hasData() && m.delay() == 0 }
+func (m member) acknowledges() bool { return m.votes() && m.prompt() }
 
 func (m member) electable() bool { return m.Priority > 0 && m.hasData() }
 
@@ -80,7 +88,8 @@ func (m member) electable() bool { return m.Priority > 0 && m.hasData() }
 type setConfig struct {
 	Members  []member `bson:"members" json:",omitzero"`
 	Settings struct {
-		ID bson.ObjectID `bson:"replicaSetId" json:",omitzero"`
+		ID    bson.ObjectID             `bson:"replicaSetId" json:",omitzero"`
+		Modes map[string]map[string]int `bson:"getLastErrorModes" json:",omitempty"` // see concern.Tags
 	} `bson:"settings" json:",omitzero"`
 }
 
@@ -131,11 +140,27 @@ func (s *set) writeMajority() int {
 // primary.
 func (s *set) outranks(host string) bool { return s.self.Priority > s.find(host).Priority }
 
-// Member states that replSetGetStatus reports, and that hello does not distinguish.
+// Member states that replSetGetStatus reports.
 const (
+	stateSecondary   = 2
 	stateInitialSync = 5
+	stateArbiter     = 7
 	stateRollback    = 9
 )
+
+// knownState reports whether MongoDB 5.0 to 8.3 have this member state. They use 0 (STARTUP) to 10 (REMOVED), except for 4.
+func knownState(state int) bool { return state >= 0 && state <= 10 && state != 4 }
+
+// checkValues reports the values that would make the driver miscount votes, or take every member for caught up. The argument may
+// be the hello response of any member.
+func (s *set) checkValues(h *hello, f *driver.Facts) {
+	for _, m := range s.all {
+		f.Knows("the number of votes of "+m.Host, strconv.Itoa(m.Votes), "0", "1")
+	}
+	if h.Writable && !h.standalone() && h.LastWrite.OpTime.Time.IsZero() {
+		f.NotKnown("the primary's lastWrite.opTime", "")
+	}
+}
 
 // status is the response to replSetGetStatus.
 type status struct {
