@@ -172,10 +172,14 @@ func judgePrimary(a *answers, f *driver.Facts) {
 	c, others := a.Cluster, a.Cluster.others()
 	if c.leader != c.self {
 		f.Degrade(wire.StatusUnhealthy, "it is a primary without the leader lock")
-		if c.Pause && c.leaderless() == nil { // a paused Patroni leaves a second primary alone, so a person has to stop it
-			f.Duty = driver.Alone
-		} else {
+		if !c.Pause || c.leader == nil {
 			f.MarkUnsafe("Patroni is about to demote it")
+			return
+		}
+		// A paused Patroni leaves a second primary alone, so a person has to stop it. It has no lock to hand over.
+		f.Duty = driver.Alone
+		if err := c.leaderless(); err != nil {
+			f.MarkUnsafe("%s", err)
 		}
 		return
 	}

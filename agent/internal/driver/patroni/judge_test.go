@@ -94,6 +94,10 @@ func restoring(name, source string) func(*recording) {
 	}
 }
 
+func promoteDuringPause(r *recording) {
+	r.Cluster.Pause, r.Own.Role, r.Own.Log.Written = true, "primary", r.Own.Log.Replayed
+}
+
 func loseLeaderLock(r *recording) { r.member("pg-1").Role = "replica" }
 
 func startBackup(r *recording) {
@@ -148,6 +152,9 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"one replica is behind", "leader", func(r *recording) { r.OthersBehind = []string{"pg-2"} }, want{Duty: driver.CanHandOver}},
 		{"the synchronous standby is behind", "strict-leader", func(r *recording) { r.OthersBehind = []string{"pg-2"} },
 			want{Duty: driver.CanHandOver, UnsafeToStop: "pg-2 is behind, pg-3 is not a synchronous standby"}},
+		{"a second primary during a pause", "replica", promoteDuringPause, want{Status: wire.StatusUnhealthy, Duty: driver.Alone, Reason: "leader lock"}},
+		{"a second primary whose leader is silent", "replica-leader-dead", promoteDuringPause,
+			want{Status: wire.StatusUnhealthy, Duty: driver.Alone, Reason: "leader lock", UnsafeToStop: "pg-1 cannot be asked"}},
 		{"a primary without the lock", "leader", loseLeaderLock,
 			want{Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Reason: "without the leader lock", UnsafeToStop: "about to demote"}},
 		{"no synchronous standby", "strict-leader", func(r *recording) { r.Own.Streams = nil },
