@@ -94,7 +94,8 @@ func (m *mongodb) checkHandOver(ctx context.Context, primary *client) (*hello, *
 		return own, s, err
 	}
 	var f driver.Facts
-	if s.checkValues(own, &f); f.Unknown != "" {
+	s.checkValues(own, &f)
+	if f.Unknown != "" {
 		return nil, nil, errors.New(f.Unknown)
 	}
 	// Both commands need the same right. A primary checks that right first, and then rejects replSetFreeze without any effect.

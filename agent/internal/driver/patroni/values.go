@@ -67,7 +67,8 @@ func (c *cluster) checkValues(f *driver.Facts) {
 // unknownValues returns the findings of a checkValues method as an error, or nil.
 func unknownValues(check func(*driver.Facts)) error {
 	var f driver.Facts
-	if check(&f); f.Unknown != "" {
+	check(&f)
+	if f.Unknown != "" {
 		return errors.New(f.Unknown)
 	}
 	return nil
