@@ -144,7 +144,8 @@ func readID(ctx context.Context, from kmsg.Requestor, n *node) error {
 			return unsupported("this is the controller's listener of a node that is a broker too; write the broker's listener into datastore.address")
 		}
 		for role := range strings.SplitSeq(settings[rolesKey], ",") {
-			if role = strings.TrimSpace(role); role != "broker" && role != "controller" {
+			role = strings.TrimSpace(role)
+			if role != "broker" && role != "controller" {
 				return unknownValue{rolesKey, settings[rolesKey]}
 			}
 		}

@@ -105,7 +105,8 @@ func (k *kafka) readQuorum(ctx context.Context, n *node, cluster *kmsg.DescribeC
 		}
 		return nil
 	})
-	if found = slices.DeleteFunc(found, func(q *quorum) bool { return q == nil }); len(found) == 0 {
+	found = slices.DeleteFunc(found, func(q *quorum) bool { return q == nil })
+	if len(found) == 0 {
 		return nil, errors.New("no node in controller.quorum.voters answers as the active controller")
 	}
 	return slices.MaxFunc(found, func(a, b *quorum) int { return cmp.Compare(a.Epoch, b.Epoch) }), nil

@@ -82,7 +82,8 @@ func (s *server) judgeValues(suffix string, f *driver.Facts) {
 // checkValues returns an error that names the server's values that the driver does not know.
 func (s *server) checkValues() error {
 	var f driver.Facts
-	if s.judgeValues("", &f); f.Unknown != "" {
+	s.judgeValues("", &f)
+	if f.Unknown != "" {
 		return errors.New(f.Unknown)
 	}
 	return nil
