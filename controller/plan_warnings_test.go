@@ -46,8 +46,8 @@ func TestPlanAndStartSayWhatARunMayCostTheCluster(t *testing.T) {
 			t.Errorf("want the plan to say that the run would wait for a failover; got %+v", w)
 		}
 		run := h.start(record.Request{}, record.RunRequest{})
-		if codes := codesOf(run.Warnings); !slices.Equal(codes, []string{record.CodeNoSpareCopy, record.CodePrimaryDown}) {
-			t.Errorf("want no_spare_copy and primary_down; got %v", codes)
+		if codes := codesOf(run.Warnings); !slices.Equal(codes, []string{record.CodePrimaryDown, record.CodeNoSpareCopy}) {
+			t.Errorf("want primary_down before no_spare_copy; got %v", codes)
 		}
 		for _, want := range []int{0, 1} {
 			time.Sleep(65 * time.Second)
