@@ -3,6 +3,7 @@
 package robustness_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -20,12 +21,13 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// installation is a small installation with a single run, which works on one node at a time.
+// installation is a small installation with one run at a time, which works on one node at a time.
 type installation struct {
 	testenv.Installation
 	leader   *cluster.Member
 	follower *cluster.Member
 	run      record.Run
+	requests []validate.Request
 }
 
 // start starts an installation and a run. The argument "broken" lists the guarantees that the programs violate on purpose.
@@ -41,13 +43,35 @@ func start(t *testing.T, broken string) *installation {
 	in.AwaitLeader()
 	_, err = in.Client.Apply(t.Context(), traffic.Playbooks())
 	in.Must(err)
-	in.run = in.StartRun(record.RunRequest{Playbook: "rolling", Cluster: in.Cluster, Reason: "one"})
+	in.startRun()
 	// Find the leader only now, because on a busy machine the first leader may already have lost its lease.
 	in.leader, in.follower = in.AwaitLeader(), in.Replicas[0]
 	if in.follower == in.leader {
 		in.follower = in.Replicas[1]
 	}
 	return in
+}
+
+func (in *installation) startRun() {
+	reason := fmt.Sprint("run ", len(in.requests)+1)
+	in.run = in.StartRun(record.RunRequest{Playbook: "rolling", Cluster: in.Cluster, Reason: reason})
+	in.requests = append(in.requests, validate.Request{Reason: reason, RunID: in.run.ID})
+}
+
+// duringRun waits for something that can happen only during a run. On a busy machine the run may end first, so it starts another.
+func (in *installation) duringRun(what string, happened func() bool) {
+	in.T.Helper()
+	wait.Until(in.T, what, func() bool {
+		if happened() {
+			return true
+		}
+		ctx, cancel := context.WithTimeout(in.T.Context(), time.Second)
+		defer cancel()
+		if run, err := in.ClientOf(in.follower).Run(ctx, in.run.ID); err == nil && run.State.Final() {
+			in.startRun()
+		}
+		return false
+	})
 }
 
 func (in *installation) executions() []validate.Execution {
@@ -79,7 +103,7 @@ func (in *installation) validate() []validate.Violation {
 			break
 		}
 	}
-	evidence.Executions, evidence.Requests = in.executions(), []validate.Request{{Reason: "one", RunID: in.run.ID}}
+	evidence.Executions, evidence.Requests = in.executions(), in.requests
 	return validate.Validate(evidence)
 }
 
@@ -119,7 +143,7 @@ func TestABrokenPromiseIsReported(t *testing.T) {
 // stopLeaderUntilTheRunEnds freezes the leader just before a commit, and thaws it after another leader has finished the run.
 func stopLeaderUntilTheRunEnds(in *installation) {
 	in.Must(in.leader.Arm(in.T.Context(), failpoint.Decided, 4, "stop"))
-	wait.Until(in.T, "the leader is stopped", in.leader.Frozen)
+	in.duringRun("the leader is stopped", in.leader.Frozen)
 	in.awaitEnd()
 	in.leader.Thaw()
 	wait.Until(in.T, "the leader notices that it leads no longer", func() bool {
@@ -134,7 +158,7 @@ func stopLeaderUntilTheRunEnds(in *installation) {
 func killLeaderWithoutStore(in *installation) {
 	for try := 0; ; try++ {
 		before := len(in.executions())
-		wait.Until(in.T, "another action starts that is saved", func() bool { return len(in.executions()) > before && !in.unsaved() })
+		in.duringRun("another action starts that is saved", func() bool { return len(in.executions()) > before && !in.unsaved() })
 		in.Must(in.leader.Disconnect(in.T.Context(), failpoint.Store))
 		// Sleep, because polling cannot show that an action stays unsaved. A command takes at most 300 ms, so the next command
 		// starts within this time.
