@@ -3,7 +3,6 @@ package record
 import (
 	"cmp"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 )
@@ -49,7 +48,13 @@ func (s *Side) urgency() string {
 }
 
 // Equal reports whether two sides are equal. Both may be nil.
-func (s *Side) Equal(other *Side) bool { return s == other || reflect.DeepEqual(s, other) }
+func (s *Side) Equal(other *Side) bool {
+	if s == nil || other == nil {
+		return s == other
+	}
+	return s.Shard == other.Shard && s.ID == other.ID && s.Size == other.Size && slices.Equal(s.Origins, other.Origins) &&
+		s.Repair == other.Repair && s.Settled == other.Settled
+}
 
 // Side returns the side that counts for a node. It is nil if the node takes no writes, is disabled, or has a silent agent.
 func (n *Node) Side() *Side {

@@ -53,7 +53,7 @@ type FinalVerdict struct {
 func FinalCheck(r *ledger.Records, seen *Facts) FinalVerdict {
 	var problems []any
 	for _, split := range findSplits(r) { // the last node may have returned as a second primary
-		if !r.Run.Overrides(record.RuleSplit) && !exempt(r, r.Node(split.Stray())) {
+		if !r.Run.Overrides(record.RuleSplit) {
 			problems = append(problems, map[string]any{"node": split.Stray(), "split": map[string]any(split.Data())})
 		}
 	}
