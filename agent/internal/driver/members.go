@@ -49,3 +49,10 @@ func IsLocal(host string) bool {
 	}
 	return slices.Contains(local.addresses, address.Unmap().WithZone(""))
 }
+
+// IsLoopback reports whether a host means "this machine" wherever it is used. Such a host says nothing about which cluster a server
+// belongs to.
+func IsLoopback(host string) bool {
+	ip := net.ParseIP(host)
+	return host == "" || strings.HasPrefix(host+".", "localhost.") || ip.IsLoopback() || ip.IsUnspecified()
+}

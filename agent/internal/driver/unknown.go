@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -22,4 +23,14 @@ func (f *Facts) Knows(name, value string, known ...string) bool {
 	}
 	f.NotKnown(name, value)
 	return false
+}
+
+// UnknownIn returns an error that names the unknown values that a check finds, or nil.
+func UnknownIn(check func(*Facts)) error {
+	var f Facts
+	check(&f)
+	if f.Unknown != "" {
+		return errors.New(f.Unknown)
+	}
+	return nil
 }

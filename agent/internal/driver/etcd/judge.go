@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"regexp"
 	"slices"
@@ -232,7 +231,7 @@ func (c *cluster) side(replies map[uint64]reply, bootID string) *record.Side {
 			"Then start etcd with the settings that member add prints, and without force-new-cluster."}
 	for _, m := range c.all {
 		for _, origin := range m.PeerURLs {
-			if u, err := url.Parse(origin); err != nil || isLoopback(u) {
+			if u, err := url.Parse(origin); err != nil || driver.IsLoopback(u.Hostname()) {
 				origin += " " + bootID
 			} else {
 				side.Origins[0] = clusterID
@@ -294,15 +293,9 @@ func addressOf(m *pb.Member, scheme string) (address string) {
 			continue
 		}
 		address = u.Host
-		if !isLoopback(u) {
+		if !driver.IsLoopback(u.Hostname()) {
 			break
 		}
 	}
 	return address
-}
-
-// isLoopback reports whether a URL leads to another server on each machine.
-func isLoopback(u *url.URL) bool {
-	ip := net.ParseIP(u.Hostname())
-	return ip.IsLoopback() || ip.IsUnspecified() || u.Hostname() == "localhost"
 }

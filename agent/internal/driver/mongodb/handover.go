@@ -93,10 +93,8 @@ func (m *mongodb) checkHandOver(ctx context.Context, primary *client) (*hello, *
 	if err != nil || s == nil || !own.leads() {
 		return own, s, err
 	}
-	var f driver.Facts
-	s.checkValues(own, &f)
-	if f.Unknown != "" {
-		return nil, nil, errors.New(f.Unknown)
+	if err := driver.UnknownIn(func(f *driver.Facts) { s.checkValues(own, f) }); err != nil {
+		return nil, nil, err
 	}
 	// Both commands need the same right. A primary checks that right first, and then rejects replSetFreeze without any effect.
 	switch err := primary.runOnce(asking, nil, "replSetFreeze", 0); {

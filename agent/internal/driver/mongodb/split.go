@@ -3,8 +3,8 @@ package mongodb
 import (
 	"net"
 	"slices"
-	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -24,7 +24,7 @@ func (s *set) side(own *hello, current status) *record.Side {
 		side.Origins = []string{s.id.Hex()}
 	}
 	for _, m := range slices.Concat([]member{s.self}, s.others) {
-		if host, _, err := net.SplitHostPort(m.Host); err == nil && !strings.HasPrefix(host+".", "localhost.") && !net.ParseIP(host).IsLoopback() {
+		if host, _, err := net.SplitHostPort(m.Host); err == nil && !driver.IsLoopback(host) {
 			side.Origins = append(side.Origins, m.Host)
 		}
 	}

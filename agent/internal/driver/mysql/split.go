@@ -113,10 +113,10 @@ func (f fields) keepBaseAddress() {
 func (s *server) groupAddresses() (addresses []string) {
 	hostname, ownPort := s.Variables["hostname"], s.Variables["base_port"]
 	add := func(host, port string) {
-		if isLocal(host) {
+		if driver.IsLoopback(host) {
 			host = hostname
 		}
-		if !isLocal(host) && port != "" {
+		if !driver.IsLoopback(host) && port != "" {
 			addresses = append(addresses, net.JoinHostPort(host, port))
 		}
 	}
@@ -138,12 +138,6 @@ func splitHost(address string) (host, port string) {
 	return host, port
 }
 
-// isLocal reports whether a host means a different machine on each machine.
-func isLocal(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "" || strings.HasPrefix(host+".", "localhost.") || ip.IsLoopback() || ip.IsUnspecified()
-}
-
 // absentNodes returns the client addresses of the nodes outside a node's primary component, unless they are too few to be a rival.
 // If the driver has never seen another node, it assumes that the listed hosts use this node's port.
 func (known relatives) absentNodes(own *server) []string {
@@ -151,7 +145,7 @@ func (known relatives) absentNodes(own *server) []string {
 	absent := slices.DeleteFunc(slices.Clone(known.Nodes), func(address string) bool { return slices.Contains(peers, address) })
 	if len(known.Nodes) == 0 && len(own.dataNodes()) == 1 {
 		for _, node := range splitNodes(own.Variables[clusterAddress]) {
-			if host, _ := splitHost(node); !isLocal(host) {
+			if host, _ := splitHost(node); !driver.IsLoopback(host) {
 				absent = append(absent, net.JoinHostPort(host, own.Variables["port"]))
 			}
 		}

@@ -152,7 +152,7 @@ func (p *patroni) Finish(ctx context.Context, notes driver.Notes) error {
 	began := time.Now()
 	own, err := p.api.ownStatus(ctx)
 	if err == nil {
-		err = unknownValues(own.checkValues)
+		err = driver.UnknownIn(own.checkValues)
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && time.Since(began) > time.Second: // a hung Patroni may still carry out the request when it wakes up

@@ -277,7 +277,7 @@ func judgeReplica(a *answers, f *driver.Facts) {
 // needsSwitchover reports whether this member should request a switchover now. It returns false without an error if another member
 // has already taken over.
 func (c *cluster) needsSwitchover() (bool, error) {
-	if err := cmp.Or(unknownValues(c.checkValues), c.leaderless()); err != nil {
+	if err := cmp.Or(driver.UnknownIn(c.checkValues), c.leaderless()); err != nil {
 		return false, err
 	}
 	if own := c.self.status; own.runs() && !own.isPrimary() {
@@ -305,7 +305,7 @@ func (c *cluster) byPriority() []*member {
 // For a server that is down it returns nil, and leaves the start to Patroni. POST /restart would start a former leader as a primary
 // without the leader lock.
 func judgeRestart(own *status, c *cluster, inPlace bool) (map[string]string, error) {
-	switch err := unknownValues(own.checkValues); {
+	switch err := driver.UnknownIn(own.checkValues); {
 	case err != nil:
 		return nil, err
 	case own.Role == "replica" && (own.runs() || own.State == stateUnknown):

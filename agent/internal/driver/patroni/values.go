@@ -1,7 +1,6 @@
 package patroni
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -64,22 +63,12 @@ func (c *cluster) checkValues(f *driver.Facts) {
 	}
 }
 
-// unknownValues returns the findings of a checkValues method as an error, or nil.
-func unknownValues(check func(*driver.Facts)) error {
-	var f driver.Facts
-	check(&f)
-	if f.Unknown != "" {
-		return errors.New(f.Unknown)
-	}
-	return nil
-}
-
 // unreadable returns an error if the member has not answered, or has answered with a value that the driver does not know.
 func (m *member) unreadable() error {
 	if m.err != nil {
 		return fmt.Errorf("%s cannot be asked: %w", m.Name, m.err)
 	}
-	if err := unknownValues(m.checkValues); err != nil {
+	if err := driver.UnknownIn(m.checkValues); err != nil {
 		return fmt.Errorf("%s cannot be judged: %w", m.Name, err)
 	}
 	return nil

@@ -25,7 +25,7 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 		return nil, err
 	}
 	a := &answers{Own: own, past: recall(r.config)}
-	if own.isSentinel() || unknownError(own.checkRole) != nil {
+	if own.isSentinel() || driver.UnknownIn(own.checkRole) != nil {
 		return a, nil
 	}
 	ctx, cancel := driver.PeerContext(ctx)
@@ -79,7 +79,7 @@ func (r *redis) primaryOf(ctx context.Context, replica *server) (*server, error)
 	for range longestChain {
 		upstream, err := readServer(ctx, r.servers.Get(replica.upstream()))
 		if err == nil {
-			err = unknownError(upstream.checkReplication)
+			err = driver.UnknownIn(upstream.checkReplication)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("its primary %s cannot be asked: %w", replica.upstream(), err)
@@ -99,7 +99,7 @@ func readInfo(ctx context.Context, client *goredis.Client) (*server, error) {
 		return nil, err
 	}
 	s := &server{Info: parseFields(text, "\n", ":")}
-	if err := unknownError(s.checkRole); err != nil {
+	if err := driver.UnknownIn(s.checkRole); err != nil {
 		return nil, err
 	}
 	return s, nil

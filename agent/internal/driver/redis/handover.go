@@ -22,7 +22,7 @@ func (r *redis) HandOver(ctx context.Context, notes driver.Notes) error {
 	defer cancel()
 	own, err := readInfo(asking, r.own())
 	if err == nil {
-		err = unknownError(own.checkValues)
+		err = driver.UnknownIn(own.checkValues)
 	}
 	switch {
 	case err != nil:

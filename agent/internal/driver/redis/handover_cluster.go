@@ -56,7 +56,7 @@ func (r *redis) checkClusterHandOver(ctx context.Context, own *server) (c *clust
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if c, err = readCluster(ctx, r.own()); err == nil {
-		err = cmp.Or(unknownError(c.checkValues), c.obstacle())
+		err = cmp.Or(driver.UnknownIn(c.checkValues), c.obstacle())
 	}
 	if err != nil {
 		return nil, "", err

@@ -73,7 +73,7 @@ func (r *redis) checkSentinelHandOver(ctx context.Context, own *server) (g *grou
 
 // checkReady returns an error if the Sentinel would refuse or delay a failover now.
 func (s *sentinel) checkReady(ctx context.Context, g *group) error {
-	if err := unknownError(g.checkValues); err != nil {
+	if err := driver.UnknownIn(g.checkValues); err != nil {
 		return err
 	}
 	if _, err := g.candidates(); err != nil {
@@ -126,7 +126,7 @@ func (r *redis) checkWhilePaused(ctx context.Context, p *pause) error {
 	case view.named != p.address:
 		return fmt.Errorf("the Sentinel has meanwhile promoted %s", view.named)
 	default:
-		return cmp.Or(unknownError(view.group.checkValues), view.group.obstacle())
+		return cmp.Or(driver.UnknownIn(view.group.checkValues), view.group.obstacle())
 	}
 }
 

@@ -201,7 +201,7 @@ func (p *prediction) judgeOwnPassword(as role) {
 func (p *prediction) judgeSource(source, members []string) {
 	address := p.next["replicaof"].Text
 	if isForeign(source, members) {
-		p.harm(record.HarmForeignSource, "replicaof", "It would start as a replica of "+address+", which is not a member of its cluster.",
+		p.harm(record.HarmForeignSource, "replicaof", "It would start as a replica of "+address+", which it does not know as a member of its cluster.",
 			"Correct or remove replicaof in "+p.place("replicaof")+".")
 	} else if source == nil || members == nil {
 		p.doubt("the agent cannot tell whether replicaof %s names a member of the cluster", address)

@@ -191,7 +191,7 @@ type candidate struct {
 // judgeCandidate judges whether a replica is connected to the primary and has fully caught up.
 func judgeCandidate(primary, replica *server, address string) candidate {
 	c := candidate{address: address, priority: replica.Info.number("slave_priority"), offset: replica.Info.number("slave_repl_offset")}
-	switch unknown := unknownError(replica.checkValues); {
+	switch unknown := driver.UnknownIn(replica.checkValues); {
 	case unknown != nil:
 		c.err = fmt.Errorf("replica %s: %w", address, unknown)
 	case replica.isPrimary() || replica.Info.text("master_link_status") != "up" || replica.Info.text("master_replid") != primary.Info.text("master_replid"):

@@ -1,7 +1,6 @@
 package redis
 
 import (
-	"errors"
 	"strconv"
 	"strings"
 
@@ -17,16 +16,6 @@ const (
 	sentinelFlags = "master slave sentinel s_down o_down disconnected master_down master_reboot primary_down primary_reboot " +
 		"failover_in_progress force_failover coordinated_failover promoted reconf_sent reconf_inprog reconf_done script_kill_sent"
 )
-
-// unknownError returns an error that names the unknown values that a check finds, or nil.
-func unknownError(check func(*driver.Facts)) error {
-	var f driver.Facts
-	check(&f)
-	if f.Unknown != "" {
-		return errors.New(f.Unknown)
-	}
-	return nil
-}
 
 // checker checks the fields of one response. Its methods take lists of words. They skip absent fields, because the fields depend on
 // the version and the role.

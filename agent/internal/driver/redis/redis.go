@@ -180,7 +180,7 @@ func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
 		own, err = readInfo(ctx, r.own())
 	}
 	if err == nil {
-		err = unknownError(own.checkValues)
+		err = driver.UnknownIn(own.checkValues)
 	}
 	switch {
 	case err != nil || own.Info.is("cluster_enabled"):

@@ -102,6 +102,6 @@ func judgeSide(a *answers, f *driver.Facts) {
 			"and add it as a replica with CLUSTER MEET and CLUSTER REPLICATE."
 	}
 	if f.Loss != "" {
-		f.Side.Repair += " Before the hold, make sure that the node would keep its data in a restart: it needs save or appendonly, and no replicaof in its file."
+		f.Side.Repair = "Save them before the hold, because a restart would discard them. " + f.Side.Repair
 	}
 }
