@@ -242,7 +242,7 @@ const (
 	CauseFailover = "failover"
 	// A shard [is split](../datastores/splits.md): it takes writes on several sides. Data: shard, sides (each with the `nodes` that
 	// take writes, and their `count`), stray (a node of the smallest side), tie (true if no side is the largest), repair, unsettled (true while the cause may
-	// be a hand-over), next (the node to take out).
+	// be a hand-over), silent (a node that no longer reports), next (the node to take out).
 	CauseSplit = "split"
 	// The node's driver or probe reports that the node is not safe to stop now. Data: next (the node), why (the reported reason).
 	CauseUnsafeToStop = "unsafe_to_stop"
@@ -289,7 +289,8 @@ const (
 	CodeBadParams = "bad_params"
 	// Stopping a node would lose data, as with a standalone Redis server that has persistence switched off. If the risk arises
 	// during a run, the step waits. `--override data_loss` turns the refusal into a warning.
-	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
+	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes), is_stray (true if
+	// the node is the stray node of a split).
 	CodeDataLoss = "data_loss"
 	// Restarting a server [would cause a problem](../datastores/settings.md). If the risk arises during a run, the node fails
 	// before its server is stopped. `--override bad_start` turns the refusal into a warning.

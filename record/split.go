@@ -20,6 +20,8 @@ type Side struct {
 	Repair string `json:"repair,omitempty"`
 	// Settled is false for the first seconds of a side. The report of the previous primary may be outdated during that time.
 	Settled bool `json:"settled,omitempty"`
+	// Remembered is true in Node.SplitSide, and false in a current report.
+	Remembered bool `json:"remembered,omitempty"`
 }
 
 // MaxOrigins bounds Side.Origins.
@@ -53,15 +55,23 @@ func (s *Side) Equal(other *Side) bool {
 		return s == other
 	}
 	return s.Shard == other.Shard && s.ID == other.ID && s.Size == other.Size && slices.Equal(s.Origins, other.Origins) &&
-		s.Repair == other.Repair && s.Settled == other.Settled
+		s.Repair == other.Repair && s.Settled == other.Settled && s.Remembered == other.Remembered
 }
 
-// Side returns the side that counts for a node. It is nil if the node takes no writes, is disabled, or has a silent agent.
+// Side returns the side that counts for a node. It is nil if the node takes no writes or is disabled.
 func (n *Node) Side() *Side {
-	if n.Upkeep == nil || n.Disabled || n.Status == StatusUnreachable {
+	switch {
+	case n.HidesSide():
+		return n.SplitSide
+	case n.Upkeep == nil || n.Disabled:
 		return nil
 	}
 	return n.Upkeep.Side
+}
+
+// HidesSide reports whether an enabled node may take writes without saying so, because its agent is silent or cannot query the server.
+func (n *Node) HidesSide() bool {
+	return !n.Disabled && (n.Status == StatusUnreachable || n.Status == StatusUnknown && (n.Upkeep == nil || n.Upkeep.Side == nil))
 }
 
 // Split is a shard that takes writes on several sides, so that its copies diverge.
@@ -71,6 +81,7 @@ type Split struct {
 	// Strays are the nodes outside the largest side. If no side is the largest, all nodes are strays.
 	Strays []string
 	Repair string // how a node of the last side can join another side
+	Silent string // a node that has stopped reporting during the split, or ""
 	// Settled is false while the sides may still be the old and the new primary of a hand-over.
 	Settled bool
 }
@@ -90,7 +101,7 @@ func (s *Split) Data() Document {
 		sides = append(sides, map[string]any{"nodes": named, "count": int64(len(nodes))})
 	}
 	return Document{"shard": s.Shard, "sides": sides, "stray": s.Stray(), "tie": slices.Contains(s.Strays, s.Sides[0][0]), "repair": s.Repair,
-		"unsettled": !s.Settled}
+		"unsettled": !s.Settled, "silent": s.Silent}
 }
 
 // SplitWarnings returns a warning for each of the first ten splits that cannot be a hand-over.
@@ -126,6 +137,11 @@ func (r *Run) AwaitedStrays(known []Node) map[string]bool {
 	if r.Hold != nil || r.Overrides(RuleSplit) {
 		return nil
 	}
+	return Strays(known)
+}
+
+// Strays returns the stray nodes of all splits among the nodes of one cluster.
+func Strays(known []Node) map[string]bool {
 	strays := map[string]bool{}
 	for _, split := range SplitsAmong(known) {
 		for _, id := range split.Strays {
@@ -171,7 +187,11 @@ func FindSplits(sides map[string]*Side) (splits []Split) {
 func newSplit(shard string, nodes []string, sides map[string]*Side) Split {
 	slices.SortFunc(nodes, CompareIDs)
 	byID, settled := map[string][]string{}, map[string]bool{}
+	var silent string
 	for _, node := range nodes {
+		if sides[node].Remembered {
+			silent = node
+		}
 		id := sides[node].ID
 		byID[id] = append(byID[id], node)
 		if sides[node].Settled {
@@ -183,5 +203,5 @@ func newSplit(shard string, nodes []string, sides map[string]*Side) Split {
 	if size(sorted[0]) > size(sorted[1]) {
 		nodes = slices.Concat(sorted[1:]...)
 	}
-	return Split{Shard: shard, Sides: sorted, Strays: nodes, Repair: sides[sorted[len(sorted)-1][0]].Repair, Settled: len(settled) > 1}
+	return Split{Shard: shard, Sides: sorted, Strays: nodes, Repair: sides[sorted[len(sorted)-1][0]].Repair, Silent: silent, Settled: len(settled) > 1}
 }

@@ -65,6 +65,9 @@ func (d draft) advice(templates ...string) draft {
 
 // adviceText appends text to the advice verbatim, without treating it as a template.
 func (d draft) adviceText(text string) draft {
+	if d.Advice != "" && text != "" {
+		d.Advice = sentence(d.Advice)
+	}
 	d.Advice = strings.TrimSpace(d.Advice + " " + text)
 	return d
 }

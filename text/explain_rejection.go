@@ -108,7 +108,11 @@ var rejectionExplainers = map[string]explainer{
 // refusedStart adapts the explainer of a run-time error for a refused start. It adds that nothing was started, and how to override
 // the refusal.
 func refusedStart(code, override string) explainer {
-	return func(v values) draft { return explainers[code](v).cause(nothingStarted).advice(override) }
+	return func(v values) draft {
+		stray := v["is_stray"] == true
+		return explainers[code](v).cause(when(stray, "Its shard is split, so it may have writes that no other node has."), nothingStarted).
+			advice(when(stray, "Save those writes first."), override)
+	}
 }
 
 // explainWrongState says why a run or node does not accept a command in its current state.

@@ -49,8 +49,8 @@ func runExplainers() map[string]explainer {
 				advice(when(v.text("policy") == "pause", "Resume the run to include the node.")).defaultAdvice("Start a new run to include the node.")
 		},
 		record.CodeNodeRemoved: func(v values) draft {
-			return v.headline("node {node} is gone").cause("The playbook sets membership.removed to {policy}.").
-				advice(when(v.text("policy") == "pause", "Resume the run to continue without the node.")).defaultAdvice(checkAgent)
+			return v.headline("node {node} disappeared during the run").cause("The playbook sets membership.removed to {policy}.").
+				advice(when(v.text("policy") == "pause", "Resume the run. Unless the node's agent is back, the run continues without the node.")).defaultAdvice(checkAgent)
 		},
 		record.CodeHoldWithdrawn: explainWithdrawn,
 

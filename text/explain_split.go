@@ -27,7 +27,7 @@ func splitText(v values) string {
 	if v["unsettled"] == true {
 		return "the nodes disagree on who takes the writes of " + shardText(v)
 	}
-	return shardText(v) + " is split: it takes writes " + sidesText(v)
+	return shardText(v) + " is split: it takes writes " + sidesText(v) + when(v["tie"] != true, optional("; the stray node is ", v.text("stray")))
 }
 
 func explainSplit(v values) draft {
@@ -40,6 +40,10 @@ func explainSplit(v values) draft {
 	if v["tie"] == true {
 		choice = "Decide which side survives. Hold the node of the other side, and save the writes that only it has."
 	}
-	return v.headline("{Shard} is split").cause("It takes writes {Sides}.", "The sides do not receive each other's writes.").
-		advice("Send all clients to one side.", choice, "{repair}")
+	d := v.headline("{Shard} is split").cause("It takes writes {Sides}.", "The sides do not receive each other's writes.")
+	if v.text("silent") != "" {
+		return d.cause("Node {silent} no longer reports its state, so its server may still take writes.").
+			advice("Check the agent on {silent}. If that node's server is stopped and stays stopped, disable the node.")
+	}
+	return d.advice("Send all clients to one side.", choice, "{repair}")
 }

@@ -226,6 +226,10 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 	if changed {
 		v.wakeSaver()
 	}
+	v.noteSplits(cluster, answers)
+	for i := range news {
+		news[i].SplitSide = v.nodes[cluster][news[i].NodeID].SplitSide
+	}
 	if len(news) > 0 {
 		v.Changed(cluster, false, news, nil)
 	}

@@ -59,6 +59,7 @@ type Inventory struct {
 	effects    map[string]record.Effect           // the most recently seen effects of actions, also shared between nodes
 	took       map[record.NodeKey]time.Duration   // how long a status check waits for a slow or unresponsive agent
 	due        map[record.NodeKey]time.Time       // when Refresh polls an agent next; zero during the query
+	split      map[string]bool                    // the clusters that have a split shard
 	dirty      map[record.NodeKey]struct{}
 	save       chan struct{} // buffers one signal
 	writing    chan struct{} // a lock that is held while nodes are written to the store
@@ -72,7 +73,7 @@ func NewInventory(config InventoryConfig) *Inventory {
 	return &Inventory{
 		InventoryConfig: config, limiter: NewLimiter(config.Concurrency),
 		nodes: map[string]map[string]*record.Node{}, unreadable: map[record.NodeKey]string{}, dirty: map[record.NodeKey]struct{}{}, took: map[record.NodeKey]time.Duration{},
-		due:  map[record.NodeKey]time.Time{},
+		due: map[record.NodeKey]time.Time{}, split: map[string]bool{},
 		save: make(chan struct{}, 1), writing: make(chan struct{}, 1), ready: make(chan struct{}),
 	}
 }
@@ -209,6 +210,11 @@ func (v *Inventory) Deliver(update membership.Update) error {
 		clusters[cluster] = true
 	}
 	for cluster := range clusters {
+		reported := make([]*record.Node, len(present[cluster]))
+		for i := range reported {
+			reported[i] = &present[cluster][i]
+		}
+		v.noteSplits(cluster, reported)
 		v.Changed(cluster, update.Complete, present[cluster], gone[cluster])
 	}
 	if update.Complete {

@@ -10,7 +10,7 @@ import (
 // remember fills the gaps in a node's current facts from its previous facts. It keeps the last role and shards while they are
 // unknown, and the last start ID while the datastore does not respond. It also tracks whether the node has ever been HEALTHY.
 func remember(now, before *record.Node) {
-	now.NeverHealthy = neverHealthy(now, before)
+	now.NeverHealthy, now.SplitSide = neverHealthy(now, before), before.SplitSide
 	if now.StartID == "" && isSilent(now.Status) {
 		now.StartID = before.StartID
 	}

@@ -339,3 +339,17 @@ func TestRecordsStayConsistentUnderAnyPlaybookWithAFinalCheck(t *testing.T) {
 		})
 	})
 }
+
+func TestANodeThatReturnsAfterItsStageIsNamedAsRemoved(t *testing.T) {
+	w := copyOf(t, "restart")
+	w.spec.Membership.Removed = "ignore"
+	w.load(false)
+	w.after("node-2/restart")
+	present := w.known["node-3"]
+	w.set("node-3", func(n *record.Node) { n.Present, n.Status = false, record.StatusUnreachable })
+	w.members(false, "node-3")
+	w.moveUntil(func() bool { return w.run.FinalCheck != nil })
+	w.known["node-3"] = present
+	w.members(true)
+	w.endsAs(record.RunDone, "left out node-3 (removed); the primary is node-2")
+}

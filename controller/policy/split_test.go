@@ -184,7 +184,21 @@ func TestOnlyEqualCaveatsAreMergedAndTheWorstIsFirst(t *testing.T) {
 }
 
 func TestARunThatLeavesASplitIsNotDone(t *testing.T) {
-	w := copyOf(t, "restart")
-	w.after("node-1/restart")
-	w.split().endsAs(record.RunFailed, "shard data is split")
+	for _, holds := range []policy.Holds{nil, {{RunID: "hold", Node: "node-3"}}} {
+		w := copyOf(t, "restart")
+		w.after("node-1/restart")
+		w.apply(holds)
+		w.split().endsAs(record.RunFailed, "shard data is split")
+	}
+}
+
+func TestARunRemembersASplitWhoseStrayHasLostItsAgent(t *testing.T) {
+	w := copyOf(t, "restart").split()
+	w.waitsForSplit()
+	w.run.Override = []record.Rule{record.RuleLimit}
+	w.set("node-3", func(n *record.Node) { n.Status, n.SplitSide = record.StatusUnreachable, n.Upkeep.Side })
+	w.load(false)
+	w.watch(time.Minute)
+	w.waitsForSplit()
+	w.wantDone("")
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// JudgeSplit is called after a test has made the stray server take writes apart from the others. It demands that the split is shown,
-// that a run stops nothing and names the repair but no override, and that the stray node can be held. The function repair() runs
+// JudgeSplit is called after a test has made the stray server take writes apart from the others. It demands that the split is shown
+// even without the stray's agent, that a run stops nothing and names the repair but no override, and that the stray node can be held. The function repair() runs
 // during that hold, and must make the server rejoin. The run must then end DONE. The advice must contain all the texts.
 func (f *Fleet) JudgeSplit(stray *Server, repair func(), texts ...string) {
 	defer f.ShowIfFailed()
@@ -18,6 +18,10 @@ func (f *Fleet) JudgeSplit(stray *Server, repair func(), texts ...string) {
 		f.Server(name).OnStop(func() { stops.Add(1) })
 	}
 	f.awaitScreen([]string{"is split", stray.Name}, "node", "list")
+	f.Agents[stray.Name].Kill()
+	f.awaitScreen([]string{"is split", stray.Name + " no longer reports"}, "node", "list")
+	f.Must(f.Agents[stray.Name].Start(f.T.Context()))
+	f.awaitScreen([]string{"is split", "Send all clients"}, "node", "list")
 	f.Do("run", "start", Quick, "--yes")
 	var run record.Run
 	f.Read(&run, "run", "get", "last")

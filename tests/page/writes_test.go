@@ -53,3 +53,16 @@ func TestThePageShowsOtherWorkAndPutsAnOutageFirst(t *testing.T) {
 		t.Errorf("want the outage and the longest pause in the report; got:\n%s", report)
 	}
 }
+
+func TestTheClustersPageShowsASplit(t *testing.T) {
+	t.Parallel()
+	primary := func(name string, size int) simulated {
+		side := &record.Side{Shard: "data", ID: name, Size: size, Origins: []string{"o"}, Repair: "Run REPLICAOF.", Settled: true}
+		return simulated{cluster: "orders", name: name, primary: true, upkeep: &record.Upkeep{Driver: "redis", Side: side}}
+	}
+	in, _ := installWith(t, []simulated{primary("db-1", 2), primary("db-2", 1)})
+	tab := openTab(t, openBrowser(t), in.link())
+	tab.awaitText("orders")
+	tab.move("/clusters/orders")
+	tab.awaitMessage("main", "data is split", "separately on db-2", "Run REPLICAOF.")
+}

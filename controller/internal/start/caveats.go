@@ -24,7 +24,11 @@ func (s *Starter) checkCaveats(create *record.Commit, spec *playbook.Spec, known
 	}
 	for _, met := range all {
 		if met.Forbids(&create.Run) { // a refusal counts all nodes that an override would concern
-			return &record.RejectedError{Code: met.Code, Data: caveatData(met.Message, byCode[met.Code]...)}
+			data := caveatData(met.Message, byCode[met.Code]...)
+			if record.Strays(known)[met.Nodes[0]] {
+				data["is_stray"] = true
+			}
+			return &record.RejectedError{Code: met.Code, Data: data}
 		}
 		create.Run.Warnings = append(create.Run.Warnings, caveatWarnings(byCode[met.Code])...)
 		delete(byCode, met.Code)

@@ -120,12 +120,16 @@ func (v *View) Untaken(n *ledger.Node, seen *Facts) (record.NodeState, *record.E
 	return record.NodeSkipped, WhyUntouched(v.Records, n)
 }
 
-// WhyUntouched returns why a completed run did nothing on a node. Either a stage picked other nodes, or no stage targeted the node.
+// WhyUntouched returns why a completed run did nothing on a node. A stage picked other nodes, the node was gone until its stage had
+// ended, or no stage targeted the node.
 func WhyUntouched(r *ledger.Records, n *ledger.Node) *record.Error {
 	for _, change := range slices.Backward(n.History) {
 		if change.Cause != nil && change.Cause.Code == record.CauseNotPicked {
 			return change.Cause
 		}
+	}
+	if entry := n.LastEntry(); entry != nil && omissionReason(entry.Cause).Code == record.CauseRemoved {
+		return entry.Cause
 	}
 	// A stage without `targets` does not record which nodes it did not pick, so derive the cause from the playbook.
 	for i := range r.Spec.Stages {

@@ -15,7 +15,7 @@ import (
 func findSplits(r *ledger.Records) []record.Split {
 	sides := map[string]*record.Side{}
 	for _, n := range r.Nodes {
-		if n.Fact.Upkeep == nil {
+		if n.Fact.Upkeep == nil && n.Fact.SplitSide == nil {
 			continue
 		}
 		if side := currentStatus(n).Side(); side != nil {

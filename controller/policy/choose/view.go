@@ -330,5 +330,5 @@ func currentStatus(n *ledger.Node) *record.Node {
 	if n.GoneTS == nil && !n.Removed() || n.Fact.Status == record.StatusUnreachable {
 		return &n.Fact
 	}
-	return &record.Node{Status: record.StatusUnreachable}
+	return &record.Node{Status: record.StatusUnreachable, SplitSide: n.Fact.SplitSide}
 }

@@ -1054,6 +1054,7 @@ export interface OtherWork {
 export interface Side {
   id: string
   origins?: string[]
+  remembered?: boolean
   repair?: string
   settled?: boolean
   shard: string
@@ -1479,6 +1480,7 @@ export interface Node {
   restart?: StartReport
   role?: string
   shards?: Shard[]
+  split_side?: Side
   start_id?: string
   start_ts?: string
   status: string
@@ -1928,6 +1930,7 @@ export interface PictureNode {
   shards?: Shard[]
   /** Why the node's agent did not answer. */
   silent?: string
+  split_side?: Side
   /** True if the node's facts are older than 15 s, or its agent did not answer the last status check. */
   stale?: boolean
   start_id?: string

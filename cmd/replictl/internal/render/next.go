@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -297,6 +298,8 @@ func settlesAfterHandOver(run *record.Run) bool {
 func afterHoldUp(run *record.Run) []Suggestion {
 	nodes := Suggest("see the role and status of each node", "node list --cluster "+run.Cluster)
 	switch w := run.Waiting; {
+	case w.IsSplit() && cmp.Or(w.Data["silent"], "") != "":
+		return []Suggestion{nodes}
 	case w.IsSplit() && w.Data["hold"] == nil:
 		stray := w.Node
 		if w.Data["tie"] == true {

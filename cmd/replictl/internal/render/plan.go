@@ -101,8 +101,10 @@ func planLines(plan *record.Plan, width int) []string {
 	for _, stages := range plan.Together {
 		add("together: the run does not stop between the stages %s", strings.Join(stages, ", "))
 	}
-	for i := range plan.Warnings {
-		lines = append(lines, Message("warning: ", plan.Warnings[i].Explained())...)
+	for _, warning := range plan.Warnings {
+		if shown := warning.Code == record.CauseSplit && plan.WouldWait.IsSplit() && plan.WouldWait.Data["shard"] == warning.Data["shard"]; !shown {
+			lines = append(lines, Message("warning: ", warning.Explained())...)
+		}
 	}
 	lines = append(lines, planMaintenanceLines(plan.Maintenance)...)
 	for i := range plan.Stages {
