@@ -88,7 +88,9 @@ func (p *patroni) Status(ctx context.Context) (driver.Facts, error) {
 	}
 	f := judge(a)
 	judgeWrites(a, &f)
-	p.writes.soften(f.Writes, p.handsOver(), time.Now())
+	if a.ClusterError == "" { // an unreadable DCS is no part of a healthy switchover, and the alarm has to name it
+		p.writes.soften(f.Writes, p.handsOver(), time.Now())
+	}
 	p.reported.Store(slices.Clone(f.OtherWork))
 	return f, nil
 }
