@@ -236,7 +236,7 @@ func TestRingsAndSeveralSourcesAreRefused(t *testing.T) {
 		if f.maria {
 			fleet := l.Attach()
 			fleet.AwaitNode(l.nodes[0].Server, "is refused", func(n record.Node) bool { return n.Upkeep != nil && len(n.Upkeep.Caveats) > 0 })
-			fleet.Refuses("ring")
+			fleet.Refuses("form a loop")
 		}
 	})
 }

@@ -23,7 +23,7 @@ import (
 // that file expects. With UPDATE=1 they also rewrite the recordings in testdata.
 
 // keptFields matches the fields that a recording keeps. INFO alone has about 200 fields, and most of them are statistics.
-var keptFields = regexp.MustCompile(`^((redis|valkey|server)_(version|mode)|run_id|tcp_port|config_file|loading|role|` +
+var keptFields = regexp.MustCompile(`^((redis|valkey|server)_(version|mode)|run_id|tcp_port|config_file|loading|role|used_memory|` +
 	`aof_(enabled|rewrite_in_progress|rewrite_scheduled|last_write_status)|rdb_last_bgsave_status|repl_backlog_active|` +
 	`master_(host|port|link_status|sync_in_progress|failover_state|replid2?|repl_offset)|slave(\d+|_priority|_repl_offset)|` +
 	`cluster_(enabled|state|slots_assigned)|name|ip|port|runid|flags|quorum|num-slaves|slave-priority|appendonly|replicaof)$`)
