@@ -215,3 +215,11 @@ func TestTheAPIsRevealTheKindOfServer(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAHostThatIsTheSameEverywhereLinksTwoSides(t *testing.T) {
+	for host, want := range map[string]bool{"10.0.0.1": true, "kafka-1.example.org": true, "kafka": false, "::1": false, "169.254.0.1": false, "fe80::1": false} {
+		if got := namesOneMachine(host); got != want {
+			t.Errorf("%s: want %t; got %t", host, want, got)
+		}
+	}
+}

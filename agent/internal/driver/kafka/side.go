@@ -2,10 +2,10 @@ package kafka
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -46,5 +46,8 @@ func sideOf(a answers, q *quorumHealth) *record.Side {
 
 // namesOneMachine is false for hosts that can mean something else on each machine, such as "localhost" or a container named "kafka".
 func namesOneMachine(host string) bool {
-	return !driver.IsLoopback(host) && strings.ContainsAny(host, ".:")
+	if ip := net.ParseIP(host); ip != nil {
+		return ip.IsGlobalUnicast()
+	}
+	return strings.Contains(host, ".") && !strings.HasPrefix(host, "localhost.")
 }
