@@ -194,8 +194,7 @@ func (tr *FaultTrial) endure(screen string) {
 	var run record.Run
 	for began := time.Now(); tr.runID != "" && time.Since(began) < record.WritesAlarmAfter+2*alarmSlack; time.Sleep(250 * time.Millisecond) {
 		run = tr.Run(tr.runID)
-		waits := run.Waiting != nil && run.Waiting.Data["code"] == record.CauseOtherWork
-		if run.Writes.Alarmed() || run.State.Final() && len(run.Writes.Down()) == 0 && tr.fault.Phase == 0 || tr.fault.Work != "" && waits && time.Since(began) > shownFor {
+		if run.Writes.Alarmed() || run.State.Final() && len(run.Writes.Down()) == 0 && tr.fault.Phase == 0 || tr.fault.Work != "" && time.Since(began) > shownFor {
 			break
 		}
 	}
