@@ -206,15 +206,13 @@ func (c *cluster) checkFollows(m *pb.Member, r reply) error {
 	if err := r.checkIdentity(m); err != nil {
 		return err
 	}
-	var theirs driver.Facts
-	checkErrors(r.Status, &theirs)
-	switch {
+	switch unknown := driver.UnknownIn(func(f *driver.Facts) { checkErrors(r.Status, f) }); {
 	case r.Status.Header.GetClusterId() != c.own.Header.GetClusterId():
 		return errors.New("it belongs to another cluster")
 	case r.Status.Leader != c.own.Leader && r.Status.Leader != 0 && c.own.Leader != 0:
 		return errors.New("it has another leader")
-	case theirs.Unknown != "":
-		return errors.New(theirs.Unknown)
+	case unknown != nil:
+		return unknown
 	}
 	return r.checkHealth(m)
 }
