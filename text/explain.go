@@ -65,8 +65,8 @@ func (d draft) advice(templates ...string) draft {
 
 // adviceText appends text to the advice verbatim, without treating it as a template.
 func (d draft) adviceText(text string) draft {
-	if d.Advice != "" && text != "" {
-		d.Advice = sentence(d.Advice)
+	if d.Advice != "" && text != "" && !endsSentence(d.Advice) {
+		d.Advice += "."
 	}
 	d.Advice = strings.TrimSpace(d.Advice + " " + text)
 	return d

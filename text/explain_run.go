@@ -50,7 +50,7 @@ func runExplainers() map[string]explainer {
 		},
 		record.CodeNodeRemoved: func(v values) draft {
 			return v.headline("node {node} disappeared during the run").cause("The playbook sets membership.removed to {policy}.").
-				advice(when(v.text("policy") == "pause", "Resume the run. Unless the node's agent is back, the run continues without the node.")).defaultAdvice(checkAgent)
+				advice(when(v.text("policy") == "pause", "Check the node's agent, then resume the run. If the agent is still gone, the run continues without the node.")).defaultAdvice(checkAgent)
 		},
 		record.CodeHoldWithdrawn: explainWithdrawn,
 

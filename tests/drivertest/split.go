@@ -9,8 +9,9 @@ import (
 )
 
 // JudgeSplit is called after a test has made the stray server take writes apart from the others. It demands that the split is shown
-// even without the stray's agent, that a run stops nothing and names the repair but no override, and that the stray node can be held. The function repair() runs
-// during that hold, and must make the server rejoin. The run must then end DONE. The advice must contain all the texts.
+// even without the stray's agent, that a run stops nothing and names the repair but no override, and that the stray node can be held.
+// The function repair() runs during that hold, and must make the server rejoin. The run must then end DONE.
+// The advice must contain all the texts.
 func (f *Fleet) JudgeSplit(stray *Server, repair func(), texts ...string) {
 	defer f.ShowIfFailed()
 	var stops atomic.Int32

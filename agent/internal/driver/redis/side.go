@@ -102,6 +102,6 @@ func judgeSide(a *answers, f *driver.Facts) {
 			"and add it as a replica with CLUSTER MEET and CLUSTER REPLICATE."
 	}
 	if f.Loss != "" {
-		f.Side.Repair = "Save them before the hold, because a restart would discard them. " + f.Side.Repair
+		f.Side.Repair = "Save the node's writes before the hold, because a restart would discard them. " + f.Side.Repair
 	}
 }
