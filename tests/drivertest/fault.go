@@ -80,7 +80,7 @@ func RunFaults(t *testing.T, faults ...Fault) {
 			tr := &FaultTrial{fault: fault, Cluster: fault.Start(lab), Fleet: lab.Attach()}
 			defer tr.ShowIfFailed()
 			tr.AwaitHealthy()
-			tr.Primary = tr.Cluster.Primaries(t.Context())[0]
+			tr.Primary = tr.AwaitPrimaries(tr.Cluster)[0]
 			tr.run()
 		})
 	}

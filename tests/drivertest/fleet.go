@@ -188,6 +188,18 @@ func (f *Fleet) AwaitHealthy() {
 	})
 }
 
+// AwaitPrimaries waits until at least one server answers as a primary, and returns the primaries. Trials call it before their fault.
+func (f *Fleet) AwaitPrimaries(c Cluster) (primaries []*Server) {
+	f.T.Helper()
+	f.Timeout.Until(f.T, "a primary answers", func() bool {
+		ctx, cancel := context.WithTimeout(f.T.Context(), 30*time.Second)
+		defer cancel()
+		primaries = c.Primaries(ctx)
+		return len(primaries) > 0
+	})
+	return primaries
+}
+
 // Check runs repliagent check with the config file of the server's agent. It returns the output, and whether the check passed.
 func (f *Fleet) Check(s *Server) (printed string, ok bool) {
 	ctx, cancel := context.WithTimeout(f.T.Context(), wait.Timeout)

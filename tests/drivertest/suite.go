@@ -190,7 +190,7 @@ func (tr *trial) awaitWrites() {
 
 // recordBaseline saves the start IDs, primaries and election count, so that judge can compare them after the run.
 func (tr *trial) recordBaseline() {
-	tr.starts, tr.primaries = map[string]string{}, tr.cluster.Primaries(tr.ctx())
+	tr.starts, tr.primaries = map[string]string{}, tr.AwaitPrimaries(tr.cluster)
 	for _, n := range tr.Nodes() {
 		tr.starts[n.NodeID] = n.StartID
 	}
@@ -321,7 +321,7 @@ func (tr *trial) killPrimary() {
 	var killed time.Time
 	var victim *Server
 	tr.afterFirst(func(first *Server) {
-		primaries := tr.cluster.Primaries(tr.ctx())
+		primaries := tr.AwaitPrimaries(tr.cluster)
 		victim = primaries[max(0, slices.IndexFunc(primaries, func(s *Server) bool { return s != first }))]
 		time.Sleep(2 * time.Second) // so that there are writes which must survive
 		killed = time.Now()
@@ -392,7 +392,7 @@ func (tr *trial) lag() { tr.hold(tr.cluster.Lag) }
 // soon as its server has stopped.
 func (tr *trial) killAgent(point int) {
 	tr.write(trickle)
-	victim := tr.cluster.Primaries(tr.ctx())[0]
+	victim := tr.AwaitPrimaries(tr.cluster)[0]
 	agent := tr.Agents[victim.Name]
 	if tr.topology.HandOverPoints > 0 {
 		tr.Must(agent.Arm(tr.ctx(), failpoint.HandingOver, point, "kill"))
