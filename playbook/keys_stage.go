@@ -40,6 +40,12 @@ var stageKeys = &keys.Mapping{
 				"A list gives the size of each batch in turn, and its last entry repeats. With `groups`, each group goes through the list on its own.",
 			Example: `batch: [1, "25%"]   # one canary, then a quarter at a time`,
 			See:     paceFromParams},
+		{Name: "spread", Type: keys.Bool{}, Default: false,
+			About: "Whether a batch takes at most one copy of each data shard. A node also waits while another copy of its shards is down. " +
+				"The stage moves to the next entry of `batch` only after a batch that ran an action and passed.\n\n" +
+				"This key is not allowed with `health: none`, with `always`, or if several groups run at once.",
+			Example: "batch: [1, 10]\nspread: true",
+			See:     "[Several nodes at a time](../datastores/pace.md)"},
 		{Name: "max_failures", Type: limitValue, Default: 0,
 			About: "How many nodes may end `FAILED` or `UNKNOWN` before `on_failure` applies. A percentage refers to all nodes of the stage, and " +
 				"is rounded down. For example, `\"10%\"` of 25 nodes tolerates two failures, and the third triggers `on_failure`.\n\n" +

@@ -41,6 +41,7 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 	if s.Health == nil && o.Given("min_healthy_copies") {
 		w.Add(o.Key("min_healthy_copies"), yamltree.CodeBadValue, "requires a health check, but the stage has health: none, which says that its steps take no copy out of service")
 	}
+	s.Spread = w.spread(o, &s)
 	names = map[string]int{} // from here on, the map contains step names
 	steps := func(key string) (steps []Step) {
 		o.List(key, func(_ int, v yamltree.Value) {
@@ -59,6 +60,19 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 		w.always(o, &s)
 	}
 	return s
+}
+
+// spread parses the key "spread". Its promise holds only if each batch is healthy before the next batch opens.
+func (w *walk) spread(stage *object, s *Stage) bool {
+	switch {
+	case !stage.Bool("spread"):
+		return false
+	case s.Health == nil:
+		w.Add(stage.Key("spread"), yamltree.CodeBadValue, "requires a health check, but the stage has health: none")
+	case s.Groups != nil && s.Groups.AtOnce != Amount{Count: 1}:
+		w.Add(stage.Key("spread"), yamltree.CodeBadValue, "cannot keep the batches of several groups apart; remove groups.at_once")
+	}
+	return true
 }
 
 // named handles a key that was renamed. It returns whichever name the stage uses: the current name or the earlier one.
@@ -208,7 +222,7 @@ func (w *walk) onFailure(stage *object) OnFailure {
 // always validates a cleanup stage, which runs at the end regardless of the outcome. It rejects keys that could keep the stage from
 // running, and keys that only concern later stages.
 func (w *walk) always(o *object, s *Stage) {
-	for _, key := range []string{"rollback", "pick", "guard", "approval", "confirmation", "min_healthy_copies"} {
+	for _, key := range []string{"rollback", "pick", "guard", "approval", "confirmation", "min_healthy_copies", "spread"} {
 		v := o.Get(key)
 		if !v.Given() || (key == "approval" || key == "confirmation") && (s.Approval == nil || s.Approval.key() != key) {
 			continue

@@ -74,6 +74,7 @@ type Stage struct {
 	MaxUnavailable *Amount // if nil, the default limit applies (no limit if Spec.Defaults is 1)
 	// MinHealthyCopies is how many healthy copies each shard must keep. If it is 0, the number reported by the probe applies.
 	MinHealthyCopies int
+	Spread           bool          // true if a batch takes at most one copy of each data shard
 	Approval         *Approval     // nil if the stage needs no approval
 	Steps            []Step        // at least one
 	Health           *Health       // nil if the stage has no health check

@@ -77,6 +77,9 @@ type Upkeep struct {
 	Side *Side `json:"side,omitempty"`
 	// RestartCures is true if the node is UNHEALTHY until it is restarted, such as a Kafka broker with an offline directory.
 	RestartCures bool `json:"restart_cures,omitempty"`
+	// VotingShard names a shard that stands for the cluster's voters and holds no data of clients. A batch may take several of its
+	// copies. Primaries that name the same voting shard hand their roles over one at a time.
+	VotingShard string `json:"voting_shard,omitempty"`
 }
 
 // Member is a server of a datastore, as reported by one of its peers. It does not necessarily have an agent.
@@ -117,6 +120,14 @@ func (u *Upkeep) Needs(effect Effect) string {
 // RestartCures reports whether the node is UNHEALTHY, and its driver says that a restart is the cure.
 func (n *Node) RestartCures() bool {
 	return n.Upkeep != nil && n.Upkeep.RestartCures && n.Status == StatusUnhealthy
+}
+
+// VotingShard returns Upkeep.VotingShard, or "" if the node reports none.
+func (n *Node) VotingShard() string {
+	if n.Upkeep == nil {
+		return ""
+	}
+	return n.Upkeep.VotingShard
 }
 
 // AllMarks returns the marks. The receiver may be nil.
@@ -205,7 +216,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	}
 	clean := func(text string) string { return CleanText(text, MaxName) }
 	stored := &Upkeep{Driver: clean(u.Driver), NeedsRestart: clean(u.NeedsRestart), NeedsReboot: clean(u.NeedsReboot), UnfinishedPackages: clean(u.UnfinishedPackages)}
-	stored.Side, stored.RestartCures = u.Side.storable(), u.RestartCures
+	stored.Side, stored.RestartCures, stored.VotingShard = u.Side.storable(), u.RestartCures, CleanText(u.VotingShard, maxID)
 	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), maxMemberCount)
 	stored.WatchesFiles, stored.RestartUnknown = u.WatchesFiles, clean(u.RestartUnknown)
 	stored.LeftFor, stored.ClusterFault = CleanText(u.LeftFor, maxID), u.ClusterFault

@@ -58,6 +58,8 @@ type FactRequest struct {
 	Every time.Duration
 	// Last is true for the final poll after a deadline has passed.
 	Last bool
+	// Recent lets the first answer reuse a poll of all nodes that is younger than Every, except for the nodes that the run has worked on since.
+	Recent bool
 	// ID distinguishes this request from earlier ones with the same key. Their answers are stale.
 	ID int64
 }
@@ -113,14 +115,26 @@ func (f *factRequests) askBy(due bool, key FactKey, every time.Duration, all boo
 	if answer := f.answers[key]; answer != nil || f.isOpen(key) {
 		return answer
 	}
-	f.lastID++
-	request := FactRequest{Key: key, All: all, Every: every, Last: due, ID: f.lastID}
+	request := FactRequest{Key: key, All: all, Every: every, Last: due}
 	if !all {
 		request.Nodes = nodes
 	}
-	f.open[key] = request
-	f.effects.RequestFacts = append(f.effects.RequestFacts, request)
+	f.send(request)
 	return nil
+}
+
+// askRecent requests the facts of all nodes with FactRequest.Recent, unless they have arrived or a request is open.
+func (f *factRequests) askRecent(key FactKey) {
+	if f.answers[key] == nil && !f.isOpen(key) {
+		f.send(FactRequest{Key: key, All: true, Every: factsEvery, Recent: true})
+	}
+}
+
+func (f *factRequests) send(request FactRequest) {
+	f.lastID++
+	request.ID = f.lastID
+	f.open[request.Key] = request
+	f.effects.RequestFacts = append(f.effects.RequestFacts, request)
 }
 
 func (f *factRequests) isOpen(key FactKey) bool {

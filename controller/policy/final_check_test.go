@@ -22,16 +22,26 @@ type builtinWorld struct {
 
 // copyOf returns a world with a queued run. The named params are true.
 func copyOf(t tb, name string, params ...string) *builtinWorld {
+	values := record.Document{}
+	for _, param := range params {
+		values[param] = true
+	}
+	return copyOn(t, 3, name, values)
+}
+
+// copyOn is copyOf for any number of nodes and any params.
+func copyOn(t tb, nodes int, name string, params record.Document) *builtinWorld {
 	file, err := os.ReadFile("../../playbook/builtin/2/" + name + ".yaml")
 	if err != nil {
 		t.Fatalf("%v", err)
 	}
 	_, spec, _ := strings.Cut(string(file), "\nspec:\n")
-	w := &builtinWorld{world: newWorld(t, 3, spec)}
-	w.checks, w.run.Params = basicChecks, record.Document{}
-	for _, param := range w.spec.Params {
-		w.run.Params[param.Name] = slices.Contains(params, param.Name)
+	w := &builtinWorld{world: newWorld(t, nodes, spec)}
+	bound, problems := w.spec.BindParams(params)
+	if len(problems) > 0 {
+		t.Fatalf("%v", problems)
 	}
+	w.checks, w.run.Params, w.spec = basicChecks, bound, w.spec.WithParams(bound)
 	for name := range w.known {
 		w.known[name] = w.withDriver(name)
 	}

@@ -83,7 +83,7 @@ func (e *stager) endHealth(g *group, members []*ledger.Node) bool {
 		}
 	}
 	acted := func(n *ledger.Node) bool { return n.LastEntry().State == record.NodeStageDone && choose.Changed(n) }
-	if len(e.ledger.StageSpec().Health.LaterSettles) > 0 && slices.ContainsFunc(members, acted) {
+	if stage := e.ledger.StageSpec(); (stage.Spread || len(stage.Health.LaterSettles) > 0) && slices.ContainsFunc(members, acted) {
 		e.ledger.CountActed(g.Group)
 	}
 	if choose.PassedWithoutRestart(e.Records(), members) {

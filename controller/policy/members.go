@@ -56,7 +56,8 @@ func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 	}
 	sameRole := old.Role == fact.Role && old.LastRole == fact.LastRole && old.MinHealthyCopies == fact.MinHealthyCopies
 	if old.Status != fact.Status || old.Hangs != fact.Hangs || old.Disabled != fact.Disabled || old.NeverHealthy != fact.NeverHealthy || !sameShards || !sameRole ||
-		!old.Side().Equal(fact.Side()) || !old.SplitSide.Equal(fact.SplitSide) || old.RestartCures() != fact.RestartCures() {
+		!old.Side().Equal(fact.Side()) || !old.SplitSide.Equal(fact.SplitSide) || old.RestartCures() != fact.RestartCures() ||
+		old.VotingShard() != fact.VotingShard() {
 		e.statusChanged(n)
 	} else if old.StartID != fact.StartID && n.LastBatch() != nil {
 		e.ledger.TrackHealth(n)

@@ -319,5 +319,9 @@ func (e *stager) askSelection(key FactKey, nodes ...string) {
 	if e.facts.open[key].Every != every && e.facts.answers[key] == nil {
 		e.facts.cancel(key)
 	}
+	if every == factsEvery && choose.ReusesFacts(e.view) {
+		e.facts.askRecent(key)
+		return
+	}
 	e.facts.ask(key, every, choose.AsksAll(e.view) || e.ledger.StageSpec().OrderBy.NeedsAllNodes(), nodes...)
 }

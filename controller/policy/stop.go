@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -63,6 +64,7 @@ func (e *stepper) advanceStops() (moved bool) {
 		verdicts, s.answered = choose.NewStops(e.view, seen, s.locked, s.lifted), true
 	}
 	var ask []*ledger.Node
+	electing := sync.OnceValue(func() []*ledger.Node { return choose.Electing(e.view) })
 	waits := map[string]*record.Wait{} // by group
 	for _, n := range slices.SortedFunc(maps.Keys(s.asked), ledger.CompareNodes) {
 		blocked := n.LastEntry().Held
@@ -71,10 +73,13 @@ func (e *stepper) advanceStops() (moved bool) {
 			moved = moved || blocked
 			continue
 		}
-		wait := choose.StopClosed(e.view, n)
+		wait := cmp.Or(choose.StopClosed(e.view, n), choose.ElectionOfHold(e.view, n))
 		switch {
 		case wait != nil:
 			s.asked[n] = false
+		case choose.CallsElection(e.view, n) && (choose.AwaitsElection(n, electing()) || e.electionCleared()):
+			s.asked[n] = false // the run shows the other node's action, so this node needs no wait
+			e.ledger.SetHeld(n, false)
 		case seen == nil || !s.asked[n]:
 			ask = append(ask, n)
 		default:
@@ -96,6 +101,16 @@ func (e *stepper) advanceStops() (moved bool) {
 		moved = e.awaitRecovery(choose.Lasting(e.Records())) || moved
 	}
 	return e.setStopWaits(waits) || moved
+}
+
+// electionCleared reports whether a hand-over is about to start. Its action is not in the records yet.
+func (e *stepper) electionCleared() bool {
+	for n, seen := range e.stops.cleared {
+		if seen != nil && choose.CallsElection(e.view, n) {
+			return true
+		}
+	}
+	return false
 }
 
 // decideStop returns why a node's stop step is blocked. If it returns nil, it has allowed the step, moved the node to a later batch,

@@ -95,7 +95,7 @@ func assumedSpec(spec *playbook.Spec, limited bool) *playbook.Spec {
 func assumedStage(s *playbook.Stage, defaults int, limited bool, h horizon) playbook.Stage {
 	stage := playbook.Stage{
 		Name: s.Name, Always: s.Always, Targets: s.Targets, AllowEmpty: s.AllowEmpty, Groups: s.Groups, Pick: s.Pick, OrderBy: h.known(s.OrderBy),
-		Batch: s.Batch, MinHealthyCopies: s.MinHealthyCopies, MaxFailures: s.MaxFailures, OnFailure: playbook.FailureContinue,
+		Batch: s.Batch, Spread: s.Spread, MinHealthyCopies: s.MinHealthyCopies, MaxFailures: s.MaxFailures, OnFailure: playbook.FailureContinue,
 		Steps: assumedSteps(s.Steps, h), BatchPause: min(s.BatchPause, time.Minute), // the simulation would treat a long pause as endless
 	}
 	// Replace the guard with an empty guard. It always passes, but the groups still share their facts as in a real run.
@@ -106,7 +106,7 @@ func assumedStage(s *playbook.Stage, defaults int, limited bool, h horizon) play
 		stage.MaxUnavailable = s.MaxUnavailable
 	}
 	switch health := s.Health; {
-	case health != nil && (defaults >= 2 || limited):
+	case health != nil && (defaults >= 2 || limited || s.Spread):
 		stage.Health = &playbook.Health{Timeout: health.Timeout, Interval: health.Interval}
 	case health != nil && health.Check == nil:
 		stage.Health = health

@@ -2,13 +2,9 @@ package run
 
 import (
 	"context"
-	"time"
 
-	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
-	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -75,6 +71,7 @@ func (r *Runner) stopDispatch(node string) {
 func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, stopCode string, resumed bool) {
 	before := r.dispatch[order.Node]
 	r.stopDispatch(order.Node)
+	r.recent.touch(order.Node)
 	actionCtx, stop := context.WithCancel(ctx)
 	r.dispatch[order.Node] = dispatched{order.Action.ID, stop}
 	node := record.NodeKey{Cluster: r.cluster, Node: order.Node}
@@ -86,6 +83,7 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 		report: func(input policy.Input) bool {
 			if _, ended := input.(policy.Ended); ended {
 				r.Inventory.Acted()
+				r.recent.touch(node.Node)
 			}
 			return r.mailbox.Put(actionCtx, post{input: input}) == nil
 		},
@@ -97,34 +95,6 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 		r.actions.Add(-1)
 		r.work.Done()
 	})
-}
-
-// askForFacts polls the status of nodes until the engine cancels the request.
-func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
-	round, every := r.Inventory.NewStatusCheck(r.cluster).Poll, max(request.Every, 100*time.Millisecond)
-	ctx = wire.WithMaxAge(ctx, every) // otherwise a short interval would get the same cached facts several times
-	check := func() cluster.CheckResult { return round(ctx, request.Nodes) }
-	if request.All {
-		share := r.Inventory.Share(r.cluster)
-		defer share.Leave()
-		check = func() cluster.CheckResult { return share.Round(ctx) }
-	}
-	for {
-		seen := check()
-		facts := policy.Facts{Key: request.Key, ID: request.ID, Nodes: seen.Nodes, Round: seen.Round}
-		if request.Key.Purpose == policy.ForStop {
-			facts.Locked = r.Capacity.OutOfService(r.cluster)
-		}
-		if seen.Stalled > 0 {
-			r.stalls.add(seen.Stalled)
-		}
-		if ctx.Err() != nil || r.mailbox.Put(ctx, post{input: facts}) != nil {
-			return
-		}
-		if !retry.Sleep(ctx, every) {
-			return
-		}
-	}
 }
 
 // Members tells the run which nodes of its cluster have a live key. It does not block.

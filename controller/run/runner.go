@@ -81,6 +81,7 @@ type Runner struct {
 	actions    atomic.Int64 // the number of actions being sent, followed or stopped
 	requests   atomic.Int64 // the number of active requests for facts
 	stalls     stalls
+	recent     recentPoll
 
 	// Only the goroutine of Run uses the following fields.
 	engine   *policy.Engine

@@ -92,7 +92,7 @@ func (f *Fleet) CopyRestart(name string, settle time.Duration) {
 	f.T.Helper()
 	for _, p := range builtin.All() {
 		if p.Name == "builtin.restart" {
-			f.Apply(strings.NewReplacer(p.Name, name, "settle: [30s, 5s]", "settle: "+settle.String()).Replace(p.Text))
+			f.Apply(strings.NewReplacer(p.Name, name, "default: 30s", "default: "+settle.String(), "default: 5s", "default: "+settle.String()).Replace(p.Text))
 			return
 		}
 	}

@@ -144,6 +144,8 @@ type Facts struct {
 	ClusterFault bool
 	// RestartCures is true if the server stays UNHEALTHY until it is restarted. Runs then take this node first.
 	RestartCures bool
+	// VotingShard is explained at record.Upkeep.
+	VotingShard string
 	// Side is set by a server that takes the writes of a shard. The agent fills in Settled, and uses StartID if the ID is empty.
 	Side *record.Side
 	// NoSuccessor says why a primary has the duty CannotHandOver, if a setting of its replicas is the only reason. A step that has

@@ -48,23 +48,26 @@ type admission struct {
 	perCluster int
 	out        map[string]bool // nodes that are down, locked or admitted
 	outInGroup int
+	outByShard shardsOut
 	stopped    map[string]bool // the nodes in admission.out that do not serve clients, or are about to stop
 	copies     copies
 }
 
 // shortage is why the cluster cannot spare a node.
 type shortage struct {
-	node    *ledger.Node
-	rule    record.Rule // limit, copies, failover or split
-	limit   int
-	ofGroup bool // true for a group's limit, false for the cluster's limit
-	shard   string
-	primary *ledger.Node
-	split   *record.Split
+	node     *ledger.Node
+	rule     record.Rule // limit, copies, failover or split
+	limit    int
+	ofGroup  bool           // true for a group's limit, false for the cluster's limit
+	siblings []*ledger.Node // the copies that are out, if `spread` sets the limit
+	shard    string
+	primary  *ledger.Node
+	split    *record.Split
 }
 
 func newAdmission(v *View, g *ledger.Group, locked map[string]reservation.Holder) *admission {
-	a := &admission{view: v, group: g, out: make(map[string]bool, len(locked)), stopped: make(map[string]bool, len(locked)), copies: newCopies(v, locked)}
+	a := &admission{view: v, group: g, out: make(map[string]bool, len(locked)), stopped: make(map[string]bool, len(locked)),
+		outByShard: shardsOut{}, copies: newCopies(v, locked)}
 	if !v.Simulated && !v.Run.Overrides(record.RuleLimit) {
 		a.perGroup = DefaultLimit(v.StageSpec(), v.Budget(v.StageSpec()))
 		a.perCluster = a.perGroup * AtOnce(v.Records)
@@ -92,6 +95,9 @@ func inGroup(r *ledger.Records, g *ledger.Group, n *ledger.Node) bool {
 func (a *admission) add(id string, n *ledger.Node, stops bool) {
 	if !a.out[id] && inGroup(a.view.Records, a.group, n) {
 		a.outInGroup++
+	}
+	if !a.out[id] && n != nil {
+		a.outByShard.add(a.view, n)
 	}
 	a.out[id] = true
 	if stops {
@@ -123,6 +129,10 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 		return &shortage{node: n, rule: record.RuleLimit, limit: 1}
 	case healthy && a.perGroup > 0 && a.outInGroup+more > a.perGroup && inGroup(v.Records, a.group, n):
 		return &shortage{node: n, rule: record.RuleLimit, limit: a.perGroup, ofGroup: true}
+	}
+	siblings := slices.DeleteFunc(a.outByShard.beside(v, n), func(other *ledger.Node) bool { return !healthy && !a.stopped[other.ID()] })
+	if len(siblings) > 0 && !v.Simulated && !v.Run.Overrides(record.RuleLimit) {
+		return &shortage{node: n, rule: record.RuleLimit, limit: 1, siblings: siblings}
 	}
 	if shard, lacks := a.copies.lacking(n, healthy, more); lacks && !v.Run.Overrides(record.RuleCopies) {
 		return &shortage{node: n, rule: record.RuleCopies, shard: shard}
@@ -181,7 +191,9 @@ func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reserv
 			out = append(out, h.Node)
 		}
 	}
-	out = slices.DeleteFunc(out, func(id string) bool { return id == why.node.ID() || why.ofGroup && !inGroup(v.Records, g, v.Node(id)) })
+	out = slices.DeleteFunc(out, func(id string) bool {
+		return id == why.node.ID() || why.ofGroup && !inGroup(v.Records, g, v.Node(id)) || why.siblings != nil && !slices.Contains(why.siblings, v.Node(id))
+	})
 	named := []any{}
 	for _, id := range out[:min(len(out), MaxNamed)] {
 		item := map[string]any{"node": id}
@@ -194,7 +206,7 @@ func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reserv
 		}
 		named = append(named, item)
 	}
-	data := record.Document{"code": record.CauseMaxUnavailable, "default": v.StageSpec().MaxUnavailable == nil, "max_unavailable": int64(why.limit),
+	data := record.Document{"code": record.CauseMaxUnavailable, "default": v.StageSpec().MaxUnavailable == nil || why.siblings != nil, "max_unavailable": int64(why.limit),
 		"nodes": int64(len(v.Nodes)), "out": int64(len(out)), "named": named}
 	if stopsNode(v.StageSpec().Steps, &why.node.Fact) {
 		data["restarts"] = true

@@ -275,7 +275,7 @@ func batchSize(r *ledger.Records, before int) int {
 func BatchesAhead(r *ledger.Records, wanted int) int {
 	batches := 0
 	for _, g := range r.Groups {
-		for left, before := min(len(r.Pending(g)), wanted), r.BatchesBefore(g); left > 0; before++ {
+		for left, before := min(len(r.Pending(g)), wanted), batchesBefore(r, g); left > 0; before++ {
 			left -= batchSize(r, before)
 			batches++
 		}

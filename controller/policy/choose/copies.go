@@ -19,8 +19,9 @@ var wholeClusterCopy = []record.Shard{{ID: wholeCluster}}
 type shard struct {
 	copies  int
 	healthy int
-	serving int // the number of copies that serve clients, including the healthy copies
-	needs   int // the required number of healthy copies according to the probes, or 0 if they report none
+	serving int  // the number of copies that serve clients, including the healthy copies
+	needs   int  // the required number of healthy copies according to the probes, or 0 if they report none
+	voting  bool // see record.Upkeep.VotingShard
 }
 
 func countCopies(v *View) map[string]*shard {
@@ -34,6 +35,7 @@ func countCopies(v *View) map[string]*shard {
 			}
 			s.copies++
 			s.needs = max(s.needs, held.MinHealthyCopies)
+			s.voting = s.voting || held.ID != wholeCluster && held.ID == n.Fact.VotingShard()
 			if held.ID == wholeCluster {
 				s.needs = max(s.needs, n.Fact.MinHealthyCopies)
 			}

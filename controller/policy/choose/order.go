@@ -29,6 +29,12 @@ func SharesFacts(v *View) bool {
 	return AsksAll(v) || len(v.Stage().Groups) > 1 && ReadsFacts(v.StageSpec().OrderBy)
 }
 
+// ReusesFacts reports whether a batch may be selected on a recent poll of all nodes. Otherwise a guard would make a large cluster answer
+// once for each of its groups. A max_unavailable needs facts that are newer than the last unlock of any run.
+func ReusesFacts(v *View) bool {
+	return len(v.Nodes) > fewNodes && len(v.Groups) > 1 && Guarded(v) && !limited(v)
+}
+
 // TurnVerdict gives the order in which idle groups get the free at_once slots.
 type TurnVerdict struct {
 	Outcome Outcome

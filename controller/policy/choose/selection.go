@@ -48,7 +48,7 @@ func newSelection(v *View, g *ledger.Group, try Try) selection {
 		pending = newestBatch(v.Records, pending)
 		s.size = len(pending)
 	} else {
-		s.size = min(batchSize(v.Records, v.BatchesBefore(g)), try.Wanted)
+		s.size = min(batchSize(v.Records, batchesBefore(v.Records, g)), try.Wanted)
 	}
 	for _, n := range pending {
 		if hold := v.HoldOn(n); hold != nil {
@@ -258,11 +258,11 @@ func (s *selection) ranked(candidates []candidate) []candidate {
 // take returns the first candidates that the cluster can spare together. If the cluster can spare none, take() returns the first
 // candidate, and the batch waits for that node.
 func (s *selection) take(ordered []candidate) []candidate {
-	if !admits(s.view) || len(ordered) == 0 {
+	if !admits(s.view) && !s.view.StageSpec().Spread || len(ordered) == 0 {
 		return ordered[:min(s.size, len(ordered))]
 	}
 	a := newAdmission(s.view, s.group, s.view.ownLocks())
-	taken := make([]candidate, 0, min(s.size, len(ordered)))
+	taken, inBatch := make([]candidate, 0, min(s.size, len(ordered))), shardsOut{}
 	var skipped *candidate // the first candidate that was not admitted
 	for i, c := range ordered {
 		overtakes := skipped != nil && (!sameOrder(c.order, skipped.order) || s.rank != nil && s.rank(c.node) > 0)
@@ -274,8 +274,9 @@ func (s *selection) take(ordered []candidate) []candidate {
 		if skipped != nil && serves(c.node) && !c.node.Healthy() && !c.node.Fact.NeverHealthy {
 			continue // the node is not down, so it must not overtake the skipped node
 		}
-		if a.admit(c.node) == nil {
+		if len(inBatch.beside(s.view, c.node)) == 0 && a.admit(c.node) == nil { // no override lifts the first condition
 			taken = append(taken, c)
+			inBatch.add(s.view, c.node)
 		} else if skipped == nil {
 			skipped = &ordered[i]
 		}

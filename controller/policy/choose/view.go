@@ -8,8 +8,8 @@
 //	Targets         which nodes a stage targets            targets.go
 //	Turn            which group is next                    order.go
 //	Batch           whether a batch may open               batch.go, with calendar.go, check.go, selection.go, limit.go and rules.go
-//	admission       whether the cluster can spare a node   admission.go, with copies.go and failover.go
-//	Stops           whether a step may stop its node       stop.go, with effect.go
+//	admission       whether the cluster can spare a node   admission.go, with copies.go, spread.go and failover.go
+//	Stops           whether a step may stop its node       stop.go, with effect.go and election.go
 //	Health, Lasting whether nodes are and stay healthy     health.go
 //	FinalCheck      whether the job is done                final_check.go
 //	NodeEnd, RunEnd how nodes and the run end              end.go, with conclusion.go

@@ -117,6 +117,11 @@ func (r *Records) BatchesBefore(g *Group) int {
 	return r.climbed(g, func(rec *record.StageGroup) int { return rec.Batch - rec.LadderFrom })
 }
 
+// ActedBefore returns how many batches of a group have run an action and passed. See CountActed.
+func (r *Records) ActedBefore(g *Group) int {
+	return r.climbed(g, func(rec *record.StageGroup) int { return rec.Acted })
+}
+
 // climbed sums one counter of a group over all passes that share the stage's failure budget.
 func (r *Records) climbed(g *Group, count func(*record.StageGroup) int) (sum int) {
 	for st := range r.sharing(r.StageSpec().Name) {
@@ -129,7 +134,7 @@ func (r *Records) climbed(g *Group, count func(*record.StageGroup) int) (sum int
 	return sum
 }
 
-// CountActed advances a group to the next value in the stage's list of settle times.
+// CountActed advances a group to the next value in the stage's list of settle times. With `spread`, it also advances the batch size.
 func (l *runWriter) CountActed(g *Group) { l.changeStage().Groups[g.Index].Acted++ }
 
 // Acted reports whether the open batch of a group has started any action.
@@ -243,7 +248,7 @@ func (l *Ledger) EnterBatch(g *Group, n *Node, wasHealthy *bool, start string) {
 	entry := l.EnsureEntry(n)
 	entry.Batch, entry.WasHealthy, entry.Start = l.GroupRecord(g).Batch, cmp.Or(entry.WasHealthy, wasHealthy), start
 	if health := l.StageSpec().Health; health != nil && len(health.LaterSettles) > 0 {
-		entry.Rung = l.climbed(g, func(rec *record.StageGroup) int { return rec.Acted })
+		entry.Rung = l.ActedBefore(g)
 	}
 	n.Absent, n.entered = false, true // the node may have no etcd key, but its agent has answered
 	l.SetEntry(n, entry, record.NodeStageReady, nil)

@@ -34,6 +34,7 @@ spec:
       max_failures: "10%"
       max_unavailable: 1
       min_healthy_copies: 2
+      spread: false
       guard: {check: 'nodes.filter(n, n.status == "HEALTHY").size() >= 2', timeout: 1h, on_timeout: pause}
       approval: required
       steps:

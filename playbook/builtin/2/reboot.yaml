@@ -6,6 +6,10 @@ spec:
   params:
     - {name: only_needed, type: bool, default: false, description: Leave out machines that are known not to need a reboot.}
     - {name: even_unknown, type: bool, default: false, description: Go on although a datastore hangs or cannot be asked.}
+    - {name: batch, type: int, min: 1, max: 1000, default: 1, description: How many nodes may go together after the first. A batch takes at most one copy of each shard.}
+    - {name: pause, type: duration, min: 0s, max: 24h, default: 0s, description: The wait between two batches.}
+    - {name: first_settle, type: duration, min: 0s, max: 30m, default: 30s, description: How long the first node must stay healthy.}
+    - {name: settle, type: duration, min: 0s, max: 30m, default: 5s, description: How long each later batch must stay healthy.}
   start_check: true
   final_check: 1m
   stages:
@@ -13,6 +17,9 @@ spec:
       targets: '!("no_hand_over" in node.caveats) && (!params.only_needed || !has(node.needs_reboot) || node.needs_reboot)'
       allow_empty: true
       order_by: 'has(node.role) && node.role == "PRIMARY"'
+      batch: [1, "${params.batch}"]
+      spread: true
+      batch_pause: ${params.pause}
       guard:
         check:
           all_answer: 'params.even_unknown || nodes.all(n, n.status != "UNKNOWN")'
@@ -32,5 +39,5 @@ spec:
           action: agent.replicante.io/check_start
           timeout: 1h
           on_unknown: retry
-      health: {timeout: 1h, interval: 1s, settle: [30s, 5s]}    # the first node is watched longer
+      health: {timeout: 1h, interval: 1s, settle: ["${params.first_settle}", "${params.settle}"]}
   defaults: 2

@@ -48,7 +48,12 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: strconv.Itoa(int(n.ID)), StoreVersion: n.Version, StartID: n.StartID, PID: n.PID,
 		Attributes: map[string]any{"cluster_id": cluster.ClusterID, "broker": n.Broker}}
 	f.SetProduct("Kafka", driver.Release(n.Version), map[bool]string{true: "broker", false: "controller"}[n.Broker])
-	f.MemberID = f.StoreID
+	f.MemberID, f.VotingShard = f.StoreID, metadataTopic
+	for _, broker := range cluster.Brokers {
+		if broker.NodeID == n.ID && broker.Rack != nil {
+			f.Attributes["rack"] = *broker.Rack
+		}
+	}
 	if cluster.ClusterID != "" {
 		f.Marks = []string{cluster.ClusterID}
 	}

@@ -129,7 +129,7 @@ func (c *cluster) identify(f *driver.Facts) {
 // judgeCluster adds the cluster's view of the server to the facts. It returns the replicas of the server's shard that are down.
 // The argument c is nil if the server is JOINING.
 func judgeCluster(c *cluster, f *driver.Facts) (missing absentees) {
-	f.Attributes["topology"] = "cluster"
+	f.Attributes["topology"], f.VotingShard = "cluster", "votes"
 	if f.Status == wire.StatusJoining {
 		f.Shards = nil // the shard is known from earlier status checks
 		return absentees{}
@@ -175,7 +175,7 @@ func (c *cluster) absentees(owner string) absentees {
 func (c *cluster) judgeOwner(f *driver.Facts) {
 	voters := c.where(func(m *member) bool { return m.firstSlot >= 0 })
 	if len(voters) > 2 { // a cluster with fewer than three primaries cannot fail over at all
-		f.Shards = append(f.Shards, agent.Shard{ID: "votes", Role: f.Role, Lag: driver.Seconds(0), MinHealthyCopies: len(voters)/2 + 1})
+		f.Shards = append(f.Shards, agent.Shard{ID: f.VotingShard, Role: f.Role, Lag: driver.Seconds(0), MinHealthyCopies: len(voters)/2 + 1})
 	}
 	if err := c.obstacle(); err != nil {
 		f.MarkUnsafe("%s", err)
