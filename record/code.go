@@ -322,6 +322,9 @@ const (
 	// A step passes an argument that an agent's config file does not allow. No run was created.
 	// Data: node, stage, step, error.
 	CodeArgumentRefused = "argument_refused"
+	// The primary's role [cannot move](../datastores/switchover.md) as requested. No run was created.
+	// Data: from, to, why.
+	CodeNoSwitchover = "no_switchover"
 	// The document or run needs a feature that some replicas or agents lack. The message says which of them to upgrade.
 	// Data: run, playbook, revision, replicas, feature and unknown (if agents lack the feature).
 	CodeUnknownFeature = "unknown_feature"

@@ -80,6 +80,8 @@ type Upkeep struct {
 	// VotingShard names a shard that stands for the cluster's voters and holds no data of clients. A batch may take several of its
 	// copies. Primaries that name the same voting shard hand their roles over one at a time.
 	VotingShard string `json:"voting_shard,omitempty"`
+	// Switchover is nil unless the node is a primary whose agent supports switchovers.
+	Switchover *Switchover `json:"switchover,omitempty"`
 }
 
 // Member is a server of a datastore, as reported by one of its peers. It does not necessarily have an agent.
@@ -219,7 +221,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.Side, stored.RestartCures, stored.VotingShard = u.Side.storable(), u.RestartCures, CleanText(u.VotingShard, maxID)
 	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), maxMemberCount)
 	stored.WatchesFiles, stored.RestartUnknown = u.WatchesFiles, clean(u.RestartUnknown)
-	stored.LeftFor, stored.ClusterFault = CleanText(u.LeftFor, maxID), u.ClusterFault
+	stored.LeftFor, stored.ClusterFault, stored.Switchover = CleanText(u.LeftFor, maxID), u.ClusterFault, u.Switchover.storable()
 	stored.Writes, stored.OtherWork, stored.HandOverBlocked = u.Writes.storable(), storableWork(u.OtherWork), clean(u.HandOverBlocked)
 	for _, mark := range u.Marks[:min(len(u.Marks), MaxMarks)] {
 		stored.Marks = append(stored.Marks, CleanText(mark, maxID))

@@ -80,6 +80,10 @@ var rejectionExplainers = map[string]explainer{
 				return append(node.sentences("Node {node}: {error}."), statusLines(node)...)
 			})...).advice(nothingStarted, "Try again once the nodes report the fact, or test for the fact first, as in has(node.role).")
 	},
+	record.CodeNoSwitchover: func(v values) draft {
+		return v.headline("the primary's role cannot move to {to}", "the primary's role cannot move away from {from}", "the primary's role cannot move").
+			cause("Reason: {why}.").advice(nothingStarted)
+	},
 	record.CodeArgumentRefused: func(v values) draft {
 		return v.headline("the agent of node {node} would refuse step {step} of stage {stage}").cause("Reason: {error}.").
 			advice(nothingStarted, "Correct the params or the step's args, or allow the value in the agent's configuration.")

@@ -78,6 +78,8 @@ func Rejection(e *record.RejectedError) string {
 		return undecidedNodesText(v)
 	case record.CodeUnknownAction:
 		return unknownActionText(v)
+	case record.CodeNoSwitchover:
+		return "the primary's role cannot move as requested: " + v.text("why")
 	case record.CodeArgumentRefused:
 		return "the agent of node " + v.text("node") + " would refuse step " + v.text("step") + " (stage " + v.text("stage") + "): " + v.text("error") +
 			"; nothing was started: correct the step's args or the params, or the action's args in the agent's file"

@@ -87,6 +87,8 @@ type work struct {
 		SkipFailedSources bool              `json:"skip_failed_sources"`
 		StartCheck        record.StartCheck `json:"start_check"`
 		InPlace           bool              `json:"in_place"`
+		Switchover        bool              `json:"switchover"`
+		To                string            `json:"to"`
 		IgnoreOtherWork   bool              `json:"ignore_other_work"`
 		RunRetries        *int              `json:"run_retries"` // nil if the control plane does not know record.FeaturePostpone
 	}
@@ -103,7 +105,7 @@ func (d *Datastore) working(kind string, run func(*work, context.Context) error)
 			decoder := json.NewDecoder(bytes.NewReader(args))
 			decoder.DisallowUnknownFields()
 			if err := decoder.Decode(&w.args); err != nil {
-				return fmt.Errorf("the arguments can be even_unknown, in_place, skip_failed_sources, start_check, version and versions: %w", err)
+				return fmt.Errorf("the arguments can be even_unknown, in_place, skip_failed_sources, start_check, switchover, to, version and versions: %w", err)
 			}
 		}
 		if !slices.Contains([]record.StartCheck{"", record.RefuseAll, record.RefuseDataLoss, record.WarnOnly}, w.args.StartCheck) {
@@ -111,6 +113,9 @@ func (d *Datastore) working(kind string, run func(*work, context.Context) error)
 		}
 		if w.args.InPlace && kind != record.ActionRestart {
 			return errors.New("only the action restart takes the argument in_place")
+		}
+		if w.args.Switchover && kind != record.ActionHandOver || w.args.To != "" && !w.args.Switchover {
+			return errors.New("only the action hand_over takes the argument switchover, and the argument to requires it")
 		}
 		w.apt = *d.apt
 		w.apt.Action, w.apt.SkipFailedSources = call, w.args.SkipFailedSources
@@ -152,6 +157,8 @@ func (w *work) handOver(ctx context.Context) error {
 		return errors.New(status.Unsupported)
 	case status.Status == wire.StatusUnknown:
 		return fmt.Errorf("nobody knows whether it is the primary: %s", status.Reason)
+	case w.args.Switchover:
+		return w.switchOver(ctx, &status)
 	case w.handsOver(&status):
 		return w.moveRoleWithProgress(ctx, &status)
 	case !w.stopsInPlace(&status):

@@ -69,6 +69,9 @@ func (w *work) moveRole(ctx context.Context, status *serverStatus) error {
 	failed := w.requestHandOver(ctx)
 	unfinished := w.finishHandOver(ctx)
 	if _, notBegun := errors.AsType[*driver.NotBegunError](failed); notBegun && unfinished == nil {
+		if w.args.Switchover { // after a long wait, the role would move when nobody expects it
+			return errors.Join(fmt.Errorf("the switchover has not begun: %w", failed), remember(&earlier))
+		}
 		w.blockage.set(failed, time.Now())
 		return errors.Join(w.postpone(failed.Error()), remember(&earlier))
 	}
@@ -135,7 +138,12 @@ func (w *work) requestHandOver(ctx context.Context) error {
 	if name := w.file.Replace.HandOver; name != "" {
 		return w.call.Command(ctx, name)
 	}
-	return w.server.with(func(d driver.Driver) error { return d.HandOver(ctx, w.pending) })
+	return w.server.with(func(d driver.Driver) error {
+		if switcher, chooses := d.(driver.Switcher); chooses && w.args.Switchover {
+			return switcher.SwitchOver(ctx, w.pending, w.args.To)
+		}
+		return d.HandOver(ctx, w.pending)
+	})
 }
 
 // finishHandOver retries the driver's Finish. While writes are down, it goes on until the action is cancelled or times out, so that

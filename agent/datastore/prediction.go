@@ -60,7 +60,10 @@ func (w *work) refuseBadStart(ctx context.Context, status *serverStatus, ignored
 		return nil
 	}
 	harms := w.predict(ctx, status, w.handsOver(status)).Harms
-	harms = slices.DeleteFunc(harms, func(h record.Harm) bool { return slices.Contains(ignored, h.Kind) })
+	keepsRunning := w.args.Switchover && !w.Datastore.kind.Manager // a manager restarts the primary to demote it
+	harms = slices.DeleteFunc(harms, func(h record.Harm) bool {
+		return slices.Contains(ignored, h.Kind) || keepsRunning && h.Kind != record.HarmCannotFollow
+	})
 	return cmp.Or(ctx.Err(), w.failFor(record.CodeBadStart, &record.StartReport{Harms: harms}))
 }
 

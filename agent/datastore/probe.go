@@ -29,7 +29,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
 		UnfinishedPackages: d.dpkg.Unfinished(ctx), WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown,
 		ClusterFault: status.ClusterFault, Writes: status.Writes, OtherWork: status.OtherWork, HandOverBlocked: d.handOverBlocked(ctx, &status),
-		Side: status.Side, RestartCures: status.RestartCures, VotingShard: status.VotingShard}
+		Side: status.Side, RestartCures: status.RestartCures, VotingShard: status.VotingShard, Switchover: d.switchoverLimits(&status)}
 	if err := d.server.files.Save(); err != nil {
 		d.log.Warn("the agent will forget the watched files when it restarts", "error", err)
 	}

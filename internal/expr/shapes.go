@@ -103,7 +103,7 @@ var noObject = map[string]any{}
 var factShapes = sync.OnceValue(func() map[string]*shape {
 	object := cel.MapType(cel.StringType, cel.DynType)
 	node, shard, lag, run, result, failure := &shape{}, &shape{}, &shape{}, &shape{}, &shape{}, &shape{}
-	for _, name := range []string{"id", "cluster", "status", "role", "store_id", "store_version"} {
+	for _, name := range []string{"id", "cluster", "status", "role", "store_id", "store_version", "member_id"} {
 		node.fact("node", name, cel.StringType, nil)
 	}
 	node.fact("node", "needs_restart", cel.BoolType, nil)

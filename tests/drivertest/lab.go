@@ -39,6 +39,9 @@ type Topology struct {
 	HandOverPoints int
 	// HandOverRestarts is true if the datastore must restart a primary to demote it. The primary then restarts twice in a run.
 	HandOverRestarts bool
+	// NoSwitchover and NoChoice are parts of the messages that refuse any switchover, or one to a named node. They are empty if the
+	// switchover must work. Without a hand-over, every switchover must be refused.
+	NoSwitchover, NoChoice string
 	// Only lists the trials to run. If it is empty, all trials run.
 	Only []string
 }

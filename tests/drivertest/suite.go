@@ -40,7 +40,7 @@ func Run(t *testing.T, topology Topology) {
 	}
 	trials := []named{
 		{"check", (*trial).check}, {"status check", (*trial).statusCheck}, {"idle", (*trial).idle}, {"load", (*trial).load}, {"held", (*trial).held},
-		{"primary killed", (*trial).killPrimary}, {"replica hangs", (*trial).hang}, {"replica lags", (*trial).lag},
+		{"primary killed", (*trial).killPrimary}, {"replica hangs", (*trial).hang}, {"replica lags", (*trial).lag}, {"switchover", (*trial).switchover},
 	}
 	for point := range max(1, topology.HandOverPoints) {
 		trials = append(trials, named{"agent killed " + strconv.Itoa(point+1), func(tr *trial) { tr.killAgent(point + 1) }})
@@ -241,9 +241,13 @@ func (tr *trial) judge(excused func(time.Time) bool) {
 	for name := range tr.Agents {
 		tr.AwaitNode(tr.Server(name), "has restarted", func(n record.Node) bool { return n.StartID != tr.starts[name] })
 	}
-	if tr.writer == nil {
-		return
+	if tr.writer != nil {
+		tr.judgeWrites(excused)
 	}
+}
+
+// judgeWrites stops the writer, and checks that its acknowledged writes are stored.
+func (tr *trial) judgeWrites(excused func(time.Time) bool) {
 	tr.awaitWrites()
 	tr.writer.Stop()
 	var stored map[int]bool

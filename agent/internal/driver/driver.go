@@ -62,6 +62,12 @@ type Restarter interface {
 	Restart(ctx context.Context) error
 }
 
+// Switcher is a Driver that can choose the new primary.
+type Switcher interface {
+	// SwitchOver is a HandOver whose result must last. The argument "to" is the successor's MemberID. If it is empty, the driver chooses.
+	SwitchOver(ctx context.Context, notes Notes, to string) error
+}
+
 // Joiner is a Driver whose server does not listen while it copies its data.
 type Joiner interface {
 	// Joining describes what the server is doing while nothing listens at its address. It returns "" if the server may be down.
@@ -146,6 +152,8 @@ type Facts struct {
 	RestartCures bool
 	// VotingShard is explained at record.Upkeep.
 	VotingShard string
+	// Switchover has the limits that the datastore sets on this primary's switchover. The agent adds those that follow from Duty.
+	Switchover record.Switchover
 	// Side is set by a server that takes the writes of a shard. The agent fills in Settled, and uses StartID if the ID is empty.
 	Side *record.Side
 	// NoSuccessor says why a primary has the duty CannotHandOver, if a setting of its replicas is the only reason. A step that has

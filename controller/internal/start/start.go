@@ -114,6 +114,9 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 		return err
 	}
 	d.Nodes = known
+	if err := d.checkSwitchover(selected); err != nil {
+		return err
+	}
 	if req.Hold == nil { // a hold skips the actions that its agent does not have
 		if d.applied.Spec, err = s.resolveActions(ctx, d.applied.Spec, spec, selectedOf(known, selected)); err != nil {
 			return err

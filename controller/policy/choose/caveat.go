@@ -21,10 +21,13 @@ func forbidding(run *record.Run, step *playbook.Step, fact *record.Node) *record
 	return nil
 }
 
-// addUpkeep adds needs_restart, needs_reboot and caveats to the expression variable `node`, if they are known. The argument u may be nil.
+// addUpkeep adds member_id, needs_restart, needs_reboot and caveats to the expression variable `node`, if they are known. The argument u may be nil.
 func addUpkeep(node map[string]any, u *record.Upkeep) {
 	if u == nil {
 		return
+	}
+	if u.MemberID != "" {
+		node["member_id"] = u.MemberID
 	}
 	if u.StoreStartTS != nil && u.RestartUnknown == "" || u.NeedsRestart != "" {
 		node["needs_restart"] = u.NeedsRestart != ""

@@ -15,9 +15,14 @@ import (
 
 // HandOver transfers the leadership to a voter that has caught up. Raft first sends that voter any missing log entries. The leader
 // takes no writes meanwhile, and aborts the transfer after an election timeout.
-func (e *etcd) HandOver(ctx context.Context, _ driver.Notes) error {
+func (e *etcd) HandOver(ctx context.Context, notes driver.Notes) error {
+	return e.SwitchOver(ctx, notes, "")
+}
+
+// SwitchOver implements driver.Switcher.
+func (e *etcd) SwitchOver(ctx context.Context, _ driver.Notes, to string) error {
 	const timeout = 15 * time.Second
-	successor, err := e.findSuccessor(ctx)
+	successor, err := e.findSuccessor(ctx, to)
 	if err != nil || successor == nil {
 		return driver.NotBegun(err)
 	}
@@ -40,12 +45,12 @@ var errNoSuccessor = errors.New("no other member has taken over; see the logs of
 
 // CheckHandOver implements driver.HandOverChecker.
 func (e *etcd) CheckHandOver(ctx context.Context) error {
-	_, err := e.findSuccessor(ctx)
+	_, err := e.findSuccessor(ctx, "")
 	return err
 }
 
 // findSuccessor returns the voter that should take over. It returns nil if another member leads already.
-func (e *etcd) findSuccessor(ctx context.Context) (*pb.Member, error) {
+func (e *etcd) findSuccessor(ctx context.Context, to string) (*pb.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	own, _, err := e.own.status(ctx)
@@ -61,7 +66,7 @@ func (e *etcd) findSuccessor(ctx context.Context) (*pb.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.chooseSuccessor(e.awaitCandidates(ctx, c))
+	return c.chooseSuccessor(e.awaitCandidates(ctx, c), to)
 }
 
 // moveLeader requests the transfer. It also returns nil if this member has just lost the leadership.

@@ -130,6 +130,11 @@ func (c *cluster) describe(f *driver.Facts) {
 	if leads(c.own) && c.voters > 1 {
 		f.Duty = driver.CanHandOver
 	}
+	for _, m := range c.all {
+		if m.IsLearner {
+			f.Switchover.Bar(hex(m.ID), "that member is a learner")
+		}
+	}
 }
 
 // judgeReplication checks that this member keeps up with a healthy leader, and that the other voters have a quorum without this
@@ -262,9 +267,9 @@ type candidate struct {
 	err    error     // nil if the voter caught up
 }
 
-// chooseSuccessor returns the voter that caught up first. It fails unless the leader and the voters that caught up form a quorum,
-// because the successor has to win an election.
-func (c *cluster) chooseSuccessor(candidates []candidate) (*pb.Member, error) {
+// chooseSuccessor returns the voter with the member ID "to", or else the voter that caught up first. It fails unless the leader and
+// the voters that caught up form a quorum, because the successor has to win an election.
+func (c *cluster) chooseSuccessor(candidates []candidate, to string) (*pb.Member, error) {
 	var fit []candidate
 	reasons := []error{errors.New("too few voters are fit for an election")}
 	for _, r := range candidates {
@@ -275,6 +280,10 @@ func (c *cluster) chooseSuccessor(candidates []candidate) (*pb.Member, error) {
 		}
 	}
 	if len(fit) == 0 || len(fit)+1 < c.quorum() {
+		return nil, errors.Join(reasons...)
+	}
+	if fit = slices.DeleteFunc(fit, func(r candidate) bool { return to != "" && hex(r.member.ID) != to }); len(fit) == 0 {
+		reasons[0] = fmt.Errorf("member %s is not fit for an election", to)
 		return nil, errors.Join(reasons...)
 	}
 	return slices.MinFunc(fit, func(a, b candidate) int { return a.at.Compare(b.at) }).member, nil

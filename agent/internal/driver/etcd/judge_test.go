@@ -129,7 +129,7 @@ func TestTheSuccessorIsTheFirstVoterToCatchUp(t *testing.T) {
 			for i, m := range c.others { // the last voter answers first
 				candidates = append(candidates, candidate{m, time.Unix(int64(-i), 0), c.checkCaughtUp(m, a.Voters[m.ID])})
 			}
-			successor, err := c.chooseSuccessor(candidates)
+			successor, err := c.chooseSuccessor(candidates, "")
 			recorded.Error(t, err, row.err)
 			recorded.Text(t, "the successor", successor.GetName(), row.successor)
 		})

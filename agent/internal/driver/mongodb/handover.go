@@ -56,6 +56,11 @@ func (m *mongodb) readOwn(ctx context.Context) (*hello, *set, error) {
 // HandOver makes the primary step down without force. MongoDB blocks writes until a majority, including an electable member,
 // has caught up. It then asks that member to start an election.
 func (m *mongodb) HandOver(ctx context.Context, notes driver.Notes) error {
+	return m.handOver(ctx, notes, func(primary *client, _ *hello, _ *set) error { return m.resign(ctx, primary) })
+}
+
+// handOver makes the checks of a hand-over, calls resign(), and waits for the new primary.
+func (m *mongodb) handOver(ctx context.Context, notes driver.Notes, resign func(primary *client, own *hello, s *set) error) error {
 	knownWork := *m.reportedWork.Load()
 	// A status check that fails closes its connection, so the step-down must not share that client.
 	primary := m.loggedIn.Open(m.config.Address)
@@ -73,7 +78,7 @@ func (m *mongodb) HandOver(ctx context.Context, notes driver.Notes) error {
 	if err := notes.Set(noteSteppedDown, own.startID()); err != nil {
 		return driver.NotBegun(err)
 	}
-	if err := m.resign(ctx, primary); err != nil {
+	if err := resign(primary, own, s); err != nil {
 		return err
 	}
 	return m.awaitTakeover(ctx, s)
@@ -183,11 +188,13 @@ func (m *mongodb) checkTakenOver(ctx context.Context) error {
 // awaitSuccessor checks that a step-down can succeed, because a failing step-down blocks all writes until it times out.
 func (m *mongodb) awaitSuccessor(ctx context.Context, own *hello, s *set) error {
 	candidates := filter(s.others, member.acknowledges)
-	return s.checkStepDown(candidates, driver.Each(candidates, func(other member) error {
-		return driver.Await(ctx, successorTimeout, func(ctx context.Context) error {
-			return m.askMember(ctx, other.Host).checkCaughtUp(own, other.Host)
-		})
-	}))
+	return s.checkStepDown(candidates, driver.Each(candidates, func(other member) error { return m.awaitCaughtUp(ctx, own, other) }))
+}
+
+func (m *mongodb) awaitCaughtUp(ctx context.Context, own *hello, other member) error {
+	return driver.Await(ctx, successorTimeout, func(ctx context.Context) error {
+		return m.askMember(ctx, other.Host).checkCaughtUp(own, other.Host)
+	})
 }
 
 // Prepare freezes a member that has a higher priority than the current primary, so that it is not elected just before its stop.
@@ -301,12 +308,16 @@ func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver
 	if err := m.loggedIn.Get(own.Primary).stepDown(ctx, asideSeconds, holdSeconds); err != nil {
 		return fmt.Errorf("replSetStepDown on %s: %w", own.Primary, err)
 	}
-	// Start the election here, because the old primary may have asked a frozen member to take over.
-	return driver.Await(ctx, asideSeconds*time.Second, func(ctx context.Context) error {
-		if now, err := m.hello(ctx, m.config.Address); err != nil || now.leads() {
+	return m.stepUp(ctx, m.config.Address, asideSeconds*time.Second)
+}
+
+// stepUp starts a member's election after a step-down, because the old primary may have asked a frozen member to take over.
+func (m *mongodb) stepUp(ctx context.Context, address string, timeout time.Duration) error {
+	return driver.Await(ctx, timeout, func(ctx context.Context) error {
+		if now, err := m.hello(ctx, address); err != nil || now.leads() {
 			return err
 		}
-		if err := m.own().run(ctx, nil, "replSetStepUp", 1); err != nil {
+		if err := m.loggedIn.Get(address).run(ctx, nil, "replSetStepUp", 1); err != nil {
 			return fmt.Errorf("replSetStepUp: %w", err)
 		}
 		return nil
@@ -326,7 +337,7 @@ func (m *mongodb) freeze(ctx context.Context, members []member, seconds int, not
 		if err == nil || hasCode(err, codeNotSecondary) { // a primary always refuses replSetFreeze
 			continue
 		}
-		if err := driver.Warn(notes, "the driver could not %s %s while moving the primary role back: %s", verb, members[i].Host, err); err != nil {
+		if err := driver.Warn(notes, "the driver could not %s %s while moving the primary role: %s", verb, members[i].Host, err); err != nil {
 			return err
 		}
 	}

@@ -112,7 +112,7 @@ func (s *set) describe(own *hello, f *driver.Facts) {
 	switch {
 	case !own.leads():
 	case slices.ContainsFunc(s.others, member.electable):
-		f.Duty = driver.CanHandOver
+		f.Duty, f.Switchover = driver.CanHandOver, s.switchoverLimits()
 	case slices.ContainsFunc(s.others, member.hasData):
 		f.Duty = driver.CannotHandOver
 	default:

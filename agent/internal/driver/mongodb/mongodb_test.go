@@ -28,15 +28,17 @@ import (
 func TestMongoDBIsRestartedWithoutALoss(t *testing.T) {
 	delayed := bson.M{"priority": 0, "votes": 0, "hidden": true, "secondaryDelaySecs": 30}
 	for _, set := range []struct {
-		name      string
-		elections int
-		members   []bson.M
+		name         string
+		elections    int
+		members      []bson.M
+		noSwitchover string
 	}{
-		{"priorities and a delayed member", 2, []bson.M{{"priority": 2}, nil, nil, delayed}},
-		{"arbiter", 1, []bson.M{nil, nil, arbiter}},
+		{"priorities and a delayed member", 2, []bson.M{{"priority": 2}, nil, nil, delayed}, "highest priority"},
+		{"arbiter", 1, []bson.M{nil, nil, arbiter}, ""},
 	} {
 		t.Run(set.name, func(t *testing.T) {
 			drivertest.Run(t, drivertest.Topology{Name: "MongoDB, " + set.name, Elections: set.elections, FailsOver: true, HandOverPoints: 2,
+				NoSwitchover:        set.noSwitchover,
 				WritesNeedAllCopies: set.name == "arbiter", // the client asks for a majority, and an arbiter stores nothing
 				Start:               func(l *drivertest.Lab) drivertest.Cluster { return replicated(l, set.members...) }})
 		})
@@ -293,7 +295,7 @@ func useNewest(t *testing.T) {
 
 func TestTheNewestMongoDBIsRestartedWithoutALoss(t *testing.T) {
 	useNewest(t)
-	drivertest.Run(t, drivertest.Topology{Name: "MongoDB 8.3", Elections: 1, FailsOver: true, Only: []string{"check", "load"},
+	drivertest.Run(t, drivertest.Topology{Name: "MongoDB 8.3", Elections: 1, FailsOver: true, HandOverPoints: 2, Only: []string{"check", "status check", "load", "switchover"},
 		Start: func(l *drivertest.Lab) drivertest.Cluster { return replicated(l, nil, nil, nil) }})
 }
 

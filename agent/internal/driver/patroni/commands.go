@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -32,8 +33,13 @@ func noteNow(notes driver.Notes) error { return notes.Set(noteAsked, time.Now().
 // HandOver requests a switchover, and blocks until this member follows the new leader. No write is lost, because Patroni shuts the
 // primary down cleanly, and a clean shutdown first sends all WAL to the replicas.
 func (p *patroni) HandOver(ctx context.Context, notes driver.Notes) error {
+	return p.SwitchOver(ctx, notes, "")
+}
+
+// SwitchOver implements driver.Switcher.
+func (p *patroni) SwitchOver(ctx context.Context, notes driver.Notes, wanted string) error {
 	accepted := p.reportedWork() // the agent calls HandOver despite this work only if the run overrides it
-	c, to, err := p.choose(ctx)
+	c, to, err := p.choose(ctx, wanted)
 	if err != nil || to == "" {
 		return driver.NotBegun(err)
 	}
@@ -44,14 +50,14 @@ func (p *patroni) HandOver(ctx context.Context, notes driver.Notes) error {
 	if err != nil {
 		return driver.NotBegun(err)
 	}
-	return p.switchOver(ctx, notes, c.self.Name, to)
+	return p.requestSwitchover(ctx, notes, c.self.Name, to)
 }
 
 func (p *patroni) CheckHandOver(ctx context.Context) error {
 	if err := p.api.mayCommand(ctx); err != nil {
 		return err
 	}
-	_, _, err := p.choose(ctx)
+	_, _, err := p.choose(ctx, "")
 	return err
 }
 
@@ -66,8 +72,8 @@ func (p *patroni) checkWork(ctx context.Context, c *cluster, accepted []record.O
 	return p.askWork(ctx, c, 0).refuseNew(c, accepted)
 }
 
-// switchOver sends the request, and waits for its outcome. Patroni cannot take back a switchover that it has accepted.
-func (p *patroni) switchOver(ctx context.Context, notes driver.Notes, from, to string) error {
+// requestSwitchover sends the request, and waits for its outcome. Patroni cannot take back a switchover that it has accepted.
+func (p *patroni) requestSwitchover(ctx context.Context, notes driver.Notes, from, to string) error {
 	const answerTimeout, returnTimeout = 2 * time.Minute, 10 * time.Minute
 	var connected atomic.Bool
 	asking, cancel := context.WithTimeout(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
@@ -97,7 +103,8 @@ func (p *patroni) switchOver(ctx context.Context, notes driver.Notes, from, to s
 }
 
 // choose returns the cluster and the name of this member's best successor. The name is empty if another member has already taken over.
-func (p *patroni) choose(ctx context.Context) (c *cluster, to string, err error) {
+// If a member is wanted, no other member is considered.
+func (p *patroni) choose(ctx context.Context, wanted string) (c *cluster, to string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	own, err := p.api.ownStatus(ctx)
@@ -110,7 +117,8 @@ func (p *patroni) choose(ctx context.Context) (c *cluster, to string, err error)
 	if needed, err := c.needsSwitchover(); !needed {
 		return nil, "", err
 	}
-	replicas, w := c.byPriority(), p.askWork(ctx, c, 0)
+	replicas := slices.DeleteFunc(c.byPriority(), func(m *member) bool { return wanted != "" && m.Name != wanted })
+	w := p.askWork(ctx, c, 0)
 	var reasons []string
 	for i, err := range driver.Each(replicas, func(m *member) error { return p.ready(ctx, c, m) }) {
 		switch lost := w.leftBehind(c, replicas[i]); {

@@ -92,6 +92,7 @@ func judgeMember(a *answers) (f driver.Facts) {
 		f.Unsupported = "the server has loaded Citus, and the driver does not know its groups"
 	case own.isPrimary():
 		judgePrimary(a, &f)
+		c.barSuccessors(&f.Switchover)
 	default:
 		judgeReplica(a, &f)
 		if own.Log.Paused {
@@ -209,6 +210,17 @@ func (c *cluster) successors(members []*member) []*member {
 func (c *cluster) maySucceed(m *member) bool {
 	cascaded := slices.ContainsFunc(c.Members, func(from *member) bool { return from != c.leader && from.Name == m.Tags["replicatefrom"] && from != m })
 	return !cascaded && !c.fromArchive(m) && m.priority() > 0 && (!c.settings.synchronous() || m.maySync())
+}
+
+// barSuccessors lists the members that Patroni would not promote in a switchover.
+func (c *cluster) barSuccessors(limits *record.Switchover) {
+	for _, m := range c.others() {
+		if !c.maySucceed(m) {
+			limits.Bar(m.Name, "the tags of that member forbid its promotion, or it does not stream from the leader")
+		} else if c.settings.synchronous() && !m.synchronous() {
+			limits.Bar(m.Name, "Patroni promotes only a synchronous standby, and that member is asynchronous")
+		}
+	}
 }
 
 // standIns returns the other members that could replace this replica as the synchronous standby. The result "needed" is true if

@@ -31,7 +31,7 @@ func TestPostgreSQLIsRestartedWithoutALoss(t *testing.T) {
 }
 
 func TestTheNewestPostgreSQLIsRestartedWithoutALoss(t *testing.T) {
-	drivertest.Run(t, drivertest.Topology{Name: "PostgreSQL 18", Only: []string{"check", "load"}, Start: func(in *drivertest.Lab) drivertest.Cluster {
+	drivertest.Run(t, drivertest.Topology{Name: "PostgreSQL 18", Only: []string{"check", "status check", "load"}, Start: func(in *drivertest.Lab) drivertest.Cluster {
 		l := newLab(in, conda(t, "18"), "")
 		l.standby(l.members[0].address, true, "")
 		return l.withAgents(", primary: in_place")

@@ -184,6 +184,11 @@ func (c *cluster) judgeOwner(f *driver.Facts) {
 	if len(c.where(func(m *member) bool { return m.primary == c.self.id })) > 0 {
 		f.Duty, f.NoSuccessor = driver.CannotHandOver, allPriorityZero+" or cluster-replica-no-failover yes"
 	}
+	for _, m := range c.where(func(m *member) bool {
+		return m.primary == c.self.id && (m.has("nofailover") || c.Priorities[m.address] == "0")
+	}) {
+		f.Switchover.Bar(short(m.id), "that replica has replica-priority 0 or cluster-replica-no-failover yes")
+	}
 	// An unreachable replica counts as a successor, because it may be able to take over once it is back.
 	if slices.ContainsFunc(c.promotable(), func(m member) bool { return c.Priorities[m.address] != "0" }) {
 		f.Duty, f.NoSuccessor = driver.CanHandOver, ""

@@ -18,6 +18,11 @@ func (r *redis) handsOver(f *driver.Facts) bool {
 }
 
 func (r *redis) HandOver(ctx context.Context, notes driver.Notes) error {
+	return r.SwitchOver(ctx, notes, "")
+}
+
+// SwitchOver implements driver.Switcher.
+func (r *redis) SwitchOver(ctx context.Context, notes driver.Notes, to string) error {
 	asking, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	own, err := readInfo(asking, r.own())
@@ -28,7 +33,7 @@ func (r *redis) HandOver(ctx context.Context, notes driver.Notes) error {
 	case err != nil:
 		return driver.NotBegun(err)
 	case own.Info.is("cluster_enabled"):
-		return r.handOverInCluster(ctx, own, notes)
+		return r.handOverInCluster(ctx, own, notes, to)
 	case r.sentinel != nil:
 		return r.handOverBySentinel(ctx, own, notes)
 	}
@@ -39,7 +44,7 @@ func (r *redis) HandOver(ctx context.Context, notes driver.Notes) error {
 func (r *redis) CheckHandOver(ctx context.Context) error {
 	own, err := readInfo(ctx, r.own())
 	if err == nil && own.Info.is("cluster_enabled") {
-		_, _, err = r.checkClusterHandOver(ctx, own)
+		_, _, err = r.checkClusterHandOver(ctx, own, "")
 	} else if err == nil && r.sentinel != nil {
 		_, _, err = r.checkSentinelHandOver(ctx, own)
 	}

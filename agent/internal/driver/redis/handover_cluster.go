@@ -51,8 +51,8 @@ func notedElection(notes driver.Notes) (e *election) {
 	return e
 }
 
-// checkClusterHandOver returns the best replica. It fails if a hand-over cannot begin.
-func (r *redis) checkClusterHandOver(ctx context.Context, own *server) (c *cluster, successor string, err error) {
+// checkClusterHandOver returns the replica with the member ID "to", or else the best replica. It fails if a hand-over cannot begin.
+func (r *redis) checkClusterHandOver(ctx context.Context, own *server, to string) (c *cluster, successor string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if c, err = readCluster(ctx, r.own()); err == nil {
@@ -61,12 +61,13 @@ func (r *redis) checkClusterHandOver(ctx context.Context, own *server) (c *clust
 	if err != nil {
 		return nil, "", err
 	}
-	successor, err = bestCandidate(driver.Each(c.promotable(), func(m member) candidate { return r.awaitCandidate(ctx, own, m.address) }))
+	wanted := slices.DeleteFunc(c.promotable(), func(m member) bool { return to != "" && short(m.id) != to })
+	successor, err = bestCandidate(driver.Each(wanted, func(m member) candidate { return r.awaitCandidate(ctx, own, m.address) }))
 	return c, successor, c.absentees(c.self.id).explain(err)
 }
 
-func (r *redis) handOverInCluster(ctx context.Context, own *server, notes driver.Notes) error {
-	e, err := r.requestElection(ctx, own, notes)
+func (r *redis) handOverInCluster(ctx context.Context, own *server, notes driver.Notes, to string) error {
+	e, err := r.requestElection(ctx, own, notes, to)
 	if err != nil {
 		return driver.NotBegun(err)
 	}
@@ -83,9 +84,9 @@ func (r *redis) handOverInCluster(ctx context.Context, own *server, notes driver
 }
 
 // requestElection fails only if it is certain that no failover has begun.
-func (r *redis) requestElection(ctx context.Context, own *server, notes driver.Notes) (*election, error) {
+func (r *redis) requestElection(ctx context.Context, own *server, notes driver.Notes, to string) (*election, error) {
 	began := time.Now()
-	c, successor, err := r.checkClusterHandOver(ctx, own)
+	c, successor, err := r.checkClusterHandOver(ctx, own, to)
 	if err != nil {
 		return nil, err
 	}

@@ -215,6 +215,7 @@ func identify(c driver.Config, a *answers, f *driver.Facts) {
 		return
 	case a.Sentinel != nil || own.Watched:
 		f.SetProduct(product, driver.Release(f.StoreVersion), "with Sentinel")
+		f.Switchover.NoChoice = "Sentinel chooses the new primary by replica-priority; leave out the param to"
 	default:
 		f.SetProduct(product, driver.Release(f.StoreVersion))
 	}

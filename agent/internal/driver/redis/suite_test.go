@@ -18,7 +18,7 @@ func runSuite(t *testing.T, name, program string, only []string, topologies ...s
 		{Name: "replication", Start: func(l *drivertest.Lab) drivertest.Cluster {
 			return replicated(l, program, ", primary: in_place", durable, durable, durable)
 		}},
-		{Name: "Sentinel", Elections: 1, FailsOver: true, HandOverPoints: 2, Start: func(l *drivertest.Lab) drivertest.Cluster {
+		{Name: "Sentinel", Elections: 1, FailsOver: true, HandOverPoints: 2, NoChoice: "Sentinel chooses", Start: func(l *drivertest.Lab) drivertest.Cluster {
 			return replicated(l, program, "", `save ""`, `save ""`, `save ""`).watch()
 		}},
 		{Name: "Cluster", Elections: 3, FailsOver: true, HandOverPoints: 2, Start: func(l *drivertest.Lab) drivertest.Cluster {

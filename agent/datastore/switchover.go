@@ -1,0 +1,47 @@
+package datastore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// A switchover is a hand-over that no stop follows. So a primary that could stop in place is refused, and the role must not come back.
+
+// switchoverLimits returns nil unless the server is a primary.
+func (d *Datastore) switchoverLimits(status *serverStatus) *record.Switchover {
+	switch {
+	case status.Role != record.RolePrimary && status.Duty == driver.None:
+		return nil
+	case status.Duty == driver.Alone:
+		return &record.Switchover{Impossible: "the primary has no replica"}
+	case status.Duty == driver.None:
+		return &record.Switchover{Impossible: "this datastore elects a new primary only when the old one stops"}
+	case !d.handsOver(status):
+		return &record.Switchover{Impossible: cmp.Or(status.NoSuccessor, "the driver cannot promote a replica; name an action in datastore.replace.hand_over")}
+	case d.file.Replace.HandOver != "":
+		return &record.Switchover{NoChoice: "the action in datastore.replace.hand_over chooses the new primary; leave out the param to"}
+	}
+	return new(status.Switchover)
+}
+
+// switchOver does nothing if the role has moved already, for example in an earlier attempt. The run checks where the role has gone.
+func (w *work) switchOver(ctx context.Context, status *serverStatus) error {
+	switch limits := w.switchoverLimits(status); {
+	case !status.answers():
+		return errors.New(agent.JoinReasons("the server does not answer", status.Reason))
+	case limits == nil:
+		w.call.Say("there is no role to hand over")
+	case w.args.To != "" && w.args.To == status.MemberID:
+		w.call.Say("it is the primary already")
+	case limits.Refusal(w.args.To) != "":
+		return errors.New("the primary's role cannot move as requested: " + limits.Refusal(w.args.To))
+	default:
+		return w.moveRoleWithProgress(ctx, status)
+	}
+	return nil
+}
