@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"os"
 	"strconv"
 	"strings"
@@ -31,7 +32,7 @@ func (i Info) withUpkeep(watch *machine.Watch) Info {
 	}
 	seen := watch.Status(i.PID)
 	upkeep.BootTS, upkeep.StoreStartTS = seen.Booted, seen.Started
-	upkeep.NeedsReboot, upkeep.NeedsRestart = seen.NeedsReboot, JoinReasons(upkeep.NeedsRestart, seen.Outdated)
+	upkeep.NeedsReboot, upkeep.NeedsRestart = cmp.Or(seen.NeedsReboot, upkeep.NeedsReboot), JoinReasons(upkeep.NeedsRestart, seen.Outdated)
 	i.Upkeep = &upkeep
 	return i
 }

@@ -51,7 +51,7 @@ type Upkeep struct {
 	WatchesFiles bool `json:"watches_files,omitempty"`
 	// RestartUnknown says why it is unknown whether the datastore needs a restart. It has no meaning if NeedsRestart is set.
 	RestartUnknown string `json:"restart_unknown,omitempty"`
-	// UnfinishedPackages says what dpkg has left half done; "" if nothing is known.
+	// UnfinishedPackages says what dpkg or rpm has left half done; "" if nothing is known.
 	UnfinishedPackages string `json:"unfinished_packages,omitempty"`
 	// LeftFor is the run ID of the hold that took the node out of service. It is empty once the node has rejoined.
 	LeftFor string `json:"left_for,omitempty"`

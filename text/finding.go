@@ -86,7 +86,8 @@ var findings = map[record.FindingCode]finding{
 	record.FindingNodeWarns: {record.SeverityWarning, "a healthy node reports a problem", "%d healthy nodes report problems",
 		"Do what it says. The log of its agent has more."},
 	record.FindingUnfinishedPackages: {record.SeverityWarning, "a node has an unfinished installation of packages", "%d nodes have unfinished installations of packages",
-		"Run dpkg --configure -a and apt-get -f install there. That can restart the datastore, so take one node at a time."},
+		"Run dpkg --configure -a and apt-get -f install there. With dnf, reinstall the package or run dnf remove --duplicates. " +
+			"That can restart the datastore, so take one node at a time."},
 	record.FindingNodeTwice: {record.SeverityWarning, "two agents want to be one node", "%d nodes are each claimed by two agents",
 		"Stop the agent that is refused, or give it another node id. Its machine may be a clone."},
 	record.FindingShardSplit: {record.SeverityError, "a shard is split, so its copies diverge", "%d shards are split, so their copies diverge",

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/apt"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -79,7 +78,6 @@ type work struct {
 	*Datastore
 	call *agent.Call
 	kind string
-	apt  apt.Apt // a copy of Datastore.apt with the settings of this attempt
 	args struct {
 		EvenUnknown       bool              `json:"even_unknown"`
 		Version           string            `json:"version"`
@@ -117,8 +115,6 @@ func (d *Datastore) working(kind string, run func(*work, context.Context) error)
 		if w.args.Switchover && kind != record.ActionHandOver || w.args.To != "" && !w.args.Switchover {
 			return errors.New("only the action hand_over takes the argument switchover, and the argument to requires it")
 		}
-		w.apt = *d.apt
-		w.apt.Action, w.apt.SkipFailedSources = call, w.args.SkipFailedSources
 		d.acting.Lock()
 		defer d.acting.Unlock()
 		defer w.progress.publish(ctx, call.Wait)()

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/apt"
+	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
@@ -14,7 +14,7 @@ import (
 // under all the rules for a stop.
 
 // runtimePackages are the packages of container runtimes.
-var runtimePackages = []string{"docker.io", "docker-ce", "docker-ee", "moby-engine", "containerd", "containerd.io", "moby-containerd",
+var runtimePackages = []string{"docker", "docker.io", "docker-ce", "docker-ee", "moby-engine", "containerd", "containerd.io", "moby-containerd",
 	"podman", "cri-o", "lxc", "lxd", "incus", "incus-base"}
 
 // runtimeUpdate records the packages that a patch has left for the restart.
@@ -33,7 +33,7 @@ func (u *runtimeUpdate) reason() string {
 }
 
 // runtimesIn returns the container runtimes that a plan updates.
-func runtimesIn(plan apt.Plan) (packages []string) {
+func runtimesIn(plan installer.Plan) (packages []string) {
 	for _, change := range plan.Changes {
 		if change.From != "" && slices.Contains(runtimePackages, change.Package) {
 			packages = append(packages, change.Package)
@@ -47,7 +47,7 @@ func (w *work) saveRuntimeUpdate(update *runtimeUpdate) error {
 }
 
 // withoutRuntime returns the part of a patch that cannot stop the server. A server whose process is unknown may be in a container too.
-func (w *work) withoutRuntime(ctx context.Context, plan apt.Plan) (apt.Plan, error) {
+func (w *work) withoutRuntime(ctx context.Context, plan installer.Plan) (installer.Plan, error) {
 	update := &runtimeUpdate{w.call.RunID(), runtimesIn(plan), w.args.SkipFailedSources}
 	if len(update.Packages) == 0 {
 		return plan, nil
@@ -63,25 +63,25 @@ func (w *work) withoutRuntime(ctx context.Context, plan apt.Plan) (apt.Plan, err
 			return plan, err
 		}
 	}
-	return w.apt.PlanPatch(ctx, slices.Concat(w.file.Packages, update.Packages), w.file.Unit)
+	return w.installer().PlanPatch(ctx, slices.Concat(w.file.Packages, update.Packages), w.file.Unit)
 }
 
 // restartWithRuntime installs what a patch has left out, and sees to it that the server restarts once.
 func (w *work) restartWithRuntime(ctx context.Context, update *runtimeUpdate) error {
-	w.apt.SkipFailedSources = update.SkipFailedSources
+	w.args.SkipFailedSources = update.SkipFailedSources
 	before, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
 	plan, err := w.planPatch(ctx)
 	if err != nil {
 		return err
 	}
-	if err := w.apt.Download(ctx, plan); err != nil {
+	if err := w.installer().Download(ctx, plan); err != nil {
 		return err
 	}
 	if len(plan.Changes) > 0 { // a restart by an earlier attempt does not count
 		if err := w.forgetStop(); err != nil {
 			return err
 		}
-		if _, err := w.awaitSafe(ctx, before.UnsafeToStop != ""); err != nil { // apt may have waited for minutes
+		if _, err := w.awaitSafe(ctx, before.UnsafeToStop != ""); err != nil { // the download may have waited for minutes
 			return err
 		}
 	}

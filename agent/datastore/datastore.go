@@ -1,4 +1,4 @@
-// Package datastore implements the agent's probe and built-in actions on top of a driver, systemd and apt.
+// Package datastore implements the agent's probe and built-in actions on top of a driver, systemd, and apt or dnf.
 //
 // Two rules hold for all drivers. First, a primary is stopped only after a hand-over, unless the config file allows stopping it in
 // place. Second, the work that must follow a stop is saved to disk before the stop, and the node is not HEALTHY until that work
@@ -19,8 +19,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/apt"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/spelling"
@@ -47,8 +47,8 @@ type Datastore struct {
 	log          hclog.Logger
 	systemd      *units.Manager
 	reaper       *agent.Reaper
-	apt          *apt.Apt
-	dpkg         *apt.Audit
+	installing   installer.Config // lacks the settings of an action
+	packages     *installer.Audit
 	server       *server
 	machineCheck *machineCheck
 	pending      *pendingFile
@@ -75,8 +75,8 @@ func New(c Config) (*Datastore, error) {
 		return nil, err
 	}
 	d := &Datastore{file: c.File, kind: kind, log: c.Log, reaper: c.Reaper, systemd: &units.Manager{}, pending: newPendingFile(c.DataDir)}
-	d.apt = &apt.Apt{Systemd: d.systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
-	d.dpkg = &apt.Audit{Apt: d.apt}
+	d.installing = installer.Config{Systemd: d.systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
+	d.packages = &installer.Audit{Installer: newInstaller(d.installing)}
 	d.machineCheck = &machineCheck{file: &d.file, systemd: d.systemd}
 	if c.Probe != nil {
 		d.ReplaceProbe(c.Probe)

@@ -75,7 +75,7 @@ type Trial struct {
 	// Alone is true if the server is a primary without other members, and the config file does not set the "shard" option.
 	Alone bool
 	// Unit is the systemd service that has the server as its main process. Packages are the Debian packages that provide the server.
-	// Both are empty if unknown. If the machine has dpkg but the server does not come from a package, Packages is an empty, non-nil
+	// Both are empty if unknown. If the machine has dpkg or rpm, but the server does not come from a package, Packages is an empty, non-nil
 	// slice.
 	Unit     string
 	Packages []string
@@ -124,7 +124,7 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	}
 	// If a manager such as Patroni listens at the address, the PID is the manager's and differs from status.PID.
 	own, _ := machine.Listener(d.file.Address)
-	t.Unit, t.Packages = d.unitOf(ctx, own), d.apt.Family(ctx, programOf(own), programOf(status.PID))
+	t.Unit, t.Packages = d.unitOf(ctx, own), d.packages.Installer.Family(ctx, programOf(own), programOf(status.PID))
 	return t, nil
 }
 

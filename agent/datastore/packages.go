@@ -5,15 +5,32 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/replicante-io/playbooks/agent/internal/apt"
+	"github.com/replicante-io/playbooks/agent/internal/installer/apt"
+	"github.com/replicante-io/playbooks/agent/internal/installer/dnf"
+
+	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/record"
 )
 
+func newInstaller(c installer.Config) installer.Installer {
+	if dnf.Manages() {
+		return dnf.New(c)
+	}
+	return apt.New(c)
+}
+
+// installer returns the machine's installer, with the settings of this attempt.
+func (w *work) installer() installer.Installer {
+	c := w.installing
+	c.Action, c.SkipFailedSources = w.call, w.args.SkipFailedSources
+	return newInstaller(c)
+}
+
 // maxListed is the maximum number of package changes that an action's payload lists.
 const maxListed = 200
 
-func listed(changes []apt.Change) []string {
+func listed(changes []installer.Change) []string {
 	texts := []string{}
 	for _, change := range changes[:min(len(changes), maxListed)] {
 		texts = append(texts, change.String())
@@ -27,8 +44,8 @@ func runsOldProgram(status *serverStatus) bool {
 	return replaced
 }
 
-func (w *work) planUpgrade(ctx context.Context) (apt.Plan, error) {
-	return w.apt.PlanUpgrade(ctx, w.file.Packages, w.args.Version, w.args.Versions)
+func (w *work) planUpgrade(ctx context.Context) (installer.Plan, error) {
+	return w.installer().PlanUpgrade(ctx, w.file.Packages, w.args.Version, w.args.Versions)
 }
 
 // prepareUpgrade downloads the packages for an upgrade while the node stays in service. Its payload says whether there is anything
@@ -47,10 +64,10 @@ func (w *work) prepareUpgrade(ctx context.Context) error {
 }
 
 // download updates the package lists, makes a plan, and downloads the plan's packages. It returns the plan and a payload that describes it.
-func (w *work) download(ctx context.Context, makePlan func(context.Context) (apt.Plan, error)) (apt.Plan, map[string]any, error) {
-	skipped, err := w.apt.Update(ctx)
+func (w *work) download(ctx context.Context, makePlan func(context.Context) (installer.Plan, error)) (installer.Plan, map[string]any, error) {
+	skipped, err := w.installer().Update(ctx)
 	if err != nil {
-		return apt.Plan{}, nil, err
+		return installer.Plan{}, nil, err
 	}
 	plan, err := makePlan(ctx)
 	if err != nil {
@@ -60,12 +77,12 @@ func (w *work) download(ctx context.Context, makePlan func(context.Context) (apt
 	if len(skipped) > 0 {
 		payload["skipped_sources"] = skipped
 	}
-	return plan, payload, w.apt.Download(ctx, plan)
+	return plan, payload, w.installer().Download(ctx, plan)
 }
 
 // install installs the packages of a plan. The action's payload lists the changes, even after a failure.
-func (w *work) install(ctx context.Context, plan apt.Plan) error {
-	changes, err := w.apt.Install(ctx, plan)
+func (w *work) install(ctx context.Context, plan installer.Plan) error {
+	changes, err := w.installer().Install(ctx, plan)
 	return errors.Join(err, w.call.SetPayload(map[string]any{"changes": listed(changes)}))
 }
 
@@ -83,8 +100,8 @@ func (w *work) upgrade(ctx context.Context) error {
 		w.call.Say("there is nothing to install")
 		return w.install(ctx, plan) // there is nothing to install; this call only sets the payload
 	}
-	// Download again before the server stops, because apt's cache may have been cleaned since prepare_upgrade.
-	if err := w.apt.Download(ctx, plan); err != nil {
+	// Download again before the server stops, because the cache may have been cleaned since prepare_upgrade.
+	if err := w.installer().Download(ctx, plan); err != nil {
 		return err
 	}
 	// If packages are about to change, the server needs another restart even if an earlier attempt has restarted it.
@@ -102,7 +119,7 @@ func (w *work) upgrade(ctx context.Context) error {
 	return w.checkVersion(plan, &before, &after)
 }
 
-// upgradeByCommand runs the replace.upgrade command instead of apt. Only that command knows what the requested version means. So if
+// upgradeByCommand runs the replace.upgrade command instead of the installer. Only that command knows what the requested version means. So if
 // the datastore then reports a different version, the action only warns.
 func (w *work) upgradeByCommand(ctx context.Context, name string) error {
 	after, err := w.cycle(ctx, func(ctx context.Context, before *serverStatus) error {
@@ -111,14 +128,14 @@ func (w *work) upgradeByCommand(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if asked, runs := w.args.Version, after.StoreVersion; asked != "" && runs != "" && !apt.IsVersion(runs, asked) && !apt.IsVersion(asked, runs) {
+	if asked, runs := w.args.Version, after.StoreVersion; asked != "" && runs != "" && !installer.IsVersion(runs, asked) && !installer.IsVersion(asked, runs) {
 		w.call.Warn("the run has asked for version " + asked + ", but the datastore reports " + runs)
 	}
-	return w.checkVersion(apt.Plan{}, &after, &after)
+	return w.checkVersion(installer.Plan{}, &after, &after)
 }
 
 // installAndRestart calls install(), and sees to it that the datastore restarts. The progress line describes the server only if the
-// installation has stopped it, because apt reports its own waits.
+// installation has stopped it, because the installer reports its own waits.
 func (w *work) installAndRestart(ctx context.Context, before *serverStatus, install func() error) error {
 	watch := w.watch
 	w.progress.show(func(ctx context.Context) string {
@@ -171,7 +188,7 @@ func (w *work) restartOnce(ctx context.Context, before *serverStatus) error {
 
 // checkVersion checks that the datastore runs the version that this attempt or an earlier attempt installed. A plan can have many
 // packages. The datastore's own package is recognized by its old version, which the datastore reported before the upgrade.
-func (w *work) checkVersion(plan apt.Plan, before, after *serverStatus) error {
+func (w *work) checkVersion(plan installer.Plan, before, after *serverStatus) error {
 	if runsOldProgram(after) {
 		return fmt.Errorf("process %d still runs the old program", after.PID)
 	}
@@ -179,12 +196,12 @@ func (w *work) checkVersion(plan apt.Plan, before, after *serverStatus) error {
 	if err != nil {
 		return err
 	}
-	var wanted *apt.Change
+	var wanted *installer.Change
 	for _, change := range todo.Upgrade {
-		if plan.Versions[change.Package] != change.To || !apt.IsVersion(change.From, before.StoreVersion) {
+		if plan.Versions[change.Package] != change.To || !installer.IsVersion(change.From, before.StoreVersion) {
 			continue
 		}
-		if after.StoreVersion == "" || apt.IsVersion(change.To, after.StoreVersion) {
+		if after.StoreVersion == "" || installer.IsVersion(change.To, after.StoreVersion) {
 			return nil
 		}
 		wanted = &change
@@ -195,8 +212,8 @@ func (w *work) checkVersion(plan apt.Plan, before, after *serverStatus) error {
 	return nil
 }
 
-func (w *work) planPatch(ctx context.Context) (apt.Plan, error) {
-	return w.apt.PlanPatch(ctx, w.file.Packages, w.file.Unit)
+func (w *work) planPatch(ctx context.Context) (installer.Plan, error) {
+	return w.installer().PlanPatch(ctx, w.file.Packages, w.file.Unit)
 }
 
 // preparePatch downloads the system updates while the node stays in service. Its payload says whether there are any updates.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/apt"
+	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 )
@@ -25,7 +25,7 @@ type pendingWork struct {
 	Stop *stop `json:"stop,omitempty"`
 	// Upgrade lists the package changes of the last upgrade that changed anything. A retry of that upgrade finds nothing to
 	// install, but must still check that these changes took effect.
-	Upgrade []apt.Change `json:"upgrade,omitempty"`
+	Upgrade []installer.Change `json:"upgrade,omitempty"`
 	// Runtime is set while the update of a container runtime waits for a restart.
 	Runtime *runtimeUpdate `json:"runtime,omitempty"`
 	// Baseline is the server's state before the last stop that had a start check.

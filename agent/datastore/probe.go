@@ -25,9 +25,10 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	if status.RestartCures {
 		status.PendingRestart = agent.JoinReasons(status.PendingRestart, "the server stays unhealthy until it restarts")
 	}
+	packages := d.packages.State(ctx)
 	status.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: status.PendingRestart, Caveats: d.caveats(ctx, &status),
 		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
-		UnfinishedPackages: d.dpkg.Unfinished(ctx), WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown,
+		UnfinishedPackages: packages.Unfinished, NeedsReboot: packages.NeedsReboot, WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown,
 		ClusterFault: status.ClusterFault, Writes: status.Writes, OtherWork: status.OtherWork, HandOverBlocked: d.handOverBlocked(ctx, &status),
 		Side: status.Side, RestartCures: status.RestartCures, VotingShard: status.VotingShard, Switchover: d.switchoverLimits(&status)}
 	if err := d.server.files.Save(); err != nil {

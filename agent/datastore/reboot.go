@@ -54,7 +54,7 @@ func (w *work) leaveForReboot(ctx context.Context) error {
 	before, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
 	for {
 		began := time.Now()
-		if err := w.apt.AwaitIdle(ctx); err != nil {
+		if err := w.installer().AwaitIdle(ctx); err != nil {
 			return err
 		}
 		if err := w.awaitInhibitors(ctx, deadline); err != nil {

@@ -102,7 +102,7 @@ var (
 	allowable   = []string{"restart", "upgrade", "patch", "reboot", "hand_over"}
 	unitName    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9:_.@\\-]{0,250}$`)
 	commandName = regexp.MustCompile(`^[A-Za-z]+$`)
-	packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]*[a-z0-9+]$`)
+	packageName = regexp.MustCompile(`^[A-Za-z0-9][\w+.-]*[A-Za-z0-9+]$`)
 )
 
 // check validates the settings that all drivers share. The receiver may be nil.

@@ -35,9 +35,11 @@ var allowed = map[string][]string{
 	"store/mongo":                   {"internal/failpoint", "internal/retry", "record", "store"},
 	"store/sqlite":                  {"record", "store"},
 	"agent":                         {"agent/internal/machine", "agent/wire", "internal/atomicfile", "internal/cmdline", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership", "record"},
-	"agent/datastore":               {"agent", "agent/internal/apt", drivers + "*", "agent/internal/driver", "agent/internal/machine", "agent/internal/units", "agent/internal/watched", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record"},
+	"agent/datastore":               {"agent", "agent/internal/installer", "agent/internal/installer/*", drivers + "*", "agent/internal/driver", "agent/internal/machine", "agent/internal/units", "agent/internal/watched", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record"},
 	"agent/health":                  {"agent", "agent/wire", "internal/config", "internal/expr", "internal/jsonkeys", "internal/transport", "internal/yamltree", "record"},
-	"agent/internal/apt":            {"agent/internal/machine", "agent/internal/units", "internal/retry", "record"},
+	"agent/internal/installer/apt":  {"agent/internal/installer", "agent/internal/machine"},
+	"agent/internal/installer/dnf":  {"agent/internal/installer", "agent/internal/machine"},
+	"agent/internal/installer":      {"agent/internal/machine", "agent/internal/units", "internal/retry", "record"},
 	"agent/internal/driver":         {"agent", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // also applies to each driver
 	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	drivers + "kafka":               {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "record"},

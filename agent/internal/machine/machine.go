@@ -28,9 +28,9 @@ var BootID = sync.OnceValue(func() string {
 	return strings.TrimSpace(string(text))
 })
 
-// booted returns the start time of PID 1, which is also correct in a container. If /proc hides that process, it returns the kernel's
+// Booted returns the start time of PID 1, which is also correct in a container. If /proc hides that process, it returns the kernel's
 // boot time, or nil if that is unknown too.
-var booted = sync.OnceValue(func() *time.Time {
+var Booted = sync.OnceValue(func() *time.Time {
 	if started := Started(1); started != nil {
 		return started
 	}
@@ -75,7 +75,7 @@ func (w *Watch) Status(pid int) Facts {
 	if pid == w.pid && time.Since(w.read) < keepFor {
 		return w.facts
 	}
-	w.pid, w.read, w.facts = pid, time.Now(), Facts{Booted: booted()}
+	w.pid, w.read, w.facts = pid, time.Now(), Facts{Booted: Booted()}
 	if w.facts.Booted != nil {
 		w.facts.NeedsReboot = needsReboot("/", runningKernel(), *w.facts.Booted)
 	}

@@ -254,7 +254,7 @@ func (m *Manager) Launch(ctx context.Context, name, description, log string, arg
 	})
 }
 
-// Remove unloads a finished service that Launch started.
+// Remove stops a finished service that Launch started. systemd unloads it once its last process has ended.
 func (m *Manager) Remove(ctx context.Context, name string) error {
 	err := m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		_ = conn.ResetFailedUnitContext(ctx, name) // ignore errors, because only one of these two calls may find the unit
@@ -262,7 +262,7 @@ func (m *Manager) Remove(ctx context.Context, name string) error {
 		return nil
 	})
 	if err == nil {
-		_, err = m.Await(ctx, name, func(u Unit) bool { return !u.Loaded })
+		_, err = m.Await(ctx, name, func(u Unit) bool { return !u.Loaded || u.Stopped() })
 	}
 	return err
 }

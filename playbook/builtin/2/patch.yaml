@@ -5,7 +5,7 @@ spec:
   description: Install the system's updates node by node, without the datastore and the agent. Then reboot or restart, only where that is needed.
   params:
     - {name: even_unknown, type: bool, default: false, description: Go on although a datastore hangs or cannot be asked.}
-    - {name: skip_failed_sources, type: bool, default: false, description: Go on without the sources that apt cannot refresh. The run names them.}
+    - {name: skip_failed_sources, type: bool, default: false, description: Go on without the sources that apt or dnf cannot refresh. The run names them.}
     - {name: batch, type: int, min: 1, max: 1000, default: 1, description: How many nodes may go together after the first. A batch takes at most one copy of each shard.}
     - {name: pause, type: duration, min: 0s, max: 24h, default: 0s, description: The wait between two batches.}
     - {name: first_settle, type: duration, min: 0s, max: 30m, default: 30s, description: How long the first node must stay healthy.}

@@ -4,9 +4,9 @@ metadata: {name: builtin.upgrade}
 spec:
   description: Upgrade the datastore's packages within their release series, node by node. A node with nothing to install stays in service.
   params:
-    - {name: version, type: string, default: "", pattern: '([0-9][0-9A-Za-z.:+~-]*)?', description: "Such as 7.0.15. By default it is the newest."}
+    - {name: version, type: string, default: "", pattern: '([0-9][0-9A-Za-z.:+~_^-]*)?', description: "Such as 7.0.15. By default it is the newest."}
     - {name: even_unknown, type: bool, default: false, description: Go on although a datastore hangs or cannot be asked.}
-    - {name: skip_failed_sources, type: bool, default: false, description: Go on without the sources that apt cannot refresh. The run names them.}
+    - {name: skip_failed_sources, type: bool, default: false, description: Go on without the sources that apt or dnf cannot refresh. The run names them.}
     - {name: batch, type: int, min: 1, max: 1000, default: 1, description: How many nodes may go together after the first. A batch takes at most one copy of each shard.}
     - {name: pause, type: duration, min: 0s, max: 24h, default: 0s, description: The wait between two batches.}
     - {name: first_settle, type: duration, min: 0s, max: 30m, default: 30s, description: How long the first node must stay healthy.}

@@ -1,2 +1,2 @@
-// Package apt tests how the built-in playbooks handle failures of apt and systemd. It uses booted machines with Debian's Redis.
+// Package apt tests how the built-in playbooks use apt, dnf and systemd, and handle their failures. It uses booted machines with Debian's Redis.
 package apt

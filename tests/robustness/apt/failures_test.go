@@ -17,9 +17,11 @@ import (
 )
 
 const (
-	patch   = "run start builtin.patch -c orders --yes"
-	upgrade = "run start builtin.upgrade -c orders --yes"
+	patch   = "run start builtin.patch -c orders --yes -p first_settle=1s -p settle=1s"
+	upgrade = "run start builtin.upgrade -c orders --yes -p first_settle=1s -p settle=1s"
 	retry   = "run retry last"
+
+	redisVersion = `redis-server --version | sed 's/.* v=\([0-9.]*\).*/\1/'`
 )
 
 // failsUntouched checks that the command's run ends FAILED, that the output contains the texts, and that no node has changed.
@@ -42,42 +44,33 @@ func (s *site) setRefusal(refuse func(node, path string) bool) {
 // command that can modify the package before it is built.
 func (s *site) publishRedis(t *testing.T, more string) string {
 	t.Helper()
-	const ask = `redis-server --version | sed 's/.* v=\([0-9.]*\).*/\1/'`
-	first, now := run(t, s.core, ask), run(t, s.nodes[0], ask)
+	first, now := run(t, s.core, redisVersion), run(t, s.nodes[0], redisVersion)
 	var major, minor, level int
 	_, err := fmt.Sscanf(now, "%d.%d.%d", &major, &minor, &level)
 	must(t, err)
 	next := fmt.Sprintf("%d.%d.%d", major, minor, level+1)
-	s.publish(t, "main", fmt.Sprintf("again redis-tools %s %s\nbefore_build() { %s; }\nagain redis-server %[1]s %[2]s", first, next, more))
+	s.publish(t, "main", fmt.Sprintf(s.choose("again redis-tools %s %s\nbefore_build() { %s; }\nagain redis-server %[1]s %[2]s", "redis_again %[1]s %[2]s"), first, next, more))
 	return next
 }
 
 func (s *site) wantRedis(t *testing.T, version string) {
 	t.Helper()
 	for _, m := range s.nodes {
-		wantTexts(t, run(t, m, "redis-cli info server; dpkg-query -W -f '${db:Status-Status} ${Version}' redis-server"), "redis_version:"+version, "installed 5:"+version)
+		wantTexts(t, run(t, m, "redis-cli info server"), "redis_version:"+version)
+		wantTexts(t, s.installed(t, m, "redis-server"), version, " installed")
+		wantTexts(t, s.installed(t, m, s.choose("redis-tools", "libredis")), version)
 	}
 }
 
-// addSource adds an apt source to a node, and removes it when the test ends.
-func addSource(t *testing.T, m *lab.Machine, line string) {
+// addSource adds a source to a node, and removes it when the test ends. The installer checks its signatures unless it is trusted.
+func (s *site) addSource(t *testing.T, m *lab.Machine, url string, trusted bool) {
 	t.Helper()
-	const file = "/etc/apt/sources.list.d/more.list"
-	must(t, m.Write(file, line+"\n", 0o644))
+	file, options := s.choose("/etc/apt/sources.list.d/more.list", "/etc/yum.repos.d/more.repo"), s.choose("", "gpgcheck=1")
+	if trusted {
+		options = s.choose("[trusted=yes]", "skip_if_unavailable=1")
+	}
+	must(t, m.Write(file, fmt.Sprintf(s.choose("deb %s %s ./\n", "[more]\nname=more\n%s\nbaseurl=%s\n"), options, url), 0o644))
 	t.Cleanup(func() { must(t, os.Remove(filepath.Join(m.Root(), file))) })
-}
-
-func TestADownloadThatFailsOnOneNodeStopsNoServer(t *testing.T) {
-	s := theSite(t)
-	next := s.publishRedis(t, "true")
-	s.publishTool(t, "true")
-	s.setRefusal(func(node, path string) bool { return node == "redis-3" && strings.HasSuffix(path, ".deb") })
-	s.failsUntouched(t, patch, "redis-3", "apt cannot download", "404 Not Found")
-	s.failsUntouched(t, upgrade, "redis-3", "apt cannot download", "404 Not Found")
-	s.setRefusal(nil)
-	s.follow(t, record.RunDone, retry)
-	s.wantRedis(t, next)
-	wantTexts(t, s.changes(t, record.ActionUpgrade)["redis-3"], "redis-server 5:", "-> 5:"+next, "redis-tools 5:")
 }
 
 func TestAnInstallScriptThatFailsStopsTheUpgradeAtItsNode(t *testing.T) {
@@ -147,48 +140,12 @@ func TestASourceWhoseKeyIsUnknownStopsTheRun(t *testing.T) {
 		t.Fatalf("sign the repository: %v\n%s", err, printed)
 	}
 	m := s.nodes[1]
-	addSource(t, m, "deb http://10.77.0.1/signed ./")
+	s.addSource(t, m, "http://10.77.0.1/signed", false)
 	s.publishTool(t, "true")
 	s.failsUntouched(t, patch, m.Name, "apt cannot refresh a source", "NO_PUBKEY", "skip_failed_sources=true")
 	run(t, m, "cp "+sign.Dir+"/key.gpg /etc/apt/trusted.gpg.d")
 	s.follow(t, record.RunDone, retry)
 	s.wantPatched(t)
-}
-
-// The source is unreachable, but apt's cached package list still offers an update from it.
-func TestASourceThatIsAwayStopsTheRunUnlessItMayBeSkipped(t *testing.T) {
-	s := theSite(t)
-	s.publish(t, "away", "own extra 1 true && own extra 2 true")
-	for _, m := range s.nodes[1:] {
-		addSource(t, m, "deb [trusted=yes] http://user:secret@10.77.0.1/away ./")
-		run(t, m, "apt-get -qq update && apt-get -qq -y install extra=1")
-	}
-	s.publishTool(t, "true")
-	s.setRefusal(func(_, path string) bool { return strings.HasPrefix(path, "/away/") })
-	s.failsUntouched(t, upgrade, "apt cannot refresh a source", "http://10.77.0.1/away")
-	s.failsUntouched(t, patch, "apt cannot refresh a source", "http://10.77.0.1/away")
-	failed := s.last(t).ID
-
-	const warning = "apt cannot refresh http://10.77.0.1/away ./, so the run has skipped"
-	wantTexts(t, s.follow(t, record.RunDone, upgrade+" -p skip_failed_sources=true"), warning, "skipped: nothing to install", "skipped: not the primary")
-	wantTexts(t, s.follow(t, record.RunDone, patch+" -p skip_failed_sources=true"), warning)
-	s.wantPatched(t)
-	shown := oneLine(run(t, s.core, "replictl run get last; replictl run nodes last -o json"))
-	if wantTexts(t, shown, warning, "redis-2", "redis-3"); strings.Contains(shown, "secret") {
-		t.Errorf("want no password of a source; got %s", shown)
-	}
-	extra := func() string {
-		return run(t, s.nodes[1], "dpkg-query -W -f '${Version}' extra; apt-cache policy extra")
-	}
-	if got := extra(); !strings.HasPrefix(got, "1") || !strings.Contains(got, "Candidate: 2") {
-		t.Fatalf("want the old version, and the machine's own lists kept; got %s", got)
-	}
-
-	s.setRefusal(nil)
-	run(t, s.core, "replictl run retry "+failed+" --wait")
-	if got := extra(); !strings.HasPrefix(got, "2") {
-		t.Errorf("want the update of the source that is back; got %s", got)
-	}
 }
 
 func TestAnAptThatIsKilledOrOnlyPretendsStopsTheRun(t *testing.T) {
@@ -207,35 +164,6 @@ func TestAnAptThatIsKilledOrOnlyPretendsStopsTheRun(t *testing.T) {
 	s.failsUntouched(t, patch, fmt.Sprintf("apt has reported success, but tool %d is not installed", s.version))
 	configure("")
 	s.follow(t, record.RunDone, retry)
-	s.wantPatched(t)
-}
-
-func TestAWaitForTheLockOfDpkgIsShownAndCanBeCancelled(t *testing.T) {
-	s := theSite(t)
-	m := s.nodes[1]
-	s.publishTool(t, "true")
-	s.publish(t, "local", `own slow 1 'touch /installing; until test -e /go-on; do sleep 0.1; done'`)
-	run(t, m, "systemd-run -q dpkg -i "+s.Shared()+"/local/slow_1_all.deb && until test -e /installing; do sleep 0.1; done")
-	awaitWait := func() {
-		wait.For(t, "the wait for the lock", func() error {
-			if w := s.last(t).Waiting; w == nil || w.Node != m.Name || !strings.Contains(w.Message, "(dpkg) holds dpkg's lock") {
-				return fmt.Errorf("the run waits for %+v", w)
-			}
-			return nil
-		})
-	}
-	run(t, s.core, "replictl "+patch)
-	awaitWait()
-	if doctor := run(t, s.core, "replictl doctor || true"); strings.Contains(doctor, "unfinished") {
-		t.Errorf("want no finding while dpkg works; got %s", doctor)
-	}
-	run(t, s.core, "replictl run cancel last --kill")
-	s.follow(t, record.RunCancelled, "run watch last")
-
-	run(t, s.core, "replictl "+patch)
-	awaitWait()
-	run(t, m, "touch /go-on")
-	s.follow(t, record.RunDone, "run watch last")
 	s.wantPatched(t)
 }
 

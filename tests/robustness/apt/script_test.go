@@ -12,15 +12,13 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// This test uses a copy of builtin.patch with a shorter settle time.
 func TestAnInstallScriptThatFailsStopsThePatchAtItsNode(t *testing.T) {
 	s := theSite(t)
-	run(t, s.core, `replictl playbook get builtin.patch | sed 's/name: builtin\./name: /; s/settle: \[.*\]/settle: 1s/' >patch.yaml && replictl apply -f patch.yaml`)
 	fixed := s.Shared() + "/tool-is-fixed"
 	s.publishTool(t, "test -e "+fixed)
 	before := s.states(t)
 
-	printed := s.follow(t, record.RunFailed, "run start patch -c orders --yes")
+	printed := s.follow(t, record.RunFailed, "run start builtin.patch -c orders --yes -p first_settle=1s -p settle=1s")
 	wantTexts(t, printed, "post-installation script subprocess returned error exit status 1", "run dpkg --configure -a")
 	touched := s.touched(t, before)
 	if len(touched) != 1 {

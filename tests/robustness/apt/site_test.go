@@ -14,7 +14,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -41,64 +40,89 @@ func TestMain(m *testing.M) {
 // timeout is a generous limit for operations that take a minute on an idle machine.
 const timeout = 6 * time.Minute
 
-// site consists of a control machine and the cluster "orders", which has three machines with Redis and Sentinel. The test process
-// serves their apt repositories.
+// site consists of a control machine and the cluster "orders", which has three machines with Redis and Sentinel.
 type site struct {
-	*lab.Lab
+	*network
+	dnf     bool // true if the nodes use dnf instead of apt
 	core    *lab.Machine
 	nodes   []*lab.Machine
 	version int // the latest version of the package "tool"
+}
 
+// network is the lab of both sites. The test process serves their repositories.
+type network struct {
+	*lab.Lab
 	mu     sync.Mutex
 	refuse func(node, path string) bool // selects the requests that get a 404; may be nil
 }
 
-// installed is the site that all tests share. The tests run sequentially.
-var installed struct {
-	sync.Once
-	site *site
-}
+// All tests share these variables, and run sequentially.
+var (
+	theNetwork *network
+	sites      = map[bool]*site{} // by site.dnf; nil after a failure
+	variant    []string           // the arguments of tools/machine
+)
 
-func theSite(t *testing.T) *site {
+func theSite(t *testing.T) *site { return siteWith(t, false) }
+
+func siteWith(t *testing.T, dnf bool) *site {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can boot machines")
 	}
-	root := testenv.MachineRoot(t, "../../../tools/machine")
-	installed.Do(func() { installed.site = install(t, root) })
-	if installed.site == nil {
-		t.Fatal("an earlier test has failed, and may have left the machines broken")
-	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			installed.site = nil
+			sites[dnf] = nil
 		}
 	})
-	return installed.site
+	if theNetwork == nil {
+		theNetwork = newNetwork(t)
+	}
+	if _, tried := sites[dnf]; !tried {
+		sites[dnf] = install(t, &site{network: theNetwork, dnf: dnf})
+	}
+	if sites[dnf] == nil {
+		t.Fatal("an earlier test has failed, and may have left the machines broken")
+	}
+	return sites[dnf]
 }
 
-func install(t *testing.T, root string) *site {
-	made, err := lab.New(t.Context(), root, testenv.Programs(t), nil)
+// choose returns the text for the site's installer.
+func (s *site) choose(apt, dnf string) string {
+	if s.dnf {
+		return dnf
+	}
+	return apt
+}
+
+func newNetwork(t *testing.T) *network {
+	made, err := lab.New(t.Context(), testenv.MachineRoot(t, "../../../tools/machine", variant...), testenv.Programs(t), nil)
 	must(t, err)
-	s := &site{Lab: made}
-	must(t, exec.Command("cp", "-r", "../../../deploy", "testdata/machine.sh", "../../systemd/testdata/root/publish.sh", s.Shared()).Run())
+	n := &network{Lab: made}
+	must(t, exec.Command("cp", "-r", "../../../deploy", "testdata/machine.sh", "testdata/publish-rpm.sh", "../../systemd/testdata/root/publish.sh", n.Shared()).Run())
 	listener, err := net.Listen("tcp", "10.77.0.1:80") // the lab's own network
 	must(t, err)
-	go func() { _ = http.Serve(listener, s) }() // the server runs until the lab exits
+	go func() { _ = http.Serve(listener, n) }() // the server runs until the lab exits
+	return n
+}
 
-	setUp := s.Shared() + "/machine.sh " + s.Shared() + "/deploy "
+func install(t *testing.T, s *site) *site {
+	setUp, subnet := s.Shared()+"/machine.sh "+s.Shared()+"/deploy ", s.choose("10.77.1.", "10.77.2.")
 	for i, name := range []string{"core", "redis-1", "redis-2", "redis-3"} {
-		m, err := s.Add(t.Context(), name, fmt.Sprintf("10.77.1.%d", i))
+		m, err := s.Add(t.Context(), s.choose("", "rpm-")+name, fmt.Sprint(subnet, i))
 		must(t, err)
 		must(t, m.PowerOn(t.Context()))
 		if i > 0 {
-			run(t, m, setUp+"10.77.1.1")
+			run(t, m, setUp+subnet+"1")
 			s.nodes = append(s.nodes, m)
 			continue
 		}
 		s.core = m
 		run(t, m, setUp+"&& replicore init --host "+m.Address)
 		s.publishTool(t, "true")
+		if s.dnf {
+			s.publish(t, "main", "redis_again $(redis_version) $(redis_version)")
+		}
 	}
 	join := regexp.MustCompile(`(?m)^repliagent join .*`).FindString(run(t, s.core, "replictl node invite -c orders"))
 	for _, m := range s.nodes {
@@ -112,12 +136,12 @@ func install(t *testing.T, root string) *site {
 }
 
 // ServeHTTP serves the shared directory. It omits modification times, because apt would miss a change within the same second.
-func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	at := slices.IndexFunc([]string{"10.77.1.1:", "10.77.1.2:", "10.77.1.3:"}, func(from string) bool { return strings.HasPrefix(r.RemoteAddr, from) })
-	s.mu.Lock()
-	refused := s.refuse != nil && s.refuse(fmt.Sprint("redis-", at+1), r.URL.Path)
-	s.mu.Unlock()
-	if content, err := os.ReadFile(filepath.Join(s.Shared(), filepath.Clean(r.URL.Path))); err != nil || refused {
+func (n *network) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	n.mu.Lock()
+	refused := n.refuse != nil && n.refuse("redis-"+host[len(host)-1:], r.URL.Path)
+	n.mu.Unlock()
+	if content, err := os.ReadFile(filepath.Join(n.Shared(), filepath.Clean(r.URL.Path))); err != nil || refused {
 		http.NotFound(w, r)
 	} else {
 		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(content))
@@ -127,7 +151,8 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // publish runs functions of publish.sh to update a repository. It uses the control machine, which still has the original packages.
 func (s *site) publish(t *testing.T, repository, commands string) {
 	t.Helper()
-	must(t, s.core.Write("/root/now.sh", fmt.Sprintf("mkdir -p %[1]s/%[2]s\nln -sfn %[1]s/%[2]s /srv/repository\n. %[1]s/publish.sh\n%[3]s\n", s.Shared(), repository, commands), 0o644))
+	must(t, s.core.Write("/root/now.sh", fmt.Sprintf("mkdir -p %[1]s/%[2]s\nln -sfn %[1]s/%[2]s /srv/repository\n. %[1]s/%[4]s\n%[3]s\n",
+		s.Shared(), repository, commands, s.choose("publish.sh", "publish-rpm.sh")), 0o644))
 	run(t, s.core, "bash now.sh")
 }
 
@@ -194,12 +219,17 @@ type state struct{ Tool, Redis, Process, Role string }
 
 func (s *site) states(t *testing.T) (states []state) {
 	t.Helper()
-	const version = "dpkg-query -W -f '${Version} ${db:Status-Status}' "
 	for _, m := range s.nodes {
-		states = append(states, state{run(t, m, version+"tool"), run(t, m, version+"redis-server"),
+		states = append(states, state{s.installed(t, m, "tool"), s.installed(t, m, "redis-server"),
 			run(t, m, "systemctl show -p MainPID --value redis-server"), run(t, m, "redis-cli role | head -n 1")})
 	}
 	return states
+}
+
+// installed returns the version and the state of a package, such as "2 installed".
+func (s *site) installed(t *testing.T, m *lab.Machine, name string) string {
+	t.Helper()
+	return run(t, m, s.choose("dpkg-query -W -f '${Version} ${db:Status-Status}' ", "rpm -q --qf '%{VERSION} installed' ")+name)
 }
 
 // touched returns the nodes whose packages, process or role differ from the given earlier state.

@@ -1,4 +1,4 @@
-package apt
+package installer
 
 import (
 	"slices"
@@ -8,7 +8,7 @@ import (
 
 func filtered(text string, chunk int) string {
 	var shown strings.Builder
-	filter := &journalFilter{to: &shown}
+	filter := &journalFilter{log: "apt.log", to: &shown}
 	for part := range slices.Chunk([]byte(text), chunk) {
 		_, _ = filter.Write(part)
 	}

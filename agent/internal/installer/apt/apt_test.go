@@ -2,13 +2,11 @@ package apt
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
+	"github.com/replicante-io/playbooks/agent/internal/installer"
 )
 
 // tests/robustness/apt covers failures of the real apt. These tests cover its rarer messages.
@@ -43,7 +41,7 @@ func TestAFailureQuotesAptWithoutPasswords(t *testing.T) {
 		"dpkg: error processing archive a.deb (--unpack):\n no space left\nE: dpkg failed.": "dpkg: error processing archive a.deb (--unpack): no space left; dpkg failed",
 		"E: 1\nE: 1\nE: 2\nE: 3\nE: 4": "1; 2; 3",
 	} {
-		if got := (&failure{errors.New("exit status 100"), printed}).Error(); got != want {
+		if got := (&installer.Failure{End: errors.New("exit status 100"), Errors: errorLines(printed)}).Error(); got != want {
 			t.Errorf("want %q; got %q", want, got)
 		}
 	}
@@ -51,7 +49,7 @@ func TestAFailureQuotesAptWithoutPasswords(t *testing.T) {
 
 func TestAPackageCountsAsInstalledOnlyIfItIsConfiguredInItsVersion(t *testing.T) {
 	before := readPackages([]string{"ii \ta\t1\ta"})
-	plan := Plan{Changes: []Change{{"a", "1", "2"}}}
+	plan := installer.Plan{Changes: []installer.Change{{Package: "a", From: "1", To: "2"}}}
 	for _, c := range []struct {
 		lines                []string
 		installed, isChanged bool
@@ -73,25 +71,6 @@ func TestAPackageCountsAsInstalledOnlyIfItIsConfiguredInItsVersion(t *testing.T)
 		if (err == nil) != c.installed || (len(changes) == 1) != c.isChanged || unfinished != c.unfinished {
 			t.Errorf("want %+v; got %v, %v, %q", c, err, changes, unfinished)
 		}
-	}
-}
-
-func TestALockIsHeldOnlyWhileSomebodyHoldsIt(t *testing.T) {
-	files := []lockFile{{filepath.Join(t.TempDir(), "absent"), "no lock"}, {filepath.Join(t.TempDir(), "lock"), "the lock"}}
-	file, err := os.Create(files[1].path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got := []string{heldLock(files)}
-	if err := unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil { // an OFD lock conflicts even within one process
-		t.Fatal(err)
-	}
-	got = append(got, heldLock(files))
-	if err := file.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if got = append(got, heldLock(files)); !slices.Equal(got, []string{"", "another process holds the lock", ""}) {
-		t.Errorf("want it free, held and free; got %q", got)
 	}
 }
 

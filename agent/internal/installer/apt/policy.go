@@ -1,12 +1,15 @@
 package apt
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/installer"
 )
 
 // policy lists the versions of a package, newest first.
@@ -18,7 +21,7 @@ type policy struct {
 
 func (a *Apt) policy(ctx context.Context, name string) (policy, error) {
 	// By default, only "apt-get upgrade" respects phasing. Phase-Policy applies it to the candidate, by giving other versions priority 1.
-	lines, err := a.ask(ctx, "apt-cache", append(a.planOptions(), "-o", "APT::Get::Phase-Policy=true", "policy", name)...)
+	lines, err := a.Ask(ctx, "apt-cache", append(a.planOptions(), "-o", "APT::Get::Phase-Policy=true", "policy", name)...)
 	return readPolicy(lines), err
 }
 
@@ -48,23 +51,18 @@ func (p policy) choose(now, version string) string {
 		return p.candidate
 	}
 	for _, v := range append(released, p.phased...) {
-		if version != "" && IsVersion(v, version) {
+		if version != "" && installer.IsVersion(v, version) {
 			return v
 		}
 	}
 	return now
 }
 
-// target returns the version to install for a package. PlanUpgrade describes the rules.
+// target returns the version to install for a package. installer.Installer describes the rules.
 func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (string, error) {
 	p, err := a.policy(ctx, name)
-	switch {
-	case err != nil:
-		return "", err
-	case chosen != "" && !slices.Contains(p.available, chosen):
-		return "", fmt.Errorf("this node's apt has no version %s of %s, which the others get; check its sources", chosen, name)
-	case chosen != "":
-		return chosen, nil
+	if err != nil || chosen != "" {
+		return chosen, cmp.Or(err, a.CheckChosen(name, chosen, p.available))
 	}
 	target := p.choose(now, version)
 	if version == "" && len(p.phased) > 0 && slices.Index(p.available, p.phased[0]) < slices.Index(p.available, target) {
@@ -76,13 +74,10 @@ func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (st
 // siblings returns NAME=VERSION for the other installed packages that are built from the same sources as the given packages, and can
 // be upgraded to the same versions. Held packages stay as they are.
 func (a *Apt) siblings(ctx context.Context, have database, versions map[string]string) (args []string, err error) {
-	bySource := map[string]string{}
-	for _, name := range slices.Sorted(maps.Keys(versions)) {
-		bySource[have[name].source] = versions[name]
-	}
-	for _, name := range slices.Sorted(maps.Keys(have)) {
-		now, target := have[name], bySource[have[name].source]
-		if target == "" || target == now.version || now.held || versions[name] != "" {
+	siblings := have.sources().Siblings(versions)
+	for _, name := range slices.Sorted(maps.Keys(siblings)) {
+		now, target := have[name], siblings[name]
+		if target == now.version || now.held {
 			continue
 		}
 		p, err := a.policy(ctx, name)
@@ -92,7 +87,7 @@ func (a *Apt) siblings(ctx context.Context, have database, versions map[string]s
 		switch at := slices.Index(p.available, target); {
 		case p.choose(now.version, "") == now.version && !slices.Contains(p.phased, target): // there is no update, or a pin keeps the package
 		case at < 0:
-			a.Action.Warn(fmt.Sprintf("apt has no version %s of %s, which is built from the datastore's source; to upgrade it, add it to datastore.packages", target, name))
+			a.WarnOfSibling(name, target)
 		case at < slices.Index(p.available, now.version):
 			args = append(args, name+"="+target)
 		}

@@ -5,15 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
-	"syscall"
 	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/installer"
 
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
@@ -44,7 +43,7 @@ func (p installed) String() string {
 type database map[string]installed
 
 func (a *Apt) packages(ctx context.Context) (database, error) {
-	lines, err := a.ask(ctx, "dpkg-query", "-W", "-f", "${db:Status-Abbrev}\t${Package}\t${Version}\t${source:Package}\n")
+	lines, err := a.Ask(ctx, "dpkg-query", "-W", "-f", "${db:Status-Abbrev}\t${Package}\t${Version}\t${source:Package}\n")
 	return readPackages(lines), err
 }
 
@@ -92,30 +91,25 @@ func (all database) unfinished(dir string) string {
 }
 
 // soundPackages waits until apt and dpkg are idle, and returns the installed packages. It fails if a dpkg operation is incomplete.
-func (a *Apt) soundPackages(ctx context.Context) (database, error) {
-	for {
-		if err := a.AwaitIdle(ctx); err != nil {
-			return nil, err
-		}
-		all, err := a.packages(ctx)
-		if err != nil {
-			return nil, err
-		}
-		unfinished := all.unfinished(dpkgDir)
-		if unfinished == "" {
-			return all, nil
-		}
-		// Fail only if no lock is held. A held lock means that another dpkg process has just started and is still installing.
-		if heldLock(locks) == "" {
-			return nil, fmt.Errorf("an earlier installation is not finished: %s. Run dpkg --configure -a and apt-get -f install on the node, and retry the run",
-				unfinished)
-		}
+func (a *Apt) soundPackages(ctx context.Context) (all database, err error) {
+	err = a.AwaitSound(ctx, func() (unfinished, advice string, err error) {
+		all, err = a.packages(ctx)
+		return all.unfinished(dpkgDir), "Run dpkg --configure -a and apt-get -f install", err
+	})
+	return all, err
+}
+
+func (all database) sources() installer.Sources {
+	sources := installer.Sources{}
+	for name, p := range all {
+		sources[name] = p.source
 	}
+	return sources
 }
 
 // search returns the package that owns a file, or "".
 func (a *Apt) search(ctx context.Context, pattern string) (string, error) {
-	lines, err := a.ask(ctx, "dpkg-query", "--search", pattern)
+	lines, err := a.Ask(ctx, "dpkg-query", "--search", pattern)
 	if exit := new(exec.ExitError); errors.As(err, &exit) && exit.ExitCode() == 1 { // no package matches
 		return "", nil
 	} else if err != nil {
@@ -125,66 +119,18 @@ func (a *Apt) search(ctx context.Context, pattern string) (string, error) {
 	return owner, nil
 }
 
-// lockFile is a file that apt or dpkg lock while they work.
-type lockFile struct{ path, name string }
-
-var locks = []lockFile{
-	{dpkgDir + "/lock-frontend", "dpkg's lock"}, {dpkgDir + "/lock", "dpkg's lock"},
-	{"/var/lib/apt/lists/lock", "the lock of apt's lists"}, {"/var/cache/apt/archives/lock", "the lock of apt's downloads"},
+var locks = []installer.LockFile{
+	{Path: dpkgDir + "/lock-frontend", Name: "dpkg's lock"}, {Path: dpkgDir + "/lock", Name: "dpkg's lock"},
+	{Path: "/var/lib/apt/lists/lock", Name: "the lock of apt's lists"}, {Path: "/var/cache/apt/archives/lock", Name: "the lock of apt's downloads"},
 }
 
-// heldLock describes the first lock that is held, and its holder. It returns "" if all locks are free or unreadable.
-func heldLock(files []lockFile) string {
-	for _, lock := range files {
-		file, err := os.Open(lock.path)
-		if err != nil {
-			continue
-		}
-		holder := syscall.Flock_t{Type: syscall.F_WRLCK}
-		err = syscall.FcntlFlock(file.Fd(), syscall.F_GETLK, &holder)
-		_ = file.Close()
-		switch pid := int(holder.Pid); {
-		case err != nil || holder.Type == syscall.F_UNLCK:
-		case pid > 0:
-			return fmt.Sprintf("process %d (%s) holds %s", pid, machine.Name(pid), lock.name)
-		default:
-			return "another process holds " + lock.name
-		}
-	}
-	return ""
+// Inspect implements installer.Installer. Debian's packages ask for a reboot with a file, which package machine reads.
+func (a *Apt) Inspect(ctx context.Context) (installer.State, error) {
+	all, err := a.packages(ctx)
+	return installer.State{Unfinished: all.unfinished(dpkgDir)}, err
 }
 
-// Audit detects incomplete dpkg operations. It caches its result until dpkg's database changes.
-type Audit struct {
-	Apt *Apt
-
-	mu         sync.Mutex // no other lock is taken while mu is held
-	changed    [2]time.Time
-	unfinished string
-}
-
-// Unfinished describes an incomplete dpkg operation, or returns "". While dpkg is running or cannot be queried, it returns the
-// previous result.
-func (w *Audit) Unfinished(ctx context.Context) string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	changed := lastChanges()
-	if changed == w.changed || heldLock(locks) != "" {
-		return w.unfinished
-	}
-	all, err := w.Apt.packages(ctx)
-	if unfinished := all.unfinished(dpkgDir); err == nil && heldLock(locks) == "" && lastChanges() == changed {
-		w.changed, w.unfinished = changed, unfinished
-	}
-	return w.unfinished
-}
-
-// lastChanges returns the times at which dpkg's database and its journal were last changed. Both are zero on a machine without dpkg.
-func lastChanges() (times [2]time.Time) {
-	for i, name := range []string{"status", "updates"} {
-		if info, err := os.Stat(filepath.Join(dpkgDir, name)); err == nil {
-			times[i] = info.ModTime()
-		}
-	}
-	return times
+// LastChange implements installer.Installer.
+func (a *Apt) LastChange() (time.Time, bool) {
+	return installer.Modified(dpkgDir+"/status", dpkgDir+"/updates"), a.HeldLock() != ""
 }

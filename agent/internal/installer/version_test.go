@@ -1,4 +1,4 @@
-package apt
+package installer
 
 import "testing"
 
@@ -15,7 +15,7 @@ func TestAReleaseSeriesIsAVersionWithoutItsLastNumber(t *testing.T) {
 		{"base-files", "12.4+deb12u5", "13.8"}:                   false,
 		{"base-files", "12ubuntu4.6", "13ubuntu10"}:              false,
 	} {
-		if got := sameSeries(change); got != want {
+		if got := sameSeries(change, change.Package == "base-files"); got != want {
 			t.Errorf("%s: want the same series %v; got %v", change, want, got)
 		}
 	}

@@ -3,12 +3,13 @@ package apt
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/installer"
 )
 
 // list is apt's package index for one source, component and architecture.
@@ -18,28 +19,24 @@ type list struct {
 	file   string // the local path, without a compression suffix
 }
 
-// Update refreshes the lists of packages. It fails if a source cannot be refreshed, because a stale list would hide updates. With
-// SkipFailedSources it warns of such sources instead, and returns them.
+// Update implements installer.Installer.
 func (a *Apt) Update(ctx context.Context) (skipped []string, err error) {
 	if err := os.RemoveAll(a.workingLists()); err != nil {
 		return nil, err
 	}
-	printed, err := a.changeAndRead(ctx, "-q", "-o", "APT::Update::Error-Mode=any", "update")
+	printed, err := a.Change(ctx, "-q", "-o", "APT::Update::Error-Mode=any", "update")
 	if err == nil && strings.Contains(printed, "\nW: Failed to fetch ") { // apt before 2.1.16 has no Error-Mode
-		err = &failure{errors.New("some lists were not downloaded"), printed}
+		err = &installer.Failure{End: errors.New("some lists were not downloaded"), Errors: errorLines(printed)}
 	}
-	if !errors.As(err, new(*failure)) {
+	if !installer.Failed(err) {
 		return nil, err
 	}
 	lists, _ := a.lists(ctx) // fails if apt's configuration is invalid, which err already reports
 	failed, reasons := failedSources(printed, lists)
-	switch {
-	case len(failed) == 0:
-		return nil, fmt.Errorf("apt cannot refresh its lists: %w. Correct the cause, and retry the run", err)
-	case !a.SkipFailedSources:
-		return nil, fmt.Errorf("apt cannot refresh a source: %s. Correct the source and retry the run, or start a run with -p skip_failed_sources=true", quote(reasons))
+	if len(failed) == 0 || !a.SkipFailedSources {
+		return nil, a.RefreshFailed(err, reasons)
 	}
-	a.Action.Warn("apt cannot refresh " + strings.Join(failed, ", ") + ", so the run has skipped the updates from there")
+	a.WarnOfSkipped(failed)
 	return failed, a.leaveOut(lists, failed)
 }
 
@@ -47,7 +44,7 @@ var login = regexp.MustCompile(`://[^/]*@`)
 
 // lists returns all package indexes that the configured sources may provide.
 func (a *Apt) lists(ctx context.Context) (lists []list, err error) {
-	lines, err := a.ask(ctx, "apt-get", "indextargets", "--no-release-info", "--format", "$(SITE) $(RELEASE)\t$(BASE_URI)\t$(FILENAME)", "Created-By: Packages")
+	lines, err := a.Ask(ctx, "apt-get", "indextargets", "--no-release-info", "--format", "$(SITE) $(RELEASE)\t$(BASE_URI)\t$(FILENAME)", "Created-By: Packages")
 	for _, line := range lines {
 		if fields := strings.Split(line, "\t"); len(fields) == 3 {
 			lists = append(lists, list{fields[0], login.ReplaceAllString(fields[1], "://"), fields[2]})

@@ -1,0 +1,153 @@
+// Package dnf is the installer for rpm packages. It supports dnf 4.
+package dnf
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/installer"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+)
+
+// Dnf implements installer.Installer.
+type Dnf struct{ installer.Tool }
+
+// Manages reports whether dnf is this machine's package manager. Debian has dnf too, but only to build images of other systems.
+func Manages() bool {
+	_, missing := exec.LookPath("dnf")
+	_, notDebian := os.Stat("/etc/debian_version")
+	return missing == nil && notDebian != nil
+}
+
+// New returns an installer that runs dnf and rpm.
+func New(c installer.Config) *Dnf {
+	return &Dnf{installer.Tool{Config: c, Name: "dnf", Program: "dnf", Environment: []string{"LC_ALL=C.UTF-8"}, LockTaken: " already locked by ",
+		HeldLock: heldLock, ErrorLines: errorLines}}
+}
+
+// Without these options, dnf would skip a source or a package in silence, and replace or remove packages.
+var strictly = []string{"--setopt=skip_if_unavailable=0", "--setopt=*.skip_if_unavailable=0", "--setopt=strict=1", "--setopt=obsoletes=0", "--noautoremove"}
+
+// Nothing may kill a dnf that changes the machine, so that dnf must not wait for a lock without limit.
+var changing = []string{"--assumeyes", "--setopt=exit_on_lock=1"}
+
+var failedSource = regexp.MustCompile(`(?m)^Error: Failed to download metadata for repo '([\w.:-]+)'`)
+
+// Update implements installer.Installer. dnf stops at the first source that fails, so skipping takes one more try for each such source.
+func (d *Dnf) Update(ctx context.Context) (skipped []string, err error) {
+	if program, _ := exec.LookPath(d.Program); isDnf5(program) {
+		return nil, errors.New("this machine has dnf 5, and the agent knows only dnf 4; name commands in datastore.replace")
+	}
+	if _, err := d.soundPackages(ctx); err != nil { // the next command replaces the log, which may tell of a failed script
+		return nil, err
+	}
+	for {
+		printed, err := d.Change(ctx, slices.Concat(changing, strictly, without(skipped), []string{"--refresh", "makecache"})...)
+		if err == nil {
+			break
+		}
+		switch source := failedSource.FindStringSubmatch(printed); {
+		case !installer.Failed(err):
+			return nil, err
+		case source == nil || slices.Contains(skipped, source[1]):
+			return nil, d.RefreshFailed(err, nil)
+		case !d.SkipFailedSources:
+			return nil, d.RefreshFailed(err, errorLines(printed))
+		default:
+			skipped = append(skipped, source[1])
+		}
+	}
+	if len(skipped) > 0 {
+		d.WarnOfSkipped(skipped)
+	}
+	return skipped, os.WriteFile(d.skippedFile(), []byte(strings.Join(skipped, "\n")), 0o600)
+}
+
+func isDnf5(program string) bool {
+	target, _ := filepath.EvalSymlinks(program) // a missing program is reported when it is run
+	return filepath.Base(target) == "dnf5"
+}
+
+// skippedFile returns the file that lists the sources which the last Update has skipped.
+func (d *Dnf) skippedFile() string { return filepath.Join(d.Dir, "dnf.skipped") }
+
+func without(sources []string) (options []string) {
+	for _, source := range sources {
+		options = append(options, "--disablerepo="+source)
+	}
+	return options
+}
+
+// planOptions returns the options that a simulation and its installation share. The lists must not expire between the two.
+func (d *Dnf) planOptions() ([]string, error) {
+	options := slices.Concat(strictly, []string{"--setopt=metadata_expire=-1", "--setopt=*.metadata_expire=-1"})
+	skipped, err := os.ReadFile(d.skippedFile())
+	if !d.SkipFailedSources || errors.Is(err, fs.ErrNotExist) {
+		return options, nil
+	}
+	return slices.Concat(options, without(strings.Fields(string(skipped)))), err
+}
+
+// Download implements installer.Installer.
+func (d *Dnf) Download(ctx context.Context, plan installer.Plan) error {
+	return d.Fetch(ctx, plan, append(slices.Clone(changing), "--downloadonly")...)
+}
+
+// Install implements installer.Installer.
+func (d *Dnf) Install(ctx context.Context, plan installer.Plan) ([]installer.Change, error) {
+	if len(plan.Changes) == 0 {
+		return nil, nil
+	}
+	before, err := d.soundPackages(ctx)
+	if err != nil {
+		return nil, err
+	}
+	printed, err := d.Change(ctx, slices.Concat(changing, plan.Args)...)
+	ctx, cancel := d.Action.Outlast(ctx)
+	defer cancel()
+	if names := failedScripts(printed); err == nil && len(names) > 0 {
+		err = fmt.Errorf("dnf cannot install the packages: the script of %s has failed. Correct the cause, run dnf reinstall %s on the node, and retry the run",
+			machine.Some(names), strings.Join(names, " "))
+	} else if installer.Failed(err) {
+		err = fmt.Errorf("dnf cannot install the packages: %w. Correct the cause, and retry the run", err)
+	}
+	after, unreadable := d.packages(ctx)
+	if unreadable != nil {
+		return nil, errors.Join(err, unreadable)
+	}
+	for _, change := range plan.Changes {
+		if err == nil && !after.has(change.Package, change.To) {
+			err = fmt.Errorf("dnf has reported success, but %s %s is not installed. See the action's output and dnf's configuration", change.Package, change.To)
+		}
+	}
+	return after.changesSince(before), err
+}
+
+// aborted is how dnf ends a simulation that has found something to do.
+const aborted = "Operation aborted."
+
+var errorLine = regexp.MustCompile(`^(Error[: ]|error: |Config error|Public key|\[FAILED\]|All matches| Problem|  - |  Cannot download|.* more space|Operation aborted)`)
+
+func errorLines(printed string) []string {
+	return slices.DeleteFunc(strings.Split(printed, "\n"), func(line string) bool { return !errorLine.MatchString(line) })
+}
+
+// heldLock also reads dnf's own locks, which are files with a process ID.
+func heldLock() string {
+	for _, file := range []string{"/var/lib/dnf/rpmdb_lock.pid", "/var/cache/dnf/download_lock.pid", "/var/cache/dnf/metadata_lock.pid"} {
+		text, _ := os.ReadFile(file) // a free lock has no file
+		if pid, _ := strconv.Atoi(strings.TrimSpace(string(text))); pid > 0 && machine.Find(pid).Runs() {
+			return fmt.Sprintf("process %d (%s) holds dnf's lock", pid, machine.Name(pid))
+		}
+	}
+	return installer.HeldLock(rpmLocks)
+}

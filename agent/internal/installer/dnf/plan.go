@@ -1,0 +1,242 @@
+package dnf
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/installer"
+)
+
+// ignoringHolds shows the versions that the option excludepkgs or the plugin versionlock hide.
+var ignoringHolds = []string{"--disableexcludes=main", "--disableplugin=versionlock"}
+
+// planner answers questions about one state of the lists and of the installed packages.
+type planner struct {
+	*Dnf
+	have    database
+	options []string
+}
+
+func (d *Dnf) newPlanner(ctx context.Context) (p planner, err error) {
+	p.Dnf = d
+	if p.have, err = d.soundPackages(ctx); err == nil {
+		p.options, err = d.planOptions()
+	}
+	return p, err
+}
+
+// PlanUpgrade implements installer.Installer.
+func (d *Dnf) PlanUpgrade(ctx context.Context, packages []string, version string, chosen map[string]string) (plan installer.Plan, err error) {
+	p, err := d.newPlanner(ctx)
+	if err := cmp.Or(err, p.have.sources().CheckInstalled(packages)); err != nil {
+		return plan, err
+	}
+	if plan.Versions, err = p.targets(ctx, packages, version, chosen); err != nil {
+		return plan, err
+	}
+	specs, err := p.siblings(ctx, plan.Versions)
+	for _, name := range packages {
+		if !p.have.has(name, plan.Versions[name]) {
+			specs = append(specs, name+"-"+plan.Versions[name])
+		}
+	}
+	if err == nil && len(specs) > 0 {
+		err = p.complete(ctx, &plan, append([]string{"install"}, specs...))
+	}
+	for _, name := range packages {
+		if target := plan.Versions[name]; printedError(err, "filtered out by exclude filtering for argument: "+name+"-"+target) {
+			return plan, fmt.Errorf("package %s is held at %s; to get %s, remove it from dnf's versionlock or excludepkgs", name, p.have.latest(name).version, target)
+		}
+	}
+	return plan, cmp.Or(err, d.CheckUpgrade(plan, packages, version))
+}
+
+// targets returns the version that each package has after the upgrade.
+func (p planner) targets(ctx context.Context, packages []string, version string, chosen map[string]string) (map[string]string, error) {
+	available, err := p.query(ctx, packages...)
+	if err != nil {
+		return nil, err
+	}
+	newest := map[string]string{}
+	if open := slices.DeleteFunc(slices.Clone(packages), func(name string) bool { return chosen[name] != "" }); len(open) > 0 && version == "" {
+		newest, err = p.updates(ctx, slices.Concat(ignoringHolds, []string{"--best", "upgrade"}, open))
+	} else if len(open) > 0 {
+		newest, err = p.newestMatching(ctx, available, version)
+	}
+	targets := map[string]string{}
+	for _, name := range packages {
+		now := p.have.latest(name).version
+		targets[name], err = cmp.Or(chosen[name], newest[name], now), cmp.Or(err, p.CheckChosen(name, chosen[name], append(available[name], now)))
+	}
+	return targets, err
+}
+
+// newestMatching lets dnf compare the available versions that match a requested version.
+func (p planner) newestMatching(ctx context.Context, available map[string][]string, version string) (map[string]string, error) {
+	var specs []string
+	for name, versions := range available {
+		for _, v := range versions {
+			if installer.IsVersion(v, version) {
+				specs = append(specs, name+"-"+v)
+			}
+		}
+	}
+	if len(specs) == 0 {
+		return nil, nil
+	}
+	found, err := p.query(ctx, append(specs, "--latest-limit=1")...)
+	newest := map[string]string{}
+	for name, versions := range found {
+		newest[name] = versions[0]
+	}
+	return newest, err
+}
+
+// siblings returns NAME-VERSION for the other installed packages that are built from the same sources as the given packages, and can
+// be upgraded to the same versions. Held packages stay as they are.
+func (p planner) siblings(ctx context.Context, versions map[string]string) (specs []string, err error) {
+	siblings := p.have.sources().Siblings(versions)
+	maps.DeleteFunc(siblings, p.have.has)
+	if len(siblings) == 0 {
+		return nil, nil
+	}
+	names := slices.Sorted(maps.Keys(siblings))
+	updates, err := p.updates(ctx, []string{"--nobest", "upgrade"})
+	if err != nil {
+		return nil, err
+	}
+	available, err := p.query(ctx, names...)
+	for _, name := range names {
+		switch {
+		case err != nil || updates[name] == "":
+		case slices.Contains(available[name], siblings[name]):
+			specs = append(specs, name+"-"+siblings[name])
+		default:
+			p.WarnOfSibling(name, siblings[name])
+		}
+	}
+	return specs, err
+}
+
+// query returns the versions that the sources have for the installed architectures, by package.
+func (p planner) query(ctx context.Context, args ...string) (map[string][]string, error) {
+	lines, err := p.Ask(ctx, "dnf", slices.Concat(p.options, ignoringHolds, []string{"--quiet", "repoquery", "--queryformat", "%{name} %{arch} %{evr}"}, args)...)
+	versions := map[string][]string{}
+	for _, line := range lines {
+		if fields := strings.Fields(line); len(fields) == 3 && (fields[1] == "noarch" || fields[1] == p.have.latest(fields[0]).arch) {
+			versions[fields[0]] = append(versions[fields[0]], strings.TrimPrefix(fields[2], "0:"))
+		}
+	}
+	return versions, err
+}
+
+// PlanPatch implements installer.Installer. Like apt, it leaves out an update that needs a newer version of a kept package.
+func (d *Dnf) PlanPatch(ctx context.Context, packages []string, unit string) (plan installer.Plan, err error) {
+	p, err := d.newPlanner(ctx)
+	if err != nil {
+		return plan, err
+	}
+	kept, err := p.have.sources().Kept(packages, unit, func(file string) (string, error) {
+		return d.ownerOf(ctx, "/usr/lib/systemd/system/"+file, "/etc/systemd/system/"+file)
+	})
+	if err != nil {
+		return plan, err
+	}
+	system, err := d.ownerOf(ctx, "/etc/os-release")
+	if err != nil {
+		return plan, err
+	}
+	args := []string{"--nobest", "upgrade"}
+	for _, name := range kept {
+		args = append(args, "--exclude="+name)
+	}
+	if err := p.complete(ctx, &plan, args); err != nil {
+		return plan, err
+	}
+	return plan, d.CheckPatch(plan, kept, system)
+}
+
+// step is one line of a simulation, such as "---> Package redis.x86_64 7.0.15-1 will be an upgrade". Unlike dnf's table, these lines
+// are never wrapped.
+type step struct{ name, version, fate string }
+
+var stepLine = regexp.MustCompile(`^---> Package (\S+)\.\w+ (?:0:)?(\S+) will be (.+)$`)
+
+func readSteps(lines []string) (steps []step) {
+	for _, line := range lines {
+		if match := stepLine.FindStringSubmatch(line); match != nil {
+			steps = append(steps, step{match[1], match[2], match[3]})
+		}
+	}
+	return steps
+}
+
+func (p planner) simulate(ctx context.Context, args []string) ([]step, error) {
+	lines, err := p.Ask(ctx, "dnf", slices.Concat([]string{"--verbose", "--assumeno"}, p.options, args)...)
+	steps := readSteps(lines)
+	switch {
+	case !printedError(err, aborted):
+		return steps, err
+	case len(steps) == 0:
+		return nil, errors.New("dnf has something to install, but the agent cannot read its plan; name commands in datastore.replace")
+	}
+	return steps, nil
+}
+
+func printedError(err error, ending string) bool {
+	failure, failed := errors.AsType[*installer.Failure](err)
+	return failed && slices.ContainsFunc(failure.Errors, func(line string) bool { return strings.HasSuffix(line, ending) })
+}
+
+// updates returns the versions to which a command would upgrade packages.
+func (p planner) updates(ctx context.Context, args []string) (map[string]string, error) {
+	steps, err := p.simulate(ctx, args)
+	versions := map[string]string{}
+	for _, s := range steps {
+		if s.fate == "an upgrade" {
+			versions[s.name] = s.version
+		}
+	}
+	return versions, err
+}
+
+// complete fills in the arguments and the changes of a plan.
+func (p planner) complete(ctx context.Context, plan *installer.Plan, args []string) error {
+	steps, err := p.simulate(ctx, args)
+	if err == nil {
+		plan.Args = slices.Concat(p.options, args)
+		plan.Changes, err = p.changes(steps)
+	}
+	return err
+}
+
+// changes refuses removals and downgrades. It allows dnf to remove the oldest kernel when it installs a new one.
+func (p planner) changes(steps []step) (changes []installer.Change, err error) {
+	for _, s := range steps {
+		change := installer.Change{Package: s.name, From: p.have.latest(s.name).version, To: s.version}
+		switch s.fate {
+		case "upgraded", "downgraded": // these lines have the old version
+		case "installed", "an upgrade", "obsoleting":
+			if !slices.Contains(changes, change) {
+				changes = append(changes, change)
+			}
+		case "a downgrade":
+			return nil, change.RefuseDowngrade()
+		case "erased", "obsoleted":
+			if !slices.ContainsFunc(steps, func(other step) bool {
+				return other.name == s.name && (other.fate == "installed" || other.fate == "an upgrade")
+			}) {
+				return nil, p.RefuseRemoval(s.name)
+			}
+		default:
+			return nil, fmt.Errorf("dnf says that %s will be %.32q, which the agent does not understand; nothing was installed", s.name, s.fate)
+		}
+	}
+	return changes, nil
+}
