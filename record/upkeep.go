@@ -80,6 +80,8 @@ type Upkeep struct {
 	// VotingShard names a shard that stands for the cluster's voters and holds no data of clients. A batch may take several of its
 	// copies. Primaries that name the same voting shard hand their roles over one at a time.
 	VotingShard string `json:"voting_shard,omitempty"`
+	// GoesLate is true if the node should come after the other nodes with the same order_by value, such as a node that can be a manager.
+	GoesLate bool `json:"goes_late,omitempty"`
 	// Switchover is nil unless the node is a primary whose agent supports switchovers.
 	Switchover *Switchover `json:"switchover,omitempty"`
 }
@@ -220,7 +222,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored := &Upkeep{Driver: clean(u.Driver), NeedsRestart: clean(u.NeedsRestart), NeedsReboot: clean(u.NeedsReboot), UnfinishedPackages: clean(u.UnfinishedPackages)}
 	stored.Side, stored.RestartCures, stored.VotingShard = u.Side.storable(), u.RestartCures, CleanText(u.VotingShard, maxID)
 	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), maxMemberCount)
-	stored.WatchesFiles, stored.RestartUnknown = u.WatchesFiles, clean(u.RestartUnknown)
+	stored.WatchesFiles, stored.RestartUnknown, stored.GoesLate = u.WatchesFiles, clean(u.RestartUnknown), u.GoesLate
 	stored.LeftFor, stored.ClusterFault, stored.Switchover = CleanText(u.LeftFor, maxID), u.ClusterFault, u.Switchover.storable()
 	stored.Writes, stored.OtherWork, stored.HandOverBlocked = u.Writes.storable(), storableWork(u.OtherWork), clean(u.HandOverBlocked)
 	for _, mark := range u.Marks[:min(len(u.Marks), MaxMarks)] {

@@ -6,6 +6,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver/kafka"
 	"github.com/replicante-io/playbooks/agent/internal/driver/mongodb"
 	"github.com/replicante-io/playbooks/agent/internal/driver/mysql"
+	"github.com/replicante-io/playbooks/agent/internal/driver/opensearch"
 	"github.com/replicante-io/playbooks/agent/internal/driver/patroni"
 	"github.com/replicante-io/playbooks/agent/internal/driver/postgresql"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
@@ -18,6 +19,7 @@ var kinds = []driver.Kind{
 	kafka.Kind,
 	mongodb.Kind,
 	mysql.Kind,
+	opensearch.Kind,
 	patroni.Kind,
 	postgresql.Kind,
 	redis.Kind,

@@ -30,7 +30,8 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
 		UnfinishedPackages: packages.Unfinished, NeedsReboot: packages.NeedsReboot, WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown,
 		ClusterFault: status.ClusterFault, Writes: status.Writes, OtherWork: status.OtherWork, HandOverBlocked: d.handOverBlocked(ctx, &status),
-		Side: status.Side, RestartCures: status.RestartCures, VotingShard: status.VotingShard, Switchover: d.switchoverLimits(&status)}
+		Side: status.Side, RestartCures: status.RestartCures, VotingShard: status.VotingShard, GoesLate: status.GoesLate,
+		Switchover: d.switchoverLimits(&status)}
 	if err := d.server.files.Save(); err != nil {
 		d.log.Warn("the agent will forget the watched files when it restarts", "error", err)
 	}
@@ -83,6 +84,8 @@ func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.
 			} else {
 				status, _ = d.server.check(ctx) // if the check fails, the status is UNKNOWN
 			}
+		default:
+			d.tend(ctx, &status)
 		}
 	}
 	if todo, _ := d.pending.read(); todo.AfterStart && d.file.AfterStart != "" && status.rejoined() {
@@ -97,6 +100,20 @@ func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.
 		}
 	}
 	return status
+}
+
+// tend lets the driver undo what another node's stop has left behind.
+func (d *Datastore) tend(ctx context.Context, status *serverStatus) {
+	_ = d.server.with(func(dr driver.Driver) error {
+		if tender, tends := dr.(driver.Tender); tends {
+			ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
+			defer cancel()
+			if err := tender.Tend(ctx); err != nil {
+				status.MarkUnsafe("%s", err)
+			}
+		}
+		return nil
+	})
 }
 
 // finish calls the driver's Finish during an action, and adds the driver's warning to that action.

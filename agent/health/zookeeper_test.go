@@ -12,8 +12,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -23,8 +21,6 @@ import (
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
-
-func TestMain(m *testing.M) { drivertest.Main(m) }
 
 // ensemble is a ZooKeeper cluster that the test accesses as a client.
 type ensemble struct {
@@ -37,14 +33,7 @@ type ensemble struct {
 // replaces the systemd unit with a PID file.
 func startEnsemble(t *testing.T) *ensemble {
 	testenv.Program(t, "zookeeper", "/usr/share/zookeeper/bin/zkServer.sh")
-	page, err := os.ReadFile("../../docs/datastores/zookeeper.md")
-	must(t, err)
-	_, block, _ := strings.Cut(string(page), "```yaml\ndatastore:\n")
-	block, _, _ = strings.Cut(block, "```")
-	datastore, health, _ := strings.Cut(block, "health:\n")
-	keys := slices.DeleteFunc(strings.Split(strings.TrimSpace(datastore), "\n  "), func(key string) bool {
-		return strings.HasPrefix(key, "unit:") || strings.HasPrefix(key, "allow:")
-	})
+	datastore, health := fromPage(t, "zookeeper")
 	e, members := &ensemble{lab: drivertest.NewLab(t)}, ""
 	for id := 1; id <= 3; id++ {
 		members += fmt.Sprintf("server.%d=127.0.0.1:%d:%d\n", id, e.lab.Port(), e.lab.Port())
@@ -55,8 +44,8 @@ func startEnsemble(t *testing.T) *ensemble {
 		e.lab.WriteFile(name+"/myid", strconv.Itoa(id))
 		file := e.lab.WriteFile(name+".cfg", fmt.Sprintf("tickTime=1000\ninitLimit=20\nsyncLimit=10\ndataDir=%s/%s\nclientPortAddress=127.0.0.1\nclientPort=%d\n"+
 			"maxClientCnxns=0\nadmin.serverAddress=127.0.0.1\nadmin.serverPort=%d\n%s", e.lab.Dir, name, client, admin, members))
-		e.lab.Server(&drivertest.Server{Name: name, Datastore: strings.Join(keys, ", "),
-			More: "health:\n  start_id: pid.text\n" + strings.NewReplacer("127.0.0.1:8080", e.admins[id-1], "readings:", "readings:\n    pid: {file: "+file+".pid}").Replace(health),
+		e.lab.Server(&drivertest.Server{Name: name, Datastore: datastore,
+			More: withPID(health, file+".pid", "127.0.0.1:8080", e.admins[id-1]),
 			Command: []string{"sh", "-c", `echo $$ >"$0.pid"; exec java -Xmx128m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC ` +
 				`-cp /usr/share/java/zookeeper.jar:/usr/share/java/servlet-api.jar org.apache.zookeeper.server.quorum.QuorumPeerMain "$0"`, file}})
 	}

@@ -57,12 +57,12 @@ func TestFiguresOfRuns(t *testing.T) {
 	figures.Wanted(t)
 	const dialOut = " --store MONGO --replicas 3 --programs PROGRAMS"
 	pairs := " --pairs " + strconv.Itoa(figures.Pairs)
-	for _, c := range []struct{ what, flags, goal string }{
-		{"a run over 10,000 nodes, SQLite", "--nodes 10000" + pairs, "1.5"},
-		{"10,000 nodes, MongoDB", "--nodes 10000 --store MONGO" + pairs, "2.5"},
-		{"10,000 nodes, MongoDB, three replicas, agents that dial out", "--nodes 10000" + dialOut + pairs, "1.5"},
-		{"50,000 nodes, MongoDB, three replicas, agents that dial out", "--nodes 50000 --pairs 1" + dialOut, "1.5"},
-		{"1,000 runs of 10 nodes, MongoDB", "--nodes 10000 --clusters 1000 --store MONGO" + pairs, "5"},
+	for _, c := range []struct{ what, flags string }{
+		{"a run over 10,000 nodes, SQLite", "--nodes 10000" + pairs},
+		{"10,000 nodes, MongoDB", "--nodes 10000 --store MONGO" + pairs},
+		{"10,000 nodes, MongoDB, three replicas, agents that dial out", "--nodes 10000" + dialOut + pairs},
+		{"50,000 nodes, MongoDB, three replicas, agents that dial out", "--nodes 50000 --pairs 1" + dialOut},
+		{"1,000 runs of 10 nodes, MongoDB", "--nodes 10000 --clusters 1000 --store MONGO" + pairs},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			result := measure[bench.Result](t, "run "+c.flags)
@@ -70,9 +70,9 @@ func TestFiguresOfRuns(t *testing.T) {
 			for _, pair := range result.Pairs {
 				runs, floors = append(runs, pair.RunS), append(floors, pair.FloorS)
 			}
-			figures.Add(t, figures.Compared(c.what, "s", runs, floors, c.goal))
+			figures.Add(t, figures.Compared(c.what, "s", runs, floors))
 			if result.Replicas != nil {
-				figures.Add(t, figures.Row{What: "replica memory per agent in that run", Goal: "60 KiB",
+				figures.Add(t, figures.Row{What: "replica memory per agent in that run",
 					Ours: figures.Spread("KiB", result.Replicas.AgentKiB) + "; " + figures.Spread("KiB", result.NodeKiB) + " at the peak of runs"})
 			} else if !strings.Contains(c.flags, "MONGO") {
 				figures.Add(t, figures.Row{What: "peak memory of the replica in that run", Ours: figures.Spread("MiB", float64(result.RSSMB))})

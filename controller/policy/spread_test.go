@@ -150,3 +150,9 @@ func TestARunWaitsForTheHandOverOfAHold(t *testing.T) {
 	w.apply(policy.Holds{})
 	w.wantRestarts("1 2, 3 4, 5")
 }
+
+func TestANodeThatGoesLateComesJustBeforeThePrimary(t *testing.T) {
+	w := votingCluster(t, "restart", 1, 4)
+	w.set("node-2", func(n *record.Node) { n.Upkeep.GoesLate = true })
+	w.wantRestarts("3, 4, 2, 1")
+}

@@ -283,7 +283,7 @@ func (e *stager) tryBatches(turn []*ledger.Group) bool {
 		if e.tryBatch(g) {
 			return true
 		}
-		if g.locking > 0 && choose.Guarded(e.view) && !e.guardOutlastsLocks() {
+		if g.locking > 0 && choose.GuardDue(e.view, len(e.cycle.effects.LockNodes)) && !e.guardOutlastsLocks() {
 			break // the next group needs facts that show what this batch has done
 		}
 	}

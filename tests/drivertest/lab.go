@@ -42,6 +42,8 @@ type Topology struct {
 	// NoSwitchover and NoChoice are parts of the messages that refuse any switchover, or one to a named node. They are empty if the
 	// switchover must work. Without a hand-over, every switchover must be refused.
 	NoSwitchover, NoChoice string
+	// NoPassword is true if the servers cannot check a password.
+	NoPassword bool
 	// Only lists the trials to run. If it is empty, all trials run.
 	Only []string
 }

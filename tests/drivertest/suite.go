@@ -45,7 +45,10 @@ func Run(t *testing.T, topology Topology) {
 	for point := range max(1, topology.HandOverPoints) {
 		trials = append(trials, named{"agent killed " + strconv.Itoa(point+1), func(tr *trial) { tr.killAgent(point + 1) }})
 	}
-	for _, one := range append(trials, named{"wrong password", (*trial).wrongPassword}) {
+	if !topology.NoPassword {
+		trials = append(trials, named{"wrong password", (*trial).wrongPassword})
+	}
+	for _, one := range trials {
 		if len(topology.Only) > 0 && !slices.Contains(topology.Only, one.name) {
 			continue
 		}

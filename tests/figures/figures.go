@@ -24,15 +24,15 @@ func Wanted(t *testing.T) {
 }
 
 // Row is a row of the table. Other is the baseline, which is either a lower bound or Ansible. Any cell may be empty.
-type Row struct{ What, Ours, Other, Ratio, Goal string }
+type Row struct{ What, Ours, Other, Ratio string }
 
 // Compared builds a row from paired samples. It computes the ratio separately for each pair.
-func Compared(what, unit string, ours, other []float64, goal string) Row {
+func Compared(what, unit string, ours, other []float64) Row {
 	ratios := make([]float64, len(ours))
 	for i := range ours {
 		ratios[i] = ours[i] / other[i]
 	}
-	return Row{What: what, Ours: Spread(unit, ours...), Other: Spread(unit, other...), Ratio: Spread("", ratios...), Goal: goal}
+	return Row{What: what, Ours: Spread(unit, ours...), Other: Spread(unit, other...), Ratio: Spread("", ratios...)}
 }
 
 // Add appends rows to the table, and logs them.
@@ -44,7 +44,7 @@ func Add(t *testing.T, rows ...Row) {
 	}
 	defer file.Close()
 	for _, r := range rows {
-		line := strings.ReplaceAll("| "+strings.Join([]string{r.What, r.Ours, r.Other, r.Ratio, r.Goal}, " | ")+" |", "  ", " ")
+		line := strings.ReplaceAll("| "+strings.Join([]string{r.What, r.Ours, r.Other, r.Ratio}, " | ")+" |", "  ", " ")
 		t.Log(line)
 		if _, err := fmt.Fprintln(file, line); err != nil {
 			t.Fatal(err)

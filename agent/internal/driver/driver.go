@@ -68,6 +68,12 @@ type Switcher interface {
 	SwitchOver(ctx context.Context, notes Notes, to string) error
 }
 
+// Tender is a Driver whose Prepare changes the whole cluster. Any agent can undo that change if the node never returns.
+type Tender interface {
+	// Tend follows each periodic status check of a server that answers. It must cost nothing unless there is something to undo.
+	Tend(ctx context.Context) error
+}
+
 // Joiner is a Driver whose server does not listen while it copies its data.
 type Joiner interface {
 	// Joining describes what the server is doing while nothing listens at its address. It returns "" if the server may be down.
@@ -150,8 +156,9 @@ type Facts struct {
 	ClusterFault bool
 	// RestartCures is true if the server stays UNHEALTHY until it is restarted. Runs then take this node first.
 	RestartCures bool
-	// VotingShard is explained at record.Upkeep.
+	// VotingShard and GoesLate are explained at record.Upkeep.
 	VotingShard string
+	GoesLate    bool
 	// Switchover has the limits that the datastore sets on this primary's switchover. The agent adds those that follow from Duty.
 	Switchover record.Switchover
 	// Side is set by a server that takes the writes of a shard. The agent fills in Settled, and uses StartID if the ID is empty.

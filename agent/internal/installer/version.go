@@ -28,11 +28,11 @@ func IsVersion(full, named string) bool {
 
 // sameSeries reports whether a change stays within its release series. The series of 7.0.15 is 7.0, and the series of 15.8 is 15.
 // Debian's *-common packages have a plain counter as their version, so they always pass. For the operating system, only the first
-// number counts.
+// number counts. That is also true for OpenSearch, whose minor releases are its ordinary updates.
 func sameSeries(c Change, ofSystem bool) bool {
 	from, to := numbers(c.From), numbers(c.To)
 	length := max(1, min(len(from), len(to), 3)-1)
-	if ofSystem {
+	if ofSystem || c.Package == "opensearch" {
 		length = 1
 	}
 	return len(from) == 0 || len(to) == 0 || len(from) == 1 && strings.HasSuffix(c.Package, "-common") || slices.Equal(from[:length], to[:length])

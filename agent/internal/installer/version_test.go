@@ -10,6 +10,8 @@ func TestAReleaseSeriesIsAVersionWithoutItsLastNumber(t *testing.T) {
 		{"postgresql", "15+248", "16+257"}:                       false,
 		{"postgresql-common", "248", "257"}:                      true,
 		{"mariadb-server", "1:10.11.6-0", "1:11.4.2-1"}:          false,
+		{"opensearch", "2.18.0", "2.19.1"}:                       true,
+		{"opensearch", "2.19.1", "3.0.0"}:                        false,
 		{"mongodb-org-server", "7.0.9", "7.0.14"}:                true,
 		{"base-files", "12.4+deb12u5", "12.4+deb12u9"}:           true,
 		{"base-files", "12.4+deb12u5", "13.8"}:                   false,

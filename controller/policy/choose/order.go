@@ -35,6 +35,13 @@ func ReusesFacts(v *View) bool {
 	return len(v.Nodes) > fewNodes && len(v.Groups) > 1 && Guarded(v) && !limited(v)
 }
 
+// GuardDue reports whether the guard has to be evaluated again after some batches have been chosen on the same facts. An evaluation
+// reads all nodes, so a large cluster fills its at_once slots with a bounded number of evaluations.
+func GuardDue(v *View, chosen int) bool {
+	const evaluations = 8
+	return Guarded(v) && (!ReusesFacts(v) || chosen%max(1, AtOnce(v.Records)/evaluations) == 0)
+}
+
 // TurnVerdict gives the order in which idle groups get the free at_once slots.
 type TurnVerdict struct {
 	Outcome Outcome

@@ -92,7 +92,8 @@ func (s *selection) nonCandidateWait() *record.Wait {
 func (s *selection) observe(seen *Facts) { s.seen, s.rank = seen, rank(s.view, seen) }
 
 // rank returns a function that breaks ties of order_by, or nil. Nodes that are down come first, because working on them costs no
-// availability. Among them, a primary comes before its replicas. JOINING nodes come last. A node that still serves is not down.
+// availability. Among them, a primary comes before its replicas. A node that still serves is not down. Nodes with
+// Upkeep.GoesLate come after the others, and JOINING nodes come last.
 //
 // Revisions without SafeDefaults reorder nodes only if unhealthy nodes use up max_unavailable, because the run would otherwise wait
 // forever. Unhealthy nodes then come first, except primaries that still serve.
@@ -101,11 +102,13 @@ func rank(v *View, seen *Facts) func(*ledger.Node) int {
 		return func(n *ledger.Node) int {
 			switch down := n.Fact.Status == record.StatusUnavailable || n.Fact.Hangs; {
 			case n.Fact.Status == record.StatusJoining:
-				return 1
+				return 2
 			case down && len(LedShards(&n.Fact)) > 0:
 				return -2
 			case down:
 				return -1
+			case n.Fact.Upkeep != nil && n.Fact.Upkeep.GoesLate:
+				return 1
 			}
 			return 0
 		}

@@ -46,6 +46,7 @@ type lab struct {
 	version              string
 	brokers, controllers []string // the listener addresses by node; empty if the node lacks that role
 	spareDisk            bool     // gives each node a second log directory, NAME-spare
+	racks                []string // by node; may be nil
 	client               *kgo.Client
 	admin                *kadm.Client
 }
@@ -124,6 +125,10 @@ func (l *lab) start(roles ...string) *lab {
 		if l.spareDisk {
 			directories += "," + directories + "-spare"
 		}
+		common := common
+		if l.racks != nil {
+			common += "broker.rack=" + l.racks[i] + "\n"
+		}
 		file := l.WriteFile(name+".properties", common+fmt.Sprintf(jaas, "broker", "node"+strconv.Itoa(i+1), users)+
 			fmt.Sprintf("node.id=%d\nprocess.roles=%s\nlisteners=%s\nlog.dirs=%s\n", i+1, role, strings.Join(listeners, ","), directories))
 		l.format(file)
@@ -153,7 +158,8 @@ func (l *lab) start(roles ...string) *lab {
 			return errors.Join(err, altered.Error())
 		})
 	}
-	l.addTopic("numbers", 6, len(principals), max(1, len(principals)-1))
+	replicas := min(3, len(principals))
+	l.addTopic("numbers", 6, replicas, max(1, replicas-1))
 	return l
 }
 

@@ -31,20 +31,18 @@ const (
 	started = "Ready to accept connections"
 )
 
-// shardKeys has one key for each shard. Their slots are 3300, 7365 and 15495.
-var shardKeys = []string{"b", "c", "a"}
-
 // bench is a Redis Cluster that can be restarted either by its agents or by Ansible.
 type bench struct {
 	*drivertest.Fleet
 	redis     *lab
 	ansible   string
 	inventory string
+	keys      []string // one key of each shard
 }
 
 func TestFiguresOfARedisClusterBesideAnsible(t *testing.T) {
 	figures.Wanted(t)
-	b := startBench(t)
+	b := startBench(t, 3, 10)
 	defer b.ShowIfFailed()
 
 	var ours, theirs outcomes
@@ -53,8 +51,8 @@ func TestFiguresOfARedisClusterBesideAnsible(t *testing.T) {
 		b.measure(&theirs, fmt.Sprintf("pair %d, play", pair+1), func() { b.awaitPlay(b.startPlay()) })
 	}
 	figures.Add(t,
-		figures.Compared("restart of a Redis Cluster of 6 nodes, without `settle`, compared with Ansible", "s", ours.seconds, theirs.seconds, ""),
-		figures.Compared("longest pause of writes to a shard during the restart", "ms", ours.pauses, theirs.pauses, ""),
+		figures.Compared("restart of a Redis Cluster of 6 nodes, without `settle`, compared with Ansible", "s", ours.seconds, theirs.seconds),
+		figures.Compared("longest pause of writes to a shard during the restart", "ms", ours.pauses, theirs.pauses),
 		figures.Row{What: "acknowledged writes lost during the restart", Ours: ours.losses(), Other: theirs.losses()})
 
 	ours, theirs = outcomes{}, outcomes{}
@@ -67,9 +65,26 @@ func TestFiguresOfARedisClusterBesideAnsible(t *testing.T) {
 		Ours: killed("continues by itself", ours), Other: killed("is run again", theirs)})
 }
 
+func TestFiguresOfFifteenShardsBesideAnsible(t *testing.T) {
+	figures.Wanted(t)
+	b := startBench(t, 15, 1)
+	defer b.ShowIfFailed()
+
+	var ours, theirs outcomes
+	request := record.RunRequest{Playbook: "builtin.restart", Cluster: drivertest.ClusterID, Params: record.Document{"batch": int64(15), "first_settle": "5s"}}
+	for pair := range 3 {
+		b.measure(&ours, fmt.Sprintf("pair %d, run", pair+1), func() { b.AwaitDone(b.StartRun(request).ID) })
+		b.measure(&theirs, fmt.Sprintf("pair %d, play", pair+1), func() { b.awaitPlay(b.startPlay("--extra-vars", "settle=5")) })
+	}
+	figures.Add(t,
+		figures.Compared("restart of a Redis Cluster of 30 nodes with `batch=15` and 5 s of `settle`, compared with Ansible", "s", ours.seconds, theirs.seconds),
+		figures.Compared("longest pause of writes to one of its 15 shards", "ms", ours.pauses, theirs.pauses),
+		figures.Row{What: "acknowledged writes lost in its 15 shards", Ours: ours.losses(), Other: theirs.losses()})
+}
+
 func TestFiguresOfTheWaitBetweenNodesAndOfIdleAgents(t *testing.T) {
 	figures.Wanted(t)
-	b := startBench(t)
+	b := startBench(t, 3, 10)
 	defer b.ShowIfFailed()
 
 	var ours outcomes
@@ -81,19 +96,25 @@ func TestFiguresOfTheWaitBetweenNodesAndOfIdleAgents(t *testing.T) {
 	figures.Add(t,
 		figures.Row{What: "Redis restart by the unmodified `builtin.restart`, including 55 s of `settle`",
 			Ours: figures.Spread("s", ours.seconds...) + ", " + ours.losses() + " writes lost"},
-		figures.Row{What: "wait from a node becoming healthy to the next action, excluding `settle`", Ours: figures.Spread("ms", delays...), Goal: "250 ms"})
+		figures.Row{What: "wait from a node becoming healthy to the next action, excluding `settle`", Ours: figures.Spread("ms", delays...)})
 
 	figures.Add(t, b.idle()...)
 }
 
-func startBench(t *testing.T) *bench {
+// startBench starts a cluster with one replica for each shard, and fills each shard with that many times 50,000 keys.
+func startBench(t *testing.T, shards, fills int) *bench {
 	b := &bench{ansible: testenv.Program(t, "ansible", "ansible-playbook")}
 	l := drivertest.NewLab(t)
-	b.redis = clustered(l, testenv.Redis(t), "", "", "")
+	b.redis = sharded(l, testenv.Redis(t), shards, make([]string, shards)...)
+	for key := 0; len(b.keys) < shards; key++ {
+		if b.redis.clients[len(b.keys)].Exists(t.Context(), strconv.Itoa(key)).Err() == nil { // other primaries redirect
+			b.keys = append(b.keys, strconv.Itoa(key))
+		}
+	}
 	// Fill the servers with data. An empty server would already be healthy at the first status check after a restart, so the check
 	// interval would not show in the results. The script is short, because a long script would cause a failover.
 	const fill = "for i = 1, 50000 do redis.call('SET', '{' .. KEYS[1] .. '}' .. ARGV[1] .. ':' .. i, i) end return 0"
-	for i, key := range slices.Repeat(shardKeys, 10) {
+	for i, key := range slices.Repeat(b.keys, fills) {
 		l.Must(b.redis.slots.Eval(t.Context(), fill, []string{key}, i).Err())
 	}
 	b.Fleet = l.AttachAsInstalled()
@@ -115,16 +136,16 @@ func (b *bench) startRun(playbook string) string {
 	return b.StartRun(record.RunRequest{Playbook: playbook, Cluster: drivertest.ClusterID}).ID
 }
 
-func (b *bench) startPlay() *programs.Process {
+func (b *bench) startPlay(args ...string) *programs.Process {
 	play, err := programs.StartProcess(filepath.Join(b.T.TempDir(), "play.log"), []string{"ANSIBLE_HOME=" + b.Lab.Dir, "ANSIBLE_PIPELINING=1", "LC_ALL=C.UTF-8"},
-		b.ansible, "--inventory", b.inventory, "testdata/ansible/restart.yml")
+		b.ansible, append(args, "--inventory", b.inventory, "testdata/ansible/restart.yml")...)
 	b.Must(err)
 	b.T.Cleanup(play.Kill)
 	return play
 }
 
 func (b *bench) awaitPlay(play *programs.Process) {
-	wait.Until(b.T, "the play has ended", func() bool { return !play.Running() })
+	wait.Within(30*time.Minute).Until(b.T, "the play has ended", func() bool { return !play.Running() })
 	if play.ExitCode() != 0 {
 		b.T.Fatalf("want the play to succeed; got:\n%s", play.LogTail())
 	}
@@ -184,9 +205,9 @@ func (s shard) Write(ctx context.Context, n int) error {
 func (b *bench) measure(to *outcomes, name string, restart func()) {
 	b.AwaitHealthy()
 	ctx, writers := b.T.Context(), map[string]*drivertest.Writer{}
-	for _, key := range shardKeys {
+	for _, key := range b.keys {
 		b.Must(b.redis.slots.Del(ctx, key).Err())
-		writers[key] = drivertest.StartWriter(shard{b.redis, key}, 10*time.Millisecond)
+		writers[key] = drivertest.StartWriter(shard{b.redis, key}, time.Duration(len(b.keys)/3)*10*time.Millisecond) // the same total load at each size
 		defer writers[key].Stop()
 	}
 	writeOn := func() { // a pause is measured only if there is a write before and after it
@@ -273,8 +294,8 @@ func (b *bench) idle() []figures.Row {
 		all, own = append(all, b.sumOfProc(agent, "status", resident)/1024), append(own, b.sumOfProc(agent, "status", anonymous)/1024)
 	}
 	return []figures.Row{
-		{What: "an idle agent with the driver `redis`: share of a core", Ours: figures.Spread("%", shares...), Goal: "0.5 %"},
-		{What: "resident memory of an idle agent", Ours: figures.Spread("MiB", all...), Goal: "30 MiB"},
+		{What: "an idle agent with the driver `redis`: share of a core", Ours: figures.Spread("%", shares...)},
+		{What: "resident memory of an idle agent", Ours: figures.Spread("MiB", all...)},
 		{What: "anonymous memory of an idle agent (the rest is the mapped program file)", Ours: figures.Spread("MiB", own...)},
 	}
 }

@@ -106,20 +106,25 @@ func (l *lab) watch() *lab {
 // clustered starts a Redis Cluster with three primaries and no persistence. It adds one replica for each element of the "replicas"
 // argument, with those settings, and assigns the replicas to the primaries round-robin.
 func clustered(in *drivertest.Lab, program string, replicas ...string) *lab {
+	return sharded(in, program, 3, replicas...)
+}
+
+// sharded is clustered() with any number of primaries.
+func sharded(in *drivertest.Lab, program string, shards int, replicas ...string) *lab {
 	l, ctx := &lab{Lab: in, program: program}, in.Context()
 	var addresses []string
-	for i, settings := range append([]string{"", "", ""}, replicas...) {
+	for i, settings := range append(make([]string, shards), replicas...) {
 		bus := l.Port()
 		l.add(fmt.Sprintf("save \"\"\ncluster-enabled yes\ntls-cluster yes\ncluster-port %d\ncluster-node-timeout 4000\ncluster-allow-replica-migration no\n%s", bus, settings), "")
 		addresses = append(addresses, fmt.Sprintf("127.0.0.1:%d", l.ports[i]))
-		if i < 3 {
-			l.Must(l.clients[i].Do(ctx, "CLUSTER", "ADDSLOTSRANGE", i*16384/3, (i+1)*16384/3-1).Err())
+		if i < shards {
+			l.Must(l.clients[i].Do(ctx, "CLUSTER", "ADDSLOTSRANGE", i*16384/shards, (i+1)*16384/shards-1).Err())
 			l.Must(l.clients[i].Do(ctx, "CLUSTER", "SET-CONFIG-EPOCH", i+1).Err())
 		}
 		l.Must(l.clients[0].Do(ctx, "CLUSTER", "MEET", "127.0.0.1", l.ports[i], bus).Err())
 	}
-	for i, client := range l.clients[3:] {
-		wait.For(l, "a replica has joined", func() error { return client.ClusterReplicate(ctx, l.clients[i%3].ClusterMyID(ctx).Val()).Err() })
+	for i, client := range l.clients[shards:] {
+		wait.For(l, "a replica has joined", func() error { return client.ClusterReplicate(ctx, l.clients[i%shards].ClusterMyID(ctx).Val()).Err() })
 	}
 	for _, client := range l.clients {
 		wait.Until(l, "all know the whole cluster", func() bool {

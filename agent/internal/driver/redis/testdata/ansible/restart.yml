@@ -67,3 +67,8 @@
         - "'master_link_status:up' in back.stdout"
       retries: 1000
       delay: 0
+
+    - name: Let the server settle
+      when: settle is defined
+      ansible.builtin.pause:
+        seconds: "{{ settle }}"

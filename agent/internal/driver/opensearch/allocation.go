@@ -1,0 +1,184 @@
+package opensearch
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/internal/failpoint"
+)
+
+// While a node is stopped, the cluster should not rebuild its replicas elsewhere. So the driver limits allocation to primaries. The same
+// request stores a lease in the cluster's settings, with which any agent can undo the change.
+
+const (
+	enableKey = "cluster.routing.allocation.enable"
+	leaseKey  = "cluster.metadata.replicante_allocation"
+	limited   = "primaries"
+
+	// noteOwner is the node's ID before its stop. A node that starts empty has a new ID.
+	noteOwner = "allocation_owner"
+)
+
+// layer holds either the persistent or the transient settings.
+type layer struct {
+	Enable *string `json:"cluster.routing.allocation.enable,omitempty"`
+	Lease  string  `json:"cluster.metadata.replicante_allocation,omitempty"`
+}
+
+// settings has the layers "persistent" and "transient".
+type settings map[string]layer
+
+// inEffect returns the allocation setting, and the layer that decides it. A transient setting hides the persistent one.
+func (s settings) inEffect() (value, layerName string) {
+	layerName = "persistent"
+	if s["transient"].Enable != nil {
+		layerName = "transient"
+	}
+	return strings.ToLower(*cmp.Or(s[layerName].Enable, new("all"))), layerName
+}
+
+// lease records who has limited allocation.
+type lease struct {
+	Owner   string    `json:"owner"` // a node's ID
+	Name    string    `json:"name"`
+	Process string    `json:"process"` // the owner's ephemeral ID before its stop
+	Layer   string    `json:"layer"`
+	Former  *string   `json:"former"` // nil if the layer had no value
+	Until   time.Time `json:"until"`
+}
+
+// lease returns nil if there is no valid lease. A limit then counts as a person's.
+func (s settings) lease() (l *lease) {
+	if json.Unmarshal([]byte(s["persistent"].Lease), &l) != nil || l == nil || l.Layer != "persistent" && l.Layer != "transient" {
+		return nil
+	}
+	return l
+}
+
+// isOver reports whether the lease has expired, or its owner has restarted and rejoined.
+func (l *lease) isOver(s *state, now time.Time) bool {
+	owner, present := s.Nodes[l.Owner]
+	return now.After(l.Until) || present && owner.Process != l.Process
+}
+
+// update is the body of a request that changes settings, by layer. A nil value removes a setting.
+type update map[string]map[string]*string
+
+// taking returns the update that limits allocation under a new lease.
+func (s settings) taking(l lease) update {
+	_, l.Layer = s.inEffect()
+	l.Former = s[l.Layer].Enable
+	encoded, _ := json.Marshal(l) // these field types always encode
+	u := update{"persistent": {leaseKey: new(string(encoded))}, "transient": {}}
+	u[l.Layer][enableKey] = new(limited)
+	return u
+}
+
+// ending returns the update that ends a lease. It keeps a value that a person has set meanwhile.
+func (s settings) ending(l *lease) update {
+	u := update{"persistent": {leaseKey: nil}, "transient": {}}
+	if now := s[l.Layer].Enable; now != nil && *now == limited {
+		u[l.Layer][enableKey] = l.Former
+	}
+	return u
+}
+
+// judgeAllocation reports a limit that is not this node's own. A restarted node would not get its replicas back.
+func judgeAllocation(s *state, self string, f *driver.Facts) {
+	value, layerName := s.Settings.inEffect()
+	f.Attributes["allocation"] = value
+	switch l := s.Settings.lease(); {
+	case !f.Knows(enableKey, value, "all", limited, "new_primaries", "none"):
+	case l != nil && l.Owner != self:
+		f.MarkUnsafe("%s is out of service, and allocation is limited until it returns or until %s", l.Name, l.Until.Format(time.RFC3339))
+	case value != "all" && (l == nil || value != limited || l.Layer != layerName):
+		f.MarkUnsafe("somebody has set the %s %s to %s; set it to null when that work is done", layerName, enableKey, value)
+	}
+}
+
+// readSettings reads this node's copy of the settings, or else asks the manager.
+func (o *opensearch) readSettings(ctx context.Context, local bool) (s settings, err error) {
+	err = o.get(ctx, "/_cluster/settings?flat_settings&local="+strconv.FormatBool(local), &s)
+	return s, err
+}
+
+// change does not need all nodes to acknowledge the update, because only the manager allocates shards. If the request times out, the
+// update may still be applied. A lease that arrives late then ends at its deadline.
+func (o *opensearch) change(ctx context.Context, u update) error {
+	return o.call(ctx, http.MethodPut, "/_cluster/settings?timeout=2s", u, new(struct{}))
+}
+
+// Prepare limits allocation. It leaves a person's limit alone, because the run stops the node despite that limit only with an override.
+func (o *opensearch) Prepare(ctx context.Context, notes driver.Notes) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	id, own, err := o.readOwn(ctx)
+	if refused, is := errors.AsType[*refusal](err); is && refused.uninitialized {
+		return nil
+	}
+	s := o.cached.Load()
+	if err != nil || s == nil || s.Manager == "" || !own.storesShards() {
+		return err
+	}
+	now, err := o.readSettings(ctx, false)
+	if l := now.lease(); l != nil && l.Owner != id {
+		return fmt.Errorf("%s is out of service, so this node was not stopped", l.Name)
+	}
+	if err := cmp.Or(err, notes.Set(noteOwner, id)); err != nil {
+		return err
+	}
+	if value, _ := now.inEffect(); value != "all" {
+		return nil
+	}
+	failpoint.Point(failpoint.HandingOver)
+	defer failpoint.Point(failpoint.HandingOver)
+	until := time.Now().Add(o.allocationTimeout).UTC().Truncate(time.Second)
+	if err := o.change(ctx, now.taking(lease{Owner: id, Name: s.name(id), Process: s.Nodes[id].Process, Until: until})); err != nil {
+		return fmt.Errorf("limit allocation before the stop: %w", err)
+	}
+	return nil
+}
+
+// Finish restores allocation. Afterwards, status checks show whether the node has its copies back.
+func (o *opensearch) Finish(ctx context.Context, notes driver.Notes) error {
+	if notes.Get(noteOwner) == "" {
+		return nil
+	}
+	if s := o.cached.Load(); s == nil || s.Manager == "" {
+		return errors.New("allocation is restored once the node has joined its cluster")
+	}
+	return o.endLease(ctx, func(l *lease) bool { return l.Owner == notes.Get(noteOwner) })
+}
+
+// Tend implements driver.Tender. It ends a lease whose own agent may be gone.
+func (o *opensearch) Tend(ctx context.Context) error {
+	s := o.cached.Load()
+	if s == nil || s.Manager == "" {
+		return nil
+	}
+	seen := s.Settings.lease()
+	if seen == nil || !seen.isOver(s, time.Now()) {
+		return nil
+	}
+	return o.endLease(ctx, func(l *lease) bool { return l.Process == seen.Process && l.Until.Equal(seen.Until) })
+}
+
+// endLease asks the manager first, because OpenSearch has no conditional update of settings.
+func (o *opensearch) endLease(ctx context.Context, meant func(*lease) bool) error {
+	now, err := o.readSettings(ctx, false)
+	if l := now.lease(); err == nil && l != nil && meant(l) {
+		err = o.change(ctx, now.ending(l))
+	}
+	if err != nil {
+		return fmt.Errorf("restore %s: %w", enableKey, err)
+	}
+	return nil
+}

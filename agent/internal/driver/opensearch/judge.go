@@ -1,0 +1,122 @@
+package opensearch
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// allNodes is the one shard that the driver reports. OpenSearch moves its own shards at any time, so any two nodes may share data.
+const allNodes = "nodes"
+
+// judge turns the answers of one status check into facts.
+func judge(a answers) (f driver.Facts) {
+	if !a.Own.supported() {
+		return driver.Facts{Unsupported: fmt.Sprintf("this server has the version %.20q, and the driver knows only OpenSearch 2 and 3", a.Own.Version)}
+	}
+	s := a.State
+	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: s.name(a.ID), StoreVersion: a.Own.Version, StartID: strconv.FormatInt(a.Own.JVM.Started, 10),
+		Attributes: map[string]any{"cluster_name": s.ClusterName, "roles": strings.Join(a.Own.Roles, ",")}}
+	f.SetProduct("OpenSearch", driver.Release(a.Own.Version))
+	f.MemberID, f.GoesLate = a.ID, a.Own.mayManage()
+	if s.Manager == "" {
+		f.Degrade(wire.StatusUnhealthy, "it knows no cluster manager")
+		f.MarkUnsafe("without a cluster manager, the state of the other nodes is unknown")
+		f.WritesDown("The cluster has no manager.", "An election usually takes a few seconds. It needs a majority of the nodes that can be managers.")
+		return f
+	}
+	f.Role, f.Marks = "SECONDARY", []string{s.ClusterUUID}
+	if s.Manager == a.ID {
+		f.Role, f.Side = record.RolePrimary, sideOf(s)
+	}
+	f.Shards = []agent.Shard{{ID: allNodes, MinHealthyCopies: len(s.Nodes) - 1}}
+	judgeNodes(&a, &f)
+	judgeAllocation(s, a.ID, &f)
+	shards := s.shards()
+	judgeShards(&a, shards, &f)
+	judgeWrites(&a, shards, &f)
+	for _, job := range s.Snapshots.Running {
+		f.AddWork(record.WorkBackup, time.UnixMilli(job.Started), "snapshot "+job.Name+" is being taken", "GET _snapshot/_status shows what is left.")
+	}
+	for _, job := range s.Restores.Running {
+		f.AddWork(record.WorkBackup, time.Time{}, "snapshot "+job.Name+" is being restored", "GET _cat/recovery?active_only shows what is left.")
+	}
+	return f
+}
+
+// sideOf counts the cluster's name as an origin, because a node that founds a cluster of its own gets a new UUID.
+func sideOf(s *state) *record.Side {
+	side := &record.Side{Shard: allNodes, Size: len(s.Nodes), Origins: []string{s.ClusterUUID},
+		Repair: "Stop OpenSearch on the node, move its data directory away, remove cluster.initial_cluster_manager_nodes from its configuration, and start it."}
+	if s.ClusterName != "opensearch" && s.ClusterName != "docker-cluster" { // unrelated clusters share these defaults
+		side.Origins = append(side.Origins, s.ClusterName)
+	}
+	return side
+}
+
+// judgeNodes checks that all nodes answer, and that the voters have a majority without this node.
+func judgeNodes(a *answers, f *driver.Facts) {
+	var silent []string
+	for _, id := range slices.Sorted(maps.Keys(a.State.Nodes)) {
+		f.Members = append(f.Members, record.Member{ID: id, Address: a.State.Nodes[id].Address})
+		if !a.answers(id) {
+			silent = append(silent, a.State.name(id))
+		}
+	}
+	if len(silent) > 0 {
+		f.MarkUnsafe("it gets no answer from %s", machine.Some(silent))
+	}
+	voters := a.State.Metadata.Coordination.Voters
+	others := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return id == a.ID || !a.answers(id) })
+	switch majority := len(voters)/2 + 1; {
+	case len(voters) == 0:
+		f.NotKnown("the list of voters", "")
+	case len(others) >= majority || !slices.Contains(voters, a.ID):
+	case len(others) == len(voters)-1:
+		f.Downtime = "without it, the cluster cannot elect a manager, and takes no writes"
+	default:
+		f.MarkUnsafe("a cluster manager needs %d of %d votes, and only %d would be left", majority, len(voters), len(others))
+	}
+}
+
+// diskBlock is the ID of the block that an index gets when a disk exceeds the flood-stage watermark.
+const diskBlock = "12"
+
+// judgeWrites reports whether all indices take writes. It ignores indices that are read-only on purpose.
+func judgeWrites(a *answers, shards []shard, f *driver.Facts) {
+	blocks := a.State.Blocks
+	for _, id := range slices.Sorted(maps.Keys(blocks.Global)) {
+		if b := blocks.Global[id]; slices.Contains(b.Levels, "write") {
+			f.WritesDown("The cluster blocks writes: "+b.Description+".", "GET _cluster/state/blocks shows the block.")
+			f.MarkUnsafe("the cluster is blocked: %s", b.Description)
+		}
+	}
+	if full := slices.Sorted(maps.Keys(blocks.Indices)); len(full) > 0 {
+		f.WritesDown("A full disk has made these indices read-only: "+machine.Some(full)+".", "GET _cat/allocation shows which node needs room.")
+	}
+	known := true
+	for _, s := range shards {
+		silent := slices.IndexFunc(s.copies, func(c shardCopy) bool { return c.started() && !c.SearchOnly && !a.answers(c.Node) })
+		switch lost := s.primary().Source.Type == "EXISTING_STORE"; {
+		case (lost || silent >= 0) && !s.hasReplicas(): // the plan announces this downtime
+			known = false
+		case lost:
+			f.WritesDown("Shard "+s.id()+" has no primary.", "Bring back a node that has a copy. GET _cluster/allocation/explain gives the cause.")
+		case silent >= 0:
+			f.WritesDown(fmt.Sprintf("Node %s does not answer, and writes to %s wait for it.", a.State.name(s.copies[silent].Node), s.id()),
+				"By default, the cluster goes on without that node after about 30 seconds.")
+		}
+	}
+	if known {
+		f.WritesUp()
+	}
+}
