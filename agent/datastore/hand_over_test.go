@@ -200,3 +200,19 @@ func TestANewSideIsNotSettled(t *testing.T) {
 		t.Errorf("want %+v; got %+v", want, got)
 	}
 }
+
+func TestASwitchoverNeitherWaitsNorRepeatsItself(t *testing.T) {
+	p := (&primary{obstacle: errors.New("no replica has caught up"), adjust: func(f *driver.Facts) {
+		f.MemberID = "self"
+		f.Switchover.Bar("learner", "it cannot lead")
+	}}).start(t)
+	to := func(member string) string { return `{"run_retries": 0, "switchover": true, "to": "` + member + `"}` }
+	p.want(record.ActionHandOver, to(""), wire.CodeFailed, 0)
+	p.with(func() { p.obstacle = nil })
+	p.want(record.ActionHandOver, `{"to": "other"}`, wire.CodeFailed, 0)
+	p.want(record.ActionLeave, to(""), wire.CodeFailed, 0)
+	p.want(record.ActionHandOver, to("learner"), wire.CodeFailed, 0)
+	p.want(record.ActionHandOver, to("self"), "", 0)
+	p.want(record.ActionHandOver, to(""), "", 1)
+	p.want(record.ActionHandOver, to(""), "", 1)
+}

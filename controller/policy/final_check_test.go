@@ -363,3 +363,17 @@ func TestANodeThatReturnsAfterItsStageIsNamedAsRemoved(t *testing.T) {
 	w.members(true)
 	w.endsAs(record.RunDone, "left out node-3 (removed); the primary is node-2")
 }
+
+// In this world, a hand-over always promotes node-2.
+func TestASwitchoverIsDoneOnlyIfTheNamedNodeHasTheRole(t *testing.T) {
+	for to, want := range map[string]record.RunState{"": record.RunDone, "node-2": record.RunDone, "node-3": record.RunFailed} {
+		w := copyOn(t, 3, "switchover", record.Document{"to": to})
+		for name := range w.known {
+			w.set(name, func(n *record.Node) { n.Shards, n.Upkeep.MemberID = []record.Shard{{ID: "data"}}, name })
+		}
+		w.moveUntil(func() bool { return w.run.State.Final() })
+		if w.ended(want); !slices.Equal(w.done, []string{"node-1/hand_over"}) {
+			t.Errorf("to %q: want one hand-over of node-1; got %v", to, w.done)
+		}
+	}
+}

@@ -147,13 +147,17 @@ func (tab *tab) click(text string) {
 	tab.clickOn(text, found("button, a, summary, tr[data-row], label", text))
 }
 
-// clickOn clicks the element that a JavaScript expression finds. The text names the element in a failure message.
+// clickOn clicks the element that a JavaScript expression finds. The text names the element in a failure message. A click that
+// misses is cancelled, because it could follow another link.
 func (tab *tab) clickOn(text, element string) {
 	tab.t.Helper()
 	tab.clicks++
 	wait.Until(tab.t, text+" is pressed", func() bool {
 		tab.await("something to press: "+text, element)
-		at := eval[[]float64](tab, `(() => { const e = `+element+`; sessionStorage.setItem('pressed', 'no'); e.addEventListener('click', () => sessionStorage.setItem('pressed', 'yes'), {capture: true, once: true});
+		at := eval[[]float64](tab, `(() => { const e = `+element+`; sessionStorage.setItem('pressed', 'no');
+			removeEventListener('click', window.__aim, true);
+			window.__aim = (click) => e.contains(click.target) ? sessionStorage.setItem('pressed', 'yes') : (click.preventDefault(), click.stopPropagation());
+			addEventListener('click', __aim, {capture: true, once: true});
 			e.scrollIntoView({block: 'center'}); const r = e.getBoundingClientRect(); return [r.left + Math.min(r.width / 2, 40), r.top + r.height / 2] })()`)
 		tab.do(chromedp.MouseClickXY(at[0], at[1]))
 		return !eval[bool](tab, "sessionStorage.getItem('pressed') === 'no'") // new data may have moved the element just before the click

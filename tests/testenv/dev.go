@@ -2,6 +2,7 @@ package testenv
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -46,8 +47,19 @@ func StartDev(t *testing.T, flags ...string) *Dev {
 			t.Logf("$ tail %s\n%s", d.log, d.process.LogTail())
 		}
 	})
+	d.reserveAgentPorts()
 	d.Start()
 	return d
+}
+
+// reserveAgentPorts chooses the ports of the first agents. While a killed process is down, another test's process could otherwise take them.
+func (d *Dev) reserveAgentPorts() {
+	const agents = 10 // no test that kills its process has more
+	for i := range agents {
+		dir := filepath.Join(d.Data, "agents", fmt.Sprint("node-", i+1))
+		d.Must(os.MkdirAll(dir, 0o700))
+		d.Must(os.WriteFile(filepath.Join(dir, "port"), fmt.Append(nil, FreePort(d.T)), 0o600))
+	}
 }
 
 // Start restarts the process after Kill, and waits until it is ready.

@@ -76,7 +76,7 @@ func (m *member) down() bool { return time.Now().Before(m.started) }
 func (m *member) probe(context.Context) (agent.Info, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	upkeep := &record.Upkeep{Driver: m.driver, NeedsRestart: m.needsRestart, NeedsReboot: m.needsReboot,
+	upkeep := &record.Upkeep{Driver: m.driver, MemberID: m.id, NeedsRestart: m.needsRestart, NeedsReboot: m.needsReboot,
 		StoreStartTS: new(m.started), BootTS: new(m.booted)} // without these times, an empty Needs field means "unknown"
 	if m.down() {
 		return agent.Info{Status: wire.StatusUnavailable, Reason: "it is starting", Upkeep: upkeep}, nil
@@ -89,6 +89,7 @@ func (m *member) probe(context.Context) (agent.Info, error) {
 		switch {
 		case s.primary == m:
 			info.Shards = append(info.Shards, agent.Shard{ID: s.id, Role: record.RolePrimary, MinHealthyCopies: s.needs})
+			upkeep.Switchover = &record.Switchover{}
 		case slices.Contains(s.copies, m):
 			lag := &agent.Lag{Value: m.behind + float64(rand.IntN(4))/10, Unit: "seconds"}
 			info.Shards = append(info.Shards, agent.Shard{ID: s.id, Role: "SECONDARY", Lag: lag, MinHealthyCopies: s.needs})
@@ -99,13 +100,17 @@ func (m *member) probe(context.Context) (agent.Info, error) {
 
 // handOver moves each of the member's primary roles to a healthy copy of the shard.
 func (m *member) handOver(_ context.Context, call *agent.Call) error {
+	var args struct{ To string }
+	_ = json.Unmarshal(call.Args(), &args) // only a switchover has this argument
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, s := range m.shards {
-		if s.primary != m {
+		if s.primary != m || args.To == m.id {
 			continue
 		}
-		next := slices.IndexFunc(s.copies, func(c *member) bool { return c != m && !c.down() && c.unhealthy == "" && c.behind == 0 })
+		next := slices.IndexFunc(s.copies, func(c *member) bool {
+			return c != m && !c.down() && c.unhealthy == "" && c.behind == 0 && (args.To == "" || args.To == c.id)
+		})
 		if next < 0 {
 			return fmt.Errorf("no copy of shard %s can take over", s.id)
 		}

@@ -64,10 +64,9 @@ func TestAnUpgradeIsRefusedUnlessAllNodesCanGetOneSafeVersion(t *testing.T) {
 		earlier := s.publishRedis(t, "true")
 		s.follow(t, record.RunDone, upgrade)
 		next, original := s.publishRedis(t, "true"), run(t, s.core, redisVersion)
-		s.publish(t, "odd", fmt.Sprintf("redis_again %[1]s 7.2.10 && redis_again %[1]s 7.0.90 && redis_again %[1]s 7.0.91 '%[2]s: tool'", original, s.choose("Conflicts", "Obsoletes")))
+		s.publish(t, "odd", fmt.Sprintf("redis_again %[1]s 7.2.10 && redis_again %[1]s 7.0.90", original))
 		s.addSource(t, s.nodes[0], "http://10.77.0.1/odd", true)
 		s.failsUntouched(t, upgrade, "is another release series")
-		s.failsUntouched(t, upgrade+" -p version=7.0", s.installer()+" would remove tool")
 		s.failsUntouched(t, upgrade+" -p version=7.0.90", "has no version 5:7.0.90", "check its sources")
 		s.failsUntouched(t, upgrade+" -p version=7.0.89", s.installer()+" has no version 7.0.89")
 		run(t, s.nodes[1], s.choose("apt-mark hold", "dnf versionlock add")+" redis-server")
@@ -76,6 +75,8 @@ func TestAnUpgradeIsRefusedUnlessAllNodesCanGetOneSafeVersion(t *testing.T) {
 		s.follow(t, record.RunDone, retry)
 		s.wantRedis(t, next)
 		s.failsUntouched(t, upgrade+" -p version="+earlier, "is a downgrade")
+		s.publish(t, "odd", "redis_again "+original+" 7.0.91 '"+s.choose("Conflicts", "Obsoletes")+": tool'")
+		s.failsUntouched(t, upgrade+" -p version=7.0", s.installer()+" would remove tool")
 	})
 }
 

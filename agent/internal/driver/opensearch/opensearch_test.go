@@ -137,7 +137,6 @@ func TestAYellowClusterIsUpgradedInOrderButALastCopyIsKept(t *testing.T) {
 	defer f.ShowIfFailed()
 	f.AwaitHealthy()
 	awaitObjection(f, first, "last started copy of stuck[0]")
-	l.record("yellow", 3)
 	manager, stopped := f.AwaitPrimaries(l)[0], make(chan string, 4)
 	for _, s := range l.Servers {
 		s.Command = l.command(s.Name, three)

@@ -126,7 +126,7 @@ func judgeShards(a *answers, shards []shard, f *driver.Facts) {
 		held++
 		switch {
 		case s.has(func(c shardCopy) bool {
-			return c.started() && c.Node != a.ID && a.answers(c.Node) && (!c.SearchOnly || !s.primary().Primary)
+			return c.started() && c.Node != a.ID && a.answers(c.Node) && !c.SearchOnly
 		}):
 		case !s.hasReplicas() || onlyDataNode && !s.has(func(c shardCopy) bool { return c.Unassigned.Reason == "NODE_LEFT" }):
 			offline = append(offline, s.index)

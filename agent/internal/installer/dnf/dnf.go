@@ -135,7 +135,7 @@ func (d *Dnf) Install(ctx context.Context, plan installer.Plan) ([]installer.Cha
 // aborted is how dnf ends a simulation that has found something to do.
 const aborted = "Operation aborted."
 
-var errorLine = regexp.MustCompile(`^(Error[: ]|error: |Config error|Public key|\[FAILED\]|All matches| Problem|  - |  Cannot download|.* more space|Operation aborted)`)
+var errorLine = regexp.MustCompile(`^(Error:? \S|error: |Config error|Public key|\[FAILED\]|All matches| Problem|  - |  Cannot download|.* more space|Operation aborted)`)
 
 func errorLines(printed string) []string {
 	return slices.DeleteFunc(strings.Split(printed, "\n"), func(line string) bool { return !errorLine.MatchString(line) })

@@ -44,6 +44,8 @@ Summary: a package that nothing depends on
 install -D -m 644 -t %buildroot/usr/lib/systemd/system /usr/lib/systemd/system/redis-server.service
 install -D -t %buildroot/usr/bin /usr/bin/redis-check-rdb
 sed -i 's/${1//./[.]}/$2/g' %buildroot/usr/bin/redis-check-rdb
+%post
+systemctl daemon-reload
 %files
 /usr/lib/systemd/system/redis-server.service
 %files -n redis-tools
