@@ -231,7 +231,7 @@ const (
 	// The stage's limit on unavailable nodes has been reached.
 	// Data: max_unavailable, default (if the playbook sets no limit), group (if the limit applies to a group), nodes, out (the number of
 	// nodes out of service), named (a sample of the nodes, each with `node`, `status`, `status_reason`, `run`, `unsettled`,
-	// `restart_cures`).
+	// `restart_cures`), spread (if the limit applies to the copies of one shard).
 	CauseMaxUnavailable = "max_unavailable"
 	// The next batch would leave a shard with too few healthy copies.
 	// Data: shard, copies, healthy, needed, next (the node to take out), named (some missing copies, with `node`, `status`,

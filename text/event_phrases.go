@@ -44,6 +44,9 @@ var eventPhrases = map[string]func(event) string{
 // whySkipped says why a step was skipped. For built-in playbooks, it gives a plain reason based on the action, because the user did
 // not write the step's condition. Only the events of built-in playbooks name the action.
 func (e event) whySkipped() string {
+	if _, builtin := e.Data["action"]; builtin && (e.Step == "move_role" || e.Step == "await_role") {
+		return "the node has the wanted role"
+	}
 	switch e.text("action") {
 	case record.ActionHandOver:
 		if e.text("role") == record.RolePrimary {

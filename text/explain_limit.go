@@ -39,6 +39,10 @@ func explainUnavailable(v values) draft {
 	if named := v.objects("named"); len(named) == 1 && v.number("out") == 1 {
 		v = v.with("Only", named[0]["node"])
 	}
+	if v["spread"] == true {
+		return v.headline("node {next} may not stop while {Only}, a copy of its shard, is out of service", "another copy of the next node's shard is out of service").
+			causeLines(v.eachLine("named", v.number("out"), outLines)...).cause("Only one copy of each shard may be down at a time.").advice(repairDown(v))
+	}
 	return v.headline("no other node may stop while {Only} is out of service", "too many nodes are out of service").
 		causeLines(v.eachLine("named", v.number("out"), outLines)...).cause(limit, byClusterRule(v)).
 		advice(repairDown(v), when(unlimitedText(v) != "" && repairDown(v) != "", `If the steps take nothing out of service, give the stage "health: none".`))

@@ -365,15 +365,28 @@ func TestANodeThatReturnsAfterItsStageIsNamedAsRemoved(t *testing.T) {
 }
 
 // In this world, a hand-over always promotes node-2.
-func TestASwitchoverIsDoneOnlyIfTheNamedNodeHasTheRole(t *testing.T) {
-	for to, want := range map[string]record.RunState{"": record.RunDone, "node-2": record.RunDone, "node-3": record.RunFailed} {
-		w := copyOn(t, 3, "switchover", record.Document{"to": to})
+func TestASwitchoverIsDoneOnlyIfTheRoleIsWhereItShouldBe(t *testing.T) {
+	for _, c := range []struct {
+		from, to string
+		returns  bool // true if a failover gives the role back
+		moves    int
+		want     record.RunState
+	}{
+		{"", "", false, 1, record.RunDone}, {"", "node-2", false, 1, record.RunDone}, {"", "node-1", false, 0, record.RunDone}, {"node-3", "", false, 0, record.RunDone},
+		{"", "node-3", false, 1, record.RunFailed}, {"", "", true, 1, record.RunFailed},
+	} {
+		w := copyOn(t, 3, "switchover", record.Document{"from": c.from, "to": c.to})
 		for name := range w.known {
 			w.set(name, func(n *record.Node) { n.Shards, n.Upkeep.MemberID = []record.Shard{{ID: "data"}}, name })
 		}
+		if c.returns {
+			w.after("node-1/move_role")
+			w.set("node-1", func(n *record.Node) { n.Role = record.RolePrimary })
+		}
+		began := w.now
 		w.moveUntil(func() bool { return w.run.State.Final() })
-		if w.ended(want); !slices.Equal(w.done, []string{"node-1/hand_over"}) {
-			t.Errorf("to %q: want one hand-over of node-1; got %v", to, w.done)
+		if w.ended(c.want); len(w.done) != c.moves || w.now.Sub(began) > time.Minute {
+			t.Errorf("want %+v within a minute; got %v after %s", c, w.done, w.now.Sub(began))
 		}
 	}
 }

@@ -110,7 +110,7 @@ func TestAShardWithAnUnhealthyCopyWaitsWhileTheOthersGoOn(t *testing.T) {
 	w := votingCluster(t, "restart", 3, 3)
 	w.set("node-2", breaks)
 	w.wantRestarts("4, 6 7, 9")
-	if wait := w.run.Waiting; wait == nil || wait.Node != "node-2" || wait.Until == nil {
+	if wait := w.run.Waiting; wait == nil || wait.Node != "node-2" || wait.Until == nil || wait.Data["spread"] != true {
 		t.Fatalf("want a limited wait for node-2; got %+v", wait)
 	}
 	w.set("node-2", recovers)

@@ -208,8 +208,11 @@ func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reserv
 	}
 	data := record.Document{"code": record.CauseMaxUnavailable, "default": v.StageSpec().MaxUnavailable == nil || why.siblings != nil, "max_unavailable": int64(why.limit),
 		"nodes": int64(len(v.Nodes)), "out": int64(len(out)), "named": named}
-	if stopsNode(v.StageSpec().Steps, &why.node.Fact) {
+	if stopsNode(v.StageSpec().Steps, &why.node.Fact) || record.IsBuiltin(v.Run.Playbook.Name) { // nobody is advised to edit such a stage
 		data["restarts"] = true
+	}
+	if why.siblings != nil {
+		data["spread"] = true
 	}
 	if why.ofGroup {
 		data["group"] = g.Key

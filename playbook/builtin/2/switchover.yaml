@@ -14,25 +14,28 @@ spec:
       targets: >-
         params.from != "" ? node.id == params.from : has(node.role) && node.role == "PRIMARY" &&
         (params.to == "" || nodes.exists(n, n.id == params.to && size(n.shards) > 0 && node.shards.exists(s, s.id == n.shards[0].id)))
+      guard:
+        check:
+          target_healthy: 'nodes.all(n, n.id != params.to || n.status == "HEALTHY")'
+        timeout: 5m
       steps:
-        - name: hand_over
+        - name: move_role
           action: agent.replicante.io/hand_over
+          when: 'node.role == "PRIMARY" && node.id != params.to'
           args:
             switchover: true
             to: '${params.to == "" ? "" : nodes.filter(n, n.id == params.to)[0].member_id}'
           retry: {attempts: 3}
           on_unknown: retry
-      health:
-        check:
-          healthy: 'node.status == "HEALTHY"'
-          moved: 'node.id == params.to || node.role != "PRIMARY"'
-        timeout: 10m
-        interval: 500ms
-        settle: ${params.settle}
-    - name: confirm                                             # a failover may have chosen another node meanwhile
-      targets: 'node.id == params.to'
+      health: {timeout: 10m, interval: 500ms, settle: "${params.settle}"}
+    - name: confirm                                             # a failover may have moved the role again
+      targets: 'node.id in [params.from, params.to] || node.id in results.switchover.move_role'
       allow_empty: true
+      batch: 2
       health: none
       steps:
-        - {name: confirm, wait_for: 'node.role == "PRIMARY" && node.status == "HEALTHY"', timeout: 30s}
+        - name: await_role
+          when: '(node.role == "PRIMARY") != (node.id == params.to)'
+          wait_for: '(node.role == "PRIMARY") == (node.id == params.to)'
+          timeout: 30s
   defaults: 2

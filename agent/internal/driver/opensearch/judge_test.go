@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,6 +32,8 @@ func TestFactsFollowFromAnswers(t *testing.T) {
 		"a replica recovers": {edit: index(here + `, {"state": "INITIALIZING", "node": "os-2"}`), want: want{UnsafeToStop: "last started copy of x[0]"}, writes: "up"},
 		"its copy is not back": {edit: index(there + "," + left), writes: "up",
 			want: want{Status: wire.StatusUnhealthy, Reason: "copies of x[0]", UnsafeToStop: "waiting for copies of x[0]"}},
+		"every node has a copy": {edit: index(there + strings.Repeat(`, {"state": "UNASSIGNED", "unassigned_info": {"reason": "REPLICA_ADDED"}}`, 3)), writes: "up",
+			want: want{Status: wire.StatusUnhealthy, Reason: "copies of x[0]", UnsafeToStop: "x[0]"}},
 		"a new index": {edit: index(there + `, {"state": "INITIALIZING", "node": "os-1", "unassigned_info": {"reason": "INDEX_CREATED"}}`), writes: "up"},
 		"a lost primary": {edit: index(`{"state": "UNASSIGNED", "primary": true, "recovery_source": {"type": "EXISTING_STORE"}}, {"state": "UNASSIGNED"}`),
 			want: want{UnsafeToStop: "x[0]"}, writes: "down: Shard x[0] has no primary"},

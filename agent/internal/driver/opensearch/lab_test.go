@@ -194,6 +194,7 @@ func (l *lab) Write(ctx context.Context, n int) error {
 }
 
 func (l *lab) WriteOn(ctx context.Context, s *drivertest.Server, n int) error {
+	time.Sleep(200 * time.Millisecond) // faster clients would leave a starting JVM no processor time
 	_, err := l.call(ctx, slices.Index(l.Servers, s), "PUT", fmt.Sprint("/numbers/_doc/", n), "{}")
 	return err
 }

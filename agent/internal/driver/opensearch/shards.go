@@ -101,7 +101,7 @@ func judgeShards(a *answers, shards []shard, f *driver.Facts) {
 		last       []string // shards whose only started copy is on this node
 		offline    []string // indices that can have no other copy
 	)
-	held, onlyDataNode := 0, !a.hasOtherDataNode()
+	held, dataNodes := 0, a.countDataNodes()
 	for _, s := range shards {
 		if s.has(func(c shardCopy) bool {
 			return !f.Knows("the state of a shard's copy", c.State, "STARTED", "RELOCATING", "INITIALIZING", "UNASSIGNED")
@@ -114,9 +114,7 @@ func judgeShards(a *answers, shards []shard, f *driver.Facts) {
 				name += " (" + obstacle + ")"
 			}
 			incomplete = append(incomplete, name)
-			if s.has(func(c shardCopy) bool {
-				return c.recovers() && c.Node == a.ID || strings.Contains(c.Unassigned.Details, "["+a.ID+"]")
-			}) {
+			if a.awaitsOwnCopy(s, dataNodes) {
 				behind = append(behind, name)
 			}
 		}
@@ -128,7 +126,7 @@ func judgeShards(a *answers, shards []shard, f *driver.Facts) {
 		case s.has(func(c shardCopy) bool {
 			return c.started() && c.Node != a.ID && a.answers(c.Node) && !c.SearchOnly
 		}):
-		case !s.hasReplicas() || onlyDataNode && !s.has(func(c shardCopy) bool { return c.Unassigned.Reason == "NODE_LEFT" }):
+		case !s.hasReplicas() || dataNodes == 1 && !s.has(func(c shardCopy) bool { return c.Unassigned.Reason == "NODE_LEFT" }):
 			offline = append(offline, s.index)
 		default:
 			last = append(last, s.id())
@@ -153,11 +151,24 @@ func (a *answers) answers(id string) bool {
 	return answers
 }
 
-func (a *answers) hasOtherDataNode() bool {
+// countDataNodes includes the nodes that do not answer.
+func (a *answers) countDataNodes() (count int) {
 	for id := range a.State.Nodes {
-		if id != a.ID && (!a.answers(id) || a.Answering[id].storesShards()) {
-			return true
+		if !a.answers(id) || a.Answering[id].storesShards() {
+			count++
 		}
 	}
-	return false
+	return count
+}
+
+// awaitsOwnCopy reports whether the copy that an incomplete shard waits for belongs to this node. An index that has a copy on every
+// node, such as the security plugin's, forgets the copy of a node that leaves.
+func (a *answers) awaitsOwnCopy(s shard, dataNodes int) bool {
+	if s.has(func(c shardCopy) bool { return c.Node == a.ID }) {
+		return s.has(func(c shardCopy) bool { return c.Node == a.ID && c.recovers() })
+	}
+	everywhere := a.Own.storesShards() && len(s.copies) >= dataNodes && s.primary().started()
+	return s.has(func(c shardCopy) bool {
+		return strings.Contains(c.Unassigned.Details, "["+a.ID+"]") || everywhere && c.Unassigned.Reason == "REPLICA_ADDED"
+	})
 }

@@ -18,6 +18,7 @@ if [[ $HOSTNAME == rpm-* ]]; then # from now on, rpm owns Redis
   echo 1 >/etc/dnf/vars/releasever
   printf '[main]\nskip_if_unavailable=1\ninstallonly_limit=2\nretries=1\nbest=1\ngpgcheck=0\n' >/etc/dnf/dnf.conf
   printf '[main]\nenabled=1\nlocklist=/etc/dnf/plugins/versionlock.list\n' >/etc/dnf/plugins/versionlock.conf
+  printf '[main]\nenabled=0\n' >/etc/dnf/plugins/local.conf # this plugin would keep offering each downloaded package
   touch /etc/dnf/plugins/versionlock.list
   printf '[base]\nname=base\nbaseurl=http://10.77.0.1/main\n' >/etc/yum.repos.d/base.repo
   dnf -q -y install tool redis-server redis-tools libredis

@@ -30,6 +30,7 @@ redis_version() { redis-server --version | sed 's/.* v=\([0-9.]*\).*/\1/'; }
 redis_again() {
   build redis-server "$2" <<END
 Epoch: 5
+Provides: /bin/sh
 Requires: redis-tools = 5:%version
 ${3:-}
 %description
