@@ -123,7 +123,7 @@ func TestATarballAndAContainerAreUpgradedAsTheManualSays(t *testing.T) {
 	run(t, "cp", "-a", "../../examples/upgrades/.", root+"/usr/local/sbin")
 	run(t, "cp", "../../docs/datastores/without-packages.md", root+"/root")
 	run(t, "mv", root+"/root/recipes.sh", root+"/root/inside.sh")
-	const each = "NAME: broken=FAILED other_series=FAILED untouched=yes\nNAME: upgraded=DONE version=7.0.92 key=NAME\n"
+	const each = "NAME: broken=FAILED other_series=FAILED yes untouched=yes\nNAME: upgraded=DONE version=7.0.92 key=NAME\n"
 	want := strings.ReplaceAll(each, "NAME", "tarball") + strings.ReplaceAll(each, "NAME", "container") + "complete=yes"
 	if got, all := testenv.Boot(t, root); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)

@@ -49,18 +49,19 @@ follow() {
   redis-cli set key "$1" >/dev/null || end
   systemctl start repliagent
   wait_for node_has 7.0.91
+  node_has 7.0.91 || end
   wait_for replictl plan builtin.reboot
   local before
   before=$(info run_id)
-  echo "$1: broken=$(upgrade 7.0.93) other_series=$(upgrade 7.2.4) untouched=$(has "$before" info run_id)"
+  echo "$1: broken=$(upgrade 7.0.93) other_series=$(refused "not of the series" builtin.upgrade -p version=7.2.4) untouched=$(has "$before" info run_id)"
   echo "$1: upgraded=$(upgrade 7.0.92) version=$(info redis_version) key=$(redis-cli get key)"
 }
 
 wait_for systemctl is-active etcd
 replicore store init --config /etc/replicante/replicore.yaml >/dev/null
 systemctl start replicore
-install-tarball /opt/redis file:///srv/redis-7.0.91.tar.gz 7.0.91
+REPLICANTE_ARG_VERSION=7.0.91 install-tarball 7.0 file:///srv/redis-VERSION.tar.gz /opt/redis
 follow tarball 1
-pull-image 127.0.0.1:5000/redis:7.0.91 localhost/cache:current >/dev/null
+REPLICANTE_ARG_VERSION=7.0.91 pull-image 7.0 127.0.0.1:5000/redis localhost/cache:current >/dev/null
 follow container 2
 end
