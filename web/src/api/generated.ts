@@ -229,6 +229,11 @@ export interface AuditTarget {
   stage?: string
 }
 
+export interface BarredMember {
+  id: string
+  why: string
+}
+
 export interface Batch {
   batch: number
   group?: string
@@ -1021,6 +1026,7 @@ export interface Upkeep {
   caveats?: Caveat[]
   cluster_fault?: boolean
   driver?: string
+  goes_late?: boolean
   hand_over_blocked?: string
   left_for?: string
   marks?: string[]
@@ -1034,7 +1040,9 @@ export interface Upkeep {
   restart_unknown?: string
   side?: Side
   store_start_ts?: string
+  switchover?: Switchover
   unfinished_packages?: string
+  voting_shard?: string
   watches_files?: boolean
   writes?: WritesReport
 }
@@ -1059,6 +1067,12 @@ export interface Side {
   settled?: boolean
   shard: string
   size: number
+}
+
+export interface Switchover {
+  barred?: BarredMember[]
+  impossible?: string
+  no_choice?: string
 }
 
 export interface WritesReport {
