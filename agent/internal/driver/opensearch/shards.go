@@ -110,7 +110,7 @@ func judgeShards(a *answers, shards []shard, f *driver.Facts) {
 		}
 		if s.recovers() || a.lacksCopy(s) {
 			name := s.id()
-			if obstacle := a.Explained[name].Obstacle; obstacle != "" {
+			if obstacle := a.Explained[name].Obstacle; obstacle != "" && obstacle != "yes" { // "yes" means that nothing is in the way
 				name += " (" + obstacle + ")"
 			}
 			incomplete = append(incomplete, name)
