@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -64,7 +63,6 @@ func (e *stepper) advanceStops() (moved bool) {
 		verdicts, s.answered = choose.NewStops(e.view, seen, s.locked, s.lifted), true
 	}
 	var ask []*ledger.Node
-	electing := sync.OnceValue(func() []*ledger.Node { return choose.Electing(e.view) })
 	waits := map[string]*record.Wait{} // by group
 	for _, n := range slices.SortedFunc(maps.Keys(s.asked), ledger.CompareNodes) {
 		blocked := n.LastEntry().Held
@@ -77,7 +75,7 @@ func (e *stepper) advanceStops() (moved bool) {
 		switch {
 		case wait != nil:
 			s.asked[n] = false
-		case choose.CallsElection(e.view, n) && (choose.AwaitsElection(n, electing()) || e.electionCleared()):
+		case choose.CallsElection(e.view, n) && (choose.AwaitsElection(e.view, n) || e.electionCleared()):
 			s.asked[n] = false // the run shows the other node's action, so this node needs no wait
 			e.ledger.SetHeld(n, false)
 		case seen == nil || !s.asked[n]:

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
-	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -21,9 +20,9 @@ func CallsElection(v *View, n *ledger.Node) bool {
 	return step != nil && (step.HandsOver() || step.StopsServer())
 }
 
-// Electing returns the nodes whose hand-overs have begun, and are not known to be over. A node keeps its turn between two attempts,
+// electingNodes returns the nodes whose hand-overs have begun, and are not known to be over. A node keeps its turn between two attempts,
 // because an election goes on when its agent dies.
-func Electing(v *View) []*ledger.Node {
+func electingNodes(v *View) []*ledger.Node {
 	return slices.DeleteFunc(v.Members(), func(n *ledger.Node) bool {
 		step, last := v.Step(n), n.LastActionOf(n.LastEntry())
 		begun := step != nil && last != nil && last.Step == step.Name && last.State != record.ActionDone && !last.Postponed()
@@ -31,23 +30,9 @@ func Electing(v *View) []*ledger.Node {
 	})
 }
 
-// AwaitsElection reports whether a node has to wait for one of the electing nodes. If several nodes are between two attempts, the
+// AwaitsElection reports whether a node has to wait for another node's hand-over. If several nodes are between two attempts, the
 // first of them goes on.
-func AwaitsElection(n *ledger.Node, electing []*ledger.Node) bool {
+func AwaitsElection(v *View, n *ledger.Node) bool {
+	electing := electingNodes(v)
 	return len(electing) > 0 && (electing[0] != n || slices.ContainsFunc(electing, (*ledger.Node).Acts))
-}
-
-// ElectionOfHold returns a wait if a node's step would compete with the hand-over of a hold, and otherwise nil.
-func ElectionOfHold(v *View, n *ledger.Node) *record.Wait {
-	if v.Run.Hold != nil || !CallsElection(v, n) {
-		return nil
-	}
-	for _, h := range v.Holds {
-		held := v.Node(h.Node)
-		handsOver := held != nil && held.Fact.Role == record.RolePrimary && !held.Fact.HasDowntime() // with downtime, it stops in place
-		if handsOver && h.Is(record.HoldWaiting) && !h.HandedOver {
-			return HeldWait(v.Records, v.Group(n.LastEntry().Group), []string{h.Node}, map[string]reservation.Holder{h.Node: {RunID: h.RunID}})
-		}
-	}
-	return nil
 }

@@ -192,3 +192,18 @@ func aheadWait(r *ledger.Records, holder reservation.Holder) *record.Wait {
 	}
 	return &record.Wait{For: record.WaitQueue, Since: r.Now, Stage: r.StageSpec().Name, Data: data}
 }
+
+// ElectionOfHold returns a wait if a node's step would compete with the hand-over of a hold, and otherwise nil.
+func ElectionOfHold(v *View, n *ledger.Node) *record.Wait {
+	if v.Run.Hold != nil || !CallsElection(v, n) {
+		return nil
+	}
+	for _, h := range v.Holds {
+		held := v.Node(h.Node)
+		handsOver := held != nil && held.Fact.Role == record.RolePrimary && !held.Fact.HasDowntime() // with downtime, it stops in place
+		if handsOver && h.Is(record.HoldWaiting) && !h.HandedOver {
+			return HeldWait(v.Records, v.Group(n.LastEntry().Group), []string{h.Node}, map[string]reservation.Holder{h.Node: {RunID: h.RunID}})
+		}
+	}
+	return nil
+}

@@ -282,7 +282,8 @@ func (c *cluster) chooseSuccessor(candidates []candidate, to string) (*pb.Member
 	if len(fit) == 0 || len(fit)+1 < c.quorum() {
 		return nil, errors.Join(reasons...)
 	}
-	if fit = slices.DeleteFunc(fit, func(r candidate) bool { return to != "" && hex(r.member.ID) != to }); len(fit) == 0 {
+	fit = slices.DeleteFunc(fit, func(r candidate) bool { return to != "" && hex(r.member.ID) != to })
+	if len(fit) == 0 {
 		reasons[0] = fmt.Errorf("member %s is not fit for an election", to)
 		return nil, errors.Join(reasons...)
 	}

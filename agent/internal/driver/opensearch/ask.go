@@ -153,7 +153,8 @@ func (o *opensearch) ask(ctx context.Context) (a answers, err error) {
 	if err := o.get(ctx, "/_cluster/state/version,master_node?local", &now); err != nil {
 		return a, err
 	}
-	if a.State = o.cached.Load(); a.State == nil || a.State.revision != now {
+	a.State = o.cached.Load()
+	if a.State == nil || a.State.revision != now {
 		if a.State, err = o.readState(ctx); err != nil {
 			return a, err
 		}
