@@ -45,6 +45,9 @@ func TestEveryRewordedPhraseOccursInASourceFile(t *testing.T) {
 			}
 			source, err := fs.ReadFile(root, path)
 			sources.Write(source)
+			if strings.HasPrefix(path, "agent/internal/installer/") { // these messages begin with the installer's name
+				sources.WriteString(strings.ReplaceAll(string(source), `"%s `, `"apt `))
+			}
 			return err
 		})
 		if err != nil {

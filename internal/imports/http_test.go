@@ -20,7 +20,7 @@ var withoutLimits = []string{"DefaultClient", "DefaultTransport", "Get", "Head",
 // ownHTTP lists the packages that may create their own HTTP servers or clients, each with the reason.
 var ownHTTP = map[string]string{
 	drivers + "etcd":       "it reads /metrics with the TLS settings of the datastore, within the deadline of a status check",
-	drivers + "opensearch": "it calls the REST API with the TLS settings of the datastore, and gives each request a deadline",
+	drivers + "opensearch": "it calls the REST API with the TLS settings of the datastore, within the deadline of a status check or an action",
 	drivers + "patroni":    "it calls the REST API with the TLS settings of the datastore, within the deadline of a status check or an action",
 	"internal/transport":   "it is the place for it",
 	"internal/failpoint":   "internal/transport imports it; it serves tests",

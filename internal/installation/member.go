@@ -59,7 +59,7 @@ func (m *Member) WaitServing(ctx context.Context) error {
 
 // get fetches url and returns the response body. Any status but 200 is an error. The token may be empty.
 func get(ctx context.Context, client *http.Client, url, token string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, StartTimeout/2) // an agent answers only after its probe, which may be slow
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

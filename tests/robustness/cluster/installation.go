@@ -288,7 +288,7 @@ func (in *Installation) launchAgent(ctx context.Context, name, cluster, id, zone
 	if noPort || slices.Contains(in.Relayed, cluster) {
 		register = fmt.Sprintf("replicas: [%s]", strings.Join(in.Servers(), ", "))
 	}
-	configured, err := in.base().Configured(name, "repliagent", "/api/unstable/info/node?max_age=1h", port, secure+fmt.Sprintf(`
+	configured, err := in.base().Configured(name, "repliagent", "/api/unstable/info/node", port, secure+fmt.Sprintf(`
 node: {id: %s, cluster: %s, attributes: {zone: %s}}
 api: {listen: %s}
 %s

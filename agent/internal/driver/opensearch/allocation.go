@@ -20,7 +20,7 @@ import (
 
 const (
 	enableKey = "cluster.routing.allocation.enable"
-	leaseKey  = "cluster.metadata.replicante_allocation"
+	leaseKey  = "cluster.metadata.replicante-allocation"
 	limited   = "primaries"
 
 	// noteOwner is the node's ID before its stop. A node that starts empty has a new ID.
@@ -30,7 +30,7 @@ const (
 // layer holds either the persistent or the transient settings.
 type layer struct {
 	Enable *string `json:"cluster.routing.allocation.enable,omitempty"`
-	Lease  string  `json:"cluster.metadata.replicante_allocation,omitempty"`
+	Lease  string  `json:"cluster.metadata.replicante-allocation,omitempty"`
 }
 
 // settings has the layers "persistent" and "transient".
