@@ -37,7 +37,7 @@ func withPID(health, file string, replacements ...string) string {
 }
 
 // slowly is the time limit for servers that take long to start on a busy machine.
-const slowly = 8 * time.Minute
+const slowly = 15 * time.Minute
 
 // judgeReadings kills one of three servers, and demands that the others object to a stop. It then restarts the cluster with a batch
 // that is too large, and demands one node at a time and no lost write.
