@@ -179,9 +179,9 @@ func (n *Notifier) Retry(ctx context.Context, runID, hook string, request *recor
 		}
 		delivery.Retry(n.clock.Now())
 		delivery.Rev++
+		q.hook.setGone("") // before the save, because the queue may find the delivery at once, and would give it up again
 		_, err = n.store.SaveDelivery(ctx, n.term.Term, delivery, about(request, &delivery))
 		if err == nil {
-			q.hook.setGone("")
 			q.wake(runID)
 		}
 		if !errors.Is(err, store.ErrConflict) { // a conflict means that an attempt has just ended, so read again

@@ -471,6 +471,15 @@ func TestAReceiverThatIsGoneGetsNothingMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, notify.Hook{Name: "hook"})
 		w.at("hook").answers(answering(410, nil, ""))
+		// The store's reply is late, so that the queue can find a retried delivery before Retry returns.
+		w.reads = func(s store.Store) store.Store {
+			return &store.Interceptor{Store: s, Call: func(ctx context.Context, method string, do func() error) error {
+				if method == "SaveDelivery" && ctx == t.Context() {
+					defer time.Sleep(2 * time.Hour)
+				}
+				return do()
+			}}
+		}
 		w.lead()
 		for i := range 5 {
 			id := fmt.Sprint("run-", i)
