@@ -261,7 +261,7 @@ func TestBuiltInPlaybooksAreListedAndWorkInSchedulesAndCampaigns(t *testing.T) {
 	f := l.attach()
 	before := l.runID(1)
 	says(f, 0, "playbook list --builtin", "builtin.patch", "builtin.reboot", "builtin.restart", "builtin.upgrade")
-	says(f, 0, "playbook get builtin.restart", "name: builtin.restart", "# the first node is watched longer")
+	says(f, 0, "playbook get builtin.patch", "name: builtin.patch", "# all nodes stay in service")
 	says(f, 0, "playbook revisions builtin.restart", "built in")
 	says(f, 1, "run start builtin.restore --yes", "did you mean builtin.restart")
 	f.Apply(`{apiVersion: replicante.io/v1, kind: Campaign, metadata: {name: all},
