@@ -69,6 +69,12 @@ func TestFiguresOfFifteenShardsBesideAnsible(t *testing.T) {
 	figures.Wanted(t)
 	b := startBench(t, 15, 1)
 	defer b.ShowIfFailed()
+	// Use Redis's default instead of the lab's short timeout. 14 servers that start together make about 600 TLS handshakes. If those
+	// take longer than half the timeout, as they do on two cores, the servers drop their links and begin again.
+	for _, client := range b.redis.clients {
+		b.Must(client.ConfigSet(t.Context(), "cluster-node-timeout", "15000").Err())
+		b.Must(client.ConfigRewrite(t.Context()).Err())
+	}
 
 	var ours, theirs outcomes
 	request := record.RunRequest{Playbook: "builtin.restart", Cluster: drivertest.ClusterID, Params: record.Document{"batch": int64(15), "first_settle": "5s"}}
