@@ -10,15 +10,26 @@ const (
 	NeedVersion Need = "version" // another node runs a newer version of its datastore
 	NeedRestart Need = "restart"
 	NeedReboot  Need = "reboot"
-	NeedLag     Need = "lag" // the node replicates a shard, and lags far behind the primary
+	NeedLag     Need = "lag"     // the node replicates a shard, and lags far behind the primary
+	NeedUpdates Need = "updates" // builtin.patch would install packages
 )
 
-// Behind reports the nodes that lag or need an upgrade, a restart or a reboot. It leaves out disabled nodes.
+// NeedUnknownUpdates selects the nodes whose pending updates are unknown. It is only for queries.
+const NeedUnknownUpdates Need = "unknown_updates"
+
+// Needs are all needs.
+var Needs = []Need{NeedVersion, NeedRestart, NeedReboot, NeedLag, NeedUpdates}
+
+// Behind reports the nodes that lag or need an upgrade, a restart, a reboot or system updates. It leaves out disabled nodes.
 type Behind struct {
 	// ReadTS is when the nodes were read from the store.
 	ReadTS time.Time `json:"read_ts"`
 	// Needs counts the nodes that have each need.
 	Needs map[Need]int `json:"needs"`
+	// OldestTS has the time of the oldest fact behind each count. It lacks a need about which no node has a fact.
+	OldestTS map[Need]time.Time `json:"oldest_ts,omitempty"`
+	// UpdatesUnknown counts the nodes whose pending updates are unknown.
+	UpdatesUnknown int `json:"updates_unknown,omitempty"`
 	// Versions is sorted by datastore, then by version with the newest first.
 	Versions []VersionUse    `json:"versions"`
 	Clusters []BehindCluster `json:"clusters"`
@@ -62,7 +73,9 @@ type BehindNode struct {
 	NeedsReboot  string `json:"needs_reboot,omitempty"`
 	// Lag is the largest lag among the node's shards. It is set only if that shard is far behind.
 	Lag *Lag `json:"lag,omitempty"`
-	// NotAllowed lists the actions (upgrade, restart, reboot) that the node needs but its agent does not allow.
+	// Updates has either the number of pending updates, or the reason why that is unknown.
+	Updates *Updates `json:"updates,omitempty"`
+	// NotAllowed lists the actions (upgrade, restart, reboot, patch) that the node needs but its agent does not allow.
 	NotAllowed []string   `json:"not_allowed,omitempty"`
 	ObservedTS *time.Time `json:"observed_ts,omitempty"`
 }
@@ -70,7 +83,7 @@ type BehindNode struct {
 // Remedy proposes a run of a built-in playbook for all nodes that have the same need.
 type Remedy struct {
 	Need Need `json:"need"`
-	// Action is upgrade, restart or reboot. For an upgrade, Datastore and Version give the target. It covers only nodes in the same
+	// Action is upgrade, restart, reboot or patch. For an upgrade, Datastore and Version give the target. It covers only nodes in the same
 	// release series.
 	Action    string `json:"action"`
 	Datastore string `json:"datastore,omitempty"`

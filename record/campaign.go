@@ -39,6 +39,8 @@ type Campaign struct {
 	// Attention lists the first few clusters whose child runs are waiting for an operator. AttentionTotal counts all such clusters.
 	Attention      []Attention `json:"attention,omitempty"`
 	AttentionTotal int         `json:"attention_total,omitempty"`
+	// HeldUpTS is set while all open child runs are waiting. It is when the last of them began to count as waiting.
+	HeldUpTS *time.Time `json:"held_up_ts,omitempty"`
 }
 
 // Approval records who approved a stage of a campaign. If Stage is empty, the approval is for the whole campaign.

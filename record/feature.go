@@ -18,6 +18,8 @@ const (
 	// FeatureStartCheck means that the agent predicts restarts, and that its built-in actions accept the arguments start_check and
 	// in_place.
 	FeatureStartCheck = FeaturePrefix + "start_check"
+	// FeatureSettings means that the agent reports its server's Settings on request.
+	FeatureSettings = FeaturePrefix + "settings"
 	// FeaturePostpone means that the agent reports on writes and other work, and can end an action with CodePostponed. Its built-in
 	// actions accept the arguments run_retries and ignore_other_work.
 	FeaturePostpone = FeaturePrefix + "postpone"

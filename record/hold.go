@@ -56,7 +56,19 @@ type Hold struct {
 	// Replaces is set if the leader created this hold as a replacement. It is the run ID of the original hold, which was either lost
 	// from the store or ended before its last step.
 	Replaces string `json:"replaces,omitempty"`
+	// PID is the process ID of the command that the hold wraps, or 0 if the holder has not reported one.
+	PID int `json:"pid,omitempty"`
+	// ReleasedBy is who has released the hold: the holder's name, or another caller. It is empty if a reboot has released the hold,
+	// or an older version has recorded the release.
+	ReleasedBy string `json:"released_by,omitempty"`
+
+	// Explanation and OnRelease are not stored. The API adds them to nodes and runs. OnRelease says what to check before a release.
+	Explanation *Explanation `json:"explanation,omitempty"`
+	OnRelease   string       `json:"on_release,omitempty"`
 }
+
+// Excuses reports whether the hold is a good reason for its node not to be healthy. The receiver may be nil.
+func (h *Hold) Excuses() bool { return h != nil && h.State != HoldWaiting && h.Overdue == "" }
 
 // HoldTerms are the settings that a holder can change by repeating its request.
 type HoldTerms struct {
@@ -96,13 +108,16 @@ func (r *Run) UnsettledHold() *Hold {
 // Data describes the hold in a wait or an error.
 func (h *Hold) Data() map[string]any {
 	data := map[string]any{"run": h.RunID, "cluster": h.Cluster, "node": h.Node, "holder": h.Holder, "state": string(h.State)}
-	for key, value := range map[string]string{"reason": h.Reason, "overdue": string(h.Overdue), "replaces": h.Replaces} {
+	for key, value := range map[string]string{"reason": h.Reason, "overdue": string(h.Overdue), "replaces": h.Replaces, "released_by": h.ReleasedBy} {
 		if value != "" {
 			data[key] = value
 		}
 	}
 	if h.BootID != "" {
 		data["reboot"] = true
+	}
+	if h.PID != 0 {
+		data["pid"] = int64(h.PID)
 	}
 	if h.GrantedTS != nil {
 		data["granted_ts"] = h.GrantedTS.Format(time.RFC3339Nano)

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -64,6 +65,18 @@ type Lag struct {
 	Unit  string  `json:"unit"`
 }
 
+// farBehind maps each unit of replication lag to the threshold at which the lag is highlighted. Other units, such as messages, use
+// farBehindCount.
+var farBehind = map[string]float64{"seconds": 10, "milliseconds": 10_000, "bytes": 16 << 20}
+
+const farBehindCount = 1000
+
+// IsFar reports whether a copy is far behind its primary. The result is for display only, and affects no run. The receiver may be nil.
+func (l *Lag) IsFar() bool { return l != nil && l.Value >= cmp.Or(farBehind[l.Unit], farBehindCount) }
+
+// MaxLagAge is how long an agent may leave an outdated lag in its node's key. Code that needs a current lag asks the agent.
+const MaxLagAge = 10 * time.Minute
+
 // Node holds the last known state of a node, from its etcd key and its agent. The record stays until the node is forgotten.
 type Node struct {
 	NodeID       string   `json:"node_id"`
@@ -96,6 +109,8 @@ type Node struct {
 	SplitSide *Side `json:"split_side,omitempty"`
 	// LastRole is the last known role. It is set while Role is unknown.
 	LastRole string `json:"last_role,omitempty"`
+	// LastVersion is the last known version of the datastore. It is set while StoreVersion is unknown.
+	LastVersion string `json:"last_version,omitempty"`
 	// LastShards lists the last known shards. It is set while Shards is unknown.
 	LastShards   []Shard    `json:"last_shards,omitzero"`
 	StartID      string     `json:"start_id,omitempty"`      // changes with each start of the datastore; "" when the probe does not report it

@@ -22,6 +22,10 @@ type Plan struct {
 	WouldWait *Wait `json:"would_wait,omitempty"`
 	// OtherWork has a cause with the code other_work for each node on which such work is under way now. It lists at most 8 nodes.
 	OtherWork []Error `json:"other_work,omitempty"`
+	// Objections has a cause with the code unsafe_to_stop for each node that objects to a stop now. It lists at most 8 nodes.
+	Objections []Error `json:"objections,omitempty"`
+	// Clients says what the datastore's clients will notice, in sentences. The API builds them.
+	Clients []string `json:"clients,omitempty"`
 	// Override describes the override that would avoid a refusal in Error, or else WouldWait, if there is one. The API adds it.
 	Override *PlanOverride `json:"override,omitempty"`
 	// Freeze is set if the cluster is frozen now, so that the run would be refused.

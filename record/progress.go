@@ -83,8 +83,21 @@ func (r *Run) DoingAt(now time.Time) Activity {
 		return ActivityHolding
 	case r.Writes.Alarmed(), w != nil && !w.Routine(now) && r.stoppedBy(w):
 		return ActivityWaiting
+	case r.Campaign != nil && r.Campaign.HeldUpTS != nil:
+		return ActivityWaiting
 	}
 	return ""
+}
+
+// HeldUpFrom returns the time from which the run counts as waiting, if its wait lasts. It returns nil if the run makes progress.
+func (r *Run) HeldUpFrom() *time.Time {
+	switch w := r.Waiting; {
+	case w == nil || !r.stoppedBy(w):
+		return nil
+	case w.Routine(w.Since):
+		return new(w.Since.Add(RoutineFor))
+	}
+	return &r.Waiting.Since
 }
 
 // RoutineFor is how long the usual effects of a restart or a hand-over count as progress. After that, the run is shown as waiting.

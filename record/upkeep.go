@@ -2,6 +2,7 @@ package record
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -84,6 +85,37 @@ type Upkeep struct {
 	GoesLate bool `json:"goes_late,omitempty"`
 	// Switchover is nil unless the node is a primary whose agent supports switchovers.
 	Switchover *Switchover `json:"switchover,omitempty"`
+	// Individual names the attributes that differ between the nodes of a sound cluster, such as addresses and counters.
+	Individual []string `json:"individual,omitempty"`
+	// Updates is nil if the agent does not count the system's pending updates.
+	Updates *Updates `json:"updates,omitempty"`
+}
+
+// Updates counts the packages that builtin.patch would install, according to the machine's cached package lists.
+type Updates struct {
+	// Count is nil if the number is unknown. Unknown then says why.
+	Count   *int   `json:"count,omitempty"`
+	Unknown string `json:"unknown,omitempty"`
+	// ListsTS is when the package lists last changed. The count lacks any update that was published later.
+	ListsTS *time.Time `json:"lists_ts,omitempty"`
+}
+
+// PendingUpdates returns the number of pending updates, if it is known. The receiver may be nil.
+func (u *Upkeep) PendingUpdates() (count int, known bool) {
+	if u == nil || u.Updates == nil || u.Updates.Count == nil {
+		return 0, false
+	}
+	return *u.Updates.Count, true
+}
+
+func (u *Updates) storable() *Updates {
+	switch {
+	case u == nil:
+		return nil
+	case u.Count == nil || *u.Count < 0 || u.ListsTS == nil:
+		return &Updates{Unknown: CleanText(u.Unknown, MaxName)}
+	}
+	return &Updates{Count: u.Count, ListsTS: new(Time(*u.ListsTS))}
 }
 
 // Member is a server of a datastore, as reported by one of its peers. It does not necessarily have an agent.
@@ -204,6 +236,9 @@ func (u *Upkeep) Urgency() (urgency string) {
 	if u.RestartCures {
 		urgency += "cure "
 	}
+	if count, known := u.PendingUpdates(); known {
+		urgency += strconv.Itoa(count) + " "
+	}
 	return urgency + u.Side.urgency() + u.LeftFor
 }
 
@@ -211,6 +246,7 @@ const (
 	maxCaveats     = 16  // limits both the caveats per node and the actions per caveat
 	maxID          = 300 // a host's name and a port
 	maxMemberCount = 1 << 20
+	maxIndividual  = 16
 )
 
 // Storable returns a copy that is truncated to the store's limits. The receiver may be nil.
@@ -225,6 +261,10 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.WatchesFiles, stored.RestartUnknown, stored.GoesLate = u.WatchesFiles, clean(u.RestartUnknown), u.GoesLate
 	stored.LeftFor, stored.ClusterFault, stored.Switchover = CleanText(u.LeftFor, maxID), u.ClusterFault, u.Switchover.storable()
 	stored.Writes, stored.OtherWork, stored.HandOverBlocked = u.Writes.storable(), storableWork(u.OtherWork), clean(u.HandOverBlocked)
+	stored.Updates = u.Updates.storable()
+	for _, name := range u.Individual[:min(len(u.Individual), maxIndividual)] {
+		stored.Individual = append(stored.Individual, CleanText(name, maxID))
+	}
 	for _, mark := range u.Marks[:min(len(u.Marks), MaxMarks)] {
 		stored.Marks = append(stored.Marks, CleanText(mark, maxID))
 	}

@@ -177,6 +177,14 @@ func (i *Interceptor) FindNodes(ctx context.Context, search NodeSearch, limit in
 	return result(ctx, i, "FindNodes", func() ([]NodeHead, error) { return i.Store.FindNodes(ctx, search, limit) })
 }
 
+func (i *Interceptor) SaveHistory(ctx context.Context, term int64, entries []record.HistoryEntry) error {
+	return i.Call(ctx, "SaveHistory", func() error { return i.Store.SaveHistory(ctx, term, entries) })
+}
+
+func (i *Interceptor) History(ctx context.Context, query HistoryQuery) ([]record.HistoryEntry, error) {
+	return result(ctx, i, "History", func() ([]record.HistoryEntry, error) { return i.Store.History(ctx, query) })
+}
+
 func (i *Interceptor) SaveAudit(ctx context.Context, entries []record.AuditEntry) error {
 	return i.Call(ctx, "SaveAudit", func() error { return i.Store.SaveAudit(ctx, entries) })
 }

@@ -1,9 +1,12 @@
 package store
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Page selects one page of a list. Cursor is "" for the first page, and otherwise the cursor that came with the previous page. An
@@ -35,6 +38,22 @@ func ParseCursor(list, cursor string) (after Position, ok bool, err error) {
 	}
 	return after, true, nil
 }
+
+// Compare orders positions by Time, and then by Key.
+func (p Position) Compare(other Position) int {
+	return cmp.Or(cmp.Compare(p.Time, other.Time), cmp.Compare(p.Key, other.Key))
+}
+
+// HistoryPosition returns the position of an entry in a cluster's history.
+func HistoryPosition(e *record.HistoryEntry) Position {
+	return Position{List: HistoryList, Time: e.TS.UnixMilli(), Key: e.ID}
+}
+
+// HistoryList names a cluster's history in a cursor.
+const HistoryList = "history"
+
+// HistoryEnd is later than every entry of a history.
+var HistoryEnd = Position{Time: 1 << 47}
 
 func (p Position) cursor() string {
 	text, _ := json.Marshal(p) // encoding strings and numbers cannot fail

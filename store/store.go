@@ -181,6 +181,12 @@ type Store interface {
 	// are the closest matches. Ties are sorted by name and cluster.
 	FindNodes(ctx context.Context, search NodeSearch, limit int) ([]NodeHead, error)
 
+	// SaveHistory inserts or replaces entries of the clusters' history. It is fenced like SaveNodes. An entry expires like a run that
+	// has finished at the entry's LastTS.
+	SaveHistory(ctx context.Context, term int64, entries []record.HistoryEntry) error
+	// History reads entries of one cluster. It sorts newest first, by ts and then by id.
+	History(ctx context.Context, query HistoryQuery) ([]record.HistoryEntry, error)
+
 	// SaveAudit stores the audit entries of requests that wrote nothing else. It is idempotent and not fenced.
 	SaveAudit(ctx context.Context, entries []record.AuditEntry) error
 	// AuditEntries pages through the audit log. It sorts newest first, by ts and then by id.
@@ -213,6 +219,14 @@ type AuditFilter struct {
 	Result    record.AuditResult
 	Since     time.Time // entries at this time and later
 	Until     time.Time // entries before this time
+}
+
+// HistoryQuery selects entries of a cluster's history.
+type HistoryQuery struct {
+	Cluster string
+	Since   time.Time // entries whose LastTS is at this time or later
+	Before  Position  // entries whose TS in milliseconds and ID are lower than Time and Key
+	Limit   int       // must be positive
 }
 
 // Config is the configuration that all stores share.

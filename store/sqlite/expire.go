@@ -55,6 +55,17 @@ func (w *writer) expireAccess(now time.Time) (more bool, err error) {
 	return deleted == expireLimit, err
 }
 
+// expireWithoutRun deletes one batch of the records that expire like runs, but belong to none.
+func (w *writer) expireWithoutRun(before int64) (more bool, err error) {
+	for _, table := range []string{"idempotency_keys_data", "cluster_history_data"} {
+		deleted, err := w.exec("DELETE FROM "+table+" WHERE rowid IN (SELECT rowid FROM "+table+" WHERE finish_ms < ? LIMIT ?)", before, expireLimit)
+		if err != nil || deleted == expireLimit {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
 // expire deletes one batch of the records that finished before the given time. It deletes a run's own row first, and lists the run
 // in expired_runs until its other records are deleted too.
 func (w *writer) expire(before int64) (more bool, err error) {
@@ -70,9 +81,7 @@ func (w *writer) expire(before int64) (more bool, err error) {
 			return false, err
 		}
 		if len(expired) == 0 {
-			deleted, err := w.exec(`DELETE FROM idempotency_keys_data WHERE key IN
-				(SELECT key FROM idempotency_keys_data WHERE finish_ms < ? LIMIT ?)`, before, expireLimit)
-			return deleted == expireLimit, err
+			return w.expireWithoutRun(before)
 		}
 		runID = expired[0]
 		if _, err := w.exec("INSERT INTO expired_runs (run_id) VALUES (?)", runID); err != nil {

@@ -66,6 +66,7 @@ var tables = []table{
 		fields:  store.FieldNames[record.Node](),
 		options: "WITHOUT ROWID",
 	},
+	{name: "cluster_history", keys: "id TEXT, cluster TEXT, ts_ms INTEGER, finish_ms INTEGER", primary: "id", fields: store.FieldNames[record.HistoryEntry]()},
 	{name: "schedules", keys: "name TEXT", primary: "name", fields: store.FieldNames[record.Schedule](), options: "WITHOUT ROWID"},
 	{name: "freezes", keys: "name TEXT", primary: "name", fields: store.FieldNames[record.Freeze](), options: "WITHOUT ROWID"},
 	{name: "clusters", keys: "name TEXT", primary: "name", fields: store.FieldNames[record.Cluster](), options: "WITHOUT ROWID"},
@@ -86,6 +87,8 @@ var tables = []table{
 var indexes = []string{
 	"audit_by_age ON audit_data (ts_ms, id)",
 	"audit_expiring ON audit_data (expire_ms) WHERE expire_ms IS NOT NULL",
+	"cluster_history_by_cluster ON cluster_history_data (cluster, ts_ms, id)",
+	"cluster_history_finished ON cluster_history_data (finish_ms)",
 	"playbook_runs_by_age ON playbook_runs_data (created_ms, id)",
 	"playbook_runs_by_cluster ON playbook_runs_data (cluster, created_ms, id)",
 	"playbook_runs_by_playbook ON playbook_runs_data (" + playbookOfRun + ", created_ms, id, cluster)",

@@ -41,6 +41,13 @@ func stampedRunExpires(t *testing.T, backend Backend) {
 	stamped = finish(t, s, term, stamped, record.Now().Add(-time.Minute))
 	must(t, s.StampFinished(ctx, term, stamped.ID))
 
+	past := record.Now().Add(-time.Minute)
+	must(t, s.SaveHistory(ctx, term, []record.HistoryEntry{{ID: "over", TS: past, LastTS: past}, {ID: "lasts", TS: past, LastTS: past.Add(time.Hour)}}))
+	wait.Until(t, "only the older entry of the history expires", func() bool {
+		left, err := s.History(ctx, store.HistoryQuery{Before: store.Position{Time: time.Now().UnixMilli()}, Limit: 2})
+		return err == nil && len(left) == 1 && left[0].ID == "lasts"
+	})
+
 	gone := func(err error) bool {
 		if err != nil && !errors.Is(err, store.ErrNotFound) {
 			t.Fatal(err)

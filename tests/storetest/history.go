@@ -313,3 +313,26 @@ func nodeRunsArePaged(t *testing.T, backend Backend) {
 	must(t, err)
 	same(t, "records in no runs", len(none), 0)
 }
+
+func clusterHistoryIsPaged(t *testing.T, backend Backend) {
+	s, ctx, now := open(t, backend), t.Context(), record.Now()
+	stale, term := beginTerm(t, s), beginTerm(t, s)
+	entry := func(id, cluster string, ago time.Duration) record.HistoryEntry {
+		return record.HistoryEntry{ID: id, Cluster: cluster, Kind: record.HistoryDown, TS: now.Add(-ago), LastTS: now.Add(-ago), Times: 1,
+			Nodes: []string{"n"}, NodeCount: 1, HistoryDetails: record.HistoryDetails{From: "f", To: "t", Reason: "r", Late: true}}
+	}
+	all := []record.HistoryEntry{entry("b", "c", 0), entry("a", "c", 0), entry("y", "c", time.Second), entry("z", "c", time.Minute), entry("o", "d", 0)}
+	must(t, s.SaveHistory(ctx, term, all))
+	all[3].LastTS, all[3].Times = now, 2
+	must(t, s.SaveHistory(ctx, term, all[3:]))
+	wantError(t, "stale term", s.SaveHistory(ctx, stale, []record.HistoryEntry{entry("s", "c", 0)}), store.ErrStaleTerm)
+
+	read := func(before store.Position, since time.Time, limit int) []record.HistoryEntry {
+		found, err := s.History(ctx, store.HistoryQuery{Cluster: "c", Before: before, Since: since, Limit: limit})
+		must(t, err)
+		return found
+	}
+	same(t, "all entries", read(store.Position{Time: now.UnixMilli() + 1}, time.Time{}, 9), all[:4])
+	same(t, "the next page", read(store.HistoryPosition(&all[0]), time.Time{}, 2), all[1:3])
+	same(t, "entries that reach into a period", read(store.HistoryPosition(&all[1]), now, 9), all[3:4])
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -22,7 +23,8 @@ type Memory struct {
 	playbooks   map[string][]record.Playbook // the revisions of each playbook, keyed by its name
 	nodes       map[record.NodeKey]record.Node
 	tables      map[store.Table]memoryTable
-	audit       map[string]memoryAudit // keyed by ID
+	audit       map[string]memoryAudit         // keyed by ID
+	history     map[string]record.HistoryEntry // keyed by ID
 	interceptor func(op string, do func() error) error
 }
 
@@ -73,6 +75,7 @@ func newEmptyMemory() *Memory {
 		nodes:     map[record.NodeKey]record.Node{},
 		tables:    map[store.Table]memoryTable{},
 		audit:     map[string]memoryAudit{},
+		history:   map[string]record.HistoryEntry{},
 	}
 }
 
@@ -139,6 +142,7 @@ func (m *Memory) expire() {
 			delete(m.runs, id)
 		}
 	}
+	maps.DeleteFunc(m.history, func(_ string, e record.HistoryEntry) bool { return e.LastTS.Before(expired) })
 	for key, kept := range m.keys {
 		if kept.finishTS != nil && kept.finishTS.Before(expired) {
 			delete(m.keys, key)

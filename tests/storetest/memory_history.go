@@ -97,3 +97,33 @@ func (m *Memory) NodeInRuns(ctx context.Context, node string, runIDs []string) (
 	})
 	return found, err
 }
+
+// SaveHistory implements store.Store.
+func (m *Memory) SaveHistory(ctx context.Context, term int64, entries []record.HistoryEntry) error {
+	entries = clone(entries)
+	return m.write(ctx, "SaveHistory", func() error {
+		if err := m.fence(term); err != nil {
+			return err
+		}
+		for _, e := range entries {
+			m.history[e.ID] = e
+		}
+		return nil
+	})
+}
+
+// History implements store.Store.
+func (m *Memory) History(ctx context.Context, query store.HistoryQuery) (found []record.HistoryEntry, err error) {
+	err = m.locked(ctx, func() error {
+		for _, e := range m.history {
+			if e.Cluster == query.Cluster && !e.LastTS.Before(query.Since) && store.HistoryPosition(&e).Compare(query.Before) < 0 {
+				found = append(found, clone(e))
+			}
+		}
+		return nil
+	})
+	slices.SortFunc(found, func(a, b record.HistoryEntry) int {
+		return store.HistoryPosition(&b).Compare(store.HistoryPosition(&a))
+	})
+	return found[:min(len(found), query.Limit)], err
+}

@@ -104,6 +104,7 @@ var tests = []struct {
 	{"events are read after a number and up to a limit", eventsAreRead},
 
 	{"runs are found by their time and by parts of their texts", runsAreFoundByTimeAndText},
+	{"the history of a cluster is fenced, replaced and paged", clusterHistoryIsPaged},
 	{"runs with unknown ends are found", runsWithUnknownEndsAreFound},
 	{"a search scans a bounded number of runs, and its cursor continues it", searchIsBoundedAndContinued},
 	{"summaries are those of the runs", summariesAreThoseOfTheRuns},

@@ -1,0 +1,35 @@
+package sqlite
+
+import (
+	"context"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+)
+
+// SaveHistory implements store.Store.
+func (s *Store) SaveHistory(ctx context.Context, term int64, entries []record.HistoryEntry) error {
+	const what = "save the history"
+	docs, err := encode(entries)
+	if err != nil {
+		return s.wrap(what, err)
+	}
+	var values []any
+	for i, e := range entries {
+		values = append(values, e.ID, e.Cluster, e.TS.UnixMilli(), e.LastTS.UnixMilli(), docs[i])
+	}
+	return s.write(ctx, what, func(w *writer) error {
+		if err := w.fence(term); err != nil {
+			return err
+		}
+		return w.insertMany("REPLACE INTO cluster_history_data (id, cluster, ts_ms, finish_ms, doc) VALUES ", "", 5, values)
+	})
+}
+
+// History implements store.Store.
+func (s *Store) History(ctx context.Context, query store.HistoryQuery) (entries []record.HistoryEntry, err error) {
+	err = s.read(ctx, "read the history",
+		"SELECT doc FROM cluster_history_data WHERE cluster = ? AND (ts_ms, id) < (?, ?) AND finish_ms >= ? ORDER BY ts_ms DESC, id DESC LIMIT ?",
+		[]any{query.Cluster, query.Before.Time, query.Before.Key, query.Since.UnixMilli(), query.Limit}, appendJSON(&entries))
+	return entries, err
+}
