@@ -64,6 +64,7 @@ func Mount(mux *http.ServeMux, prefix string, find func(*http.Request) *Agent) {
 	handle("GET", "/info/digests", (*Agent).getDigests)
 	handle("GET", "/info/node", (*Agent).getNode)
 	handle("GET", "/info/restart", (*Agent).getRestart)
+	handle("GET", "/info/settings", (*Agent).getSettings)
 	handle("GET", "/info/store", (*Agent).getStore)
 	handle("GET", "/info/shards", (*Agent).getShards)
 }
@@ -216,6 +217,13 @@ func (a *Agent) getRestart(w http.ResponseWriter, r *http.Request) error {
 		return wire.ErrNotFound
 	}
 	return answer(w, http.StatusOK, a.cfg.Predict(r.Context()))
+}
+
+func (a *Agent) getSettings(w http.ResponseWriter, r *http.Request) error {
+	if a.cfg.Settings == nil {
+		return wire.ErrNotFound
+	}
+	return answer(w, http.StatusOK, a.cfg.Settings(r.Context()))
 }
 
 func (a *Agent) getNode(w http.ResponseWriter, r *http.Request) error {

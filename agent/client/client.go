@@ -178,6 +178,13 @@ func (c *Client) RestartInfo(ctx context.Context, agent wire.Agent) (record.Star
 	return report, err
 }
 
+// SettingsInfo reads the settings of the node's datastore. Agents without record.FeatureSettings respond with 404.
+func (c *Client) SettingsInfo(ctx context.Context, agent wire.Agent) (record.Settings, error) {
+	var settings record.Settings
+	err := c.do(ctx, agent, http.MethodGet, []string{"info", "settings"}, "", nil, &settings)
+	return settings, err
+}
+
 // StoreInfo reads the facts of the node's datastore.
 func (c *Client) StoreInfo(ctx context.Context, agent wire.Agent) (wire.StoreInfo, error) {
 	var info wire.StoreInfo

@@ -25,14 +25,24 @@ type baseline struct {
 	HandOver bool `json:"hand_over,omitempty"`
 }
 
-func (w *work) snapshot(ctx context.Context, status *serverStatus) (taken *driver.Snapshot, err error) {
-	ctx, cancel := context.WithTimeout(ctx, w.file.Timeout)
+// Settings returns the server's settings, so that the control plane can compare them with those of other nodes.
+func (d *Datastore) Settings(ctx context.Context) record.Settings {
+	status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
+	taken, err := d.snapshot(ctx, &status)
+	if err != nil {
+		return record.Settings{NotChecked: err.Error()}
+	}
+	return record.Settings{Values: taken.Settings.Export(d.kind.Individual), Options: taken.Options.Export(d.kind.Individual), NotChecked: taken.NotChecked}
+}
+
+func (d *Datastore) snapshot(ctx context.Context, status *serverStatus) (taken *driver.Snapshot, err error) {
+	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
-	err = w.server.with(func(d driver.Driver) error {
-		reader, reads := d.(driver.Snapshotter)
+	err = d.server.with(func(dr driver.Driver) error {
+		reader, reads := dr.(driver.Snapshotter)
 		switch {
 		case !reads:
-			return errors.New("the driver " + w.Datastore.kind.Name + " does not read the server's settings")
+			return errors.New("the driver " + d.kind.Name + " does not read the server's settings")
 		case !status.answers():
 			return errNoAnswer
 		}

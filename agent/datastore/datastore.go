@@ -49,6 +49,7 @@ type Datastore struct {
 	reaper       *agent.Reaper
 	installing   installer.Config // lacks the settings of an action
 	packages     *installer.Audit
+	updates      *installer.Counter // nil unless the agent itself may patch the system
 	server       *server
 	machineCheck *machineCheck
 	pending      *pendingFile
@@ -77,6 +78,9 @@ func New(c Config) (*Datastore, error) {
 	d := &Datastore{file: c.File, kind: kind, log: c.Log, reaper: c.Reaper, systemd: &units.Manager{}, pending: newPendingFile(c.DataDir)}
 	d.installing = installer.Config{Systemd: d.systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
 	d.packages = &installer.Audit{Installer: newInstaller(d.installing)}
+	if c.File.Allows("patch") && c.File.Replace.Patch == "" {
+		d.updates = &installer.Counter{Installer: d.packages.Installer, Packages: c.File.Packages, Unit: c.File.Unit, Log: c.Log}
+	}
 	d.machineCheck = &machineCheck{file: &d.file, systemd: d.systemd}
 	if c.Probe != nil {
 		d.ReplaceProbe(c.Probe)

@@ -5,10 +5,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/installer/apt"
 	"github.com/replicante-io/playbooks/agent/internal/installer/dnf"
-
-	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -25,6 +24,14 @@ func (w *work) installer() installer.Installer {
 	c := w.installing
 	c.Action, c.SkipFailedSources = w.call, w.args.SkipFailedSources
 	return newInstaller(c)
+}
+
+// CountUpdates keeps the number of pending updates current until ctx ends. It returns at once if the agent does not count them, or if
+// the Datastore is nil.
+func (d *Datastore) CountUpdates(ctx context.Context) {
+	if d != nil && d.updates != nil {
+		d.updates.Run(ctx)
+	}
 }
 
 // maxListed is the maximum number of package changes that an action's payload lists.

@@ -158,6 +158,7 @@ func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan 
 	}
 	work.Go(func() error { return n.Run(ctx) })
 	work.Go(func() error { return reaper.Run(ctx) })
+	work.Go(func() error { store.CountUpdates(ctx); return nil })
 	r := &reloader{load: load, started: c, node: n, store: store, reaper: reaper, log: log}
 	// Nothing waits for this goroutine, so a hung disk cannot delay the shutdown.
 	go config.Reload(ctx, hangups, log, r.reload, func() { own.peers.Reload(); own.etcd.Reload() })
@@ -212,7 +213,7 @@ func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) (agent.
 		if err != nil {
 			return a, nil, err
 		}
-		a.Builtins, a.Predict = d.Builtins(), d.Predict
+		a.Builtins, a.Predict, a.Settings = d.Builtins(), d.Predict, d.Settings
 		maps.Copy(a.Passwords, secrets.all(c.Datastore.Passwords()))
 	}
 	setup = withReadings(withDatastore(setup, c.Datastore, d), c, reaper)

@@ -206,6 +206,9 @@ type Kind struct {
 	Section string
 	// Rewrites has patterns for the base names of files that every such server writes itself. The agent refuses to watch them.
 	Rewrites []string
+	// Individual names the attributes and settings that differ between the nodes of a sound cluster: addresses, IDs, counters, and
+	// values that follow from a role. A comparison of nodes leaves them out.
+	Individual []string
 	// Restarts is true if the driver implements Restarter.
 	Restarts bool
 	// Manager is true if the address belongs to a manager process, such as Patroni. The server may keep serving while its manager is

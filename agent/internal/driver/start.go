@@ -68,7 +68,7 @@ func (s *Snapshot) ChangesSince(before *Snapshot) []record.SettingChange {
 		all := maps.Clone(own)
 		for name := range other {
 			if _, set := own[name]; !set && len(own) > 0 {
-				all[name] = Public("(default)")
+				all[name] = Public(record.SettingDefault)
 			}
 		}
 		return all
@@ -78,6 +78,22 @@ func (s *Snapshot) ChangesSince(before *Snapshot) []record.SettingChange {
 
 // Settings maps the names of settings to their values. Values that mean the same must be spelled the same.
 type Settings map[string]Value
+
+// Export returns the settings in the form that may leave the node. It omits the settings with the given names. Not even the hash of
+// a private value leaves the node, because the receiver could test guessed passwords against it.
+func (s Settings) Export(except []string) map[string]string {
+	exported := map[string]string{}
+	for name, value := range s {
+		switch {
+		case slices.Contains(except, name):
+		case value.Hash != "":
+			exported[name] = record.SettingHidden
+		default:
+			exported[name] = value.Text
+		}
+	}
+	return exported
+}
 
 // Value is the value of a setting. Create it with Public or Private.
 type Value struct {

@@ -27,6 +27,11 @@ type Installer interface {
 	PlanUpgrade(ctx context.Context, packages []string, version string, chosen map[string]string) (Plan, error)
 	// PlanPatch plans all available updates, except for the packages of Sources.Kept.
 	PlanPatch(ctx context.Context, packages []string, unit string) (Plan, error)
+	// CountPatch counts the changes that PlanPatch would plan with the cached lists. It takes no lock, waits for none, and needs no
+	// Config.Action. It returns ErrNoLists if a source has no cached list.
+	CountPatch(ctx context.Context, packages []string, unit string) (int, error)
+	// ListsChanged returns when the cached lists last changed. It starts no program.
+	ListsChanged() time.Time
 	// Download downloads the packages of a plan, unless they are already in the cache.
 	Download(ctx context.Context, plan Plan) error
 	// Install carries out a plan, and verifies that each package has its planned version. It returns the changed packages even after an

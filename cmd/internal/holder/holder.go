@@ -327,6 +327,16 @@ func (h *Holder) KeepAlive(ctx context.Context, runID string) {
 	}
 }
 
+// NoteCommand reports the process of the held command, so that a person can find the command if the holder dies. It tries until ctx
+// ends or the control plane refuses. Unlike the other methods, it may run beside KeepAlive.
+func (h *Holder) NoteCommand(ctx context.Context, runID string, pid int) {
+	for {
+		if _, err := h.Client.NoteHeldCommand(ctx, h.Cluster, h.Node, runID, pid); err == nil || refused(err) || !retry.Sleep(ctx, keepAliveInterval) {
+			return
+		}
+	}
+}
+
 // AwaitsReboot reports whether the hold lasts until the machine has rebooted. The held command may have requested this after the grant.
 func (h *Holder) AwaitsReboot(ctx context.Context, runID string) (reboot bool, err error) {
 	status, err := h.persist(ctx, func(ctx context.Context) (record.HoldStatus, error) { return h.renewGranted(ctx, runID) })

@@ -16,7 +16,8 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "etcd", Address: "127.0.0.1:2379", Programs: []string{"etcd"},
-	Options: []string{"voters"}, Rights: rights, Open: open}
+	Options: []string{"voters"}, Rights: rights, Open: open,
+	Individual: []string{"db_bytes", "member"}}
 
 func rights(c driver.Config) string {
 	user, password := c.User, "--new-user-password PASSWORD"

@@ -22,7 +22,9 @@ import (
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Programs: []string{"mysqld", "mariadbd"},
 	Options: []string{"shard", "size"}, Rights: rights, Open: open,
-	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"}}
+	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"},
+	Individual: []string{"clients", "replicas", "primary", "receive_queue", settingSource, "server_id", "port", "bind_address",
+		"admin_port", "extra_port", "mysqlx_port", "report_port"}}
 
 // The grants that the driver's user needs. ACCOUNT is a placeholder for that user.
 const (

@@ -21,7 +21,8 @@ import (
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Programs: []string{"postgres", "postmaster"},
 	Options: []string{"database", "peers", "shard"}, Rights: rights, Open: open,
-	Rewrites: []string{"postgresql.auto.conf"}}
+	Rewrites:   []string{"postgresql.auto.conf"},
+	Individual: []string{"replicas", "wal_bytes", "primary", "upstream", "port", "listen_addresses"}}
 
 func rights(c driver.Config) string {
 	name := pg.QuotedUser(c)

@@ -28,7 +28,9 @@ import (
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Programs: serverPrograms,
 	IsCompanion: isSentinel, Options: []string{"shard"}, Section: "sentinel", Rights: rights, Open: open,
-	Rewrites: []string{"nodes*.conf", "sentinel.conf"}}
+	Rewrites: []string{"nodes*.conf", "sentinel.conf"},
+	Individual: []string{"primary", "replicaof", "bind", "bind-source-addr", "port", "tls-port", "cluster-port", "cluster-announce-ip", "cluster-announce-port",
+		"cluster-announce-tls-port", "cluster-announce-bus-port", "cluster-announce-hostname", "replica-announce-ip", "replica-announce-port"}}
 
 var serverPrograms = []string{"redis-server", "valkey-server"}
 

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent/internal/installer"
@@ -60,15 +61,32 @@ func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (in
 	if err != nil {
 		return installer.Plan{}, err
 	}
+	return a.planPatch(ctx, have, packages, unit, "apt.pins")
+}
+
+// CountPatch implements installer.Installer. It uses its own file of pins, because an action may be using the other.
+func (a *Apt) CountPatch(ctx context.Context, packages []string, unit string) (int, error) {
+	have, err := a.packages(ctx)
+	if err := cmp.Or(err, a.checkCached(ctx)); err != nil {
+		return 0, err
+	}
+	plan, err := a.planPatch(ctx, have, packages, unit, "apt-count.pins", readOnly...)
+	return len(plan.Changes), err
+}
+
+// readOnly keeps a simulation from writing apt's caches. A simulation never takes a lock.
+var readOnly = []string{"-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache=", "-o", "Dir::Log::Planner="}
+
+func (a *Apt) planPatch(ctx context.Context, have database, packages []string, unit, pinFile string, options ...string) (installer.Plan, error) {
 	kept, err := have.sources().Kept(packages, unit, func(file string) (string, error) { return a.search(ctx, "*/systemd/system/"+file) })
 	if err != nil {
 		return installer.Plan{}, err
 	}
-	pins, err := a.pin(kept, have)
+	pins, err := a.pin(pinFile, kept, have)
 	if err != nil {
 		return installer.Plan{}, fmt.Errorf("write the pins of apt: %w", err)
 	}
-	plan := installer.Plan{Args: append(a.planOptions(), "-o", "Dir::Etc::Preferences="+pins, "--with-new-pkgs", "upgrade")}
+	plan := installer.Plan{Args: slices.Concat(a.planOptions(), options, []string{"-o", "Dir::Etc::Preferences=" + pins, "--with-new-pkgs", "upgrade"})}
 	if err := a.simulate(ctx, &plan); err != nil {
 		return installer.Plan{}, err
 	}
@@ -77,7 +95,7 @@ func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (in
 
 // pin writes an apt preferences file that keeps packages at their current versions, and returns its path. Unlike apt-mark hold, it
 // has no lasting effect after a crash. The file is used instead of /etc/apt/preferences, so it includes that file's contents.
-func (a *Apt) pin(kept []string, have database) (string, error) {
+func (a *Apt) pin(fileName string, kept []string, have database) (string, error) {
 	own, err := os.ReadFile("/etc/apt/preferences")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
@@ -86,7 +104,7 @@ func (a *Apt) pin(kept []string, have database) (string, error) {
 	for _, name := range kept {
 		fmt.Fprintf(&pins, "Package: %s\nPin: version %s\nPin-Priority: 1001\n\n", name, have[name].version)
 	}
-	file := filepath.Join(a.Dir, "apt.pins")
+	file := filepath.Join(a.Dir, fileName)
 	return file, os.WriteFile(file, append([]byte(pins.String()), own...), 0o600)
 }
 

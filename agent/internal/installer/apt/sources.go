@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 )
@@ -122,4 +123,23 @@ func (a *Apt) listOptions() []string {
 		return nil
 	}
 	return []string{"-o", "Dir::State::Lists=" + a.workingLists(), "-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache="}
+}
+
+// ListsChanged implements installer.Installer. A list has the time of its source's server, so this is the time of their directory.
+func (a *Apt) ListsChanged() time.Time { return installer.Modified("/var/lib/apt/lists") }
+
+// checkCached returns installer.ErrNoLists unless apt has downloaded a file of each source. apt would ignore such a source in silence.
+func (a *Apt) checkCached(ctx context.Context) error {
+	lines, err := a.Ask(ctx, "apt-get", "indextargets", "--no-release-info", "--format", "$(METAKEY)\t$(FILENAME)", "Created-By: Packages")
+	if err != nil {
+		return err
+	}
+	for _, line := range lines { // a machine without sources has one empty line
+		index, file, _ := strings.Cut(line, "\t")
+		// Any file of the source will do, because apt does not download an empty index.
+		if cached, _ := filepath.Glob(strings.TrimSuffix(file, strings.ReplaceAll(index, "/", "_")) + "*"); file == "" || len(cached) == 0 {
+			return installer.ErrNoLists
+		}
+	}
+	return nil
 }

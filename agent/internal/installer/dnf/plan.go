@@ -142,13 +142,17 @@ func (d *Dnf) PlanPatch(ctx context.Context, packages []string, unit string) (pl
 	if err != nil {
 		return plan, err
 	}
+	return p.planPatch(ctx, packages, unit)
+}
+
+func (p planner) planPatch(ctx context.Context, packages []string, unit string) (plan installer.Plan, err error) {
 	kept, err := p.have.sources().Kept(packages, unit, func(file string) (string, error) {
-		return d.ownerOf(ctx, "/usr/lib/systemd/system/"+file, "/etc/systemd/system/"+file)
+		return p.ownerOf(ctx, "/usr/lib/systemd/system/"+file, "/etc/systemd/system/"+file)
 	})
 	if err != nil {
 		return plan, err
 	}
-	system, err := d.ownerOf(ctx, "/etc/os-release")
+	system, err := p.ownerOf(ctx, "/etc/os-release")
 	if err != nil {
 		return plan, err
 	}
@@ -159,7 +163,7 @@ func (d *Dnf) PlanPatch(ctx context.Context, packages []string, unit string) (pl
 	if err := p.complete(ctx, &plan, args); err != nil {
 		return plan, err
 	}
-	return plan, d.CheckPatch(plan, kept, system)
+	return plan, p.CheckPatch(plan, kept, system)
 }
 
 // step is one line of a simulation, such as "---> Package redis.x86_64 7.0.15-1 will be an upgrade". Unlike dnf's table, these lines

@@ -61,10 +61,12 @@ func Run(ctx context.Context, h *holder.Holder, r Request) (code int, err error)
 	alive, dead := context.WithCancel(ctx)
 	var renewing sync.WaitGroup
 	frees := !status.Inside && status.Hold.Command
-	if frees {
-		renewing.Go(func() { h.KeepAlive(alive, status.RunID) })
-	}
-	code, killed := execute(h, r, status.RunID)
+	code, killed := execute(h, r, status.RunID, func(pid int) {
+		if frees {
+			renewing.Go(func() { h.KeepAlive(alive, status.RunID) })
+			renewing.Go(func() { h.NoteCommand(alive, status.RunID, pid) })
+		}
+	})
 	dead()
 	renewing.Wait()
 	if frees {
@@ -75,7 +77,7 @@ func Run(ctx context.Context, h *holder.Holder, r Request) (code int, err error)
 
 // execute runs the command, and forwards signals to it. The result "killed" is true if a signal ended the command, or if this
 // process received a signal meanwhile.
-func execute(h *holder.Holder, r Request, runID string) (code int, killed bool) {
+func execute(h *holder.Holder, r Request, runID string, started func(pid int)) (code int, killed bool) {
 	cmd := exec.Command(r.Command[0], r.Command[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	config, _ := filepath.Abs(r.Config) // the path is valid, because the file has just been read
@@ -87,6 +89,7 @@ func execute(h *holder.Holder, r Request, runID string) (code int, killed bool) 
 		h.Say("%s", err)
 		return 126, false // the shell's code for "cannot execute"
 	}
+	started(cmd.Process.Pid)
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	for {
