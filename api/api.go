@@ -47,15 +47,17 @@ type controller interface {
 	Start(ctx context.Context, request record.Request, start record.RunRequest) (record.Run, error)
 	Command(ctx context.Context, request record.Request, runID string, command record.Command) (record.Run, error)
 	Forget(ctx context.Context, request record.Request, node record.NodeKey) error
-	// Hold, RenewHold, ReplaceLostHold and Release return the run that carries out the hold.
+	// These five methods return the run that carries out the hold.
 	Hold(ctx context.Context, request record.Request, node record.NodeKey, ask record.HoldRequest, lasts time.Duration) (record.Run, error)
 	RenewHold(ctx context.Context, actor string, node record.NodeKey, runID string) (record.Run, error)
+	NoteHeldCommand(ctx context.Context, actor string, node record.NodeKey, runID string, pid int) (record.Run, error)
 	ReplaceLostHold(ctx context.Context, node record.NodeKey, runID string) (record.Run, error)
 	Release(ctx context.Context, request record.Request, node record.NodeKey, release record.ReleaseRequest) (record.Run, error)
 	// Plan returns what Start would do. It changes nothing.
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)
-	// PlanRun returns the remaining work of a run. If fresh is true, it queries all agents first. It changes nothing.
 	PlanRestart(ctx context.Context, node record.NodeKey) (record.StartReport, error)
+	Differences(ctx context.Context, cluster string, settings bool) (record.Differences, error)
+	// PlanRun returns the remaining work of a run. If fresh is true, it queries all agents first. It changes nothing.
 	PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error)
 	// Turns returns what each cluster of a campaign is waiting for. It covers only clusters whose child run has not started yet.
 	Turns(ctx context.Context, runID string) (map[string]record.Turn, error)
@@ -278,6 +280,7 @@ func (s *server) registerRoutes() {
 	fleet.registerClusters(s)
 	fleet.registerNodes(s)
 	fleet.registerBehind(s)
+	fleet.registerClusterViews(s)
 	(&holdRoutes{shared}).registerHolds(s)
 	grants.registerAccess(s)
 	grants.registerEnrolment(s)

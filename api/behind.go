@@ -16,7 +16,7 @@ import (
 type behindInput struct {
 	Selector  string `query:"selector" maxLength:"4096" doc:"Only clusters that match this label selector, such as engine=redis,env!=staging."`
 	Find      string `query:"find" maxLength:"256" doc:"Only clusters whose name or description contains this text. Case is ignored."`
-	Need      string `query:"need" enum:"version,restart,reboot,lag" doc:"List only nodes with this need. Default: any."`
+	Need      string `query:"need" enum:"version,restart,reboot,lag,updates,unknown_updates" doc:"List only nodes with this need. Default: any."`
 	Version   string `query:"version" maxLength:"256" doc:"List all nodes that run this version of the datastore, even if they need nothing."`
 	Datastore string `query:"datastore" maxLength:"256" doc:"The datastore that version refers to. If absent, version refers to the nodes whose agents have no driver."`
 	Limit     int    `query:"limit" default:"100" minimum:"1" maximum:"10000" doc:"How many nodes to list."`

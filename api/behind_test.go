@@ -82,10 +82,32 @@ func TestBehindListsOutdatedNodesAndRemedies(t *testing.T) {
 	}
 }
 
+func TestEachCountHasTheAgeOfItsOldestFactAndUnknownIsNotZero(t *testing.T) {
+	p, h := leading(t)
+	lists, observed := record.Now().Add(-72*time.Hour), record.Now().Add(-80*time.Second)
+	updates := func(count int) func(*record.Node) {
+		return func(n *record.Node) {
+			n.Kinds, n.Upkeep.Updates = []string{record.ActionPatch}, &record.Updates{Count: &count, ListsTS: new(lists.Add(time.Duration(count) * time.Hour))}
+			n.ObservedTS, n.Shards = &observed, []record.Shard{{Lag: &record.Lag{Unit: "seconds"}}}
+		}
+	}
+	p.Know(running("shop/1", "redis 7.0.15", updates(0)), running("shop/2", "redis 7.0.15", updates(5)), running("old/1", "redis 7.0.15"))
+	ask := func(query string) record.Behind {
+		return into[record.Behind](t, ok(t, call(t, h, "GET", "/api/v1/behind?"+query, ""), 200))
+	}
+	if b := ask("need=updates"); b.Total != 1 || b.UpdatesUnknown != 4 || !b.OldestTS[record.NeedUpdates].Equal(lists) || !b.OldestTS[record.NeedLag].Equal(observed) ||
+		b.Remedies[0].Start.Playbook != "builtin.patch" {
+		t.Errorf("want a patch for one node, unknown counts in the clusters demo and old, and the oldest times; got %+v", b)
+	}
+	if b := ask("need=unknown_updates&find=old"); b.Total != 1 || b.Nodes[0].Updates.Unknown == "" || !b.OldestTS[record.NeedUpdates].IsZero() {
+		t.Errorf("want the reason, and no time for a count without facts; got %+v", b)
+	}
+}
+
 func TestBehindRevealsNothingAboutHiddenClusters(t *testing.T) {
 	s := secure(t)
 	s.Know(running("demo/old", "redis 7.0.9"), running("other/new", "redis 7.0.15", needsRestart))
-	if body := ok(t, s.as(t, "viewer", "GET", "/api/v1/behind", ""), 200).body; strings.Contains(body, "other") || strings.Contains(body, "7.0.15") || strings.Contains(body, "restart") {
+	if body := ok(t, s.as(t, "viewer", "GET", "/api/v1/behind", ""), 200).body; strings.Contains(body, "other") || strings.Contains(body, "7.0.15") || strings.Contains(body, "needs_restart") || !strings.Contains(body, `"needs":{}`) {
 		t.Errorf("a viewer of demo reads %s", body)
 	}
 }

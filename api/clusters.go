@@ -28,6 +28,7 @@ func (r *fleetRoutes) registerClusters(s *server) {
 
 type clustersInput struct {
 	Selector string `query:"selector" maxLength:"4096" doc:"Only clusters with these labels, such as engine=redis,env!=staging. A missing label counts as an empty string."`
+	Holds    bool   `query:"holds" doc:"Also summarize the held nodes of each cluster."`
 }
 
 func (r *fleetRoutes) listClusters(ctx context.Context, in *clustersInput) (*listOutput[Cluster], error) {
@@ -41,6 +42,11 @@ func (r *fleetRoutes) listClusters(ctx context.Context, in *clustersInput) (*lis
 	}
 	if err := r.clusters.AddFreezes(ctx, clusters, record.Now()); err != nil {
 		return nil, err
+	}
+	if in.Holds {
+		if err := r.clusters.AddHolds(ctx, clusters); err != nil {
+			return nil, err
+		}
 	}
 	for _, term := range terms {
 		if err := term.check(clusters); err != nil {

@@ -41,6 +41,7 @@ type (
 	renewHoldInput struct {
 		HeldNode
 		Run     string `path:"run"`
+		PID     int    `query:"pid" minimum:"0" maximum:"2147483647" doc:"The process ID of the command that the hold wraps."`
 		Granted bool   `query:"granted" doc:"Set this if the hold has already been granted. If the store has lost the hold, the server then creates and returns a replacement."`
 	}
 	releaseInput struct {
@@ -101,6 +102,10 @@ func (r *holdRoutes) hold(ctx context.Context, in *holdInput) (*holdOutput, erro
 
 func (r *holdRoutes) renew(ctx context.Context, in *renewHoldInput) (*holdOutput, error) {
 	return r.answer(ctx, "renew the hold of", in.HeldNode, func(c controller) (record.Run, error) {
+		if in.PID != 0 {
+			run, err := c.NoteHeldCommand(ctx, requestOf(ctx).Actor, in.key(), in.Run, in.PID)
+			return run, problem.Missing("hold", in.Run, err)
+		}
 		run, err := c.RenewHold(ctx, requestOf(ctx).Actor, in.key(), in.Run)
 		if in.Granted && errors.Is(err, store.ErrNotFound) && uuid.Validate(in.Run) == nil {
 			run, err = c.ReplaceLostHold(ctx, in.key(), in.Run)
@@ -142,7 +147,7 @@ func (r *backend) addHolds(ctx context.Context, cluster string, nodes []record.N
 	}
 	holds, err := store.Holds(ctx, r.Store, cluster)
 	for i := range nodes {
-		nodes[i].Hold = holds[nodes[i].Key()]
+		nodes[i].Hold = text.ForOpenHold(holds[nodes[i].Key()])
 	}
 	return err
 }

@@ -24,7 +24,6 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // fleetRoutes show and change clusters and their nodes.
@@ -37,7 +36,7 @@ type fleetRoutes struct {
 	predictions limit.Slots
 }
 
-// maxPredictions limits how many predictions for single nodes run at once.
+// maxPredictions limits how many comparisons of nodes, and predictions for single nodes, run at once.
 const maxPredictions = 8
 
 func (r *fleetRoutes) registerNodes(s *server) {
@@ -77,7 +76,7 @@ func (r *fleetRoutes) nodes(ctx context.Context, in *nodesInput) (*listOutput[re
 		checkup.ExplainExpiry(&items[i], r.TLS)
 	}
 	if err == nil && len(items) == 0 && in.Cursor == "" {
-		return nil, problem.NotFound(fmt.Sprintf("there is no known node of cluster %q", in.Cluster) + text.DidYouMean(r.clusters.Near(ctx, in.Cluster)))
+		return nil, r.noNodes(ctx, in.Cluster)
 	}
 	if err == nil {
 		err = r.addHolds(ctx, in.Cluster, items)

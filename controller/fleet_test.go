@@ -235,6 +235,10 @@ func (f *fleet) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, error)
 	return wire.ShardsInfo{}, nil
 }
 
+func (f *fleet) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
+	return record.Settings{}, wire.ErrNotFound
+}
+
 func (f *fleet) RestartInfo(context.Context, wire.Agent) (record.StartReport, error) {
 	return record.StartReport{}, nil
 }

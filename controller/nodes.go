@@ -3,9 +3,12 @@ package controller
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/controller/internal/compare"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 // Glance returns the nodes of a cluster with their latest status, for display. See cluster.StatusCache.Nodes for the details.
@@ -16,6 +19,22 @@ func (c *Controller) Glance(ctx context.Context, cluster, first string) (nodes [
 	}
 	nodes, silent = t.statuses.Nodes(ctx, cluster, first)
 	return nodes, silent, nil
+}
+
+// Differences compares the enabled nodes of a cluster. It reads their settings only if settings is true. It returns store.ErrNotFound
+// if the cluster has no such node.
+func (c *Controller) Differences(ctx context.Context, cluster string, settings bool) (record.Differences, error) {
+	return inTerm(ctx, c, func(ctx context.Context, t *term) (record.Differences, error) {
+		nodes, _ := t.statuses.Nodes(ctx, cluster, "")
+		nodes = slices.DeleteFunc(slices.Clone(nodes), func(n record.Node) bool { return n.Disabled })
+		switch {
+		case len(nodes) == 0:
+			return record.Differences{}, store.ErrNotFound
+		case settings:
+			return compare.WithSettings(ctx, t.shared.Inventory, nodes), nil
+		}
+		return compare.Facts(nodes), nil
+	})
 }
 
 // Exec runs a read-only action on nodes, and returns their responses. It waits for no run, and takes no lock. The audit entry is
@@ -72,11 +91,16 @@ func (c *Controller) Hold(ctx context.Context, request record.Request, node reco
 // RenewHold confirms that the holder is still alive, and returns the hold's run. A hold is granted only while its holder keeps
 // calling RenewHold or Hold. A call by anybody else only reads the run.
 func (c *Controller) RenewHold(ctx context.Context, actor string, node record.NodeKey, runID string) (record.Run, error) {
+	return c.NoteHeldCommand(ctx, actor, node, runID, 0)
+}
+
+// NoteHeldCommand is like RenewHold, and also records the process ID of the holder's command, unless that ID is 0.
+func (c *Controller) NoteHeldCommand(ctx context.Context, actor string, node record.NodeKey, runID string, pid int) (record.Run, error) {
 	t, err := c.current()
 	if err != nil {
 		return record.Run{}, err
 	}
-	return t.holds.Renew(ctx, actor, node, runID)
+	return t.holds.Renew(ctx, actor, node, runID, pid)
 }
 
 // Release ends a hold, and returns its run. The holder may always release it. Others may release it if it is overdue, or with

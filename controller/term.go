@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/internal/children"
 	"github.com/replicante-io/playbooks/controller/internal/exec"
+	"github.com/replicante-io/playbooks/controller/internal/history"
 	"github.com/replicante-io/playbooks/controller/internal/holds"
 	"github.com/replicante-io/playbooks/controller/internal/plan"
 	"github.com/replicante-io/playbooks/controller/internal/rules"
@@ -79,12 +80,14 @@ func newTerm(config Config, of record.Term) *term {
 		Shared: &t.shared, Rules: t.rules, Witness: t.witness, Grace: config.Grace, Log: t.log,
 		Spawn: t.spawn, Fail: func(err error) { t.fail(err) },
 	})
+	capacity := cluster.NewCapacity(clock)
 	t.shared = run.Shared{
 		Store: t.notifier.Store(), Agents: config.Agents, Term: of, Clock: clock, Pulse: new(run.Pulse), Stored: t.witness.Stored,
-		Limiter: cluster.NewLimiter(config.Concurrency), Capacity: cluster.NewCapacity(clock),
+		Limiter: cluster.NewLimiter(config.Concurrency), Capacity: capacity,
 		Inventory: cluster.NewInventory(cluster.InventoryConfig{
 			Store: config.Store, Agents: config.Agents, Term: of.Term, Clock: clock, ForgetAfter: config.ForgetAfter,
 			Concurrency: config.Concurrency, Log: t.log, Changed: t.nodesChanged,
+			History: history.New(history.Config{Store: config.Store, Term: of.Term, Clock: clock, WorkOn: capacity.WorkOn, Log: t.log}),
 		}),
 		HigherTerm: t.higherTerm, Rules: t.rules.For, ChildCommitted: t.runners.ChildCommitted,
 	}
@@ -170,6 +173,7 @@ func (t *term) run(ctx context.Context, ready func(open int)) error {
 		if err := t.takeOver(groupCtx, ready); err != nil {
 			return err
 		}
+		group.Go(func() error { return inventory.History.Run(groupCtx) })
 		group.Go(func() error { return t.scheduler.Run(groupCtx) })
 		group.Go(func() error { t.holds.WatchStranded(groupCtx); return nil })
 		return inventory.Expire(groupCtx, t.shared.Capacity)

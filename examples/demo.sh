@@ -69,6 +69,7 @@ FREEZE
 Now each screen has something to show. All datastores are simulated.
   Now        One run waits for your approval, and in another a node has failed.
   Clusters   A rolling restart moves through sessions. A copy of orders lags, and a node of catalog is held.
+             sessions-staging has a failover in its history, and a setting that differs. Some nodes have pending updates.
   Runs       A campaign patches four clusters, of which one is frozen.
   Schedules  Two collide with a freeze or a window.
   Playbooks  rolling-restart has two revisions.

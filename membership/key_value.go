@@ -5,14 +5,18 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Updates of a node's key are rate-limited, because etcd keeps every written value until compaction. Otherwise a probe that prints a
 // changing number would cause a write each time. Changes that runs wait for are written immediately (see urgent).
 const (
 	quietPeriod = time.Minute
-	// lagPeriod applies if only the lags have changed, as they do on most probes. Code that needs a current lag asks the agent.
-	lagPeriod = 10 * time.Minute
+	// lagPeriod applies if only the lags have changed, as they do on most probes.
+	lagPeriod = record.MaxLagAge
+	// farPeriod applies if the node has fallen far behind or has caught up, which the overview of the fleet shows.
+	farPeriod = 15 * time.Second
 )
 
 // keyValue holds the desired value of a node's key, and delays changes that are not urgent.
@@ -38,10 +42,16 @@ func (v *keyValue) quiet() time.Duration {
 	switch {
 	case urgent(v.next, &v.node):
 		return 0
+	case lagsFar(v.next) != lagsFar(&v.node):
+		return farPeriod
 	case reflect.DeepEqual(withoutLags(*v.next), withoutLags(v.node)):
 		return lagPeriod
 	}
 	return quietPeriod
+}
+
+func lagsFar(n *Node) bool {
+	return slices.ContainsFunc(n.Shards, func(s Shard) bool { return (*record.Lag)(s.Lag).IsFar() })
 }
 
 func withoutLags(n Node) Node {

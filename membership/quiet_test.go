@@ -89,8 +89,13 @@ func TestAChangingFactCostsNoWritePerProbe(t *testing.T) {
 		if got := written(); got.Shards[0].Lag.Value != 1002 {
 			t.Errorf("another lag was written at once: %+v", got)
 		}
-		time.Sleep(lagPeriod)
+		time.Sleep(farPeriod)
 		if got := written(); got.Shards[0].Lag.Value != 7 {
+			t.Errorf("want a node that has caught up written soon; got %+v", got)
+		}
+		probe(8, "HEALTHY", "PRIMARY")
+		time.Sleep(lagPeriod)
+		if got := written(); got.Shards[0].Lag.Value != 8 {
 			t.Errorf("the last lag was never written: %+v", got)
 		}
 	})

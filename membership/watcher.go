@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -29,6 +30,8 @@ type Update struct {
 	Changes  []Change
 	Refusals []Refusal // the refusals that began or ended; in a snapshot, all current refusals
 	Revision int64
+	// Missed is how long the watch was broken before this snapshot. It is 0 for the first snapshot.
+	Missed time.Duration
 }
 
 // WatcherConfig configures a Watcher.
@@ -59,7 +62,7 @@ func NewWatcher(c WatcherConfig) *Watcher {
 func (w *Watcher) Run(ctx context.Context, deliver func(Update) error) error {
 	follower := etcd.Follower{Client: w.client, Key: keysPrefix(w.prefix), Prefix: true, Log: w.log}
 	return follower.Run(ctx, func(b etcd.Batch) error {
-		update := Update{Complete: b.Complete, Revision: b.Revision, Changes: make([]Change, 0, len(b.Events))}
+		update := Update{Complete: b.Complete, Revision: b.Revision, Missed: b.Missed, Changes: make([]Change, 0, len(b.Events))}
 		logged := w.unreadable
 		if b.Complete {
 			w.unreadable = map[string]bool{}

@@ -39,6 +39,9 @@ func ForListedEvent(e record.Event, campaign bool) record.Event {
 	e.Explanation = event{&e, values(e.Data), campaign}.explain().done()
 	e = ForEvent(e)
 	e.Text = EventLine(&e, campaign)
+	if e.Type == record.EventStepSkipped && e.Explanation == nil {
+		e.Explanation = &record.Explanation{Headline: Plain(e.Text)}
+	}
 	return e
 }
 

@@ -1,8 +1,63 @@
 package text
 
-import "github.com/replicante-io/playbooks/record"
+import (
+	"strings"
 
-const releaseCommand = "replictl node release {node} -c {cluster}"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	releaseCommand = "replictl node release {node} -c {cluster}"
+	releasedBy     = "It was released by {released_by}."
+)
+
+// ForOpenHold returns a copy of a hold whose run has not ended, with its texts filled in. The hold may be nil.
+func ForOpenHold(h *record.Hold) *record.Hold {
+	if h == nil {
+		return nil
+	}
+	shown, v := *h, values(h.Data())
+	shown.Explanation = explainOpenHold(h).done()
+	if h.Is(record.HoldGranted) {
+		check := v.headline("Make sure that process {pid} on {node} has ended.", when(h.Command, "Make sure that the holder's command has ended on {node}."),
+			"Make sure that {holder} has finished.").Headline
+		shown.OnRelease = strings.TrimSpace(holderLife(h) + " " + check + " As soon as the node is healthy, a run or another holder may take the next node out of service.")
+	}
+	return &shown
+}
+
+// holderLife says whether the holder of a command lives. Other holders do not renew their holds, so nothing is known about them.
+func holderLife(h *record.Hold) string {
+	if h.Overdue == record.OverdueSilent {
+		return holderGone
+	}
+	return when(h.Command && h.BootID == "" && h.Is(record.HoldGranted), "The holder was alive within the last 30 seconds.")
+}
+
+const holderGone = "The holder is gone, but its command may still be running."
+
+// explainOpenHold describes a hold to somebody who is not waiting for it.
+func explainOpenHold(h *record.Hold) draft {
+	d := explainHold(h.Data()).cause(when(h.Overdue != record.OverdueSilent, holderLife(h)))
+	if h.Overdue == "" && h.Is(record.HoldGranted) && !h.IsReplacement() && h.ExpiresTS != nil {
+		d = d.withoutAdvice().command("").causeLines("The hold becomes overdue at " + Time(*h.ExpiresTS) + ".")
+	}
+	return d
+}
+
+// explainHoldRun describes the hold of a run, which may have ended.
+func explainHoldRun(run *record.Run) draft {
+	h := run.Hold
+	if run.EndTS == nil {
+		return explainOpenHold(h)
+	}
+	v := values(h.Data()).with("Reason", Shorten(h.Reason))
+	if h.GrantedTS != nil {
+		v["Length"] = lengthOf(*h.GrantedTS, *run.EndTS)
+	}
+	return v.headline("node {node} was held by {holder} for {Length}", "the hold of node {node} was not granted to {holder}").
+		cause(`The holder's reason was "{Reason}".`, when(h.ReleasedBy != h.Holder, releasedBy))
+}
 
 // explainHold says who holds a node, and what to do if the hold does not end.
 func explainHold(h values) draft {
@@ -22,18 +77,19 @@ func explainHold(h values) draft {
 	case state == record.HoldWaiting:
 		return h.headline("node {node} is about to be held by {holder}").cause(reason)
 	case state == record.HoldReleased && overdue == "":
-		return h.headline("node {node} is returning from a hold").cause("{holder} has released the node, but it has not been healthy for long enough.")
+		return h.headline("node {node} is returning from a hold").
+			cause("The holder was {holder}.", releasedBy, "The hold ends once the node has been healthy for long enough.")
 	case state == record.HoldReleased:
-		return h.headline("node {node} has not become healthy after a hold").cause("{holder} has released the node.", reason).
+		return h.headline("node {node} has not become healthy after a hold").cause("The holder was {holder}.", releasedBy, reason).
 			advice("Repair the node, or give up the hold.").command("replictl run cancel --kill {run}")
 	}
-	d := h.headline("node {node} is held by {holder}").cause("The hold began at {Since}.", reason)
+	d := h.headline("node {node} is held by {holder}").cause("The hold began at {Since}.", reason, "The holder's command is process {pid} on the node.")
 	switch h.text("overdue") {
 	case "":
 		return d.cause(when(h["reboot"] == true, "The hold lasts until the machine has rebooted.")).
 			advice("Wait for the holder. If the holder is gone, release the node.").command(releaseCommand + " --force --reason WHY")
 	case string(record.OverdueSilent):
-		d = d.cause("The holder is gone, but its command may still be running.")
+		d = d.cause(holderGone)
 	default:
 		d = d.cause("The hold has expired.")
 	}

@@ -88,6 +88,9 @@ func holdText(h values) string {
 	case record.HoldWaiting:
 		return holder + " is about to hold " + node
 	case record.HoldReleased:
+		if by := h.text("released_by"); by != "" && by != h.text("holder") {
+			holder = by
+		}
 		if h.text("overdue") == "" {
 			return holder + " has released " + node + ", which is not healthy and settled yet"
 		}

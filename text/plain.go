@@ -33,6 +33,9 @@ var plainPhrases = []struct{ released, plain string }{
 	{"it has not yet applied what its primary had", "it has not yet applied the writes that its primary had"},
 	{"repliagent check prints the rights", "repliagent check lists the required privileges"},
 
+	// Events
+	{"its when is false", "the step's condition is false"},
+
 	// Built-in actions
 	{"the arguments can be even_unknown", "the action accepts only the arguments even_unknown"},
 	{"nobody knows whether it is the primary", "the agent cannot tell whether this node is the primary"},

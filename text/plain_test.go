@@ -38,7 +38,7 @@ func TestRewordingTwiceChangesNothing(t *testing.T) {
 func TestEveryRewordedPhraseOccursInASourceFile(t *testing.T) {
 	var sources strings.Builder
 	root := os.DirFS("..")
-	for _, dir := range []string{"agent", "api", "controller", "internal", "membership", "playbook", "record", "store"} {
+	for _, dir := range []string{"agent", "api", "controller", "internal", "membership", "playbook", "record", "store", "text/event_phrases.go"} {
 		err := fs.WalkDir(root, dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err

@@ -74,6 +74,10 @@ func ForRun(run record.Run) record.Run {
 	for i := range run.Warnings {
 		run.Warnings[i] = *ForError(&run.Warnings[i])
 	}
+	if run.Hold != nil {
+		run.Hold = ForOpenHold(run.Hold)
+		run.Hold.Explanation = explainHoldRun(&run).done()
+	}
 	if run.Maintenance != nil {
 		m := *run.Maintenance
 		m.Error, m.Failure = ForError(m.Error), ForError(m.Failure)
@@ -110,6 +114,10 @@ func ForPlan(plan record.Plan) record.Plan {
 	plan.Warnings = slices.Clone(plan.Warnings)
 	for i := range plan.Warnings {
 		plan.Warnings[i] = *ForError(&plan.Warnings[i])
+	}
+	plan.Clients, plan.Objections = forClients(&plan), slices.Clone(plan.Objections)
+	for i := range plan.Objections {
+		plan.Objections[i] = *ForError(&plan.Objections[i])
 	}
 	plan.OtherWork = slices.Clone(plan.OtherWork)
 	for i := range plan.OtherWork {

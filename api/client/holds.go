@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/url"
+	"strconv"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -18,6 +19,13 @@ func (c *Client) Hold(ctx context.Context, cluster, node string, hold record.Hol
 // RenewHold tells the leader that the holder is still alive, and returns the hold's status.
 func (c *Client) RenewHold(ctx context.Context, cluster, node, runID string) (record.HoldStatus, error) {
 	return ask[record.HoldStatus](ctx, c, holdKeys, join("clusters", cluster, "nodes", node, "hold", runID), nil)
+}
+
+// NoteHeldCommand renews a hold, and reports the process ID of its command. Older replicas refuse the request.
+func (c *Client) NoteHeldCommand(ctx context.Context, cluster, node, runID string, pid int) (record.HoldStatus, error) {
+	r := holdKeys
+	r.query = url.Values{"pid": {strconv.Itoa(pid)}}
+	return ask[record.HoldStatus](ctx, c, r, join("clusters", cluster, "nodes", node, "hold", runID), nil)
 }
 
 // ReplaceLostHold returns a replacement for a granted hold that the store has lost. Call it if RenewHold no longer finds the hold.

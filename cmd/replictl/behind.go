@@ -18,10 +18,10 @@ const maxBehind = 10_000
 func clusterBehind(t *tool) *cobra.Command {
 	var selector []string
 	var need string
-	cmd := &cobra.Command{Use: "behind", Short: "List the nodes that lag, or need an upgrade, a restart or a reboot", Args: usage.Needs(),
+	cmd := &cobra.Command{Use: "behind", Short: "List the nodes that lag, or need an upgrade, a restart, a reboot or system updates", Args: usage.Needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !slices.Contains([]record.Need{"", record.NeedVersion, record.NeedRestart, record.NeedReboot, record.NeedLag}, record.Need(need)) {
-				return exit.Usagef("%q is not a valid --need; use version, restart, reboot or lag", need)
+			if !slices.Contains(append([]record.Need{"", record.NeedUnknownUpdates}, record.Needs...), record.Need(need)) {
+				return exit.Usagef("%q is not a valid --need; use version, restart, reboot, lag, updates or unknown_updates", need)
 			}
 			c, err := t.conn.Client()
 			if err != nil {
@@ -31,18 +31,19 @@ func clusterBehind(t *tool) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := t.List(behind, render.Behind(behind.Nodes)); err != nil {
+			if err := t.List(behind, render.Behind(behind.Nodes, record.Need(need))); err != nil {
 				return err
 			}
 			if behind.Total > len(behind.Nodes) {
 				t.Note("replictl: these are the first %d of %d nodes; use --need or --selector to narrow the list", len(behind.Nodes), behind.Total)
 			}
 			if t.ForPeople() && !t.OnlyNames() {
+				t.NoteLines(render.BehindLimits(&behind, record.Need(need)))
 				t.NoteLines(render.Remedies(behind.Remedies))
 			}
 			return nil
 		}}
 	cmd.Flags().StringArrayVarP(&selector, "selector", "l", nil, "only clusters with these `labels`; repeatable")
-	cmd.Flags().StringVar(&need, "need", "", "only nodes with this `need`: version, restart, reboot or lag")
+	cmd.Flags().StringVar(&need, "need", "", "only nodes with this `need`: version, restart, reboot, lag, updates or unknown_updates")
 	return cmd
 }

@@ -193,7 +193,7 @@ func (t *tool) cluster() *cobra.Command {
 	list, remove := k.listCommand(t), k.deleteCommand(t)
 	yesFlag(remove, &yes)
 	list.Flags().StringArrayVarP(&selector, "selector", "l", nil, "only clusters with these `labels`, such as engine=redis,env!=staging; repeatable")
-	return group("cluster", "Show clusters, and delete their documents", list, k.getCommand(t), clusterBehind(t), remove)
+	return group("cluster", "Show clusters, and delete their documents", list, k.getCommand(t), clusterBehind(t), clusterHistory(t), clusterCompare(t), remove)
 }
 
 // confirmClusterDelete prints the consequences of deleting a cluster's document. On a terminal, it then asks for confirmation,

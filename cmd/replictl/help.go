@@ -80,9 +80,11 @@ var examples = map[string][]string{
 	"freeze get":    {"incident"},
 	"freeze delete": {"incident"},
 
-	"cluster list":   {"-l engine=redis,env!=staging"},
-	"cluster get":    {"orders", "orders -o yaml > orders.yaml"},
-	"cluster delete": {"orders"},
+	"cluster list":    {"-l engine=redis,env!=staging"},
+	"cluster get":     {"orders", "orders -o yaml > orders.yaml"},
+	"cluster history": {"orders --since 12h"},
+	"cluster compare": {"orders"},
+	"cluster delete":  {"orders"},
 
 	"node list":    {"-c orders", "-A -o wide"},
 	"node get":     {"db-1 -c orders"},

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/calendar"
+	"github.com/replicante-io/playbooks/record"
 )
 
 const (
@@ -41,6 +42,40 @@ type AgendaDay struct {
 	Freezes   []string     `json:"freezes,omitempty" doc:"Those in effect during any part of the day."`
 	Lines     []AgendaLine `json:"lines"`
 	More      int          `json:"more,omitempty" doc:"How many lines are left out. Those with collisions are kept first."`
+	Runs      []AgendaRun  `json:"runs,omitempty" doc:"The open runs that continue on this day, after a window has opened or a freeze has ended; at most 40."`
+}
+
+// AgendaRun is a run or a campaign that has been started, and waits for a time.
+type AgendaRun struct {
+	TS       time.Time `json:"ts"`
+	RunID    string    `json:"run_id"`
+	Playbook string    `json:"playbook"`
+	Cluster  string    `json:"cluster" doc:"For a campaign, the cluster that can begin first."`
+	Campaign bool      `json:"campaign,omitempty"`
+}
+
+// addRuns lists the open runs that wait for a window, or for the end of a freeze.
+func (b *builder) addRuns(open []record.Run, until time.Time) {
+	var runs []AgendaRun
+	for i := range open {
+		run, w := &open[i], open[i].Waiting
+		if w == nil || w.Until == nil || !w.Until.Before(until) || !slices.Contains([]record.WaitReason{record.WaitWindow, record.WaitFreeze, record.WaitCluster}, w.For) {
+			continue
+		}
+		listed := AgendaRun{TS: *w.Until, RunID: run.ID, Playbook: run.Playbook.Name, Cluster: run.Cluster, Campaign: run.Campaign != nil}
+		if w.For == record.WaitCluster {
+			listed.Cluster = w.Node
+		}
+		runs = append(runs, listed)
+	}
+	slices.SortStableFunc(runs, func(a, b AgendaRun) int { return a.TS.Compare(b.TS) })
+	for _, run := range runs {
+		if day := &b.days[b.dayOf(run.TS)]; len(day.Runs) < maxLines {
+			day.Runs = append(day.Runs, run)
+		} else {
+			day.More++
+		}
+	}
 }
 
 // The kinds of lines.
@@ -92,6 +127,7 @@ func Foresee(ctx context.Context, w *World, until time.Time, zone *time.Location
 		}
 	}
 	a.Days = b.finish()
+	b.addRuns(w.Open, a.UntilTS)
 	for i := range a.Days {
 		a.Starts, a.Colliding = a.Starts+a.Days[i].Starts, a.Colliding+a.Days[i].Colliding
 	}

@@ -15,6 +15,8 @@ import (
 
 // World is the input of a forecast: the stored records that the caller may read.
 type World struct {
+	// Open lists the runs in progress.
+	Open      []record.Run
 	Now       time.Time
 	Schedules []record.Schedule
 	Clusters  []Cluster // sorted by name

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/playbook"
@@ -339,11 +340,30 @@ func (e *Engine) noteAttention() {
 	paused := e.ledger.Run.State == record.RunPausing || e.ledger.Run.State == record.RunPaused
 	waiting := e.ledger.Filter(func(n *ledger.Node) bool { return n.NeedsPerson() && !(paused && n.Child().PausedWith) })
 	e.changeCampaign(func(c *record.Campaign) {
-		c.Attention, c.AttentionTotal = nil, len(waiting)
+		c.Attention, c.AttentionTotal, c.HeldUpTS = nil, len(waiting), e.heldUpSince()
 		for _, n := range waiting[:min(len(waiting), maxAttention)] {
 			c.Attention = append(c.Attention, record.Attention{Cluster: n.ID(), RunID: n.Child().RunID, Needs: n.Child().Needs})
 		}
 	})
+}
+
+// heldUpSince returns the value of record.Campaign.HeldUpTS. If the children's waits are still routine, it returns nil and sets a
+// timer, so that a healthy child causes no commit of its campaign.
+func (e *Engine) heldUpSince() (since *time.Time) {
+	for _, n := range e.ledger.Filter(works) {
+		child := e.children[n.Child().RunID]
+		if child == nil || child.HeldUpFrom() == nil {
+			return nil
+		}
+		if from := child.HeldUpFrom(); since == nil || from.After(*since) {
+			since = from
+		}
+	}
+	if since != nil && !e.ledger.Due(since) {
+		e.wakeAt(since)
+		return nil
+	}
+	return since
 }
 
 // noteOutages copies the alarms of open children to the campaign's record, so that the campaign shows them first. Each shard is named

@@ -50,6 +50,14 @@ func (v *Inventory) AskRestarts(ctx context.Context, nodes []record.Node) map[st
 	})
 }
 
+// AskSettings asks agents for the settings of their servers. It omits nodes that do not respond.
+func (v *Inventory) AskSettings(ctx context.Context, nodes []record.Node) map[string]record.Settings {
+	return askEach(ctx, v, nodes, func(agent wire.Agent) (record.Settings, bool) {
+		settings, err := v.Agents.SettingsInfo(ctx, agent)
+		return settings.Bounded(), err == nil
+	})
+}
+
 // askEach sends a request to the agent of each node, and returns the responses by node.
 func askEach[T any](ctx context.Context, v *Inventory, nodes []record.Node, ask func(wire.Agent) (answer T, ok bool)) map[string]T {
 	var mu sync.Mutex

@@ -218,6 +218,7 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 			if fresh.Present && isNews(&fresh, known) {
 				news = append(news, fresh)
 			}
+			v.History.Observe(known, &fresh, false)
 			*known = fresh
 			v.dirty[known.Key()] = struct{}{}
 			changed = true

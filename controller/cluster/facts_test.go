@@ -51,6 +51,10 @@ func (a *answers) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, erro
 	return *a.shards, nil
 }
 
+func (a *answers) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
+	return record.Settings{}, wire.ErrNotFound
+}
+
 func (a *answers) RestartInfo(context.Context, wire.Agent) (record.StartReport, error) {
 	return record.StartReport{}, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/controller/internal/history"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -28,6 +29,7 @@ type agents interface {
 	ShardsInfo(ctx context.Context, agent wire.Agent) (wire.ShardsInfo, error)
 	ActionsInfo(ctx context.Context, agent wire.Agent) (wire.ActionsInfo, error)
 	RestartInfo(ctx context.Context, agent wire.Agent) (record.StartReport, error)
+	SettingsInfo(ctx context.Context, agent wire.Agent) (record.Settings, error)
 	DigestsInfo(ctx context.Context, agent wire.Agent, kinds []string) (wire.DigestsInfo, error)
 }
 
@@ -43,6 +45,8 @@ type InventoryConfig struct {
 	// Changed is called when nodes of a cluster appear, change or lose their keys. If complete is set, present lists all nodes with a
 	// live key. Changed is called under the inventory's lock, and must not block.
 	Changed func(cluster string, complete bool, present []record.Node, gone []string)
+	// History is told of every change of a node. It may be nil.
+	History *history.Recorder
 }
 
 // Inventory is the leader's only source of node records. It builds them from the nodes' keys in etcd and from the responses of
@@ -92,6 +96,7 @@ func (v *Inventory) Load(ctx context.Context) error {
 	for i := range known {
 		known[i].Effects = v.sharedEffects(known[i].Effects)
 		v.cluster(known[i].ClusterID)[known[i].NodeID] = &known[i]
+		v.History.Know(&known[i])
 	}
 	return nil
 }
@@ -164,12 +169,17 @@ func (v *Inventory) Deliver(update membership.Update) error {
 	seen := map[record.NodeKey]bool{}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	late := update.Complete && v.History.Resume(update.Missed)
 	for _, change := range update.Changes {
 		key := record.NodeKey{Cluster: change.Node.ClusterID, Node: change.Node.NodeID}
 		known, unreadable := nodeOf(&change.Node), change.Unreadable
 		known.NoLease = change.NoLease
 		if unreadable == nil && !change.Gone {
 			unreadable = checkAddress(&known)
+		}
+		var before record.Node
+		if n := v.nodes[key.Cluster][key.Node]; n != nil {
+			before = *n
 		}
 		switch {
 		case change.Disabled != "":
@@ -187,15 +197,20 @@ func (v *Inventory) Deliver(update membership.Update) error {
 			seen[key] = true
 			present[key.Cluster] = append(present[key.Cluster], *v.appear(known, now))
 		}
+		if n := v.nodes[key.Cluster][key.Node]; n != nil {
+			v.History.Observe(&before, n, late)
+		}
 	}
 	if update.Complete {
 		for cluster, nodes := range v.nodes {
 			if present[cluster] == nil {
 				present[cluster] = []record.Node{}
 			}
-			for id := range nodes {
+			for id, n := range nodes {
 				if key := (record.NodeKey{Cluster: cluster, Node: id}); !seen[key] {
+					before := *n
 					v.vanish(key, now)
+					v.History.Observe(&before, n, late)
 				}
 			}
 		}

@@ -290,8 +290,18 @@ func (c *Capacity) Ended(cluster, runID string) {
 
 // InBatch reports whether a run has locked a node for an open batch.
 func (c *Capacity) InBatch(node record.NodeKey) bool {
+	runID, _ := c.WorkOn(node)
+	return runID != ""
+}
+
+// WorkOn returns the run that has locked a node for an open batch, or "". It also reports whether the batch takes nodes out of service.
+func (c *Capacity) WorkOn(node record.NodeKey) (runID string, takesOut bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.clusters[node.Cluster]
-	return state != nil && state.locks[node.Node] != nil && !state.locks[node.Node].unsettled
+	if state := c.clusters[node.Cluster]; state != nil {
+		if held := state.locks[node.Node]; held != nil && !held.unsettled {
+			return held.runID, !held.idle
+		}
+	}
+	return "", false
 }

@@ -7,12 +7,16 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// remember fills the gaps in a node's current facts from its previous facts. It keeps the last role and shards while they are
-// unknown, and the last start ID while the datastore does not respond. It also tracks whether the node has ever been HEALTHY.
+// remember fills the gaps in a node's current facts from its previous facts. It keeps the last role, version and shards while they
+// are unknown, and the last start ID while the datastore does not respond. It also tracks whether the node has ever been HEALTHY.
 func remember(now, before *record.Node) {
 	now.NeverHealthy, now.SplitSide = neverHealthy(now, before), before.SplitSide
 	if now.StartID == "" && isSilent(now.Status) {
 		now.StartID = before.StartID
+	}
+	now.LastVersion = ""
+	if now.StoreVersion == "" {
+		now.LastVersion = cmp.Or(before.StoreVersion, before.LastVersion)
 	}
 	switch {
 	case now.Shards != nil, now.Status == record.StatusNotInCluster: // the previous shards no longer apply

@@ -28,6 +28,10 @@ func (answersOf) StoreInfo(context.Context, wire.Agent) (wire.StoreInfo, error) 
 
 func (answersOf) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, error) { panic("not asked") }
 
+func (answersOf) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
+	return record.Settings{}, wire.ErrNotFound
+}
+
 func (answersOf) RestartInfo(context.Context, wire.Agent) (record.StartReport, error) {
 	return record.StartReport{}, nil
 }

@@ -78,7 +78,10 @@ func (v *Inventory) saveSome(ctx context.Context) (int, error) {
 	if len(batch) == 0 {
 		return 0, nil
 	}
-	err := v.saveBatch(ctx, batch)
+	err := v.History.Save(ctx)
+	if err == nil {
+		err = v.saveBatch(ctx, batch)
+	}
 	if err != nil {
 		v.putBack(batch)
 	}

@@ -31,6 +31,10 @@ func (slowAgents) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, erro
 	panic("not asked")
 }
 
+func (slowAgents) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
+	return record.Settings{}, wire.ErrNotFound
+}
+
 func (slowAgents) RestartInfo(context.Context, wire.Agent) (record.StartReport, error) {
 	return record.StartReport{}, nil
 }

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -37,6 +38,7 @@ func (e *Engine) onAsked(in Asked) {
 		h.HoldTerms = *in.Terms
 		e.audit(in.Request)
 	}
+	h.PID = cmp.Or(in.PID, h.PID)
 	n := e.ledger.Node(h.Node)
 	grants := h.Is(record.HoldWaiting) && choose.AtStop(e.view, n) && e.ledger.Step(n).IsHold() && !n.LastEntry().Held && e.mayStart(n) &&
 		e.ledger.Now.Sub(e.holder.cleared) <= clearanceLasts
@@ -104,7 +106,11 @@ func (e *Engine) onRelease(in Release) {
 	case h.Is(record.HoldWaiting):
 		e.withdraw("gave_up", in.Actor)
 	case h.Is(record.HoldGranted):
-		e.releaseHold(record.Event{Actor: in.Actor, Data: withText(record.Document{}, "reason", in.Reason)})
+		by := in.Actor
+		if in.ByHolder {
+			by = h.Holder
+		}
+		e.releaseHold(by, record.Event{Actor: in.Actor, Data: withText(record.Document{}, "reason", in.Reason)})
 	}
 }
 
@@ -127,9 +133,9 @@ func (e *core) withdraw(why, actor string) {
 }
 
 // releaseHold releases a granted hold. The node stays locked until it has passed its health check.
-func (e *core) releaseHold(event record.Event) {
+func (e *core) releaseHold(by string, event record.Event) {
 	h := *e.ledger.Run.Hold
-	h.State, h.Overdue, h.ExpiresTS = record.HoldReleased, "", e.ledger.After(choose.ReturnTimeout)
+	h.State, h.ReleasedBy, h.Overdue, h.ExpiresTS = record.HoldReleased, by, "", e.ledger.After(choose.ReturnTimeout)
 	e.ledger.SetHold(h)
 	event.Type, event.Node = record.EventHoldReleased, h.Node
 	e.ledger.AddEvent(event)
@@ -150,7 +156,7 @@ func (e *stepper) checkHold(n *ledger.Node) {
 	case h.Is(record.HoldReleased):
 		e.passStep(n)
 	case fact.BootID != "" && fact.BootID != h.BootID:
-		e.releaseHold(record.Event{Data: record.Document{"rebooted": true}})
+		e.releaseHold("", record.Event{Data: record.Document{"rebooted": true}})
 	}
 }
 

@@ -100,6 +100,7 @@ type Holds []*record.Hold
 
 // Asked reports a request from the holder, which shows that the holder is alive. Terms and Request are nil for a plain renewal.
 type Asked struct {
+	PID     int // see record.Hold.PID; 0 leaves it unchanged
 	Terms   *record.HoldTerms
 	Request *record.RequestRecord
 }
@@ -107,6 +108,7 @@ type Asked struct {
 // Release ends a hold. The controller has already authorized the actor.
 type Release struct {
 	Actor, Reason string
+	ByHolder      bool
 	Request       *record.RequestRecord
 }
 

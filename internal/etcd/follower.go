@@ -32,6 +32,8 @@ type Batch struct {
 	Complete bool
 	Revision int64
 	Events   []*clientv3.Event
+	// Missed is how long the watch was broken before this snapshot. It is 0 for the first snapshot.
+	Missed time.Duration
 }
 
 // Follower follows one key, or all keys under a prefix.
@@ -55,11 +57,15 @@ type Follower struct {
 func (f *Follower) Run(ctx context.Context, deliver func(Batch) error) error {
 	var deliverErr error
 	var last int64
+	var broken time.Time // zero while the watch works, and before the first snapshot
 	outage := OutageLog{Log: f.Log.With("key", f.Key), Down: "cannot watch etcd; trying again", Up: "watching etcd again"}
 	backoff := NewBackoff()
 	for {
 		err := f.session(ctx, func(b Batch) error {
 			if b.Complete {
+				if !broken.IsZero() {
+					b.Missed, broken = time.Since(broken), time.Time{}
+				}
 				outage.Succeeded()
 				backoff.Reset()
 				if b.Revision < last {
@@ -76,6 +82,12 @@ func (f *Follower) Run(ctx context.Context, deliver func(Batch) error) error {
 		}
 		if ctx.Err() != nil {
 			return nil
+		}
+		if broken.IsZero() && last > 0 {
+			broken = time.Now()
+			if errors.Is(err, errStreamSilent) { // it took this long to notice
+				broken = broken.Add(-2 * f.silenceTimeout())
+			}
 		}
 		outage.Failed(err)
 		if !backoff.Wait(ctx) {

@@ -108,6 +108,7 @@ var factShapes = sync.OnceValue(func() map[string]*shape {
 	}
 	node.fact("node", "needs_restart", cel.BoolType, nil)
 	node.fact("node", "needs_reboot", cel.BoolType, nil)
+	node.fact("node", "pending_updates", cel.IntType, nil)
 	node.addWithDefault("caveats", cel.ListType(cel.StringType), []any{}, nil)
 	node.addWithDefault("attributes", object, noObject, plainObject)
 	node.fact("node", "shards", cel.ListType(cel.ObjectType(typeShard)), nil)

@@ -589,6 +589,16 @@ func (p *Plane) Release(context.Context, record.Request, record.NodeKey, record.
 
 var errNoHolds = &record.RejectedError{Code: record.CodeNotHeld}
 
+// Differences finds none, because a Plane has no agents.
+func (p *Plane) Differences(context.Context, string, bool) (record.Differences, error) {
+	return record.Differences{Columns: []record.DifferenceColumn{}, Rows: []record.DifferenceRow{}}, nil
+}
+
+// NoteHeldCommand only renews the hold.
+func (p *Plane) NoteHeldCommand(ctx context.Context, actor string, node record.NodeKey, runID string, _ int) (record.Run, error) {
+	return p.RenewHold(ctx, actor, node, runID)
+}
+
 // PlanRestart reports that the node was not checked, because a Plane has no agents.
 func (p *Plane) PlanRestart(context.Context, record.NodeKey) (record.StartReport, error) {
 	return record.StartReport{NotChecked: "the agent is not connected"}, nil

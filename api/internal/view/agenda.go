@@ -26,6 +26,8 @@ const (
 	maxSpecs = 1000
 	// runsAtOnce is the number of runs per query when reading the last run of each schedule.
 	runsAtOnce = 500
+	// maxOpenRuns is how many of the newest open runs an agenda considers.
+	maxOpenRuns = 2000
 )
 
 // Forecasts predicts the starts of the schedules that a caller may see.
@@ -45,7 +47,15 @@ func NewForecasts(s store.Store, rights *auth.Rights) *Forecasts {
 
 // Agenda returns the agenda from now until the given time.
 func (f *Forecasts) Agenda(ctx context.Context, until time.Time, zone *time.Location) (a agenda.Agenda, err error) {
-	err = f.with(ctx, record.Documents{}, func(ctx context.Context, w *agenda.World) { a = agenda.Foresee(ctx, w, until, zone) })
+	open, _, err := f.store.Runs(ctx, store.RunFilter{States: []record.RunState{record.RunRunning}, For: f.rights.Reader(ctx).For}, store.Page{Limit: maxOpenRuns})
+	if err != nil {
+		return a, fmt.Errorf("read the open runs for the agenda: %w", err)
+	}
+	sees := f.rights.Sees(ctx)
+	err = f.with(ctx, record.Documents{}, func(ctx context.Context, w *agenda.World) {
+		w.Open = slices.DeleteFunc(open, func(run record.Run) bool { return !sees(run.Cluster, run.Playbook.Name) })
+		a = agenda.Foresee(ctx, w, until, zone)
+	})
 	return a, err
 }
 

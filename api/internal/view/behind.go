@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Question is a query for nodes that are outdated, lagging, or due for a restart or reboot.
+// Question is a query for nodes that are outdated, lagging, or due for a restart, a reboot or updates.
 type Question struct {
 	// Sees and Asks are filters for clusters. Sees() matches the clusters that the caller may see, and versions are compared across
 	// all of them. Asks() selects the clusters to include in the result. If Asks is nil, the result covers all visible clusters.
@@ -24,6 +25,9 @@ type Question struct {
 func (q *Question) selects(n *record.BehindNode, needs []record.Need) bool {
 	if q.Version != "" && (n.Version != q.Version || n.Datastore != q.Datastore) {
 		return false
+	}
+	if q.Need == record.NeedUnknownUpdates {
+		return n.Updates.Count == nil
 	}
 	return slices.Contains(needs, q.Need) || q.Need == "" && (q.Version != "" || len(needs) > 0)
 }
@@ -44,6 +48,7 @@ func (s *Survey) Newest(sees func(cluster string) bool) Newest {
 // Behind returns the versions, nodes and remedies that match a query.
 func (s *Survey) Behind(q Question) record.Behind {
 	answer := record.Behind{ReadTS: s.readTS, Needs: map[record.Need]int{}, Clusters: []record.BehindCluster{}, Nodes: []record.BehindNode{}}
+	answer.OldestTS = map[record.Need]time.Time{}
 	visible := slices.DeleteFunc(slices.Clone(s.clusters), func(c *surveyed) bool { return !q.Sees(c.id) })
 	newest, inSeries := Newest{}, Newest{}
 	for _, cluster := range visible {
@@ -58,6 +63,10 @@ func (s *Survey) Behind(q Question) record.Behind {
 			continue
 		}
 		short := record.BehindCluster{ClusterID: cluster.id, Needs: map[record.Need]int{}}
+		answer.UpdatesUnknown += cluster.updatesUnknown
+		for need, at := range cluster.oldest {
+			keepOldest(answer.OldestTS, need, at)
+		}
 		newer, upgrades := map[release]string{}, map[release]string{}
 		for r, nodes := range cluster.releases {
 			use := record.VersionUse{Datastore: r.datastore, Version: r.version, Nodes: nodes}
@@ -101,9 +110,9 @@ func (s *Survey) Behind(q Question) record.Behind {
 }
 
 func needsOf(n *record.BehindNode) (needs []record.Need) {
-	for i, has := range [...]bool{n.Newest != "", n.NeedsRestart != "", n.NeedsReboot != "", n.Lag != nil} {
+	for i, has := range [...]bool{n.Newest != "", n.NeedsRestart != "", n.NeedsReboot != "", n.Lag != nil, n.Updates.Count != nil && *n.Updates.Count > 0} {
 		if has {
-			needs = append(needs, [...]record.Need{record.NeedVersion, record.NeedRestart, record.NeedReboot, record.NeedLag}[i])
+			needs = append(needs, record.Needs[i])
 		}
 	}
 	return needs

@@ -3,10 +3,13 @@ package view
 import (
 	"cmp"
 	"context"
+	"errors"
+	"maps"
 	"slices"
 
 	"github.com/replicante-io/playbooks/api/internal/auth"
 	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
 
@@ -17,6 +20,48 @@ type Cluster struct {
 	Description string            `json:"description,omitempty"`
 	Revision    int64             `json:"revision,omitempty" doc:"The revision of the cluster's document. Absent if there is no document."`
 	Freezes     []ClusterFreeze   `json:"freezes,omitempty" doc:"At most 10 freezes that are in effect now, starting with the freeze that ends last."`
+	Held        *HeldNodes        `json:"held,omitempty" doc:"Set only on request, and only if a node is held."`
+}
+
+// HeldNodes summarizes the holds of a cluster.
+type HeldNodes struct {
+	Holds []*record.Hold `json:"holds"`
+	// Faults and FirstFault take the place of Unhealthy and FirstUnhealthy.
+	Faults     int    `json:"faults" doc:"The number of unhealthy nodes, without those that a hold excuses."`
+	FirstFault string `json:"first_fault,omitempty"`
+	Overdue    int    `json:"overdue,omitempty" doc:"The number of overdue holds."`
+}
+
+// AddHolds adds the holds that the caller may see to a sorted list of clusters.
+func (c *Clusters) AddHolds(ctx context.Context, clusters []Cluster) error {
+	holds, err := store.Holds(ctx, c.Store, "")
+	sees := c.Rights.Sees(ctx)
+	for _, h := range slices.SortedFunc(maps.Values(holds), func(a, b *record.Hold) int { return record.CompareIDs(a.Node, b.Node) }) {
+		at, listed := slices.BinarySearchFunc(clusters, h.Cluster, func(c Cluster, id string) int { return cmp.Compare(c.ClusterID, id) })
+		if !listed || !sees(h.Cluster, record.HoldPlaybook) {
+			continue
+		}
+		cluster := &clusters[at]
+		held := cmp.Or(cluster.Held, &HeldNodes{Faults: cluster.Unhealthy, FirstFault: cluster.FirstUnhealthy})
+		cluster.Held, held.Holds = held, append(held.Holds, h)
+		if !h.Excuses() {
+			held.Overdue++
+		}
+		if !h.Excuses() || held.Faults == 0 {
+			continue
+		}
+		switch n, err := c.Store.Node(ctx, record.NodeKey{Cluster: h.Cluster, Node: h.Node}); {
+		case errors.Is(err, store.ErrNotFound):
+		case err != nil:
+			return err
+		case n.Status != record.StatusHealthy && !n.Disabled:
+			held.Faults--
+		}
+		if held.FirstFault == h.Node {
+			held.FirstFault = ""
+		}
+	}
+	return err
 }
 
 // Clusters lists the clusters that a caller may see.

@@ -153,8 +153,8 @@ func describe(node *record.Node, silent string, newest Newest, now time.Time) Pi
 			continue
 		}
 		n.Copies++
-		if s.Lag != nil && (n.Lag == nil || Lags(s) && !n.Behind || s.Lag.Unit == n.Lag.Unit && s.Lag.Value > n.Lag.Value) {
-			n.Lag, n.Behind = s.Lag, Lags(s)
+		if s.Lag != nil && (n.Lag == nil || s.Lag.IsFar() && !n.Behind || s.Lag.Unit == n.Lag.Unit && s.Lag.Value > n.Lag.Value) {
+			n.Lag, n.Behind = s.Lag, s.Lag.IsFar()
 		}
 	}
 	return n
@@ -179,11 +179,13 @@ func (n *PictureNode) needs() (needs []string) {
 // severity ranks how urgently a node needs attention. It returns 0 for a node without problems.
 func (n *PictureNode) severity() int {
 	switch {
-	case n.Status != record.StatusHealthy && !n.Disabled:
+	case n.Hold.Excuses():
+		return 3
+	case n.Status != record.StatusHealthy && !n.Disabled, n.Hold != nil:
 		return 5
 	case n.Behind, n.Silent != "":
 		return 4
-	case n.Hold != nil, n.Disabled:
+	case n.Disabled:
 		return 3
 	case n.UnsafeToStop != "":
 		return 2

@@ -56,7 +56,7 @@ func (p *Picture) shards() (all []PictureShard) {
 			holders[s.ID] = append(holders[s.ID], n)
 			held := PictureCopy{Node: n.NodeID, Role: s.Role, Last: last}
 			if s.Role != record.RolePrimary {
-				held.Lag, held.Behind = s.Lag, Lags(s)
+				held.Lag, held.Behind = s.Lag, s.Lag.IsFar()
 			}
 			all[places[s.ID]].Copies = append(all[places[s.ID]].Copies, held)
 		}

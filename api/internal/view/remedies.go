@@ -14,7 +14,8 @@ import (
 const MaxNamed = 1000
 
 // remedyActions maps a need to the built-in action that fixes it. Some needs have no such action.
-var remedyActions = map[record.Need]string{record.NeedVersion: record.ActionUpgrade, record.NeedRestart: record.ActionRestart, record.NeedReboot: record.ActionReboot}
+var remedyActions = map[record.Need]string{record.NeedVersion: record.ActionUpgrade, record.NeedRestart: record.ActionRestart, record.NeedReboot: record.ActionReboot,
+	record.NeedUpdates: record.ActionPatch}
 
 // remedyKey identifies a remedy. Only an upgrade has a target.
 type remedyKey struct {
@@ -76,7 +77,10 @@ func (p *remedyNodes) remedy(c remedyKey, whole bool) record.Remedy {
 		return r
 	}
 	r.Start = &record.RunRequest{Playbook: record.BuiltinPrefix + r.Action, Where: "has(node.needs_" + r.Action + ") && node.needs_" + r.Action}
-	if c.need == record.NeedVersion {
+	switch c.need {
+	case record.NeedUpdates:
+		r.Start.Where = "has(node.pending_updates) && node.pending_updates > 0"
+	case record.NeedVersion:
 		versions := slices.SortedFunc(maps.Keys(p.versions), record.CompareIDs)
 		for i := range versions {
 			versions[i] = strconv.Quote(versions[i])

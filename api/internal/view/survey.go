@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -33,6 +34,9 @@ type surveyed struct {
 	id       string
 	nodes    []surveyedNode
 	releases map[release]int // the number of nodes per release
+	// oldest has the time of the oldest fact about each need.
+	oldest         map[record.Need]time.Time
+	updatesUnknown int
 }
 
 type surveyedNode struct {
@@ -112,17 +116,19 @@ func (s *Survey) add(n *record.Node) {
 		return
 	}
 	if len(s.clusters) == 0 || s.clusters[len(s.clusters)-1].id != n.ClusterID {
-		s.clusters = append(s.clusters, &surveyed{id: n.ClusterID, releases: map[release]int{}})
+		s.clusters = append(s.clusters, &surveyed{id: n.ClusterID, releases: map[release]int{}, oldest: map[record.Need]time.Time{}})
 	}
 	cluster := s.clusters[len(s.clusters)-1]
 	short := surveyedNode{BehindNode: record.BehindNode{ClusterID: cluster.id, NodeID: n.NodeID, Datastore: Datastore(n), Version: n.StoreVersion,
-		Primary: n.Role == record.RolePrimary, ObservedTS: n.ObservedTS}}
+		Primary: n.Role == record.RolePrimary, ObservedTS: n.ObservedTS, Updates: uncounted}}
 	if n.Upkeep != nil {
 		short.NeedsRestart, short.NeedsReboot = n.Upkeep.NeedsRestart, n.Upkeep.NeedsReboot
+		short.Updates = cmp.Or(n.Upkeep.Updates, uncounted)
 	}
+	cluster.dateFacts(n, s.readTS)
 	for _, shard := range n.Shards {
 		short.Primary = short.Primary || shard.Role == record.RolePrimary
-		if Lags(shard) && (short.Lag == nil || shard.Lag.Unit == short.Lag.Unit && shard.Lag.Value > short.Lag.Value) {
+		if shard.Lag.IsFar() && (short.Lag == nil || shard.Lag.Unit == short.Lag.Unit && shard.Lag.Value > short.Lag.Value) {
 			short.Lag = shard.Lag
 		}
 	}
@@ -135,4 +141,37 @@ func (s *Survey) add(n *record.Node) {
 		cluster.releases[release{short.Datastore, short.Version}]++
 	}
 	cluster.nodes = append(cluster.nodes, short)
+}
+
+var uncounted = &record.Updates{Unknown: "its agent is too old, or may not patch the system itself"}
+
+// dateFacts notes the age of a node's facts. A connected agent reports each change, so its facts are as old as the survey. Only its lag
+// and its package lists can be older.
+func (c *surveyed) dateFacts(n *record.Node, readTS time.Time) {
+	observed := *cmp.Or(n.ObservedTS, &readTS)
+	current := *cmp.Or(n.GoneTS, &readTS)
+	if n.NoLease {
+		current = observed
+	}
+	if n.StoreVersion != "" {
+		keepOldest(c.oldest, record.NeedVersion, current)
+	}
+	if n.Upkeep != nil {
+		keepOldest(c.oldest, record.NeedRestart, current)
+		keepOldest(c.oldest, record.NeedReboot, current)
+	}
+	if slices.ContainsFunc(n.Shards, func(s record.Shard) bool { return s.Lag != nil }) {
+		keepOldest(c.oldest, record.NeedLag, slices.MaxFunc([]time.Time{observed, current.Add(-record.MaxLagAge)}, time.Time.Compare))
+	}
+	if _, known := n.Upkeep.PendingUpdates(); known {
+		keepOldest(c.oldest, record.NeedUpdates, *cmp.Or(n.Upkeep.Updates.ListsTS, &current))
+	} else {
+		c.updatesUnknown++
+	}
+}
+
+func keepOldest(oldest map[record.Need]time.Time, need record.Need, at time.Time) {
+	if known, has := oldest[need]; !has || at.Before(known) {
+		oldest[need] = at
+	}
 }

@@ -27,9 +27,10 @@ import (
 
 // fleet holds the agents of this process. Each agent has its own port and certificate.
 type fleet struct {
-	agents []*served
-	client *clientv3.Client
-	log    hclog.Logger
+	agents    []*served
+	simulated []*datastore
+	client    *clientv3.Client
+	log       hclog.Logger
 }
 
 type served struct {
@@ -48,11 +49,11 @@ func newFleet(c Config, issuing authority, where config.Etcd, toEtcd *transport.
 	if err != nil {
 		return nil, err
 	}
-	f := &fleet{client: client, log: c.Log}
+	f := &fleet{client: client, simulated: c.simulated(), log: c.Log}
 	for i := 0; i < c.Agents && err == nil; i++ {
 		err = f.add(c, issuing, demoAgent(c.Data, i), nil)
 	}
-	for _, cluster := range c.simulated() {
+	for _, cluster := range f.simulated {
 		for _, m := range cluster.members {
 			if err == nil {
 				err = f.add(c, issuing, m.agent(c.Data), m.reboots)
@@ -146,6 +147,11 @@ func (f *fleet) Run(ctx context.Context) error {
 	for _, a := range f.agents {
 		work.Go(func() error { return node.Serve(ctx, a.listener, a, 1, nil, a.tls, f.log) })
 		work.Go(func() error { return a.run(ctx) })
+	}
+	for _, d := range f.simulated {
+		if d.failsOver && retry.Sleep(ctx, crashAfter) {
+			d.crash()
+		}
 	}
 	return work.Wait()
 }

@@ -24,8 +24,11 @@ const downtime = 4 * time.Second
 // need a restart or a reboot. The built-in actions change this state.
 type datastore struct {
 	name, driver, env string
+	setting           string    // the name of its only setting
+	lists             time.Time // when its machines got their package lists
 	members           []*member
 	shards            []*shard
+	failsOver         bool // if true, its primary crashes once, so that its history shows a failover
 
 	mu sync.Mutex // guards the mutable fields of members and shards
 }
@@ -48,6 +51,9 @@ type member struct {
 	needsRestart, needsReboot string
 	started                   time.Time // in the future while the member is down
 	booted                    time.Time
+	updates                   int // the number of pending updates
+	// The fields running and configured hold the value of the datastore's only setting, now and after the next restart.
+	running, configured string
 }
 
 // agent returns the configuration of the member's agent.
@@ -56,7 +62,7 @@ func (m *member) agent(data string) agent.Config {
 	return agent.Config{
 		NodeID: m.id, ClusterID: m.name, DataDir: filepath.Join(data, "agents", m.id), NoMachine: true,
 		Attributes: map[string]any{"zone": m.zone}, Probe: m.probe, ProbeInterval: time.Second,
-		Predict: func(context.Context) *record.StartReport { return &record.StartReport{} }, // a simulated server has no settings
+		Predict: m.predict, Settings: m.settings,
 		Builtins: map[string]agent.Builtin{
 			record.ActionHandOver:       {Effect: record.EffectNone, Run: m.handOver},
 			record.ActionLeave:          {Effect: record.EffectStop, Run: m.handOver},
@@ -66,7 +72,7 @@ func (m *member) agent(data string) agent.Config {
 			record.ActionPrepareUpgrade: {Effect: record.EffectNone, Run: m.prepareUpgrade},
 			record.ActionUpgrade:        {Effect: record.EffectRestart, Run: m.upgrade},
 			record.ActionPreparePatch:   {Effect: record.EffectNone, Run: m.preparePatch},
-			record.ActionPatch:          {Effect: record.EffectNone, Run: nothing},
+			record.ActionPatch:          {Effect: record.EffectNone, Run: m.patch},
 		},
 	}
 }
@@ -78,6 +84,7 @@ func (m *member) probe(context.Context) (agent.Info, error) {
 	defer m.mu.Unlock()
 	upkeep := &record.Upkeep{Driver: m.driver, MemberID: m.id, NeedsRestart: m.needsRestart, NeedsReboot: m.needsReboot,
 		StoreStartTS: new(m.started), BootTS: new(m.booted)} // without these times, an empty Needs field means "unknown"
+	upkeep.Updates = &record.Updates{Count: new(m.updates), ListsTS: &m.lists}
 	if m.down() {
 		return agent.Info{Status: wire.StatusUnavailable, Reason: "it is starting", Upkeep: upkeep}, nil
 	}
@@ -96,6 +103,30 @@ func (m *member) probe(context.Context) (agent.Info, error) {
 		}
 	}
 	return info, nil
+}
+
+func (m *member) settings(context.Context) record.Settings {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return record.Settings{Values: map[string]string{m.setting: m.running}}
+}
+
+func (m *member) predict(context.Context) *record.StartReport {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.running == m.configured {
+		return &record.StartReport{}
+	}
+	return &record.StartReport{Changes: []record.SettingChange{{Name: m.setting, Before: m.running, After: m.configured}}}
+}
+
+// crash takes the primary of the first shard down for a while, and promotes the next copy.
+func (d *datastore) crash() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := d.shards[0]
+	s.primary.started = time.Now().Add(downtime)
+	s.primary = s.copies[(slices.Index(s.copies, s.primary)+1)%len(s.copies)]
 }
 
 // handOver moves each of the member's primary roles to a healthy copy of the shard.
@@ -129,6 +160,7 @@ func (m *member) stop(ctx context.Context, call *agent.Call, change func()) erro
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.started, m.needsRestart, m.unhealthy, m.behind = time.Now().Add(downtime), "", "", 0
+	m.running = m.configured
 	change()
 	return nil
 }
@@ -178,4 +210,11 @@ func (m *member) upgrade(ctx context.Context, call *agent.Call) error {
 
 func (m *member) preparePatch(_ context.Context, call *agent.Call) error {
 	return call.SetPayload(map[string]any{"needed": true})
+}
+
+func (m *member) patch(context.Context, *agent.Call) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.updates = 0
+	return nil
 }

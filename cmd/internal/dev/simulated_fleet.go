@@ -9,6 +9,13 @@ import (
 // newest maps each driver to the version that an upgrade installs.
 var newest = map[string]string{"redis": "7.2.7", "patroni": "16.6", "mongodb": "7.0.15", "kafka": "3.9.0"}
 
+// settings maps each driver to the name and the usual value of a setting.
+var settings = map[string][2]string{"redis": {"maxmemory", "8gb"}, "patroni": {"work_mem", "16MB"},
+	"mongodb": {"net.maxIncomingConnections", "4000"}, "kafka": {"num.io.threads", "8"}}
+
+// crashAfter is when the primary of a cluster that is meant to fail over goes down, counted from the start of the agents.
+const crashAfter = 8 * time.Second
+
 // simulated returns the simulated clusters in their initial state, or nil if c.Fleet is false.
 func (c Config) simulated() []*datastore {
 	if !c.Fleet {
@@ -29,9 +36,11 @@ func simulatedFleet() []*datastore {
 		m.needsRestart = library
 	}
 	sessions.members[2].version, sessions.members[5].version = "7.2.4", "7.2.4"
+	sessions.members[4].running = "12gb" // as after a CONFIG SET that nobody has written to the file
 
 	staging := newDatastore("sessions-staging", "redis", "staging", "7.2.4", 3)
 	staging.addShard("data", 0, 1, 2)
+	staging.failsOver, staging.members[2].running = true, "2gb"
 
 	orders := newDatastore("orders", "patroni", "production", "16.4", 3)
 	orders.addShard("orders", 0, 1, 2)
@@ -39,6 +48,7 @@ func simulatedFleet() []*datastore {
 
 	billing := newDatastore("billing", "patroni", "production", "16.6", 3)
 	billing.addShard("billing", 1, 0, 2)
+	billing.members[0].updates, billing.members[2].updates, orders.members[1].updates = 14, 14, 3
 
 	catalog := newDatastore("catalog", "mongodb", "production", "7.0.15", 3)
 	catalog.addShard("rs0", 0, 1, 2)
@@ -56,11 +66,11 @@ func simulatedFleet() []*datastore {
 
 // newDatastore returns a cluster whose members are in the zones a, b and c in turn.
 func newDatastore(name, driver, env, version string, size int) *datastore {
-	d := &datastore{name: name, driver: driver, env: env}
+	d := &datastore{name: name, driver: driver, env: env, setting: settings[driver][0], lists: time.Now().Add(-3 * time.Hour)}
 	for i := range size {
 		booted := time.Now().AddDate(0, 0, -30).Truncate(24 * time.Hour)
 		d.members = append(d.members, &member{datastore: d, started: booted, booted: booted, id: fmt.Sprintf("%s-%d", name, i+1), zone: string("abc"[i%3]), version: version,
-			reboots: make(chan struct{}, 1)})
+			running: settings[driver][1], configured: settings[driver][1], reboots: make(chan struct{}, 1)})
 	}
 	return d
 }

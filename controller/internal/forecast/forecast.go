@@ -27,20 +27,21 @@ type agents interface {
 func Ask(ctx context.Context, a agents, nodes []record.Node) map[string]*record.StartReport {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	reports := a.AskRestarts(ctx, slices.DeleteFunc(slices.Clone(nodes), func(n record.Node) bool { return whyNotAsked(&n) != "" }))
+	reports := a.AskRestarts(ctx, slices.DeleteFunc(slices.Clone(nodes), func(n record.Node) bool { return WhyNotAsked(&n, record.FeatureStartCheck) != "" }))
 	for i := range nodes {
 		if n := &nodes[i]; reports[n.NodeID] == nil {
-			reports[n.NodeID] = &record.StartReport{NotChecked: cmp.Or(whyNotAsked(n), "the agent did not answer within "+timeout.String())}
+			reports[n.NodeID] = &record.StartReport{NotChecked: cmp.Or(WhyNotAsked(n, record.FeatureStartCheck), "the agent did not answer within "+timeout.String())}
 		}
 	}
 	return reports
 }
 
-func whyNotAsked(n *record.Node) string {
+// WhyNotAsked says why a request that needs a feature of the agent would be in vain, or returns "".
+func WhyNotAsked(n *record.Node, feature string) string {
 	switch {
 	case !n.Present || n.Disabled || n.Status == record.StatusUnreachable:
 		return "the agent is not connected"
-	case !n.ChecksStarts():
+	case !slices.Contains(n.Kinds, feature):
 		return "the agent is too old, or has no driver"
 	case n.Hangs:
 		return "the server does not answer"
@@ -90,6 +91,20 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 	strays := run.AwaitedStrays(known)
 	result.addHarms(slices.DeleteFunc(found, func(f finding) bool { return strays[f.node] }), run.StartCheck())
 	return result
+}
+
+// ForNodes returns what a restart of each node would change, and a warning for each harm. Unlike ForRun, it assumes no order.
+func ForNodes(ctx context.Context, a agents, nodes []record.Node) (*record.Forecast, []record.Error) {
+	reports := Ask(ctx, a, nodes)
+	var found []finding
+	for i := range nodes {
+		for _, harm := range reports[nodes[i].NodeID].Harms {
+			found = append(found, finding{nodes[i].NodeID, harm})
+		}
+	}
+	var result Result
+	result.addHarms(found, record.WarnOnly)
+	return record.NewForecast(reports), result.Warnings
 }
 
 // addHarms adds the refusal, and a warning for each other harm. Harms that can lose data come first. The refusal counts all nodes with

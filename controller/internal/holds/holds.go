@@ -170,7 +170,7 @@ func ownHold(holds []*record.Hold, actor, holder string) *record.Hold {
 }
 
 // Renew returns the run of a hold. If actor is the holder, it also tells the run that the holder is still alive.
-func (m *Manager) Renew(ctx context.Context, actor string, node record.NodeKey, runID string) (record.Run, error) {
+func (m *Manager) Renew(ctx context.Context, actor string, node record.NodeKey, runID string, pid int) (record.Run, error) {
 	run, err := m.holdRun(ctx, node, runID)
 	if err != nil || run.State.Final() || run.Hold.Actor != actor {
 		return run, err
@@ -180,7 +180,7 @@ func (m *Manager) Renew(ctx context.Context, actor string, node record.NodeKey, 
 			return record.Run{}, err
 		}
 	}
-	return m.Runners.Tell(ctx, runID, policy.Asked{})
+	return m.Runners.Tell(ctx, runID, policy.Asked{PID: pid})
 }
 
 // holdRun returns the run of a hold on a node. It starts no runner for a run that has ended.
@@ -240,5 +240,5 @@ func (m *Manager) Release(ctx context.Context, request record.Request, node reco
 	if !own && (h.Overdue == "" && !release.Force || request.Caller.Kind == record.CallerNode && !h.ByNode) {
 		return record.Run{}, &record.RejectedError{Code: record.CodeHeld, Data: record.Document{"hold": h.Data(), "verb": "release"}}
 	}
-	return m.Runners.Tell(ctx, h.RunID, policy.Release{Actor: request.Actor, Reason: release.Reason, Request: written})
+	return m.Runners.Tell(ctx, h.RunID, policy.Release{Actor: request.Actor, Reason: release.Reason, ByHolder: own, Request: written})
 }

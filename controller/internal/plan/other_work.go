@@ -9,9 +9,27 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
+// maxListed limits the nodes with other work, and the nodes with objections, that a plan lists.
+const maxListed = 8
+
+// objections names the nodes that a plan may stop, and that object to a stop now. A primary that only has to hand over first has no
+// objection that would make the run wait.
+func objections(plan *record.Plan, spec *playbook.Spec, known []record.Node) (all []record.Error) {
+	for i := range known {
+		n := &known[i]
+		why := n.Objection()
+		if n.Role == record.RolePrimary && n.Upkeep.KnowsDatastore() && !n.HasDowntime() {
+			why = n.Upkeep.HandOverBlocked
+		}
+		if why != "" && len(all) < maxListed && mayStop(plan, spec, n) {
+			all = append(all, record.Error{Code: record.CauseUnsafeToStop, Data: record.Document{"next": n.NodeID, "why": why}})
+		}
+	}
+	return all
+}
+
 // otherWork names the work that is under way on the nodes that a plan may stop.
 func otherWork(plan *record.Plan, spec *playbook.Spec, known []record.Node) (all []record.Error) {
-	const maxListed = 8
 	for i := range known {
 		n := &known[i]
 		if work := n.Upkeep.AllOtherWork(); len(work) > 0 && len(all) < maxListed && n.Status != record.StatusUnreachable && mayStop(plan, spec, n) {

@@ -51,6 +51,9 @@ func (p *Planner) ForRequest(ctx context.Context, req start.Request) (record.Pla
 	plan.Behind, plan.Warnings = behind, slices.Concat(plan.Warnings, create.Run.Warnings, p.differences(ctx, &plan, d.Spec, known))
 	record.SortWarnings(plan.Warnings)
 	plan.WouldWait = p.Fleet.FirstWait(req.RunRequest, d.Spec, known, true)
+	plan.Objections = slices.DeleteFunc(plan.Objections, func(e record.Error) bool { // WouldWait may say the same
+		return create.Run.Overrides(record.RuleUnsafeToStop) || plan.WouldWait != nil && plan.WouldWait.Data["code"] == e.Code && plan.WouldWait.Data["next"] == e.Data["next"]
+	})
 	plan.Forecast, plan.Error = create.Run.Forecast, cmp.Or(d.BadStart, plan.Error)
 	return plan, nil
 }
@@ -79,7 +82,7 @@ func (p *Planner) simulate(ctx context.Context, simulation *preview.Simulation, 
 		return record.Plan{}, runners.ErrNotLeading // a caller that is still waiting should ask the next leader
 	}
 	plan := simulation.Plan(stopped)
-	plan.OtherWork = otherWork(&plan, spec, known)
+	plan.OtherWork, plan.Objections = otherWork(&plan, spec, known), objections(&plan, spec, known)
 	for i := range known {
 		if known[i].NoProbe {
 			plan.NoProbe = append(plan.NoProbe, known[i].NodeID)

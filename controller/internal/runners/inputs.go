@@ -110,7 +110,10 @@ func (p *Pool) RulesChanged() {
 // ChildCommitted tells a campaign that one of its children has changed.
 func (p *Pool) ChildCommitted(child record.Run) {
 	if parent, _ := p.Get(child.Parent.RunID); parent != nil {
-		child.Playbook.Spec, child.Stages = nil, nil
+		child.Playbook.Spec = nil
+		if child.Waiting == nil { // only the stages tell whether a wait holds up the whole run
+			child.Stages = nil
+		}
 		parent.Child(child)
 	}
 }

@@ -21,7 +21,7 @@ func forbidding(run *record.Run, step *playbook.Step, fact *record.Node) *record
 	return nil
 }
 
-// addUpkeep adds member_id, needs_restart, needs_reboot and caveats to the expression variable `node`, if they are known. The argument u may be nil.
+// addUpkeep adds the known facts of an Upkeep to the expression variable `node`. The argument u may be nil.
 func addUpkeep(node map[string]any, u *record.Upkeep) {
 	if u == nil {
 		return
@@ -34,6 +34,9 @@ func addUpkeep(node map[string]any, u *record.Upkeep) {
 	}
 	if u.BootTS != nil || u.NeedsReboot != "" {
 		node["needs_reboot"] = u.NeedsReboot != ""
+	}
+	if count, known := u.PendingUpdates(); known {
+		node["pending_updates"] = int64(count)
 	}
 	var codes []any
 	for _, caveat := range u.Caveats {

@@ -4,9 +4,12 @@ package apt
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/lab"
@@ -248,4 +251,44 @@ func TestDnfRefusesAnUnsignedPackageOrAPretendedInstallation(t *testing.T) {
 	wantTexts(t, s.follow(t, record.RunFailed, retry), "dnf has reported success, but")
 	run(t, m, "sed -i /tsflags/d /etc/dnf/dnf.conf")
 	s.follow(t, record.RunDone, retry)
+}
+
+func TestPendingUpdatesAreCountedFromCachedListsAndLeadToAPatch(t *testing.T) {
+	withBoth(t, func(t *testing.T, s *site) {
+		m, refresh := s.nodes[1], s.choose("apt-get -qq update", "dnf -q --refresh makecache")
+		await := func(need string, want ...string) (behind record.Behind) {
+			t.Helper()
+			wait.For(t, need, func() error {
+				printed := run(t, s.core, "replictl cluster behind -o json --need "+need)
+				behind = record.Behind{}
+				must(t, json.Unmarshal([]byte(printed), &behind))
+				if !slices.EqualFunc(behind.Nodes, want, func(n record.BehindNode, name string) bool {
+					return n.NodeID == name && !strings.Contains(n.Updates.Unknown, "about to")
+				}) {
+					return fmt.Errorf("want %v; got %s", want, printed)
+				}
+				return nil
+			})
+			return behind
+		}
+		s.follow(t, record.RunDone, patch)
+		s.publishRedis(t, "true") // a patch leaves it out, so it does not count
+		s.publishTool(t, "true")
+		run(t, m, refresh)
+		await("unknown_updates")
+		behind := await("updates", m.Name)
+		if u := behind.Nodes[0].Updates; *u.Count != 1 || time.Since(*u.ListsTS) > 2*wait.Timeout {
+			t.Errorf("want one update in new lists; got %d in lists of %s", *u.Count, u.ListsTS)
+		}
+		s.follow(t, record.RunDone, patch+" --where '"+behind.Remedies[0].Start.Where+"'")
+		if changes := s.changes(t, record.ActionPatch); len(changes) != 1 || changes[m.Name] == "" {
+			t.Errorf("want only %s patched; got %v", m.Name, changes)
+		}
+		await("updates")
+		s.follow(t, record.RunDone, patch)
+		s.follow(t, record.RunDone, upgrade)
+		s.addSource(t, m, "http://10.77.0.1/never-read", true)
+		run(t, m, "systemctl restart repliagent")
+		wantTexts(t, await("unknown_updates", m.Name).Nodes[0].Updates.Unknown, "have not been downloaded")
+	})
 }

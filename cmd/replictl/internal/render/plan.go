@@ -88,6 +88,9 @@ func planLines(plan *record.Plan, width int) []string {
 		lines = append(lines, Message("would wait now: ", plan.WouldWait.Explained())...)
 	}
 	lines = append(lines, OtherWork(plan.OtherWork, plan.WouldWait)...)
+	for i := range plan.Objections {
+		lines = append(lines, Message("objection: ", plan.Objections[i].Explained())...)
+	}
 	if plan.Freeze != nil {
 		lines = append(lines, Message("freeze: ", explainFreeze(plan))...)
 	}
@@ -114,6 +117,12 @@ func planLines(plan *record.Plan, width int) []string {
 		lines = append(lines, campaignPlanLines(plan.Campaign, width)...)
 	}
 	lines = append(lines, planNodeLines(plan)...)
+	if len(plan.Clients) > 0 && record.IsBuiltin(plan.Playbook.Name) { // little is known about other playbooks' steps
+		lines = append(lines, "", "Clients will notice this:")
+		for _, sentence := range plan.Clients {
+			add("  %s", layout.OneLine(sentence))
+		}
+	}
 	if forecast := PlanForecast(plan); len(forecast) > 0 {
 		lines = append(append(lines, ""), forecast...)
 	}

@@ -1,0 +1,22 @@
+package client
+
+import (
+	"context"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// ClusterHistory lists what has happened in a cluster, newest first. A zero time or limit sets no bound.
+func (c *Client) ClusterHistory(ctx context.Context, cluster string, since, until time.Time, limit int) ([]record.HistoryEntry, error) {
+	query := queryOf(map[string]string{"since": timeText(since), "until": timeText(until)})
+	return all[record.HistoryEntry](ctx, c, join("clusters", cluster, "history"), query, limit)
+}
+
+// Differences compares the versions and attributes of a cluster's nodes. If settings is true, it also compares their settings.
+func (c *Client) Differences(ctx context.Context, cluster string, settings bool) (record.Differences, error) {
+	r := request{want: []string{"rows"}, timeout: planTimeout, query: url.Values{"settings": {strconv.FormatBool(settings)}}}
+	return ask[record.Differences](ctx, c, r, join("clusters", cluster, "differences"), nil)
+}

@@ -1,0 +1,84 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/view"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
+)
+
+func (r *fleetRoutes) registerClusterViews(s *server) {
+	register(s, huma.Operation{OperationID: "get-cluster-history", Method: http.MethodGet, Path: "/clusters/{id}/history",
+		Summary: "List what has happened in a cluster, newest first: runs, holds, outages, changes of role, restarts and new versions"},
+		onKnown(access.Read, func(in *clusterHistoryInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.history)
+	register(s, onLeader(huma.Operation{OperationID: "compare-nodes", Method: http.MethodPost, Path: "/clusters/{id}/differences",
+		Summary: "Get the versions, attributes and settings in which the nodes of a cluster differ. Nothing is changed"}),
+		onKnown(access.Read, func(in *differencesInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.differences)
+}
+
+type clusterHistoryInput struct {
+	Cluster string `path:"id"`
+	Since   string `query:"since" maxLength:"64" doc:"Only entries that lasted until this time or later: an RFC 3339 time, or an age such as 7d or 12h."`
+	Until   string `query:"until" maxLength:"64" doc:"Only entries that began before this time: an RFC 3339 time, or an age such as 7d or 12h."`
+	PageInput
+}
+
+func (r *fleetRoutes) history(ctx context.Context, in *clusterHistoryInput) (*listOutput[record.HistoryEntry], error) {
+	filter, err := (&runsInput{Cluster: in.Cluster, Since: in.Since, Until: in.Until}).filter(record.Now())
+	if err != nil {
+		return nil, err
+	}
+	if err := r.checkHasHistory(ctx, in.Cluster); err != nil {
+		return nil, err
+	}
+	filter.For = r.rights.Reader(ctx).For
+	sees := r.rights.Sees(ctx)
+	return list(view.History(ctx, r.Store, filter, func(playbook string) bool { return sees(in.Cluster, playbook) }, in.page()))
+}
+
+// checkHasHistory refuses a misspelt cluster, which would seem to have had a quiet night. A history outlives the cluster's nodes.
+func (r *fleetRoutes) checkHasHistory(ctx context.Context, cluster string) error {
+	nodes, _, err := r.Store.Nodes(ctx, cluster, store.Page{Limit: 1})
+	if err != nil || len(nodes) > 0 {
+		return err
+	}
+	entries, err := r.Store.History(ctx, store.HistoryQuery{Cluster: cluster, Before: store.HistoryEnd, Limit: 1})
+	if err != nil || len(entries) > 0 && cluster != record.AllClusters {
+		return err
+	}
+	return r.noNodes(ctx, cluster)
+}
+
+func (r *fleetRoutes) noNodes(ctx context.Context, cluster string) error {
+	return problem.NotFound(fmt.Sprintf("there is no known node of cluster %q", cluster) + text.DidYouMean(r.clusters.Near(ctx, cluster)))
+}
+
+type differencesInput struct {
+	Cluster  string `path:"id"`
+	Settings bool   `query:"settings" doc:"Also ask up to 200 agents for their servers' settings, and for what a restart would change."`
+}
+
+func (r *fleetRoutes) differences(ctx context.Context, in *differencesInput) (*oneOutput[record.Differences], error) {
+	c, err := r.leader.leading()
+	if err != nil {
+		return nil, err
+	}
+	if !r.predictions.Take(ctx) {
+		return nil, errManyPlans
+	}
+	defer r.predictions.Leave()
+	found, err := c.Differences(ctx, in.Cluster, in.Settings)
+	if errors.Is(err, store.ErrNotFound) {
+		err = r.noNodes(ctx, in.Cluster)
+	}
+	return &oneOutput[record.Differences]{Body: text.ForDifferences(found)}, err
+}

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+)
+
+// aboutCluster completes a command that takes its cluster from an argument, from --cluster, or from the context.
+func aboutCluster(t *tool, cmd *cobra.Command, show func(c *client.Client, cluster string) error) *cobra.Command {
+	cmd.Args = func(_ *cobra.Command, args []string) error {
+		if len(args) > 1 || len(args) == 1 && cmd.Flags().Changed("cluster") {
+			return exit.Usagef("give only one cluster")
+		}
+		return nil
+	}
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		if len(args) == 1 {
+			t.settings.Cluster = args[0]
+		}
+		c, cluster, err := t.clientOfCluster(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return show(c, cluster)
+	}
+	cmd.Flags().StringP("cluster", "c", "", "the `cluster`, instead of the argument")
+	return t.complete.Args(cmd, lookup.Clusters)
+}
+
+func clusterHistory(t *tool) *cobra.Command {
+	var since, until string
+	var limit int
+	cmd := &cobra.Command{Use: "history [CLUSTER]", Short: "List what has happened in a cluster, newest first",
+		Long: `List the runs, holds, outages, changes of role, restarts and new versions of a cluster, newest first. A time in which
+the control plane could not see the nodes is listed as a gap.`}
+	cmd.Flags().StringVar(&since, "since", "", "only what lasted until this `time` or later: 7d, 12h, today or 2026-12-24")
+	cmd.Flags().StringVar(&until, "until", "", "only what began before this `time`")
+	cmd.Flags().IntVar(&limit, "limit", 100, "the maximum `number` of entries to list; 0 lists all, and is the default with -o json or -o yaml")
+	return aboutCluster(t, cmd, func(c *client.Client, cluster string) error {
+		if limit < 0 {
+			return errNegativeLimit
+		}
+		var period client.RunFilter
+		if err := setPeriod(&period, since, until, time.Now()); err != nil {
+			return err
+		}
+		limit := t.limitOf(cmd, limit)
+		entries, err := c.ClusterHistory(cmd.Context(), cluster, period.Since, period.Until, oneMore(limit))
+		if err != nil {
+			return err
+		}
+		entries = cutList(t, entries, limit, "entries")
+		return t.List(entries, render.ClusterHistory(entries))
+	})
+}
+
+func clusterCompare(t *tool) *cobra.Command {
+	var settings bool
+	cmd := &cobra.Command{Use: "compare [CLUSTER]", Aliases: []string{"diff"}, Short: "Show the versions, attributes and settings in which a cluster's nodes differ",
+		Long: `Show the versions, attributes and settings in which the nodes of a cluster differ, and what the next restart would change.
+Settings with free text are not compared, because they might be secret.`}
+	cmd.Flags().BoolVar(&settings, "settings", true, "ask the servers for their settings")
+	return aboutCluster(t, cmd, func(c *client.Client, cluster string) error {
+		found, err := c.Differences(cmd.Context(), cluster, settings)
+		if err != nil {
+			return err
+		}
+		return t.Show(found, render.Differences(&found, t.Width(0)))
+	})
+}

@@ -1,0 +1,87 @@
+package render
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// ClusterHistory lists each entry with its time and its headline, and its details below.
+func ClusterHistory(entries []record.HistoryEntry) layout.Listing {
+	return func(style layout.Style) string {
+		var lines []string
+		for i := range entries {
+			e := &entries[i]
+			if style.Names || e.Explanation == nil {
+				lines = append(lines, layout.OneLine(e.ID))
+				continue
+			}
+			when := layout.When(&e.TS) + "  "
+			details := append([]string{e.Explanation.Headline}, e.Explanation.Cause...)
+			if e.RunID != "" {
+				details = append(details, "Run: "+e.RunID)
+			}
+			for _, detail := range details {
+				parts := []string{layout.OneLine(detail)}
+				if style.Width > 2*len(when) && !style.Wide {
+					parts = layout.Wrap(parts[0], style.Width-len(when)-2, layout.Unbounded)
+				}
+				for _, part := range parts {
+					lines, when = append(lines, when+part), strings.Repeat(" ", len(layout.When(&e.TS))+4)
+				}
+			}
+		}
+		return layout.Lines(lines...)
+	}
+}
+
+// Differences shows a table with a column for each thing in which nodes differ. Columns that do not fit into the width continue in
+// another table. A width of 0 is unlimited.
+func Differences(d *record.Differences, width int) string {
+	var lines []string
+	tooWide := func(line string) bool { return width > 0 && len([]rune(line)) > width }
+	for from, to := 0, 1; from < len(d.Columns); to++ {
+		if to == len(d.Columns) || slices.ContainsFunc(differenceTable(d, from, to+1), tooWide) {
+			lines, from = append(append(lines, differenceTable(d, from, to)...), ""), to
+		}
+	}
+	if slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, " *") }) {
+		lines = append(lines, "* marks a value that is not the most common one.")
+	}
+	for _, note := range d.Notes {
+		lines = append(lines, layout.OneLine(note))
+	}
+	if f := d.Restart; f != nil {
+		lines = append(append(lines, ""), changeTable(f, "The next restart would change these settings:", "NOW")...)
+		if len(f.Changes)+len(f.NotChecked)+len(d.Harms) == 0 {
+			lines = append(lines, "The next restart would change no setting.")
+		}
+		for _, gap := range f.NotChecked {
+			lines = append(lines, layout.OneLine("The next restart was not checked on "+someNodes(gap.SomeNodes, f.Nodes)+": "+gap.Why))
+		}
+	}
+	for i := range d.Harms {
+		lines = append(lines, Message("warning: ", d.Harms[i].Explained())...)
+	}
+	return layout.Lines(lines...)
+}
+
+func differenceTable(d *record.Differences, from, to int) []string {
+	rows := [][]string{{"NODE", "ROLE"}}
+	for _, column := range d.Columns[from:to] {
+		rows[0] = append(rows[0], column.Name)
+	}
+	for _, row := range d.Rows {
+		cells := []string{someNodes(row.SomeNodes, 0), layout.Dash(row.Role)}
+		for _, cell := range row.Cells[min(from, len(row.Cells)):min(to, len(row.Cells))] {
+			if cell.Marked {
+				cell.Value += " *"
+			}
+			cells = append(cells, layout.Dash(cell.Value))
+		}
+		rows = append(rows, cells)
+	}
+	return strings.Split(strings.TrimSuffix(layout.Rows(rows), "\n"), "\n")
+}

@@ -1,0 +1,162 @@
+package history
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// change is one thing that has happened to one node.
+type change struct {
+	kind record.HistoryKind
+	node record.NodeKey
+	at   time.Time
+	record.HistoryDetails
+}
+
+// maxDetail limits each text of a change.
+const maxDetail = 300
+
+func newChange(kind record.HistoryKind, from, to, reason string) change {
+	clean := func(text string) string { return record.CleanText(text, maxDetail) }
+	return change{kind: kind, HistoryDetails: record.HistoryDetails{From: clean(from), To: clean(to), Reason: clean(reason)}}
+}
+
+// isSilent reports whether the node's agent says nothing. An agent that has just started reports UNKNOWN without a reason.
+func isSilent(n *record.Node) bool {
+	return n.Status == record.StatusUnreachable || n.Status == record.StatusUnknown && n.StatusReason == ""
+}
+
+func roleOf(n *record.Node) string { return cmp.Or(n.Role, n.LastRole) }
+
+// differs reports whether two values are both known, and are not the same.
+func differs(before, now string) bool { return before != now && before != "" && now != "" }
+
+// changesOf compares two states of a node. It leaves new primaries to primaries.update, which also knows the other nodes.
+func changesOf(before, now *record.Node) (changes []change) {
+	add := func(kind record.HistoryKind, from, to, reason string) {
+		changes = append(changes, newChange(kind, from, to, reason))
+	}
+	switch {
+	case now.Disabled && !before.Disabled:
+		add(record.HistoryDisabled, "", "", now.StatusReason)
+		return changes
+	case before.NodeID == "":
+		add(record.HistoryJoined, "", "", "")
+		return changes
+	case differs(before.BootID, now.BootID):
+		add(record.HistoryReboot, "", "", "")
+	case differs(before.StartID, now.StartID):
+		add(record.HistoryRestart, "", "", "")
+	}
+	if version := cmp.Or(before.StoreVersion, before.LastVersion); differs(version, now.StoreVersion) {
+		add(record.HistoryVersion, version, now.StoreVersion, "")
+	}
+	if differs(roleOf(before), now.Role) && now.Role != record.RolePrimary {
+		add(record.HistoryRole, roleOf(before), now.Role, "")
+	}
+	switch {
+	case before.NeverHealthy, isSilent(before) && isSilent(now):
+	case isSilent(now):
+		add(record.HistorySilent, "", "", now.StatusReason)
+	case now.Status == before.Status && !isSilent(before):
+	case now.Status == record.StatusHealthy:
+		add(record.HistoryUp, string(before.Status), "", "")
+	case before.Status == record.StatusHealthy || isSilent(before) || now.Status == record.StatusUnavailable: // not each step of a recovery
+		add(record.HistoryDown, roleOf(before), string(now.Status), now.StatusReason)
+	}
+	switch was, is := writesOf(before).Is(record.WritesDown), writesOf(now).Is(record.WritesDown); {
+	case is && !was:
+		add(record.HistoryWritesDown, "", "", writesOf(now).Cause)
+	case was && !is && (now.Role != "" || writesOf(now) != nil): // a server that is down reports nothing
+		add(record.HistoryWritesUp, "", "", "")
+	}
+	return changes
+}
+
+func writesOf(n *record.Node) *record.WritesReport {
+	if n.Upkeep == nil {
+		return nil
+	}
+	return n.Upkeep.Writes
+}
+
+// primaries tracks the primary of each shard, so that a failover can name the former primary. That node may report the loss of its
+// role before or after its successor reports the gain.
+type primaries map[shardKey]primary
+
+type shardKey struct{ cluster, shard string }
+
+type primary struct {
+	node string
+	lost bool // the node no longer reports the role
+	// shared is true if other nodes have been primaries at the same time, as unrelated servers are.
+	shared bool
+}
+
+// rolesOf returns the role of a node in each of its data shards. A node without shards has one shard without an ID.
+func rolesOf(n *record.Node, shards []record.Shard, role string) map[string]string {
+	if len(shards) == 0 {
+		return map[string]string{"": role}
+	}
+	roles := make(map[string]string, len(shards))
+	for _, s := range shards {
+		if n.Upkeep == nil || s.ID != n.Upkeep.VotingShard {
+			roles[s.ID] = s.Role
+		}
+	}
+	return roles
+}
+
+func lastRolesOf(n *record.Node) map[string]string {
+	return rolesOf(n, slices.Concat(n.Shards, n.LastShards), roleOf(n))
+}
+
+// remember takes note of a primary that has stopped reporting, unless its shard has another one.
+func (all primaries) remember(n *record.Node) {
+	for shard, role := range lastRolesOf(n) {
+		if key := (shardKey{n.ClusterID, shard}); role == record.RolePrimary && all[key].node == "" {
+			all[key] = primary{node: n.NodeID, lost: true}
+		}
+	}
+}
+
+// update returns a change for each shard that the node has taken over.
+func (all primaries) update(before, now *record.Node) (changes []change) {
+	if before.Role == now.Role && slices.EqualFunc(before.Shards, now.Shards, func(a, b record.Shard) bool { return a.ID == b.ID && a.Role == b.Role }) {
+		return nil
+	}
+	had, has, last := rolesOf(before, before.Shards, before.Role), rolesOf(now, now.Shards, now.Role), lastRolesOf(before)
+	for shard, role := range had {
+		key := shardKey{now.ClusterID, shard}
+		if p := all[key]; role == record.RolePrimary && has[shard] != role && (p.node == now.NodeID || p.shared) {
+			all[key] = primary{node: now.NodeID, lost: true, shared: p.shared}
+		}
+	}
+	for shard, role := range has {
+		if role != record.RolePrimary || had[shard] == role {
+			continue
+		}
+		key := shardKey{now.ClusterID, shard}
+		former := all[key]
+		other := differs(former.node, now.NodeID)
+		promoted := differs(cmp.Or(last[shard], roleOf(before)), role) || last[shard] == role && other && former.lost && !former.shared
+		switch {
+		case promoted:
+			c := newChange(record.HistoryPrimary, "", "", "")
+			c.Shard = record.CleanText(shard, maxDetail)
+			if other && (former.lost || !former.shared) {
+				c.From = former.node
+			}
+			changes = append(changes, c)
+		case other && !former.lost && last[shard] == role: // a former primary has returned, and has yet to learn of its successor
+			continue
+		case other && !former.lost:
+			former.shared = true
+		}
+		all[key] = primary{node: now.NodeID, shared: former.shared}
+	}
+	return changes
+}

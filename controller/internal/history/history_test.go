@@ -1,0 +1,239 @@
+package history_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/replicante-io/playbooks/controller/cluster"
+	"github.com/replicante-io/playbooks/controller/internal/history"
+	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// world has a store, the keys of a cluster's nodes, and at most one leader.
+type world struct {
+	*testing.T
+	store     *storetest.Memory
+	storeDown atomic.Bool
+	keys      map[string]membership.Node
+	locked    map[string]bool
+	inventory *cluster.Inventory // nil without a leader
+	kill      func()
+	read      time.Time // want() has seen the entries up to this time
+}
+
+// inWorld starts with the primary a, and the replicas b and c.
+func inWorld(t *testing.T, test func(w *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{T: t, store: storetest.NewMemory(), keys: map[string]membership.Node{}, locked: map[string]bool{}}
+		w.lead()
+		defer func() { w.kill() }()
+		w.report("a PRIMARY 7.0 s1", "b SECONDARY 7.0 s1", "c SECONDARY 7.0 s1")
+		w.want("the history of nodes begins here", "nodes a, b, c joined")
+		test(w)
+	})
+}
+
+func (w *world) must(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
+	}
+}
+
+func (w *world) lead() {
+	term, err := w.store.BeginTerm(w.Context(), 0)
+	w.must(err)
+	clock, log := record.StartClock(), hclog.NewNullLogger()
+	seen := &store.Interceptor{Store: w.store, Call: func(_ context.Context, _ string, do func() error) error {
+		if w.storeDown.Load() {
+			return store.ErrUnavailable
+		}
+		return do()
+	}}
+	recorder := history.New(history.Config{Store: seen, Term: term.Term, Clock: clock, Log: log, WorkOn: func(n record.NodeKey) (string, bool) {
+		return map[bool]string{true: "run"}[w.locked[n.Node]], w.locked[n.Node]
+	}})
+	inventory := cluster.NewInventory(cluster.InventoryConfig{Store: seen, Term: term.Term, Clock: clock, Log: log, History: recorder,
+		Changed: func(string, bool, []record.Node, []string) {}})
+	w.must(inventory.Load(w.Context()))
+	w.inventory = inventory
+	w.snapshot(0)
+	ctx, cancel := context.WithCancel(w.Context())
+	var work errgroup.Group
+	work.Go(func() error { return recorder.Run(ctx) })
+	synctest.Wait()
+	work.Go(func() error { return inventory.Save(ctx) })
+	w.kill = func() {
+		cancel()
+		w.must(work.Wait())
+		w.inventory = nil
+	}
+}
+
+func (w *world) snapshot(missed time.Duration) {
+	update := membership.Update{Complete: true, Missed: missed}
+	for _, id := range slices.Sorted(maps.Keys(w.keys)) {
+		update.Changes = append(update.Changes, membership.Change{Node: w.keys[id]})
+	}
+	w.must(w.inventory.Deliver(update))
+}
+
+// report changes keys. Each line is "NODE ROLE VERSION START_ID", "NODE down REASON" or "NODE gone".
+func (w *world) report(lines ...string) {
+	var update membership.Update
+	for _, line := range lines {
+		f := strings.Fields(line)
+		n := membership.Node{ClusterID: "shop", NodeID: f[0], AgentURL: "http://" + f[0], Status: "UNAVAILABLE", StatusReason: f[len(f)-1]}
+		if len(f) == 4 {
+			n.Status, n.StatusReason, n.Role, n.StoreVersion, n.StartID = "HEALTHY", "", f[1], f[2], f[3]
+			n.Shards = []membership.Shard{{ID: "data", Role: n.Role}}
+		}
+		w.keys[n.NodeID] = n
+		if f[1] == "gone" {
+			delete(w.keys, n.NodeID)
+		}
+		update.Changes = append(update.Changes, membership.Change{Node: n, Gone: f[1] == "gone"})
+	}
+	if w.inventory != nil {
+		w.must(w.inventory.Deliver(update))
+	}
+}
+
+// news waits for a minute, and returns the stored entries since the last call, oldest first.
+func (w *world) news() (all []record.HistoryEntry) {
+	time.Sleep(time.Minute)
+	synctest.Wait()
+	for _, cluster := range []string{"shop", record.AllClusters} {
+		found, err := w.store.History(w.Context(), store.HistoryQuery{Cluster: cluster, Since: w.read, Before: store.HistoryEnd, Limit: 1 << 20})
+		w.must(err)
+		all = append(all, found...)
+	}
+	w.read = time.Now()
+	slices.SortFunc(all, func(a, b record.HistoryEntry) int {
+		return store.HistoryPosition(&a).Compare(store.HistoryPosition(&b))
+	})
+	return all
+}
+
+func (w *world) want(headlines ...string) {
+	w.Helper()
+	var got []string
+	for _, e := range w.news() {
+		got = append(got, text.ForHistory(e).Explanation.Headline+map[bool]string{true: " (late)"}[e.Late])
+	}
+	if diff := cmp.Diff(headlines, got); diff != "" {
+		w.Errorf("the history differs (-want +got):\n%s", diff)
+	}
+}
+
+func TestAFailoverNamesTheFormerPrimaryWhoeverReportsFirst(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.report("a down refused", "b PRIMARY 7.0 s1")
+		w.want("node a became UNAVAILABLE", "failover: node b took over from a as primary")
+		w.report("a PRIMARY 7.2 s2", "a SECONDARY 7.2 s2")
+		w.want("node a restarted", "node a changed from version 7.0 to 7.2", "node a was healthy again", "node a changed from PRIMARY to SECONDARY")
+		w.report("c PRIMARY 7.0 s1", "b gone")
+		w.want("failover: node c took over from b as primary", "node b stopped reporting")
+	})
+}
+
+func TestUnrelatedPrimariesDoNotFailOver(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.report("d PRIMARY 7.0 s1", "a down refused", "d down refused", "a PRIMARY 7.0 s1", "d PRIMARY 7.0 s1")
+		w.want("node d joined", "nodes a, d became UNAVAILABLE", "nodes a, d were healthy again")
+	})
+}
+
+func TestTheRestartsOfARunAreOneEntryButACrashBesideItIsNot(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.locked = map[string]bool{"b": true}
+		w.report("b down refused", "b SECONDARY 7.2 s2", "c SECONDARY 7.0 s2")
+		time.Sleep(10 * time.Minute)
+		w.locked = map[string]bool{"a": true}
+		w.report("a SECONDARY 7.0 s1", "b PRIMARY 7.2 s2", "a gone", "a SECONDARY 7.2 s2")
+		w.want("nodes b, a were out of service during a run or a hold", "nodes b, a changed from version 7.0 to 7.2", "node c restarted",
+			"node b took over from a as primary")
+	})
+}
+
+func TestANewLeaderRecordsTheGapAndWhatChangedInIt(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.report("a down refused")
+		w.want("node a became UNAVAILABLE")
+		w.kill()
+		w.report("a SECONDARY 7.2 s2", "b PRIMARY 7.0 s1", "c gone")
+		time.Sleep(time.Hour)
+		w.lead()
+		w.want("gap: the control plane was not watching for up to 1h0m0s", "node a restarted (late)", "node a changed from version 7.0 to 7.2 (late)",
+			"node a changed from PRIMARY to SECONDARY (late)", "node a was healthy again (late)", "failover: node b took over from a as primary (late)",
+			"node c stopped reporting (late)")
+		w.snapshot(0)
+		w.want()
+		w.snapshot(20 * time.Second)
+		w.want("gap: the control plane was not watching for up to 20s")
+	})
+}
+
+func TestAnOutageOfTheStoreLosesNothingUnlessTheLeaderDies(t *testing.T) {
+	inWorld(t, func(w *world) {
+		blink := func() {
+			w.storeDown.Store(true)
+			w.report("b down refused", "b SECONDARY 7.0 s1")
+			time.Sleep(10 * time.Minute)
+		}
+		blink()
+		w.storeDown.Store(false)
+		w.want("node b became UNAVAILABLE", "node b was healthy again")
+		blink()
+		w.kill()
+		w.storeDown.Store(false)
+		w.lead()
+		w.want("gap: the control plane was not watching for up to 10m0s")
+	})
+}
+
+func TestAFlappingNodeAndALostNetworkStayBoundedAndHideNoFailover(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const flaps, fleet = 500, 10_000
+		for i := range flaps {
+			w.report(fmt.Sprint("c down reason-", i), "c SECONDARY 7.0 s1")
+			time.Sleep(time.Minute)
+		}
+		wantSummary := func(most, changes int) {
+			w.Helper()
+			entries := w.news()
+			for _, e := range entries {
+				changes -= e.Times
+			}
+			if len(entries) > most || changes != 0 {
+				w.Errorf("want all changes in at most %d entries; got %d entries, and %d changes are missing", most, len(entries), changes)
+			}
+		}
+		wantSummary(6, 2*flaps)
+		w.report("a down refused", "b PRIMARY 7.0 s1")
+		w.want("node a became UNAVAILABLE", "failover: node b took over from a as primary")
+		for _, format := range []string{"n%d SECONDARY 7.0 s1", "n%d gone", "n%d down reason-%[1]d"} {
+			var lines []string
+			for i := range fleet {
+				lines = append(lines, fmt.Sprintf(format, i))
+			}
+			w.report(lines...)
+		}
+		wantSummary(22, 3*fleet)
+	})
+}

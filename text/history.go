@@ -1,0 +1,86 @@
+package text
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// historyHeadlines has the templates for each kind of entry. The first complete template is used.
+var historyHeadlines = map[record.HistoryKind][]string{
+	record.HistoryJoined:      {"{nodes} joined"},
+	record.HistoryDisabled:    {"{nodes} {was} disabled"},
+	record.HistoryDown:        {"{nodes} became {to}", "{nodes} stopped being healthy"},
+	record.HistorySilent:      {"{nodes} stopped reporting"},
+	record.HistoryUp:          {"{nodes} {was} healthy again"},
+	record.HistoryPrimary:     {"{nodes} took over from {from} as primary", "{nodes} became primary"},
+	record.HistoryRole:        {"{nodes} changed from {from} to {to}", "{nodes} changed roles"},
+	record.HistoryWritesDown:  {"{nodes} reported that writes were down"},
+	record.HistoryWritesUp:    {"{nodes} no longer reported that writes were down"},
+	record.HistoryRestart:     {"{nodes} restarted"},
+	record.HistoryReboot:      {"{nodes} rebooted"},
+	record.HistoryVersion:     {"{nodes} changed from version {from} to {to}", "{nodes} changed to version {to}", "{nodes} changed versions"},
+	record.HistoryInterrupted: {"{nodes} {was} out of service during a run or a hold"},
+	record.HistoryBegun:       {"the history of nodes begins here"},
+	record.HistoryGap:         {"gap: the control plane was not watching for up to {length}"},
+}
+
+// ForHistory returns a stored entry of a cluster's history with its explanation.
+func ForHistory(e record.HistoryEntry) record.HistoryEntry {
+	v := values{"nodes": "node " + List(e.Nodes), "was": "was", "from": e.From, "to": e.To, "shard": e.Shard, "reason": e.Reason,
+		"times": int64(e.Times), "last": Time(e.LastTS), "length": lengthOf(e.TS, e.LastTS)}
+	if e.NodeCount > 1 {
+		v["nodes"], v["was"] = "nodes "+listOf(e.Nodes, e.NodeCount), "were"
+	}
+	d := v.headline(historyHeadlines[e.Kind]...)
+	d.Headline = cmp.Or(d.Headline, string(e.Kind)) // a later version has stored it
+	switch e.Kind {
+	case record.HistoryPrimary:
+		d.Headline = when(e.Unplanned && e.From != "", "failover: ") + d.Headline
+		d = d.cause("The shard is {shard}.", when(e.Unplanned, "No run or hold caused this."))
+	case record.HistoryRestart, record.HistoryReboot, record.HistoryVersion:
+		d = d.cause(when(e.Unplanned, "No run or hold caused this."))
+	case record.HistoryDown:
+		d = d.cause(when(e.From == record.RolePrimary && e.NodeCount == 1, "It was a primary."), "The agent reported: {reason}.")
+	case record.HistorySilent:
+		d = d.cause("Reason: {reason}.", "Nothing is known about such a node until it reports again.")
+	case record.HistoryGap:
+		d = d.cause("The gap ended at {last}. A change that was undone before then is missing.")
+	default:
+		d = d.cause("Reason: {reason}.")
+	}
+	repeated := e.Times > max(1, e.NodeCount) && e.Kind != record.HistoryInterrupted
+	e.Explanation = d.cause(when(repeated, "This happened {times} times, until {last}."),
+		when(e.Late, "This may have happened earlier, while the control plane could not see the node.")).done()
+	return e
+}
+
+// lengthOf returns the time between two moments, rounded up to seconds.
+func lengthOf(from, to time.Time) string {
+	return max(time.Second, (to.Sub(from) + time.Second - 1).Truncate(time.Second)).String()
+}
+
+// RunInHistory returns the entry that stands for a run or a hold. An open run lasts until now.
+func RunInHistory(run *record.Run, now time.Time) record.HistoryEntry {
+	e := record.HistoryEntry{ID: run.ID, Cluster: run.Cluster, Kind: record.HistoryRun, TS: run.CreatedTS, LastTS: *cmp.Or(run.EndTS, &now), Times: 1,
+		HistoryDetails: record.HistoryDetails{RunID: run.ID, Reason: run.Reason}, State: cmp.Or(string(run.DoingAt(now)), string(run.State))}
+	v := values{"playbook": run.Playbook.Name, "by": run.RequestedBy, "reason": Shorten(run.Reason), "state": string(run.State)}
+	if run.EndTS != nil {
+		v["length"], v["end"] = lengthOf(e.TS, e.LastTS), Time(e.LastTS)
+	}
+	d := v.headline("run of {playbook} ended {state} after {length}", "run of {playbook} is {state}").
+		causeLines(strings.Join(v.sentences("Requested by {by}.", `The reason is "{reason}".`, "It ended at {end}."), " "))
+	if d.Cause[0] == "" {
+		d.Cause = nil
+	}
+	if run.Hold != nil {
+		e.Kind, e.Nodes, e.NodeCount, d = record.HistoryHold, []string{run.Hold.Node}, 1, explainHoldRun(run).withoutAdvice().command("")
+	}
+	if run.Error != nil {
+		d = d.causeLines(sentence(explainError(run.Error).Headline))
+	}
+	e.Explanation = d.done()
+	return e
+}
