@@ -71,16 +71,16 @@ func TestAClusterIsAPicture(t *testing.T) {
 
 	in.Do("node", "hold", "billing-1", "--cluster", "billing", "--holder", "ansible", "--reason", "new disk")
 	tab.visit(in.url("/clusters/billing"))
-	tab.awaitCard("billing-1", "held by ansible")
+	tab.awaitCard("billing-1", "held", "by ansible: new disk")
 	tab.inClicks(3, func() {
 		tab.click("billing-1")
-		tab.awaitText("Held by ansible: new disk")
+		tab.awaitText("billing-1 is held by ansible")
 		tab.click("Release")
 		tab.fill("Reason", "its play has ended")
 		tab.awaitText("replictl node release billing-1 --cluster billing --force")
 		tab.click("Release")
 	})
-	tab.awaitText("The hold ends when the node is healthy")
+	tab.awaitText("The hold ends once the node has been healthy")
 
 	run := in.begin("builtin.restart", "--cluster", "sessions")
 	tab.visit(in.url("/clusters/sessions"))

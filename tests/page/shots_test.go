@@ -31,8 +31,7 @@ func TestScreensForTheDocuments(t *testing.T) {
 		for _, text := range texts {
 			tab.awaitText(text)
 		}
-		tab.await("all was read", "!document.body.innerText.includes('Reading…')")
-		tab.shoot(filepath.Join(dir, name+".png"))
+		tab.shootWhenRead(dir, name)
 	}
 	show := func(path, name string, texts ...string) {
 		tab.visit(in.url(path))
@@ -43,11 +42,6 @@ func TestScreensForTheDocuments(t *testing.T) {
 	wait.Until(in.T, "the run has failed", func() bool { return in.run(failed).State == "FAILED" })
 	show("/runs/"+failed+"?node=node-17", "node", "Attempts")
 	show("/runs/"+failed+"?view=timeline", "timeline", "run created")
-	tab.visit(in.url("/start?playbook=upgrade&cluster=demo"))
-	tab.awaitText("The version to install")
-	tab.awaitText("Plan: 40 nodes")
-	eval[bool](tab, found("label", "version")+".scrollIntoView(), scrollBy(0, -54), true")
-	shoot("start")
 
 	running := in.begin("upgrade", "-p", "ticks=100", "--reason", "security update")
 	in.begin("rolling-restart", "--if-busy", "queue")
@@ -73,8 +67,6 @@ func TestScreensForTheDocuments(t *testing.T) {
 	tab.awaitText("no problems")
 	tab.typeAfter("- name: restart", "\rbatsh: 2")
 	shoot("editor", "did you mean")
-	show("/clusters/sessions?node=redis-3", "cluster", "What was done to it")
-	show("/clusters", "clusters", "an older version")
 	in.applyText(nextWeek())
 	show("/schedules", "agenda", "Only collisions")
 	show("/schedules?schedule=nightly", "schedules", "Suspend")
@@ -87,7 +79,7 @@ func TestScreensForTheDocuments(t *testing.T) {
 	show("/runs/"+campaign, "campaign", "takes much longer")
 }
 
-// TestScreensForTheDocumentsShowARollingRestart takes the picture of the README.
+// TestScreensForTheDocumentsShowARollingRestart takes the pictures that need the simulated fleet.
 func TestScreensForTheDocumentsShowARollingRestart(t *testing.T) {
 	dir := os.Getenv("SHOTS")
 	if dir == "" {
@@ -103,6 +95,31 @@ func TestScreensForTheDocumentsShowARollingRestart(t *testing.T) {
 	tab.awaitCard("sessions-1", "step restart", "it is starting")
 	tab.awaitCard("sessions-2", "next")
 	tab.shoot(filepath.Join(dir, "picture.png"))
+
+	tab.size(1360, 860)
+	in.Do("node", "hold", "sessions-staging-3", "-c", "sessions-staging", "--reason", "a new disk")
+	for _, shot := range [][3]string{
+		{"cluster-history", "/clusters/sessions-staging?view=history", "failover"},
+		{"differences", "/clusters/sessions-staging?view=differences&settings=read", "The next restart"},
+		{"cluster", "/clusters/sessions-staging?node=sessions-staging-3", "Release…"},
+		{"clusters", "/clusters", "to patch"},
+		{"start", "/start?playbook=builtin.restart&cluster=sessions-staging", "What clients will notice"},
+	} {
+		tab.visit(in.url(shot[1]))
+		tab.awaitText(shot[2])
+		tab.shootWhenRead(dir, shot[0])
+	}
+}
+
+// shootWhenRead saves a picture. If DARK_SHOTS names a directory, it saves the dark picture there, for review.
+func (tab *tab) shootWhenRead(dir, name string) {
+	tab.await("all was read", "!document.body.innerText.includes('Reading…')")
+	tab.shoot(filepath.Join(dir, name+".png"))
+	if dark := os.Getenv("DARK_SHOTS"); dark != "" {
+		tab.dark(true)
+		tab.shoot(filepath.Join(dark, name+".png"))
+		tab.dark(false)
+	}
 }
 
 // installForPictures starts an installation with a few clusters, a history of runs, and an approval that somebody waits for.

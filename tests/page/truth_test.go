@@ -20,7 +20,7 @@ import (
 func TestThePageTellsWhatRunsDoAndObeysTheLastDecision(t *testing.T) {
 	t.Parallel()
 	var nodes []simulated
-	for _, cluster := range []string{"billing", "search"} {
+	for _, cluster := range []string{"billing", "mail", "search"} {
 		for i := 1; i <= 3; i++ {
 			nodes = append(nodes, simulated{cluster: cluster, name: fmt.Sprint(cluster, "-", i)})
 		}
@@ -80,6 +80,10 @@ func browseWithoutRights(in *installation, tab *tab, id string) {
 	in.Do("auth", "bind", "viewer", "--user", "visitor")
 	tab.visit(in.url("/runs/" + id))
 	tab.awaitText("To pause, resume or cancel it, you need the role operator for billing. Ask the group dba.")
+	asks := in.begin("approved-stage", "--cluster", "mail")
+	tab.move("/")
+	tab.awaitIn("#person", "Waits for an approver")
+	in.Do("run", "cancel", asks)
 	tab.visit(link.FindString(in.Do("page")))
 	tab.awaitIn(".settings summary", "dev")
 }

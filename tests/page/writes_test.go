@@ -39,7 +39,10 @@ func TestThePageShowsOtherWorkAndPutsAnOutageFirst(t *testing.T) {
 	})
 	tab.awaitMessage(".outages .bad", "have been down since", "The disk is full.", "Make room.")
 	tab.checkRunScreen("writes-run")
-	tab.move("/runs")
+	for _, screen := range []string{"/", "/clusters", "/clusters/orders", "/playbooks/builtin.restart", "/schedules", "/runs"} {
+		tab.move(screen)
+		tab.awaitIn(".outages .bad", "The disk is full. Make room. builtin.restart on orders")
+	}
 	tab.awaitIn(".outcome", "The disk is full.")
 	tab.move("/")
 	tab.awaitIn("#person", "Restore writes")

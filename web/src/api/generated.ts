@@ -119,6 +119,8 @@ export interface AgendaDay {
   lines: AgendaLine[]
   /** How many lines are left out. Those with collisions are kept first. */
   more?: number
+  /** The open runs that continue on this day, after a window has opened or a freeze has ended; at most 40. */
+  runs?: AgendaRun[]
   starts: number
 }
 
@@ -159,6 +161,15 @@ export interface Collision {
   until_ts?: string
   /** The freeze, or the schedule, in its way. */
   with?: string
+}
+
+export interface AgendaRun {
+  campaign?: boolean
+  /** For a campaign, the cluster that can begin first. */
+  cluster: string
+  playbook: string
+  run_id: string
+  ts: string
 }
 
 export interface Applied {
@@ -248,9 +259,13 @@ export interface Behind {
     [k: string]: number
   }
   nodes: BehindNode[]
+  oldest_ts?: {
+    [k: string]: string
+  }
   read_ts: string
   remedies: Remedy[]
   total: number
+  updates_unknown?: number
   versions: VersionUse[]
 }
 
@@ -283,12 +298,19 @@ export interface BehindNode {
   not_allowed?: string[]
   observed_ts?: string
   primary?: boolean
+  updates?: Updates
   version?: string
 }
 
 export interface Lag {
   unit: string
   value: number
+}
+
+export interface Updates {
+  count?: number
+  lists_ts?: string
+  unknown?: string
 }
 
 export interface Remedy {
@@ -358,6 +380,7 @@ export interface Binding {
 export interface Campaign {
   attention?: Attention[]
   attention_total?: number
+  held_up_ts?: string
   implicit?: boolean
   revisions: {
     [k: string]: number
@@ -517,13 +540,17 @@ export interface Hold {
   cluster: string
   command?: boolean
   expires_ts?: string
+  explanation?: Explanation
   for_ms: number
   granted_ts?: string
   handed_over?: boolean
   holder: string
   node: string
+  on_release?: string
   overdue?: string
+  pid?: number
   reason?: string
+  released_by?: string
   replaces?: string
   run_id: string
   state: string
@@ -832,6 +859,7 @@ export interface Cluster {
   first_unhealthy?: string
   /** At most 10 freezes that are in effect now, starting with the freeze that ends last. */
   freezes?: ClusterFreeze[]
+  held?: HeldNodes
   labels?: {
     [k: string]: string
   }
@@ -847,6 +875,15 @@ export interface ClusterFreeze {
   reason?: string
   /** When the freeze ends. Absent if it lasts until it is deleted. */
   until_ts?: string
+}
+
+export interface HeldNodes {
+  /** The number of unhealthy nodes, without those that a hold excuses. */
+  faults: number
+  first_fault?: string
+  holds: Hold[]
+  /** The number of overdue holds. */
+  overdue?: number
 }
 
 export interface ClusterDocument {
@@ -950,6 +987,39 @@ export interface ManifestMetadata {
   version?: string
 }
 
+export interface DifferenceCell {
+  marked?: boolean
+  value?: string
+}
+
+export interface DifferenceColumn {
+  kind: 'version' | 'attribute' | 'setting'
+  name: string
+}
+
+export interface DifferenceRow {
+  cells: DifferenceCell[]
+  count: number
+  nodes: string[]
+  role?: string
+}
+
+export interface Differences {
+  columns: DifferenceColumn[]
+  compared?: number
+  harms?: Error[]
+  hidden?: number
+  individual?: string[]
+  more_columns?: number
+  more_rows?: number
+  nodes: number
+  not_checked?: ForecastGap[]
+  notes?: string[]
+  restart?: Forecast
+  rows: DifferenceRow[]
+  unreachable?: SomeNodes
+}
+
 export interface Disable {
   reason?: string
 }
@@ -1028,6 +1098,7 @@ export interface Upkeep {
   driver?: string
   goes_late?: boolean
   hand_over_blocked?: string
+  individual?: string[]
   left_for?: string
   marks?: string[]
   member_count?: number
@@ -1042,6 +1113,7 @@ export interface Upkeep {
   store_start_ts?: string
   switchover?: Switchover
   unfinished_packages?: string
+  updates?: Updates
   voting_shard?: string
   watches_files?: boolean
   writes?: WritesReport
@@ -1254,6 +1326,26 @@ export interface Health {
   version?: string
 }
 
+export interface HistoryEntry {
+  cluster: string
+  explanation?: Explanation
+  from?: string
+  id: string
+  kind: string
+  last_ts: string
+  late?: boolean
+  node_count?: number
+  nodes?: string[]
+  reason?: string
+  run_id?: string
+  shard?: string
+  state?: string
+  times: number
+  to?: string
+  ts: string
+  unplanned?: boolean
+}
+
 export interface HoldRequest {
   /** The node requests the hold for itself, which requires nodes_may_hold in the cluster's document. Always true if the caller uses a node certificate. */
   by_node?: boolean
@@ -1437,6 +1529,13 @@ export interface ListFreeze {
   partial?: boolean
 }
 
+export interface ListHistoryEntry {
+  items: HistoryEntry[]
+  next_cursor: string
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
+  partial?: boolean
+}
+
 export interface ListKnownAction {
   items: KnownAction[]
   next_cursor: string
@@ -1478,6 +1577,7 @@ export interface Node {
   kinds?: string[]
   last_role?: string
   last_shards?: Shard[]
+  last_version?: string
   machine?: string
   machine_id?: string
   min_healthy_copies?: number
@@ -1922,6 +2022,7 @@ export interface PictureNode {
   lag?: Lag
   last_role?: string
   last_shards?: Shard[]
+  last_version?: string
   /** The number of shards for which the node is the primary. */
   leads?: number
   machine?: string
@@ -1997,6 +2098,7 @@ export interface Plan {
   behind?: string
   campaign?: PlanCampaign
   changes?: Changes
+  clients?: string[]
   cluster: string
   cluster_rules?: PlanRules
   conclusion?: Conclusion
@@ -2008,6 +2110,7 @@ export interface Plan {
   maintenance?: PlanMaintenance
   no_probe?: string[]
   nodes?: string[]
+  objections?: Error[]
   observed_ts: string
   other_work?: Error[]
   override?: PlanOverride

@@ -1,5 +1,6 @@
 import type {JSX} from 'preact'
 import type {Run} from '../api/types'
+import {titleOf} from '../data/runs'
 
 export function CampaignMark(): JSX.Element {
   return <span class="tag">campaign</span>
@@ -9,8 +10,8 @@ export function CampaignMark(): JSX.Element {
 export function RunLink({run}: {run: Run}): JSX.Element {
   return (
     <>
-      <a href={'/runs/' + run.id}>{run.playbook.name}</a> {run.campaign && <CampaignMark />}
-      {run.parent && <span class="soft">of {run.parent.campaign}</span>}
+      <a href={'/runs/' + run.id}>{titleOf(run)}</a> {run.campaign && <CampaignMark />}
+      {run.parent && <span class="soft">of {run.parent.campaign === run.playbook.name ? 'a campaign' : run.parent.campaign}</span>}
     </>
   )
 }

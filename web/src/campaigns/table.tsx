@@ -50,7 +50,7 @@ export function CampaignTable({run, stage, states, choice, open, selected}: Prop
   const boxes = useBoxes(run, choice, rows, nodeOf)
   return (
     <section data-needs={rows[0]?.obstacle}>
-      <Paged title={ofStage ? 'Clusters of stage ' + ofStage : 'Clusters'} total={page?.total ?? 0} name="from" first={first} finds />
+      <Paged title={ofStage && !run.campaign?.implicit ? 'Clusters of stage ' + ofStage : 'Clusters'} total={page?.total ?? 0} name="from" first={first} finds />
       {(!page || loaded.problem.value) && <Problems of={[loaded]} />}
       {page && (
         <Table

@@ -7,6 +7,9 @@ export function pathOf(cluster: string): string {
   return '/clusters/' + encodeURIComponent(cluster)
 }
 
+/** pathOfNode returns the path of a node in the API. */
+export const pathOfNode = (cluster: string, node: string): string => `${pathOf(cluster)}/nodes/${encodeURIComponent(node)}`
+
 /** LabelLinks shows each label as a link to the list of clusters. The link filters by that label and by the terms in within. */
 export function LabelLinks({of = {}, within = []}: {of: Labels | undefined; within?: Term[]}): JSX.Element {
   return (

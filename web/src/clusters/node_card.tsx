@@ -3,7 +3,7 @@ import type {PictureCopy, PictureNode} from '../api/types'
 import {count} from '../data/runs'
 import {styleOf, Sign, wordsOf} from '../ui/state'
 import {Ago} from '../ui/time'
-import {lagOf, objectionOf, statusOf} from './statuses'
+import {lagOf, objectionOf, statusOf, whyOf} from './statuses'
 
 /** Cards is the state that all node cards of one picture share. */
 export interface Cards {
@@ -18,7 +18,7 @@ export interface Cards {
 export const needs: Record<string, [tone: string, words: string]> = {
   behind: ['warn', 'behind'],
   silent: ['odd', 'not answering'],
-  held: ['warn', 'held'],
+  held: ['busy', 'held'],
   unsafe: ['warn', 'unsafe to stop'],
   reboot: ['idle', 'due for a reboot'],
   restart: ['idle', 'due for a restart'],
@@ -48,9 +48,8 @@ interface Props {
 /** NodeCard is one node in a picture. */
 export function NodeCard({name, cards, linked}: Props): JSX.Element {
   const node = cards.nodes.get(name)!
-  const {upkeep, hold, in_run: mark} = node
-  const isHeldOut = hold?.state === 'GRANTED' && !hold.overdue && node.status !== 'HEALTHY' // that is what a hold is for
-  const status = isHeldOut ? 'OUT_OF_SERVICE' : statusOf(node)
+  const {upkeep, in_run: mark} = node
+  const status = statusOf(node)
   const work = upkeep?.other_work?.[0]
   const chip = (need: string, why: string | undefined) => why && <span class={'chip ' + needs[need]![0]} title={why}>{needs[need]![1]}</span>
   const tone = mark?.state === 'RUNNING' ? 'busy' : status === 'HEALTHY' ? '' : styleOf(status).tone
@@ -76,7 +75,7 @@ export function NodeCard({name, cards, linked}: Props): JSX.Element {
             <Sign state={status} />
             {wordsOf(status)}
           </span>{' '}
-          {node.status_reason}
+          {whyOf(node)}
         </span>
       )}
       <span class="line">
@@ -86,7 +85,6 @@ export function NodeCard({name, cards, linked}: Props): JSX.Element {
             {node.silent ? 'last answer' : 'as of'} <Ago ts={node.observed_ts} />
           </span>
         )}
-        {hold && <span class={hold.overdue ? 'chip bad' : 'chip warn'}>{hold.overdue ? 'overdue: held' : hold.state === 'RELEASED' ? 'released' : 'held'} by {hold.holder}</span>}
         {chip('unsafe', objectionOf(node))}
         {work && <span class="chip warn" title={work.what}>other work: {work.kind}</span>}
         {chip('reboot', upkeep?.needs_reboot)}

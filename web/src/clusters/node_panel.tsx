@@ -5,6 +5,7 @@ import {read} from '../api/client'
 import type {Node, PictureNode} from '../api/types'
 import {useLoaded} from '../data/load'
 import {useMay} from '../data/rights'
+import {PendingUpdates} from '../fleet/behind'
 import {NodeHistory} from '../history/node'
 import {Banner} from '../ui/banner'
 import {CommandLine} from '../ui/command_line'
@@ -12,11 +13,11 @@ import {Confirm} from '../ui/confirm'
 import {Facts, pairs} from '../ui/facts'
 import {Foreseen} from '../ui/foreseen'
 import {Panel} from '../ui/panel'
-import {State} from '../ui/state'
+import {State, wordsOf} from '../ui/state'
 import {Table} from '../ui/table'
 import {Ago, Time} from '../ui/time'
-import {HoldBanner} from './hold'
-import {pathOf} from './links'
+import {NodeHold} from './hold'
+import {pathOf, pathOfNode} from './links'
 import {Lag, roleOf, Version} from './node_card'
 import {lagOf, objectionOf, statusOf} from './statuses'
 
@@ -26,18 +27,17 @@ interface Props {
   close: () => void
 }
 
-const pathOfNode = (node: Node): string => `${pathOf(node.cluster_id)}/nodes/${encodeURIComponent(node.node_id)}`
-
 /** NodePanel shows a node's facts, history and commands. */
 export function NodePanel({node, again, close}: Props): JSX.Element {
   const args = ['--cluster', node.cluster_id]
   const {upkeep, present} = node
   const current = node.silent || node.status === 'UNREACHABLE' ? undefined : upkeep
-  const renamed = useLoaded('new name ' + present, async () => (present ? undefined : (await read<Node>(pathOfNode(node))).renamed_to), 0).value.value
+  const renamed = useLoaded('new name ' + present, async () => (present ? undefined : (await read<Node>(pathOfNode(node.cluster_id, node.node_id))).renamed_to), 0).value.value
   return (
     <Panel kind="Node" name={node.node_id} close={close}>
       <p>
         <State of={statusOf(node)} /> {node.disabled && node.status !== 'UNREACHABLE' && <State of={node.status} />}
+        {node.hold && !node.disabled && <span class="soft">The node is {wordsOf(node.status)}.</span>}
       </p>
       {node.status_reason && <p>{node.status_reason}</p>}
       {renamed && (
@@ -46,8 +46,10 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
         </Banner>
       )}
       {node.silent && <Banner like="UNKNOWN">These facts are stale, because the agent does not answer: {node.silent}</Banner>}
-      {node.hold && <HoldBanner hold={node.hold} again={again} />}
-      <Commands node={node} again={again} />
+      <div class="commands node-commands">
+        <NodeHold node={node} again={again} />
+        <Commands node={node} again={again} />
+      </div>
       <Facts
         of={[
           ['observed', node.observed_ts && <Ago ts={node.observed_ts} />],
@@ -60,6 +62,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
           ['unsafe to stop', objectionOf(node)],
           ['restart due', upkeep?.needs_restart ?? (upkeep?.restart_unknown && 'unknown: ' + upkeep.restart_unknown)],
           ['reboot due', upkeep?.needs_reboot],
+          ['updates', upkeep?.updates && <PendingUpdates of={upkeep.updates} />],
           ['attributes', pairs(node.attributes)],
           ['datastore', [upkeep?.driver, node.store_id].filter(Boolean).join(', ')],
           ['probe', node.no_probe && 'none, so the health of the datastore is unknown'],
@@ -123,7 +126,7 @@ function Commands({node, again}: {node: Node; again: () => void}): JSX.Element |
   const may = useMay({permission: 'forget', cluster: node.cluster_id})
   const [chosen, setChosen] = useState<Command>()
   if (!may) return may === undefined ? <div class="commands" /> : <Missing to="disable or forget it" permission="forget" cluster={node.cluster_id} />
-  const path = pathOfNode(node)
+  const path = pathOfNode(node.cluster_id, node.node_id)
   return (
     <div class="commands">
       {commandsFor(node).map((command) => (

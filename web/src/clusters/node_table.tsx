@@ -3,6 +3,7 @@ import {useMemo} from 'preact/hooks'
 import type {Counts, Picture, PictureNode} from '../api/types'
 import {query, setQuery} from '../router'
 import {pairs} from '../ui/facts'
+import {FilterToggle} from '../ui/filter_toggle'
 import {Fold} from '../ui/fold'
 import {Numbers} from '../ui/progress'
 import {State} from '../ui/state'
@@ -10,7 +11,7 @@ import {isLong, Table, type Column} from '../ui/table'
 import {Ago} from '../ui/time'
 import {roleOf, Version} from './node_card'
 import {byName, byStatus} from './order'
-import {greatestLag, lagOf, statusOf} from './statuses'
+import {greatestLag, lagOf, statusOf, whyOf} from './statuses'
 
 interface Props {
   cluster: string
@@ -34,7 +35,7 @@ export function NodeTable({cluster, nodes, versions = [], partial, selected}: Pr
     return sorted.filter((node) => (chosen.length === 0 || chosen.includes(statusOf(node))) && wanted.every((word) => textOf(node).includes(word)))
   }, [sorted, text, chosen.join()])
   const counts: Counts = Object.fromEntries(groups.map(([status, group]) => [status, group.length]))
-  const [hasRole, hasLag, hasVersion, hasWhy] = useMemo(() => [roleOf, greatestLag, (node: PictureNode) => node.store_version, (node: PictureNode) => node.status_reason].map((cell) => nodes.some(cell)), [nodes])
+  const [hasRole, hasLag, hasVersion, hasWhy] = useMemo(() => [roleOf, greatestLag, (node: PictureNode) => node.store_version, whyOf].map((cell) => nodes.some(cell)), [nodes])
   const isOlder = (node: PictureNode): boolean => versions.some(({value, older}) => older && value === node.store_version)
   const columns: (Column<PictureNode> | false | undefined)[] = [
     {name: 'Status', cell: (node) => <State of={statusOf(node)} />},
@@ -43,7 +44,7 @@ export function NodeTable({cluster, nodes, versions = [], partial, selected}: Pr
     hasLag && {name: 'Lag', cell: (node) => (node.behind ? <span class="older">{lagOf(node)}</span> : lagOf(node) || greatestLag(node)), number: true},
     hasVersion && {name: 'Version', cell: (node) => <Version of={node.store_version} older={isOlder(node)} />},
     {name: 'Attributes', cell: (node) => pairs(node.attributes), wide: true, grows: !hasWhy},
-    hasWhy && {name: 'Why', cell: ({status_reason: why}) => why && (isLong(rows) ? why : <Fold>{why}</Fold>), wide: true, grows: true},
+    hasWhy && {name: 'Why', cell: (node) => whyOf(node) && (isLong(rows) ? whyOf(node) : <Fold>{whyOf(node)}</Fold>), wide: true, grows: true},
     {name: 'Observed', cell: (node) => <Ago ts={node.observed_ts} />, when: true, number: true},
   ]
   return (
@@ -51,6 +52,7 @@ export function NodeTable({cluster, nodes, versions = [], partial, selected}: Pr
       <div class="title">
         <Numbers counts={counts} chosen={chosen} choose={(statuses) => setQuery({status: statuses.join()})} />
         <form class="filter" onSubmit={(event) => event.preventDefault()}>
+          <FilterToggle names={['find', 'order']} />
           {partial && <span class="soft">Reading the other nodes…</span>}
           <label>
             find
@@ -84,7 +86,7 @@ const texts = new WeakMap<PictureNode, string>()
 function textOf(node: PictureNode): string {
   let text = texts.get(node)
   if (text === undefined) {
-    text = [node.node_id, node.role, node.store_version, pairs(node.attributes), node.status_reason].join(' ').toLowerCase()
+    text = [node.node_id, node.role, node.store_version, pairs(node.attributes), node.status_reason, node.hold && whyOf(node)].join(' ').toLowerCase()
     texts.set(node, text)
   }
   return text

@@ -1,8 +1,11 @@
-import type {Node, Shard} from '../api/types'
+import type {Hold, Node, Shard} from '../api/types'
 
-/** statusOf returns DISABLED for a disabled node, and otherwise the status that the agent reports. */
+/** holdState returns the state to display for a hold that has its node. */
+export const holdState = (hold: Hold): string => (hold.overdue ? 'OVERDUE' : hold.state === 'RELEASED' ? 'RELEASED' : 'HELD')
+
+/** statusOf says that a node is held or disabled. For any other node, it returns the status that the agent reports. */
 export function statusOf(node: Node): string {
-  return node.disabled ? 'DISABLED' : node.status
+  return node.hold ? holdState(node.hold) : node.disabled ? 'DISABLED' : node.status
 }
 
 const symbols: Record<string, string> = {seconds: 's', milliseconds: 'ms'}
@@ -21,3 +24,10 @@ export function greatestLag(node: Node): string {
 
 /** objectionOf returns why a node is unsafe to stop, unless that reason only repeats the node's other work. */
 export const objectionOf = (node: Node): string | undefined => (node.unsafe_to_stop === node.upkeep?.other_work?.[0]?.what ? undefined : node.unsafe_to_stop)
+
+/** whyOf completes statusOf: it says who holds a node and why, or why the node is not healthy. */
+export function whyOf({hold, status_reason}: Node): string | undefined {
+  if (!hold) return status_reason
+  if (hold.state === 'RELEASED') return [!hold.overdue && hold.released_by && 'by ' + hold.released_by, status_reason].filter(Boolean).join('; ')
+  return `${hold.overdue ? 'held ' : ''}by ${hold.holder}${hold.reason ? ': ' + hold.reason : ''}`
+}

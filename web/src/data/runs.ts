@@ -8,10 +8,10 @@ export const runStates = [...openStates, 'DONE', 'FAILED', 'CANCELLED']
 
 /** All node states, in display order. States that need attention come first. */
 export const nodeStates = [
-  'UNHEALTHY', 'UNAVAILABLE', 'UNREACHABLE', // statuses that a node has outside a run
+  'OVERDUE', 'UNHEALTHY', 'UNAVAILABLE', 'UNREACHABLE', // statuses that a node has outside a run
   'FAILED', 'UNKNOWN', 'ROLLBACK_FAILED', 'RUNNING', 'WAITING', 'ADDED', 'PENDING', 'INCOMPLETE', 'NOT_REACHED', 'CANCELLED', 'ROLLED_BACK',
   'REMOVED', 'SKIPPED', 'DONE',
-  'NOT_IN_CLUSTER', 'LEAVING', 'JOINING', 'DISABLED', 'HEALTHY', // statuses that a node has outside a run
+  'NOT_IN_CLUSTER', 'LEAVING', 'JOINING', 'HELD', 'RELEASED', 'DISABLED', 'HEALTHY', // statuses that a node has outside a run
 ]
 
 /** Nodes in these states need a person. */
@@ -37,7 +37,13 @@ export const unitOf = (run: Run): string => (run.campaign ? 'cluster' : 'node')
 export const capital = (word: string): string => word[0]!.toUpperCase() + word.slice(1)
 
 /** placeOf names the cluster of a run, or the clusters that a campaign may take. */
-export const placeOf = (run: Run): string => (run.campaign ? scopeOf([run.cluster], run.campaign.selector) : run.cluster)
+export const placeOf = (run: Run): string => (isPartial(run) ? count(total(run.counts), 'cluster') : run.campaign ? scopeOf([run.cluster], run.campaign.selector) : run.cluster)
+
+/** isPartial reports whether a campaign takes only some of the clusters that its pattern matches. */
+export const isPartial = (run: Run): boolean => Boolean(run.campaign && (run.where || run.nodes?.length))
+
+/** titleOf names a run by its playbook, and a hold by its node. */
+export const titleOf = (run: Run): string => (run.hold ? 'hold of ' + run.hold.node : run.playbook.name)
 
 /** needsApproval reports whether the run or one of its stages waits for an approval or a confirmation. */
 export const needsApproval = (run: Run): boolean => run.activity === 'NEEDS_APPROVAL' || needsConfirmation(run)
@@ -60,12 +66,15 @@ export function messageOf(run: Run): Explained {
     const cause = [...(error.explanation?.cause ?? []), `Now ${headlineOf(waiting)}.`, ...(waiting.explanation?.cause ?? [])]
     return {message: `${error.message}; ${waiting.message}`, explanation: {...waiting.explanation, headline: headlineOf(error), cause}}
   }
+  if (run.hold?.explanation && !error && (!waiting || (waiting.for === 'hold' && run.hold.state === 'GRANTED'))) return run.hold
   return waiting ?? error ?? {message: progressOf(run)}
 }
 
 function progressOf(run: Run): string {
   if (isFinal(run)) return outcome(run.counts, unitOf(run)) + (run.conclusion?.message ? '; ' + run.conclusion.message : '')
   const stage = openStage(run)
+  if (run.campaign?.held_up_ts) return `${outcome(run.progress?.counts ?? {}, 'cluster')}; each cluster that has begun is waiting`
+  if (run.campaign?.implicit) return outcome(run.progress?.counts ?? {}, 'cluster')
   const main = run.stages.filter(({pass}) => pass === 'main')
   const which = stage?.pass === 'main' && main.length > 1 ? ` (${main.indexOf(stage) + 1} of ${main.length})` : ''
   return stage ? `stage ${stage.name}${which}${run.campaign ? ', ' + outcome(run.progress?.counts ?? {}, 'cluster') : stage.batch ? ', batch ' + stage.batch : ''}` : ''

@@ -1,6 +1,6 @@
-import type {JSX} from 'preact'
+import type {ComponentChildren, JSX} from 'preact'
 import {pathWith, type Query} from '../api/client'
-import type {Behind, BehindNode, Remedy, VersionUse} from '../api/types'
+import type {Behind, BehindNode, Remedy, Updates, VersionUse} from '../api/types'
 import {Missing} from '../access/missing'
 import {pathOf} from '../clusters/links'
 import {useMaySomewhere} from '../data/rights'
@@ -16,6 +16,7 @@ export const needs: Record<string, [one: string, many: string, short: string]> =
   restart: ['needs a restart', 'need a restart', 'to restart'],
   reboot: ['needs a reboot', 'need a reboot', 'to reboot'],
   lag: ['lags', 'lag', 'lagging'],
+  updates: ['has pending updates', 'have pending updates', 'to patch'],
 }
 
 export const nameOf = ({datastore = '', version = ''}: {datastore?: string; version?: string}): string => `${datastore} ${version}`.trim()
@@ -24,6 +25,11 @@ export const nameOf = ({datastore = '', version = ''}: {datastore?: string; vers
 export const showing = (nodes: Query): string => pathWith('/clusters', {find: query.value.get('find') ?? '', selector: query.value.get('selector') ?? '', ...nodes})
 
 const shownVersions = 12
+const unknownUpdates = 'unknown_updates'
+
+export function PendingUpdates({of}: {of: Updates}): JSX.Element {
+  return of.count === undefined ? <>unknown: {of.unknown}</> : <>{count(of.count, 'pending update')}; the package lists are from <Ago ts={of.lists_ts} /></>
+}
 
 /** Overview counts the nodes by need and by version. Clicking a count lists its nodes, and clicking again closes the list. */
 export function Overview({of, asked}: {of: Behind; asked: Query}): JSX.Element {
@@ -34,8 +40,16 @@ export function Overview({of, asked}: {of: Behind; asked: Query}): JSX.Element {
       <ul class="counters">
         {Object.entries(needs).map(([need, [one, many]]) => {
           const n = of.needs[need] ?? 0
-          const text = <><b>{count(n, 'node')}</b> {n === 1 ? one : many}</>
-          return <li key={need} class={n ? 'warn' : 'none'}>{n ? <a {...link({need}, asked.need === need)}>{text}</a> : text}</li>
+          const oldest = of.oldest_ts?.[need]
+          const unknown = need === 'updates' && of.updates_unknown
+          const text = oldest || n ? <><b>{count(n, 'node')}</b> {n === 1 ? one : many}</> : <><b>Unknown</b> which nodes {many}</>
+          return (
+            <li key={need} class={n ? 'warn' : 'none'}>
+              {n ? <a {...link({need}, asked.need === need)}>{text}</a> : text}
+              {oldest && <small>oldest fact: <Ago ts={oldest} /></small>}
+              {unknown && <small><a {...link({need: unknownUpdates}, asked.need === unknownUpdates)}>unknown on {count(unknown, 'node')}</a></small>}
+            </li>
+          )
         })}
       </ul>
       {of.versions.length > 0 && (
@@ -70,13 +84,14 @@ export function Nodes({of: {nodes, total, remedies}, asked}: {of: Behind; asked:
   const place = (node: BehindNode): string => pathWith(pathOf(node.cluster_id), {node: node.node_id})
   const may = useMaySomewhere({permission: 'start'})
   const need = asked.version ? undefined : asked.need
-  const why = (node: BehindNode): string | undefined =>
+  const why = (node: BehindNode): ComponentChildren =>
+    need === 'updates' || need === unknownUpdates ? <PendingUpdates of={node.updates!} /> :
     need === 'restart' ? node.needs_restart : need === 'reboot' ? node.needs_reboot : need === 'lag' ? `${Math.floor(node.lag?.value ?? 0).toLocaleString('en')} ${node.lag?.unit} behind` : node.newest && `the newest is ${node.newest}`
   return (
     <section class="behind">
       <div class="title">
         <h2>
-          {count(total, 'node')} {needs[need ?? '']?.[total === 1 ? 0 : 1] ?? 'with ' + nameOf(asked as {})}{' '}
+          {count(total, 'node')} {needs[need ?? '']?.[total === 1 ? 0 : 1] ?? 'with ' + (need === unknownUpdates ? 'unknown updates' : nameOf(asked as {}))}{' '}
           {total > nodes.length && <span class="soft">the first {nodes.length.toLocaleString('en')}</span>}
         </h2>
         <a href={showing({})}>Back to the clusters</a>

@@ -7,6 +7,7 @@ import {now, utc} from '../data/clock'
 import {useLast, useLoaded} from '../data/load'
 import {runStates} from '../data/runs'
 import {query, setQuery} from '../router'
+import {FilterToggle} from '../ui/filter_toggle'
 import {Moment} from '../ui/moment'
 import {wordsOf} from '../ui/state'
 
@@ -59,6 +60,7 @@ export function RunFilter({filter}: {filter: Filter}): JSX.Element {
   }
   return (
     <form class="run-filter" role="search" aria-label="Runs" onSubmit={(event) => event.preventDefault()}>
+      <FilterToggle names={names} />
       <div class="fields">
         <Field name="search" label="find" hint="part of a name" value={filter.search} options={[...playbooks, ...clusters]} />
         <Choice name="cluster" value={cluster} options={clusters} />

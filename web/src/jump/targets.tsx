@@ -1,19 +1,21 @@
 import type {ComponentChildren} from 'preact'
 import {useEffect, useMemo, useState} from 'preact/hooks'
 import {pathWith, read} from '../api/client'
-import type {Behind, Cluster, FoundNodes, List, Offer, Playbook, Run} from '../api/types'
-import {Health} from '../clusters/health'
+import type {Behind, FoundNodes, List, Offer, Playbook, Run} from '../api/types'
+import {Health, readClusters} from '../clusters/health'
 import {pathOf} from '../clusters/links'
 import {selectorText} from '../clusters/selector'
+import {holdState} from '../clusters/statuses'
 import {useAll} from '../data/all'
 import {utc} from '../data/clock'
 import {useLast, useLoaded} from '../data/load'
 import {maySomewhere} from '../data/rights'
-import {capital, count, isFinal, needsApproval, openStates, placeOf} from '../data/runs'
+import {capital, count, isFinal, needsApproval, openStates, placeOf, titleOf} from '../data/runs'
 import {theme, themes} from '../data/theme'
 import {newPath} from '../editor/subject'
 import {nameOf} from '../fleet/behind'
 import {match, path} from '../router'
+import {listedState} from '../run/figures'
 import {screens} from '../screens'
 import {State} from '../ui/state'
 import {Ago} from '../ui/time'
@@ -44,10 +46,10 @@ const pause = 120
 const verbs = ['approve', 'reject', 'pause', 'resume', 'retry', 'cancel', 'confirm']
 const wholeID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
 
-const titleOf = (run: Run): string => `${run.playbook.name} on ${placeOf(run)}`
+const nameOfRun = (run: Run): string => `${titleOf(run)} on ${placeOf(run)}`
 const rankOfRun = (words: string[], run: Run): number | undefined => {
   if (words.length === 1 && words[0]!.length >= 6 && run.id.startsWith(words[0]!)) return equal
-  const rank = rankOf(words, run.playbook.name, [run.cluster, run.reason, run.requested_by, run.state].join(' '))
+  const rank = rankOf(words, titleOf(run), [run.playbook.name, run.cluster, run.reason, run.requested_by, run.state].join(' '))
   return rank === undefined ? undefined : Math.max(rank, begins) // a playbook of that name comes first
 }
 
@@ -60,11 +62,11 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
     return () => clearTimeout(timer)
   }, [typed])
 
-  const clusters = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 0)
+  const clusters = useLoaded('clusters', readClusters, 0)
   const playbooks = useAll<Playbook>('/playbooks', {}, 60_000)
   const open = useLoaded('open', () => read<List<Run>>('/runs', {state: openStates.join(), children: 'true', limit: 500}), 0)
   const recent = useLoaded('recent', () => read<List<Run>>('/runs', {limit: 100}), 0)
-  const nodes = useLoaded('nodes ' + settled, async () => (settled ? read<FoundNodes>('/nodes', {find: settled, limit: most}) : {items: [], more: false}), 0)
+  const nodes = useLoaded('nodes ' + settled, async () => (settled ? read<FoundNodes>('/nodes', {find: settled.replace(/^hold /, ''), limit: most}) : {items: [], more: false}), 0)
   const [first = '', ...others] = settled.split(' ')
   const hasVerb = first.length >= 3 && verbs.some((verb) => verb.startsWith(first))
   const older = useLoaded('runs ' + settled, () => findRuns(settled), 0)
@@ -87,8 +89,13 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
   const may = rights.value.value ?? {}
 
   const books = playbooks.value.value ?? []
+  const holds = typed ? (clusters.value.value?.items.flatMap((one) => one.held?.holds ?? []) ?? []) : []
+  const unheld = (foundNodes?.items ?? []).filter((one) => !holds.some(({cluster, node}) => cluster === one.cluster_id && node === one.node_id))
+  const onNode = (command: string, cluster: string, node: string) => ({name: `${capital(command)} ${node} in ${cluster}…`, to: pathWith(pathOf(cluster), {node}), command})
   const commands: Omit<Target, 'rank' | 'id'>[] = [
     ...(offers.value.value?.flat() ?? []),
+    ...(may.control ? holds.filter(({state}) => state === 'GRANTED').map(({cluster, node}) => onNode('release', cluster, node)) : []),
+    ...(may.start && words[0] === 'hold' ? unheld.map((one) => onNode('hold', one.cluster_id, one.node_id)) : []),
     ...screens.filter((screen) => screen.listed && (!screen.needs || may[screen.needs])).map((screen) => ({name: 'Go to ' + screen.title, to: screen.path})),
     ...(may.start && typed ? books.map(({name}) => ({name: `Start ${name}…`, to: pathWith('/start', {playbook: name})})) : []),
     ...(may.write && typed ? books.map(({name}) => ({name: 'Edit ' + name, to: `/playbooks/${encodeURIComponent(name)}/edit`})) : []),
@@ -127,10 +134,16 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
       (one) => rankOf(words, one.name, one.spec.description),
       (one) => ({name: one.name, about: one.spec.description, to: '/playbooks/' + encodeURIComponent(one.name)}),
     ),
+    group(
+      'Held nodes',
+      holds,
+      (one) => rankOf(words, one.node, ['held holds', one.cluster, one.holder, one.reason, one.overdue && 'overdue'].join(' ')),
+      (one) => ({name: one.node, about: <>{one.cluster}, {one.holder} <State of={holdState(one)} /></>, to: pathWith(pathOf(one.cluster), {node: one.node})}),
+    ),
     {
       ...group(
         'Nodes',
-        typed ? (foundNodes?.items ?? []) : [],
+        typed ? unheld : [],
         (one) => rankOf(words, one.node_id, one.cluster_id),
         (one) => ({
           name: one.node_id,
@@ -149,10 +162,10 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
       typed ? runs : runs.filter((run) => !isFinal(run) && !run.parent),
       (run) => rankOfRun(words, run),
       (run) => ({
-        name: titleOf(run),
+        name: nameOfRun(run),
         about: (
           <>
-            <Ago ts={run.created_ts} /> <State of={run.state} />
+            <Ago ts={run.created_ts} /> <State of={listedState(run)} />
           </>
         ),
         to: '/runs/' + run.id,
@@ -173,7 +186,7 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
 }
 
 async function readRights(): Promise<Record<string, boolean>> {
-  return Object.fromEntries(await Promise.all(['start', 'write', 'audit', 'grant'].map(async (permission) => [permission, await maySomewhere({permission})])))
+  return Object.fromEntries(await Promise.all(['start', 'control', 'write', 'audit', 'grant'].map(async (permission) => [permission, await maySomewhere({permission})])))
 }
 
 /** findRuns asks the server for runs that are too old to be among the recent ones. */
@@ -194,5 +207,5 @@ async function commandsOf(run: Run): Promise<Omit<Target, 'rank' | 'id'>[]> {
   const {items} = await read<List<Offer>>(`/runs/${run.id}/commands`)
   return verbs
     .filter((verb) => items.some((offer) => offer.verb === verb))
-    .map((verb) => ({name: `${capital(verb)} ${titleOf(run)}…`, about: <State of={run.state} />, to: '/runs/' + run.id, command: verb}))
+    .map((verb) => ({name: `${capital(verb)} ${nameOfRun(run)}…`, about: <State of={run.state} />, to: '/runs/' + run.id, command: verb}))
 }

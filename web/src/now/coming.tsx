@@ -1,14 +1,14 @@
 import type {JSX} from 'preact'
 import {pathWith} from '../api/client'
-import type {Agenda, AgendaLine} from '../api/types'
-import {Line, useAgenda, whereOf} from '../schedules/agenda'
+import type {Agenda} from '../api/types'
+import {Line, linesOf, useAgenda, whereOf, type Listed} from '../schedules/agenda'
 import {Problems} from '../ui/problems'
 import {Ago} from '../ui/time'
 import {Part} from './part'
 
 const hours = 12
 
-/** NextHours lists the scheduled starts of the next hours, and the freezes that begin or end in that time. */
+/** NextHours lists the scheduled starts and waiting runs of the next hours, and the freezes that begin or end in that time. */
 export function NextHours(): JSX.Element {
   const agenda = useAgenda(hours)
   if (!agenda.value.value) return agenda.problem.value ? <Problems of={[agenda]} /> : <></>
@@ -41,9 +41,9 @@ export function NextHours(): JSX.Element {
 }
 
 /** comingOf returns the agenda's lines in time order, without windows. An active freeze is listed at the time when it ends. */
-function comingOf({days, until_ts}: Agenda): AgendaLine[] {
+function comingOf({days, until_ts}: Agenda): Listed[] {
   return days
-    .flatMap((day) => day.lines)
+    .flatMap(linesOf)
     .map((line) => (line.ongoing ? {...line, ts: line.end_ts ?? ''} : line))
     .filter(({kind, ts}) => kind !== 'window' && Date.parse(ts) < Date.parse(until_ts))
     .sort((a, b) => Date.parse(a.ts) - Date.parse(b.ts))

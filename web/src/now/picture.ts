@@ -13,7 +13,7 @@ const isQueued = (run: Run): boolean => run.state === 'PENDING'
 /** inLine orders runs as the queue of a cluster does. */
 const inLine = (a: Run, b: Run): number => Date.parse(a.queued_ts ?? a.created_ts) - Date.parse(b.queued_ts ?? b.created_ts) || (a.id < b.id ? -1 : 1)
 
-export type Sorted = Record<'person' | 'failed' | 'running' | 'waiting' | 'queued', Run[]>
+export type Sorted = Record<'person' | 'failed' | 'held' | 'running' | 'waiting' | 'queued', Run[]>
 
 /**
  * sorted puts each run into at most one list, by its activity.
@@ -24,9 +24,9 @@ export function sorted(open: Run[], ended: Run[], since: number): Sorted {
   const ids = new Set(open.map((run) => run.id))
   const own = open.filter((run) => !run.parent || !ids.has(run.parent.run_id) || unknownOf(run) > 0).sort((a, b) => +hasAlarm(b) - +hasAlarm(a) || inLine(a, b))
   const past = ended.filter((run) => !ids.has(run.id) && (needsPerson(run) || Date.parse(run.end_ts ?? '') > since))
-  const lists: Sorted = {person: [], failed: [], running: [], waiting: [], queued: []}
+  const lists: Sorted = {person: [], failed: [], held: [], running: [], waiting: [], queued: []}
   for (const run of [...own, ...past]) {
-    lists[needsPerson(run) ? 'person' : run.activity === 'FAILING' || !ids.has(run.id) ? 'failed' : run.activity === 'WAITING' ? 'waiting' : isQueued(run) ? 'queued' : 'running'].push(run)
+    lists[needsPerson(run) ? 'person' : run.activity === 'FAILING' || !ids.has(run.id) ? 'failed' : run.activity === 'WAITING' ? 'waiting' : isQueued(run) ? 'queued' : run.hold ? 'held' : 'running'].push(run)
   }
   return lists
 }
@@ -42,7 +42,7 @@ export interface Tile {
 
 /** The kinds of tiles, most urgent first. A tile can belong to several kinds. */
 export const kinds = {
-  unhealthy: (tile: Tile): boolean => Boolean(tile.cluster.unhealthy),
+  unhealthy: (tile: Tile): boolean => Boolean(tile.cluster.unhealthy || tile.cluster.held?.overdue),
   busy: (tile: Tile): boolean => tile.runs.length > 0,
   frozen: (tile: Tile): boolean => tile.freezes.length > 0,
   quiet: (tile: Tile): boolean => !tile.cluster.unhealthy && tile.runs.length + tile.freezes.length === 0,

@@ -5,7 +5,8 @@ import {countsOf} from '../run/figures'
 import {Bar} from '../ui/progress'
 
 /** StageBar shows the progress of a run's open stage. Between stages it counts stages, and otherwise all nodes of the run. */
-export function StageBar({run}: {run: Run}): JSX.Element {
+export function StageBar({run}: {run: Run}): JSX.Element | null {
+  if (run.hold) return null
   const between = Boolean(run.start_ts && run.progress && !run.progress.stage) && !isFinal(run) // the next stage has not chosen its nodes
   const counts = between ? stagesOf(run) : countsOf(run)
   return (

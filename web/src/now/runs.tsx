@@ -4,7 +4,8 @@ import type {List, Run, RunNode} from '../api/types'
 import {RunLink} from '../campaigns/mark'
 import {pathOf} from '../clusters/links'
 import {useLoaded} from '../data/load'
-import {count, isFinal, needsApproval, needsConfirmation, placeOf, outagesOf, unitOf} from '../data/runs'
+import {useMay} from '../data/rights'
+import {capital, count, isFinal, needsApproval, needsConfirmation, placeOf, outagesOf, unitOf} from '../data/runs'
 import {isOwn} from '../data/status'
 import {go} from '../router'
 import {hasAlarm, listedState} from '../run/figures'
@@ -70,16 +71,22 @@ function Why({run, open, needs, named}: {run: Run; open: Run[]; needs: boolean |
 function ToDo({run, named}: {run: Run; named: boolean}): JSX.Element {
   if (hasAlarm(run)) return <>Restore writes</>
   if (run.waiting?.data?.code === 'other_work') return <>Check the other work on {run.waiting.node}</>
-  if (needsConfirmation(run)) return <>Confirm or cancel it</>
-  if (needsApproval(run)) return <>{isOwn(run) ? 'Have somebody else approve it' : 'Approve or reject it'}</>
+  if (needsConfirmation(run)) return <IfAllowed run={run} asks={named} permission="control" does="confirm or cancel it" />
+  if (needsApproval(run)) return isOwn(run) ? <>Have somebody else approve it</> : <IfAllowed run={run} asks={named} permission="approve" does="approve or reject it" />
   if (run.activity === 'OVERDUE') return <>Look at <a class="in-text" href={pathWith(pathOf(run.cluster), {node: run.hold!.node})}>{run.hold!.node}</a></>
   if (run.campaign?.attention_total) return <>Look at {count(run.campaign.attention_total, 'waiting run')}</>
-  if (unknownOf(run) === 0) return <>Resume or cancel it</>
+  if (unknownOf(run) === 0) return <IfAllowed run={run} asks={named} permission="control" does="resume or cancel it" />
   return (
     <>
       Look at {count(unknownOf(run), unitOf(run))} with an unknown result{named && <Unknown run={run} />}
     </>
   )
+}
+
+/** IfAllowed tells the user to do something only if they may. Without `asks`, it saves the request, and addresses nobody. */
+function IfAllowed({run, asks, permission, does}: {run: Run; asks: boolean; permission: string; does: string}): JSX.Element {
+  const may = useMay(...(asks ? [{permission, cluster: run.cluster, playbook: run.playbook.name}] : []))
+  return <>{asks && may ? capital(does) : `Waits for an ${permission === 'approve' ? 'approver' : 'operator'}`}</>
 }
 
 /** Unknown links to the first few nodes whose result is unknown. */

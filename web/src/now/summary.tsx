@@ -11,6 +11,7 @@ export function Summary({lists, tiles}: {lists: Sorted; tiles: Tile[]}): JSX.Ele
     ['clusters', 'UNHEALTHY', unhealthy, 'unhealthy node', 'unhealthy nodes'],
     ['waiting', 'WAITING', lists.waiting.length, 'waiting'],
     ['running', 'RUNNING', lists.running.length, 'running'],
+    ['held', 'HELD', lists.held.length, 'held node', 'held nodes'],
     ['queued', 'QUEUED', lists.queued.length, 'queued'],
     ['clusters', 'FROZEN', tiles.filter(kinds.frozen).length, 'frozen cluster', 'frozen clusters'],
   ]

@@ -2,7 +2,7 @@ import type {JSX} from 'preact'
 import {pathWith} from '../api/client'
 import {Health} from '../clusters/health'
 import {pathOf} from '../clusters/links'
-import {count} from '../data/runs'
+import {count, titleOf} from '../data/runs'
 import {query, setQuery} from '../router'
 import {listedState} from '../run/figures'
 import {Sign, State, wordsOf} from '../ui/state'
@@ -94,10 +94,10 @@ function ClusterTile({tile}: {tile: Tile}): JSX.Element {
         return (
           <div key={run.id}>
             <Sign state={state} />
-            <a href={'/runs/' + run.id} title={run.playbook.name}>
-              {run.playbook.name}
+            <a href={'/runs/' + run.id} title={titleOf(run)}>
+              {run.hold?.node ?? run.playbook.name}
             </a>
-            <span class="soft">{wordsOf(state)}</span>
+            <span class="soft">{wordsOf(state)}{state === 'HELD' && ' by ' + run.hold?.holder}</span>
             {state === 'RUNNING' && <StageBar run={run} />}
           </div>
         )

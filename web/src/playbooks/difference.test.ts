@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import {test} from 'node:test'
-import {difference} from './difference'
+import {changedWords, difference} from './difference'
 
 test('both texts are in their difference, which keeps as much as it can', () => {
   for (const [before, after, kept] of [
@@ -29,4 +29,9 @@ test('long texts that have nothing in common are replaced', () => {
   const found = difference(all('a'), all('b'))
   assert.equal(found.length, 10_000)
   assert.equal(found[0]!.sign + found[5000]!.sign, '-+')
+})
+
+test('only the changed word of a line is marked, and nothing in an unrelated line', () => {
+  const marked = [...changedWords(difference(['a', 'settle: 1s', 'one'], ['a', 'settle: 2s', 'other']))]
+  assert.deepEqual(marked.map(([line, words]) => [line, words.filter(({sign}) => sign !== ' ').map(({text}) => text)]), [[1, ['1s']], [3, ['2s']]])
 })

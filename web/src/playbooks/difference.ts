@@ -42,3 +42,26 @@ function middle(before: string[], after: string[]): Line[] {
   }
   return [...found, ...signed('-', before.slice(i)), ...signed('+', after.slice(j))]
 }
+
+/**
+ * changedWords compares each removed line with the added line in the same place of its block.
+ * It maps the index of each such line to its words, whose sign says whether they have changed. Unrelated lines are left out.
+ */
+export function changedWords(all: Line[]): Map<number, Line[]> {
+  const wordsOf = (line: Line): string[] => line.text.match(/[\p{L}\p{N}_]+|\s+|./gu) ?? []
+  const found = new Map<number, Line[]>()
+  let removed: number[] = []
+  all.forEach((line, i) => {
+    if (line.sign === ' ' || (line.sign === '-' && all[i - 1]?.sign === '+')) removed = []
+    if (line.sign === '-') removed.push(i)
+    const old = line.sign === '+' ? removed.shift() : undefined
+    if (old === undefined || line.text.length + all[old]!.text.length > maxMarked) return
+    const words = difference(wordsOf(all[old]!), wordsOf(line))
+    if (!words.some(({sign, text}) => sign === ' ' && /\w/.test(text))) return
+    found.set(old, words.filter(({sign}) => sign !== '+')).set(i, words.filter(({sign}) => sign !== '-'))
+  })
+  return found
+}
+
+/** Longer pairs of lines are not compared word by word. */
+const maxMarked = 1000

@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import {useMemo, useState} from 'preact/hooks'
 import type {Playbook} from '../api/types'
-import {difference, type Line} from './difference'
+import {changedWords, difference, type Line} from './difference'
 import {lines} from './yaml'
 
 /** The number of context lines around a change. */
@@ -50,7 +50,9 @@ export function RevisionText({of, before}: {of: Playbook; before: Playbook | und
 export function Difference({before, after, between}: {before: string[]; after: string[]; between: string}): JSX.Element {
   const all = useMemo(() => {
     let number = 0
-    return difference(before, after).map((line) => ({...line, number: line.sign === '-' ? undefined : ++number}))
+    const lines = difference(before, after)
+    const words = changedWords(lines)
+    return lines.map((line, i) => ({...line, words: words.get(i), number: line.sign === '-' ? undefined : ++number}))
   }, [before.join('\n'), after.join('\n')])
   const [opened, setOpened] = useState<ReadonlySet<number>>(new Set())
   const added = all.filter((line) => line.sign === '+').length
@@ -79,12 +81,14 @@ export function Difference({before, after, between}: {before: string[]; after: s
 /** Matches invisible characters, and characters that YAML treats as a line break but this view does not. */
 const unseen = /((?!\t)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}])/u
 
-function LineOf({sign, text, number}: {sign: Line['sign'] | ''; text: string; number: number | undefined}): JSX.Element {
+function LineOf({sign, text, words, number}: {sign: Line['sign'] | ''; text: string; words?: Line[] | undefined; number: number | undefined}): JSX.Element {
   const Tag = sign === '+' ? 'ins' : sign === '-' ? 'del' : 'span'
   const pieces = `${sign && sign + ' '}${text}`.split(unseen)
   return (
     <Tag data-line={number} class={pieces.length === 1 && /^\s*#/.test(text) ? 'comment' : undefined}>
-      {pieces.map((piece, i) => (i % 2 ? <mark key={i}>U+{piece.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}</mark> : piece))}
+      {words && pieces.length === 1
+        ? [sign + ' ', ...words.map((word, i) => (word.sign === ' ' ? word.text : <b key={i}>{word.text}</b>))]
+        : pieces.map((piece, i) => (i % 2 ? <mark key={i}>U+{piece.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}</mark> : piece))}
       {'\n'}
     </Tag>
   )

@@ -2,7 +2,7 @@ import type {JSX} from 'preact'
 import type {Changes, Plan, Run} from '../api/types'
 import {PlannedClusters} from '../campaigns/plan'
 import {needsApproval, openStage} from '../data/runs'
-import {PlanWarnings} from '../start/plan'
+import {Review} from '../start/plan'
 import {PlannedStage} from '../start/stage'
 import {causedBy, Message} from '../ui/message'
 import {Sign} from '../ui/state'
@@ -44,7 +44,7 @@ export function RestOfRun({run, plan}: {run: Run; plan: Plan}): JSX.Element {
   const open = openStage(run)
   return (
     <>
-      <PlanWarnings plan={needsApproval(run) ? plan : {...plan, warnings: [], disabled: [], no_probe: []}} />
+      <Review plan={needsApproval(run) ? plan : {...plan, warnings: [], clients: [], disabled: [], no_probe: []}} />
       {plan.stages.map((stage) => (
         <PlannedStage key={keyOf(stage)} stage={stage} begun={open && keyOf(open) === keyOf(stage)} />
       ))}

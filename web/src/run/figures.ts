@@ -22,13 +22,16 @@ export const awaitsApproval = (stage: Stage): boolean => stage.waiting?.for === 
  * shownActivity renames WAITING to STALLED for a blocked run or cluster, which gets a warning colour.
  * The server also uses WAITING for a node between two stages, which is normal.
  */
-export const shownActivity = (activity: string): string => (activity === 'WAITING' ? 'STALLED' : activity)
+export const shownActivity = (activity: string): string => ({WAITING: 'STALLED', HOLDING: 'HELD'})[activity] ?? activity
 
 /** hasAlarm reports whether an open run has an alarm because writes are down. */
 export const hasAlarm = (run: Run): boolean => !run.end_ts && Boolean(run.writes?.shards.some(({alarm}) => alarm))
 
 /** shownState returns the state to display for a run. It prefers the activity that the server reports. */
-export const shownState = (run: Run): string => (run.state === 'PENDING' ? 'QUEUED' : shownActivity(run.activity ?? run.state))
+export function shownState(run: Run): string {
+  if (run.hold?.state === 'RELEASED' && !run.activity && (run.state === 'RUNNING' || run.state === 'DONE')) return 'RELEASED'
+  return run.state === 'PENDING' ? 'QUEUED' : shownActivity(run.activity ?? run.state)
+}
 
 /** listedState returns the state to display in a list, which has no room for a banner about writes. */
 export const listedState = (run: Run): string => (hasAlarm(run) ? 'WRITES_DOWN' : shownState(run))

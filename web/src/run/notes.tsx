@@ -27,13 +27,13 @@ export function Notes({run}: {run: Run}): JSX.Element {
       )}
       {run.parent && (
         <p class="soft">
-          Started by stage {run.parent.stage} of the campaign <a href={`/runs/${run.parent.run_id}?node=${encodeURIComponent(run.cluster)}`}>{run.parent.campaign}</a>.
+          Started by {run.parent.campaign !== run.playbook.name && `stage ${run.parent.stage} of `}the campaign <a href={`/runs/${run.parent.run_id}?node=${encodeURIComponent(run.cluster)}`}>{run.parent.campaign}</a>.
         </p>
       )}
       {run.warnings
         ?.filter(({code}) => code === 'ran_differently' || code === 'action_warns')
         .map((warning) => (
-          <p key={warning.message} class="warning">
+          <p key={warning.message} class={run.activity === 'WAITING' ? 'soft' : 'warning'}>
             <Message of={warning} />
           </p>
         ))}

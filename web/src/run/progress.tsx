@@ -35,7 +35,7 @@ export function Progress({run, stage, spec, plan, pinned, states}: Props): JSX.E
       {(stage || pinned) && (
         <div class="title">
           <p>
-            <span class="soft">{stage ? `Stage ${nameOf(stage)}: ` : 'Whole run: '}</span>
+            <span class="soft">{run.campaign?.implicit ? 'Clusters: ' : stage ? `Stage ${nameOf(stage)}: ` : 'Whole run: '}</span>
             <b>{unknown ? (isFinal(run) ? 'not reached' : 'not begun') : first}</b>
             {!unknown && rest.map((part) => ', ' + part).join('')}
             {stage && retryOf(run, stage) && <span class="soft"> before the retry</span>}

@@ -1,9 +1,12 @@
 import type {JSX} from 'preact'
-import type {Run} from '../api/types'
-import {count, isFinal, messageOf, outagesOf} from '../data/runs'
+import {pathWith, read, type Query} from '../api/client'
+import type {List, Run} from '../api/types'
+import {useLoaded} from '../data/load'
+import {count, isFinal, messageOf, openStates, outagesOf, placeOf, titleOf} from '../data/runs'
 import {Banner} from '../ui/banner'
 import {Message} from '../ui/message'
 import {Lasting, span, Time} from '../ui/time'
+import {hasAlarm} from './figures'
 
 const maxOutages = 3
 
@@ -24,6 +27,32 @@ export function Outages({run}: {run: Run}): JSX.Element | null {
       {down.length > maxOutages && <p>and {count(down.length - maxOutages, 'more shard')} without writes</p>}
     </section>
   )
+}
+
+/** ListedOutages goes to the top of a screen that lists runs. It names the open runs whose writes are down, those with an alarm first. */
+export function ListedOutages({runs = []}: {runs: Run[] | undefined}): JSX.Element | null {
+  const all = runs.filter((run) => !isFinal(run) && outagesOf(run).length > 0)
+  const down = all.filter(({id}) => !all.some(({parent}) => parent?.run_id === id)).sort((a, b) => +hasAlarm(b) - +hasAlarm(a))
+  if (down.length === 0) return null
+  return (
+    <section class="outages" aria-label="Writes">
+      {down.slice(0, maxOutages).map((run) => (
+        <Banner key={run.id} like={hasAlarm(run) ? 'WRITES_DOWN' : 'WAITING'}>
+          <Message of={outagesOf(run)[0]} />
+          <a href={'/runs/' + run.id}>
+            {titleOf(run)} on {placeOf(run)}
+          </a>
+        </Banner>
+      ))}
+      {down.length > maxOutages && <p>and {count(down.length - maxOutages, 'more run')} without writes</p>}
+    </section>
+  )
+}
+
+/** OpenOutages is ListedOutages for a screen that has not loaded its open runs. */
+export function OpenOutages({of}: {of: Query}): JSX.Element {
+  const open = useLoaded(pathWith('outages', of), () => read<List<Run>>('/runs', {...of, state: openStates.join(), limit: 200}), 5000)
+  return <ListedOutages runs={open.value.value?.items} />
 }
 
 /** RunMessage is the message of a run in a list. An outage takes the place of everything else. */

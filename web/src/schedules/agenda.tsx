@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {pathWith, read} from '../api/client'
-import type {Agenda, AgendaDay, AgendaLine} from '../api/types'
+import type {Agenda, AgendaDay, AgendaLine, AgendaRun} from '../api/types'
 import {useLoaded, type Loaded} from '../data/load'
 import {count} from '../data/runs'
 import {query, setQuery} from '../router'
@@ -55,7 +55,7 @@ export function Overview({of: {days, starts, colliding}}: {of: Agenda}): JSX.Ele
 /** Days lists what happens on each day. */
 export function Days({of: {days, colliding, starts, cut, until_ts, unlisted}}: {of: Agenda}): JSX.Element {
   const only = colliding > 0 && onlyCollisions()
-  const shown = days.filter((day) => (only ? day.colliding : day.lines.length > 0 || day.freezes))
+  const shown = days.filter((day) => (only ? day.colliding : linesOf(day).length > 0 || day.freezes))
   return (
     <section>
       <div class="title">
@@ -87,7 +87,17 @@ export function Days({of: {days, colliding, starts, cut, until_ts, unlisted}}: {
   )
 }
 
-function Day({of: {date, lines, freezes, more}, only, isToday}: {of: AgendaDay; only: boolean; isToday: boolean}): JSX.Element {
+/** Listed is a line of the agenda. If it stands for an open run, it has the kind of a start. */
+export type Listed = AgendaLine & {run?: AgendaRun}
+
+/** linesOf merges the lines and the open runs of a day, in time order. */
+export function linesOf({lines, runs = []}: AgendaDay): Listed[] {
+  const waiting = runs.map((run): Listed => ({kind: 'start', ts: run.ts, name: run.run_id, times: 1, total: 1, run}))
+  return [...lines, ...waiting].sort((a, b) => Date.parse(a.ts) - Date.parse(b.ts))
+}
+
+function Day({of, only, isToday}: {of: AgendaDay; only: boolean; isToday: boolean}): JSX.Element {
+  const {date, freezes, more} = of
   return (
     <div id={'day-' + date}>
       <h3>
@@ -96,7 +106,7 @@ function Day({of: {date, lines, freezes, more}, only, isToday}: {of: AgendaDay; 
         {freezes && <span class="chip busy">freeze {freezes.join(', ')}</span>}
       </h3>
       <ol>
-        {lines
+        {linesOf(of)
           .filter((line) => !only || line.colliding)
           .map((line, i) => (
             <li key={i} class={line.kind === 'window' ? 'soft' : undefined}>
@@ -117,9 +127,10 @@ export function whereOf({clusters = [], total}: AgendaLine): string {
   return total === 0 ? 'no known cluster' : total > clusters.length ? count(total, 'cluster') : clusters.join(', ')
 }
 
-/** Line describes one entry of the agenda: a start, a window or a freeze. */
-export function Line({of}: {of: AgendaLine}): JSX.Element {
-  const {kind, ts, end_ts, name, times, reason} = of
+/** Line describes one entry of the agenda: a start, an open run, a window or a freeze. */
+export function Line({of}: {of: Listed}): JSX.Element {
+  const {kind, ts, end_ts, name, times, reason, run} = of
+  if (run) return <>The waiting {run.campaign ? 'campaign' : 'run'} <a href={'/runs/' + run.run_id}>{run.playbook}</a> can continue on {run.cluster}</>
   const end = end_ts && <Clock ts={end_ts} on={ts} />
   const often = times > 1 && `, ${times.toLocaleString('en')} times`
   const where = <span title={of.clusters && of.total > of.clusters.length ? of.clusters.join(', ') + ', …' : undefined}>{whereOf(of)}</span>

@@ -8,6 +8,7 @@ import {usePages} from '../data/pages'
 import {query, setQuery} from '../router'
 import {CommandLine} from '../ui/command_line'
 import {Facts} from '../ui/facts'
+import {FilterToggle} from '../ui/filter_toggle'
 import {Mark} from '../ui/mark'
 import {Moment} from '../ui/moment'
 import {Panel, WithPanel} from '../ui/panel'
@@ -28,6 +29,7 @@ export function Audit(): JSX.Element {
       <h1>Audit</h1>
       <p class="soft">Every request that changed something, or was refused.</p>
       <form class="filter" onSubmit={(event) => event.preventDefault()}>
+        <FilterToggle names={[...query.value.keys()]} />
         {texts.map((name, i) => (
           <label key={name}>
             {name}

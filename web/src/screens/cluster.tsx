@@ -2,6 +2,8 @@ import type {JSX} from 'preact'
 import {useMemo, useState} from 'preact/hooks'
 import {problemFrom, read} from '../api/client'
 import type {ClusterDocument, PictureNode} from '../api/types'
+import {ClusterDifferences} from '../clusters/differences'
+import {ClusterHistory} from '../clusters/history'
 import {LabelLinks, pathOf} from '../clusters/links'
 import {NodePanel} from '../clusters/node_panel'
 import {NodeTable} from '../clusters/node_table'
@@ -13,13 +15,17 @@ import {useLoaded} from '../data/load'
 import {InviteButton} from '../fleet/invite'
 import {StartLink} from '../playbooks/start_link'
 import {query, setQuery} from '../router'
+import {OpenOutages} from '../run/writes'
 import {Banner} from '../ui/banner'
 import {Message} from '../ui/message'
 import {WithPanel} from '../ui/panel'
 import {Problems} from '../ui/problems'
 import {isLong} from '../ui/table'
+import {Tabs, viewOf} from '../ui/tabs'
 import {Time} from '../ui/time'
 import type {Screen} from './screen'
+
+const views = [['', 'Overview'], ['history', 'History'], ['differences', 'Differences']] as const
 
 function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
   const cluster = named.cluster!
@@ -39,6 +45,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
   }, [stored, fresh])
   const again = (): void => [all, drawn].forEach((loaded) => loaded.again())
 
+  const view = viewOf(views)
   const shown = open === undefined ? undefined : nodes?.find((node) => node.node_id === open)
   return (
     <WithPanel panel={shown && <NodePanel key={open} node={shown} again={again} close={() => setQuery({node: undefined})} />}>
@@ -54,6 +61,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
           <InviteButton cluster={cluster} />
         </div>
       </div>
+      <OpenOutages of={{cluster}} />
       {(labels || spec.description) && (
         <p>
           <LabelLinks of={labels} /> {spec.description}
@@ -70,13 +78,16 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
           {reason && `: ${reason}`}. Runs wait for the end of <a href="/schedules">{name}</a>.
         </Banner>
       ))}
-      <Problems of={stored && !fresh ? [all, described, drawn] : [all, described]} />
-      {picture && picture.total > 0 && (
+      <Tabs of={views} />
+      {view === 'history' && <ClusterHistory cluster={cluster} />}
+      {view === 'differences' && <ClusterDifferences cluster={cluster} />}
+      {!view && <Problems of={stored && !fresh ? [all, described, drawn] : [all, described]} />}
+      {!view && picture && picture.total > 0 && (
         <Drawing picture={picture} next={next} selected={open} open={(node) => setQuery({node})}>
           {picture.run_id && <RunLine key={picture.run_id} id={picture.run_id} again={picture.shape === 'summary' ? undefined : drawn.again} setNext={setNext} />}
         </Drawing>
       )}
-      {hasRules(spec) && (
+      {!view && hasRules(spec) && (
         <section>
           <h2>
             Rules <span class="soft">for every run, in addition to those of its playbook</span>
@@ -84,7 +95,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
           <Rules of={spec} />
         </section>
       )}
-      {nodes && (picture || drawn.problem.value) && <NodeTable cluster={cluster} nodes={nodes} versions={picture?.versions} partial={all.partial.value} selected={open} />}
+      {!view && nodes && (picture || drawn.problem.value) && <NodeTable cluster={cluster} nodes={nodes} versions={picture?.versions} partial={all.partial.value} selected={open} />}
     </WithPanel>
   )
 }

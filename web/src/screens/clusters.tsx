@@ -3,7 +3,7 @@ import {useMemo} from 'preact/hooks'
 import {pathWith, read} from '../api/client'
 import type {Behind, BehindCluster, Cluster, List, Run} from '../api/types'
 import {RunLink} from '../campaigns/mark'
-import {Health} from '../clusters/health'
+import {Health, readClusters} from '../clusters/health'
 import {LabelLinks, pathOf} from '../clusters/links'
 import {selects, termsOf} from '../clusters/selector'
 import {useLast, useLoaded} from '../data/load'
@@ -12,7 +12,9 @@ import {NewLink} from '../editor/links'
 import {needs, Nodes, Overview, Versions} from '../fleet/behind'
 import {awaitsFirstNode, FirstNode, InviteButton} from '../fleet/invite'
 import {go, query, setQuery} from '../router'
-import {shownState} from '../run/figures'
+import {listedState} from '../run/figures'
+import {ListedOutages} from '../run/writes'
+import {FilterToggle} from '../ui/filter_toggle'
 import {Problems} from '../ui/problems'
 import {State} from '../ui/state'
 import {isLong, Table} from '../ui/table'
@@ -22,7 +24,7 @@ import type {Screen} from './screen'
 const shownRuns = 3
 
 function Clusters(): JSX.Element {
-  const clusters = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 5000)
+  const clusters = useLoaded('clusters', readClusters, 5000)
   const runs = useLoaded('open runs', () => read<List<Run>>('/runs', {state: openStates.join(), children: 'true', limit: 1000}), 5000)
   const all = clusters.value.value?.items
   const text = query.value.get('find') ?? ''
@@ -53,7 +55,9 @@ function Clusters(): JSX.Element {
           <NewLink />
         </div>
       </div>
+      <ListedOutages runs={open} />
       <form class="filter" hidden={empty} onSubmit={(event) => event.preventDefault()}>
+        <FilterToggle names={['find', 'selector']} />
         <label>
           find
           <input type="search" data-find value={text} placeholder="name or description" onInput={(event) => setQuery({find: event.currentTarget.value})} />
@@ -62,7 +66,6 @@ function Clusters(): JSX.Element {
           labels
           <input type="search" size={32} value={labels} placeholder="engine=redis,env=staging" onInput={(event) => setQuery({selector: event.currentTarget.value})} />
         </label>
-        {behind && <span class="soft read">read <Ago ts={behind.read_ts} /></span>}
       </form>
       {!selector && <p class="soft" role="status">Write labels as name=value or name!=value, separated by commas. The filter is ignored until it is valid.</p>}
       {empty ? <FirstNode /> : behind && <Overview of={behind} asked={asked} />}
@@ -124,7 +127,7 @@ function Runs({of, shown}: {of: Run[]; shown: number}): JSX.Element {
     <>
       {of.slice(0, shown).map((run, i) => (
         <div key={run.id}>
-          <State of={shownState(run)} /> <RunLink run={run} />{' '}
+          <State of={listedState(run)} /> <RunLink run={run} />{' '}
           {i === shown - 1 && of.length > shown && <a href={pathWith('/runs', {cluster: run.cluster})}>and {of.length - shown} more</a>}
         </div>
       ))}

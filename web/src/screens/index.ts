@@ -3,16 +3,13 @@ import {cluster} from './cluster'
 import {clusters} from './clusters'
 import {laterScreens} from './later'
 import {now} from './now'
-import {playbook} from './playbook'
-import {playbooks} from './playbooks'
 import {run} from './run'
 import {runs} from './runs'
-import {schedules} from './schedules'
 import type {Screen} from './screen'
 import {start} from './start'
 
 /** All screens, in the order of the navigation. To add a screen, create its file and list the screen here. */
-export const screens: Screen[] = [now, runs, run, start, clusters, cluster, playbooks, playbook, schedules, ...laterScreens]
+export const screens: Screen[] = [now, runs, run, start, clusters, cluster, ...laterScreens]
 
 export function screenFor(path: string): {screen: Screen; named: Record<string, string>} | undefined {
   for (const screen of screens) {

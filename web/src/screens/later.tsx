@@ -24,6 +24,9 @@ function later(show: (rare: Rare, named: Record<string, string>) => JSX.Element)
 }
 
 export const laterScreens: Screen[] = [
+  {path: '/playbooks', title: 'Playbooks', listed: true, view: later(({Playbooks}) => <Playbooks />)},
+  {path: '/playbooks/:playbook', title: 'Playbook', view: later(({PlaybookScreen}, named) => <PlaybookScreen named={named} />)},
+  {path: '/schedules', title: 'Schedules', listed: true, view: later(({Schedules}) => <Schedules />)},
   {path: newPath, title: 'New documents', view: later(({New}) => <New />)},
   ...(['playbook', 'schedule', 'freeze'] as const).map((kind) => ({path: `/${kind}s/:name/edit`, title: 'Edit', view: later(({Edit}, {name}) => <Edit kind={kind} name={name!} />)})),
   {path: '/audit', title: 'Audit', listed: true, needs: 'audit', view: later(({Audit}) => <Audit />)},

@@ -1,7 +1,8 @@
 import type {JSX} from 'preact'
 import {useMemo} from 'preact/hooks'
 import {read} from '../api/client'
-import type {Cluster, List, Run} from '../api/types'
+import type {List, Run} from '../api/types'
+import {readClusters} from '../clusters/health'
 import {useAll} from '../data/all'
 import {useLoaded} from '../data/load'
 import {openStates} from '../data/runs'
@@ -13,6 +14,7 @@ import {Summary} from '../now/summary'
 import {showsAllTiles, Tiles} from '../now/tiles'
 import {Undelivered} from '../now/undelivered'
 import {StartLink} from '../playbooks/start_link'
+import {ListedOutages} from '../run/writes'
 import {Problems} from '../ui/problems'
 import {knowRuns} from '../ui/linked_text'
 import type {Screen} from './screen'
@@ -23,7 +25,7 @@ function Now(): JSX.Element {
   const current = useAll<Run>('/runs', {state: openStates.join(), children: 'true'}, 3000)
   const ended = useLoaded('ended', () => read<List<Run>>('/runs', {state: 'FAILED', limit: 100}), 5000)
   const unknown = useAll<Run>('/runs', {state: 'FAILED,CANCELLED', unknown: 'true', children: 'true'}, 15_000)
-  const clusters = useLoaded('clusters', async () => (await read<List<Cluster>>('/clusters')).items, 5000)
+  const clusters = useLoaded('clusters', async () => (await readClusters()).items, 5000)
   const open = current.value.value
   const past = ended.value.value?.items ?? []
   useMemo(() => knowRuns(open ?? []), [open])
@@ -33,6 +35,7 @@ function Now(): JSX.Element {
   return (
     <>
       <h1>Now</h1>
+      <ListedOutages runs={open} />
       {open && tiles && ended.value.value && <Summary lists={lists} tiles={tiles} />}
       {open ? <Problems of={[current, ended, unknown, clusters].filter((one) => one.problem.value)} /> : <Problems of={[current]} />}
       {open && (
@@ -43,6 +46,7 @@ function Now(): JSX.Element {
             <Undelivered />
             <Runs id="waiting" title="Waiting" runs={lists.waiting} />
             <Runs id="running" title="Running" runs={lists.running} open={open} />
+            <Runs id="held" title="Held" runs={lists.held} />
             <Runs id="queued" title="Queued" runs={lists.queued} />
             {lists.person.length === 0 && (
               <p class="card empty">

@@ -13,14 +13,14 @@ import {SourceLink} from '../playbooks/source'
 import {RevisionText} from '../playbooks/text'
 import {StartLink} from '../playbooks/start_link'
 import {query, setQuery} from '../router'
+import {OpenOutages} from '../run/writes'
 import {CommandLine} from '../ui/command_line'
 import {pairs} from '../ui/facts'
 import {Problems} from '../ui/problems'
 import {Table} from '../ui/table'
 import {Ago, Time} from '../ui/time'
-import type {Screen} from './screen'
 
-function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
+export function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
   const name = named.playbook!
   const revisions = usePages<Playbook>(`/playbooks/${encodeURIComponent(name)}/revisions`, {limit: 20}, (one) => String(one.revision), 10_000)
   const newest = revisions.rows?.[0]
@@ -47,6 +47,7 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
         </div>
       </div>
       {newest.spec.description && <p class="lead">{newest.spec.description}</p>}
+      <OpenOutages of={{playbook: name, children: 'true'}} />
       <Missing to="start it" permission="start" playbook={name} />
       {!builtin && <Missing to="edit it" permission="write" playbook={name} />}
       {historyFirst && history}
@@ -129,5 +130,3 @@ function Applied({applied_by, created_ts, source, labels}: Playbook): JSX.Elemen
 function useRevision(name: string, revision: number): Loaded<Playbook | undefined> {
   return useLoaded(`playbook ${name} ${revision}`, async () => (revision ? read<Playbook>('/playbooks/' + encodeURIComponent(name), {revision}) : undefined), 0)
 }
-
-export const playbook: Screen = {path: '/playbooks/:playbook', title: 'Playbook', view: PlaybookScreen}

@@ -10,11 +10,10 @@ import {go, query, setQuery} from '../router'
 import {Problems} from '../ui/problems'
 import {Table} from '../ui/table'
 import {Ago} from '../ui/time'
-import type {Screen} from './screen'
 
 const pathOf = (playbook: Playbook): string => '/playbooks/' + encodeURIComponent(playbook.name)
 
-function Playbooks(): JSX.Element {
+export function Playbooks(): JSX.Element {
   const all = useAll<Playbook>('/playbooks')
   const mayEditAll = useMay({permission: 'write'})
   const text = query.value.get('find') ?? ''
@@ -60,5 +59,3 @@ function Playbooks(): JSX.Element {
     </>
   )
 }
-
-export const playbooks: Screen = {path: '/playbooks', title: 'Playbooks', listed: true, view: Playbooks}

@@ -3,4 +3,7 @@
 export {Access} from './access'
 export {Audit} from './audit'
 export {Edit, New} from './edit'
+export {PlaybookScreen} from './playbook'
+export {Playbooks} from './playbooks'
+export {Schedules} from './schedules'
 export {path} from '../router'

@@ -6,7 +6,7 @@ import {CampaignTable} from '../campaigns/table'
 import {Scope} from '../clusters/links'
 import {RunPicture} from '../clusters/run_in_picture'
 import {Live} from '../data/live'
-import {placeOf, messageOf} from '../data/runs'
+import {isPartial, messageOf, placeOf, titleOf} from '../data/runs'
 import {Usually} from '../history/usually'
 import {BatchOutput} from '../output/batch'
 import {query, setQuery} from '../router'
@@ -29,10 +29,13 @@ import {Timeline} from '../timeline/timeline'
 import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
 import {styleOf, State} from '../ui/state'
+import {Tabs, viewOf} from '../ui/tabs'
 import {useSubject} from '../ui/title'
 import type {Screen} from './screen'
 
 const views = [['', 'Overview'], ['timeline', 'Timeline'], ['details', 'Details']] as const
+/** A hold has only one node, and no stages or batches to show. */
+const holdViews = [['', 'Timeline'], ['details', 'Details']] as const
 
 function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
   const live = useMemo(() => new Live(named.id!), [named.id])
@@ -51,11 +54,11 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
   const choice = useChoice(run, offers)
   const ahead = useAhead(run)
   const specOf = useSpecs(run.id)
-  useSubject(`${run.playbook.name} on ${placeOf(run)}`)
+  useSubject(`${titleOf(run)} on ${placeOf(run)}`)
   const asked = query.value.get('stage')
   const pinned = run.stages.find((stage) => keyOf(stage) === asked)
   const stage = asked === wholeRun ? undefined : (pinned ?? followedStage(run, ahead.plan))
-  const view = views.find(([name]) => name === query.value.get('view'))?.[0] ?? ''
+  const view = viewOf(views)
   const open = (name: string): void => setQuery({node: name})
   return (
     <div class={node ? 'run beside' : 'run'}>
@@ -63,7 +66,7 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
         <div class="title">
           <div>
             <h1>
-              {run.playbook.name} <span class="soft">on</span> <Scope patterns={[run.cluster]} selector={run.campaign?.selector} /> {run.campaign && <CampaignMark />}
+              {titleOf(run)} <span class="soft">on</span> {isPartial(run) ? placeOf(run) : <Scope patterns={[run.cluster]} selector={run.campaign?.selector} />} {run.campaign && <CampaignMark />}
             </h1>
             <Byline run={run} />
           </div>
@@ -78,20 +81,14 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
             <Notes run={run} />
           </div>
           <Commands live={live} run={run} offers={offers} choice={choice} ahead={ahead} />
-          <Progress run={run} stage={stage} spec={stage && specOf(stage.name)} plan={ahead.plan} pinned={asked === wholeRun || pinned !== undefined} states={states} />
-          <Usually run={run} />
+          {!run.hold && <Progress run={run} stage={stage} spec={stage && specOf(stage.name)} plan={ahead.plan} pinned={asked === wholeRun || pinned !== undefined} states={states} />}
+          {!run.hold && <Usually run={run} />}
         </div>
         {problem && problem.status > 0 && <p class="problem">{problem.message}</p>}
-        <div class="tabs">
-          {views.map(([name, title]) => (
-            <button key={name} type="button" aria-pressed={name === view} onClick={() => setQuery({view: name})}>
-              {title}
-            </button>
-          ))}
-        </div>
-        {view === 'timeline' && <Timeline run={run} open={open} />}
+        <Tabs of={run.hold ? holdViews : views} />
+        {(view === 'timeline' || (view === '' && run.hold)) && <Timeline run={run} open={open} />}
         {view === 'details' && <About run={run} />}
-        {view === '' && (
+        {view === '' && !run.hold && (
           <>
             {run.campaign && <CampaignTable run={run} stage={stage?.name} states={states} choice={choice} open={open} selected={node} />}
             {!run.campaign && <FailedNodes run={run} choice={choice} open={open} selected={node} />}

@@ -13,7 +13,7 @@ import {StageBar} from '../now/progress'
 import {StartLink} from '../playbooks/start_link'
 import {go} from '../router'
 import {listedState} from '../run/figures'
-import {RunMessage} from '../run/writes'
+import {ListedOutages, RunMessage} from '../run/writes'
 import {CommandLine} from '../ui/command_line'
 import {Problems} from '../ui/problems'
 import {State} from '../ui/state'
@@ -31,6 +31,7 @@ function Runs(): JSX.Element {
   return (
     <>
       <h1>Runs</h1>
+      <ListedOutages runs={rows} />
       <Missing to="start a run" permission="start" />
       <RunFilter filter={filter} />
       {filter.campaign && (
@@ -101,7 +102,7 @@ function Outcome({run}: {run: Run}): JSX.Element {
   const text = tooltipOf(outagesOf(run)[0] ?? messageOf(run))
   return (
     <span class="outcome" title={run.reason ? `${text}\nreason: ${run.reason}` : text}>
-      <span><RunMessage run={run} /></span> {run.reason && <q>{run.reason}</q>}
+      <span><RunMessage run={run} /></span> {run.reason && !run.hold && <q>{run.reason}</q>}
     </span>
   )
 }

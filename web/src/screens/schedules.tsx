@@ -9,6 +9,7 @@ import {caller} from '../data/status'
 import {NewLink} from '../editor/links'
 import {useAsked} from '../jump/asked'
 import {query, setQuery} from '../router'
+import {OpenOutages} from '../run/writes'
 import {Days, Overview, useAgenda} from '../schedules/agenda'
 import {FreezeForm, ScheduleForm} from '../schedules/forms'
 import {FreezePanel, FreezeState, Period} from '../schedules/freezes'
@@ -22,9 +23,8 @@ import {WithPanel} from '../ui/panel'
 import {Problems} from '../ui/problems'
 import {isLong, Table} from '../ui/table'
 import {Ago} from '../ui/time'
-import type {Screen} from './screen'
 
-function Schedules(): JSX.Element {
+export function Schedules(): JSX.Element {
   const schedules = useAll<Schedule>('/schedules')
   const freezes = useAll<Freeze>('/freezes')
   const agenda = useAgenda()
@@ -51,6 +51,7 @@ function Schedules(): JSX.Element {
   )
   return (
     <WithPanel panel={panel}>
+      <OpenOutages of={{}} />
       <div class="title">
         <h1>Schedules and freezes</h1>
         <div class="commands">
@@ -183,5 +184,3 @@ function Empty({what}: {what: string}): JSX.Element {
     </>
   )
 }
-
-export const schedules: Screen = {path: '/schedules', title: 'Schedules', listed: true, view: Schedules}

@@ -231,7 +231,7 @@ function beginningOf({stages}: CampaignPlan): string {
   if (!first) return 'No cluster would get a run.'
   if (first.approval?.confirmation) return `No run starts before you, or another operator, have confirmed stage ${first.name}.`
   if (first.approval) return `No run starts before somebody else has approved stage ${first.name}.`
-  return `The campaign begins with ${count(Math.min(first.at_once[0] ?? 1, first.clusters.length), 'cluster')} of stage ${first.name}.`
+  return `The campaign begins with ${count(Math.min(first.at_once[0] ?? 1, first.clusters.length), 'cluster')}${stages.length > 1 ? ' of stage ' + first.name : ''}.`
 }
 
 function StartDialog({plan, request, lifted: {freeze, rule}, close}: {plan: Plan; request: Request; lifted: Lifted; close: () => void}): JSX.Element {

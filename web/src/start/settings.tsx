@@ -2,9 +2,10 @@ import type {JSX} from 'preact'
 import type {Forecast, SettingChange, SomeNodes, StartReport} from '../api/types'
 import {type Column, Table} from '../ui/table'
 
+export const listed = ({nodes, count}: SomeNodes): string => nodes.join(', ') + (count > nodes.length ? ` and ${count - nodes.length} more` : '')
+
 /** ForecastView shows which settings a run would change. A refused run never says that nothing changes, because its server may not even start. */
 export function ForecastView({of: {nodes: all, changes = [], more_changes, not_checked = [], left_out}, refused}: {of: Forecast; refused: boolean}): JSX.Element {
-  const listed = ({nodes, count}: SomeNodes): string => nodes.join(', ') + (count > nodes.length ? ` and ${count - nodes.length} more` : '')
   const names = (some: SomeNodes): string => (some.count === all && all > 1 ? `all ${all} nodes` : listed(some))
   return (
     <>

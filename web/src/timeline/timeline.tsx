@@ -136,7 +136,7 @@ function Events({run}: {run: Run}): JSX.Element {
     },
     1000,
   )
-  const rows = (loaded.value.value ?? known.events).map((event) => restamp({...event, label: `${event.seq}`, message: event.text ?? event.type}, utc.value))
+  const rows = (loaded.value.value ?? known.events).map((event) => restamp({...event, label: `${event.seq}`, message: (event.type === 'step.skipped' && event.explanation?.headline) || (event.text ?? event.type)}, utc.value))
   return (
     <section>
       <Paged title="Events" total={run.seq} name="event" first={first} />

@@ -47,3 +47,23 @@ export function cellAt(cells: Cells, groups: number[], x: number, y: number): [g
   const at = Math.floor((y - cells.tops[group]!) / cells.height) * cells.columns + column
   return at < groups[group]! ? [group, at] : undefined
 }
+
+/** locate converts an index in drawing order to a group, and an index in that group. */
+function locate(groups: number[], index: number): [group: number, at: number] {
+  let group = 0
+  while (group < groups.length - 1 && index >= groups[group]!) index -= groups[group++]!
+  return [group, index]
+}
+
+/** cornerOf returns the upper left corner of the cell with the given index in drawing order. */
+export function cornerOf(cells: Cells, groups: number[], index: number): [x: number, y: number] {
+  const [group, at] = locate(groups, index)
+  return [(at % cells.columns) * cells.width, cells.tops[group]! + Math.floor(at / cells.columns) * cells.height]
+}
+
+/** moved returns the index to which a key moves the cursor, or undefined for any other key. It never jumps over a group. */
+export function moved(cells: Cells, groups: number[], index: number, key: string): number | undefined {
+  const [group, at] = locate(groups, index)
+  const by = {ArrowLeft: -1, ArrowRight: 1, ArrowUp: -Math.min(cells.columns, at + 1), ArrowDown: Math.min(cells.columns, groups[group]! - at), Home: -Infinity, End: Infinity}[key]
+  return by === undefined ? undefined : Math.max(0, Math.min(index + by, groups.reduce((sum, n) => sum + n, -1)))
+}

@@ -3,7 +3,7 @@ import {useEffect, useMemo, useRef, useState} from 'preact/hooks'
 import type {NodeGroup} from '../data/groups'
 import type {RunNodes} from '../data/nodes'
 import {count} from '../data/runs'
-import {cellAt, cellsFor, labelHeight} from './cells'
+import {cellAt, cellsFor, cornerOf, labelHeight, moved} from './cells'
 import {fit, inkOf, painter, type Cell} from './paint'
 import {wordsOf} from './state'
 
@@ -32,13 +32,15 @@ export function Grid({nodes, version, unit, groups, fits, selected, marked, open
   const canvas = useRef<HTMLCanvasElement>(null)
   const [width, setWidth] = useState(0)
   const [over, setOver] = useState<number>()
+  const [cursor, setCursor] = useState(0) // the cell that the keyboard is on, in drawing order
   const [theme, setTheme] = useState(0)
   const drawChanges = useRef(() => {})
   const places = useMemo(() => groups.flatMap((group) => group.places), [groups])
   const longest = useMemo(() => places.reduce((most, place) => Math.max(most, nodes.names[place]!.length), 0), [places])
   const sizes = groups.map((group) => group.places.length)
   const labelled = groups.length > 1 && groups.length <= mostLabels
-  const cells = cellsFor(labelled ? sizes : [places.length], labelled, width || 800, longest)
+  const shownSizes = labelled ? sizes : [places.length]
+  const cells = cellsFor(shownSizes, labelled, width || 800, longest)
   const height = cells.total
   const shown = useMemo(() => (labelled ? groups : [{label: '', places}]), [groups, labelled])
 
@@ -109,15 +111,33 @@ export function Grid({nodes, version, unit, groups, fits, selected, marked, open
 
   const under = (event: MouseEvent): number | undefined => {
     const box = canvas.current!.getBoundingClientRect()
-    const found = cellAt(cells, labelled ? sizes : [places.length], event.clientX - box.left, event.clientY - box.top)
+    const found = cellAt(cells, shownSizes, event.clientX - box.left, event.clientY - box.top)
     return found && shown[found[0]]!.places[found[1]]
   }
+  const at = Math.min(cursor, places.length - 1)
+  const press = (event: KeyboardEvent): void => {
+    const place = places[at]
+    const to = moved(cells, shownSizes, at, event.key)
+    if (place === undefined || event.altKey || event.ctrlKey || event.metaKey) return
+    if (to !== undefined) {
+      setCursor(to)
+      setOver(places[to])
+    } else if (event.key === 'Enter') open(nodes.names[place]!)
+    else if (event.key === ' ' && mark) mark(place)
+    else return
+    event.preventDefault()
+  }
+  const [x, y] = cornerOf(cells, shownSizes, at)
   return (
     <div class="grid">
       <canvas
         ref={canvas}
-        role="img"
-        aria-label={`${count(places.length, unit)}; the table lists the same ${unit}s`}
+        role="application"
+        tabIndex={0}
+        aria-label={`${count(places.length, unit)}; the arrow keys choose one, and Enter opens it; the table lists the same ${unit}s`}
+        onKeyDown={press}
+        onFocus={(event) => event.currentTarget.matches(':focus-visible') && setOver(places[at])}
+        onBlur={() => setOver(undefined)}
         style={{height: `${height}px`}}
         onMouseMove={(event) => setOver(under(event))}
         onMouseLeave={() => setOver(undefined)}
@@ -129,7 +149,8 @@ export function Grid({nodes, version, unit, groups, fits, selected, marked, open
           else open(nodes.names[place]!)
         }}
       />
-      <p class="soft">{over === undefined || over >= nodes.names.length ? `Click a ${unit} to see what was done on it.${mark ? ' Shift-click chooses it for a retry.' : ''}` : `${nodes.names[over]}: ${wordsOf(nodes.at(over).state)}`}</p>
+      <span class="cursor" style={{left: `${x}px`, top: `${y}px`, width: `${cells.width}px`, height: `${cells.height}px`}} />
+      <p class="soft" aria-live="polite">{over === undefined || over >= nodes.names.length ? `Click a ${unit} to see what was done on it.${mark ? ' Shift-click chooses it for a retry.' : ''}` : `${nodes.names[over]}: ${wordsOf(nodes.at(over).state)}`}</p>
     </div>
   )
 }

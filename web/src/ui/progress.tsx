@@ -19,7 +19,7 @@ export function Bar({counts, big}: {counts: Counts; big?: boolean}): JSX.Element
   return (
     <span class={big ? 'bar big' : 'bar'} role="img" aria-label={text || 'no nodes'} title={text}>
       {all.map(([state, n]) => (
-        <span key={state} class={styleOf(state).tone} style={{flexGrow: n}} />
+        <span key={state} class={styleOf(state).tone + (state === 'RUNNING' || state === 'PAUSED' ? ' unfinished' : '')} style={{flexGrow: n}} />
       ))}
     </span>
   )

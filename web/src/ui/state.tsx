@@ -22,6 +22,14 @@ export const signs: Record<string, string> = {
   slash: 'M8 3a5 5 0 1 0 .01 0zM4.5 4.5l7 7',
   back: 'M6.5 3.5l-3 3 3 3M3.5 6.5h6a3 3 0 0 1 0 6h-3',
   plus: 'M8 4v8M4 8h8',
+  lock: 'M4 7.5h8V13H4zM5.5 7.5V5a2.5 2.5 0 0 1 5 0v2.5',
+  flake: 'M8 2.5v11M3.2 5.2l9.6 5.6M3.2 10.8l9.6-5.6',
+  power: 'M8 2.5V8M4.8 4.8a4.8 4.8 0 1 0 6.4 0',
+  again: 'M12.5 9.5a4.7 4.7 0 1 1-.6-4M13 2.5V6H9.5',
+  leave: 'M6 3H3v10h3M7 8h6.5M11 5.5L13.5 8 11 10.5',
+  swap: 'M3 5.5h10L10.5 3M13 10.5H3L5.5 13',
+  tag: 'M3 3h5l5.5 5.5-5 5L3 8zM6 6v.1',
+  dots: 'M3.5 8v.1M8 8v.1M12.5 8v.1',
   bang: 'M8 3.5v6M8 12v.5',
 }
 
@@ -46,11 +54,17 @@ const styles: Record<string, Style> = {
   OVERDUE: {tone: 'bad', sign: 'bang'},
   WRITES_DOWN: {tone: 'bad', sign: 'bang'},
   POSTPONED: {tone: 'idle', sign: 'clock'},
-  HOLDING: {tone: 'odd', sign: 'bars'},
+  HELD: {tone: 'busy', sign: 'lock'},
+  RELEASED: {tone: 'idle', sign: 'lock'},
+  FAILOVER: {tone: 'warn', sign: 'swap'},
+  NEW_ROLE: {tone: 'idle', sign: 'swap'},
+  NEW_VERSION: {tone: 'idle', sign: 'tag'},
+  RESTARTED: {tone: 'warn', sign: 'again'},
+  GAP: {tone: 'idle', sign: 'dots'},
   STALLED: {tone: 'warn', sign: 'clock'},
   FAILING: {tone: 'bad', sign: 'bang'},
-  FROZEN: {tone: 'busy', sign: 'bars'},
-  RETRIED: {tone: 'idle', sign: 'back'},
+  FROZEN: {tone: 'busy', sign: 'flake'},
+  RETRIED: {tone: 'idle', sign: 'again'},
   NEEDS_CONFIRMATION: {tone: 'warn', sign: 'bang'},
   CANCELLING: {tone: 'warn', sign: 'slash'},
   FAILED: {tone: 'bad', sign: 'cross'},
@@ -58,9 +72,9 @@ const styles: Record<string, Style> = {
   UNHEALTHY: {tone: 'bad', sign: 'cross'},
   UNREACHABLE: {tone: 'bad', sign: 'question'},
   UNAVAILABLE: {tone: 'bad', sign: 'cross'},
-  DISABLED: {tone: 'warn', sign: 'slash'},
+  DISABLED: {tone: 'warn', sign: 'power'},
   JOINING: {tone: 'busy', sign: 'plus'},
-  LEAVING: {tone: 'warn', sign: 'back'},
+  LEAVING: {tone: 'warn', sign: 'leave'},
   NOT_IN_CLUSTER: {tone: 'warn', sign: 'dash'},
   UNKNOWN: {tone: 'odd', sign: 'question'},
   ROLLED_BACK: {tone: 'warn', sign: 'back'},
@@ -70,7 +84,7 @@ const styles: Record<string, Style> = {
   NOT_REACHED: {tone: 'idle', sign: 'ring'},
   PENDING: {tone: 'idle', sign: 'ring'},
   ADDED: {tone: 'idle', sign: 'plus'},
-  REMOVED: {tone: 'idle', sign: 'slash'},
+  REMOVED: {tone: 'idle', sign: 'leave'},
 }
 
 export function styleOf(state: string): Style {
@@ -79,7 +93,7 @@ export function styleOf(state: string): Style {
 
 /** wordsOf returns the display name of a state. */
 export function wordsOf(state: string): string {
-  return {PENDING_APPROVE: 'needs approval', STALLED: 'waiting'}[state] ?? state.toLowerCase().replaceAll('_', ' ')
+  return {PENDING_APPROVE: 'needs approval', STALLED: 'waiting', OVERDUE: 'hold overdue'}[state] ?? state.toLowerCase().replaceAll('_', ' ')
 }
 
 export function Sign({state}: {state: string}): JSX.Element {
