@@ -70,3 +70,19 @@ func TestAnOverrideStandsInTheAudit(t *testing.T) {
 		}
 	})
 }
+
+func TestAPlanNamesTheObjectionOfANodeThatGoesLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 2, "  stages: [{name: a, steps: [{name: a, action: x/restart}]}]\n")
+		h.fleet.reports = map[string]wire.NodeInfo{"http://node-2": {NodeStatus: wire.FormatStatus("HEALTHY", ""), UnsafeToStop: "it feeds a replica", OneProbe: true}}
+		h.lead()
+		defer func() { h.kill() }()
+		// With only node-2, the objection is the plan's first wait, and is not repeated.
+		for where, want := range map[string]int{"true": 1, `node.id == "node-1"`: 0, `node.id == "node-2"`: 0} {
+			plan, err := h.current.Plan(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "c", Where: where})
+			if err != nil || len(plan.Objections) != want || want > 0 && plan.Objections[0].Data["why"] != "it feeds a replica" {
+				t.Errorf("where %s: want %d objections; got %+v, %v", where, want, plan.Objections, err)
+			}
+		}
+	})
+}

@@ -80,7 +80,8 @@ func TestTheReadmeHasTheFourCommandsOfThePage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if readme := parse("README.md", string(text))[0].Commands(); !slices.Equal(readme, page) {
+	_, section, _ := strings.Cut(string(text), "## Install it")
+	if readme := parse("README.md", section)[0].Commands(); !slices.Equal(readme, page) {
 		t.Errorf("want the commands of docs/install.md:\n%q\ngot\n%q", page, readme)
 	}
 }

@@ -47,7 +47,7 @@ type Picture struct {
 	Versions   []Tally         `json:"versions,omitempty"`
 	Zones      []Tally         `json:"zones,omitempty"`
 	Roles      []Tally         `json:"roles,omitempty"`
-	Needs      map[string]int  `json:"needs,omitempty" doc:"How many nodes are behind, held, unsafe to stop or silent, or need a restart or a reboot."`
+	Needs      map[string]int  `json:"needs,omitempty" doc:"How many nodes are behind, held, overdue, unsafe to stop or silent, or need a restart or a reboot."`
 	ObservedTS *time.Time      `json:"observed_ts,omitempty" doc:"When the oldest facts among the present nodes were observed."`
 	Freezes    []ClusterFreeze `json:"freezes,omitempty"`
 	Splits     []record.Error  `json:"splits,omitempty" doc:"A warning for each shard that takes writes on several sides; at most 10."`
@@ -169,6 +169,7 @@ func (n *PictureNode) needs() (needs []string) {
 	}
 	add("behind", n.Behind)
 	add("held", n.Hold != nil)
+	add("overdue", n.Hold != nil && n.Hold.Overdue != "")
 	add("unsafe", n.UnsafeToStop != "")
 	add("silent", n.Silent != "")
 	add("restart", n.Upkeep != nil && n.Upkeep.NeedsRestart != "")

@@ -96,16 +96,17 @@ type primary struct {
 	shared bool
 }
 
-// rolesOf returns the role of a node in each of its data shards. A node without shards has one shard without an ID.
+// rolesOf returns the role of a node in each of its data shards. If it has no such role, as in Kafka and OpenSearch, its own role
+// counts for a shard without an ID.
 func rolesOf(n *record.Node, shards []record.Shard, role string) map[string]string {
-	if len(shards) == 0 {
-		return map[string]string{"": role}
-	}
 	roles := make(map[string]string, len(shards))
 	for _, s := range shards {
-		if n.Upkeep == nil || s.ID != n.Upkeep.VotingShard {
+		if s.Role != "" && s.ID != n.VotingShard() {
 			roles[s.ID] = s.Role
 		}
+	}
+	if len(roles) == 0 {
+		roles[""] = role
 	}
 	return roles
 }

@@ -34,6 +34,8 @@ type world struct {
 	inventory *cluster.Inventory // nil without a leader
 	kill      func()
 	read      time.Time // want() has seen the entries up to this time
+
+	noShardRoles bool // only the nodes have roles
 }
 
 // inWorld starts with the primary a, and the replicas b and c.
@@ -101,7 +103,7 @@ func (w *world) report(lines ...string) {
 		n := membership.Node{ClusterID: "shop", NodeID: f[0], AgentURL: "http://" + f[0], Status: "UNAVAILABLE", StatusReason: f[len(f)-1]}
 		if len(f) == 4 {
 			n.Status, n.StatusReason, n.Role, n.StoreVersion, n.StartID = "HEALTHY", "", f[1], f[2], f[3]
-			n.Shards = []membership.Shard{{ID: "data", Role: n.Role}}
+			n.Shards = []membership.Shard{{ID: "data", Role: map[bool]string{false: n.Role}[w.noShardRoles]}}
 		}
 		w.keys[n.NodeID] = n
 		if f[1] == "gone" {
@@ -149,6 +151,14 @@ func TestAFailoverNamesTheFormerPrimaryWhoeverReportsFirst(t *testing.T) {
 		w.want("node a restarted", "node a changed from version 7.0 to 7.2", "node a was healthy again", "node a changed from PRIMARY to SECONDARY")
 		w.report("c PRIMARY 7.0 s1", "b gone")
 		w.want("failover: node c took over from b as primary", "node b stopped reporting")
+	})
+}
+
+func TestAnElectionIsSeenIfOnlyTheNodesHaveRoles(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.noShardRoles = true
+		w.report("a PRIMARY 7.0 s1", "b SECONDARY 7.0 s1", "a down refused", "b PRIMARY 7.0 s1")
+		w.want("node a became UNAVAILABLE", "failover: node b took over from a as primary")
 	})
 }
 

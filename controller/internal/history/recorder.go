@@ -125,6 +125,9 @@ func (r *Recorder) add(c change) {
 		if takesOut {
 			c.kind, c.HistoryDetails = record.HistoryInterrupted, record.HistoryDetails{}
 		}
+	case record.HistoryWritesDown, record.HistoryWritesUp: // the node is only a witness, so the cause is unknown
+		r.entries.add(c)
+		return
 	case record.HistoryVersion:
 		c.Late = c.Late && !takesOut
 	case record.HistoryRole:

@@ -1965,7 +1965,7 @@ export interface Picture {
   /** At most 12 nodes that need attention, worst first. Only for the shape summary. */
   exceptions?: string[]
   freezes?: ClusterFreeze[]
-  /** How many nodes are behind, held, unsafe to stop or silent, or need a restart or a reboot. */
+  /** How many nodes are behind, held, overdue, unsafe to stop or silent, or need a restart or a reboot. */
   needs?: {
     [k: string]: number
   }

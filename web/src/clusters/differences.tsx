@@ -31,7 +31,7 @@ export function ClusterDifferences({cluster}: {cluster: string}): JSX.Element {
       <div class="soft">{shown?.notes?.map((note) => <p key={note}>{note}</p>)}</div>
       {shown?.restart && (
         <section class="card">
-          <h2>The next restart</h2>
+          <h2>What the next restart changes</h2>
           {shown.harms?.map((harm) => <p key={harm.message} class="warning"><Message of={harm} /></p>)}
           <ForecastView of={shown.restart} refused={Boolean(shown.harms)} />
         </section>

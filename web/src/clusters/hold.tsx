@@ -5,6 +5,7 @@ import {ask} from '../api/client'
 import type {Hold, HoldRequest, HoldStatus, Node, ReleaseRequest} from '../api/types'
 import {useLoaded} from '../data/load'
 import {useMay} from '../data/rights'
+import {holdPlaybook as playbook} from '../data/runs'
 import {caller} from '../data/status'
 import {useAsked} from '../jump/asked'
 import {Banner} from '../ui/banner'
@@ -12,8 +13,6 @@ import {Confirm} from '../ui/confirm'
 import {causedBy, Message} from '../ui/message'
 import {pathOfNode} from './links'
 import {holdState} from './statuses'
-
-const playbook = 'builtin.hold'
 
 /** NodeHold says who holds a node, and lets an operator hold or release it. */
 export function NodeHold({node, again}: {node: Node; again: () => void}): JSX.Element {

@@ -19,6 +19,7 @@ export const needs: Record<string, [tone: string, words: string]> = {
   behind: ['warn', 'behind'],
   silent: ['odd', 'not answering'],
   held: ['busy', 'held'],
+  overdue: ['bad', 'overdue'],
   unsafe: ['warn', 'unsafe to stop'],
   reboot: ['idle', 'due for a reboot'],
   restart: ['idle', 'due for a restart'],

@@ -72,7 +72,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
           ['agent started', node.start_ts && <Time ts={node.start_ts} />],
         ]}
       />
-      <NodeHistory cluster={node.cluster_id} node={node.node_id} />
+      <NodeHistory cluster={node.cluster_id} node={node.node_id} hold={node.hold} />
       {node.shards && (
         <>
           <h3>Shards</h3>

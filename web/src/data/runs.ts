@@ -42,6 +42,8 @@ export const placeOf = (run: Run): string => (isPartial(run) ? count(total(run.c
 /** isPartial reports whether a campaign takes only some of the clusters that its pattern matches. */
 export const isPartial = (run: Run): boolean => Boolean(run.campaign && (run.where || run.nodes?.length))
 
+export const holdPlaybook = 'builtin.hold'
+
 /** titleOf names a run by its playbook, and a hold by its node. */
 export const titleOf = (run: Run): string => (run.hold ? 'hold of ' + run.hold.node : run.playbook.name)
 

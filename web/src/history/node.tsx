@@ -1,9 +1,10 @@
 import type {JSX} from 'preact'
 import {pathWith} from '../api/client'
-import type {NodeRun} from '../api/types'
+import type {Hold, NodeRun} from '../api/types'
+import {holdState} from '../clusters/statuses'
 import {placeAt} from '../data/history'
 import {usePages} from '../data/pages'
-import {count} from '../data/runs'
+import {count, holdPlaybook} from '../data/runs'
 import {CommandLine} from '../ui/command_line'
 import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
@@ -11,8 +12,13 @@ import {State, wordsOf} from '../ui/state'
 import {durationOf, roughly} from './figures'
 import {When} from './when'
 
+function stateOf({run_id, playbook, state}: NodeRun, hold: Hold | undefined): string {
+  if (hold?.run_id === run_id) return holdState(hold)
+  return playbook === holdPlaybook && state === 'DONE' ? 'RELEASED' : state
+}
+
 /** NodeHistory lists what was done to a node, and by which runs. */
-export function NodeHistory({cluster, node}: {cluster: string; node: string}): JSX.Element {
+export function NodeHistory({cluster, node, hold}: {cluster: string; node: string; hold: Hold | undefined}): JSX.Element {
   const path = `/clusters/${encodeURIComponent(cluster)}/nodes/${encodeURIComponent(node)}/runs`
   const pages = usePages<NodeRun>(path, {limit: 5}, (one) => placeAt(one.created_ts, one.run_id), 10_000)
   return (
@@ -29,9 +35,9 @@ export function NodeHistory({cluster, node}: {cluster: string; node: string}): J
         <ol>
           {pages.rows.map((one) => (
             <li key={one.run_id}>
-              <State of={one.state} />
+              <State of={stateOf(one, hold)} />
               <a href={pathWith('/runs/' + one.run_id, {node})} title={one.playbook}>
-                {one.playbook}
+                {one.playbook === holdPlaybook ? 'hold' : one.playbook}
               </a>
               <When ts={one.start_ts ?? one.created_ts} />
               <p>{stepsOf(one)}</p>

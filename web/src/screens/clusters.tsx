@@ -127,7 +127,7 @@ function Runs({of, shown}: {of: Run[]; shown: number}): JSX.Element {
     <>
       {of.slice(0, shown).map((run, i) => (
         <div key={run.id}>
-          <State of={listedState(run)} /> <RunLink run={run} />{' '}
+          <State of={listedState(run)} /> {run.hold?.state === 'GRANTED' ? <a href={'/runs/' + run.id}>{run.hold.node}</a> : <RunLink run={run} />}{' '}
           {i === shown - 1 && of.length > shown && <a href={pathWith('/runs', {cluster: run.cluster})}>and {of.length - shown} more</a>}
         </div>
       ))}

@@ -10,6 +10,9 @@ globalThis.addEventListener?.('focusin', ({target}) => {
 /** How long a command may take to remove the button that has given it, in milliseconds. */
 const settling = 15_000
 
+/** Ends the work of giveBack for the previous dialog. */
+let stop = (): void => {}
+
 /** giveBack returns the focus to a dialog's opener. If the opener is gone or goes soon, the fallback or the content gets the focus. */
 function giveBack(opener: HTMLElement | undefined, fallback: HTMLElement | null | undefined): void {
   const check = (): void => {
@@ -17,8 +20,9 @@ function giveBack(opener: HTMLElement | undefined, fallback: HTMLElement | null 
       if (document.activeElement === document.body) next?.focus({preventScroll: true})
     }
   }
+  stop()
   const changes = new MutationObserver(check)
-  const stop = (): void => changes.disconnect()
+  stop = () => changes.disconnect()
   changes.observe(document.body, {childList: true, subtree: true})
   addEventListener('pointerdown', stop, {once: true})
   setTimeout(stop, settling)
