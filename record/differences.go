@@ -40,7 +40,7 @@ type Differences struct {
 	// MoreColumns and MoreRows count what was left out because the table is too large.
 	MoreColumns int `json:"more_columns,omitempty"`
 	MoreRows    int `json:"more_rows,omitempty"`
-	// Individual names the attributes that are left out, because each node has its own value.
+	// Individual names the attributes that are left out, because nodes are expected to differ in them.
 	Individual []string `json:"individual,omitempty"`
 	// Unreachable lists the nodes whose version and attributes are only the last known ones.
 	Unreachable *SomeNodes `json:"unreachable,omitempty"`

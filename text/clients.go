@@ -69,8 +69,8 @@ func forClients(plan *record.Plan) []string {
 	v := values{"stopped": Plural(len(i.stopped), "node"), "handing": names(i.handingOver), "in_place": names(i.inPlace), "together": int64(min(i.together, len(i.stopped)))}
 	lines := v.sentences(
 		when(downtime, "Some requests will fail while a node is down; the warning about downtime says which."),
-		when(!downtime, "Writes pause briefly while the primary's role moves away from {handing}. Clients then have to find the new primary."),
-		when(downtime, "If the primary's role moves away from {handing}, clients have to find the new primary."),
+		when(!downtime, "Writes can pause briefly while the primary's role moves away from {handing}."),
+		when(len(i.handingOver) > 0, "If the primary changes, clients that need it have to find the new one."),
 		when(!downtime, "Writes to {in_place} fail during the stop, unless the primary's role has moved by then."),
 		when(i.together == 1, "Connections to {stopped} are closed, one node at a time."),
 		when(i.together > 1, "Connections to {stopped} are closed, up to {together} at a time."),

@@ -22,7 +22,7 @@ func TestAPlanSaysWhatClientsWillNotice(t *testing.T) {
 		want, absent string
 	}{
 		"a hand-over":      {plan(steps, node("a", "PRIMARY", true, true)), "moves away from a", "fail"},
-		"a switchover":     {plan(steps[:1], node("a", "PRIMARY", true, false)), "Writes pause", "Connections"},
+		"a switchover":     {plan(steps[:1], node("a", "PRIMARY", true, false)), "Writes can pause", "Connections"},
 		"in place":         {plan(steps, node("a", "PRIMARY", false, true)), "Writes to a fail", "pause"},
 		"downtime":         {alone, "Some requests will fail", "briefly"},
 		"a batch":          {plan(steps, node("a", "", false, true), node("b", "", false, true)), "2 nodes are closed, up to 2 at a time", "Writes"},

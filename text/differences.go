@@ -25,7 +25,10 @@ func ForDifferences(d record.Differences) record.Differences {
 	}
 	note(d.Compared > 0, "Compared "+Plural(d.Compared, "setting")+".")
 	note(d.Hidden > 0, "Did not compare "+Plural(d.Hidden, "setting")+" with free text, because such values might be secret and stay on the nodes.")
-	note(len(d.Individual) > 0, "Left out, because each node has its own value: "+List(d.Individual)+".")
+	note(slices.ContainsFunc(d.Rows, func(row record.DifferenceRow) bool {
+		return slices.ContainsFunc(row.Cells, func(c record.DifferenceCell) bool { return c.Value == record.SettingHidden })
+	}), "A hidden value is set on that node, but might be secret.")
+	note(len(d.Individual) > 0, "Left out, because nodes are expected to differ in it: "+List(d.Individual)+".")
 	d.Harms = slices.Clone(d.Harms)
 	for i := range d.Harms {
 		d.Harms[i] = *ForError(&d.Harms[i])

@@ -252,7 +252,7 @@ func (w *work) restartedBefore(ctx context.Context) (bool, error) {
 	if err != nil || !w.continues(todo.Stop) {
 		return false, err
 	}
-	w.progress.say("an earlier attempt has ordered the restart, which is still under way")
+	w.progress.say("an earlier attempt has ordered the restart; checking whether the server has restarted")
 	if w.restartsByUnit() {
 		if _, err := w.systemd.Await(ctx, w.file.Unit, func(u units.Unit) bool { return !u.Busy }); err != nil {
 			return false, err

@@ -175,7 +175,7 @@ func TestATTLThatTheIndexesDoNotHaveIsReportedByCheckAndAppliedByInit(t *testing
 		defer other.Close()
 		wrong, err := other.Check(ctx)
 		must(t, err)
-		if len(wrong) != 5 || !strings.Contains(wrong[0], "replicore store init") {
+		if len(wrong) != 6 || !strings.Contains(wrong[0], "replicore store init") {
 			t.Errorf("with another TTL: %q", wrong)
 		}
 		must(t, other.Init(ctx))
@@ -189,7 +189,7 @@ func TestATTLThatTheIndexesDoNotHaveIsReportedByCheckAndAppliedByInit(t *testing
 				t.Errorf("%s expires after %d s instead of %d", name, seconds, want)
 			}
 		}
-		if len(found) != 5 {
+		if len(found) != 6 {
 			t.Errorf("TTL indexes: %v", found)
 		}
 	}

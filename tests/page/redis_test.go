@@ -82,7 +82,7 @@ func (c *redisCluster) waitForASlot(tab *tab) {
 	c.AwaitNode(c.Server("r0"), "moves a slot", func(n record.Node) bool { return len(n.Upkeep.AllOtherWork()) > 0 })
 	tab.move("/start?playbook=builtin.restart&cluster=test")
 	tab.awaitPart("What it would wait for", "slot 7")
-	tab.awaitPart("What clients will notice", "Writes pause briefly .* r0, r1, r2.*6 nodes are closed, one node at a time")
+	tab.awaitPart("What clients will notice", "Writes can pause briefly .* r0, r1, r2.*6 nodes are closed, one node at a time")
 	tab.checkRunScreen("review")
 	id := c.StartRun(record.RunRequest{Playbook: "builtin.restart", Cluster: "test", Nodes: []string{"r0"}}).ID
 	tab.move("/runs/" + id)

@@ -181,6 +181,15 @@ func TestTheRestartsOfARunAreOneEntryButACrashBesideItIsNot(t *testing.T) {
 	})
 }
 
+func TestAnOutageThatARunRepairsHasAnEnd(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.report("b down refused")
+		w.locked["b"] = true
+		w.report("b SECONDARY 7.0 s2")
+		w.want("node b became UNAVAILABLE", "node b was out of service during a run or a hold", "node b was healthy again")
+	})
+}
+
 func TestANewLeaderRecordsTheGapAndWhatChangedInIt(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.report("a down refused")

@@ -53,15 +53,17 @@ type Recorder struct {
 	mu        sync.Mutex // it is taken after the inventory's lock, and before the lock of WorkOn
 	primaries primaries
 	entries   entries
-	watching  time.Time // when this leader first saw all nodes
-	running   bool      // true once WorkOn knows the runs of the previous leader
-	early     []change  // the changes from before that
-	watched   time.Time // the time for the next mark; zero until the previous leader's mark has been read
+	failed    map[record.NodeKey]bool // the nodes whose current outage has an entry of its own
+	watching  time.Time               // when this leader first saw all nodes
+	running   bool                    // true once WorkOn knows the runs of the previous leader
+	early     []change                // the changes from before that
+	watched   time.Time               // the time for the next mark; zero until the previous leader's mark has been read
 }
 
 // New returns a Recorder.
 func New(config Config) *Recorder {
-	return &Recorder{Config: config, saving: make(chan struct{}, 1), primaries: primaries{}, entries: newEntries(config.Term)}
+	return &Recorder{Config: config, saving: make(chan struct{}, 1), primaries: primaries{}, entries: newEntries(config.Term),
+		failed: map[record.NodeKey]bool{}}
 }
 
 // Know takes note of a node that an earlier leader has stored.
@@ -122,8 +124,13 @@ func (r *Recorder) add(c change) {
 		ofFormer, _ := r.WorkOn(record.NodeKey{Cluster: c.node.Cluster, Node: c.From})
 		runID = cmp.Or(ofFormer, runID)
 	case record.HistoryDown, record.HistorySilent, record.HistoryUp, record.HistoryRestart, record.HistoryReboot:
-		if takesOut {
+		switch {
+		case c.kind == record.HistoryUp && r.failed[c.node]: // also if a run has repaired it
+			delete(r.failed, c.node)
+		case takesOut:
 			c.kind, c.HistoryDetails = record.HistoryInterrupted, record.HistoryDetails{}
+		case c.kind == record.HistoryDown || c.kind == record.HistorySilent:
+			r.failed[c.node] = true
 		}
 	case record.HistoryWritesDown, record.HistoryWritesUp: // the node is only a witness, so the cause is unknown
 		r.entries.add(c)

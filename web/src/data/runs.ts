@@ -68,6 +68,10 @@ export function messageOf(run: Run): Explained {
     const cause = [...(error.explanation?.cause ?? []), `Now ${headlineOf(waiting)}.`, ...(waiting.explanation?.cause ?? [])]
     return {message: `${error.message}; ${waiting.message}`, explanation: {...waiting.explanation, headline: headlineOf(error), cause}}
   }
+  if (run.hold?.state === 'RELEASED' && run.hold.explanation && waiting && !run.hold.overdue) {
+    const {explanation} = run.hold
+    return {explanation: {...explanation, cause: [...(explanation.cause ?? []), `Now ${headlineOf(waiting)}.`, ...(waiting.explanation?.cause ?? [])]}}
+  }
   if (run.hold?.explanation && !error && (!waiting || (waiting.for === 'hold' && run.hold.state === 'GRANTED'))) return run.hold
   return waiting ?? error ?? {message: progressOf(run)}
 }

@@ -14,7 +14,7 @@ const factNodeID = "node_id"
 
 // publicSetting matches the settings that hold numbers, booleans, enumerations or addresses. The API does not tell their types.
 var publicSetting = regexp.MustCompile(`^(thread_pool\.|indices\.(breaker|memory|recovery)\.|network\.(\w+_)?host$|(http|transport)\.port$|` +
-	`discovery\.seed_hosts$|node\.(roles|processors)$|bootstrap\.memory_lock$)`)
+	`discovery\.seed_hosts$|node\.(roles|processors)$|bootstrap\.memory_lock$|action\.destructive_requires_name$)`)
 
 // Snapshot implements driver.Snapshotter.
 func (o *opensearch) Snapshot(ctx context.Context) (driver.Snapshot, error) {
