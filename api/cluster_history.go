@@ -1,4 +1,4 @@
-package view
+package api
 
 import (
 	"context"
@@ -13,9 +13,9 @@ import (
 // maxEarlierRuns is how many runs from before a period are read, to find those that lasted into the period.
 const maxEarlierRuns = 100
 
-// History returns a page of a cluster's history, newest first: its stored entries, the gaps of the control plane, and its runs. The
+// readHistory returns a page of a cluster's history, newest first: its stored entries, the gaps of the control plane, and its runs. The
 // filter gives the cluster, the period and the caller's bindings. The function sees() matches the playbooks that the caller may read.
-func History(ctx context.Context, from store.Store, filter store.RunFilter, sees func(playbook string) bool, page store.Page) ([]record.HistoryEntry, string, error) {
+func readHistory(ctx context.Context, from store.Store, filter store.RunFilter, sees func(playbook string) bool, page store.Page) ([]record.HistoryEntry, string, error) {
 	before, continued, err := store.ParseCursor(store.HistoryList, page.Cursor)
 	switch {
 	case err != nil:

@@ -10,7 +10,6 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/internal/problem"
-	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -42,7 +41,7 @@ func (r *fleetRoutes) history(ctx context.Context, in *clusterHistoryInput) (*li
 	}
 	filter.For = r.rights.Reader(ctx).For
 	sees := r.rights.Sees(ctx)
-	return list(view.History(ctx, r.Store, filter, func(playbook string) bool { return sees(in.Cluster, playbook) }, in.page()))
+	return list(readHistory(ctx, r.Store, filter, func(playbook string) bool { return sees(in.Cluster, playbook) }, in.page()))
 }
 
 // checkHasHistory refuses a misspelt cluster, which would seem to have had a quiet night. A history outlives the cluster's nodes.

@@ -65,10 +65,11 @@ func (s *server) planRun(ctx context.Context, in *runPlanInput) (*oneOutput[reco
 	if err != nil {
 		return nil, problem.NoRun(in.ID, fmt.Errorf("plan run %s: %w", in.ID, err))
 	}
+	plan = text.ForPlan(s.rights.VisiblePlan(ctx, plan)) // needs the steps of all nodes
 	if in.Body != nil && in.Body.Brief {
 		plan.Stages = briefStages(plan.Stages)
 	}
-	return &oneOutput[record.Plan]{Body: text.ForPlan(s.rights.VisiblePlan(ctx, plan))}, nil
+	return &oneOutput[record.Plan]{Body: plan}, nil
 }
 
 // briefStages returns a copy of the stages in which only the first briefNodes nodes of each stage keep their steps.

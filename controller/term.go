@@ -37,6 +37,7 @@ type term struct {
 	witness   *runners.Witness
 	starter   *start.Starter
 	planner   *plan.Planner
+	history   *history.Recorder
 	executor  *exec.Executor
 	holds     *holds.Manager
 	children  *children.Manager
@@ -81,13 +82,13 @@ func newTerm(config Config, of record.Term) *term {
 		Spawn: t.spawn, Fail: func(err error) { t.fail(err) },
 	})
 	capacity := cluster.NewCapacity(clock)
+	t.history = history.New(history.Config{Store: config.Store, Term: of.Term, Clock: clock, WorkOn: capacity.WorkOn, Log: t.log})
 	t.shared = run.Shared{
 		Store: t.notifier.Store(), Agents: config.Agents, Term: of, Clock: clock, Pulse: new(run.Pulse), Stored: t.witness.Stored,
 		Limiter: cluster.NewLimiter(config.Concurrency), Capacity: capacity,
 		Inventory: cluster.NewInventory(cluster.InventoryConfig{
 			Store: config.Store, Agents: config.Agents, Term: of.Term, Clock: clock, ForgetAfter: config.ForgetAfter,
-			Concurrency: config.Concurrency, Log: t.log, Changed: t.nodesChanged,
-			History: history.New(history.Config{Store: config.Store, Term: of.Term, Clock: clock, WorkOn: capacity.WorkOn, Log: t.log}),
+			Concurrency: config.Concurrency, Log: t.log, Changed: t.nodesChanged, History: t.history,
 		}),
 		HigherTerm: t.higherTerm, Rules: t.rules.For, ChildCommitted: t.runners.ChildCommitted,
 	}
@@ -173,7 +174,7 @@ func (t *term) run(ctx context.Context, ready func(open int)) error {
 		if err := t.takeOver(groupCtx, ready); err != nil {
 			return err
 		}
-		group.Go(func() error { return inventory.History.Run(groupCtx) })
+		group.Go(func() error { return t.history.Run(groupCtx) })
 		group.Go(func() error { return t.scheduler.Run(groupCtx) })
 		group.Go(func() error { t.holds.WatchStranded(groupCtx); return nil })
 		return inventory.Expire(groupCtx, t.shared.Capacity)

@@ -13,7 +13,7 @@ func ForDifferences(d record.Differences) record.Differences {
 			d.Notes = append(d.Notes, sentence)
 		}
 	}
-	note(len(d.Columns) == 0 && d.Nodes > 1, "No difference was found between the "+Plural(d.Nodes, "node")+".")
+	note(len(d.Columns) == 0 && d.Nodes > 1, "No difference "+when(d.Restart == nil, "in versions or attributes ")+"was found between the "+Plural(d.Nodes, "node")+".")
 	note(d.Nodes == 1, "The cluster has only one node.")
 	note(d.MoreColumns > 0, "The table has no room for "+Plural(d.MoreColumns, "more column")+".")
 	note(d.MoreRows > 0, "The table has no room for "+Plural(d.MoreRows, "more row")+".")
@@ -28,7 +28,7 @@ func ForDifferences(d record.Differences) record.Differences {
 	note(slices.ContainsFunc(d.Rows, func(row record.DifferenceRow) bool {
 		return slices.ContainsFunc(row.Cells, func(c record.DifferenceCell) bool { return c.Value == record.SettingHidden })
 	}), "A hidden value is set on that node, but might be secret.")
-	note(len(d.Individual) > 0, "Left out, because nodes are expected to differ in it: "+List(d.Individual)+".")
+	note(len(d.Individual) > 0, "These attributes are left out, because they always differ: "+List(d.Individual)+".")
 	d.Harms = slices.Clone(d.Harms)
 	for i := range d.Harms {
 		d.Harms[i] = *ForError(&d.Harms[i])

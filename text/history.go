@@ -2,6 +2,7 @@ package text
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,7 @@ var historyHeadlines = map[record.HistoryKind][]string{
 	record.HistoryRestart:     {"{nodes} restarted"},
 	record.HistoryReboot:      {"{nodes} rebooted"},
 	record.HistoryVersion:     {"{nodes} changed from version {from} to {to}", "{nodes} changed to version {to}", "{nodes} changed versions"},
-	record.HistoryInterrupted: {"{nodes} {was} out of service during a run or a hold"},
+	record.HistoryInterrupted: {"{nodes} {was} {each} out of service during a run or a hold", "{nodes} {was} out of service during a run or a hold"},
 	record.HistoryBegun:       {"the history of nodes begins here"},
 	record.HistoryGap:         {"gap: the control plane was not watching for up to {length}"},
 }
@@ -32,7 +33,7 @@ func ForHistory(e record.HistoryEntry) record.HistoryEntry {
 	v := values{"nodes": "node " + List(e.Nodes), "was": "was", "from": e.From, "to": e.To, "shard": e.Shard, "reason": e.Reason,
 		"times": int64(e.Times), "last": Time(e.LastTS), "length": lengthOf(e.TS, e.LastTS)}
 	if e.NodeCount > 1 {
-		v["nodes"], v["was"] = "nodes "+listOf(e.Nodes, e.NodeCount), "were"
+		v["nodes"], v["was"], v["each"] = "nodes "+listOf(slices.SortedFunc(slices.Values(e.Nodes), record.CompareIDs), e.NodeCount), "were", "each"
 	}
 	d := v.headline(historyHeadlines[e.Kind]...)
 	d.Headline = cmp.Or(d.Headline, string(e.Kind)) // a later version has stored it

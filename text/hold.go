@@ -100,6 +100,9 @@ func holdText(h values) string {
 	if since := h.time("granted_ts"); since != nil {
 		text += " since " + Time(*since)
 	}
+	if command, known := h.fill(" (its command is process {pid})"); known {
+		text += command
+	}
 	switch {
 	case h.text("overdue") == string(record.OverdueSilent):
 		return text + ", and the holder is gone, but its command may still be running; make sure that it has ended, then " + release

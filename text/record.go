@@ -119,6 +119,10 @@ func ForPlan(plan record.Plan) record.Plan {
 	for i := range plan.Objections {
 		plan.Objections[i] = *ForError(&plan.Objections[i])
 	}
+	plan.Holds = slices.Clone(plan.Holds)
+	for i, h := range plan.Holds {
+		plan.Holds[i] = ForOpenHold(h)
+	}
 	plan.OtherWork = slices.Clone(plan.OtherWork)
 	for i := range plan.OtherWork {
 		work := &plan.OtherWork[i]

@@ -16,7 +16,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/controller/internal/history"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -46,7 +45,7 @@ type InventoryConfig struct {
 	// live key. Changed is called under the inventory's lock, and must not block.
 	Changed func(cluster string, complete bool, present []record.Node, gone []string)
 	// History is told of every change of a node. It may be nil.
-	History *history.Recorder
+	History recorder
 }
 
 // Inventory is the leader's only source of node records. It builds them from the nodes' keys in etcd and from the responses of
@@ -74,6 +73,9 @@ type Inventory struct {
 
 // NewInventory makes an inventory that knows no node yet.
 func NewInventory(config InventoryConfig) *Inventory {
+	if config.History == nil {
+		config.History = noHistory{}
+	}
 	return &Inventory{
 		InventoryConfig: config, limiter: NewLimiter(config.Concurrency),
 		nodes: map[string]map[string]*record.Node{}, unreadable: map[record.NodeKey]string{}, dirty: map[record.NodeKey]struct{}{}, took: map[record.NodeKey]time.Duration{},

@@ -73,6 +73,8 @@ var allowed = map[string][]string{
 	"controller/internal/exec":      {"agent/wire", "controller/internal/start", "record", "store"},
 	"controller/internal/holds":     {"controller/cluster", "controller/internal/rules", "controller/internal/runners", "controller/internal/start", "controller/policy", "controller/policy/choose", "internal/retry", "playbook", "record", "store"},
 	"controller/internal/forecast":  {"record"},
+	"controller/internal/compare":   {"controller/internal/forecast", "record"},
+	"controller/internal/history":   {"internal/retry", "record", "store"},
 	"controller/internal/plan":      {"agent/wire", "controller/internal/forecast", "controller/campaign", "controller/internal/runners", "controller/internal/start", "controller/policy/choose", "controller/preview", "playbook", "record", "store"},
 	"controller/internal/rules":     {"controller/policy/choose", "playbook", "record"},
 	"controller/internal/runners":   {"controller/campaign", "controller/internal/rules", "controller/policy", "controller/run", "internal/failpoint", "internal/retry", "playbook", "record", "store"},

@@ -100,6 +100,9 @@ func holdByKeyboard(in *installation, tab *tab) {
 	if in.Read(&clusters, "cluster", "list", "-l", "engine=mongodb"); len(clusters) != 1 || clusters[0].Unhealthy != 1 {
 		tab.t.Errorf("want the API's list to count the held node as before; got %+v", clusters)
 	}
+	if plan := in.Do("plan", "builtin.restart", "-c", "catalog"); !strings.Contains(plan, "hold: node catalog-3 is held by") {
+		tab.t.Errorf("want the plan to name the hold; got:\n%s", plan)
+	}
 	tab.jumpTo("held disk", "catalog-3")
 	tab.awaitCard("catalog-3", "held", "bob: a new disk")
 	tab.checkRunScreen("held-node")
@@ -109,7 +112,7 @@ func holdByKeyboard(in *installation, tab *tab) {
 	tab.await("the focus stays on the screen", "!document.querySelector('dialog') && document.activeElement.closest('main')")
 	tab.move("/runs")
 	tab.await("the right person has released it", "/released by \\S*dev/.test(document.querySelector('tbody').innerText)")
-	tab.lacks("nodes done", "builtin.hold")
+	tab.lacks("of 3 nodes done", "of 6 nodes done", "builtin.hold")
 }
 
 func patchByKeyboard(in *installation, tab *tab) {

@@ -74,6 +74,9 @@ func TestAnOperatorLooksIntoARealRedisCluster(t *testing.T) {
 		tab.click("Release")
 		tab.awaitIn("dialog .consequence", "The holder is gone, but its command may still be running. Make sure that process "+pid+" on r5 has ended.")
 		tab.checkRunScreen("release")
+		if printed := c.Do("node", "get", "r5", "-c", "test"); !strings.Contains(printed, "process "+pid) {
+			t.Errorf("want replictl to name process %s; got:\n%s", pid, printed)
+		}
 	})
 }
 

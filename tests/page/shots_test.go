@@ -60,7 +60,10 @@ func TestScreensForTheDocuments(t *testing.T) {
 	shoot("jump")
 
 	show("/runs", "runs", "security update")
-	show("/playbooks/upgrade", "history", "apiVersion", "of the last")
+	tab.visit(in.url("/playbooks/upgrade"))
+	tab.awaitText("of the last")
+	tab.await("the history is in view", "(scrollTo(0, document.body.scrollHeight), scrollY > 0)")
+	shoot("history", "apiVersion")
 	show("/playbooks/rolling-restart", "playbook", "apiVersion")
 	tab.visit(in.url("/playbooks/rolling-restart/edit"))
 	tab.awaitInEditor("apiVersion")
@@ -87,7 +90,7 @@ func TestScreensForTheDocumentsShowARollingRestart(t *testing.T) {
 	}
 	in := install(t, "--fleet")
 	tab := openTab(t, openBrowser(t), in.link())
-	tab.size(1360, 618)
+	tab.size(1360, 674)
 	tab.awaitText("sessions")
 	in.begin("builtin.restart", "--cluster", "sessions")
 	tab.visit(in.url("/clusters/sessions"))

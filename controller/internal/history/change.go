@@ -76,8 +76,9 @@ func changesOf(before, now *record.Node) (changes []change) {
 	return changes
 }
 
+// writesOf ignores the report about a dead server, because its agent does not learn that another node has taken over.
 func writesOf(n *record.Node) *record.WritesReport {
-	if n.Upkeep == nil {
+	if n.Upkeep == nil || n.Status == record.StatusUnavailable {
 		return nil
 	}
 	return n.Upkeep.Writes

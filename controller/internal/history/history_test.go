@@ -105,6 +105,9 @@ func (w *world) report(lines ...string) {
 			n.Status, n.StatusReason, n.Role, n.StoreVersion, n.StartID = "HEALTHY", "", f[1], f[2], f[3]
 			n.Shards = []membership.Shard{{ID: "data", Role: map[bool]string{false: n.Role}[w.noShardRoles]}}
 		}
+		if f[1] == "down" && w.keys[n.NodeID].Role == record.RolePrimary {
+			n.Upkeep = &record.Upkeep{Writes: &record.WritesReport{State: record.WritesDown, Cause: "The primary is down."}}
+		}
 		w.keys[n.NodeID] = n
 		if f[1] == "gone" {
 			delete(w.keys, n.NodeID)
@@ -176,7 +179,7 @@ func TestTheRestartsOfARunAreOneEntryButACrashBesideItIsNot(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		w.locked = map[string]bool{"a": true}
 		w.report("a SECONDARY 7.0 s1", "b PRIMARY 7.2 s2", "a gone", "a SECONDARY 7.2 s2")
-		w.want("nodes b, a were out of service during a run or a hold", "nodes b, a changed from version 7.0 to 7.2", "node c restarted",
+		w.want("nodes a, b were each out of service during a run or a hold", "nodes a, b changed from version 7.0 to 7.2", "node c restarted",
 			"node b took over from a as primary")
 	})
 }
@@ -205,6 +208,21 @@ func TestANewLeaderRecordsTheGapAndWhatChangedInIt(t *testing.T) {
 		w.want()
 		w.snapshot(20 * time.Second)
 		w.want("gap: the control plane was not watching for up to 20s")
+	})
+}
+
+func TestAgentsThatReconnectAfterAGapHaveHadNoOutage(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.report("a down refused")
+		w.want("node a became UNAVAILABLE")
+		w.kill()
+		w.report("a gone", "b gone")
+		time.Sleep(time.Minute)
+		w.lead()
+		w.report("c gone")
+		time.Sleep(10 * time.Second)
+		w.report("a down refused", "b SECONDARY 7.0 s1", "c SECONDARY 7.0 s2")
+		w.want("gap: the control plane was not watching for up to 1m0s", "node c restarted (late)")
 	})
 }
 

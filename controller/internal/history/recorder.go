@@ -29,6 +29,8 @@ const (
 	// The leader reads the clock once per beat. A beat that takes minGap longer shows that the process was frozen.
 	beat   = 5 * time.Second
 	minGap = 5 * time.Second
+	// reconnectTime is how long agents may stay silent after a gap.
+	reconnectTime = 20 * time.Second
 	// maxUnsaved limits the changes that wait for the store. Any further changes become a gap.
 	maxUnsaved = 200_000
 	// saveMax limits the entries of one write.
@@ -45,7 +47,7 @@ type Config struct {
 	Log    hclog.Logger
 }
 
-// Recorder keeps the history during one term. It is safe for concurrent use. A nil Recorder records nothing.
+// Recorder keeps the history during one term. It is safe for concurrent use.
 type Recorder struct {
 	Config
 	saving chan struct{} // a lock that keeps the writes in order; it is taken before mu
@@ -58,19 +60,20 @@ type Recorder struct {
 	running   bool                    // true once WorkOn knows the runs of the previous leader
 	early     []change                // the changes from before that
 	watched   time.Time               // the time for the next mark; zero until the previous leader's mark has been read
+
+	// Agents need some time to connect again after a gap. Until then, their silence is no change, and awaited has their last states.
+	reconnected time.Time
+	awaited     map[record.NodeKey]*record.Node
 }
 
 // New returns a Recorder.
 func New(config Config) *Recorder {
 	return &Recorder{Config: config, saving: make(chan struct{}, 1), primaries: primaries{}, entries: newEntries(config.Term),
-		failed: map[record.NodeKey]bool{}}
+		failed: map[record.NodeKey]bool{}, awaited: map[record.NodeKey]*record.Node{}}
 }
 
 // Know takes note of a node that an earlier leader has stored.
 func (r *Recorder) Know(n *record.Node) {
-	if r == nil {
-		return
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.primaries.update(&record.Node{}, n)
@@ -80,12 +83,26 @@ func (r *Recorder) Know(n *record.Node) {
 // Observe records the changes between two states of a node. The first state is the zero value for a new node. The argument late is
 // true if the leader was not watching in between.
 func (r *Recorder) Observe(before, now *record.Node, late bool) {
-	if r == nil {
-		return
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, c := range append(changesOf(before, now), r.primaries.update(before, now)...) {
+	promotions := r.primaries.update(before, now)
+	known, awaited := r.awaited[now.Key()]
+	switch silent := isSilent(now) && !now.Disabled; {
+	case awaited && silent:
+		return
+	case awaited:
+		before, late = known, true
+		delete(r.awaited, now.Key())
+	case silent && before.NodeID != "" && !isSilent(before) && r.Clock.Now().Before(r.reconnected):
+		r.awaited[now.Key()] = new(*before)
+		return
+	}
+	r.record(append(changesOf(before, now), promotions...), before, now, late)
+}
+
+// record completes and adds the changes of a node. The caller holds mu.
+func (r *Recorder) record(changes []change, before, now *record.Node, late bool) {
+	for _, c := range changes {
 		c.node, c.at, c.Late = now.Key(), r.Clock.Now(), (late || isSilent(before) && c.kind != record.HistoryUp) && c.kind != record.HistoryJoined
 		switch {
 		case len(r.early)+len(r.entries.unsaved) >= maxUnsaved:
@@ -100,9 +117,6 @@ func (r *Recorder) Observe(before, now *record.Node, late bool) {
 
 // Resume is called before a snapshot of all nodes, with the time for which the watch was broken. It reports whether a gap ends now.
 func (r *Recorder) Resume(missed time.Duration) bool {
-	if r == nil {
-		return false
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch now := r.Clock.Now(); {
@@ -113,6 +127,7 @@ func (r *Recorder) Resume(missed time.Duration) bool {
 	default:
 		return false
 	}
+	r.reconnected = r.Clock.Now().Add(reconnectTime)
 	return true
 }
 
@@ -200,7 +215,14 @@ func (r *Recorder) addFirstGap(ctx context.Context) {
 func (r *Recorder) beat() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.entries.forget(r.advance())
+	now := r.advance()
+	r.entries.forget(now)
+	if now.After(r.reconnected) {
+		for _, known := range r.awaited {
+			r.record(changesOf(known, &record.Node{Status: record.StatusUnreachable}), known, known, true)
+		}
+		clear(r.awaited)
+	}
 }
 
 // advance moves the end of the watch to the current time, and returns that time. The caller holds mu.
@@ -216,9 +238,6 @@ func (r *Recorder) advance() time.Time {
 // Save stores the new entries. Call it before their nodes are stored, so that a crash cannot lose a change. It fails only if the
 // store is unavailable or a later term has begun.
 func (r *Recorder) Save(ctx context.Context) error {
-	if r == nil {
-		return nil
-	}
 	return r.save(ctx, false)
 }
 

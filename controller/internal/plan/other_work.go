@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxListed limits the nodes with other work, and the nodes with objections, that a plan lists.
+// maxListed limits the holds, the nodes with other work, and the nodes with objections that a plan lists.
 const maxListed = 8
 
 // objections names the nodes that a plan may stop, and that object to a stop now. A primary that only has to hand over first has no

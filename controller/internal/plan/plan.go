@@ -5,6 +5,7 @@ package plan
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -55,7 +56,9 @@ func (p *Planner) ForRequest(ctx context.Context, req start.Request) (record.Pla
 		return create.Run.Overrides(record.RuleUnsafeToStop) || plan.WouldWait != nil && plan.WouldWait.Data["code"] == e.Code && plan.WouldWait.Data["next"] == e.Data["next"]
 	})
 	plan.Forecast, plan.Error = create.Run.Forecast, cmp.Or(d.BadStart, plan.Error)
-	return plan, nil
+	holds, err := store.Holds(ctx, p.Store, req.Cluster)
+	plan.Holds = slices.SortedFunc(maps.Values(holds), func(a, b *record.Hold) int { return record.CompareIDs(a.Node, b.Node) })[:min(len(holds), maxListed)]
+	return plan, err
 }
 
 // ForNode returns what a restart would do to one node.

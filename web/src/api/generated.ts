@@ -2106,6 +2106,7 @@ export interface Plan {
   error?: Error
   forecast?: Forecast
   freeze?: PlanFreeze
+  holds?: Hold[]
   left_out?: string[]
   maintenance?: PlanMaintenance
   no_probe?: string[]

@@ -86,7 +86,7 @@ function Requested({first, again, dismiss}: {first: HoldStatus; again: () => voi
   return (
     <Banner like={ended ? 'CANCELLED' : 'STALLED'}>
       <div role="status">
-        <Message of={causedBy(`${node} is not held${ended ? '' : ' yet'}`, error ?? renewed.problem.value ?? waiting)} />
+        <Message of={causedBy(`Node ${node} is not held${ended ? '' : ' yet'}`, error ?? renewed.problem.value ?? waiting)} />
         {!ended && <span class="cause">Keep this panel in view until the hold is granted. Otherwise the request is withdrawn.</span>}
         {warnings?.map((warning) => <Message key={warning.message} of={warning} />)}
       </div>

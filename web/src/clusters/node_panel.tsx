@@ -37,7 +37,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
     <Panel kind="Node" name={node.node_id} close={close}>
       <p>
         <State of={statusOf(node)} /> {node.disabled && node.status !== 'UNREACHABLE' && <State of={node.status} />}
-        {node.hold && !node.disabled && <span class="soft">The node is {wordsOf(node.status)}.</span>}
+        {node.hold && !node.disabled && <span class="soft">Its status is {wordsOf(node.status)}.</span>}
       </p>
       {node.status_reason && <p>{node.status_reason}</p>}
       {renamed && (

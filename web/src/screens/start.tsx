@@ -89,7 +89,9 @@ function Start(): JSX.Element {
 
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault()
-    if (!request?.cluster || !(await makePlan())) setTries(tries + 1)
+    if (!request?.cluster || !(await makePlan())) return setTries(tries + 1)
+    // The form can be longer than the window, and a refusal is at the top of the plan.
+    requestAnimationFrame(() => form.current?.nextElementSibling?.querySelector('h2')?.scrollIntoView({block: 'center'}))
   }
 
   // If the user followed a link that selects nodes, make the first plan automatically, even for a large cluster.

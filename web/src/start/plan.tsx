@@ -108,6 +108,7 @@ export function Review({plan}: {plan: Plan}): JSX.Element {
           rules?.windows?.opens_ts && 'No window of the cluster is open now. The run waits for the next window.',
           rules?.guard?.holds === false && <Message of={causedBy('The guard of the cluster is not true now', rules.guard.error)} />,
           wait?.for === 'node' && !isListed && <Message of={wait} />,
+          ...(plan.holds ?? []).map((hold) => <Message of={hold} />),
           ...messages(plan.other_work),
           ...messages(plan.objections),
         ])}

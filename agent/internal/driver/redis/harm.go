@@ -227,7 +227,8 @@ func (p *prediction) judgeLogin(results []login) {
 			"Write masterauth into "+p.place("masterauth")+", and also set it with CONFIG SET.")
 	case all(loginRejected):
 		p.harm(record.HarmCannotFollow, "masterauth", "It would start with a masterauth or masteruser that "+primary+" rejects.",
-			"Correct the login in "+p.place("masterauth")+". To change a password, first add the new password on all running servers with ACL SETUSER.")
+			"Correct the login in "+p.place("masterauth")+", or undo a change of the password on "+primary+". "+
+				"To change a password, first add the new password on all running servers with ACL SETUSER.")
 	case all(loginWrongTLS):
 		p.harm(record.HarmCannotFollow, "tls-replication", "It would start with tls-replication "+p.next["tls-replication"].Text+", which does not match the port of "+primary+".",
 			"Correct tls-replication in "+p.place("tls-replication")+".")

@@ -91,6 +91,9 @@ func planLines(plan *record.Plan, width int) []string {
 	for i := range plan.Objections {
 		lines = append(lines, Message("objection: ", plan.Objections[i].Explained())...)
 	}
+	for _, h := range plan.Holds {
+		lines = append(lines, Message("hold: ", text.ForOpenHold(h).Explanation)...)
+	}
 	if plan.Freeze != nil {
 		lines = append(lines, Message("freeze: ", explainFreeze(plan))...)
 	}
