@@ -138,7 +138,7 @@ func TestMissingPrivilegesAreReportedWithWhatToDo(t *testing.T) {
 func ttls(t *testing.T, db *driver.Database) map[string]int64 {
 	t.Helper()
 	found := map[string]int64{}
-	for _, name := range []string{"playbook_runs", "playbook_run_agents", "playbook_run_events", "idempotency_keys", "deliveries"} {
+	for _, name := range []string{"cluster_history", "playbook_runs", "playbook_run_agents", "playbook_run_events", "idempotency_keys", "deliveries"} {
 		specs, err := db.Collection(name).Indexes().ListSpecifications(t.Context())
 		must(t, err)
 		for _, spec := range specs {
