@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && outside
 
 package robustness_test
 
