@@ -25,6 +25,8 @@ type answers struct {
 	Scheme       string           `json:",omitempty"` // the scheme of the client URLs that the driver can use
 	Voters       map[uint64]reply `json:",omitempty"` // the other voters that were asked, by member ID
 	Snapshots    int              `json:",omitempty"` // how many clients are downloading a snapshot
+	// OwnAge is how long the check went on after Own was read. Voters that hang make it several seconds.
+	OwnAge time.Duration `json:"-"`
 }
 
 // reply is another member's response to a status request.
@@ -51,6 +53,7 @@ func (e *etcd) ask(ctx context.Context) (a answers, err error) {
 	if err != nil || tooOld.MatchString(a.Own.Version) {
 		return a, err
 	}
+	answered := time.Now()
 	a.Snapshots = e.snapshots.read(ctx, e.own)
 
 	ctx, cancel := driver.PeerContext(ctx)
@@ -65,6 +68,7 @@ func (e *etcd) ask(ctx context.Context) (a answers, err error) {
 	case c.self != nil:
 		a.OwnLag, a.Voters = e.askVoters(ctx, c, asked)
 	}
+	a.OwnAge = time.Since(answered)
 	return a, nil
 }
 

@@ -48,6 +48,9 @@ func judge(a answers) (f driver.Facts) {
 		}
 		c.judgeReplication(a, &f)
 		c.judgeWrites(a.Voters, &f)
+		if f.Writes.Is(record.WritesDown) { // this member already had no leader when it answered
+			f.Writes.ForMS = a.OwnAge.Milliseconds()
+		}
 		f.Side = c.side(a.Voters, machine.BootID())
 	}
 	judgeAlarms(a.Own, &f)

@@ -3,6 +3,7 @@ package etcd
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
 )
@@ -18,6 +19,14 @@ func TestWritesNeedALeaderWithAQuorumAndNoAlarm(t *testing.T) {
 			got = string(w.State) + w.Cause
 		}
 		recorded.Text(t, "the writes of "+recording, got, want)
+	}
+}
+
+func TestAnOutageIncludesTheWaitForVotersThatHang(t *testing.T) {
+	a := recorded.Load[answers](t, "no-quorum")
+	a.OwnAge = 4 * time.Second
+	if w := judge(a).Writes; w.ForMS != 4000 {
+		t.Errorf("want writes down for 4s; got %+v", w)
 	}
 }
 
