@@ -61,16 +61,20 @@ export function openStage(run: Run): Run['stages'][number] | undefined {
 /** outagesOf returns the shards whose writes are down, those with an alarm first. */
 export const outagesOf = (run: Run): ShardWrites[] => (run.writes?.shards ?? []).filter(({state}) => state === 'down').sort((a, b) => +!a.alarm - +!b.alarm)
 
+/** causeWithWait returns the details of a message, followed by what the run is waiting for now. */
+function causeWithWait(first: Explained, waiting: Explained): string[] {
+  return [...(first.explanation?.cause ?? []), `Now ${headlineOf(waiting)}.`, ...(waiting.explanation?.cause ?? [])]
+}
+
 /** messageOf says what a run is doing or waiting for, or how it ended. A failing run leads with its error, and adds its wait. */
 export function messageOf(run: Run): Explained {
   const {error, waiting} = run
   if (run.activity === 'FAILING' && error && waiting) {
-    const cause = [...(error.explanation?.cause ?? []), `Now ${headlineOf(waiting)}.`, ...(waiting.explanation?.cause ?? [])]
+    const cause = causeWithWait(error, waiting)
     return {message: `${error.message}; ${waiting.message}`, explanation: {...waiting.explanation, headline: headlineOf(error), cause}}
   }
   if (run.hold?.state === 'RELEASED' && run.hold.explanation && waiting && !run.hold.overdue) {
-    const {explanation} = run.hold
-    return {explanation: {...explanation, cause: [...(explanation.cause ?? []), `Now ${headlineOf(waiting)}.`, ...(waiting.explanation?.cause ?? [])]}}
+    return {explanation: {...run.hold.explanation, cause: causeWithWait(run.hold, waiting)}}
   }
   if (run.hold?.explanation && !error && (!waiting || (waiting.for === 'hold' && run.hold.state === 'GRANTED'))) return run.hold
   return waiting ?? error ?? {message: progressOf(run)}
