@@ -227,7 +227,7 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 	if changed {
 		v.wakeSaver()
 	}
-	v.noteSplits(cluster, answers)
+	v.noteSplits(cluster, answers, true)
 	for i := range news {
 		news[i].SplitSide = v.nodes[cluster][news[i].NodeID].SplitSide
 	}

@@ -63,8 +63,10 @@ type Inventory struct {
 	took       map[record.NodeKey]time.Duration   // how long a status check waits for a slow or unresponsive agent
 	due        map[record.NodeKey]time.Time       // when Refresh polls an agent next; zero during the query
 	split      map[string]bool                    // the clusters that have a split shard
+	confirming map[record.NodeKey]bool            // the nodes that confirmSide is asking
 	dirty      map[record.NodeKey]struct{}
 	save       chan struct{} // buffers one signal
+	refresh    chan struct{} // wakes Refresh; buffers one signal
 	writing    chan struct{} // a lock that is held while nodes are written to the store
 	ready      chan struct{} // closed by the first complete snapshot
 	once       sync.Once
@@ -79,8 +81,8 @@ func NewInventory(config InventoryConfig) *Inventory {
 	return &Inventory{
 		InventoryConfig: config, limiter: NewLimiter(config.Concurrency),
 		nodes: map[string]map[string]*record.Node{}, unreadable: map[record.NodeKey]string{}, dirty: map[record.NodeKey]struct{}{}, took: map[record.NodeKey]time.Duration{},
-		due: map[record.NodeKey]time.Time{}, split: map[string]bool{},
-		save: make(chan struct{}, 1), writing: make(chan struct{}, 1), ready: make(chan struct{}),
+		due: map[record.NodeKey]time.Time{}, split: map[string]bool{}, confirming: map[record.NodeKey]bool{},
+		save: make(chan struct{}, 1), refresh: make(chan struct{}, 1), writing: make(chan struct{}, 1), ready: make(chan struct{}),
 	}
 }
 
@@ -231,7 +233,7 @@ func (v *Inventory) Deliver(update membership.Update) error {
 		for i := range reported {
 			reported[i] = &present[cluster][i]
 		}
-		v.noteSplits(cluster, reported)
+		v.noteSplits(cluster, reported, !update.Complete)
 		v.Changed(cluster, update.Complete, present[cluster], gone[cluster])
 	}
 	if update.Complete {

@@ -17,30 +17,39 @@ const (
 )
 
 // Refresh polls the nodes whose keys are written by third parties, and returns nil when ctx ends. Such a key has no status, or
-// has no lease and so outlives the agent. Our own agents keep their keys up to date, and are not polled.
+// has no lease and so outlives the agent. Our own agents keep their keys up to date, and are only asked to confirm a split.
 func (v *Inventory) Refresh(ctx context.Context) error {
 	var asked sync.WaitGroup
 	defer asked.Wait()
 	ticker := time.NewTicker(dueEvery)
 	defer ticker.Stop()
-	for {
-		for _, n := range v.takeDue() {
+	askEach := func(nodes []record.Node, ask func(context.Context, *record.Node)) {
+		for _, n := range nodes {
 			asked.Add(1)
 			v.limiter.Do(ctx, n.ClusterID, func() {
 				defer asked.Done()
-				v.askNode(ctx, &n, new(atomic.Pointer[time.Time]))
-				if ctx.Err() == nil {
-					v.keep(n.ClusterID, []*record.Node{&n})
-				}
-				v.askLater(n.Key())
+				ask(ctx, &n)
 			}, asked.Done)
 		}
+	}
+	for {
+		askEach(v.takeUnconfirmed(), v.confirmSide)
+		askEach(v.takeDue(), v.poll)
 		select {
 		case <-ticker.C:
+		case <-v.refresh:
 		case <-ctx.Done():
 			return nil
 		}
 	}
+}
+
+func (v *Inventory) poll(ctx context.Context, n *record.Node) {
+	v.askNode(ctx, n, new(atomic.Pointer[time.Time]))
+	if ctx.Err() == nil {
+		v.keep(n.ClusterID, []*record.Node{n})
+	}
+	v.askLater(n.Key())
 }
 
 // followKey records whether Refresh has to poll a node. The argument follows is true if the node's key tracks its status. The caller

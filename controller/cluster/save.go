@@ -20,9 +20,12 @@ const (
 	forgetEvery = time.Minute
 )
 
-func (v *Inventory) wakeSaver() {
+func (v *Inventory) wakeSaver() { wake(v.save) }
+
+// wake sends a signal, unless one is pending.
+func wake(signals chan<- struct{}) {
 	select {
-	case v.save <- struct{}{}:
+	case signals <- struct{}{}:
 	default:
 	}
 }

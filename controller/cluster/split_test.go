@@ -1,24 +1,95 @@
 package cluster
 
 import (
+	"context"
+	"encoding/json"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 )
 
+func keyWithStatus(id string, status record.Status) membership.Change {
+	return membership.Change{Node: membership.Node{NodeID: id, ClusterID: "c", AgentURL: "http://" + id, Status: string(status)}}
+}
+
+func keyOfPrimary(id string, settled bool) membership.Change {
+	c := keyWithStatus(id, record.StatusHealthy)
+	c.Node.Upkeep = &record.Upkeep{Side: &record.Side{Shard: "data", ID: id, Origins: []string{"o"}, Settled: settled}}
+	return c
+}
+
+func expiredKey(id string) membership.Change {
+	return membership.Change{Node: keyWithStatus(id, "").Node, Gone: true}
+}
+
+// primariesAgents answer that their servers take writes. The agent of node a is silent for the first queries.
+type primariesAgents struct {
+	slowAgents
+	silentFor int64
+	askedA    atomic.Int64
+}
+
+func (p *primariesAgents) NodeInfo(ctx context.Context, agent wire.Agent) (wire.NodeInfo, error) {
+	if agent.Node == "a" && p.askedA.Add(1) <= p.silentFor {
+		<-ctx.Done()
+		return wire.NodeInfo{}, ctx.Err()
+	}
+	upkeep, err := json.Marshal(keyOfPrimary(agent.Node, true).Node.Upkeep)
+	return wire.NodeInfo{NodeStatus: json.RawMessage(`"HEALTHY"`), OneProbe: true, Upkeep: upkeep}, err
+}
+
+// The former primary a has nothing new to report when b becomes a primary too. Then a's key expires.
+func TestTheOlderSideOfASplitIsRememberedIfItsAgentConfirmsIt(t *testing.T) {
+	a, b := keyOfPrimary("a", true), keyOfPrimary("b", true)
+	inTurn := []membership.Update{{Changes: []membership.Change{a}}, {Changes: []membership.Change{b}}}
+	snapshot := []membership.Update{{Changes: []membership.Change{a, b}, Complete: true}}
+	for name, c := range map[string]struct {
+		updates            []membership.Update
+		silentFor, queries int64
+		expiresAfter       time.Duration
+		split              bool
+	}{
+		"the agent answers at once":         {inTurn, 0, 1, time.Millisecond, true},
+		"the first query is lost":           {inTurn, 1, 2, time.Hour, true},
+		"the machine is dead":               {inTurn, 100, 2, askTimeout * 3 / 2, false},
+		"a new leader finds a split":        {snapshot, 0, 1, time.Hour, true},
+		"a new leader finds a dead machine": {snapshot, 100, 1, askTimeout / 2, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			agents := &primariesAgents{silentFor: c.silentFor}
+			v := NewInventory(InventoryConfig{Agents: agents, Clock: record.StartClock(), Concurrency: 4, Log: hclog.NewNullLogger(),
+				Changed: func(string, bool, []record.Node, []string) {}})
+			go func() { _ = v.Refresh(t.Context()) }()
+			isSplitAfter := func(updates ...membership.Update) bool {
+				for _, update := range updates {
+					synctest.Wait()
+					if err := v.Deliver(update); err != nil {
+						t.Fatal(err)
+					}
+				}
+				time.Sleep(c.expiresAfter)
+				return len(record.SplitsAmong(v.Known("c"))) > 0
+			}
+			if !isSplitAfter(c.updates...) {
+				t.Errorf("%s: want a split while both keys live; got %+v", name, v.Known("c"))
+			}
+			split := isSplitAfter(membership.Update{Changes: []membership.Change{expiredKey("a")}})
+			if queries := agents.askedA.Load(); split != c.split || queries != c.queries {
+				t.Errorf("%s: want split=%t after %d queries; got %t after %d", name, c.split, c.queries, split, queries)
+			}
+		})
+	}
+}
+
 func TestASplitOutlastsTheAgentThatHasReportedIt(t *testing.T) {
-	key := func(id string, status record.Status) membership.Change {
-		return membership.Change{Node: membership.Node{NodeID: id, ClusterID: "c", AgentURL: "http://" + id, Status: string(status)}}
-	}
-	primary := func(id string, settled bool) membership.Change {
-		c := key(id, record.StatusHealthy)
-		c.Node.Upkeep = &record.Upkeep{Side: &record.Side{Shard: "data", ID: id, Origins: []string{"o"}, Settled: settled}}
-		return c
-	}
-	gone := func(id string) membership.Change { return membership.Change{Node: key(id, "").Node, Gone: true} }
+	key, primary, gone := keyWithStatus, keyOfPrimary, expiredKey
 	disabled := membership.Change{Node: key("b", "").Node, Gone: true, Disabled: "it is off"}
 	type changes = []membership.Change
 	for name, c := range map[string]struct {
