@@ -21,7 +21,7 @@ const looks: Record<string, string> = {
 
 function lookOf({kind, state, unplanned}: HistoryEntry): string {
   if (kind === 'primary' && unplanned) return 'FAILOVER'
-  if (kind === 'hold' && (state === 'DONE' || state === 'RUNNING')) return 'RELEASED'
+  if (kind === 'hold' && state === 'DONE') return 'RELEASED'
   return state ? shownActivity(state) : (looks[kind] ?? 'GAP')
 }
 

@@ -23,6 +23,12 @@ test('runs are divided by what they do, and queued ones stand in their order', (
   assert.deepEqual([person, failed, running, waiting, queued].map(ids), ['paused unknown', 'doomed failed', 'campaign orphan', 'window', 'waits retried'])
 })
 
+test('a node counts as held only between the grant and the release', () => {
+  const hold = (state, activity) => run(state, 'RUNNING', {hold: {state}, activity})
+  const {held, running} = sorted([hold('WAITING'), hold('GRANTED', 'HOLDING'), hold('RELEASED')], [], 0)
+  assert.deepEqual([held, running].map(ids), ['GRANTED', 'RELEASED WAITING'])
+})
+
 test('tiles come by urgency, with the freezes that hold there', () => {
   const clusters = [{cluster_id: 'shop-0'}, {cluster_id: 'shop-1', freezes: [{name: 'sale'}]}, {cluster_id: 'a'}, {cluster_id: 'z', unhealthy: 1}]
   const tiles = tilesOf(clusters, [run('1', 'PENDING'), run('2', 'RUNNING')])

@@ -26,7 +26,7 @@ export function sorted(open: Run[], ended: Run[], since: number): Sorted {
   const past = ended.filter((run) => !ids.has(run.id) && (needsPerson(run) || Date.parse(run.end_ts ?? '') > since))
   const lists: Sorted = {person: [], failed: [], held: [], running: [], waiting: [], queued: []}
   for (const run of [...own, ...past]) {
-    lists[needsPerson(run) ? 'person' : run.activity === 'FAILING' || !ids.has(run.id) ? 'failed' : run.activity === 'WAITING' ? 'waiting' : isQueued(run) ? 'queued' : run.hold ? 'held' : 'running'].push(run)
+    lists[needsPerson(run) ? 'person' : run.activity === 'FAILING' || !ids.has(run.id) ? 'failed' : run.activity === 'WAITING' ? 'waiting' : isQueued(run) ? 'queued' : run.activity === 'HOLDING' ? 'held' : 'running'].push(run)
   }
   return lists
 }
