@@ -50,3 +50,42 @@ func TestAHolderWarnsOnceOfAHoldThatCannotBeReplacedAndKeepsAsking(t *testing.T)
 		}
 	})
 }
+
+func TestTheReportOfAHeldCommandIsRepeatedUnlessItIsRefused(t *testing.T) {
+	const outage, commandLasts = 30 * time.Second, time.Minute
+	for name, c := range map[string]struct {
+		first, later int // the server's status during the outage, and after it
+		ends         time.Duration
+	}{
+		"the control plane recovers":   {http.StatusServiceUnavailable, http.StatusOK, outage},
+		"the control plane stays down": {http.StatusServiceUnavailable, http.StatusServiceUnavailable, commandLasts},
+		"the hold has ended":           {http.StatusNotFound, http.StatusOK, 0},
+	} {
+		var status atomic.Int64
+		status.Store(int64(c.first))
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if got := r.URL.Query().Get("pid"); got != "4711" {
+				t.Errorf("%s: want the process 4711; got %q", name, got)
+			}
+			w.Header().Set("Connection", "close") // an idle connection would stop the clock of synctest
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(int(status.Load()))
+			fmt.Fprint(w, `{"run_id": "run", "state": "RUNNING"}`)
+		}))
+		synctest.Test(t, func(t *testing.T) {
+			api, err := client.New(client.Config{Servers: []string{server.URL}, Direct: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), commandLasts)
+			defer cancel()
+			defer time.AfterFunc(outage, func() { status.Store(int64(c.later)) }).Stop()
+			begun := time.Now()
+			(&holder.Holder{Client: api, Cluster: "cache", Node: "r1"}).NoteCommand(ctx, "run", 4711)
+			if took := time.Since(begun); took < c.ends || took > c.ends+10*time.Second {
+				t.Errorf("%s: want the attempts to end after %s; got %s", name, c.ends, took)
+			}
+		})
+		server.Close()
+	}
+}
