@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -116,15 +117,34 @@ func workReason(node *record.RunNode) string {
 	if node.State == record.NodeWaiting && len(node.History) > 0 {
 		return node.History[len(node.History)-1].Reason
 	}
+	return retryReason(node)
+}
+
+// retryReason says why a node repeats its step. It covers the time from the end of the wait between two attempts to the next result.
+func retryReason(node *record.RunNode) string {
 	last := len(node.Actions) - 1
-	if last < 1 || node.Actions[last].FinishTS != nil || node.Actions[last].Pass == record.PassMaintenance {
+	if last < 0 || node.Actions[last].Pass == record.PassMaintenance {
 		return ""
 	}
-	if before := &node.Actions[last-1]; before.Error != nil && !before.Postponed() && before.Step == node.Actions[last].Step && before.Stage == node.Actions[last].Stage {
-		return fmt.Sprintf("attempt %d of step %s runs; attempt %d failed: %s", node.Actions[last].Attempt, before.Step, before.Attempt,
-			text.Plain(before.Error.Message))
+	current, entry := &node.Actions[last], cmp.Or(node.LastEntry(), &record.NodeStage{})
+	ended, runs := current, ""
+	if current.FinishTS == nil && last > 0 {
+		ended, runs = &node.Actions[last-1], fmt.Sprintf("attempt %d of step %s runs; ", current.Attempt, current.Step)
+	} else if entry.State != record.NodeStageReady || !isOfTurn(current, entry) {
+		return ""
 	}
-	return ""
+	switch {
+	case ended.Error == nil || ended.Step != current.Step || ended.Stage != current.Stage:
+		return ""
+	case ended.Postponed():
+		return "the last attempt could not begin: " + text.Plain(ended.Error.Message)
+	}
+	return fmt.Sprintf("%sattempt %d failed: %s", runs, ended.Attempt, text.Plain(ended.Error.Message))
+}
+
+// isOfTurn reports whether an action belongs to a node's entry for one pass of a stage.
+func isOfTurn(a *record.Action, entry *record.NodeStage) bool {
+	return a.Stage == entry.Name && a.Pass == entry.Pass && a.PassNumber == entry.PassNumber
 }
 
 // maintenanceReason describes the node's unfinished maintenance step, or returns "". Maintenance steps are not listed in the

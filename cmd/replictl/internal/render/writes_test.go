@@ -123,3 +123,26 @@ func TestANodeShowsItsOtherWorkOnceAndNoStaleWrites(t *testing.T) {
 		t.Errorf("want writes unknown; got:\n%s", got)
 	}
 }
+
+func TestTheReasonForARetryStaysUntilTheNextResult(t *testing.T) {
+	ended := func(stage, code string) record.Action {
+		return record.Action{Stage: stage, Step: "a", Attempt: 1, State: record.ActionFailed, FinishTS: new(time.Now()),
+			Error: &record.Error{Code: code, Data: record.Document{"message": "it lags"}}}
+	}
+	next := record.Action{Stage: "s", Step: "a", Attempt: 2, State: record.ActionRunning}
+	for _, c := range []struct {
+		state   record.NodeStageState
+		actions []record.Action
+		want    string
+	}{
+		{record.NodeStageReady, []record.Action{ended("s", record.CodePostponed)}, "the last attempt could not begin: it lags"},
+		{record.NodeStageActing, []record.Action{ended("s", record.CodePostponed), next}, "the last attempt could not begin: it lags"},
+		{record.NodeStageReady, []record.Action{ended("s", record.CodeHandOverFailed)}, "attempt 1 failed: the hand-over is not repeated until a person retries the run: it lags"},
+		{record.NodeStageReady, []record.Action{ended("earlier", record.CodePostponed)}, ""},
+	} {
+		node := text.ForNode(record.RunNode{Actions: c.actions, Stages: []record.NodeStage{{Name: "s", State: c.state}}})
+		if got := workReason(&node); got != c.want {
+			t.Errorf("want %q for a node that is %s; got %q", c.want, c.state, got)
+		}
+	}
+}
