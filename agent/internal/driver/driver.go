@@ -7,6 +7,7 @@ package driver
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -282,6 +283,7 @@ func PeerContext(ctx context.Context) (context.Context, context.CancelFunc) {
 // Await calls try() ten times a second until it succeeds, the timeout expires or ctx ends. On failure, Await prefers the last error
 // from before the deadline, because a later error usually says only "deadline exceeded".
 func Await(ctx context.Context, timeout time.Duration, try func(context.Context) error) (last error) {
+	const interval = 100 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
@@ -289,10 +291,14 @@ func Await(ctx context.Context, timeout time.Duration, try func(context.Context)
 		if err == nil {
 			return nil
 		}
-		if deadline, _ := ctx.Deadline(); last == nil || time.Now().Before(deadline) {
+		deadline, _ := ctx.Deadline()
+		if errors.Is(err, context.DeadlineExceeded) {
+			deadline = deadline.Add(-interval) // MongoDB's client gives up one round trip early
+		}
+		if last == nil || time.Now().Before(deadline) {
 			last = err
 		}
-		if !retry.Sleep(ctx, 100*time.Millisecond) {
+		if !retry.Sleep(ctx, interval) {
 			return last
 		}
 	}
