@@ -55,6 +55,32 @@ func TestADeadPrimaryAndItsReplicasAreLeftAloneUntilTheFailover(t *testing.T) {
 	}
 }
 
+// A probe may get the name of the shard wrong if the server dies between two of its queries.
+func TestADeadPrimaryMayHaveMisnamedItsShard(t *testing.T) {
+	for _, misnamed := range []string{"", "data"} {
+		w := replicated(t, 3, today+upgrade("max_unavailable: 3"))
+		holds := func(name, role string) {
+			w.says(name, func(n *record.Node) { n.Role, n.Shards = role, []record.Shard{{ID: "slot-0", Role: role}} })
+		}
+		holds("node-2", "SECONDARY")
+		holds("node-3", "SECONDARY")
+		w.crashes("node-1")
+		w.says("node-1", func(n *record.Node) {
+			n.Shards, n.LastShards = nil, []record.Shard{{ID: misnamed, Role: record.RolePrimary}}
+		})
+		w.members(true)
+		w.admit()
+		if w.does("-"); w.run.Waiting == nil || w.run.Waiting.Data["code"] != record.CauseFailover || w.run.Waiting.Data["shard"] != "slot-0" {
+			t.Fatalf("want a wait for the failover of slot-0; got %+v", w.run.Waiting)
+		}
+		holds("node-3", record.RolePrimary) // now node-1 looks like the only copy of its shard
+		w.members(true)
+		if node := w.does("get restart"); node != "node-1" {
+			t.Errorf("want the dead node first; got %s", node)
+		}
+	}
+}
+
 func TestAPrimaryThatCrashesInItsBatchIsNotRestarted(t *testing.T) {
 	w := replicated(t, 2, today+upgrade(""))
 	w.admit()

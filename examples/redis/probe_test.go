@@ -32,6 +32,12 @@ func TestTheProbeNamesTheShardsOfARedisCluster(t *testing.T) {
 	replica.awaitFacts(t, "HEALTHY SECONDARY slot-9000:0")
 }
 
+func TestTheProbeGuessesNoShardIfOnlyItsFirstQueryIsAnswered(t *testing.T) {
+	m := startMember(t)
+	m.awaitAnswer(t, "OK", "ACL", "SETUSER", "default", "-cluster")
+	m.awaitFacts(t, "UNKNOWN ")
+}
+
 // member is a Redis Cluster server that is stopped when the test ends.
 type member struct{ port, bus string }
 

@@ -1,7 +1,9 @@
 package choose
 
 import (
+	"cmp"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -20,6 +22,9 @@ const FailoverTimeout = 2 * time.Minute
 type failovers struct {
 	unreplaced []*ledger.Node
 	awaited    map[string]*ledger.Node // the primaries whose failover the run waits for, by shard
+	// mayHaveLed lists further shards of a dead primary that shares its own shard with no live node. The name in its last report may
+	// be wrong, for example because the server died between two queries of its probe.
+	mayHaveLed map[*ledger.Node][]string
 }
 
 // LedShards returns the shards that a node leads as primary, according to its last report. If its shards report no roles, a primary
@@ -78,7 +83,8 @@ func findFailovers(v *View) (f failovers) {
 			led[id] = led[id] || !mayBeDead(n) || tookOut(v.Records, n)
 		}
 	}
-	f.awaited = map[string]*ledger.Node{}
+	f.awaited, f.mayHaveLed = map[string]*ledger.Node{}, map[*ledger.Node][]string{}
+	leaderless := sync.OnceValue(func() []string { return shardsWithoutPrimary(v, led) })
 	for _, n := range dead {
 		own := LedShards(&n.Fact)
 		orphans := slices.DeleteFunc(eligibleFor(n), func(id string) bool {
@@ -90,13 +96,32 @@ func findFailovers(v *View) (f failovers) {
 			f.unreplaced = append(f.unreplaced, n)
 		}
 		for _, id := range orphans {
-			others := live[id] > 1 || live[id] == 1 && !mayBeLive(n)
-			if others && !v.Due(n.FailoverUntil) {
+			switch others := live[id] > 1 || live[id] == 1 && !mayBeLive(n); {
+			case v.Due(n.FailoverUntil):
+			case others:
 				f.awaited[id] = n
+			case slices.Contains(own, id):
+				f.mayHaveLed[n] = leaderless()
 			}
+		}
+		for _, id := range f.mayHaveLed[n] {
+			f.awaited[id] = cmp.Or(f.awaited[id], n)
 		}
 	}
 	return f
+}
+
+// shardsWithoutPrimary returns the shards that have a live secondary, but no key in led.
+func shardsWithoutPrimary(v *View, led map[string]bool) (ids []string) {
+	for _, n := range v.Filter(mayBeLive) {
+		for _, held := range copiesOn(n) {
+			if _, known := led[held.ID]; !known && held.Role == "SECONDARY" {
+				ids = append(ids, held.ID)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // DeadPrimaries returns the primaries that are down and have no successor yet. It omits primaries that this run has stopped.
@@ -111,7 +136,7 @@ func (v *View) awaitsFailover(n *ledger.Node) *shortage {
 	if dead := slices.Contains(f.unreplaced, n); dead && !MayStopNode(stage, &n.Fact) || !dead && (knownNotServing(n) || !stopsNode(stage.Steps, &n.Fact)) {
 		return nil
 	}
-	for _, id := range eligibleFor(n) {
+	for _, id := range append(eligibleFor(n), f.mayHaveLed[n]...) {
 		if primary := f.awaited[id]; primary != nil {
 			return &shortage{node: n, rule: record.RuleFailover, shard: id, primary: primary}
 		}
