@@ -5,6 +5,7 @@ package failover
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -163,7 +164,7 @@ func (in *installation) killDuringStarts() {
 		}
 	}
 	in.T.Logf("%d runs were acknowledged, %d exist", len(ids), len(runs))
-	for _, run := range runs { // including the runs whose request was not acknowledged
+	for _, run := range slices.Backward(runs) { // in the order of their queue, including those that were not acknowledged
 		in.awaitDone(run.ID, time.Minute)
 	}
 }
