@@ -3,7 +3,6 @@ package choose
 import (
 	"cmp"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -84,7 +83,7 @@ func findFailovers(v *View) (f failovers) {
 		}
 	}
 	f.awaited, f.mayHaveLed = map[string]*ledger.Node{}, map[*ledger.Node][]string{}
-	leaderless := sync.OnceValue(func() []string { return shardsWithoutPrimary(v, led) })
+	leaderless := shardsWithoutPrimary(v, led)
 	for _, n := range dead {
 		own := LedShards(&n.Fact)
 		orphans := slices.DeleteFunc(eligibleFor(n), func(id string) bool {
@@ -101,7 +100,7 @@ func findFailovers(v *View) (f failovers) {
 			case others:
 				f.awaited[id] = n
 			case slices.Contains(own, id):
-				f.mayHaveLed[n] = leaderless()
+				f.mayHaveLed[n] = leaderless
 			}
 		}
 		for _, id := range f.mayHaveLed[n] {
@@ -113,9 +112,9 @@ func findFailovers(v *View) (f failovers) {
 
 // shardsWithoutPrimary returns the shards that have a live secondary, but no key in led.
 func shardsWithoutPrimary(v *View, led map[string]bool) (ids []string) {
-	for _, n := range v.Filter(mayBeLive) {
+	for _, n := range v.Nodes {
 		for _, held := range copiesOn(n) {
-			if _, known := led[held.ID]; !known && held.Role == "SECONDARY" {
+			if _, known := led[held.ID]; !known && held.Role == "SECONDARY" && mayBeLive(n) {
 				ids = append(ids, held.ID)
 			}
 		}
