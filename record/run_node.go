@@ -337,3 +337,8 @@ func ActionID(run, node, stage string, pass PassKind, step string, attempt int) 
 	name = append(name, byte(attempt>>24), byte(attempt>>16), byte(attempt>>8), byte(attempt))
 	return uuid.NewSHA1(actionSpace, name).String()
 }
+
+// BelongsTo reports whether the action was started in the stage and pass of the given entry.
+func (a *Action) BelongsTo(entry *NodeStage) bool {
+	return a.Stage == entry.Name && a.Pass == entry.Pass && a.PassNumber == entry.PassNumber
+}

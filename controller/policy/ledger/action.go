@@ -64,9 +64,7 @@ func (n *Node) LastActionOf(entry *record.NodeStage) *record.Action {
 }
 
 // BelongsTo reports whether an action was started in the stage and pass of the given entry.
-func BelongsTo(a *record.Action, entry *record.NodeStage) bool {
-	return a.Stage == entry.Name && a.Pass == entry.Pass && a.PassNumber == entry.PassNumber
-}
+func BelongsTo(a *record.Action, entry *record.NodeStage) bool { return a.BelongsTo(entry) }
 
 // Acts reports whether an action of the node is in flight.
 func (n *Node) Acts() bool { return len(n.Actions) > 0 && n.LastAction().State.InFlight() }

@@ -130,7 +130,7 @@ func retryReason(node *record.RunNode) string {
 	ended, runs := current, ""
 	if current.FinishTS == nil && last > 0 {
 		ended, runs = &node.Actions[last-1], fmt.Sprintf("attempt %d of step %s runs; ", current.Attempt, current.Step)
-	} else if entry.State != record.NodeStageReady || !isOfTurn(current, entry) {
+	} else if entry.State != record.NodeStageReady || !current.BelongsTo(entry) {
 		return ""
 	}
 	switch {
@@ -140,11 +140,6 @@ func retryReason(node *record.RunNode) string {
 		return "the last attempt could not begin: " + text.Plain(ended.Error.Message)
 	}
 	return fmt.Sprintf("%sattempt %d failed: %s", runs, ended.Attempt, text.Plain(ended.Error.Message))
-}
-
-// isOfTurn reports whether an action belongs to a node's entry for one pass of a stage.
-func isOfTurn(a *record.Action, entry *record.NodeStage) bool {
-	return a.Stage == entry.Name && a.Pass == entry.Pass && a.PassNumber == entry.PassNumber
 }
 
 // maintenanceReason describes the node's unfinished maintenance step, or returns "". Maintenance steps are not listed in the

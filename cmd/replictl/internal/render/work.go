@@ -49,7 +49,7 @@ func work(n *record.RunNode, now time.Time) (step, doing string) {
 		return step, doing
 	}
 	a := &n.Actions[len(n.Actions)-1]
-	if a.State.InFlight() || isOfTurn(a, entry) {
+	if a.State.InFlight() || a.BelongsTo(entry) {
 		step = a.Stage + "/" + a.Step
 	}
 	if a.State == record.ActionCancelling {
