@@ -169,6 +169,57 @@ func TestAFinishedNodeThatHoldsTheNextRestartFailsAfterItsTimeout(t *testing.T) 
 	}
 }
 
+func TestARetryLetsAFinishedNodeSettleAfterItsRestart(t *testing.T) {
+	w := replicated(t, 3, today+upgrade("health: {timeout: 5m}"))
+	w.admit()
+	w.does("get restart undrain get")
+	w.status("node-1", record.StatusUnavailable)
+	w.does("get -")
+	w.says("node-1", func(n *record.Node) { n.Status, n.StartID = record.StatusJoining, "second" })
+	w.apply(command(record.VerbCancel))
+	w.ended(record.RunCancelled)
+	w.tellStatus("node-1", record.StatusHealthy)
+	w.retry()
+	w.admit()
+	w.does("restart")
+}
+
+func TestARetryGivesAFinishedNodeItsWholeTimeToRecover(t *testing.T) {
+	w := replicated(t, 3, today+upgrade("health: {timeout: 5m}"))
+	w.admit()
+	w.does("get restart undrain get")
+	w.status("node-1", record.StatusUnhealthy)
+	w.does("get -")
+	w.apply(command(record.VerbCancel))
+	w.pass(time.Hour)
+	w.retry()
+	w.admit()
+	w.watch(4 * time.Minute)
+	w.want("node-1", record.NodeDone)
+	w.watch(2 * time.Minute)
+	w.want("node-1", record.NodeFailed)
+}
+
+func TestARetryStartsTheNodeThatFinishedNodesNeedAndNoOther(t *testing.T) {
+	for _, onFailure := range []string{"abort", "pause"} {
+		t.Run(onFailure, func(t *testing.T) {
+			w := replicated(t, 4, today+upgrade("max_unavailable: 4, health: {timeout: 1h}, on_failure: "+onFailure))
+			w.admit()
+			w.does("get restart undrain get restart")
+			w.tellStatus("node-2", record.StatusUnavailable)
+			w.tellStatus("node-1", record.StatusUnhealthy)
+			w.end("node-2", record.ActionFailed, "exit")
+			w.retry()
+			w.admit()
+			w.does("restart")
+			w.says("node-2", func(n *record.Node) { n.Status, n.StartID = record.StatusHealthy, "second" })
+			w.does("restart undrain -")
+			w.tellStatus("node-1", record.StatusHealthy)
+			w.does("get")
+		})
+	}
+}
+
 func TestAFailedNodeThatKeepsStartingIsNoHealthyCopy(t *testing.T) {
 	w := replicated(t, 3, today+upgrade("on_failure: pause, min_healthy_copies: 2, health: {settle: 10s, timeout: 1m}"))
 	w.checks = basicChecks // a new leader polls at once, and so sees a restart earlier

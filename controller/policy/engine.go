@@ -139,10 +139,7 @@ func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 			e.orders.send(n)
 		}
 		if !e.ledger.Ended() {
-			e.agenda.add(n)
-			e.checkGone(n)
-			e.ledger.TrackHealth(n)
-			e.noteWrites(n, &n.Fact)
+			e.watchNode(n)
 		}
 	}
 	e.ledger.RecountUnsettled()
@@ -154,6 +151,14 @@ func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 		e.advance()
 	}
 	return e.finish()
+}
+
+// watchNode builds the state that an open run keeps only in memory for a node.
+func (e *Engine) watchNode(n *ledger.Node) {
+	e.agenda.add(n)
+	e.checkGone(n)
+	e.ledger.TrackHealth(n)
+	e.noteWrites(n, &n.Fact)
 }
 
 // Apply takes inputs in order. It returns one commit, and the effects to carry out once it is stored. The map contains the rejected

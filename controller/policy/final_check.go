@@ -35,9 +35,6 @@ func (e *Engine) runFinalCheck() bool {
 	case choose.Wait:
 		return false
 	case choose.Fail:
-		for _, n := range e.ledger.Lost() { // a retry gives these nodes their full time again
-			e.ledger.EndRecovery(n)
-		}
 		e.fail(verdict.Err)
 		return true
 	}

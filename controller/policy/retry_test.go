@@ -18,6 +18,9 @@ var retriable = map[record.NodeState]bool{record.NodeFailed: true, record.NodeUn
 // retry retries the named nodes, or all retriable nodes if none is named. It checks that a reopened run has no end time.
 func (w *world) retry(nodes ...string) {
 	ended := w.run.State.Final()
+	if ended && w.run.FinishTS != nil { // a leader drops the engine of a finished run
+		w.load(false)
+	}
 	w.retried = true
 	w.apply(policy.Command{Command: record.Command{Verb: record.VerbRetry, Nodes: nodes, Reason: "repaired"}, Actor: "op"})
 	if w.rejected != nil || !ended {

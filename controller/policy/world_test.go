@@ -228,9 +228,9 @@ func (w *world) load(claim bool) {
 	if claim {
 		w.run.Term++
 		w.run.Rev++
-		w.behind = max(0, w.run.UpdateTS.Sub(w.now))
 		w.readBack()
 	}
+	w.behind = max(0, w.run.UpdateTS.Sub(w.now))
 	engine := watch(w.t, w.fresh(claim))
 	// The sharing check is too slow to run in every test.
 	engine.checksSharing = w.checks == basicChecks || w.checks == allChecks && tracing != nil

@@ -19,7 +19,7 @@ const (
 	MaintenanceAtRest                  // the run is not entering or exiting maintenance, and no pause is pending
 	WorthTrying                        // no lock request is under way, and something has changed since the last refusal
 	StatusChecked                      // in a small cluster, all statuses were checked since the last batch, start or resume
-	StillHealthy                       // all nodes that have passed are still HEALTHY
+	StillHealthy                       // all nodes that have passed are still HEALTHY, or the run has left a pending node down
 	RoomInLimit                        // the run's own batches do not use up max_unavailable
 	GuardHolds                         // the guards of the stage and of the cluster are true on fresh facts
 	FactsKnown                         // the facts for order_by, health and max_unavailable have arrived
@@ -101,6 +101,7 @@ type batch struct {
 	view      *View
 	group     *ledger.Group
 	try       Try
+	eligible  []*ledger.Node // the pending nodes from which the batch selects
 	selection selection
 	orderErr  error
 }
@@ -134,9 +135,19 @@ func (b *batch) statusChecked() Outcome {
 	return Open
 }
 
+// stillHealthy blocks all pending nodes except those that this run has left down. The nodes that have passed may be unhealthy for that
+// very reason, as replicas are whose primary did not start.
 func (b *batch) stillHealthy() Outcome {
-	if b.view.StageSpec().Health != nil {
-		b.Lasting = Lasting(b.view.Records)
+	r := b.view.Records
+	b.eligible = b.view.Pending(b.group)
+	if r.StageSpec().Health == nil {
+		return Open
+	}
+	if lasting := Lasting(r); lasting.Outcome != Open {
+		b.eligible = slices.DeleteFunc(slices.Clone(b.eligible), func(n *ledger.Node) bool { return !knownNotServing(n) || !tookOut(r, n) })
+		if len(b.eligible) == 0 {
+			b.Lasting = lasting
+		}
 	}
 	return b.Lasting.Outcome
 }
@@ -150,7 +161,7 @@ func (b *batch) guardHolds() Outcome {
 }
 
 func (b *batch) factsKnown() Outcome {
-	b.selection = newSelection(b.view, b.group, b.try)
+	b.selection = newSelection(b.view, b.group, b.eligible, b.try)
 	var ask []string
 	ask, b.orderErr = b.selection.needs()
 	if len(ask) == 0 && !limited(b.view) {

@@ -41,9 +41,8 @@ type blockedNode struct {
 	err    *record.Error // the node fails with this error if the wait times out
 }
 
-func newSelection(v *View, g *ledger.Group, try Try) selection {
+func newSelection(v *View, g *ledger.Group, pending []*ledger.Node, try Try) selection {
 	s := selection{view: v, group: g, notAfter: try.NotAfter, byFacts: ReadsFacts(v.StageSpec().OrderBy), queue: v.candidates[:0], rank: rank(v, nil)}
-	pending := v.Pending(g)
 	if v.Pass.Kind == record.PassRollback {
 		pending = newestBatch(v.Records, pending)
 		s.size = len(pending)
