@@ -85,6 +85,7 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`api\.listen: (is )?none`, `only an agent can use`, `would run commands for whoever`, `needs TLS; set`, `but the tls section is set`,
 	`another hook is already named`, `is not an event type`, `is not a network`, `not by \S+$`, `is not used for (Slack|Alertmanager)`, `secret_file: is missing`,
 	`matchers: (applies only|must have)`, `is not a valid label name`, `is not a regular expression`, `does not apply to an Alertmanager hook`,
+	`renamed_commands: (each key|names|has no new name)`,
 	`datastore\.allow: `, `is not a valid (systemd unit|package) name`, `reports the facts itself`, `"elected" is allowed only`, `contradicts replace`, `needs an address such as`,
 	`actions_dir: open `, `would accept any public certificate`, `an entry in the secrets section`, `is not a valid variable name`,
 	`health: has no status`, `needs exactly one of the keys url, command and file`, `conflicting credentials`, `remove it if there is no minimum`,
