@@ -101,6 +101,7 @@ func TestRecordAStrictClusterOfPatroni3(t *testing.T) {
 	leader.configure(`{"pause": true}`)
 	leader.record("leader-paused")
 	replica.driver().Await("is paused", func(f driver.Facts) bool { return f.Attributes["paused"] == true })
+	wait.ForText(t, "PAUSE: no action", replica.Log) // the API can show the pause before the loop that restarts servers has seen it
 	l.Must(syscall.Kill(replica.postmaster(), syscall.SIGINT))
 	replica.record("stopped-and-paused")
 }
