@@ -77,7 +77,7 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`is not a valid time`, `never comes`, `time_zone: `, `cron: `, `cannot be given together`, `must be later than from`, `is not a valid cluster`,
 	`name 1 to \d+ patterns`, `tokens issued for other services`, `claims: is empty`, `logging in requires TLS`, `auth\.oidc\.(issuer|client_id) is missing`,
 	`has no command`, `: (name|data_dir) is missing`, `needs exactly one of the keys file, env and credential`, `is not a valid credential name`,
-	`must be exclusive with maintenance`, `must both have pick`, `has no meaning in maintenance`, `without before in maintenance`,
+	`must be exclusive with maintenance`, `must both have pick`, `remove groups\.at_once`, `has no meaning in maintenance`, `without before in maintenance`,
 	`this step only waits`, `param \w+ (allows|must have the type|may be left out|has no bounds)`, `may be over before this step begins`,
 	`needs either choices or pattern`, `is not in the command`, `which is not declared`, `has the choice`, `\$\{args\.\w+\} cannot be`, `declares args`,
 	`has a pattern of more than \d+ bytes`, // JSON Schema counts characters, not bytes
@@ -87,7 +87,7 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`matchers: (applies only|must have)`, `is not a valid label name`, `is not a regular expression`, `does not apply to an Alertmanager hook`,
 	`renamed_commands: (each key|names|has no new name)`,
 	`datastore\.allow: `, `is not a valid (systemd unit|package) name`, `reports the facts itself`, `"elected" is allowed only`, `contradicts replace`, `needs an address such as`,
-	`actions_dir: open `, `would accept any public certificate`, `an entry in the secrets section`, `is not a valid variable name`,
+	`actions_dir: open `, `any public certificate would be accepted`, `an entry in the secrets section`, `is not a valid variable name`,
 	`health: has no status`, `needs exactly one of the keys url, command and file`, `conflicting credentials`, `remove it if there is no minimum`,
 	`health\.(status|unsafe_to_stop|role|shards|min_healthy_copies|start_id|store_id|store_version|attributes\.\S*): .*(unknown|syntax error|expression|has no field|cannot be applied)`,
 	`tls\.\w+ is missing`, `no certificate is`, `only one of cert_file and key_file`, `is set, but not used`, `does not begin with https`,
