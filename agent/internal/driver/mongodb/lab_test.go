@@ -192,7 +192,9 @@ func (l *lab) Lag(replica *drivertest.Server) func() {
 	client := l.connect(options.Client().SetHosts([]string{l.address(replica)}).SetDirect(true).SetAuth(root))
 	l.Cleanup(func() { disconnect(client) })
 	admin := client.Database("admin")
-	l.Must(admin.RunCommand(l.Context(), bson.D{{Key: "fsync", Value: 1}, {Key: "lock", Value: true}}).Err())
+	wait.For(l, "the fsync lock", func() error { // a member refuses it for a moment after its initial sync
+		return admin.RunCommand(l.Context(), bson.D{{Key: "fsync", Value: 1}, {Key: "lock", Value: true}}).Err()
+	})
 	return func() { _ = admin.RunCommand(l.Context(), bson.D{{Key: "fsyncUnlock", Value: 1}}).Err() }
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -101,7 +102,11 @@ func TestRecordAStrictClusterOfPatroni3(t *testing.T) {
 	leader.configure(`{"pause": true}`)
 	leader.record("leader-paused")
 	replica.driver().Await("is paused", func(f driver.Facts) bool { return f.Attributes["paused"] == true })
-	wait.ForText(t, "PAUSE: no action", replica.Log) // the API can show the pause before the loop that restarts servers has seen it
-	l.Must(syscall.Kill(replica.postmaster(), syscall.SIGINT))
+	wait.Until(t, "Patroni leaves the server stopped", func() bool { // even a paused Patroni may start a server that stops in mid-cycle
+		if pid := replica.postmaster(); pid != 0 {
+			_ = syscall.Kill(pid, syscall.SIGINT) // the server may have just ended
+		}
+		return strings.Contains(replica.Log(), "PAUSE: postgres is not running")
+	})
 	replica.record("stopped-and-paused")
 }
