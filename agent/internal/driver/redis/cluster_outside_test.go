@@ -45,12 +45,17 @@ func (l *lab) nodeID(i int) string { return l.clients[i].ClusterMyID(l.Context()
 func TestClusterFaultsAreSeenAndLoseNothing(t *testing.T) {
 	type fault = drivertest.Fault
 	const primary, successor = 0, 3
+	startWith := func(in *drivertest.Lab, program string, replicas ...string) drivertest.Direct {
+		l := clustered(in, program, replicas...)
+		l.keyTag = "{b}" // slot 3300, so that the clients measure the pauses of the first shard
+		return l
+	}
 	start := func(replicas ...string) func(*drivertest.Lab) drivertest.Direct {
-		return func(in *drivertest.Lab) drivertest.Direct {
-			l := clustered(in, testenv.Redis(in), replicas...)
-			l.keyTag = "{b}" // slot 3300, so that the clients measure the pauses of the first shard
-			return l
-		}
+		return func(in *drivertest.Lab) drivertest.Direct { return startWith(in, testenv.Redis(in), replicas...) }
+	}
+	// Debian's Redis can lose a slot that it has just received, in any failover (see docs/datastores/redis.md).
+	startValkey := func(in *drivertest.Lab) drivertest.Direct {
+		return startWith(in, testenv.Program(in, "valkey", "valkey-server"), "")
 	}
 	inject := func(do func(*lab) func() error) func(*drivertest.FaultTrial) func() error {
 		return func(tr *drivertest.FaultTrial) func() error { return do(tr.Cluster.(*lab)) }
@@ -88,7 +93,7 @@ func TestClusterFaultsAreSeenAndLoseNothing(t *testing.T) {
 		}},
 		fault{Name: "primary frozen after the request", Start: start(""), Phase: 2, Inject: freezing(primary, primary)},
 		fault{Name: "agent frozen after the request", Start: start(""), Phase: 2, FreezeAgent: true},
-		fault{Name: "resharding begins before the request", Start: start(""), Phase: 1, Work: record.WorkResharding, Inject: inject(func(l *lab) func() error {
+		fault{Name: "resharding begins before the request", Start: startValkey, Phase: 1, Work: record.WorkResharding, Inject: inject(func(l *lab) func() error {
 			end := l.startCLI("--cluster", "reshard", l.clients[1].Options().Addr, "--cluster-from", l.nodeID(1), "--cluster-to", l.nodeID(primary),
 				"--cluster-slots", "1000", "--cluster-yes")
 			wait.Until(l, "a slot has moved", func() bool { return !strings.Contains(l.clients[primary].ClusterNodes(l.Context()).Val(), " 0-5460") })
