@@ -157,12 +157,18 @@ func TestAFinishedNodeThatStartsAgainHoldsTheNextRestart(t *testing.T) {
 	}
 }
 
-func TestAFinishedNodeThatHoldsTheNextRestartFailsAfterItsTimeout(t *testing.T) {
+// blockedByFinishedNode returns a run that has waited two minutes to restart node-2, because the finished node-1 has the given status.
+func blockedByFinishedNode(t *testing.T, status record.Status) *world {
 	w := replicated(t, 3, today+upgrade("health: {timeout: 5m}"))
 	w.admit()
 	w.does("get restart undrain get")
-	w.status("node-1", record.StatusUnhealthy)
+	w.status("node-1", status)
 	w.does("get -")
+	return w
+}
+
+func TestAFinishedNodeThatHoldsTheNextRestartFailsAfterItsTimeout(t *testing.T) {
+	w := blockedByFinishedNode(t, record.StatusUnhealthy)
 	w.watch(4 * time.Minute)
 	if w.ended(record.RunFailed); w.nodes["node-1"].Error.Code != record.CodeHealthLost {
 		t.Errorf("want node-1 failed with health_lost; got %+v", w.nodes["node-1"].Error)
@@ -170,11 +176,7 @@ func TestAFinishedNodeThatHoldsTheNextRestartFailsAfterItsTimeout(t *testing.T) 
 }
 
 func TestARetryLetsAFinishedNodeSettleAfterItsRestart(t *testing.T) {
-	w := replicated(t, 3, today+upgrade("health: {timeout: 5m}"))
-	w.admit()
-	w.does("get restart undrain get")
-	w.status("node-1", record.StatusUnavailable)
-	w.does("get -")
+	w := blockedByFinishedNode(t, record.StatusUnavailable)
 	w.says("node-1", func(n *record.Node) { n.Status, n.StartID = record.StatusJoining, "second" })
 	w.apply(command(record.VerbCancel))
 	w.ended(record.RunCancelled)
@@ -185,11 +187,7 @@ func TestARetryLetsAFinishedNodeSettleAfterItsRestart(t *testing.T) {
 }
 
 func TestARetryGivesAFinishedNodeItsWholeTimeToRecover(t *testing.T) {
-	w := replicated(t, 3, today+upgrade("health: {timeout: 5m}"))
-	w.admit()
-	w.does("get restart undrain get")
-	w.status("node-1", record.StatusUnhealthy)
-	w.does("get -")
+	w := blockedByFinishedNode(t, record.StatusUnhealthy)
 	w.apply(command(record.VerbCancel))
 	w.pass(time.Hour)
 	w.retry()

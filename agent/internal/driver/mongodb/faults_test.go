@@ -21,7 +21,6 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
-	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // directLab is a set of three members with a client for each member.
@@ -68,8 +67,7 @@ func (l directLab) command(s *drivertest.Server, name string, value any, more ..
 
 // lock takes an fsync lock. The unlock fails if the server has restarted.
 func (l directLab) lock(s *drivertest.Server) (unlock func() error) {
-	wait.For(l, "the fsync lock", func() error { return l.command(s, "fsync", 1, bson.E{Key: "lock", Value: true}) })
-	return func() error { return l.command(s, "fsyncUnlock", 1) }
+	return l.fsyncLock(l.clients[s])
 }
 
 // dump starts mongodump, and does not read its output until finish() is called.

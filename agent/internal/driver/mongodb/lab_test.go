@@ -191,11 +191,16 @@ func (l *lab) Elections(context.Context) (count int, err error) {
 func (l *lab) Lag(replica *drivertest.Server) func() {
 	client := l.connect(options.Client().SetHosts([]string{l.address(replica)}).SetDirect(true).SetAuth(root))
 	l.Cleanup(func() { disconnect(client) })
+	unlock := l.fsyncLock(client)
+	return func() { _ = unlock() }
+}
+
+func (l *lab) fsyncLock(client *mongo.Client) (unlock func() error) {
 	admin := client.Database("admin")
 	wait.For(l, "the fsync lock", func() error { // a member refuses it for a moment after its initial sync
 		return admin.RunCommand(l.Context(), bson.D{{Key: "fsync", Value: 1}, {Key: "lock", Value: true}}).Err()
 	})
-	return func() { _ = admin.RunCommand(l.Context(), bson.D{{Key: "fsyncUnlock", Value: 1}}).Err() }
+	return func() error { return admin.RunCommand(l.Context(), bson.D{{Key: "fsyncUnlock", Value: 1}}).Err() }
 }
 
 // Paused checks that the member with the highest priority becomes the primary. This detects a leftover freeze indirectly, because
