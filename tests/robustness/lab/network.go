@@ -73,7 +73,14 @@ func (m *Machine) Lose(ctx context.Context, percent int, ways ...Cut) error {
 	return nil
 }
 
-// Restore stops the packet loss that Lose has started.
+// Refuse resets all TCP connections from a peer, until Restore is called or the machine reboots.
+func (m *Machine) Refuse(ctx context.Context, peer *Machine) error {
+	_, err := m.nft(ctx, "add table inet lab; add chain inet lab input { type filter hook input priority 0; }; "+
+		"add rule inet lab input ip saddr "+peer.Address+" meta l4proto tcp reject with tcp reset")
+	return err
+}
+
+// Restore undoes Lose and Refuse.
 func (m *Machine) Restore(ctx context.Context) error {
 	_, err := m.nft(ctx, "delete table inet lab")
 	return err

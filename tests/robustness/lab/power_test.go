@@ -15,8 +15,11 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/validate"
 )
 
-// leaseTTL is the default etcd.lease_ttl of a replica.
-const leaseTTL = 5 * time.Second
+// The defaults of etcd.lease_ttl. A replica's lease bounds a takeover. An agent notices the loss of its replica within its own lease.
+const (
+	leaseTTL      = 5 * time.Second
+	agentLeaseTTL = 10 * time.Second
+)
 
 // underLoad keeps starting runs while the callback fail() injects a fault. It then validates the result.
 func underLoad(t *testing.T, fail func(ctx context.Context, s *Site, runs *Runs) error) {
@@ -61,16 +64,48 @@ func (s *Site) awaitAction(ctx context.Context, m *Machine) error {
 	return nil
 }
 
+// moveAgentsOff makes a replica's machine refuse the agents until its next boot, and waits until all use other replicas.
+func (s *Site) moveAgentsOff(ctx context.Context, core *Machine) error {
+	for _, m := range s.Nodes {
+		if err := core.Refuse(ctx, m); err != nil {
+			return err
+		}
+	}
+	for _, d := range datastores {
+		for i := range 3 {
+			command := fmt.Sprintf(`replictl node get --cluster %s %s -o json | grep '"replica":' | grep -v %s`, d.cluster, d.node(i+1), core.Name)
+			if err := eventually(ctx, s.Admin, command, "replica"); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 func TestARunContinuesWhenTheMachineOfTheLeaderLosesItsPower(t *testing.T) {
 	underLoad(t, func(ctx context.Context, s *Site, runs *Runs) error {
 		// If etcd's own leader runs on the same machine, etcd holds an election, and then resets all leases to their full TTL. The
 		// surviving replicore replicas take over without waiting for those leases to expire.
-		for other, where := range []string{"there", "elsewhere"} {
+		for _, c := range []struct {
+			with        string
+			etcdOffset  int // from the leader's machine to the machine of etcd's leader
+			keepsAgents bool
+			lease       time.Duration
+		}{
+			{with: "its agents and the leader of etcd", keepsAgents: true, lease: agentLeaseTTL},
+			{with: "the leader of etcd", lease: leaseTTL},
+			{with: "a follower of etcd", etcdOffset: 1, lease: leaseTTL},
+		} {
 			leader, err := s.leader(ctx)
 			if err != nil {
 				return err
 			}
-			if err := s.MoveEtcdLeader(ctx, s.Cores[(slices.Index(s.Cores, leader)+other)%len(s.Cores)]); err != nil {
+			if !c.keepsAgents {
+				if err := s.moveAgentsOff(ctx, leader); err != nil {
+					return err
+				}
+			}
+			if err := s.MoveEtcdLeader(ctx, s.Cores[(slices.Index(s.Cores, leader)+c.etcdOffset)%len(s.Cores)]); err != nil {
 				return err
 			}
 			retry.Sleep(ctx, 2*time.Second) // wait for a lease renewal, because a new etcd leader extends the leases
@@ -82,12 +117,12 @@ func TestARunContinuesWhenTheMachineOfTheLeaderLosesItsPower(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			// We promise a takeover within half a second after the lease expires. Allow a second, because one host runs all
-			// machines.
-			if took := next.Sub(off); took > leaseTTL+time.Second {
-				t.Errorf("the next action started after %s, with leases of %s", took.Round(time.Millisecond), leaseTTL)
+			took := next.Sub(off).Round(time.Millisecond)
+			t.Logf("%s lost its power, with %s; the next action started after %s", leader.Name, c.with, took)
+			// We promise half a second after the lease expires. Allow a second, because one host runs all machines.
+			if limit := c.lease + time.Second; took > limit {
+				t.Errorf("want the next action within %s; got %s", limit, took)
 			}
-			t.Logf("%s lost its power, with the leader of etcd %s; the next action started after %s", leader.Name, where, next.Sub(off).Round(time.Millisecond))
 			if err := leader.PowerOn(ctx); err != nil {
 				return err
 			}
