@@ -38,7 +38,11 @@ func asJSON(r *rand.Rand, text string) string {
 }
 
 func TestALogIsMaskedAlikeHoweverItIsCutIntoChunks(t *testing.T) {
-	for seed := range uint64(5000) {
+	seeds := uint64(5000)
+	if testing.Short() {
+		seeds /= 5
+	}
+	for seed := range seeds {
 		r := rand.New(rand.NewPCG(seed, 0))
 		all, values := secrets{}, []string{}
 		for i := range 1 + r.IntN(3) {

@@ -62,7 +62,7 @@ func TestRunGoesToItsEnd(t *testing.T) {
 }
 
 func TestNextLeaderGoesOnWhereTheLastOneWasKilled(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range seeds(30) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			h := newInstallation(t, 5, slow)

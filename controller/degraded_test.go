@@ -26,7 +26,7 @@ func (h *installation) away(away bool) {
 }
 
 func TestReadsFromMemoryAreWhatIsCommitted(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range seeds(20) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 2))
 			h := newInstallation(t, 5, slow)

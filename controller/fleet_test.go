@@ -463,3 +463,11 @@ func (h *installation) requeue(id string, at time.Time) {
 		h.t.Fatal(err)
 	}
 }
+
+// seeds returns how many random histories a test tries. Under -short, that is a fifth of all, as in rapid's property tests.
+func seeds(all uint64) uint64 {
+	if testing.Short() {
+		return max(all/5, 1)
+	}
+	return all
+}

@@ -689,10 +689,7 @@ func TestAHoldThatStaysBlockedDoesNotStopARun(t *testing.T) {
 
 // Holders request holds, work, die and give up at random. Meanwhile, runs start and the leader changes.
 func TestNeverTwoNodesAreOutWhateverHoldersAndLeadersDo(t *testing.T) {
-	for seed := range uint64(8) {
-		if testing.Short() && seed > 0 {
-			break
-		}
+	for seed := range seeds(8) {
 		withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 			random, grants := rand.New(rand.NewPCG(seed, 40)), map[string]bool{}
 			h.fleet.mu.Lock()

@@ -35,7 +35,7 @@ func shownNodes(t *testing.T, run *live.Run) map[string]record.NodeState {
 }
 
 func TestWhoFollowsARunIsShownTheRightNodesAcrossLeaders(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range seeds(10) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 3))
 			h := newInstallation(t, 12, slow)

@@ -23,7 +23,7 @@ func TestChaosShared(t *testing.T) {
 	from, _ := strconv.Atoi(os.Getenv("FROM"))
 	n, err := strconv.Atoi(os.Getenv("N"))
 	if err != nil {
-		n = 20
+		n = int(seeds(20))
 	}
 	for seed := from; seed < from+n; seed++ {
 		chaosOnce(t, uint64(seed))
@@ -150,7 +150,7 @@ func chaosOnce(t *testing.T, seed uint64) {
 					}
 					t.FailNow()
 				}
-				time.Sleep(50 * time.Millisecond)
+				time.Sleep(time.Second)
 			}
 		}
 		h.onceEach()

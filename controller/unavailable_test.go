@@ -23,7 +23,7 @@ const limited = `  concurrency: shared
 // The test uses the agents' own records. A node counts as out of service from the start of an action until half a second after
 // its end. Only one of the two runs waits for its nodes to become healthy.
 func TestTwoRunsNeverTakeTwoNodesOutTogetherWhoeverLeads(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range seeds(10) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 3))
 			h := newInstallation(t, 5, limited)

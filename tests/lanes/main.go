@@ -101,19 +101,21 @@ func goCommand(lane, verb string, args ...string) *exec.Cmd {
 // If several patterns match a package, the last one wins.
 func raceFlags() []string {
 	flags := []string{"-race", "-tags=" + integration}
+	// -race enables checkptr, which checks the use of unsafe. It is slow, so only our own code gets it.
+	const library = "-d=checkptr=0"
 	compile := func(gcflags string, patterns ...string) {
 		for _, pattern := range patterns {
 			flags = append(flags, "-gcflags="+pattern+"=-dwarf=false "+gcflags)
 		}
 	}
-	// -race enables checkptr, but SQLite is translated from C and uses unsafe everywhere.
-	compile("-d=checkptr=0", "modernc.org/...")
+	compile(library, "all")
+	compile("-d=checkptr=1", "github.com/replicante-io/playbooks/...")
 	// Instrumentation makes these packages slow. SQLite's engine keeps its data outside Go's heap, where the detector
 	// sees nothing. The other packages do the arithmetic of TLS handshakes.
 	const crypto = "crypto/internal/fips140/"
 	compile("-race=false", "modernc.org/sqlite/lib", crypto+"nistec/...", crypto+"edwards25519/...", crypto+"mlkem", crypto+"bigmod")
 	// These libraries are large, and the tests spend little time in them, so optimising them costs more than it saves.
-	compile("-N -l", "github.com/redis/...", "github.com/twmb/...", "github.com/jackc/...", "github.com/klauspost/...", "go.opentelemetry.io/...")
+	compile(library+" -N -l", "github.com/redis/...", "github.com/twmb/...", "github.com/jackc/...", "github.com/klauspost/...", "go.opentelemetry.io/...")
 	return flags
 }
 

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
 	"github.com/replicante-io/playbooks/record"
@@ -50,7 +48,7 @@ func (h *history) both(what string, do func(s store.Store) (any, error)) error {
 	if kind(err) != kind(wantErr) {
 		h.tb.Fatalf("%s: got %v, the model %v", what, err, wantErr)
 	}
-	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
+	if diff := difference(want, got); diff != "" {
 		h.tb.Fatalf("%s (-model +got):\n%s", what, diff)
 	}
 	return err

@@ -4,6 +4,7 @@ package storetest
 
 import (
 	"context"
+	"reflect"
 	"testing"
 	"time"
 
@@ -210,10 +211,18 @@ func must(tb tester, err error) {
 	}
 }
 
-// same fails the test if two records differ. It treats empty and nil lists or maps as equal.
+// difference describes how two records differ, or returns "". It treats empty and nil lists or maps as equal.
+func difference(want, got any) string {
+	if reflect.DeepEqual(want, got) { // the usual case, for which cmp is much slower
+		return ""
+	}
+	return cmp.Diff(want, got, cmpopts.EquateEmpty())
+}
+
+// same fails the test if two records differ.
 func same(tb tester, what string, got, want any) {
 	tb.Helper()
-	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
+	if diff := difference(want, got); diff != "" {
 		tb.Errorf("%s (-want +got):\n%s", what, diff)
 	}
 }
