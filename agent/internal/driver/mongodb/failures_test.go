@@ -21,10 +21,12 @@ import (
 // refusedByServer appears in the error message of every command that lab.refuse makes fail.
 const refusedByServer = "failCommand"
 
+// commandFailed is the error code of a refused command.
+const commandFailed = 125
+
 // refuse makes a server reject one of the driver's commands until lift() is called. The argument "obeyed" is the number of calls
 // that succeed before the first rejection.
 func (l *lab) refuse(s *drivertest.Server, command string, obeyed int) (lift func()) {
-	const commandFailed = 125
 	l.do(s, &root, "configureFailPoint", "failCommand", bson.M{"mode": bson.M{"skip": obeyed},
 		"data": bson.M{"failCommands": bson.A{command}, "errorCode": commandFailed, "appName": "repliagent"}})
 	return func() { l.failPoint(s, "failCommand", "off") }
@@ -145,11 +147,11 @@ func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
 
 	t.Log("the member refuses to call an election")
 	notes = restarted()
-	lift = l.refuse(s, "replSetStepUp", 0)
-	// Freeze this member, so that it is not elected when the primary steps down.
-	l.do(s, &root, "replSetFreeze", 600, nil)
+	// The primary also sends this command when it steps down, so refuse it from everybody.
+	l.do(s, &root, "configureFailPoint", "failCommand", bson.M{"mode": "alwaysOn",
+		"data": bson.M{"failCommands": bson.A{"replSetStepUp"}, "errorCode": commandFailed, "failInternalCommands": true}})
 	finishSays(notes, "replSetStepUp", refusedByServer)
-	lift()
+	l.failPoint(s, "failCommand", "off")
 	if !strings.Contains(primary.Log(), "Handing off election") {
 		t.Fatal("want the primary to have stepped down")
 	}
