@@ -346,6 +346,13 @@ func TestAMemberThatIsForcedIntoItsOwnSetIsASplit(t *testing.T) {
 		config["members"] = all[:2]
 	})
 	l.await(l.open(stray), "it has been removed", func(f driver.Facts) bool { return f.Status == wire.StatusNotInCluster })
+	for _, s := range l.Servers[:2] {
+		wait.Until(t, s.Name+" knows of the removal", func() bool {
+			var now struct{ Hosts []string }
+			l.Must(bson.Unmarshal(l.do(s, &root, "hello", 1, nil), &now))
+			return len(now.Hosts) == 2
+		})
+	}
 	l.do(stray, &root, "replSetReconfig", bson.M{"_id": "rs0", "version": 1, "members": all[2:]}, bson.M{"force": true})
 	fleet.JudgeSplit(stray, func() {
 		l.Must(stray.Stop())
