@@ -462,7 +462,7 @@ func (h *campaigns) scheduleNamed(name string) record.Schedule {
 }
 
 func TestWhateverHappensACampaignEndsAndNoFinishedNodeIsTouchedAgain(t *testing.T) {
-	for seed := range seeds(uint64(*campaignSeeds)) {
+	for seed := range uint64(*campaignSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withCampaigns(t, 6, func(t *testing.T, h *campaigns) { disturbCampaign(h, rand.New(rand.NewPCG(seed, 0))) })
 		})

@@ -101,7 +101,8 @@ func goCommand(lane, verb string, args ...string) *exec.Cmd {
 // If several patterns match a package, the last one wins.
 func raceFlags() []string {
 	flags := []string{"-race", "-tags=" + integration}
-	// -race enables checkptr, which checks the use of unsafe. It is slow, so only our own code gets it.
+	// -race enables checkptr, which checks the use of unsafe. Only our own code gets it, because it is slow, and because
+	// SQLite is translated from C and uses unsafe everywhere.
 	const library = "-d=checkptr=0"
 	compile := func(gcflags string, patterns ...string) {
 		for _, pattern := range patterns {
