@@ -64,6 +64,7 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 		return next, err
 	}
 	if size == 0 {
+		q.rememberSilences(e)
 		return time.Time{}, q.delivered(ctx, e, d, d.Until)
 	}
 	e.endsSince = time.Time{}
@@ -162,6 +163,22 @@ func (q *queue) findSilences(ctx context.Context, e *entry) *sendError {
 	e.silences, e.searched = q.earlier[e.run], true
 	delete(q.earlier, e.run)
 	return nil
+}
+
+// rememberSilences keeps the silences of an entry that is about to leave the queue. They outlive their batch, and an alarm must
+// still be able to end them.
+func (q *queue) rememberSilences(e *entry) {
+	if !e.searched {
+		return
+	}
+	q.finding.Lock()
+	defer q.finding.Unlock()
+	q.earlier[e.run] = e.silences
+	e.silences, e.searched = nil, false
+	now := q.hook.theirNow()
+	maps.DeleteFunc(q.earlier, func(_ string, silences []silence) bool {
+		return !slices.ContainsFunc(silences, func(s silence) bool { return s.EndsAt.After(now) })
+	})
 }
 
 // inBatches returns the sorted running nodes of a run's open batches, and the total size of those batches.

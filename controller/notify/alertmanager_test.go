@@ -118,10 +118,7 @@ func TestAlertmanagerSilencesTheNodesOfOpenBatches(t *testing.T) {
 	w.must(w.commit("r", func(c *record.Commit) {
 		c.Run.Hold, c.Run.Waiting = &record.Hold{Overdue: record.OverdueExpired}, &record.Wait{For: record.WaitHold}
 	}, record.Event{Type: record.EventRunWaiting, Data: record.Document{"for": string(record.WaitHold)}}))
-	// The first batch's silence ends too, if the second batch opened before its delivery was complete.
-	wait.Within(time.Minute).Until(w.t, "the silence of an overdue hold ends at once", func() bool {
-		return suppressed("db-2", "db.1")() || suppressed()()
-	})
+	wait.Within(time.Minute).Until(w.t, "an overdue hold ends all silences at once", suppressed())
 	w.openBatch()
 	wait.Until(w.t, "its silence ends soon", lasting(0))
 	wait.Until(w.t, "nothing is left to be done", func() bool { return w.delivery("r", "alerts") == nil })

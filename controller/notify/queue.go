@@ -41,8 +41,8 @@ type queue struct {
 	changed chan struct{} // closed, and replaced, when there may be something to do
 
 	finding sync.Mutex // held while silences are listed; lock it before mu
-	// The field earlier contains the silences that previous leaders created, keyed by run ID. It is nil until the silences have been
-	// listed. Each run's entry takes its own silences out of this map.
+	// The field earlier contains the silences of previous leaders and of closed batches, keyed by run ID. It is nil until the silences
+	// have been listed. Each run's entry takes its own silences out of this map.
 	earlier map[string][]silence
 }
 

@@ -63,3 +63,23 @@ func TestNothingIsSilencedDuringAnOutage(t *testing.T) {
 		w.kill()
 	})
 }
+
+func TestAnOutageEndsTheSilenceOfABatchThatHasClosed(t *testing.T) {
+	for name, next := range map[string][]string{"between two batches": nil, "in the next batch": {"db-3"}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, alerts := newAlerts(t)
+				w.batch("db.1", "db-2")
+				w.batch()
+				alerts.check(t, "the batch has closed", firstSilence)
+				if next != nil {
+					w.batch(next...)
+				}
+				w.writesGo(record.EventWritesDown, outage)
+				settle(5 * time.Second)
+				alerts.check(t, "writes are down")
+				w.kill()
+			})
+		})
+	}
+}
