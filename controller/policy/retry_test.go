@@ -296,3 +296,23 @@ func TestARetryLeavesOutANodeThatWasForgottenAfterItFailed(t *testing.T) {
 	w.observe()
 	w.ended(record.RunDone)
 }
+
+func TestARetryContinuesTheNodesThatPausedBetweenTwoSteps(t *testing.T) {
+	for _, onFailure := range []string{"pause", "abort"} {
+		t.Run(onFailure, func(t *testing.T) {
+			w := newWorld(t, 2, twoSteps("batch: 2, on_failure: "+onFailure))
+			w.members(true)
+			w.admit()
+			w.does("a")
+			if onFailure != "pause" {
+				w.apply(command(record.VerbPause))
+			}
+			w.end("node-1", record.ActionFailed, record.CodeExit)
+			w.end("node-2", record.ActionDone, "")
+			w.ended(record.RunPaused)
+			w.retry()
+			w.does("b a b -")
+			w.ended(record.RunDone)
+		})
+	}
+}
