@@ -333,6 +333,32 @@ func TestAnEnterThatEndsAfterExitIsUndoneAgain(t *testing.T) {
 	w.ended(record.RunPaused)
 }
 
+func TestACleanupWaitsForANodeWhoseRepeatedExitIsUnsettled(t *testing.T) {
+	for outcome, settles := range map[record.RunState]bool{record.RunDone: true, record.RunFailed: false} {
+		t.Run(string(outcome), func(t *testing.T) {
+			w := maintained(t, 3, inMaintenance+twoSteps(`targets: 'node.id == "node-1"'`)+"    - {name: z, always: true, steps: [{name: z, action: x/z}]}\n")
+			late := w.does("enter")
+			w.apply(policy.AgentSilent{Node: late})
+			w.does("enter a b exit z")
+			w.end(late, record.ActionDone, "") // maintenance is on again
+			w.end(late, record.ActionFailed, record.CodeExit)
+			w.apply(policy.AgentSilent{Node: "node-3"}) // the second node that tries to exit
+			w.end(w.does("z exit"), record.ActionDone, "")
+			w.watch(10 * time.Second)
+			if wait := w.run.Waiting; w.run.State.Final() || wait == nil || wait.For != record.WaitUnsettled {
+				t.Fatalf("want the cleanup to wait for node-3; got a run that is %s\n%s", w.run.State, w.story())
+			}
+			if settles {
+				w.end("node-3", record.ActionDone, "")
+				w.does("z")
+				w.end("node-3", record.ActionDone, "")
+			}
+			w.does("-")
+			w.ended(outcome)
+		})
+	}
+}
+
 func TestWithoutPickEachNodeEntersAndExits(t *testing.T) {
 	w := maintained(t, 2, strings.ReplaceAll(inMaintenance, ", pick: 1", "")+twoSteps(""))
 	w.does("enter enter a b a b exit exit -")
