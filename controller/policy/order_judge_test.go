@@ -1,6 +1,7 @@
 package policy_test
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/controller/policy"
@@ -58,12 +59,30 @@ func (w *world) checkOrder(e record.Event, before map[string]record.RunNode) {
 			equal := !byRole || !strings.Contains(spec.OrderBy.String(), "zone") && (facts[other].Role == "PRIMARY") == (fact.Role == "PRIMARY")
 			oneByOne := spec.Groups == nil || spec.Groups.AtOnce.Count == 1
 			// Under a limit, a node that is already out may overtake nodes of equal order, because the cluster cannot spare them yet.
-			overtakes := spec.MaxUnavailable != nil || w.spec.Defaults >= 2 && facts[other].Status == record.StatusUnreachable
+			// Any node may overtake a node that has to stay for one of its shards.
+			overtakes := spec.MaxUnavailable != nil || w.spec.Defaults >= 2 && (facts[other].Status == record.StatusUnreachable || hasLastCopy(fact, seen, taken))
 			if later && (sameGroup || oneByOne) || equal && sameGroup && !overtakes && record.CompareIDs(name, other) < 0 {
 				w.t.Fatalf("batch %v of stage %s takes %s (%s) before %s (%s)\n%s", e.Data["batch"], e.Stage, other, facts[other].Role, name, fact.Role, w.story())
 			}
 		}
 	}
+}
+
+// hasLastCopy reports whether a node has the only healthy copy of a shard outside the batch, and the batch has taken another copy.
+func hasLastCopy(node record.Node, all []record.Node, taken map[string]bool) bool {
+	return slices.ContainsFunc(node.Shards, func(shard record.Shard) bool {
+		inBatch := false
+		for _, other := range all {
+			switch {
+			case other.NodeID == node.NodeID || !slices.ContainsFunc(other.Shards, func(s record.Shard) bool { return s.ID == shard.ID }):
+			case taken[other.NodeID]:
+				inBatch = true
+			case other.Status == record.StatusHealthy:
+				return false
+			}
+		}
+		return inBatch
+	})
 }
 
 // couldEnter reports whether a node is pending in the stage and not blocked.
