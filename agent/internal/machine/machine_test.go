@@ -2,6 +2,7 @@ package machine
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -10,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func must(t *testing.T, err error) {
@@ -61,6 +64,11 @@ func TestAProcessIsFoundBesideItsTwinAndOutdatedOnceItsProgramIsReplaced(t *test
 		must(t, command.Start())
 		t.Cleanup(func() { _, _ = command.Process.Kill(), command.Wait() })
 		pids = append(pids, command.Process.Pid)
+		// Start may return before the kernel has mapped the program. The arguments appear after that.
+		wait.Until(t, "the program is loaded", func() bool {
+			args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", command.Process.Pid))
+			return strings.HasPrefix(string(args), "sleep")
+		})
 	}
 	if got := Instances(pids[0]); !slices.Equal(got, pids[1:]) {
 		t.Errorf("want the other instance %v; got %v", pids[1:], got)
