@@ -165,14 +165,16 @@ check: check-go ## run 'make check-go', and check the generated files; also lint
 # The packages in which the build tags "failpoints" and "manpages" select different files.
 TAGGED = $$(grep -rlE '^//go:build .*(failpoints|manpages)' --include='*.go' . | xargs dirname | sort -u)
 
+# For each new list of tags, vet analyses all libraries again. So it gets all lanes at once, and the compiler checks each lane alone.
 check-go: $(STATICCHECK) $(GOVULNCHECK) ## check formatting, import rules and known vulnerabilities, and run vet and staticcheck (needs only Go)
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "make check: run gofmt -w on:"; echo "$$unformatted"; exit 1; }
-	for lane in outside lab soak; do $(COMPILING) go vet -tags integration,$$lane ./... || exit; done
+	$(COMPILING) go vet -tags $(LANES) ./...
+	for lane in outside lab soak; do tools/gotest -lane $$lane -compile || exit; done
 	$(COMPILING) go vet -tags failpoints,manpages $(TAGGED)
 	$(COMPILING) $(STATICCHECK) -tags $(LANES) ./...
 	$(COMPILING) $(STATICCHECK) -tags failpoints,manpages $(TAGGED)
 	cd tests/page && $(COMPILING) go vet -tags $(LANES) . && $(COMPILING) ../../$(STATICCHECK) -tags $(LANES) .
-	cd tools && $(COMPILING) go vet ./...
+	cd tools && $(COMPILING) go vet -tags $(LANES) ./...
 	tools/gotest ./internal/imports -- -count=1 -timeout 30m # the test cache does not track the files that this test reads
 	$(COMPILING) tools/vulncheck
 

@@ -42,7 +42,9 @@ func Build(ctx context.Context, dir string, tags ...string) error {
 		build = append(build, path.Join(module, name))
 		copies = append(copies, filepath.Join(shared, path.Base(name)))
 	}
-	if out, err := exec.CommandContext(ctx, "go", build...).CombinedOutput(); err != nil {
+	compile := exec.CommandContext(ctx, "go", build...)
+	compile.Env = append(os.Environ(), "GOGC=400") // the compiler is faster with fewer garbage collections
+	if out, err := compile.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the programs: %w\n%s", err, out)
 	}
 	// Copy with cp. If this process wrote the files, a concurrently forked child could inherit them open for writing, and executing
