@@ -110,7 +110,11 @@ func raceFlags() []string {
 		}
 	}
 	compile(library, "all")
-	compile("-d=checkptr=1", "github.com/replicante-io/playbooks/...")
+	const own = "github.com/replicante-io/playbooks/"
+	compile("-d=checkptr=1", own+"...")
+	// Inlining takes almost a third of the time to compile these packages.
+	compile("-d=checkptr=1 -l", own+"api", own+"cmd/...", own+"agent/...")
+	compile(library+" -l", "go.etcd.io/etcd/...")
 	// Instrumentation makes these packages slow. SQLite's engine keeps its data outside Go's heap, where the detector
 	// sees nothing. The other packages do the arithmetic of TLS handshakes.
 	const crypto = "crypto/internal/fips140/"
