@@ -43,7 +43,7 @@ SKIP_RACED ?=
 TIMES ?= 20
 # How long `make fuzz` runs each fuzz target.
 FUZZTIME ?= 1m
-# How many random runs to simulate in `make soak` and `make same-histories`.
+# How many random runs `make same-histories` simulates. `make soak` checks each property of the engine on a fifth of that number.
 HISTORIES ?= 100000
 
 # The destination for `make install`.
