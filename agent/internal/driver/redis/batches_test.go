@@ -14,7 +14,7 @@ import (
 
 func TestShardsRestartTogetherButHandOverOneAtATimeAlsoAfterACrash(t *testing.T) {
 	const shards = 7
-	l := sharded(drivertest.NewLab(t), testenv.Redis(t), shards, make([]string, shards)...)
+	l := sharded(drivertest.NewLab(t), testenv.Redis(t), shards, shortNodeTimeout, make([]string, shards)...)
 	f := l.Attach()
 	defer f.ShowIfFailed()
 	agent := f.Agents["redis-1"]

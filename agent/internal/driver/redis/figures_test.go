@@ -42,7 +42,7 @@ type bench struct {
 
 func TestFiguresOfARedisClusterBesideAnsible(t *testing.T) {
 	figures.Wanted(t)
-	b := startBench(t, 3, 10)
+	b := startBench(t, 3, 10, shortNodeTimeout)
 	defer b.ShowIfFailed()
 
 	var ours, theirs outcomes
@@ -67,14 +67,10 @@ func TestFiguresOfARedisClusterBesideAnsible(t *testing.T) {
 
 func TestFiguresOfFifteenShardsBesideAnsible(t *testing.T) {
 	figures.Wanted(t)
-	b := startBench(t, 15, 1)
-	defer b.ShowIfFailed()
 	// Use Redis's default instead of the lab's short timeout. 14 servers that start together make about 600 TLS handshakes. If those
 	// take longer than half the timeout, as they do on two cores, the servers drop their links and begin again.
-	for _, client := range b.redis.clients {
-		b.Must(client.ConfigSet(t.Context(), "cluster-node-timeout", "15000").Err())
-		b.Must(client.ConfigRewrite(t.Context()).Err())
-	}
+	b := startBench(t, 15, 1, 15*time.Second)
+	defer b.ShowIfFailed()
 
 	var ours, theirs outcomes
 	request := record.RunRequest{Playbook: "builtin.restart", Cluster: drivertest.ClusterID, Params: record.Document{"batch": int64(15), "first_settle": "5s"}}
@@ -90,7 +86,7 @@ func TestFiguresOfFifteenShardsBesideAnsible(t *testing.T) {
 
 func TestFiguresOfTheWaitBetweenNodesAndOfIdleAgents(t *testing.T) {
 	figures.Wanted(t)
-	b := startBench(t, 3, 10)
+	b := startBench(t, 3, 10, shortNodeTimeout)
 	defer b.ShowIfFailed()
 
 	var ours outcomes
@@ -108,12 +104,14 @@ func TestFiguresOfTheWaitBetweenNodesAndOfIdleAgents(t *testing.T) {
 }
 
 // startBench starts a cluster with one replica for each shard, and fills each shard with that many times 50,000 keys.
-func startBench(t *testing.T, shards, fills int) *bench {
+func startBench(t *testing.T, shards, fills int, nodeTimeout time.Duration) *bench {
 	b := &bench{ansible: testenv.Program(t, "ansible", "ansible-playbook")}
 	l := drivertest.NewLab(t)
-	b.redis = sharded(l, testenv.Redis(t), shards, make([]string, shards)...)
+	b.redis = sharded(l, testenv.Redis(t), shards, nodeTimeout, make([]string, shards)...)
 	for key := 0; len(b.keys) < shards; key++ {
-		if b.redis.clients[len(b.keys)].Exists(t.Context(), strconv.Itoa(key)).Err() == nil { // other primaries redirect
+		slot, err := b.redis.clients[0].ClusterKeySlot(t.Context(), strconv.Itoa(key)).Result()
+		l.Must(err)
+		if shard := len(b.keys); firstSlot(shard, shards) <= int(slot) && int(slot) < firstSlot(shard+1, shards) {
 			b.keys = append(b.keys, strconv.Itoa(key))
 		}
 	}

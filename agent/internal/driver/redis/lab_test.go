@@ -106,19 +106,26 @@ func (l *lab) watch() *lab {
 // clustered starts a Redis Cluster with three primaries and no persistence. It adds one replica for each element of the "replicas"
 // argument, with those settings, and assigns the replicas to the primaries round-robin.
 func clustered(in *drivertest.Lab, program string, replicas ...string) *lab {
-	return sharded(in, program, 3, replicas...)
+	return sharded(in, program, 3, shortNodeTimeout, replicas...)
 }
 
+// shortNodeTimeout is the cluster-node-timeout of most tests. It makes failovers quick.
+const shortNodeTimeout = 4 * time.Second
+
+// firstSlot divides the slots evenly among the shards, and returns where the range of one shard begins.
+func firstSlot(shard, shards int) int { return shard * 16384 / shards }
+
 // sharded is clustered() with any number of primaries.
-func sharded(in *drivertest.Lab, program string, shards int, replicas ...string) *lab {
+func sharded(in *drivertest.Lab, program string, shards int, nodeTimeout time.Duration, replicas ...string) *lab {
 	l, ctx := &lab{Lab: in, program: program}, in.Context()
 	var addresses []string
 	for i, settings := range append(make([]string, shards), replicas...) {
 		bus := l.Port()
-		l.add(fmt.Sprintf("save \"\"\ncluster-enabled yes\ntls-cluster yes\ncluster-port %d\ncluster-node-timeout 4000\ncluster-allow-replica-migration no\n%s", bus, settings), "")
+		l.add(fmt.Sprintf("save \"\"\ncluster-enabled yes\ntls-cluster yes\ncluster-port %d\ncluster-node-timeout %d\ncluster-allow-replica-migration no\n%s",
+			bus, nodeTimeout.Milliseconds(), settings), "")
 		addresses = append(addresses, fmt.Sprintf("127.0.0.1:%d", l.ports[i]))
 		if i < shards {
-			l.Must(l.clients[i].Do(ctx, "CLUSTER", "ADDSLOTSRANGE", i*16384/shards, (i+1)*16384/shards-1).Err())
+			l.Must(l.clients[i].Do(ctx, "CLUSTER", "ADDSLOTSRANGE", firstSlot(i, shards), firstSlot(i+1, shards)-1).Err())
 			l.Must(l.clients[i].Do(ctx, "CLUSTER", "SET-CONFIG-EPOCH", i+1).Err())
 		}
 		l.Must(l.clients[0].Do(ctx, "CLUSTER", "MEET", "127.0.0.1", l.ports[i], bus).Err())
