@@ -280,8 +280,11 @@ type countedKV struct {
 }
 
 func (c *countedKV) Get(ctx context.Context, key string, opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
-	c.reads.Add(1)
-	return c.KV.Get(ctx, key, opts...)
+	response, err := c.KV.Get(ctx, key, opts...)
+	if ctx.Err() == nil { // after a timeout, etcd.Ask sends the same read to the next member
+		c.reads.Add(1)
+	}
+	return response, err
 }
 
 func (c *countedKV) Do(ctx context.Context, op clientv3.Op) (clientv3.OpResponse, error) {
