@@ -82,28 +82,37 @@ func (s *Site) moveAgentsOff(ctx context.Context, core *Machine) error {
 	return nil
 }
 
+// moveAgentsTo makes all agents use one replica. Afterwards, the other replicas accept agents again.
+func (s *Site) moveAgentsTo(ctx context.Context, core *Machine) error {
+	others := slices.DeleteFunc(slices.Clone(s.Cores), func(m *Machine) bool { return m == core })
+	for _, other := range others {
+		if err := s.moveAgentsOff(ctx, other); err != nil {
+			return err
+		}
+	}
+	return each(others, func(_ int, other *Machine) error { return other.Restore(ctx) })
+}
+
 func TestARunContinuesWhenTheMachineOfTheLeaderLosesItsPower(t *testing.T) {
 	underLoad(t, func(ctx context.Context, s *Site, runs *Runs) error {
 		// If etcd's own leader runs on the same machine, etcd holds an election, and then resets all leases to their full TTL. The
 		// surviving replicore replicas take over without waiting for those leases to expire.
 		for _, c := range []struct {
-			with        string
-			etcdOffset  int // from the leader's machine to the machine of etcd's leader
-			keepsAgents bool
-			lease       time.Duration
+			with       string
+			etcdOffset int // from the leader's machine to the machine of etcd's leader
+			moveAgents func(ctx context.Context, leader *Machine) error
+			lease      time.Duration
 		}{
-			{with: "its agents and the leader of etcd", keepsAgents: true, lease: agentLeaseTTL},
-			{with: "the leader of etcd", lease: leaseTTL},
-			{with: "a follower of etcd", etcdOffset: 1, lease: leaseTTL},
+			{with: "all agents and the leader of etcd", moveAgents: s.moveAgentsTo, lease: agentLeaseTTL},
+			{with: "the leader of etcd", moveAgents: s.moveAgentsOff, lease: leaseTTL},
+			{with: "a follower of etcd", etcdOffset: 1, moveAgents: s.moveAgentsOff, lease: leaseTTL},
 		} {
 			leader, err := s.leader(ctx)
 			if err != nil {
 				return err
 			}
-			if !c.keepsAgents {
-				if err := s.moveAgentsOff(ctx, leader); err != nil {
-					return err
-				}
+			if err := c.moveAgents(ctx, leader); err != nil {
+				return err
 			}
 			if err := s.MoveEtcdLeader(ctx, s.Cores[(slices.Index(s.Cores, leader)+c.etcdOffset)%len(s.Cores)]); err != nil {
 				return err
