@@ -59,7 +59,7 @@ LANES := integration,outside,lab,soak
 
 .PHONY: help build install packages packagers demo test test-long test-loaded test-deps integration race installations page-test outside soak \
 	versions upgrade-test upgrade-lab lab drills histories whole-race chaos long-chaos machines fuzz same-histories \
-	check check-go compat snapshot generated web page-shots bench figures
+	check check-go check-others compat snapshot generated web page-shots bench figures
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
@@ -156,7 +156,9 @@ fuzz: ## fuzz the code that parses untrusted input ('make test' runs only the se
 same-histories: ## check on random runs that the engine makes the same decisions as in another commit; BASE=main HISTORIES=100000
 	tools/same-histories "$(BASE)" $(HISTORIES)
 
-check: check-go ## run 'make check-go', and check the generated files; also lint units, alerts, scripts and workflows if their linters are installed
+check: check-go check-others ## run 'make check-go', and check the generated files; also lint units, alerts, scripts and workflows if their linters are installed
+
+check-others:
 	tools/check-deploy
 	tools/check-scripts
 	tools/check-monitoring
@@ -164,17 +166,20 @@ check: check-go ## run 'make check-go', and check the generated files; also lint
 
 # The packages in which the build tags "failpoints" and "manpages" select different files.
 TAGGED = $$(grep -rlE '^//go:build .*(failpoints|manpages)' --include='*.go' . | xargs dirname | sort -u)
+# For each new list of tags, vet analyses all libraries again. So it gets all tags at once, and the compiler checks each lane alone.
+VET := $(COMPILING) go vet -tags $(LANES),failpoints,manpages
+# The packages with files that those tags exclude.
+EXCLUDED = $$(grep -rlE '^//go:build .*!(failpoints|manpages)' --include='*.go' . | xargs dirname | sort -u)
 
-# For each new list of tags, vet analyses all libraries again. So it gets all lanes at once, and the compiler checks each lane alone.
 check-go: $(STATICCHECK) $(GOVULNCHECK) ## check formatting, import rules and known vulnerabilities, and run vet and staticcheck (needs only Go)
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "make check: run gofmt -w on:"; echo "$$unformatted"; exit 1; }
-	$(COMPILING) go vet -tags $(LANES) ./...
+	$(VET) ./...
+	$(COMPILING) go vet $(EXCLUDED)
 	for lane in outside lab soak; do tools/gotest -lane $$lane -compile || exit; done
-	$(COMPILING) go vet -tags failpoints,manpages $(TAGGED)
 	$(COMPILING) $(STATICCHECK) -tags $(LANES) ./...
 	$(COMPILING) $(STATICCHECK) -tags failpoints,manpages $(TAGGED)
-	cd tests/page && $(COMPILING) go vet -tags $(LANES) . && $(COMPILING) ../../$(STATICCHECK) -tags $(LANES) .
-	cd tools && $(COMPILING) go vet -tags $(LANES) ./...
+	cd tests/page && $(VET) . && $(COMPILING) ../../$(STATICCHECK) -tags $(LANES) .
+	cd tools && $(VET) ./...
 	tools/gotest ./internal/imports -- -count=1 -timeout 30m # the test cache does not track the files that this test reads
 	$(COMPILING) tools/vulncheck
 
