@@ -156,9 +156,9 @@ fuzz: ## fuzz the code that parses untrusted input ('make test' runs only the se
 same-histories: ## check on random runs that the engine makes the same decisions as in another commit; BASE=main HISTORIES=100000
 	tools/same-histories "$(BASE)" $(HISTORIES)
 
-check: check-go check-others ## run 'make check-go', and check the generated files; also lint units, alerts, scripts and workflows if their linters are installed
+check: check-go check-others ## run 'make check-go' and 'make check-others'
 
-check-others:
+check-others: ## check the generated files; also lint units, alerts, scripts and workflows if their linters are installed
 	tools/check-deploy
 	tools/check-scripts
 	tools/check-monitoring
