@@ -44,8 +44,24 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 	case r.sentinel != nil:
 		a.Sentinel = r.askSentinel(ctx, a, status)
 	}
+	a.Own = r.recheckPause(ctx, own)
 	r.askRivals(ctx, a)
 	return a, err
+}
+
+// recheckPause returns new answers of a paused primary if it has resumed writes, and otherwise the given answers. A hung member delays
+// a status check by seconds. If the check then reported a pause that has ended, the run would count these seconds as an outage.
+func (r *redis) recheckPause(ctx context.Context, own *server) *server {
+	if !own.isPrimary() || !own.paused() {
+		return own
+	}
+	ctx, cancel := briefContext(context.WithoutCancel(ctx)) // the hung member may have used up the time in ctx
+	defer cancel()
+	now, err := readServer(ctx, r.own())
+	if err != nil || now.paused() || !now.isPrimary() || now.Info.text("run_id") != own.Info.text("run_id") {
+		return own
+	}
+	return now
 }
 
 // askPrimary queries the primary of a replica, and measures the replica's lag.

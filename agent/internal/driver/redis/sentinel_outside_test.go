@@ -4,11 +4,15 @@ package redis
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
@@ -84,6 +88,27 @@ func (l *lab) wantPaused() {
 	defer cancel()
 	if l.WriteOn(soon, l.servers[0], 0) == nil {
 		l.Fatal("want the old primary to acknowledge no write")
+	}
+}
+
+func TestAPauseThatEndsDuringASlowStatusCheckIsNotReported(t *testing.T) {
+	t.Parallel()
+	l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
+	d := l.driver(0)
+	d.Await("may hand over", mayHandOver)
+	l.Must(l.clients[0].Do(t.Context(), "CLIENT", "PAUSE", time.Minute.Milliseconds(), "WRITE").Err())
+	d.Await("reports the pause", func(f driver.Facts) bool { return f.Writes.Is(record.WritesDown) })
+
+	// The pause ends while the check waits for a Sentinel that never answers.
+	s := d.Driver.(*redis).sentinel
+	l.Must(s.client.Close())
+	s.client = goredis.NewClient(&goredis.Options{Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		err := l.clients[0].Do(ctx, "CLIENT", "UNPAUSE").Err()
+		<-ctx.Done()
+		return nil, errors.Join(err, ctx.Err())
+	}})
+	if f, err := d.Status(t.Context()); err != nil || !f.Writes.Is(record.WritesUp) {
+		t.Fatalf("want writes up; got %+v, %v", f.Writes, err)
 	}
 }
 

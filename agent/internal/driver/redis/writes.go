@@ -34,13 +34,18 @@ func (s *server) judgeWrites(f *driver.Facts) {
 		f.WritesDown("The primary has reached maxmemory, and may evict no key (OOM).", "Raise maxmemory if the machine has memory to spare.")
 	case s.failsOver():
 		f.WritesDown("Writes are paused for somebody's FAILOVER.", "Writes resume when the chosen replica has caught up.")
-	case s.Info.text("paused_actions") == "write" || s.Blocked == blockedByPause:
+	case s.paused():
 		f.WritesDown("Writes are paused on the primary, by a hand-over, a shutdown or CLIENT PAUSE.", "")
 	case !slices.Contains([]string{"", "none"}, s.Info.text("paused_actions")):
 	case s.Blocked == blockedUnknown, s.Settings == nil && (saveFailed || countsReplicas):
 	default:
 		f.WritesUp()
 	}
+}
+
+// paused reports whether the server's answers show a pause of writes.
+func (s *server) paused() bool {
+	return s.Info.text("paused_actions") == "write" || s.Blocked == blockedByPause
 }
 
 // failsOver reports whether the command FAILOVER is under way.
