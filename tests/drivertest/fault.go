@@ -49,8 +49,9 @@ type FaultTrial struct {
 	Cluster Direct
 	Primary *Server // the primary before the run
 
-	fault Fault
-	runID string
+	fault    Fault
+	runID    string
+	follower *Writer
 }
 
 // Freezing returns an Inject that freezes the servers that pick() returns.
@@ -97,6 +98,7 @@ func (p pinned) Write(ctx context.Context, n int) error { return p.WriteOn(ctx, 
 func (tr *FaultTrial) run() {
 	const pause = 50 * time.Millisecond
 	follower, stayer := StartWriter(tr.Cluster, pause), StartWriter(pinned{tr.Cluster, tr.Primary}, pause)
+	tr.follower = follower
 	defer follower.Stop()
 	defer stayer.Stop()
 	tr.Timeout.Until(tr.T, "both clients write", func() bool { return min(follower.Count(), stayer.Count()) >= 5 })
@@ -110,8 +112,7 @@ func (tr *FaultTrial) run() {
 		tr.T.Errorf("want the fault or the other work to end well; got %v", err)
 	}
 	tr.finishRun()
-	goal := follower.Count() + 5
-	tr.Timeout.Until(tr.T, "the client writes again", func() bool { return follower.Count() >= goal })
+	tr.AwaitWrites()
 	follower.Stop()
 	stayer.Stop()
 	tr.AwaitHealthy()
@@ -122,6 +123,12 @@ func (tr *FaultTrial) run() {
 		tr.T.Errorf("want no acknowledged write lost; the following client lost %d, and the staying client %d", len(lost), len(stayed))
 	}
 	tr.judgeAlarms(follower, stayer)
+}
+
+// AwaitWrites waits until the client that follows the roles has made several more writes.
+func (tr *FaultTrial) AwaitWrites() {
+	goal := tr.follower.Count() + 5
+	tr.Timeout.Until(tr.T, "the client writes again", func() bool { return tr.follower.Count() >= goal })
 }
 
 // start starts the run. It returns the refusal, or "".

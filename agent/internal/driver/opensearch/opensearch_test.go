@@ -56,7 +56,15 @@ func TestOpenSearchFaultsAreSeenAndLoseNothing(t *testing.T) {
 		}},
 		{Name: "others hang before the limit", Start: start(three), Phase: beforeLimit, Inject: drivertest.Freezing(others), Names: []string{"does not answer"}},
 		{Name: "node and agent hang after the limit", Start: everywhere, Phase: afterLimit, FreezeAgent: true, Names: []string{"does not answer"},
-			Inject: drivertest.Freezing(func(tr *trial) []*drivertest.Server { return []*drivertest.Server{tr.Primary} })},
+			Inject: func(tr *trial) func() error {
+				thaw := tr.Primary.Freeze()
+				// The thawed agent stops the manager at once. Unless the clients write first, they measure the hang and the election as one outage.
+				return func() error {
+					thaw()
+					tr.AwaitWrites()
+					return nil
+				}
+			}},
 		{Name: "snapshot", Start: start(three), Work: record.WorkBackup, Names: []string{"snapshot nightly"}, Inject: func(tr *trial) func() error {
 			l := tr.Cluster.(*lab)
 			l.addBulky(tr.Primary.Name)
