@@ -55,6 +55,12 @@ func (e *stepper) noteWrites(n *ledger.Node, fact *record.Node) {
 		len(e.ledger.Run.Writes.Down()) > 0
 }
 
+// onlyPollsCount reports whether a polled node has lost its etcd key. A frozen agent registers again with its last report, and the key
+// does not say how old that report is. An old "up" would end an alarm.
+func (e *stepper) onlyPollsCount(n *ledger.Node) bool {
+	return (n.Absent || n.GoneTS != nil) && slices.Contains(e.writes.polled, n)
+}
+
 // noteActionEnd keeps the shard of a node polled for a moment after the node's action has ended.
 func (e *stepper) noteActionEnd(n *ledger.Node) {
 	if n.Fact.Postpones() && e.writes.evidence != nil {

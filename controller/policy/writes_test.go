@@ -124,6 +124,24 @@ func TestTheReportsOfAShardAreWeighedByTheirAge(t *testing.T) {
 	}
 }
 
+func TestTheOldReportOfAThawedAgentEndsNoAlarm(t *testing.T) {
+	w := withDrivers(t, nil)
+	w.does("hand_over")
+	lastKey := w.known["node-1"]
+	w.says("node-1", func(n *record.Node) { n.Status = record.StatusUnreachable })
+	w.reportsWrites("node-2", writesDown)
+	w.watch(30 * time.Second)
+	w.members(false, "node-1")
+	w.wantWrites(record.WritesDown, 1)
+
+	w.apply(policy.Members{Present: []record.Node{lastKey}})
+	w.wantWrites(record.WritesDown, 1)
+
+	w.known["node-1"] = lastKey // the same report counts as the answer to a poll
+	w.watch(2 * time.Second)
+	w.wantWrites(record.WritesUp, 1)
+}
+
 func TestAnnouncedDowntimeRaisesNoAlarm(t *testing.T) {
 	w := withDrivers(t, func(u *record.Upkeep) { u.Caveats = []record.Caveat{{Code: record.CodeDowntime}} })
 	w.does("hand_over restart")
