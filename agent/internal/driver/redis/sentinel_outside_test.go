@@ -112,6 +112,27 @@ func TestAPauseThatEndsDuringASlowStatusCheckIsNotReported(t *testing.T) {
 	}
 }
 
+func TestAPauseIsStillReportedIfThePrimaryHangsAtTheSecondRead(t *testing.T) {
+	t.Parallel()
+	l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
+	d := l.driver(0)
+	d.Await("may hand over", mayHandOver)
+	l.Must(l.clients[0].Do(t.Context(), "CLIENT", "PAUSE", time.Minute.Milliseconds(), "WRITE").Err())
+	d.Await("reports the pause", func(f driver.Facts) bool { return f.Writes.Is(record.WritesDown) })
+	r := d.Driver.(*redis)
+	first, err := readServer(t.Context(), r.own())
+	if err != nil || !first.paused() {
+		t.Fatalf("want the answers of a paused primary; got %+v, %v", first, err)
+	}
+
+	l.Must(l.clients[0].Do(t.Context(), "CLIENT", "UNPAUSE").Err()) // a successful read would now give other answers
+	defer l.servers[0].Freeze()()
+	began := time.Now()
+	if got := r.recheckPause(t.Context(), first); got != first || time.Since(began) > 3*time.Second {
+		t.Errorf("want the first answers after about a second; got %+v after %s", got, time.Since(began))
+	}
+}
+
 func TestAKillBeforeTheRequestEndsThePauseAtOnce(t *testing.T) {
 	t.Parallel()
 	l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
