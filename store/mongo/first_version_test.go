@@ -39,11 +39,14 @@ func firstVersion(t *testing.T) address {
 	a := newDatabase(t)
 	db := a.raw(t)
 	for _, c := range dump.Collections {
-		must(t, db.RunCommand(t.Context(), bson.D{{Key: "createIndexes", Value: c.Name}, {Key: "indexes", Value: c.Indexes}}).Err())
 		if len(c.Documents) > 0 {
 			_, err := db.Collection(c.Name).InsertMany(t.Context(), c.Documents)
 			must(t, err)
 		}
+		// With their recorded dates, the TTL indexes would delete the finished records during the test.
+		_, err := db.Collection(c.Name).UpdateMany(t.Context(), bson.M{"finish_ts": bson.M{"$type": "date"}}, bson.M{"$currentDate": bson.M{"finish_ts": true}})
+		must(t, err)
+		must(t, db.RunCommand(t.Context(), bson.D{{Key: "createIndexes", Value: c.Name}, {Key: "indexes", Value: c.Indexes}}).Err())
 	}
 	return a
 }
