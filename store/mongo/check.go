@@ -213,7 +213,7 @@ func (s *database) probe(ctx context.Context, host string) (set string, err erro
 	}
 	connection.Close()
 	// Do not apply the URL again: the driver refuses a direct connection with mongodb+srv.
-	opts := options.Client().SetHosts([]string{host}).SetDirect(true).SetServerSelectionTimeout(probeTimeout)
+	opts := options.Client().SetHosts([]string{host}).SetDirect(true).SetServerSelectionTimeout(probeTimeout).SetHeartbeatInterval(probeTimeout / 4)
 	opts.Auth, opts.TLSConfig, opts.Dialer = s.options.Auth, s.options.TLSConfig, s.options.Dialer
 	client, err := mongo.Connect(opts)
 	if err != nil {

@@ -85,3 +85,37 @@ func TestASetWithoutAPrimaryIsReportedThroughAPrivateAuthority(t *testing.T) {
 		t.Errorf("check: %v", err)
 	}
 }
+
+// countedConn counts the messages that a fake server sends.
+type countedConn struct {
+	net.Conn
+	sent int
+}
+
+// Write ends the conversation at the second answer.
+func (c *countedConn) Write(message []byte) (int, error) {
+	if c.sent++; c.sent == 2 {
+		return 0, io.EOF
+	}
+	return c.Conn.Write(message)
+}
+
+// A call can miss the driver's first heartbeat. It then needs the second one before its 10 s are over.
+func TestASecondHeartbeatComesBeforeACallGivesUp(t *testing.T) {
+	t.Parallel()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer listener.Close()
+	s, err := mongo.Open(address{"mongodb://" + listener.Addr().String(), "replicante"}.config(time.Hour))
+	must(t, err)
+	defer s.Close()
+	conn, err := listener.Accept()
+	must(t, err)
+	must(t, conn.SetDeadline(time.Now().Add(8*time.Second)))
+	hello, err := bson.Marshal(bson.M{"ok": 1, "minWireVersion": 0, "maxWireVersion": 21})
+	must(t, err)
+	monitor := &countedConn{Conn: conn}
+	if answerHello(monitor, hello); monitor.sent != 2 {
+		t.Errorf("want two heartbeats within 8 s; got %d", monitor.sent)
+	}
+}

@@ -32,6 +32,9 @@ const (
 	defaultTimeout = 30 * time.Second
 	// selectionTimeout is how long one attempt waits for a primary, unless the URL says otherwise.
 	selectionTimeout = 10 * time.Second
+	// heartbeat must be well below selectionTimeout. If the driver finds the primary just as a call begins to wait for one, that call
+	// learns of the primary only at the next heartbeat.
+	heartbeat = selectionTimeout / 4
 	// closeTimeout is how long to wait for the database when the store or a change stream closes.
 	closeTimeout = time.Second
 )
@@ -100,8 +103,8 @@ func Open(config Config) (*Store, error) {
 		return nil, fmt.Errorf("%w: store.url: %w", store.ErrUnusable, err)
 	}
 	majority := &writeconcern.WriteConcern{W: writeconcern.WCMajority, Journal: new(true)}
-	opts := options.Client().SetServerSelectionTimeout(selectionTimeout).SetConnectTimeout(selectionTimeout).ApplyURI(config.URL).
-		SetAppName("replicore").SetRegistry(registry).SetBSONOptions(bsonOptions).
+	opts := options.Client().SetServerSelectionTimeout(selectionTimeout).SetConnectTimeout(selectionTimeout).SetHeartbeatInterval(heartbeat).
+		ApplyURI(config.URL).SetAppName("replicore").SetRegistry(registry).SetBSONOptions(bsonOptions).
 		SetRetryWrites(true).SetRetryReads(true).SetMonitor(config.monitor).
 		SetReadPreference(readpref.Primary()).SetReadConcern(readconcern.Majority()).SetWriteConcern(majority)
 	opts = failpoint.Wrap(failpoint.StoreOptions, opts)
