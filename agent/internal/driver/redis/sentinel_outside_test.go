@@ -91,13 +91,20 @@ func (l *lab) wantPaused() {
 	}
 }
 
-func TestAPauseThatEndsDuringASlowStatusCheckIsNotReported(t *testing.T) {
-	t.Parallel()
+// pausedPrimary starts servers under Sentinel, and pauses writes. It returns once the primary's driver reports the pause.
+func pausedPrimary(t *testing.T) (*lab, statustest.Watcher) {
+	t.Helper()
 	l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
 	d := l.driver(0)
 	d.Await("may hand over", mayHandOver)
 	l.Must(l.clients[0].Do(t.Context(), "CLIENT", "PAUSE", time.Minute.Milliseconds(), "WRITE").Err())
 	d.Await("reports the pause", func(f driver.Facts) bool { return f.Writes.Is(record.WritesDown) })
+	return l, d
+}
+
+func TestAPauseThatEndsDuringASlowStatusCheckIsNotReported(t *testing.T) {
+	t.Parallel()
+	l, d := pausedPrimary(t)
 
 	// The pause ends while the check waits for a Sentinel that never answers.
 	s := d.Driver.(*redis).sentinel
@@ -114,11 +121,7 @@ func TestAPauseThatEndsDuringASlowStatusCheckIsNotReported(t *testing.T) {
 
 func TestAPauseIsStillReportedIfThePrimaryHangsAtTheSecondRead(t *testing.T) {
 	t.Parallel()
-	l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
-	d := l.driver(0)
-	d.Await("may hand over", mayHandOver)
-	l.Must(l.clients[0].Do(t.Context(), "CLIENT", "PAUSE", time.Minute.Milliseconds(), "WRITE").Err())
-	d.Await("reports the pause", func(f driver.Facts) bool { return f.Writes.Is(record.WritesDown) })
+	l, d := pausedPrimary(t)
 	r := d.Driver.(*redis)
 	first, err := readServer(t.Context(), r.own())
 	if err != nil || !first.paused() {
