@@ -137,6 +137,8 @@ const (
 	EventMaintenanceExited EventType = "maintenance.exited"
 	// Somebody else has ended maintenance. The run enters maintenance again before its next step.
 	EventMaintenanceSwitchedOff EventType = "maintenance.switched_off"
+	// A batch of a rollback begins without maintenance. Data: message, why (`failed`; `node_down` or `held`, with `node`).
+	EventMaintenanceSkipped EventType = "maintenance.skipped"
 	// The node was disabled or forgotten, so the `exit` steps do not run on it. The node may still be in maintenance.
 	EventMaintenanceReleased EventType = "maintenance.released"
 	// The `exit` steps of maintenance keep failing. The run keeps retrying them.
@@ -160,7 +162,7 @@ var EventTypes = []EventType{
 	EventStepSkipped, EventActionCannotStop, EventBatchUnhealthy, EventChildStarted, EventChildWaiting,
 	EventMaintenanceEntering, EventMaintenanceEntered, EventMaintenanceExiting, EventMaintenanceExited, EventMaintenanceStuck, EventMaintenanceLeftOn,
 	EventOverridden, EventRunRestored, EventMaintenanceSwitchedOff, EventMaintenanceReleased, EventHoldGranted, EventHoldReleased,
-	EventWritesDown, EventWritesUp,
+	EventWritesDown, EventWritesUp, EventMaintenanceSkipped,
 }
 
 // Event is one thing that happened in a run. Seq counts from 1 without gaps.

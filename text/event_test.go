@@ -20,6 +20,8 @@ func TestEventsOfMaintenanceAndLostHealthSayWhy(t *testing.T) {
 		{record.EventMaintenanceEntered, record.Document{"already_on": true}, "will not end it"},
 		{record.EventMaintenanceExiting, record.Document{"why": "node_down", "node": "b"}, "node b went down"},
 		{record.EventMaintenanceExiting, record.Document{"why": "stopping", "then": "PAUSED"}, "the run pauses"},
+		{record.EventMaintenanceSkipped, record.Document{"why": "held", "node": "b"}, "node b is held"},
+		{record.EventMaintenanceSkipped, record.Document{"why": "failed"}, "could not enter"},
 		{record.EventMaintenanceStuck, failed, "after 2 rounds: on node a, step resume failed: exit code 1"},
 		{record.EventMaintenanceStuck, record.Document{"rounds": int64(2)}, "too few nodes"},
 		{record.EventMaintenanceLeftOn, record.Document{"code": record.CodeMaintenanceLeftOn, "about": failed}, "exit code 1; " + endByHand},

@@ -77,9 +77,11 @@ var eventWordings = map[record.EventType]wording{
 
 	record.EventMaintenanceEntering:    {summary: "the run is entering maintenance", line: "entering maintenance"},
 	record.EventMaintenanceEntered:     {summary: "maintenance is on", line: "maintenance is on{because}", message: event.alreadyOnMessage},
-	record.EventMaintenanceExiting:     {summary: "the run is exiting maintenance", line: "exiting maintenance{because}", message: func(e event) string { return exitReason(e.values) }},
+	record.EventMaintenanceExiting:     {summary: "the run is exiting maintenance", line: "exiting maintenance{because}", message: func(e event) string { return whyNoMaintenance(e.values) }},
 	record.EventMaintenanceExited:      {summary: "maintenance is off"},
 	record.EventMaintenanceSwitchedOff: {summary: "somebody else has ended maintenance, so the run enters it again", line: "somebody else has ended maintenance"},
+	record.EventMaintenanceSkipped: {summary: "the rollback continues without maintenance", line: "warning: the rollback continues without maintenance{because}",
+		message: func(e event) string { return whyNoMaintenance(e.values) }},
 	record.EventMaintenanceReleased: {summary: "node {node} was disabled or forgotten, so maintenance is not ended there",
 		line: "{node}: disabled or forgotten, so maintenance is not ended there"},
 	record.EventMaintenanceStuck:  {summary: "the run cannot exit maintenance", line: "warning{because}", message: func(e event) string { return stuckText(e.values) }},

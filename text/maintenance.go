@@ -67,13 +67,17 @@ func maintenanceTimeoutText(v values) string {
 	return text
 }
 
-// exitReason says why a run exits maintenance.
-func exitReason(v values) string {
+// whyNoMaintenance says why a run exits or skips maintenance.
+func whyNoMaintenance(v values) string {
 	switch v.text("why") {
 	case "done":
 		return "the run has done its work"
 	case "node_down":
 		return "node " + v.text("node") + " went down"
+	case "held":
+		return "node " + v.text("node") + " is held"
+	case "failed":
+		return "the run could not enter maintenance"
 	case "waiting":
 		return "the run has to wait (" + v.text("for") + ")"
 	case "stopping":

@@ -10,7 +10,7 @@ import (
 // A hold never waits in the queue. It competes with runs only for node locks, by two rules:
 //
 //   - A hold gets no lock while a run is "unbroken", which means that it is in maintenance or runs stages together.
-//     Likewise, no run becomes unbroken while a hold has a lock.
+//     Likewise, a batch that needs either gets no lock while a hold has one. A rollback skips maintenance instead.
 //   - When a batch ends, the waiting holds get a turn. No further batch opens until they have tried to lock their nodes.
 
 // turnLasts is how long holds keep their turn after the last open batch has ended. A hold that is still blocked then waits for
@@ -97,6 +97,16 @@ func (state *clusterState) wake() {
 			p.wants = nil
 		}
 	}
+}
+
+// Holds returns the holds that were last sent to a run, which may not have read them yet.
+func (c *Capacity) Holds(cluster, runID string) []*record.Hold {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if state := c.clusters[cluster]; state != nil && state.place(runID) != nil {
+		return state.place(runID).knows
+	}
+	return nil
 }
 
 // LockedBy returns the run that has locked a node, or "".

@@ -291,6 +291,7 @@ func (e *stager) openBatch(g *group, ids []string) {
 	e.giveBack(ids[wanted:])
 	if wanted > 0 {
 		e.ledger.OpenBatch(g.Group, ids[:wanted])
+		e.reportSkippedMaintenance()
 	}
 }
 

@@ -198,6 +198,9 @@ func (e *stepper) holderDeadlines() []*time.Time {
 	return []*time.Time{h.ExpiresTS, choose.HolderDeadline(e.Records(), e.holder.heard)}
 }
 
+// RestoreHolds tells the engine which holds already exist. Call it before Resume, whose decisions depend on them.
+func (e *Engine) RestoreHolds(holds Holds) { e.ledger.SetHolds(holds) }
+
 // onHolds updates the list of other holds in the cluster. When a hold begins or ends, the timeouts that it affects start over.
 func (e *Engine) onHolds(holds Holds) {
 	before := e.ledger.Holds
@@ -214,6 +217,9 @@ func (e *Engine) onHolds(holds Holds) {
 			e.checkGone(n)
 			e.agenda.add(n)
 		}
+	}
+	if choose.SkipsMaintenance(e.Records()) != nil {
+		e.attendMembers() // their steps no longer wait for maintenance
 	}
 	e.invalidateStatuses()
 	e.waitAgain()

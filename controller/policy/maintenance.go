@@ -109,6 +109,13 @@ func (e *stepper) enter() {
 	e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceEntering})
 }
 
+// reportSkippedMaintenance reports a batch of a rollback that opens without maintenance.
+func (e *core) reportSkippedMaintenance() {
+	if why := choose.SkipsMaintenance(e.Records()); why != nil && e.ledger.MaintenanceIs(record.MaintenanceOff) {
+		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceSkipped, Data: why})
+	}
+}
+
 // exit begins to exit maintenance. If no `enter` action has started, maintenance is off at once.
 func (e *stepper) exit(why record.Document) {
 	if !choose.Entered(e.Records()) {

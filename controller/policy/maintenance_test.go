@@ -242,6 +242,21 @@ func TestARollbackRunsInMaintenance(t *testing.T) {
 	w.does("exit enter undo exit -")
 }
 
+func TestARollbackSaysWhenItSkipsMaintenance(t *testing.T) {
+	for _, held := range []bool{true, false} {
+		w := maintained(t, 2, inMaintenance+twoSteps("on_failure: rollback, rollback: [{name: undo, action: x/u}]"))
+		w.fails("enter a")
+		want := "exit enter undo exit -"
+		if held {
+			w.apply(policy.Holds{{RunID: "hold", Node: "node-2"}})
+			want = "exit undo -"
+		}
+		if w.does(want); w.had(record.EventMaintenanceSkipped) != held {
+			t.Errorf("want the event only if a node is held; held is %t:\n%s", held, w.story())
+		}
+	}
+}
+
 func TestAnotherNodeExitsIfOneFailsOrIsSilent(t *testing.T) {
 	w := maintained(t, 3, inMaintenance+twoSteps("pick: 1"))
 	w.fails("enter a b exit")

@@ -10,7 +10,7 @@ import (
 
 // execute starts the effects without blocking, and returns the results of lock requests. If resumed is true, an earlier leader may
 // already have sent the actions.
-func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bool) (answers []policy.Input) {
+func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bool) []policy.Input {
 	r.Capacity.Decided(r.cluster, r.id, effects.Unbroken)
 	if effects.WithdrawLocks {
 		r.Capacity.Withdraw(r.cluster, r.id)
@@ -53,7 +53,20 @@ func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bo
 			r.askForFacts(askCtx, request)
 		})
 	}
-	for _, request := range effects.LockNodes {
+	return r.lock(effects.LockNodes)
+}
+
+// lock returns the answers to lock requests. The answers overtake the mailbox, so the current holds go with them. Otherwise a rollback
+// could open its batch and enter maintenance before it learns of a hold. An empty list is left to the mailbox: it is reliable only
+// once the open batch keeps new holds out.
+func (r *Runner) lock(requests []policy.LockRequest) (answers []policy.Input) {
+	if len(requests) == 0 {
+		return nil
+	}
+	if holds := r.Capacity.Holds(r.cluster, r.id); len(holds) > 0 {
+		answers = append(answers, policy.Holds(holds))
+	}
+	for _, request := range requests {
 		answers = append(answers, policy.LockAnswer{LockRequest: request, Answer: r.Capacity.Lock(r.cluster, r.id, request.Request, r.mailbox)})
 	}
 	return answers

@@ -23,7 +23,7 @@ func logEvents(log hclog.Logger, events []record.Event) {
 			log.Info("run event", "type", string(e.Type), "stage", e.Stage, "batch", e.Data["batch"], "size", e.Data["size"])
 		case record.EventRunRollbackFailed, record.EventMaintenanceStuck, record.EventMaintenanceLeftOn, record.EventWritesDown:
 			log.Error("run event", pairs(e, "type", string(e.Type), "stage", e.Stage)...)
-		case record.EventActionFailed, record.EventActionUnknown:
+		case record.EventActionFailed, record.EventActionUnknown, record.EventMaintenanceSkipped:
 			log.Warn("run event", pairs(e, "type", string(e.Type), "node", e.Node, "stage", e.Stage, "step", e.Step)...)
 		}
 	}

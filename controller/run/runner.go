@@ -146,6 +146,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		return err
 	}
 	r.Capacity.Attach(r.cluster, r.id, r.mailbox)
+	r.engine.RestoreHolds(r.Capacity.Holds(r.cluster, r.id))
 	r.Inventory.WithPresent(r.cluster, func(present []record.Node) { r.mailbox.Members(true, present, nil) })
 	return r.loop(ctx)
 }

@@ -190,8 +190,10 @@ func endsAgent(step *playbook.Step) bool {
 }
 
 // RollbackDue reports whether the run has to be rolled back before it ends.
-func RollbackDue(v *View) bool {
-	return v.Run.Rollback != nil && v.Run.Rollback.State == record.RollbackPending && v.Run.Outcome == record.RunFailed && !v.Unstorable
+func RollbackDue(v *View) bool { return rollbackPending(v.Records) && !v.Unstorable }
+
+func rollbackPending(r *ledger.Records) bool {
+	return r.Run.Rollback != nil && r.Run.Rollback.State == record.RollbackPending && r.Run.Outcome == record.RunFailed
 }
 
 // CleanupDue reports whether the `always` stages have to run before the run ends. They are skipped if no stage has begun since the last cleanup.

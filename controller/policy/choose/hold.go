@@ -130,7 +130,12 @@ func Unbroken(r *ledger.Records) bool {
 	if r.Ended() {
 		return false
 	}
-	return r.InMaintenance() || r.Spec.Maintenance != nil && r.BatchOpen() || r.Stage() != nil && r.Together() != nil && (r.LaterTogether() || r.Stage().Batch > 0)
+	// A rollback does not wait for maintenance, so a hold that got in before one of its batches would leave that batch without it.
+	// If a node is already held, nothing more is lost. The rollback may then wait for hours, and must not block the hold for a repair.
+	rollsBack := r.Pass.Kind == record.PassRollback || rollbackPending(r)
+	needsMaintenance := r.Spec.Maintenance != nil && (r.BatchOpen() || rollsBack && !anyHold(r))
+	together := r.Stage() != nil && r.Together() != nil && (r.LaterTogether() || r.Stage().Batch > 0)
+	return r.InMaintenance() || needsMaintenance || together
 }
 
 // heldSuccessor reports whether a held node could take over from a primary. If so, the primary must not stop, because the holder

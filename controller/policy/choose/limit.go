@@ -23,6 +23,7 @@ func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) re
 	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen), Idle: !TakesOut(v.StageSpec())}
 	request.Yields = mayBlock(v.Records) && !request.Idle
 	// If stages run together, each of them sets Unbroken, because the first stage may have ended without requesting any lock.
+	// A rollback does not set it: see SkipsMaintenance.
 	request.Unbroken = mayBlock(v.Records) && v.Spec.Maintenance != nil || v.Together() != nil
 	if admits(v) {
 		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {

@@ -41,7 +41,7 @@ func Maintenance(v *View) (Direction, record.Document) {
 		return Exit, record.Document{"why": "done"}
 	case wait != nil && wait.For != record.WaitPause:
 		return Exit, record.Document{"why": "waiting", "for": string(wait.For)}
-	case stepsDue(v.Records):
+	case stepsDue(v.Records) && SkipsMaintenance(v.Records) == nil:
 		return Enter, nil
 	}
 	return Stay, nil
@@ -68,13 +68,26 @@ func stepsDue(r *ledger.Records) bool {
 }
 
 // maintenanceAllows reports whether the state of maintenance lets steps start. A cleanup runs outside maintenance.
-// A rollback also runs outside maintenance if entering is not possible.
 func maintenanceAllows(r *ledger.Records) bool {
 	if r.Spec.Maintenance == nil || r.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) {
 		return true
 	}
-	m := r.Maintenance()
-	return r.Pass.AfterOutcome() && !r.InMaintenance() && (r.Pass.Kind == record.PassCleanup || m.Error != nil || len(m.Lost) > 0)
+	return !r.InMaintenance() && (r.Pass.Kind == record.PassCleanup || SkipsMaintenance(r) != nil)
+}
+
+// SkipsMaintenance returns why a rollback has to continue without maintenance, as event data, or nil. Other passes wait instead.
+// A rollback must not wait, because a node that is down or held may stay unhealthy until other nodes are rolled back.
+func SkipsMaintenance(r *ledger.Records) record.Document {
+	switch m := r.Maintenance(); {
+	case r.Spec.Maintenance == nil || r.Pass.Kind != record.PassRollback:
+	case m.Error != nil:
+		return record.Document{"why": "failed"}
+	case len(m.Lost) > 0:
+		return record.Document{"why": "node_down", "node": m.Lost[0]}
+	case len(r.Holds) > 0:
+		return record.Document{"why": "held", "node": r.Holds[0].Node}
+	}
+	return nil
 }
 
 // maintenanceBlocksBatches reports whether new batches have to wait because the run is entering or exiting maintenance, or is about

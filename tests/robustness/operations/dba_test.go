@@ -25,7 +25,7 @@ func TestADBANeedsNoWrapperScripts(t *testing.T) {
 	var all sync.WaitGroup // the scenarios mostly wait, so run them all at once
 	for name, operation := range map[string]func(*database){
 		"pause": pauseEndsMaintenance, "death": deathEndsMaintenance, "already-on": maintenanceOfOthersStays, "output": failedNodeIsAccepted,
-		"wait": stepWaits, "always": stepAlwaysRuns, "lost": agentIsLost, "relapse": relapseIsReported,
+		"wait": stepWaits, "always": stepAlwaysRuns, "lost": agentIsLost, "relapse": relapseIsReported, "hold": holdKeepsFailoverOn,
 	} {
 		all.Go(func() { t.Run(name, func(t *testing.T) { operation(&database{newDatastore(t, in, name)}) }) })
 	}
@@ -184,6 +184,30 @@ func deathEndsMaintenance(d *database) {
 	d.clear("dead", "node-2")
 	d.ended(id, record.RunDone)
 	d.checkMaintained(3)
+}
+
+// holdKeepsFailoverOn lets a finished node fail while another node is held, so that the run rolls back beside the hold.
+func holdKeepsFailoverOn(d *database) {
+	d.startAgents(2)
+	d.mark("held", "node-1")
+	id := d.startSpec(strings.Replace(withoutFailover, "health: none",
+		"health: {settle: 0s, interval: 1s, timeout: 10s}, on_failure: rollback, rollback: [{name: undo, action: sync}]", 1))
+	d.awaitWork()
+	d.tell("pause", id)
+	d.clear("held", "node-1")
+	d.ended(id, record.RunPaused)
+	d.Do("node", "hold", "node-2", "-c", d.cluster, "--reason", "new disk")
+	before := d.log()
+	d.mark("sick", "node-1")
+	d.tell("resume", id)
+	d.awaitEvent(id, record.EventMaintenanceSkipped)
+	d.clear("sick", "node-1")
+	d.ended(id, record.RunFailed)
+	d.checkLog(before + " sync")
+	if events := d.Do("run", "events", id); !strings.Contains(events, "node node-2 is held") {
+		d.T.Errorf("want the events to name the held node; got:\n%s", events)
+	}
+	d.Do("node", "release", "node-2", "-c", d.cluster)
 }
 
 func maintenanceOfOthersStays(d *database) {
