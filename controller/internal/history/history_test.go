@@ -193,6 +193,20 @@ func TestAnOutageThatARunRepairsHasAnEnd(t *testing.T) {
 	})
 }
 
+func TestAnOutageThatARunRepairsUnderTheNextLeaderHasAnEnd(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.report("b down refused")
+		w.want("node b became UNAVAILABLE")
+		w.kill()
+		time.Sleep(time.Hour)
+		w.lead()
+		w.want("gap: the control plane was not watching for up to 1h0m0s")
+		w.locked["b"] = true
+		w.report("b SECONDARY 7.0 s1")
+		w.want("node b was healthy again")
+	})
+}
+
 func TestANewLeaderRecordsTheGapAndWhatChangedInIt(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.report("a down refused")

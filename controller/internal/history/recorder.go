@@ -78,6 +78,9 @@ func (r *Recorder) Know(n *record.Node) {
 	defer r.mu.Unlock()
 	r.primaries.update(&record.Node{}, n)
 	r.primaries.remember(n)
+	if n.Status != record.StatusHealthy && !n.NeverHealthy && !n.Disabled { // the earlier leader may have recorded the start of this outage
+		r.failed[n.Key()] = true
+	}
 }
 
 // Observe records the changes between two states of a node. The first state is the zero value for a new node. The argument late is
