@@ -13,6 +13,7 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // The first stage changes node-1 and node-2. The second stage waits outside maintenance until node-4 is the primary, and has no batch
@@ -161,6 +162,29 @@ func TestANodeCanBeHeldForRepairWhileARollbackWaitsForAHeldNode(t *testing.T) {
 		h.free(held)
 		h.await(run, record.RunFailed)
 		h.wantKinds("pause change change resume undo load undo load")
+	})
+}
+
+func TestARollbackSaysHowToGetANodeThatStaysUnhealthyAfterItsRelease(t *testing.T) {
+	withHolds(t, 5, rollsBackUnchecked, func(t *testing.T, h *holds) {
+		run, held := h.rollBackBesideHold("node-2")
+		h.report("node-2", "UNHEALTHY", "", "")
+		h.free(held)
+		h.pass(10 * time.Second)
+		if said := h.read(run).Waiting.Explanation; said.Command != "replictl run cancel --kill "+held.run.ID {
+			t.Errorf("want the command that ends the hold; got %s", said)
+		}
+		if _, err := h.current.Command(t.Context(), record.Request{}, held.run.ID, record.Command{Verb: record.VerbCancel, Kill: true}); err != nil {
+			t.Fatal(err)
+		}
+		for words, ended := range map[string]record.Run{
+			"A rollback ended DONE, and restored 2 nodes.":             h.await(run, record.RunFailed),
+			"The hold began at " + text.Time(*held.run.Hold.GrantedTS): h.read(held.run.ID),
+		} {
+			if said := text.RunInHistory(&ended, time.Now()).Explanation.String(); !strings.Contains(said, words) {
+				t.Errorf("want %q in the history; got %s", words, said)
+			}
+		}
 	})
 }
 

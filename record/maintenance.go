@@ -41,6 +41,8 @@ type Maintenance struct {
 	// Lost lists up to 100 nodes that went down during maintenance, at LostTS. The run re-enters maintenance once they are back.
 	Lost   []string   `json:"lost,omitempty"`
 	LostTS *time.Time `json:"lost_ts,omitempty"`
+	// AgentsUntil is set while maintenance stays on although most agents have fallen silent at once. It is their deadline to return.
+	AgentsUntil *time.Time `json:"agents_until,omitempty"`
 	// Released lists up to 100 nodes that were disabled or forgotten before the exit steps ran on them.
 	Released []string `json:"released,omitempty"`
 }

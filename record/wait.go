@@ -34,7 +34,7 @@ const (
 	// Another run of the cluster has to end first.
 	// Cure: Let the other run finish, or cancel one of the two runs.
 	// Data: run, needs (`pause` or `approval`, if the other run waits for a person), unbroken (if the other run is in maintenance,
-	// or in stages listed in `together`).
+	// in a rollback, or in stages listed in `together`).
 	WaitQueue WaitReason = "queue"
 	// The run needs an approval. If `stage` is set, the approval is for that stage.
 	// Cure: Ask somebody other than the requester to use `run approve` or `run reject`. If only a `confirmation` is needed, use
@@ -98,7 +98,7 @@ const (
 	// Data: named (a sample of the actions), nodes (the number of nodes), then (the run's next state).
 	WaitAction WaitReason = "action"
 	// The run is entering or exiting maintenance. If the maintenance state is `OFF`, the run waits for a node that went down during
-	// maintenance.
+	// maintenance. If it is `ON`, the run waits up to 20 s for silent agents.
 	// Cure: If a step fails, `run logs` shows why. Fix the cause, or end maintenance by hand. If a node is down, repair or disable it.
 	// Data: maintenance (the state), wait_for (the condition that is not true yet), rounds (the number of failed rounds), node and error
 	// (of the last failure).
@@ -118,7 +118,7 @@ const (
 	WaitAfter WaitReason = "wait_after"
 	// A node is held, or has been released and is not healthy yet. If `until` is missing, the hold is overdue.
 	// Cure: Wait for the holder. If the holder is gone, check the node and use `node release`.
-	// Data: hold (the hold's details, which also appear if another run waits for the hold).
+	// Data: hold (the hold's details, which also appear if another run waits for the hold; a rollback then adds `rollback`).
 	WaitHold WaitReason = "hold"
 	// This leader cannot continue the run.
 	// Cure: For `unknown_feature`, upgrade all replicas. For `not_storable`, remove the cause shown in the log, and restart the leader.

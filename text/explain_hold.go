@@ -8,6 +8,7 @@ import (
 
 const (
 	releaseCommand = "replictl node release {node} -c {cluster}"
+	giveUpCommand  = "replictl run cancel --kill {run}"
 	releasedBy     = "It was released by {released_by}."
 )
 
@@ -53,10 +54,10 @@ func explainHoldRun(run *record.Run) draft {
 	}
 	v := values(h.Data()).with("Reason", Shorten(h.Reason))
 	if h.GrantedTS != nil {
-		v["Length"] = lengthOf(*h.GrantedTS, *run.EndTS)
+		v["Length"], v["Since"] = lengthOf(*h.GrantedTS, *run.EndTS), Time(*h.GrantedTS)
 	}
 	return v.headline("node {node} was held by {holder} for {Length}", "the hold of node {node} was not granted to {holder}").
-		cause(`The holder's reason was "{Reason}".`, when(h.ReleasedBy != h.Holder, releasedBy))
+		cause("The hold began at {Since}.", `The holder's reason was "{Reason}".`, when(h.ReleasedBy != h.Holder, releasedBy))
 }
 
 // explainHold says who holds a node, and what to do if the hold does not end.
@@ -81,7 +82,7 @@ func explainHold(h values) draft {
 			cause("The holder was {holder}.", releasedBy, "The hold ends once the node has been healthy for long enough.")
 	case state == record.HoldReleased:
 		return h.headline("node {node} has not become healthy after a hold").cause("The holder was {holder}.", releasedBy, reason).
-			advice("Repair the node, or give up the hold.").command("replictl run cancel --kill {run}")
+			advice("Repair the node, or give up the hold.").command(giveUpCommand)
 	}
 	d := h.headline("node {node} is held by {holder}").cause("The hold began at {Since}.", reason, "The holder's command is process {pid} on the node.")
 	switch h.text("overdue") {
@@ -115,8 +116,11 @@ func onlyHoldBlocks(w *record.Wait) bool {
 
 func explainHoldInTheWay(v values) draft {
 	released := v.text("code") == record.CauseLocked && v.hold().text("state") == string(record.HoldReleased)
-	return explainHold(v.hold()).causeLines(v.sentences(blockedStep)...).
-		cause(when(released, "If the node stays unhealthy, another hold may take it 30s after the release."))
+	d := explainHold(v.hold()).causeLines(v.sentences(blockedStep)...)
+	if released && v["rollback"] == true && v.hold().text("overdue") == "" {
+		return d.advice("If only the rollback can repair the node, give up the hold.").command(giveUpCommand)
+	}
+	return d.cause(when(released, "If the node stays unhealthy, another hold may take it 30s after the release."))
 }
 
 // explainOwnHold explains what a hold's own run is waiting for.

@@ -107,6 +107,8 @@ func explainLeftOn(v values) draft {
 func explainMaintenanceWait(v values) draft {
 	var d draft
 	switch state := record.MaintenanceState(v.text("maintenance")); {
+	case state == record.MaintenanceOn:
+		d = v.headline(agentsMustReturn).advice("If an agent does not return soon, the run exits maintenance.")
 	case state == record.MaintenanceEntering:
 		d = v.headline("maintenance has to begin before the next step")
 	case state == record.MaintenanceExiting && v.number("rounds") > 0:

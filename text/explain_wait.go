@@ -104,7 +104,7 @@ func explainWaitAt(w *record.Wait, now time.Time) draft {
 
 func explainQueue(v values) draft {
 	return v.with("Needs", needsText(v)).headline(when(v["unbroken"] == true, "run {run} must not be interrupted"), "run {run} of the same cluster has to end first").
-		cause(when(v["unbroken"] == true, "That run has the cluster in maintenance, or is in stages that run together."),
+		cause(when(v["unbroken"] == true, "That run has the cluster in maintenance, is rolling back, or is in stages that run together."),
 			when(v.text("needs") != "", "That run {Needs}.")).advice(decideAbout(v)).defaultAdvice(continuesAfterwards)
 }
 

@@ -82,6 +82,9 @@ func RunInHistory(run *record.Run, now time.Time) record.HistoryEntry {
 	if run.Error != nil {
 		d = d.causeLines(sentence(explainError(run.Error).Headline))
 	}
+	if r := run.Rollback; r != nil && run.EndTS != nil {
+		d = d.causeLines("A rollback ended " + string(r.State) + ", and restored " + Plural(r.RolledBack, "node") + ".")
+	}
 	e.Explanation = d.done()
 	return e
 }

@@ -8,10 +8,14 @@ import (
 // endByHand is the advice for maintenance that a run cannot end.
 const endByHand = "run the commands of maintenance.exit by hand"
 
+const agentsMustReturn = "the agents have to reconnect before the next step"
+
 // maintenanceWaitText describes a wait for maintenance to begin or end, or for a node that went down during maintenance.
 func maintenanceWaitText(w *record.Wait, v values) string {
 	effect := optional("; this has to become true: ", v.text("wait_for"))
 	switch record.MaintenanceState(v.text("maintenance")) {
+	case record.MaintenanceOn:
+		return agentsMustReturn
 	case record.MaintenanceEntering:
 		return "maintenance has to begin before the next step" + effect + optional("; ", failedSwitchText(v))
 	case record.MaintenanceExiting:

@@ -128,7 +128,7 @@ func heldAlwaysText(v values) string {
 // queueText names the run that has to end first, and says whether that run needs an operator.
 func queueText(v values) string {
 	if v["unbroken"] == true {
-		return "run " + v.text("run") + " has the cluster in maintenance, or is in stages that run together"
+		return "run " + v.text("run") + " has the cluster in maintenance, or is in stages that run together, or is rolling back"
 	}
 	text := "run " + v.text("run") + " of the same cluster has to end first"
 	switch record.WaitReason(v.text("needs")) {

@@ -196,6 +196,7 @@ func (e *Engine) nextWake(extra []*time.Time) *time.Time {
 		next.add(deadline)
 	}
 	next.add(e.ledger.Maintenance().NextTS)
+	next.add(e.ledger.Maintenance().AgentsUntil)
 	next.add(choose.LostDeadline(e.Records()))
 	next.add(shifted(choose.NextFreeze(e.view), e.ledger.Offset))
 	next.add(shifted(choose.NextSearch(e.view), e.ledger.Offset))

@@ -84,9 +84,15 @@ func (e *stepper) trackLost() bool {
 			e.ledger.SetPart(n, part)
 		}
 	}
-	m, lost := e.ledger.Maintenance(), ledger.IDs(choose.LostInMaintenance(e.view))
-	if !slices.Equal(lost, m.Lost) {
-		m.Lost, m.LostTS = lost, cmp.Or(m.LostTS, new(e.ledger.Now))
+	m, down := e.ledger.Maintenance(), choose.LostInMaintenance(e.view)
+	lost, until := ledger.IDs(down), choose.AgentsDeadline(e.view, down)
+	if until != nil {
+		lost = nil
+	} else if m.AgentsUntil != nil && len(lost) == 0 {
+		e.attendMembers() // the agents are back, so steps may start again
+	}
+	if !slices.Equal(lost, m.Lost) || until != m.AgentsUntil {
+		m.Lost, m.LostTS, m.AgentsUntil = lost, cmp.Or(m.LostTS, new(e.ledger.Now)), until
 		if len(lost) == 0 {
 			m.Lost, m.LostTS = nil, nil
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 const inMaintenance = today + `  maintenance:
@@ -222,6 +223,42 @@ func TestMaintenanceEndsWhenTheAgentOfAnActionDies(t *testing.T) {
 	w.checks = basicChecks // a new leader would not know yet that the agent is silent
 	if w.apply(policy.AgentSilent{Node: w.does("enter a")}); w.orders["node-2"].Action.Step != "exit" {
 		t.Fatalf("it acts on %v\n%s", acting(w), w.story())
+	}
+}
+
+// A control plane with its own etcd loses all node keys when it restarts.
+func TestMaintenanceStaysOnWhileAllAgentsRegisterAgain(t *testing.T) {
+	for _, c := range []struct {
+		status record.Status // of the last node
+		after  time.Duration
+		next   string
+	}{{record.StatusHealthy, 0, "b"}, {record.StatusUnavailable, 0, "exit"}, {record.StatusUnreachable, 11 * time.Second, "exit"}} {
+		w := maintained(t, 3, inMaintenance+twoSteps(""))
+		set := func(status record.Status, names ...string) {
+			for _, name := range names {
+				n := w.known[name]
+				n.Status, n.Present = status, status != record.StatusUnreachable
+				w.known[name] = n
+			}
+		}
+		w.does("enter a")
+		set(record.StatusUnreachable, "node-1", "node-2", "node-3")
+		w.crash()
+		w.members(true)
+		set(record.StatusHealthy, "node-1", "node-2")
+		w.members(true)
+		w.end("node-1", record.ActionDone, "")
+		if w.watch(10 * time.Second); len(acting(w)) > 0 {
+			t.Fatalf("want no action while an agent is missing; got some on %v\n%s", acting(w), w.story())
+		}
+		if said := text.ForRun(w.run).Waiting; !strings.Contains(said.Message, "reconnect") || !strings.Contains(said.Explanation.Headline, "reconnect") {
+			t.Errorf("want a wait for the agents; got %+v", said)
+		}
+		set(c.status, "node-3")
+		w.members(true)
+		if w.watch(c.after + time.Second); len(acting(w)) != 1 || w.orders[acting(w)[0]].Action.Step != c.next {
+			t.Errorf("node-3 is %s: want step %s\n%s", c.status, c.next, w.story())
+		}
 	}
 }
 

@@ -183,6 +183,9 @@ func besideHolds(r *ledger.Records, w *record.Wait) *record.Wait {
 	delete(shown.Data, "on_timeout")
 	if blocked && len(r.Holds) > 0 && (at >= 0 || w.Data["code"] != record.CauseLocked) {
 		shown.Data["hold"] = r.Holds[max(at, 0)].Data()
+		if r.Pass.Kind == record.PassRollback {
+			shown.Data["rollback"] = true
+		}
 	}
 	return &shown
 }

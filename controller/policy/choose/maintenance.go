@@ -70,7 +70,7 @@ func stepsDue(r *ledger.Records) bool {
 // maintenanceAllows reports whether the state of maintenance lets steps start. A cleanup runs outside maintenance.
 func maintenanceAllows(r *ledger.Records) bool {
 	if r.Spec.Maintenance == nil || r.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) {
-		return true
+		return r.Maintenance().AgentsUntil == nil
 	}
 	return !r.InMaintenance() && (r.Pass.Kind == record.PassCleanup || SkipsMaintenance(r) != nil)
 }
@@ -121,6 +121,28 @@ func LostInMaintenance(v *View) []*ledger.Node {
 	}
 	lost := v.Filter(func(n *ledger.Node) bool { return DownInMaintenance(v, n) && !n.Part().WasDown })
 	return lost[:min(len(lost), ledger.MaxEventNames)]
+}
+
+// reconnectTime is how long agents have to register again after a restart of the control plane.
+const reconnectTime = 20 * time.Second
+
+// AgentsDeadline returns the time until which maintenance stays on despite the lost nodes, or nil if they count as down now.
+// If most agents fall silent at once, the likely cause is a restart of the control plane. An exit would then switch failover on in
+// the middle of a step.
+func AgentsDeadline(v *View, lost []*ledger.Node) *time.Time {
+	answers := func(n *ledger.Node) bool {
+		_, silent := v.Silent[n]
+		return !silent && currentStatus(n).Status != record.StatusUnreachable
+	}
+	m := v.Maintenance()
+	if m.State != record.MaintenanceOn || len(lost) == 0 || len(m.Lost) > 0 || slices.ContainsFunc(lost, answers) || v.Due(m.AgentsUntil) {
+		return nil
+	}
+	expected := v.Filter(func(n *ledger.Node) bool { return !n.Part().WasDown && !n.Fact.Disabled && !n.Removed() })
+	if half := len(expected) / 2; m.AgentsUntil == nil && len(slices.DeleteFunc(expected, answers)) > half {
+		return v.After(reconnectTime)
+	}
+	return m.AgentsUntil
 }
 
 // LostDeadline returns the time at which an open batch stops waiting for nodes that went down during maintenance, or nil.
@@ -274,8 +296,8 @@ func MaintenanceData(r *ledger.Records) record.Document {
 	return data
 }
 
-// maintenanceWait returns the run's wait while it enters or exits maintenance, or waits for a node that went down during maintenance.
-// Otherwise it returns nil.
+// maintenanceWait returns the run's wait while it enters or exits maintenance, or waits for nodes that went down or fell silent during
+// maintenance. Otherwise it returns nil.
 func maintenanceWait(r *ledger.Records) *record.Wait {
 	if s := r.Switch(); s != nil {
 		wait := record.Wait{For: record.WaitMaintenance, Since: r.Now, Stage: s.Name, Data: MaintenanceData(r)}
@@ -283,6 +305,9 @@ func maintenanceWait(r *ledger.Records) *record.Wait {
 			wait.Data["wait_for"] = TaskEffect(r, r.Nodes[at])
 		}
 		return &wait
+	}
+	if r.Maintenance().AgentsUntil != nil {
+		return &record.Wait{For: record.WaitMaintenance, Since: r.Now, Data: MaintenanceData(r)}
 	}
 	until := LostDeadline(r)
 	if until == nil {

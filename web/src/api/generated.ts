@@ -564,6 +564,7 @@ export interface LastCommand {
 }
 
 export interface Maintenance {
+  agents_until?: string
   already_on?: boolean
   error?: Error
   failed_on?: string
