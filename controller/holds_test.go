@@ -675,6 +675,25 @@ func TestHoldsAndMaintenanceOrTogetherExcludeEachOther(t *testing.T) {
 	}
 }
 
+// An unsettled action keeps the runner of an ended run alive.
+func TestARetryForgetsAHoldThatHasEndedSinceTheRunDid(t *testing.T) {
+	withHolds(t, 3, "  stages: [{name: s, health: none, steps: [{name: a, action: x/a, timeout: 10s, args: {delay: 3s}}]}]", func(t *testing.T, h *holds) {
+		held := h.granted("ann", "node-3")
+		run := h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunRunning).ID
+		h.setDown("node-1", true)
+		h.await(run, record.RunFailed)
+		h.free(held)
+		h.await(held.run.ID, record.RunDone)
+		if _, err := h.current.Command(t.Context(), record.Request{}, run, record.Command{Verb: record.VerbRetry, Nodes: []string{"node-3"}}); err != nil {
+			t.Fatal(err)
+		}
+		h.pass(30 * time.Second)
+		if _, byNode := h.fleet.starts(); byNode["node-3"] != 1 {
+			t.Errorf("want one action on node-3; got %v, and the wait %+v", byNode, h.read(run).Waiting)
+		}
+	})
+}
+
 func TestAHoldThatStaysBlockedDoesNotStopARun(t *testing.T) {
 	withHolds(t, 5, strings.Replace(restarts, "name: s,", `name: s, max_unavailable: 2, targets: 'node.id != "node-5"',`, 1), func(t *testing.T, h *holds) {
 		h.report("node-5", "HEALTHY", "SECONDARY", "")

@@ -20,6 +20,7 @@ func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bo
 	}
 	if effects.EnterQueue {
 		run := r.engine.Run()
+		r.mailbox.Holds(nil) // holds may have ended while the run was outside the queue; Enqueue reports those that exist
 		r.Capacity.Enqueue(&run, r.mailbox)
 		r.Inventory.WithPresent(r.cluster, func(present []record.Node) { r.mailbox.Members(true, present, nil) }) // a retried run has ignored membership changes since it ended
 	}
