@@ -130,19 +130,24 @@ const reconnectTime = 20 * time.Second
 // If most agents fall silent at once, the likely cause is a restart of the control plane. An exit would then switch failover on in
 // the middle of a step.
 func AgentsDeadline(v *View, lost []*ledger.Node) *time.Time {
-	answers := func(n *ledger.Node) bool {
-		_, silent := v.Silent[n]
-		return !silent && currentStatus(n).Status != record.StatusUnreachable
-	}
 	m := v.Maintenance()
-	if m.State != record.MaintenanceOn || len(lost) == 0 || len(m.Lost) > 0 || slices.ContainsFunc(lost, answers) || v.Due(m.AgentsUntil) {
+	if m.State != record.MaintenanceOn || len(lost) == 0 || len(m.Lost) > 0 || slices.ContainsFunc(lost, v.agentAnswers) || v.Due(m.AgentsUntil) {
 		return nil
 	}
+	if m.AgentsUntil != nil {
+		return m.AgentsUntil
+	}
 	expected := v.Filter(func(n *ledger.Node) bool { return !n.Part().WasDown && !n.Fact.Disabled && !n.Removed() })
-	if half := len(expected) / 2; m.AgentsUntil == nil && len(slices.DeleteFunc(expected, answers)) > half {
+	if half := len(expected) / 2; len(slices.DeleteFunc(expected, v.agentAnswers)) > half {
 		return v.After(reconnectTime)
 	}
-	return m.AgentsUntil
+	return nil
+}
+
+// agentAnswers reports whether a node's agent can be reached, even if its datastore is down.
+func (v *View) agentAnswers(n *ledger.Node) bool {
+	_, silent := v.Silent[n]
+	return !silent && currentStatus(n).Status != record.StatusUnreachable
 }
 
 // LostDeadline returns the time at which an open batch stops waiting for nodes that went down during maintenance, or nil.
@@ -168,7 +173,7 @@ func CannotSwitch(v *View, n *ledger.Node) *record.Error {
 	if holder, held := v.Holders[n.ID()]; held || n.Unsettled() || n.AwaitsEnd() {
 		return &record.Error{Code: record.CodeUnsettled, Data: record.Document{"run": cmp.Or(holder.RunID, v.Run.ID), "node": n.ID()}}
 	}
-	if _, silent := v.Silent[n]; silent || n.Fact.Disabled || currentStatus(n).Status == record.StatusUnreachable {
+	if n.Fact.Disabled || !v.agentAnswers(n) {
 		return StatusCause(&record.Node{Status: record.StatusUnreachable})
 	}
 	return nil
