@@ -36,12 +36,14 @@ type HarmKind string
 
 // The kinds of harm.
 const (
-	HarmFileError     HarmKind = "file_error"     // The server does not start, because one of its files has an error.
-	HarmLosesData     HarmKind = "loses_data"     // The server starts with a setting that loses data, or returns empty.
-	HarmForeignSource HarmKind = "foreign_source" // The server replicates from a server outside its cluster.
-	HarmCannotFollow  HarmKind = "cannot_follow"  // The server cannot replicate from the primary.
-	HarmOwnCluster    HarmKind = "own_cluster"    // The server founds a cluster of its own.
-	HarmReplicaLimit  HarmKind = "replica_limit"  // A replica has a lower limit than its primary. See ReplicaLimit.
+	HarmFileError       HarmKind = "file_error"       // The server does not start, because one of its files has an error.
+	HarmLosesData       HarmKind = "loses_data"       // The server starts with a setting that loses data, or returns empty.
+	HarmForeignSource   HarmKind = "foreign_source"   // The server replicates from a server outside its cluster.
+	HarmCannotFollow    HarmKind = "cannot_follow"    // The server cannot replicate from the primary.
+	HarmOwnCluster      HarmKind = "own_cluster"      // The server founds a cluster of its own.
+	HarmReplicaLimit    HarmKind = "replica_limit"    // A replica has a lower limit than its primary. See ReplicaLimit.
+	HarmStopsWrites     HarmKind = "stops_writes"     // The server starts with a setting with which it refuses writes as a primary.
+	HarmWritableReplica HarmKind = "writable_replica" // The server is a read-only replica, and starts without that protection.
 )
 
 // Harm is a reason why a server does not come back well from a restart.

@@ -9,12 +9,14 @@ import (
 
 // harmHeadlines has two headlines for each kind of harm: one for before the restart, and one for after it.
 var harmHeadlines = map[record.HarmKind]struct{ predicted, observed string }{
-	record.HarmFileError:     {"would not start again", "has an error in its files"},
-	record.HarmLosesData:     {"would lose data in a restart", "has come back without all its data"},
-	record.HarmForeignSource: {"would replicate from outside its cluster", "replicates from outside its cluster"},
-	record.HarmCannotFollow:  {"would come back with broken replication", "has come back with broken replication"},
-	record.HarmOwnCluster:    {"would not rejoin its cluster", "has founded a cluster of its own"},
-	record.HarmReplicaLimit:  {"would break a limit that standbys must match", "breaks a limit that standbys must match"},
+	record.HarmFileError:       {"would not start again", "has an error in its files"},
+	record.HarmLosesData:       {"would lose data in a restart", "has come back without all its data"},
+	record.HarmForeignSource:   {"would replicate from outside its cluster", "replicates from outside its cluster"},
+	record.HarmCannotFollow:    {"would come back with broken replication", "has come back with broken replication"},
+	record.HarmOwnCluster:      {"would not rejoin its cluster", "has founded a cluster of its own"},
+	record.HarmReplicaLimit:    {"would break a limit that standbys must match", "breaks a limit that standbys must match"},
+	record.HarmStopsWrites:     {"would refuse writes after a restart", "has come back with a setting that stops writes"},
+	record.HarmWritableReplica: {"would come back as a replica that takes writes", "has come back as a replica that takes writes"},
 }
 
 func startExplainers() map[string]explainer {
