@@ -41,6 +41,16 @@ type Drift struct {
 	PartlyChecked bool
 	// Then makes further checks at the end. It may be nil.
 	Then func(*Fleet, Copies, record.Run)
+	// Advice lists what the refused plan advises, in the order in which to follow it. With Advice, the judge does not override the
+	// refusal. It follows the advice, and demands that the run then ends DONE without harm. Advice.Follow gets the Copies.
+	Advice []Advice
+}
+
+// Advised returns a copy of a refused drift that follows the advice. The drift itself proves the harm, and the copy proves the cure.
+// The copy has no Then.
+func (d Drift) Advised(advice ...Advice) Drift {
+	d.Name, d.Advice, d.Then = d.Name+", as advised", advice, nil
+	return d
 }
 
 // RunDrifts restarts a new cluster for each drift, under a writing client. The judge knows no driver. A run that is not refused
@@ -86,9 +96,13 @@ func (d *driftTrial) run() {
 	}
 	d.checkPlan()
 	var run record.Run
-	if d.Harm == "" {
+	switch {
+	case len(d.Advice) > 0:
+		d.followAdvice()
 		run = d.runToDone()
-	} else {
+	case d.Harm == "":
+		run = d.runToDone()
+	default:
 		run = d.runIntoHarm()
 	}
 	if d.Then != nil {
@@ -101,10 +115,28 @@ func (d *driftTrial) awaitWrites() {
 	d.f.Timeout.Until(d.f.T, "the client writes", func() bool { return d.writer.Count() >= goal })
 }
 
+func (d *driftTrial) plan() []string {
+	return slices.Concat([]string{"plan", Quick}, d.Args, d.f.advisedArgs)
+}
+
+// followAdvice follows each piece of advice, and waits until the plan is accepted.
+func (d *driftTrial) followAdvice() {
+	f := d.f
+	for _, advice := range d.Advice {
+		f.Follow(advice, d.cluster, d.plan()...)
+	}
+	f.Timeout.For(f.T, "the advice has ended the refusal", func() error {
+		if plan := f.Try("", nil, d.plan()...); plan.Exit != 0 {
+			return errors.New(plan.Stdout + plan.Stderr)
+		}
+		return nil
+	})
+}
+
 func (d *driftTrial) checkPlan() {
 	t := d.f.T
-	plan := d.f.Try("", nil, append([]string{"plan", Quick}, d.Args...)...)
-	printed := strings.Join(strings.Fields(plan.Stdout+plan.Stderr), " ")
+	plan := d.f.Try("", nil, d.plan()...)
+	printed := oneLine(plan.Stdout + plan.Stderr)
 	t.Logf("$ replictl plan\n%s%s", plan.Stdout, plan.Stderr)
 	if (plan.Exit != 0) != (d.Harm != "") {
 		t.Fatalf("want the harm %q; the plan exited with %d", d.Harm, plan.Exit)
@@ -129,7 +161,7 @@ func (d *driftTrial) checkPlan() {
 }
 
 func (d *driftTrial) start(more ...string) []string {
-	return slices.Concat([]string{"run", "start", Quick, "--yes"}, d.Args, more)
+	return slices.Concat([]string{"run", "start", Quick, "--yes"}, d.Args, d.f.advisedArgs, more)
 }
 
 func (d *driftTrial) runToDone() (run record.Run) {

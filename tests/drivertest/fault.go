@@ -39,6 +39,9 @@ type Fault struct {
 	Work record.WorkKind
 	// Names lists texts that the refusal or replictl run get must show before the fault ends.
 	Names []string
+	// Advice lists what the refusal or replictl run get advises, in the order in which to follow it. With Advice, following it must end
+	// the fault: the judge does not call lift(), which may be nil. Advice.Follow gets the Direct.
+	Advice []Advice
 	// Control means that Inject only keeps a healthy cluster busy. The run then restarts all nodes, and must end DONE without a warning.
 	Control bool
 }
@@ -108,7 +111,9 @@ func (tr *FaultTrial) run() {
 	} else {
 		tr.endure(refusal)
 	}
-	if err := lift(); err != nil {
+	if len(tr.fault.Advice) > 0 {
+		tr.followAdvice(refusal)
+	} else if err := lift(); err != nil {
 		tr.T.Errorf("want the fault or the other work to end well; got %v", err)
 	}
 	tr.finishRun()
@@ -213,8 +218,18 @@ func (tr *FaultTrial) endure(screen string) {
 		tr.T.Errorf("want the run to wait for %s; it is %s, and waits for %+v", work, run.State, run.Waiting)
 	}
 	for _, name := range tr.fault.Names {
-		if !strings.Contains(strings.Join(strings.Fields(screen), " "), name) {
+		if !strings.Contains(oneLine(screen), name) {
 			tr.T.Errorf("want the operator to read %q", name)
+		}
+	}
+}
+
+func (tr *FaultTrial) followAdvice(refusal string) {
+	for _, advice := range tr.fault.Advice {
+		if tr.runID == "" {
+			tr.FollowIn(advice, tr.Cluster, func() string { return refusal })
+		} else {
+			tr.Follow(advice, tr.Cluster, "run", "get", tr.runID)
 		}
 	}
 }

@@ -56,6 +56,8 @@ type Fleet struct {
 
 	manager *httptest.Server
 	timing  string // extra keys for each agent's datastore section, each preceded by a comma
+
+	advisedArgs []string // see Arguments
 }
 
 // Attach starts a control plane, and an agent for each server that has a Datastore. It returns when their nodes are known.

@@ -2,6 +2,14 @@
 // each topology with builtin.restart, with and without faults, while a client counts acknowledged writes.
 //
 // The suite is independent of the drivers. A Cluster must query its servers as a client would, and never through the driver.
+//
+// A test that stages a fault also follows the product's advice, if that advice is a command or an edit. An Advice finds the words in
+// what replictl prints, and carries them out:
+//
+//	Advice{`Correct line (\d+) of (\S+)\.`, func(f *Fleet, _ Cluster, parts []string) { f.RemoveLine(parts[1], parts[0]) }}
+//
+// Give it to Drift.Advised or Fault.Advice, whose judges demand that the run then ends DONE. Any other test calls Fleet.Follow, and
+// checks the result itself.
 package drivertest
 
 import (

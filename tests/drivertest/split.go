@@ -41,7 +41,7 @@ func (f *Fleet) awaitScreen(texts []string, args ...string) (screen string) {
 	f.T.Helper()
 	f.Timeout.For(f.T, "replictl "+strings.Join(args, " ")+" shows the split", func() error {
 		printed := f.Try("", nil, args...)
-		screen = strings.Join(strings.Fields(printed.Stdout+printed.Stderr), " ")
+		screen = oneLine(printed.Stdout + printed.Stderr)
 		for _, text := range texts {
 			if !strings.Contains(screen, text) {
 				return fmt.Errorf("want %q; got\n%s", text, printed.Stdout+printed.Stderr)
