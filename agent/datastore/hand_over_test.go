@@ -38,6 +38,8 @@ type primary struct {
 	movesLate          bool
 	moved, down, works bool
 	pauses             int
+	unfinished         error               // what Finish returns
+	notes              string              // what Finish last found in the notes
 	adjust             func(*driver.Facts) // may be nil
 }
 
@@ -77,6 +79,11 @@ func (p *primary) HandOver(ctx context.Context, _ driver.Notes) error {
 	if err == nil {
 		p.with(func() { p.pauses, p.moved, err = p.pauses+1, p.failure == nil || p.movesLate, p.failure })
 	}
+	return err
+}
+
+func (p *primary) Finish(_ context.Context, notes driver.Notes) (err error) {
+	p.with(func() { err, p.notes = p.unfinished, notes.Get("earlier") })
 	return err
 }
 
@@ -142,6 +149,23 @@ func TestAnAgentThatKeepsCrashingStopsHandingOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.want(record.ActionHandOver, firstTry, record.CodeHandOverFailed, 0)
+}
+
+func TestPendingWorkBlocksAStopUnlessItIsHarmless(t *testing.T) {
+	missing := errors.New("it does not lead its partitions")
+	p := (&primary{moved: true, unfinished: missing}).start(t)
+	if err := os.WriteFile(filepath.Join(p.dir, "datastore.json"), []byte(`{"finish": true, "notes": {"earlier": "kept"}}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p.want(record.ActionLeave, firstTry, wire.CodeFailed, 0)
+	p.with(func() { p.unfinished = driver.Harmless(missing) })
+	p.want(record.ActionLeave, firstTry, "", 0)
+	p.want(record.ActionRejoin, firstTry, "", 0)
+	p.with(func() { p.notes = "" })
+	wait.ForText(t, missing.Error(), func() string { return p.facts().Reason })
+	if facts := p.facts(); facts.Status != wire.StatusUnhealthy || p.notes != "kept" {
+		t.Errorf("want the work still pending after the stop, with its notes; got %s and the note %q", facts.Status, p.notes)
+	}
 }
 
 func TestAHandOverThatSucceedsLateIsDone(t *testing.T) {

@@ -38,7 +38,7 @@ const (
 )
 
 // recovered completes the work that an earlier attempt left pending, such as an interrupted hand-over. It returns the resulting
-// status.
+// status. Work that the driver marks as harmless stays pending, together with its notes.
 func (w *work) recovered(ctx context.Context) (serverStatus, error) {
 	status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
 	todo, err := w.pending.read()
@@ -46,7 +46,13 @@ func (w *work) recovered(ctx context.Context) (serverStatus, error) {
 		return status, err
 	}
 	defer w.progress.say("an earlier hand-over or start is not finished")()
-	if err := driver.Await(ctx, finishTimeout, w.finish); err != nil {
+	err = driver.Await(ctx, finishTimeout, func(ctx context.Context) error {
+		if err := w.finish(ctx); !driver.IsHarmless(err) {
+			return err
+		}
+		return nil
+	})
+	if err != nil {
 		return status, fmt.Errorf("an earlier hand-over or start is not finished: %w", err)
 	}
 	status, _ = w.server.check(ctx)

@@ -40,11 +40,33 @@ type Driver interface {
 	// each start, even if the stop never happened or the agent crashed.
 	//
 	// Finish does not wait. It returns an error that says what is still missing, and the agent retries at each status check.
-	// Until Finish succeeds, the node is not HEALTHY and shows that error as the reason.
+	// Until Finish succeeds, the node is not HEALTHY and shows that error as the reason. The error also blocks the next hand-over
+	// or stop, unless it is a HarmlessError.
 	Finish(ctx context.Context, notes Notes) error
 	// Peers logs in to every other member that the driver may need to query, and returns the result for each address.
 	Peers(ctx context.Context) (map[string]error, error)
 	Close()
+}
+
+// HarmlessError is an error of Finish that does not block a stop. A driver returns it if the missing work can be done just as well
+// after another restart, which may be what the server needs. The notes survive that stop, so Prepare must not overwrite a note
+// that the missing work depends on.
+type HarmlessError struct{ error }
+
+func (e *HarmlessError) Unwrap() error { return e.error }
+
+// Harmless wraps err in a HarmlessError. It returns nil for nil.
+func Harmless(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &HarmlessError{err}
+}
+
+// IsHarmless reports whether err is or wraps a HarmlessError.
+func IsHarmless(err error) bool {
+	_, harmless := errors.AsType[*HarmlessError](err)
+	return harmless
 }
 
 // RequiredPeerError is the error that Peers reports if an essential peer is unreachable. This error makes "repliagent join" fail,

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
@@ -41,8 +42,9 @@ func TestABrokerWithAnOfflineDirectoryGoesFirstAndThePlanNamesTopics(t *testing.
 		return strings.Contains(n.StatusReason, directory+" is offline, and the directory is missing") && !n.RestartCures()
 	})
 	d, notes := l.open(l.brokers[slices.Index(l.Servers, damaged)], "replicante"), statustest.Notes{}
-	l.until("an earlier start does not block the cure", func(ctx context.Context) error { return d.Finish(ctx, notes) })
-	notes.Warned(t, directory)
+	if err := d.Finish(t.Context(), notes); err != nil && !driver.IsHarmless(err) {
+		t.Errorf("want an earlier start not to block the cure; got %v", err)
+	}
 
 	t.Log("the disk is back")
 	l.Must(os.Rename(directory+".gone", directory))

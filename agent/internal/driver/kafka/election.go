@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -12,13 +11,17 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-var errOfflineDirectory = errors.New("a log directory is offline")
+// noteBy is the time at which Finish gives up.
+const noteBy = "elect_by"
 
-// Finish waits until the broker is in sync in all its partitions, and then runs a preferred leader election for the broker.
-// After half an hour Finish gives up with a warning, because an unfinished start would block the next restart. It gives up at once
-// if a log directory is offline, because only that next restart can bring the broker in sync.
+// Prepare gives the next start its own deadline, in case the election after an earlier start is still pending.
+func (k *kafka) Prepare(_ context.Context, notes driver.Notes) error { return notes.Set(noteBy, "") }
+
+// Finish waits until the broker is in sync in all its partitions, and then runs a preferred leader election for the broker. Other
+// brokers lead the partitions meanwhile, so a pending election is harmless. After half an hour Finish gives up with a warning,
+// so that a refused election does not keep a sound broker unhealthy.
 func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
-	const noteBy, timeout = "elect_by", 30 * time.Minute
+	const timeout = 30 * time.Minute
 	by, err := time.Parse(time.RFC3339, notes.Get(noteBy))
 	if err != nil {
 		by = time.Now().Add(timeout)
@@ -33,12 +36,10 @@ func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, errOfflineDirectory):
-		return driver.Warn(notes, "the broker has not regained the leadership of its partitions, because %s", err)
 	case time.Now().After(by):
 		return driver.Warn(notes, "the broker has not regained the leadership of its partitions after %s: %s; run a preferred election once it is in sync", timeout, err)
 	}
-	return fmt.Errorf("it does not lead its partitions again yet: %w", err)
+	return driver.Harmless(fmt.Errorf("it does not lead its partitions again yet: %w", err))
 }
 
 // elect requests the preferred leader elections that the broker still needs. It returns nil only if no election was needed.
@@ -51,12 +52,6 @@ func (k *kafka) elect(ctx context.Context, id int32) error {
 	defer cancel()
 	if err := k.readMoves(ctx, held); err != nil {
 		return err
-	}
-	switch offline, err := readOffline(ctx, k.own(), id, held); {
-	case err != nil:
-		return err
-	case len(offline) > 0:
-		return fmt.Errorf("%w: %s", errOfflineDirectory, offline[0].Path)
 	}
 	topics, wanted, err := planElections(held, id)
 	if err != nil || wanted == 0 { // a request without topics would start elections for all partitions

@@ -257,7 +257,7 @@ func planElections(held []partition, id int32) (topics []kmsg.ElectLeadersReques
 		switch {
 		case p.Moving:
 		case !slices.Contains(p.InSync, id):
-			return nil, 0, errors.New("it is catching up")
+			return nil, 0, errors.New("the election waits until it is in sync")
 		case p.Replicas[0] == id && p.Leader != id:
 			wanted++
 			if wanted > maxElections {

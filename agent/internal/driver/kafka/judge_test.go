@@ -170,7 +170,7 @@ func TestABrokerGetsItsPartitionsBackOnceItIsInSync(t *testing.T) {
 	}{
 		{"it already leads", "broker", nil, 0, 0, ""},
 		{"another broker leads", "broker", ledByAnother, 1, 1, ""},
-		{"it is out of sync", "out-of-sync", ledByAnother, 0, 0, "catching up"},
+		{"it is out of sync", "out-of-sync", ledByAnother, 0, 0, "until it is in sync"},
 		{"reassignments are ignored", "out-of-sync", func(a *answers) {
 			for i := range a.Partitions {
 				a.Partitions[i].Moving, a.Partitions[i].Leader = true, 1

@@ -266,7 +266,11 @@ func (m *mongodb) awaitReturn(ctx context.Context, own *hello, s *set, notes dri
 			return fmt.Errorf("%s: %w", awaitsElection, err)
 		}
 	}
-	return errors.New(agent.JoinReasons(awaitsElection, notes.Get(noteNotReturned)))
+	err = errors.New(agent.JoinReasons(awaitsElection, notes.Get(noteNotReturned)))
+	if s == nil { // a recovering member cannot be elected, and may need a restart
+		return driver.Harmless(err)
+	}
+	return err
 }
 
 const awaitsElection = "its priority makes it the primary again; waiting for that election"

@@ -21,7 +21,11 @@ func (w *watcher) finishWithout(right, text string) {
 	n := w.node
 	n.lab.Helper()
 	n.do("SET sql_log_bin = 0; REVOKE %s ON *.* FROM replicante; SET sql_log_bin = 1", right)
-	statustest.Fails(n.lab.T, n.watch().Finish(n.lab.Context(), w), text, right)
+	err := n.watch().Finish(n.lab.Context(), w)
+	statustest.Fails(n.lab.T, err, text, right)
+	if want := strings.Contains(text, "its replication"); driver.IsHarmless(err) != want {
+		n.lab.Errorf("want %q to allow a stop: %t", err, want)
+	}
 	n.do("SET sql_log_bin = 0; GRANT %s ON *.* TO replicante; SET sql_log_bin = 1", right)
 }
 
@@ -50,6 +54,9 @@ func TestEachRefusedStatementAfterAStartIsReported(t *testing.T) {
 		w.finishWithout(orderRight, "make its replication semi-synchronous again")
 		replica.do("STOP REPLICA")
 		w.finishWithout(orderRight, "start its replication again")
+		t.Log("another restart does not make the driver forget that replication was running")
+		replica.addOptions(f.choose("skip_slave_start", "skip_replica_start"))
+		w.restart(func() {})
 		w.finish("")
 		w.warned()
 		wait.Until(l, "it is read-only and semi-synchronous", func() bool {

@@ -391,4 +391,7 @@ func (w *watcher) finish(text string) {
 	if err := w.Finish(ctx, w); (err == nil) != (text == "") || !strings.Contains(fmt.Sprint(err), text) {
 		l.Fatalf("want Finish to say %q; got %v", text, err)
 	}
+	if text == "" { // as the agent does
+		w.notes.Delete(noteBefore)
+	}
 }

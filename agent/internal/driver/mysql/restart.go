@@ -14,6 +14,16 @@ import (
 
 const noteBefore = "before"
 
+// notedState returns the state that Prepare has saved, or nil.
+func notedState(notes driver.Notes) (was *savedState, err error) {
+	if text := notes.Get(noteBefore); text != "" {
+		if err := json.Unmarshal([]byte(text), &was); err != nil {
+			return nil, fmt.Errorf("read the notes about its stop: %w", err)
+		}
+	}
+	return was, nil
+}
+
 // readOwn reads this server, and fails if the server reports a value that the driver does not know.
 func (m *mysql) readOwn(ctx context.Context) (*server, error) {
 	own, err := m.read(ctx, m.config.Address)
@@ -23,7 +33,7 @@ func (m *mysql) readOwn(ctx context.Context) (*server, error) {
 	return own, own.checkValues()
 }
 
-// Prepare saves the server's replication state in the notes.
+// Prepare saves the server's replication state in the notes, unless Finish has yet to restore the state from before an earlier stop.
 // It also verifies the privileges that Finish will need, by running statements that change nothing.
 func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	own, err := m.readOwn(ctx)
@@ -46,6 +56,9 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	if err := own.exec(ctx, "SET GLOBAL read_only = @@global.read_only"); err != nil {
 		return fmt.Errorf("read_only could not be restored after the start; see repliagent check: %w", err)
 	}
+	if earlier, err := notedState(notes); err != nil || earlier != nil && earlier.StartID != own.startID() {
+		return err
+	}
 	connected, err := own.replicas(ctx)
 	if err != nil {
 		return err
@@ -65,12 +78,9 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 
 // Finish restores the state that Prepare saved, once the server has restarted.
 func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
-	if notes.Get(noteBefore) == "" {
-		return nil
-	}
-	var was savedState
-	if err := json.Unmarshal([]byte(notes.Get(noteBefore)), &was); err != nil {
-		return fmt.Errorf("read the notes about its stop: %w", err)
+	was, err := notedState(notes)
+	if err != nil || was == nil {
+		return err
 	}
 	own, err := m.readOwn(ctx)
 	if err != nil {
@@ -97,8 +107,8 @@ func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 	replicas := m.askReplicas(asking, was.Replicas)
 	if plan == restoreWrites {
 		err = was.makeWritable(ctx, own, connected, replicas)
-	} else {
-		err = was.startReplication(ctx, own, notes)
+	} else { // the cure may be an edit of an option file and another restart
+		err = driver.Harmless(was.startReplication(ctx, own, notes))
 	}
 	if err != nil {
 		return err

@@ -153,7 +153,7 @@ func (o *opensearch) Finish(ctx context.Context, notes driver.Notes) error {
 		return nil
 	}
 	if s := o.cached.Load(); s == nil || s.Manager == "" {
-		return errors.New("allocation is restored once the node has joined its cluster")
+		return driver.Harmless(errors.New("allocation is restored once the node has joined its cluster")) // it may need a restart to join
 	}
 	return o.endLease(ctx, func(l *lease) bool { return l.Owner == notes.Get(noteOwner) })
 }

@@ -179,7 +179,7 @@ func (p *patroni) Finish(ctx context.Context, notes driver.Notes) error {
 		err = c.leaderless()
 	}
 	if err == nil {
-		err = c.detached(c.self)
+		err = driver.Harmless(c.detached(c.self)) // the switchover has ended, and a replica may need a restart to follow
 	}
 	if err != nil {
 		return fmt.Errorf("after a switchover, %w", err)

@@ -238,7 +238,7 @@ func (r *redis) followAgain(ctx context.Context, primary string) error {
 	case theirs.Info.is("loading"):
 		return fmt.Errorf("its former primary %s is loading its data", primary)
 	}
-	return follow(ctx, r.own(), primary)
+	return driver.Harmless(follow(ctx, r.own(), primary)) // a restart with replicaof in the file has the same result
 }
 
 // checkOnlyPrimary returns an error if a replica that Prepare recorded has become a primary. It warns if a replica's role is unknown.
