@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
@@ -28,10 +29,10 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 	if own.isSentinel() || driver.UnknownIn(own.checkRole) != nil {
 		return a, nil
 	}
+	files := r.readFiles(ctx, a)
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	if own.isPrimary() {
-		files := conf.Read(conf.Start{Version: own.version(), File: own.Info.text("config_file")})
 		a.File = fields{"appendonly": files.FirstWord("appendonly"), "replicaof": files.FirstWord("replicaof", "slaveof")}
 	} else {
 		r.askPrimary(ctx, a)
@@ -47,6 +48,20 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 	a.Own = r.recheckPause(ctx, own)
 	r.askRivals(ctx, a)
 	return a, err
+}
+
+// readFiles reads the server's files, and updates what the driver remembers of them.
+func (r *redis) readFiles(ctx context.Context, a *answers) *conf.Files {
+	ctx, cancel := briefContext(ctx)
+	defer cancel()
+	statistics, err := r.own().Info(ctx, "commandstats").Result()
+	files := conf.Read(conf.Start{Version: a.Own.version(), File: a.Own.Info.text("config_file")})
+	if err == nil {
+		own := &server{Info: parseFields(statistics, "\n", ":")}
+		maps.Copy(own.Info, a.Own.Info)
+		a.past.Loaded = a.past.Loaded.with(own, machine.StartedExactly(own.pid()), files.Opaque())
+	}
+	return files
 }
 
 // recheckPause returns new answers of a paused primary if it has resumed writes, and otherwise the given answers. A hung member delays

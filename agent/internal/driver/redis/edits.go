@@ -2,6 +2,7 @@ package redis
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -13,6 +14,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -165,7 +167,26 @@ func (r *redis) saveFile(ctx context.Context, notes driver.Notes) error {
 	if f.read() != nil {
 		return nil
 	}
-	return errors.Join(f.note(notes, p.own), r.warnOfReplicas(ctx, notes, p))
+	return errors.Join(f.note(notes, p.own), r.warnOfReplicas(ctx, notes, p), p.warnOfRepeats(notes))
+}
+
+// expectRepeats says if a failover would leave a file with which the server cannot start. Sentinel makes every server rewrite its
+// file, and the driver restores only the file of the old primary.
+func (p *prediction) expectRepeats() {
+	if names, first := p.files.Repeated(); len(names) > 0 {
+		p.doubt("a failover by Sentinel copies %s from %s into %s, and a replica cannot start with both; move the lines with %[1]s into %[3]s",
+			strings.Join(names, " and "), cmp.Or(first.File, first.String()), p.launch.File)
+	}
+}
+
+// warnOfRepeats warns that the hand-over breaks the files of the replicas, if they are like the files of this primary.
+func (p *prediction) warnOfRepeats(notes driver.Notes) error {
+	names, first := p.files.Repeated()
+	if len(names) == 0 {
+		return nil
+	}
+	return driver.Warn(notes, "the failover copies %s into the main file of each replica; a replica that also has those lines in %s cannot start again "+
+		"until you remove one of the copies; replictl plan names the line", strings.Join(names, " and "), cmp.Or(first.File, first.String()))
 }
 
 // warnOfReplicas warns if a replica has yet to apply a setting that was edited in the primary's files. Sentinel rewrites the file of

@@ -33,6 +33,16 @@ func (r *redis) returningRole(own *server, primary bool) role {
 	return asReplica
 }
 
+// leads reports whether a server with these settings is a primary, or may be promoted.
+func (as role) leads(s driver.Settings) bool {
+	return as == asPrimary || as == asSuccessor && s["replica-priority"].Text != "0" && s["cluster-replica-no-failover"].Text != "yes"
+}
+
+// limited reports whether a server with these settings is a replica that obeys its own maxmemory.
+func (as role) limited(s driver.Settings) bool {
+	return as != asPrimary && s["replica-ignore-maxmemory"].Text == "no"
+}
+
 // data describes what a server holds.
 type data struct {
 	Keys, Expiring int64
@@ -40,6 +50,9 @@ type data struct {
 	Bytes          int64 // the used memory, without buffers that a restart empties
 	AOF            bool
 	SavesAtStop    bool
+	Full           bool // true if the server has evicted keys, and is still at its maxmemory
+	Primary        bool
+	Replicas       int64 // how many replicas are connected
 
 	// These fields describe the time since the start.
 	Writes        int64 // counts only since the last save
@@ -53,6 +66,8 @@ func dataOf(s *server) data {
 	info := s.Info
 	d := data{AOF: info.is("aof_enabled"), SavesAtStop: s.savesAtStop(), Bytes: info.number("used_memory"),
 		Writes: info.number("rdb_changes_since_last_save"), Removes: info.number("evicted_keys") > 0}
+	d.Primary, d.Replicas = s.isPrimary(), int64(len(s.replicas()))
+	d.Full = info.number("evicted_keys") > 0 && info.number("used_memory") > info.number("maxmemory")/100*95
 	d.LoadedNothing = !d.AOF && info["rdb_last_load_keys_loaded"] == "0" && info["rdb_last_load_keys_expired"] == "0"
 	for _, buffer := range []string{"mem_clients_normal", "mem_clients_slaves", "mem_replication_backlog", "mem_aof_buffer"} {
 		d.Bytes -= info.number(buffer)
@@ -95,27 +110,78 @@ func (d data) hiddenBy(now, next driver.Settings) string {
 	return ""
 }
 
+// evicts reports whether the policy in the settings allows the server to evict any of its keys.
+func (d data) evicts(s driver.Settings) bool {
+	policy := s["maxmemory-policy"].Text
+	if strings.HasPrefix(policy, "volatile") {
+		return d.Expiring > 0
+	}
+	return policy != "" && policy != "noeviction" && d.Keys > 0
+}
+
 // evictedBy returns the setting whose change makes the server evict keys, or "". A successor evicts as soon as it is promoted.
 func (d data) evictedBy(now, next driver.Settings, as role) string {
-	evicts := func(s driver.Settings) bool {
-		policy := s["maxmemory-policy"].Text
-		if strings.HasPrefix(policy, "volatile") {
-			return d.Expiring > 0
-		}
-		return policy != "" && policy != "noeviction" && d.Keys > 0
-	}
-	leads := as == asPrimary || as == asSuccessor && next["replica-priority"].Text != "0" && next["cluster-replica-no-failover"].Text != "yes"
+	leads := as.leads(next)
 	switch was, limit := number(now["maxmemory"].Text), number(next["maxmemory"].Text); {
-	case limit == 0 || d.Bytes <= limit || !evicts(next) || !leads && next["replica-ignore-maxmemory"].Text != "no":
+	case limit == 0 || d.Bytes <= limit || !d.evicts(next) || !leads && !as.limited(next):
 		return ""
 	case was == 0 || limit < was:
 		return "maxmemory"
-	case !evicts(now):
+	case !d.evicts(now):
 		return "maxmemory-policy"
 	case !leads && now["replica-ignore-maxmemory"].Text == "yes":
 		return "replica-ignore-maxmemory"
 	}
 	return ""
+}
+
+// exhaustedBy returns the setting whose change leaves the server above its maxmemory with no key to evict, or "". A restart does not
+// harm a server that is in that state already.
+func (d data) exhaustedBy(now, next driver.Settings, as role) string {
+	limit := func(s driver.Settings) int64 { return number(s["maxmemory"].Text) }
+	keepsAll := func(s driver.Settings) bool { return limit(s) > 0 && s["maxmemory-policy"].Text != "" && !d.evicts(s) }
+	exhausted := func(s driver.Settings) bool { return keepsAll(s) && d.Bytes > limit(s) }
+	switch {
+	case !as.leads(next) && !as.limited(next), as == asPrimary && !d.AOF && !d.SavesAtStop: // a primary that saves nothing returns empty
+		return ""
+	case exhausted(now) && exhausted(next) && as.limited(next) && !as.limited(now):
+		return "replica-ignore-maxmemory"
+	case exhausted(now):
+		return ""
+	case exhausted(next) && limit(next) != limit(now):
+		return "maxmemory"
+	case exhausted(next), d.Full && d.evicts(now) && keepsAll(next) && limit(next) <= limit(now):
+		return "maxmemory-policy"
+	}
+	return ""
+}
+
+// rejection is a setting with which a server rejects writes.
+type rejection struct {
+	kind    record.HarmKind
+	setting string
+	what    string // continues "It starts with"
+}
+
+// rejections returns the changes that make the server reject writes.
+func (d data) rejections(now, next driver.Settings, as role) (found []rejection) {
+	if name := d.exhaustedBy(now, next, as); name != "" {
+		what := fmt.Sprintf("maxmemory %s and the policy %s, which can evict none of its %s.", next["maxmemory"].Text, next["maxmemory-policy"].Text, d.size())
+		if as.limited(next) {
+			found = append(found, rejection{record.HarmLosesData, name, what + " With replica-ignore-maxmemory no, it then drops the writes of its primary."})
+		} else {
+			found = append(found, rejection{record.HarmStopsWrites, name, what + " As a primary, it then refuses writes (OOM)."})
+		}
+	}
+	const needed = "min-replicas-to-write"
+	lacksReplicas := func(s driver.Settings) bool {
+		return number(s[needed].Text) > d.Replicas && number(s["min-replicas-max-lag"].Text) > 0
+	}
+	if d.Primary && as.leads(next) && lacksReplicas(next) && !lacksReplicas(now) { // only a primary knows the number of replicas
+		found = append(found, rejection{record.HarmStopsWrites, needed,
+			fmt.Sprintf("%s %s, but its number of replicas is %d. As a primary, it then refuses writes (NOREPLICAS).", needed, next[needed].Text, d.Replicas)})
+	}
+	return found
 }
 
 // cameBackEmpty reports whether a restarted primary has loaded none of the data d. Clients may have written to it since.
@@ -135,6 +201,9 @@ func (p *prediction) harm(kind record.HarmKind, setting, cause, advice string) {
 
 // keep returns the advice to keep the current value of a setting.
 func (p *prediction) keep(name string) string {
+	if comment, found := p.files.Swallowed(name); found {
+		return fmt.Sprintf("Add a line end to %s. Without it, the last comment of that file hides %s in the next included file.", comment.File, name)
+	}
 	if now := p.now[name]; now.Public {
 		return fmt.Sprintf("Write %s %s into %s.", name, now.Text, p.place(name))
 	}
@@ -157,6 +226,9 @@ func (p *prediction) judgeData(d data, as role) {
 		p.harm(record.HarmLosesData, name, fmt.Sprintf("It holds %s, and would start with %s.", d.size(), eviction(next, as)),
 			p.keep(name)+" If keys may be evicted, apply the new value with CONFIG SET instead.")
 	}
+	for _, r := range d.rejections(now, next, as) {
+		p.harm(r.kind, r.setting, "It would start with "+r.what, p.keep(r.setting))
+	}
 	if p.differs("databases") && number(next["databases"].Text) < d.Databases {
 		p.harm(record.HarmFileError, "databases",
 			fmt.Sprintf("It has keys in database %d, and could not load them with databases %s.", d.Databases-1, next["databases"].Text), p.keep("databases"))
@@ -165,7 +237,7 @@ func (p *prediction) judgeData(d data, as role) {
 
 func eviction(s driver.Settings, as role) string {
 	text := "maxmemory " + s["maxmemory"].Text + " and the policy " + s["maxmemory-policy"].Text
-	if as != asPrimary && s["replica-ignore-maxmemory"].Text != "no" {
+	if as != asPrimary && !as.limited(s) {
 		text += ", which evicts keys as soon as the server is promoted"
 	}
 	return text

@@ -16,9 +16,11 @@ import (
 
 // valuesWith returns usual settings, with changes such as "hz=1 dir=/a".
 func valuesWith(changes string) conf.Values {
-	const usual = "appendonly=no dir=/data dbfilename=a databases=16 maxmemory=0 maxmemory-policy=allkeys-lru replica-ignore-maxmemory=yes "
+	const usual = "appendonly=no dir=/data dbfilename=a databases=16 maxmemory=0 maxmemory-policy=allkeys-lru replica-ignore-maxmemory=yes min-replicas-max-lag=10 "
 	return conf.Running(conf.Version{Major: 7}, parseFields(usual+changes, " ", "="))
 }
+
+const tooSmall = "maxmemory=4mb maxmemory-policy=noeviction"
 
 func harmNames(harms []record.Harm) string {
 	var names []string
@@ -30,6 +32,8 @@ func harmNames(harms []record.Harm) string {
 
 func TestDataIsJudgedInTheRoleWithWhichTheServerReturns(t *testing.T) {
 	saved, logged := data{Keys: 5, Databases: 3, Bytes: 10 << 20, SavesAtStop: true}, data{Keys: 5, AOF: true}
+	cache := saved
+	cache.Full = true
 	for _, c := range []struct {
 		holds           data
 		as              role
@@ -46,13 +50,57 @@ func TestDataIsJudgedInTheRoleWithWhichTheServerReturns(t *testing.T) {
 		{saved, asReplica, "", "maxmemory=4mb", ""},
 		{saved, asPrimary, "", "maxmemory=11mb", ""},
 		{saved, asPrimary, "maxmemory=9mb", "maxmemory=9mb", ""},
-		{saved, asPrimary, "", "maxmemory=4mb maxmemory-policy=volatile-lru", ""},
+		{saved, asPrimary, "", "maxmemory=4mb maxmemory-policy=volatile-lru", "stops_writes maxmemory"},
+		{saved, asPrimary, "", tooSmall, "stops_writes maxmemory"},
+		{saved, asSuccessor, "", tooSmall, "stops_writes maxmemory"},
+		{saved, asSuccessor, "", tooSmall + " replica-priority=0", ""},
+		{saved, asReplica, "", tooSmall, ""},
+		{saved, asReplica, "", tooSmall + " replica-ignore-maxmemory=no", "loses_data maxmemory"},
+		{saved, asReplica, tooSmall, tooSmall + " replica-ignore-maxmemory=no", "loses_data replica-ignore-maxmemory"},
+		{saved, asPrimary, tooSmall, tooSmall, ""},
+		{saved, asPrimary, tooSmall, tooSmall + " maxmemory=3mb", ""},
+		{saved, asPrimary, "", tooSmall + " maxmemory=11mb", ""},
+		{saved, asSuccessor, "maxmemory=4mb", tooSmall, "stops_writes maxmemory-policy"},
+		{data{Keys: 5, Bytes: 10 << 20}, asPrimary, "", tooSmall, ""},
+		{data{Bytes: 1 << 20, SavesAtStop: true}, asPrimary, "", "maxmemory=100", "stops_writes maxmemory"},
+		{cache, asPrimary, "maxmemory=11mb", "maxmemory=11mb maxmemory-policy=noeviction", "stops_writes maxmemory-policy"},
+		{cache, asPrimary, "maxmemory=11mb", "maxmemory=1gb maxmemory-policy=noeviction", ""},
+		{saved, asPrimary, "maxmemory=11mb", "maxmemory=11mb maxmemory-policy=noeviction", ""},
+		{data{Primary: true, Replicas: 1}, asPrimary, "", "min-replicas-to-write=2", "stops_writes min-replicas-to-write"},
+		{data{Primary: true, Replicas: 2}, asPrimary, "", "min-replicas-to-write=2", ""},
+		{data{Primary: true}, asPrimary, "", "min-replicas-to-write=2 min-replicas-max-lag=0", ""},
+		{data{Primary: true}, asPrimary, "min-replicas-to-write=1", "min-replicas-to-write=2", ""},
+		{saved, asSuccessor, "", "min-replicas-to-write=2", ""},
 		{saved, asReplica, "", "databases=2", "file_error databases"},
 		{saved, asReplica, "", "databases=3", ""},
 	} {
-		p := prediction{now: valuesWith(c.now), next: valuesWith(c.next)}
+		p := prediction{files: &conf.Files{}, now: valuesWith(c.now), next: valuesWith(c.next)}
 		if p.judgeData(c.holds, c.as); harmNames(p.report.Harms) != c.want {
 			t.Errorf("%+v: got %v", c, p.report.Harms)
+		}
+	}
+}
+
+func TestASuccessorThatHasStartedOutOfMemoryIsFound(t *testing.T) {
+	snapshot := func(settings string, holds data) driver.Snapshot {
+		encoded, _ := json.Marshal(state{Role: asSuccessor, Data: holds})
+		return driver.Snapshot{Settings: settingsOf(valuesWith(settings)), Facts: map[string]string{factState: string(encoded)}}
+	}
+	if got := new(redis).Review(snapshot("", data{Keys: 5, Bytes: 10 << 20}), snapshot(tooSmall, data{})); harmNames(got) != "stops_writes maxmemory" {
+		t.Errorf("want the harm, although the replica has not copied its data yet; got %v", got)
+	}
+}
+
+func TestAReplicaThatWouldRefuseWritesMayNotTakeOver(t *testing.T) {
+	withLimit := func(role, limit string) *server {
+		return &server{Info: fields{"role": role, "master_link_status": "up", "used_memory": "900", "maxmemory": limit, "maxmemory_policy": "noeviction"}}
+	}
+	for _, c := range []struct {
+		primary, replica string
+		refused          bool
+	}{{"0", "500", true}, {"0", "1000", false}, {"500", "500", false}} {
+		if err := judgeCandidate(withLimit("master", c.primary), withLimit("slave", c.replica), "b").err; (err != nil) != c.refused {
+			t.Errorf("want %+v; got %v", c, err)
 		}
 	}
 }

@@ -188,7 +188,7 @@ type candidate struct {
 	err      error // why the replica cannot take over now, or nil
 }
 
-// judgeCandidate judges whether a replica is connected to the primary and has fully caught up.
+// judgeCandidate judges whether a replica is connected to the primary, has fully caught up, and would take writes.
 func judgeCandidate(primary, replica *server, address string) candidate {
 	c := candidate{address: address, priority: replica.Info.number("slave_priority"), offset: replica.Info.number("slave_repl_offset")}
 	switch unknown := driver.UnknownIn(replica.checkValues); {
@@ -198,6 +198,8 @@ func judgeCandidate(primary, replica *server, address string) candidate {
 		c.err = fmt.Errorf("replica %s is not connected", address)
 	case c.offset < primary.Info.number("master_repl_offset"):
 		c.err = fmt.Errorf("replica %s is behind", address)
+	case replica.outOfMemory() && !primary.outOfMemory():
+		c.err = fmt.Errorf("replica %s holds more than its maxmemory, and would refuse writes as the primary; raise maxmemory there with CONFIG SET, and in its file", address)
 	}
 	return c
 }

@@ -111,6 +111,10 @@ func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
 		}
 	}
 	p.adopt(outcome, unedited && own.calls("config", "config|set", "config|resetstat") == 0, machine.MaxOpenFiles(own.pid()))
+	p.doubtOpaque(recall(r.config).Loaded, machine.StartedExactly(own.pid()))
+	if r.sentinel != nil {
+		p.expectRepeats()
+	}
 	return p, nil
 }
 

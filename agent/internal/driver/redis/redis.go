@@ -42,9 +42,11 @@ const (
 )
 
 func rights(c driver.Config) string {
-	text := "# on each server\nACL SETUSER " + cmp.Or(c.User, "replicante") + " on >PASSWORD " + serverRights
+	text := "# on each server\nACL SETUSER " + cmp.Or(c.User, "replicante") + " on >PASSWORD " + serverRights +
+		"\n# then run ACL SAVE if the server has an aclfile; otherwise add the same line to its config file, with user in place of ACL SETUSER"
 	if login := sentinelLogin(c); login.Address != "" {
-		text += "\n# on each Sentinel\nACL SETUSER " + cmp.Or(login.User, "replicante") + " on >PASSWORD " + sentinelRights
+		text += "\n# on each Sentinel\nACL SETUSER " + cmp.Or(login.User, "replicante") + " on >PASSWORD " + sentinelRights +
+			"\n# then run ACL SAVE if the Sentinel has an aclfile, and otherwise SENTINEL FLUSHCONFIG"
 	}
 	return text
 }

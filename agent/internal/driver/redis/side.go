@@ -10,11 +10,12 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// past is what the driver remembers of the server's relatives. Redis itself forgets them: a primary without replicas drops its
-// replication IDs after repl-backlog-ttl, and CLUSTER RESET drops all members.
+// past is what the driver remembers of the server's files and relatives. Redis itself forgets its relatives: a primary
+// without replicas drops its replication IDs after repl-backlog-ttl, and CLUSTER RESET drops all members.
 type past struct {
-	Marks []string // the newest mark is last
-	Peers []string // the last known primary or replicas
+	Marks  []string // the newest mark is last
+	Peers  []string // the last known primary or replicas
+	Loaded loaded   `json:",omitzero"`
 }
 
 func recall(c driver.Config) (p past) {
@@ -81,8 +82,8 @@ func (r *redis) askRivals(ctx context.Context, a *answers) {
 // judgeSide sets Side and Memory. Call it after the writes have been judged.
 func judgeSide(a *answers, f *driver.Facts) {
 	own, known := a.Own, a.past.with(a.Own, f.Marks)
-	if len(known.Marks) > 0 {
-		encoded, _ := json.Marshal(known) // strings always encode
+	if len(known.Marks) > 0 || known.Loaded.RunID != "" {
+		encoded, _ := json.Marshal(known) // these field types always encode
 		f.Memory = string(encoded)
 	}
 	var direct driver.Facts // f.Writes is nil if Sentinel sends clients elsewhere

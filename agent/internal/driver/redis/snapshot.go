@@ -54,6 +54,15 @@ func (s *server) calls(commands ...string) (count int64) {
 	return count
 }
 
+// successes returns how often the server has run the commands without an error.
+func (s *server) successes(commands ...string) int64 {
+	count := s.calls(commands...)
+	for _, command := range commands {
+		count -= parseFields(s.Info["cmdstat_"+command], ",", "=").number("failed_calls")
+	}
+	return count
+}
+
 // values returns the settings in effect. The value of loadmodule is the number of modules.
 func (s *server) values() conf.Values {
 	values := conf.Running(s.version(), s.Settings)
@@ -135,6 +144,9 @@ func (r *redis) Review(before, after driver.Snapshot) (harms []record.Harm) {
 	}
 	if name := was.Data.evictedBy(before.Settings, after.Settings, is.Role); name != "" {
 		add(record.HarmLosesData, name, fmt.Sprintf("It held %s, and has started with %s.", was.Data.size(), eviction(after.Settings, is.Role)), correct(name))
+	}
+	for _, r := range was.Data.rejections(before.Settings, after.Settings, is.Role) {
+		add(r.kind, r.setting, "It has started with "+r.what, correct(r.setting))
 	}
 	switch {
 	case is.FollowsItself:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -27,6 +28,7 @@ type single struct {
 	server *drivertest.Server
 	client *goredis.Client
 	driver driver.Driver
+	memory string // what the agent would save for the driver
 	base   string // the lines that every version of the file begins with
 }
 
@@ -51,7 +53,7 @@ func startSingle(t *testing.T, program string, args ...string) *single {
 	s.server = s.Server(&drivertest.Server{Name: "redis", Command: append([]string{program, s.write("")}, args...)})
 	s.client = goredis.NewClient(&goredis.Options{Network: "unix", Addr: socket, Username: "admin", Password: "pw", MinRetryBackoff: -1, DialerRetries: 1, PoolSize: 10000})
 	var err error
-	s.driver, err = open(driver.Config{Login: driver.Login{Address: socket, User: "admin", Password: "pw"}})
+	s.driver, err = open(driver.Config{Login: driver.Login{Address: socket, User: "admin", Password: "pw"}, Memory: func() string { return s.memory }})
 	s.Must(err)
 	t.Cleanup(func() { s.driver.Close(); _ = s.client.Close() })
 	s.await()
@@ -62,6 +64,23 @@ func (s *single) write(lines string) string { return s.WriteFile("redis.conf", s
 
 func (s *single) await() {
 	wait.For(s, "the server answers", func() error { return s.client.DBSize(s.Context()).Err() })
+	s.checkStatus()
+}
+
+// checkStatus makes the status check that an agent makes regularly.
+func (s *single) checkStatus() {
+	facts, err := s.driver.Status(s.Context())
+	s.Must(err)
+	s.memory = facts.Memory
+}
+
+// loadModule compiles a module, and returns the directive that loads it.
+func loadModule(l *drivertest.Lab) string {
+	path := filepath.Join(l.Dir, "module.so")
+	if printed, err := exec.CommandContext(l.Context(), testenv.Program(l, "gcc", "cc"), "-shared", "-fPIC", "-o", path, "testdata/module.c").CombinedOutput(); err != nil {
+		l.Fatalf("compile the module: %v\n%s", err, printed)
+	}
+	return "loadmodule " + path
 }
 
 // reset starts the server with these lines in its file.
@@ -200,19 +219,26 @@ func TestTheSweepOfSettings(t *testing.T) {
 func TestFilesAreReadAsTheServerReadsThem(t *testing.T) {
 	eachProgram(t, func(t *testing.T, program string) {
 		s := startSingle(t, program)
-		for name, text := range map[string]string{"save.conf": "save 7 7\nsave 8 8\n", "d/a.conf": "hz 11\ntimeout 500\n", "d/b.conf": "hz 12\n", "d/.c.conf": "databases 3\n", "my d/x": "hz 14"} {
+		for name, text := range map[string]string{"save.conf": "save 7 7\nsave 8 8\n", "d/a.conf": "hz 11\ntimeout 500\n", "d/b.conf": "hz 12\n", "d/.c.conf": "databases 3\n", "my d/x": "hz 14",
+			"setting/1": "hz 20", "setting/2": "timeout 300\n", "comment/1": "hz 20\n# managed", "comment/2": "timeout 300\n", "comment/3/x": "", ".d/b.conf": "databases 5\n",
+			"saves/1": "include save.conf\n", "saves/2": "save 1 1\nsave 2 2\n"} {
 			s.WriteFile(name, text)
 		}
+		s.WriteFile("users.acl", "")
+		module := loadModule(s.Lab)
 		for _, lines := range []string{
 			"HZ 20\r\n\t hz '30'", "hz 0", "hz 9999", "hz 010", "hz +5", "hz 1kb", "hz", "hz 5 # five", " # it's", "hz \"5", "hz \"5\"0", "maxmemroy 1gb", "a.b c",
 			`masterauth "a\x41\n\"b"`, `masterauth 'a\'b\n'`, `masterauth a"b c"`, "maxmemory 100m", "maxmemory 1.5gb", "maxmemory 1tb", "maxmemory 0100MB",
 			"appendonly true", "loglevel nothing", "databases 0", "slave-priority 3\nreplica-priority 4", "oom-score-adj relative", "repl-backlog-size 1",
 			"save 1 1\nsave 2 2", "save 1 1\nsave \"\"\nsave 2 2", "save 1 1 2 2", `save "1 1"`, "save 1", "save 0 1", "save",
 			"save 1 1\ninclude save.conf", "include save.conf\nsave 1 1\nsave 2 2", "include d/*.conf", "include none/*.conf", "include none.conf",
+			"include setting/*", "include comment/*", "include comment/[[:digit:]]", "include */b.conf", "include d/[!b].conf", "include saves/*",
 			"dir d\ninclude b.conf", `include "my d/x"`, "dir none", "logfile none/log", "dbfilename a/b", "aclfile none", "loadmodule /none.so",
 			"client-output-buffer-limit replica 1mb 1k 1\nclient-output-buffer-limit normal 1gb 0 0", "client-output-buffer-limit master 0 0 0",
 			"notify-keyspace-events KEA", "notify-keyspace-events AKn", "notify-keyspace-events ?", "shutdown-on-sigint now nosave", "replicaof no one", "replicaof localhost x",
-			"rename-command KEYS \"\"", "rename-command KEYS a\nrename-command keys b", "rename-command KEYS", "user admin on >pw ~* &* +@all",
+			"rename-command KEYS \"\"", "rename-command KEYS a\nrename-command keys b", "rename-command KEYS", "rename-command FLUSHAL \"\"",
+			"user app on >pw ~* +@all # the shop", "port " + strconv.Itoa(s.Port()) + "\nbind 127.0.0.1 # local only", "list-max-ziplist-entries 5 # five", "aclfile users.acl",
+			module + "\n" + module, "user admin on >pw ~* &* +@all",
 			"list-max-ziplist-entries 5", "lua-replicate-commands yes", "io-threads-do-reads yes", "dynamic-hz no", "gopher-enabled no", "key-load-delay 0", "watchdog-period 0",
 			"hash-max-listpack-value 5", "cluster-config-file x", "sentinel monitor a 127.0.0.1 1 1", "cluster-enabled yes\nreplicaof 127.0.0.1 1",
 			"tls-replication yes\ntls-cert-file none\ntls-key-file none",
@@ -237,6 +263,65 @@ func TestFilesAreReadAsTheServerReadsThem(t *testing.T) {
 				s.write(lines)
 				s.checkRestart(strconv.Quote(lines))
 			}
+		}
+	})
+}
+
+func TestOpaqueLinesAreNotCheckedOnlyIfTheyHaveChanged(t *testing.T) {
+	eachProgram(t, func(t *testing.T, program string) {
+		s := startSingle(t, program)
+		check := func(when, want string) {
+			t.Helper()
+			s.checkStatus()
+			if report := s.predict(); !strings.Contains(report.NotChecked, want) || want == "" && report.NotChecked != "" || len(report.Harms) > 0 {
+				t.Errorf("%s: want %q not checked; got %+v", when, want, report)
+			}
+		}
+		lines := "user app on >pw ~* +get\nrename-command KEYS \"\"\n" + loadModule(s.Lab) + " one"
+		s.reset(lines)
+		check("unedited", "")
+		s.write("hz 20\n" + lines)
+		check("another line is edited", "")
+		for change, want := range map[[2]string]string{{"+get", "+gett"}: "ACL rules", {"user app", "# user app"}: "ACL rules", {"KEYS", "SAVE"}: "renamed commands", {" one", " two"}: "modules"} {
+			s.write(strings.Replace(lines, change[0], change[1], 1))
+			check(change[1], want)
+		}
+		s.write(lines)
+		check("the edit is undone", "")
+		s.Must(s.client.ConfigRewrite(t.Context()).Err())
+		check("after CONFIG REWRITE", "")
+		rewritten, err := os.ReadFile(s.server.Command[1])
+		s.Must(err)
+		s.WriteFile("redis.conf", strings.Replace(string(rewritten), "+get", "+set", 1))
+		check("a rewritten line is edited", "ACL rules")
+
+		const admin = "user admin on >pw ~* &* +@all\n"
+		s.base = strings.Replace(s.base, admin, "", 1)
+		s.reset("aclfile " + s.WriteFile("users.acl", admin))
+		check("an unedited aclfile", "")
+		s.WriteFile("users.acl", admin+"user app on +gett\n")
+		_ = s.client.Do(t.Context(), "ACL", "LOAD").Err() // the server rejects the file
+		check("a faulty aclfile", "users.acl")
+		s.WriteFile("users.acl", admin+"user app on +get\n")
+		s.Must(s.client.Do(t.Context(), "ACL", "LOAD").Err())
+		check("after ACL LOAD", "")
+		s.Must(s.client.Do(t.Context(), "ACL", "SAVE").Err())
+		check("after ACL SAVE", "")
+	})
+}
+
+func TestEveryCommandOfTheServerMayBeRenamed(t *testing.T) {
+	eachProgram(t, func(t *testing.T, program string) {
+		s := startSingle(t, program)
+		commands, err := s.client.Do(t.Context(), "COMMAND").Slice()
+		s.Must(err)
+		lines := ""
+		for _, command := range commands {
+			lines += fmt.Sprintf("rename-command %s ''\n", command.([]any)[0])
+		}
+		s.write(lines)
+		if report := s.predict(); len(report.Harms) > 0 {
+			t.Errorf("want all commands in conf/commands.txt; got %+v for:\n%s", report.Harms, lines)
 		}
 	})
 }

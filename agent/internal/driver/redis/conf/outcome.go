@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -32,6 +33,9 @@ type Outcome struct {
 	// Exact is false if the table lacks the server's release, so that the defaults are those of an earlier release.
 	Exact    bool
 	Complete bool // true if all lines could be read
+
+	user          *Place // the last user line
+	commentedBind *Place // the bind that takes effect, if it ends in a comment
 }
 
 // ignored lists directives that some releases accept although CONFIG GET does not know them.
@@ -54,17 +58,20 @@ func (f *Files) Unlisted(response map[string]string) (names []string) {
 // evaluation applies directives one by one.
 type evaluation struct {
 	Outcome
-	files   *Files
-	server  Server
-	table   table
-	users   map[string]bool
-	savedIn map[string]bool // the files that have had a save directive
-	unknown []directive
+	files    *Files
+	server   Server
+	table    table
+	users    map[string]bool
+	modules  map[string]bool // the paths of the loaded modules
+	newNames map[string]bool // the names that rename-command has given to commands
+	savedIn  map[string]bool // the files that have had a save directive
+	unknown  []directive
 }
 
 // Evaluate returns the configuration with which the server would start from these files.
 func (f *Files) Evaluate(server Server) Outcome {
 	e := evaluation{files: f, server: server, table: tableFor(f.version), users: map[string]bool{}, savedIn: map[string]bool{},
+		modules: map[string]bool{}, newNames: map[string]bool{},
 		Outcome: Outcome{Values: Values{}, Problems: slices.Clone(f.problems), Renamed: map[string]Place{}, Complete: true}}
 	for name := range server.Settings {
 		if s := e.table.find(name); s.kind != "" {
@@ -100,32 +107,62 @@ func (e *evaluation) apply(d directive) {
 	_, reported := e.server.Settings[d.name]
 	switch {
 	case d.name == "": // the unread lines may set anything
-		e.Values, e.Complete = Values{}, false
+		e.Values, e.Complete, e.commentedBind = Values{}, false, nil
 	case d.name == "watchdog-period" && e.files.version.Major < 7: // only CONFIG SET accepts this name
 		e.unknown = append(e.unknown, d)
 	case reported || d.name == "replicaof":
 		e.set(d)
 	case d.name == "loadmodule" && len(d.args) > 0:
-		e.Modules++
-		if Missing(d.args[0]) {
-			e.Problems = append(e.Problems, Problem{d.Place, d.name, "loads a module that does not exist", true})
-		}
+		e.loadModule(d)
 	case d.name == "rename-command" && len(d.args) == 2:
-		command := strings.ToLower(d.args[0])
-		if _, gone := e.Renamed[command]; gone {
-			e.reject(d.Place, d.name, "renames a command for the second time", true)
-		}
-		e.Renamed[command] = d.Place
-		delete(e.Renamed, strings.ToLower(d.args[1]))
+		e.rename(d)
 	case d.name == "user" && len(d.args) > 0:
-		if e.users[d.args[0]] && e.files.version.Major >= 7 {
-			e.reject(d.Place, d.name, "declares a user for the second time", true)
-		}
-		e.users[d.args[0]] = true
-	case !slices.Contains(ignored, d.name):
+		e.declareUser(d)
+	case !slices.Contains(ignored, d.name) || len(d.args) != 1:
 		e.unknown = append(e.unknown, d)
 	}
 }
+
+func (e *evaluation) loadModule(d directive) {
+	path := d.args[0]
+	if resolved, err := filepath.EvalSymlinks(path); err == nil && filepath.IsAbs(path) {
+		path = resolved
+	}
+	switch {
+	case Missing(path):
+		e.Problems = append(e.Problems, Problem{d.Place, d.name, "loads a module that does not exist", true})
+	case e.modules[path]:
+		e.reject(d.Place, d.name, "loads a module for the second time", true)
+		return
+	}
+	e.modules[path] = true
+	e.Modules++
+}
+
+func (e *evaluation) rename(d directive) {
+	command, name := strings.ToLower(d.args[0]), strings.ToLower(d.args[1])
+	if _, gone := e.Renamed[command]; gone {
+		e.reject(d.Place, d.name, "renames a command for the second time", true)
+	} else if !e.newNames[command] && !isCommand(command) {
+		e.reject(d.Place, d.name, "renames an unknown command", e.table.exact && e.Complete)
+	}
+	e.Renamed[command], e.newNames[name] = d.Place, name != ""
+	delete(e.Renamed, name)
+}
+
+var passwordHash = regexp.MustCompile(`^#[0-9a-f]{64}$`)
+
+func (e *evaluation) declareUser(d directive) {
+	if e.users[d.args[0]] && e.files.version.Major >= 7 {
+		e.reject(d.Place, d.name, "declares a user for the second time", true)
+	}
+	if slices.ContainsFunc(d.args[1:], func(rule string) bool { return isComment(rule) && !passwordHash.MatchString(rule) }) {
+		e.reject(d.Place, d.name, "has a comment or an invalid password hash in an ACL rule; "+ownLine, true)
+	}
+	e.users[d.args[0]], e.user = true, &d.Place
+}
+
+const ownLine = "a comment needs a line of its own"
 
 func (e *evaluation) set(d directive) {
 	s, old := e.table.find(d.name), e.files.version.Major < 7
@@ -142,6 +179,11 @@ func (e *evaluation) set(d directive) {
 	generated := e.files.generated.Line > 0 && d.File == e.files.generated.File && d.Line > e.files.generated.Line
 	if generated && previous.Set && previous.File != d.File && previous.Text != text && !s.isList() && s.name != "dir" {
 		e.reject(d.Place, s.name, "comes from CONFIG REWRITE, and overrides "+s.name+" in "+previous.File+"; move that line above the include", false)
+	}
+	if s.name == "bind" {
+		if e.commentedBind = nil; slices.ContainsFunc(d.args, isComment) {
+			e.commentedBind = &d.Place
+		}
 	}
 	delete(e.Values, s.name)
 	switch {
@@ -176,6 +218,12 @@ func (o Outcome) Conflicts() (problems []Problem) {
 	add := func(name, what string) { problems = append(problems, Problem{v[name].Place, name, what, true}) }
 	if v["cluster-enabled"].Text == "yes" && v["replicaof"].Text != "" {
 		add("replicaof", "has replicaof, which Redis Cluster does not allow")
+	}
+	if o.user != nil && v["aclfile"].Text != "" {
+		problems = append(problems, Problem{*o.user, "user", "declares a user, which is not allowed together with aclfile; move that line into the aclfile", true})
+	}
+	if listens := cmp.Or(v["port"].Text, "0") != "0" || cmp.Or(v["tls-port"].Text, "0") != "0"; listens && o.commentedBind != nil {
+		problems = append(problems, Problem{*o.commentedBind, "bind", "has a comment among the addresses of bind; " + ownLine, true})
 	}
 	if v["logfile"].Text != "" && Missing(filepath.Dir(v.Path("logfile"))) {
 		add("logfile", "puts logfile into a directory that does not exist")

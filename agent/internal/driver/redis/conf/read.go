@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -37,6 +38,8 @@ type Start struct {
 type Place struct {
 	File string
 	Line int
+	// Joined is true if the line lacks its line end, and so continues with the first line of the next file of a pattern.
+	Joined bool
 }
 
 func (p Place) String() string {
@@ -45,6 +48,8 @@ func (p Place) String() string {
 		return "the command line"
 	case p.Line == 0:
 		return p.File
+	case p.Joined:
+		return fmt.Sprintf("line %d of %s (which lacks its line end, and so runs into the next included file)", p.Line, p.File)
 	}
 	return fmt.Sprintf("line %d of %s", p.Line, p.File)
 }
@@ -62,7 +67,7 @@ type directive struct {
 	Place
 	name         string
 	args         []string
-	afterInclude bool // true if the same file has an include above this line
+	afterInclude bool // true if the same file, or an earlier file of the same pattern, has an include above this line
 }
 
 // Files is the content of a server's files and command line, in the order in which the server reads them.
@@ -72,17 +77,23 @@ type Files struct {
 	// Dir is the working directory after the last line. It is relative if it depends on an unknown Start.Dir.
 	Dir string
 
-	version      Version
-	directives   []directive
-	problems     []Problem
-	bytes, files int
-	generated    Place // the comment below which CONFIG REWRITE appends its lines
+	main                  string // the path of the main file, or ""
+	version               Version
+	directives            []directive
+	problems              []Problem
+	swallowed             map[string]Place // see Swallowed
+	bytes, files, entries int
+	generated             Place // the comment below which CONFIG REWRITE appends its lines
 }
 
 // Read reads the main file, the files that it includes, and the command line.
 func Read(start Start) *Files {
-	f := &Files{version: start.Version, Dir: filepath.Clean(start.Dir)}
-	included := start.File != "" && f.readFile(f.path(start.File), Place{})
+	f := &Files{version: start.Version, Dir: filepath.Clean(start.Dir), swallowed: map[string]Place{}}
+	included := false
+	if start.File != "" {
+		f.main = f.path(start.File)
+		included = f.readFiles(Place{}, f.main)
+	}
 	for _, words := range splitOptions(start.Options) {
 		included = f.add(Place{}, words, included)
 	}
@@ -90,10 +101,12 @@ func Read(start Start) *Files {
 }
 
 // FirstWord returns the first argument of the last directive that has one of the names, in lower case. It returns "" if there is none.
-func (f *Files) FirstWord(names ...string) string {
+func (f *Files) FirstWord(names ...string) string { return strings.ToLower(f.firstArgument(names...)) }
+
+func (f *Files) firstArgument(names ...string) string {
 	for _, d := range slices.Backward(f.directives) {
 		if slices.Contains(names, d.name) && len(d.args) > 0 {
-			return strings.ToLower(d.args[0])
+			return d.args[0]
 		}
 	}
 	return ""
@@ -112,48 +125,96 @@ func (f *Files) skip(p Problem) {
 	f.problems, f.directives = append(f.problems, p), append(f.directives, directive{})
 }
 
-// readFile reads the file that the given place names. It reports whether that file has an include.
-func (f *Files) readFile(path string, from Place) (included bool) {
+// readFiles reads the files that the given place names, and reports whether they have an include. The server joins the files of a
+// pattern without a separator, so a last line without a line end continues in the next file.
+func (f *Files) readFiles(from Place, paths ...string) (included bool) {
+	var at Place    // where the current line begins
+	var line string // the current line so far
+	for _, path := range paths {
+		place := Place{File: path}
+		for part := range strings.Lines(f.content(path, from)) {
+			if place.Line++; strings.Trim(line, blanks) == "" {
+				at = place
+			} else if strings.Trim(part, blanks) != "" {
+				at.Joined = true
+				if words, _ := splitLine(part); isComment(line) && len(words) > 0 {
+					f.swallowed[strings.ToLower(words[0])] = at
+				}
+			}
+			if line += part; strings.HasSuffix(line, "\n") {
+				included, line = f.addLine(at, line, included), ""
+			}
+		}
+	}
+	return f.addLine(at, line, included)
+}
+
+// content returns the text of a file that the given place names. It records a problem if the file cannot be read.
+func (f *Files) content(path string, from Place) string {
 	f.files++
 	if f.files > maxFiles || f.bytes > maxBytes {
 		f.skip(Problem{Place: from, What: "includes too many files"})
-		return false
+		return ""
+	}
+	if info, err := os.Stat(path); err == nil && info.IsDir() { // the server reads a directory as an empty file
+		return ""
 	}
 	text, _, err := machine.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		f.skip(Problem{Place: from, What: "names a configuration file that does not exist", Fatal: true})
-		return false
+		return ""
 	} else if err != nil {
 		f.skip(Problem{Place: Place{File: path}, What: "cannot be read by the agent"})
-		return false
+		return ""
 	}
 	f.Paths, f.bytes = append(f.Paths, path), f.bytes+len(text)
 	f.noteChange(path)
-	at := Place{File: path}
-	for line := range strings.Lines(string(text)) {
-		at.Line++
-		if strings.HasPrefix(line, "# Generated by CONFIG REWRITE") {
-			f.generated = at
-		}
-		if strings.HasPrefix(line, "\ufeff") {
-			f.skip(Problem{Place: at, What: "begins with an invisible byte order mark (BOM)", Fatal: true})
-		} else if words, ok := splitLine(line); !ok {
-			// Valkey has relaxed the rule that a space must follow a closing quote.
-			fatal := !f.version.Valkey || strings.Count(line, `"`)+strings.Count(line, "'") == 1
-			f.skip(Problem{Place: at, What: "has unbalanced quotes", Fatal: fatal})
-		} else if len(words) > 0 {
-			included = f.add(at, words, included)
-		}
+	return string(text)
+}
+
+// addLine records a line. It reports whether the text that contains the line has had an include so far.
+func (f *Files) addLine(at Place, line string, included bool) bool {
+	if strings.HasPrefix(line, "# Generated by CONFIG REWRITE") {
+		f.generated = at
+	}
+	if strings.HasPrefix(line, "\ufeff") {
+		f.skip(Problem{Place: at, What: "begins with an invisible byte order mark (BOM)", Fatal: true})
+	} else if words, ok := splitLine(line); !ok {
+		// Valkey has relaxed the rule that a space must follow a closing quote.
+		fatal := !f.version.Valkey || strings.Count(line, `"`)+strings.Count(line, "'") == 1
+		f.skip(Problem{Place: at, What: "has unbalanced quotes", Fatal: fatal})
+	} else if len(words) > 0 {
+		return f.add(at, words, included)
 	}
 	return included
 }
 
-// noteChange advances f.Changed. It does not use the time of modification, because a copy can keep that time.
-func (f *Files) noteChange(path string) {
-	var file, link unix.Stat_t
-	if unix.Stat(path, &file) == nil && unix.Lstat(path, &link) == nil {
-		f.Changed = slices.MaxFunc([]time.Time{f.Changed, time.Unix(file.Ctim.Unix()), time.Unix(link.Ctim.Unix())}, time.Time.Compare)
+// Swallowed returns the comment that hides the directive of a setting, because the comment lacks its line end.
+func (f *Files) Swallowed(name string) (comment Place, found bool) {
+	t := tableFor(f.version)
+	for alias, comment := range f.swallowed {
+		if t.find(alias).name == name {
+			return comment, true
+		}
 	}
+	return Place{}, false
+}
+
+// noteChange advances f.Changed.
+func (f *Files) noteChange(path string) {
+	if changed := changeTime(path); changed.After(f.Changed) {
+		f.Changed = changed
+	}
+}
+
+// changeTime returns when a file, or the link to it, has last changed. It does not use the time of modification, because a copy can
+// keep that time.
+func changeTime(path string) time.Time {
+	var file, link unix.Stat_t
+	if unix.Stat(path, &file) != nil || unix.Lstat(path, &link) != nil {
+		return time.Time{}
+	}
+	return slices.MaxFunc([]time.Time{time.Unix(file.Ctim.Unix()), time.Unix(link.Ctim.Unix())}, time.Time.Compare)
 }
 
 // add records a directive, and carries out include and dir. It reports whether the file has had an include so far.
@@ -187,21 +248,18 @@ func (f *Files) include(name string, at Place) {
 	case !filepath.IsAbs(path):
 		f.skip(Problem{Place: at, What: "includes a path relative to an unknown directory; make the path absolute"})
 		return
-	case !strings.ContainsAny(name, "*?[") || f.version.Major < 7 || f.files > maxFiles:
-		f.readFile(path, at)
+	case !isPattern(name) || f.version.Major < 7 || f.files > maxFiles:
+		f.readFiles(at, path)
 		return
 	}
 	f.files++
-	matches, err := filepath.Glob(strings.ReplaceAll(path, "[!", "[^"))
-	if err != nil || errors.Is(unix.Access(filepath.Dir(path), unix.R_OK|unix.X_OK), fs.ErrPermission) {
+	matches, err := f.glob(name)
+	if errors.Is(err, errPattern) {
+		f.skip(Problem{Place: at, What: "includes a pattern that the agent does not understand"})
+	} else if err != nil {
 		f.skip(Problem{Place: at, What: "includes files that the agent cannot list"})
 	}
-	f.noteChange(filepath.Dir(path)) // a file may have been removed
-	for _, match := range matches {
-		if filepath.Base(match)[0] != '.' || filepath.Base(path)[0] == '.' { // unlike in Go, a wildcard skips hidden files
-			f.readFile(match, at)
-		}
-	}
+	f.readFiles(at, matches...)
 }
 
 // splitOptions turns a command line into directives.
@@ -229,12 +287,14 @@ func splitOptions(options []string) (directives [][]string) {
 
 const blanks = " \t\r\n"
 
+func isComment(line string) bool { return strings.HasPrefix(strings.TrimLeft(line, blanks), "#") }
+
 // splitLine returns the words of a line. A comment has no words. The result is false if the quotes are wrong.
 func splitLine(line string) (words []string, ok bool) {
-	line = strings.Trim(line, blanks)
-	if strings.HasPrefix(line, "#") {
+	if isComment(line) {
 		return nil, true
 	}
+	line = strings.Trim(line, blanks)
 	for line != "" {
 		end := strings.IndexAny(line, blanks+`"'`)
 		if end < 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	_ "embed"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -11,6 +12,17 @@ import (
 //
 //go:embed settings.txt
 var settingsText string
+
+// A running server cannot say whether a command exists, if rename-command has removed that command. So commands.txt lists them.
+//
+//go:embed commands.txt
+var commandsText string
+
+// isCommand reports whether any known release has a command with this name, which must be in lower case.
+func isCommand(name string) bool {
+	_, names, _ := strings.Cut(commandsText, "\n")
+	return slices.Contains(strings.Fields(names), name)
+}
 
 // Version is a release of Redis or Valkey.
 type Version struct {

@@ -1,0 +1,78 @@
+package conf
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+)
+
+// Opaque is a part of the configuration that CONFIG GET does not show, and that this package cannot fully validate.
+type Opaque struct {
+	Directive string // user, rename-command, loadmodule or aclfile
+	File      string // the file of the last line, or "" if there are no such lines
+	// Digest depends only on the words of the lines. It must stay on the node, because the lines may contain passwords.
+	Digest string
+	// Changed is the last time at which the lines can have changed.
+	Changed time.Time
+	// ByServer is true if the server could have written the lines in this form.
+	ByServer bool
+}
+
+// Opaque returns one part for each directive, even if the files lack that directive. It returns nil if some lines could not be read.
+func (f *Files) Opaque() (parts []Opaque) {
+	if slices.ContainsFunc(f.directives, func(d directive) bool { return d.name == "" }) {
+		return nil
+	}
+	for _, name := range []string{"user", "rename-command", "loadmodule"} {
+		part := Opaque{Directive: name, Changed: f.Changed, ByServer: true}
+		var lines []string
+		for _, d := range f.directives {
+			if d.name == name && d.File != "" {
+				part.File, lines = d.File, append(lines, fmt.Sprintf("%q", d.args))
+				part.ByServer = part.ByServer && (name != "user" || isSavedUser(d.args))
+			}
+		}
+		slices.Sort(lines) // CONFIG REWRITE changes their order
+		part.Digest = digest(strings.Join(lines, "\n"))
+		parts = append(parts, part)
+	}
+	return append(parts, f.aclFile())
+}
+
+func (f *Files) aclFile() Opaque {
+	part := Opaque{Directive: "aclfile", ByServer: true}
+	if name := f.firstArgument("aclfile"); name != "" {
+		part.File = f.path(name)
+		part.Changed = changeTime(part.File)
+		text, _, err := machine.ReadFile(part.File)
+		if part.Digest = digest(string(text)); err != nil {
+			part.Digest = digest(part.Changed.UTC().String())
+		}
+	}
+	return part
+}
+
+func digest(text string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(text))) }
+
+// isSavedUser reports whether the arguments of a user line have the form that CONFIG REWRITE gives them.
+func isSavedUser(args []string) bool {
+	return len(args) > 1 && (args[1] == "on" || args[1] == "off") && (slices.Contains(args, "+@all") || slices.Contains(args, "-@all")) &&
+		!slices.ContainsFunc(args, func(word string) bool { return strings.HasPrefix(word, ">") })
+}
+
+// Repeated returns the directives that CONFIG REWRITE would repeat in the main file, although the server accepts them only once. It
+// returns their names, and the place of the first such directive.
+func (f *Files) Repeated() (names []string, first Place) {
+	for _, d := range f.directives {
+		if (d.name == "loadmodule" || d.name == "user") && f.version.Major >= 7 && f.main != "" && d.File != f.main && !slices.Contains(names, d.name) {
+			if names = append(names, d.name); len(names) == 1 {
+				first = d.Place
+			}
+		}
+	}
+	return names, first
+}

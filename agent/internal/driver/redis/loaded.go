@@ -1,0 +1,71 @@
+package redis
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
+)
+
+// A server does not tell the driver its ACL rules, its renamed commands or the arguments of its modules. So the driver remembers which
+// of these lines the server has loaded, and a prediction says if the files have other lines now.
+
+// loaded describes the opaque parts of the configuration that one process has in effect.
+type loaded struct {
+	RunID string
+	Parts map[string]loadedPart // by directive
+}
+
+type loadedPart struct {
+	AtStart string `json:",omitempty"` // the digest at the start; empty if the files have changed before the driver saw them
+	Synced  string `json:",omitempty"` // the digest after the server has last written or reloaded the lines
+	Syncs   int64  `json:",omitempty"` // how often the server has done so
+}
+
+// syncCommands are the commands after which a part of the files matches the running server.
+var syncCommands = map[string][]string{"user": {"config|rewrite"}, "loadmodule": {"config|rewrite"}, "aclfile": {"acl|save", "acl|load"}}
+
+// with returns what is known after a look at the files. Read the server's statistics of commands before the files, so that the files
+// are never older than the last rewrite that was counted.
+func (l loaded) with(own *server, started *time.Time, parts []conf.Opaque) loaded {
+	const clockStep = 20 * time.Millisecond // the kernel rounds the start of a process down
+	if len(parts) == 0 {
+		return l
+	}
+	next := loaded{RunID: own.Info.text("run_id"), Parts: map[string]loadedPart{}}
+	for _, part := range parts {
+		var known loadedPart
+		if l.RunID == next.RunID {
+			known = l.Parts[part.Directive]
+		}
+		if started != nil && part.Changed.Before(started.Add(clockStep)) {
+			known.AtStart = part.Digest
+		}
+		syncs := own.successes(syncCommands[part.Directive]...)
+		if syncs > known.Syncs && part.ByServer {
+			known.Synced = part.Digest
+		}
+		known.Syncs = syncs
+		next.Parts[part.Directive] = known
+	}
+	return next
+}
+
+// lacks reports whether the part may differ from what the server has in effect.
+func (l loaded) lacks(part conf.Opaque) bool {
+	known := l.Parts[part.Directive]
+	return part.Digest != known.AtStart && part.Digest != known.Synced && (part.File != "" || known.AtStart+known.Synced != "")
+}
+
+var opaqueNames = map[string]string{"user": "ACL rules", "aclfile": "ACL rules", "rename-command": "renamed commands", "loadmodule": "modules"}
+
+// doubtOpaque reports the opaque lines that the running server may not have loaded.
+func (p *prediction) doubtOpaque(l loaded, started *time.Time) {
+	parts := p.files.Opaque()
+	l = l.with(p.own, started, parts)
+	for _, part := range parts {
+		if l.lacks(part) {
+			p.doubt("the %s in %s may have changed since the server started, and the agent cannot validate them", opaqueNames[part.Directive], cmp.Or(part.File, p.launch.File))
+		}
+	}
+}
