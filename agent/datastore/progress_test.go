@@ -41,9 +41,9 @@ func (d slowDriver) Snapshot(ctx context.Context) (driver.Snapshot, error) {
 }
 
 func (d slowDriver) Predict(ctx context.Context, restart driver.Restart) (record.StartReport, error) {
-	if d.n.read("dies") != "" {
+	if delay, err := time.ParseDuration(d.n.read("dies")); err == nil {
 		d.n.write("state", "down")
-		time.Sleep(wire.MaxFactAge)
+		time.Sleep(delay)
 	}
 	return d.fileDriver.Predict(ctx, restart)
 }
@@ -136,11 +136,15 @@ func TestAServerThatRejectsTheDriverAfterARebootIsNotCompared(t *testing.T) {
 }
 
 func TestAPrimaryThatDiesDuringTheLastStartCheckGetsTimeToFailOver(t *testing.T) {
-	n := slowNode(t)
-	n.write("next", "lower")
-	n.write("before_stop.sh", "echo yes >dies")
-	n.beginRestart(`{"start_check": "refuse", "in_place": true}`)("to fail over")
-	if ran := n.read("ran"); ran != "before_stop" {
-		t.Errorf("want no restart yet; got %q", ran)
+	for name, check := range map[string]time.Duration{"a quick check": 0, "a slow check": wire.MaxFactAge} {
+		t.Run(name, func(t *testing.T) {
+			n := slowNode(t)
+			n.write("next", "lower")
+			n.write("before_stop.sh", "echo "+check.String()+" >dies")
+			n.beginRestart(`{"start_check": "refuse", "in_place": true}`)("to fail over")
+			if ran := n.read("ran"); ran != "before_stop" {
+				t.Errorf("want no restart yet; got %q", ran)
+			}
+		})
 	}
 }

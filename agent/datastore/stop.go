@@ -134,6 +134,12 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	if status, err = w.checkBeforeStop(ctx, status); err != nil {
 		return status, err
 	}
+	if status.answers() && status.primaryDuty != driver.None { // a start check does not report that the server has died
+		status, _ = w.server.check(ctx)
+		if err := w.refusal(ctx, &status); err != nil {
+			return status, err
+		}
+	}
 	if status.Status == wire.StatusUnavailable && began.Sub(status.primaryAt) < justNow {
 		w.call.Say("it has just gone down as the primary; waiting %s for its failover", failoverTime)
 		w.progress.say("this primary has just gone down, and the datastore gets a minute to fail over")
