@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -239,4 +240,22 @@ func TestASwitchoverNeitherWaitsNorRepeatsItself(t *testing.T) {
 	p.want(record.ActionHandOver, to("self"), "", 0)
 	p.want(record.ActionHandOver, to(""), "", 1)
 	p.want(record.ActionHandOver, to(""), "", 1)
+}
+
+func TestAHoldThatWouldSkipTheHooksIsAnnounced(t *testing.T) {
+	for allowed, want := range map[string]bool{"patch": true, "restart": false} {
+		store, err := datastore.New(datastore.Config{DataDir: t.TempDir(), Secret: func(*config.Secret) func() (string, error) { return nil }, Log: hclog.NewNullLogger(),
+			Probe: func(context.Context) (agent.Info, error) { return agent.Info{Status: wire.StatusHealthy}, nil },
+			File:  config.Datastore{Driver: "service", Timeout: time.Minute, Allow: []string{allowed}, BeforeStop: "drain", Replace: config.Replace{Restart: "r", Patch: "p"}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		facts, _ := store.Probe(t.Context())
+		store.Close()
+		if got := slices.ContainsFunc(facts.Upkeep.Caveats, func(c record.Caveat) bool {
+			return c.Code == record.CodeRisk && strings.Contains(c.Message, "before_stop") && c.AppliesTo(record.ActionLeave, "", record.StatusHealthy)
+		}); got != want {
+			t.Errorf("with %s allowed, want a warning for holds: %t; got %+v", allowed, want, facts.Upkeep.Caveats)
+		}
+	}
 }

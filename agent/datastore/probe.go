@@ -156,6 +156,9 @@ func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.
 		}
 	}
 	add(record.CodeUnsupported, status.Unsupported, append([]string{record.ActionHandOver, record.ActionPatch}, record.StopActions...)...)
+	if d.file.BeforeStop+d.file.AfterStart != "" && !d.allows(record.ActionLeave) {
+		add(record.CodeRisk, "a hold runs neither before_stop nor after_start; add hand_over to datastore.allow", record.ActionLeave)
+	}
 	downtime, offline := status.Downtime, status.Offline
 	switch {
 	case d.handsOver(status) && !d.allows(record.ActionHandOver):
