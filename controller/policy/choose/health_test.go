@@ -45,6 +45,23 @@ func TestAHealthCheckEndsWhenAllNodesHaveSettledOrAtItsTimeout(t *testing.T) {
 	}, opened, inBatch("ab"), actionsDone, func(f *fixture) { f.OpenGate(f.Groups[0], nil) })
 }
 
+func TestAResyncOfTheSameProcessIsNoLateEffectOfItsRestart(t *testing.T) {
+	const keys = "health: {settle: 2s}"
+	becomes := func(status record.Status, startID string) change {
+		return func(f *fixture) { f.nodes("a")[0].Fact.Status, f.nodes("a")[0].Fact.StartID = status, startID }
+	}
+	table(t, []row{
+		{"it resyncs", keys, given(becomes(record.StatusJoining, "2")), "not late"},
+		{"it has restarted, and loads its data", keys, given(becomes(record.StatusJoining, "3")), "59s"},
+		{"it is down", keys, given(becomes(record.StatusUnavailable, "2")), "59s"},
+	}, func(f *fixture) string {
+		if delay, late := choose.LateEffect(&f.Records, f.nodes("a")[0]); late {
+			return delay.String()
+		}
+		return "not late"
+	}, opened, done("a"), func(f *fixture) { f.nodes("a")[0].LastEntry().StartID = "2" }, after(59*time.Second))
+}
+
 func TestAFaultOfTheWholeClusterPassesOnlyWithItsOverride(t *testing.T) {
 	const keys = "health: {settle: 0s}"
 	fault := reports("ab", func(n *record.Node) {

@@ -97,7 +97,9 @@ func LateEffect(r *ledger.Records, n *ledger.Node) (delay time.Duration, late bo
 		return 0, false
 	}
 	entry := n.PassedHealthy()
-	if !r.IsCurrent(entry) || !r.StageOpen() {
+	// A replica that resyncs after a hand-over is JOINING too, but its process is still the one that passed.
+	resyncs := n.Fact.Status == record.StatusJoining && n.Fact.StartID != "" && n.Fact.StartID == entry.StartID
+	if resyncs || !r.IsCurrent(entry) || !r.StageOpen() {
 		return 0, false
 	}
 	a := n.LastActionOf(entry)

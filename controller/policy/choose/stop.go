@@ -85,9 +85,11 @@ func StopClosed(v *View, n *ledger.Node) *record.Wait {
 }
 
 // knownNotServing reports whether a node's datastore is known not to serve clients. Stopping such a node costs no availability, and
-// blocking its steps would keep it down.
+// blocking its steps would keep it down. That does not hold for an old primary that is JOINING after its hand-over. It recovers by
+// itself, and the other replicas may be resyncing too.
 func knownNotServing(n *ledger.Node) bool {
-	return !serves(n) && currentStatus(n).Status != record.StatusUnreachable
+	rejoins := n.Fact.Status == record.StatusJoining && len(n.Actions) > 0 && n.LastAction().HandedOver()
+	return !serves(n) && !rejoins && currentStatus(n).Status != record.StatusUnreachable
 }
 
 // atStep returns a copy of a wait's data, with the names of the node and its step added.
