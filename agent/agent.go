@@ -46,6 +46,8 @@ type Config struct {
 	Builtins map[string]Builtin
 	// Predict reports what a restart would do to the datastore. It may be nil. See record.FeatureStartCheck.
 	Predict func(context.Context) *record.StartReport
+	// PredictAfter is Predict for a server that may repeat what other nodes have shown. It may be nil. See record.FeatureUnpredicted.
+	PredictAfter func(context.Context, []record.UnpredictedChange) *record.StartReport
 	// Settings reads the datastore's settings. It may be nil. See record.FeatureSettings.
 	Settings func(context.Context) record.Settings
 	// Secrets maps the name in ${secret('name')} to a function that reads the secret. The functions are called concurrently whenever

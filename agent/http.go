@@ -13,6 +13,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // MaxBody is the size limit that the HTTP server should apply to request bodies.
@@ -216,7 +217,15 @@ func (a *Agent) getRestart(w http.ResponseWriter, r *http.Request) error {
 	if a.cfg.Predict == nil {
 		return wire.ErrNotFound
 	}
-	return answer(w, http.StatusOK, a.cfg.Predict(r.Context()))
+	list := r.URL.Query().Get("unpredicted")
+	if list == "" || a.cfg.PredictAfter == nil {
+		return answer(w, http.StatusOK, a.cfg.Predict(r.Context()))
+	}
+	var shown []record.UnpredictedChange
+	if json.Unmarshal([]byte(list), &shown) != nil {
+		return invalid("unpredicted must be a JSON list of changes")
+	}
+	return answer(w, http.StatusOK, a.cfg.PredictAfter(r.Context(), shown))
 }
 
 func (a *Agent) getSettings(w http.ResponseWriter, r *http.Request) error {

@@ -88,6 +88,9 @@ func (a *Agent) Kinds() []string {
 	if a.cfg.Predict != nil {
 		kinds = append(kinds, record.FeatureStartCheck, record.FeaturePostpone)
 	}
+	if a.cfg.PredictAfter != nil {
+		kinds = append(kinds, record.FeatureUnpredicted)
+	}
 	if a.cfg.Settings != nil {
 		kinds = append(kinds, record.FeatureSettings)
 	}

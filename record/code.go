@@ -94,10 +94,14 @@ const (
 	CodeNodeAdded        = "node_added"        // A node joined during the run, and the playbook's `membership` says to `pause` or `fail` in that case.
 	CodeNodeRemoved      = "node_removed"      // A node was removed during the run, and the playbook's `membership` says to `pause` or `fail` in that case.
 
+	// A server has come back with [a setting that nobody predicted](../datastores/settings.md#a-change-that-nobody-predicted). The run pauses,
+	// and a resume accepts the change. As a warning, it names such changes from earlier runs.
+	// Data: node, changes (each with `node`, `name`, `predicted`, `seen`, `hidden`, `kept` and `seen_ts`), earlier (true in the warning).
+	CodeUnpredicted = "unpredicted"
 	// The check at the end of the run failed. Either a node is no longer healthy, or a node was restarted or rebooted but still reports
-	// that it needs a restart or reboot, or a shard is split.
+	// that it needs a restart or reboot, or a shard is split, or a shard no longer takes writes.
 	// Data: timeout, nodes (the number of nodes), named (a sample of the nodes, each with `node`, and either `status` and
-	// `status_reason`, or `need` and `why`, or `split`).
+	// `status_reason`, or `need` and `why`, or `split`, or `writes`).
 	CodeFinalCheck = "final_check"
 	// A hold has ended early. Data: why (`gave_up`, `silent` or `superseded`).
 	CodeHoldWithdrawn = "hold_withdrawn"
@@ -244,6 +248,9 @@ const (
 	// take writes, and their `count`), stray (a node of the smallest side), tie (true if no side is the largest), repair, unsettled (true while the cause may
 	// be a hand-over), silent (a node that no longer reports), next (the node to take out).
 	CauseSplit = "split"
+	// A shard took writes when the run began, and [has an alarm](../datastores/writes.md#what-a-run-does-about-it) because it takes none now.
+	// Data: shard, since, witness (the node that reports the cause), cause, advice, next (the node to take out).
+	CauseWritesDown = "writes_down"
 	// The node's driver or probe reports that the node is not safe to stop now. Data: next (the node), why (the reported reason).
 	CauseUnsafeToStop = "unsafe_to_stop"
 	// A hand-over or a stop would break [other work](../datastores/other-work.md), such as a backup. The wait has no deadline.

@@ -23,6 +23,9 @@ const (
 	// FeaturePostpone means that the agent reports on writes and other work, and can end an action with CodePostponed. Its built-in
 	// actions accept the arguments run_retries and ignore_other_work.
 	FeaturePostpone = FeaturePrefix + "postpone"
+	// FeatureUnpredicted means that the agent compares each start with its prediction. Its built-in actions accept the argument
+	// unpredicted, which lists what other nodes have shown.
+	FeatureUnpredicted = FeaturePrefix + "unpredicted"
 )
 
 // AptActions are the built-in actions that use apt.
@@ -67,6 +70,18 @@ func (n *Node) WithStartCheck(kind string, args Document, check StartCheck) Docu
 	}
 	with := maps.Clone(args)
 	with["start_check"] = string(check)
+	return with
+}
+
+// WithUnpredicted adds the argument unpredicted if there are changes, and the action and the node's agent accept them. It does not
+// modify its input.
+func (n *Node) WithUnpredicted(kind string, args Document, changes []UnpredictedChange) Document {
+	if len(changes) == 0 || !slices.Contains(StopActions, kind) && kind != ActionHandOver || !slices.Contains(n.Kinds, FeatureUnpredicted) {
+		return args
+	}
+	with := Document{}
+	maps.Copy(with, args)
+	with["unpredicted"] = unpredictedData(changes)
 	return with
 }
 

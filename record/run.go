@@ -201,6 +201,8 @@ type Run struct {
 	Conclusion *Conclusion `json:"conclusion,omitempty"`
 	// Writes is nil if none of the run's nodes has a driver for its datastore. The state of writes is then unknown.
 	Writes *RunWrites `json:"writes,omitempty"`
+	// Accepted lists the unpredicted changes that a person has accepted by resuming the run.
+	Accepted []UnpredictedChange `json:"accepted,omitempty"`
 	// Retries counts how often a person has retried the run.
 	Retries int `json:"retries,omitempty"`
 	// HasPrimaries is true once the run has seen a primary in its cluster. From then on, a shard without a primary counts as having

@@ -194,6 +194,8 @@ type RunNode struct {
 	MeantFor string `json:"meant_for,omitempty"`
 	// UnwellAtStart is true if the node was not HEALTHY when the run began. It is set only if the playbook has final_check.
 	UnwellAtStart bool `json:"unwell_at_start,omitempty"`
+	// TookWrites is true if the node's shard took writes when the run began. It is set only if the playbook has final_check.
+	TookWrites bool `json:"took_writes,omitempty"`
 	// LostTS is when the node was first seen unhealthy after it had passed its last stage as HEALTHY.
 	LostTS *time.Time `json:"lost_ts,omitempty"`
 	// DisabledDead is true if the node is a primary that was disabled while it was down. The run still waits for a failover.

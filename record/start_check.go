@@ -13,6 +13,8 @@ type StartReport struct {
 	Harms       []Harm `json:"harms,omitempty"`
 	// Limits is set only in a prediction. It includes the limits that do not change.
 	Limits []ReplicaLimit `json:"limits,omitempty"`
+	// Unpredicted is set only after a restart. It lists the settings that have other values than the agent had predicted.
+	Unpredicted []UnpredictedChange `json:"unpredicted,omitempty"`
 	// NotChecked says why the report is incomplete. If it is set, an empty list of changes does not mean that nothing changes.
 	NotChecked string `json:"not_checked,omitempty"`
 }
@@ -101,14 +103,17 @@ func (c StartCheck) Refuses(h Harm) bool {
 // MaxSettingChanges limits the changes that a StartReport or a Forecast lists.
 const MaxSettingChanges = 100
 
+// maxSettingText limits the name, the values and the file of a setting.
+const maxSettingText = 200
+
 // Storable returns a copy that is truncated to the store's limits. The receiver may be nil.
 func (r *StartReport) Storable() *StartReport {
 	if r == nil {
 		return nil
 	}
-	const maxItems, maxValue = 16, 200
-	short := func(text string) string { return CleanText(text, maxValue) }
-	stored := &StartReport{NotChecked: CleanText(r.NotChecked, maxSentences)}
+	const maxItems = 16
+	short := func(text string) string { return CleanText(text, maxSettingText) }
+	stored := &StartReport{NotChecked: CleanText(r.NotChecked, maxSentences), Unpredicted: StorableUnpredicted(r.Unpredicted)}
 	for _, c := range r.Changes[:min(len(r.Changes), MaxSettingChanges)] {
 		c.Name, c.Before, c.After, c.File = short(c.Name), short(c.Before), short(c.After), short(c.File)
 		stored.Changes = append(stored.Changes, c)

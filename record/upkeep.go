@@ -89,6 +89,8 @@ type Upkeep struct {
 	Individual []string `json:"individual,omitempty"`
 	// Updates is nil if the agent does not count the system's pending updates.
 	Updates *Updates `json:"updates,omitempty"`
+	// Unpredicted lists the settings with which the server has come back from a restart, against the agent's prediction.
+	Unpredicted []UnpredictedChange `json:"unpredicted,omitempty"`
 }
 
 // Updates counts the packages that builtin.patch would install, according to the machine's cached package lists.
@@ -236,6 +238,9 @@ func (u *Upkeep) Urgency() (urgency string) {
 	if u.RestartCures {
 		urgency += "cure "
 	}
+	for _, c := range u.Unpredicted {
+		urgency += c.Name + "=" + c.Seen + " "
+	}
 	if count, known := u.PendingUpdates(); known {
 		urgency += strconv.Itoa(count) + " "
 	}
@@ -261,7 +266,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.WatchesFiles, stored.RestartUnknown, stored.GoesLate = u.WatchesFiles, clean(u.RestartUnknown), u.GoesLate
 	stored.LeftFor, stored.ClusterFault, stored.Switchover = CleanText(u.LeftFor, maxID), u.ClusterFault, u.Switchover.storable()
 	stored.Writes, stored.OtherWork, stored.HandOverBlocked = u.Writes.storable(), storableWork(u.OtherWork), clean(u.HandOverBlocked)
-	stored.Updates = u.Updates.storable()
+	stored.Updates, stored.Unpredicted = u.Updates.storable(), StorableUnpredicted(u.Unpredicted)
 	for _, name := range u.Individual[:min(len(u.Individual), maxIndividual)] {
 		stored.Individual = append(stored.Individual, CleanText(name, maxID))
 	}

@@ -73,8 +73,8 @@ const (
 	// clusters (the number of clusters), node, status, status_reason.
 	WaitHealth WaitReason = "health"
 	// All stages have ended, but the final check has not passed. Either a node is no longer healthy, or a node was restarted or rebooted
-	// but still reports that it needs a restart or reboot.
-	// Cure: Repair or disable the node before the deadline in `until`. If the deadline has passed, `run retry` repeats the check.
+	// but still reports that it needs a restart or reboot, or a shard is split or no longer takes writes.
+	// Cure: Repair the cause, or disable the node, before the deadline in `until`. If the deadline has passed, `run retry` repeats the check.
 	// Data: nodes (the number of nodes), named (a sample of the nodes).
 	WaitFinalCheck WaitReason = "final_check"
 	// A running action is waiting for something on its node, such as dpkg's lock.

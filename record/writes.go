@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -65,12 +66,19 @@ type ShardWrites struct {
 	Node   string     `json:"node,omitempty"` // the node that has reported the cause
 	Cause  string     `json:"cause,omitempty"`
 	Advice string     `json:"advice,omitempty"`
-	// Alarm is true once writes have been down for WritesAlarmAfter, unless the downtime was announced.
+	// Alarm is true once writes have been down for WritesAlarmAfter. Announced downtime does not count.
 	Alarm bool `json:"alarm,omitempty"`
 	// Announced is true while the run works on a node whose stop was known to interrupt clients.
 	Announced bool `json:"announced,omitempty"`
+	// AnnouncedUntil is when the announced downtime ended, if writes have stayed down since.
+	AnnouncedUntil *time.Time `json:"announced_until,omitempty"`
 	// Explanation is not stored. The API adds it if writes are down.
 	Explanation *Explanation `json:"explanation,omitempty"`
+}
+
+// AlarmTS returns when a shard whose writes are down gets its alarm, unless the downtime is announced.
+func (s *ShardWrites) AlarmTS() *time.Time {
+	return new(cmp.Or(s.AnnouncedUntil, s.Since).Add(WritesAlarmAfter))
 }
 
 // Data returns the data of the events about a shard whose writes are down.
@@ -97,6 +105,14 @@ func (w *RunWrites) Down() []ShardWrites {
 }
 
 // Alarmed reports whether any shard has an alarm. The receiver may be nil.
-func (w *RunWrites) Alarmed() bool {
-	return slices.ContainsFunc(w.Down(), func(s ShardWrites) bool { return s.Alarm })
+func (w *RunWrites) Alarmed() bool { return w.Alarms() > 0 }
+
+// Alarms counts the shards that have an alarm. The receiver may be nil.
+func (w *RunWrites) Alarms() (count int) {
+	for _, s := range w.Down() {
+		if s.Alarm {
+			count++
+		}
+	}
+	return count
 }

@@ -173,8 +173,19 @@ func (c *Client) DigestsInfo(ctx context.Context, agent wire.Agent, kinds []stri
 
 // RestartInfo asks what a restart would do to the node's datastore. Agents without record.FeatureStartCheck respond with 404.
 func (c *Client) RestartInfo(ctx context.Context, agent wire.Agent) (record.StartReport, error) {
+	return c.RestartInfoAfter(ctx, agent, nil)
+}
+
+// RestartInfoAfter is RestartInfo for a server that may repeat what other nodes have shown. Agents without record.FeatureUnpredicted
+// ignore those changes.
+func (c *Client) RestartInfoAfter(ctx context.Context, agent wire.Agent, shown []record.UnpredictedChange) (record.StartReport, error) {
+	query := url.Values{}
+	if len(shown) > 0 {
+		list, _ := json.Marshal(shown) // these field types always encode
+		query.Set("unpredicted", string(list))
+	}
 	var report record.StartReport
-	err := c.do(ctx, agent, http.MethodGet, []string{"info", "restart"}, "", nil, &report)
+	err := c.do(ctx, agent, http.MethodGet, []string{"info", "restart"}, query.Encode(), nil, &report)
 	return report, err
 }
 

@@ -89,11 +89,14 @@ type work struct {
 		To                string            `json:"to"`
 		IgnoreOtherWork   bool              `json:"ignore_other_work"`
 		RunRetries        *int              `json:"run_retries"` // nil if the control plane does not know record.FeaturePostpone
+
+		Unpredicted []record.UnpredictedChange `json:"unpredicted"` // what other nodes have shown
 	}
 	inPlace  bool // true if a primary skips its hand-over; see decideInPlace
 	underWay bool // true once the action has gone too far to be postponed
 	progress progress
-	watch    *startWatch // nil until the action restarts the server or waits for its start
+	covered  driver.Settings // what the last start check has predicted; see driver.Prediction
+	watch    *startWatch     // nil until the action restarts the server or waits for its start
 }
 
 func (d *Datastore) working(kind string, run func(*work, context.Context) error) func(context.Context, *agent.Call) error {

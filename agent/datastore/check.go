@@ -51,7 +51,7 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 		}
 	}
 	if status.answers() && prediction != nil {
-		for _, row := range prediction(d.predict(ctx, &status, d.handsOver(&status))) {
+		for _, row := range prediction(&d.predictBoth(ctx, &status, d.handsOver(&status), nil).StartReport) {
 			fmt.Fprintln(table, strings.Join(row, "\t"))
 		}
 	}

@@ -23,6 +23,9 @@ type baseline struct {
 	Missing  string           `json:"missing,omitempty"` // why Snapshot is nil
 	// HandOver is true if the baseline was saved before a hand-over.
 	HandOver bool `json:"hand_over,omitempty"`
+	// Predicted has the settings that the last start check has covered, and Version is the server's version at that time.
+	Predicted driver.Settings `json:"predicted,omitempty"`
+	Version   string          `json:"version,omitempty"`
 }
 
 // Settings returns the server's settings, so that the control plane can compare them with those of other nodes.
@@ -56,19 +59,23 @@ func (d *Datastore) snapshot(ctx context.Context, status *serverStatus) (taken *
 }
 
 // saveBaseline saves the server's state just before a hand-over or a stop. An earlier baseline of this run remains if an earlier
-// attempt has left the server down, or if the hand-over has restarted the server, as Patroni's does.
+// attempt has left the server down, or if the hand-over has restarted the server, as Patroni's does. The prediction is always
+// the latest one that a running server has given.
 func (w *work) saveBaseline(ctx context.Context, status *serverStatus, handOver bool) error {
 	if w.args.StartCheck == "" {
 		return nil
 	}
 	snapshot, err := w.snapshot(ctx, status)
-	next := &baseline{RunID: w.call.RunID(), StartID: status.StartID, Snapshot: snapshot, HandOver: handOver}
+	next := &baseline{RunID: w.call.RunID(), StartID: status.StartID, Snapshot: snapshot, HandOver: handOver, Predicted: w.covered, Version: status.StoreVersion}
 	if err != nil {
 		next.Missing = err.Error()
 	}
 	return w.pending.change(func(p *pendingWork) {
 		if old := p.Baseline; old == nil || old.RunID != next.RunID || status.answers() && (!old.HandOver || old.StartID == next.StartID) {
 			p.Baseline = next
+		} else if status.answers() {
+			p.Baseline = new(*old)
+			p.Baseline.Predicted = next.Predicted
 		}
 	})
 }
@@ -89,6 +96,9 @@ func (w *work) checkStart(ctx context.Context) error {
 	}
 	for _, harm := range report.Harms {
 		w.call.Warn(harm.Cause)
+	}
+	if len(report.Unpredicted) > 0 {
+		w.call.Warn(unpredictedWarning(report.Unpredicted))
 	}
 	return nil
 }
@@ -118,7 +128,9 @@ func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
 	case before.Snapshot == nil || after == nil:
 		return &record.StartReport{NotChecked: cmp.Or(before.Missing, missing)}, nil
 	}
-	return w.review(before.Snapshot, after), nil
+	report := w.review(before.Snapshot, after)
+	report.Unpredicted, err = w.noteUnpredicted(ctx, before, after)
+	return report, err
 }
 
 // awaitSnapshot waits until the restarted server has loaded its data, and returns a snapshot or the reason why there is none. It

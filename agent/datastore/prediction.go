@@ -17,15 +17,19 @@ import (
 // only if its run passes the argument start_check. An older control plane passes no such argument, and could not override a refusal.
 
 // Predict reports what a restart would do to the server now.
-func (d *Datastore) Predict(ctx context.Context) *record.StartReport {
+func (d *Datastore) Predict(ctx context.Context) *record.StartReport { return d.PredictAfter(ctx, nil) }
+
+// PredictAfter is Predict for a server that may repeat the changes that other nodes have shown.
+func (d *Datastore) PredictAfter(ctx context.Context, shown []record.UnpredictedChange) *record.StartReport {
 	status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
-	return d.predict(ctx, &status, d.handsOver(&status))
+	return &d.predictBoth(ctx, &status, d.handsOver(&status), shown).StartReport
 }
 
-func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver bool) *record.StartReport {
+// predict asks the driver, and adds the watched files. See driver.Restart for the argument seen.
+func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver bool, seen driver.Settings) *driver.Prediction {
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
-	var report record.StartReport
+	var report driver.Prediction
 	err := d.server.with(func(dr driver.Driver) (err error) {
 		predictor, predicts := dr.(driver.Predictor)
 		switch {
@@ -37,11 +41,11 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 		case !predicts:
 			return errors.New("the driver " + d.kind.Name + " does not read the server's files; list them in datastore.watch_files")
 		}
-		report, err = predictor.Predict(ctx, driver.Restart{Facts: status.Facts, HandsOver: handsOver})
+		report, err = predictor.Predict(ctx, driver.Restart{Facts: status.Facts, HandsOver: handsOver, Seen: seen})
 		return err
 	})
 	if err != nil {
-		report = record.StartReport{NotChecked: err.Error()}
+		report = driver.Prediction{StartReport: record.StartReport{NotChecked: err.Error()}}
 	}
 	for _, pattern := range status.files.Changed {
 		// Name a file only if no changed setting explains its change.
@@ -49,19 +53,21 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 			report.Changes = append(report.Changes, record.SettingChange{Name: pattern, Hidden: true})
 		}
 	}
-	return report.Storable()
+	report.StartReport = *report.Storable()
+	return &report
 }
 
 var errNoAnswer = errors.New("the server does not answer")
 
-// refuseBadStart returns an error if the server would not come back well from a restart.
+// refuseBadStart returns an error if the server would not come back well from a restart. It keeps the predicted settings for the baseline.
 func (w *work) refuseBadStart(ctx context.Context, status *serverStatus, ignored ...record.HarmKind) error {
-	if w.args.StartCheck == "" || w.args.StartCheck == record.WarnOnly {
+	if w.args.StartCheck == "" {
 		return nil
 	}
-	harms := w.predict(ctx, status, w.handsOver(status)).Harms
+	predicted := w.predictBoth(ctx, status, w.handsOver(status), w.args.Unpredicted)
+	w.covered = predicted.Covered
 	keepsRunning := w.args.Switchover && !w.Datastore.kind.Manager // a manager restarts the primary to demote it
-	harms = slices.DeleteFunc(harms, func(h record.Harm) bool {
+	harms := slices.DeleteFunc(predicted.Harms, func(h record.Harm) bool {
 		return slices.Contains(ignored, h.Kind) || keepsRunning && h.Kind != record.HarmCannotFollow
 	})
 	return cmp.Or(ctx.Err(), w.failFor(record.CodeBadStart, &record.StartReport{Harms: harms}))
@@ -96,7 +102,7 @@ func (w *work) failFor(code string, report *record.StartReport) error {
 // decideInPlace applies the argument in_place. The argument counts only if the restart lowers a limit that replicas have to match.
 // Any other primary hands over as usual, because a restart in place could make its datastore fail over and lose writes.
 func (w *work) decideInPlace(ctx context.Context, status *serverStatus) {
-	w.inPlace = w.args.InPlace && w.Datastore.handsOver(status) && w.predict(ctx, status, false).LowersLimit()
+	w.inPlace = w.args.InPlace && w.Datastore.handsOver(status) && w.predict(ctx, status, false, nil).LowersLimit()
 }
 
 func (w *work) handsOver(status *serverStatus) bool {

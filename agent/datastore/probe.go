@@ -42,6 +42,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	// Ignore a read error here, because settle() reports it.
 	todo, _ := d.pending.read()
 	status.Upkeep.NeedsRestart = agent.JoinReasons(status.Upkeep.NeedsRestart, todo.Runtime.reason())
+	status.Upkeep.Unpredicted = todo.Unpredicted.export("")
 	if todo.Stop.pending(status.StartID) {
 		status.Upkeep.LeftFor = todo.Stop.RunID
 	}
@@ -72,6 +73,7 @@ func (d *Datastore) marks(status *serverStatus) []string {
 func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.Time) serverStatus {
 	if d.acting.TryLock() {
 		defer d.acting.Unlock()
+		d.recheckUnpredicted(ctx, &status)
 		switch todo, err := d.pending.read(); {
 		case err != nil:
 			status.Degrade(wire.StatusUnhealthy, "%s", err)

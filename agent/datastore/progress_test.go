@@ -40,7 +40,7 @@ func (d slowDriver) Snapshot(ctx context.Context) (driver.Snapshot, error) {
 	return d.fileDriver.Snapshot(ctx)
 }
 
-func (d slowDriver) Predict(ctx context.Context, restart driver.Restart) (record.StartReport, error) {
+func (d slowDriver) Predict(ctx context.Context, restart driver.Restart) (driver.Prediction, error) {
 	if delay, err := time.ParseDuration(d.n.read("dies")); err == nil {
 		d.n.write("state", "down")
 		time.Sleep(delay)

@@ -29,7 +29,7 @@ func (fileDriver) Status(context.Context) (driver.Facts, error) {
 func (fileDriver) Peers(context.Context) (map[string]error, error) { return nil, nil }
 func (fileDriver) Close()                                          {}
 
-func (d fileDriver) Predict(context.Context, driver.Restart) (r record.StartReport, err error) {
+func (d fileDriver) Predict(context.Context, driver.Restart) (r driver.Prediction, err error) {
 	switch next := d.n.read("next"); next {
 	case "":
 	case "doubt":

@@ -213,7 +213,7 @@ func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) (agent.
 		if err != nil {
 			return a, nil, err
 		}
-		a.Builtins, a.Predict, a.Settings = d.Builtins(), d.Predict, d.Settings
+		a.Builtins, a.Predict, a.PredictAfter, a.Settings = d.Builtins(), d.Predict, d.PredictAfter, d.Settings
 		maps.Copy(a.Passwords, secrets.all(c.Datastore.Passwords()))
 	}
 	setup = withReadings(withDatastore(setup, c.Datastore, d), c, reaper)

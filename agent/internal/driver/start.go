@@ -18,7 +18,16 @@ type Predictor interface {
 	//
 	// Predict reports a harm only if the harm is certain. If a part is in doubt, Predict says so in NotChecked and reports the
 	// rest. An error means that nothing was checked. Neither the report nor the error may quote a file or a free-text value.
-	Predict(ctx context.Context, restart Restart) (record.StartReport, error)
+	Predict(ctx context.Context, restart Restart) (Prediction, error)
+}
+
+// Prediction is what a restart would do to a server.
+type Prediction struct {
+	record.StartReport
+	// Covered has the values that the server will certainly start with, spelled as in a Snapshot. A run pauses if the server comes back
+	// with another value. So Covered leaves out what is in doubt, what follows from the role, and what the server computes. A value has a
+	// place only if a line of a file decides it.
+	Covered Settings
 }
 
 // Restart describes the restart that Predict is asked about.
@@ -26,6 +35,9 @@ type Restart struct {
 	Facts Facts // the result of a status check just before
 	// HandsOver is true if the server is a primary that hands its role over first, and so returns as a replica.
 	HandsOver bool
+	// Seen has the values that other servers have come back with, against their predictions. Predict judges the server as if it started
+	// with these values too. Of a private value, only the fact that it has changed is known.
+	Seen Settings
 }
 
 // InPlaceRestarter is a Restarter whose Restart refuses a primary that could hand its role over.
@@ -110,6 +122,9 @@ func Public(text string) Value { return Value{Text: text} }
 // Private returns a value that can only be compared.
 func Private(text string) Value { return Value{Hash: fmt.Sprintf("%x", sha256.Sum256([]byte(text)))} }
 
+// Equal reports whether two values are the same, wherever they are set.
+func (v Value) Equal(other Value) bool { return v.Text == other.Text && v.Hash == other.Hash }
+
 // At returns the value together with the place that sets it.
 func (v Value) At(file string, line int) Value {
 	v.File, v.Line = file, line
@@ -122,7 +137,7 @@ func Diff(before, after Settings) (changes []record.SettingChange) {
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		was, known := before[name]
 		is := after[name]
-		if !known || was.Text == is.Text && was.Hash == is.Hash {
+		if !known || was.Equal(is) {
 			continue
 		}
 		change := record.SettingChange{Name: name, File: is.File, Line: is.Line, Hidden: was.Hash != "" || is.Hash != ""}

@@ -45,8 +45,9 @@ type database struct {
 var errStarting = errors.New("the member has not rejoined its replica set yet")
 
 // Predict implements driver.Predictor. MongoDB does not say which parameters a restart resets, so unchanged files are no proof.
-func (*mongodb) Predict(context.Context, driver.Restart) (record.StartReport, error) {
-	return record.StartReport{NotChecked: "the driver sees neither parameters that were set at run time, nor files outside datastore.watch_files"}, nil
+func (*mongodb) Predict(context.Context, driver.Restart) (driver.Prediction, error) {
+	const unseen = "the driver sees neither parameters that were set at run time, nor files outside datastore.watch_files"
+	return driver.Prediction{StartReport: record.StartReport{NotChecked: unseen}}, nil
 }
 
 // Snapshot implements driver.Snapshotter. It never returns ErrLoading, because MongoDB recovers its data before it listens.

@@ -24,7 +24,7 @@ type nextStart struct {
 }
 
 // Predict implements driver.Predictor.
-func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none record.StartReport, err error) {
+func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none driver.Prediction, err error) {
 	var next nextStart
 	if next.own, err = m.read(ctx, m.config.Address); err != nil {
 		return none, err
@@ -44,7 +44,17 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none recor
 			next.galera, next.galeraErr = readGaleraOptions(p, driver.Release(next.own.version()))
 		}
 	}
-	return next.judge(), nil
+	return driver.Prediction{StartReport: next.judge(), Covered: next.covered()}, nil
+}
+
+// covered returns the persisted variables that are in effect already. The server may round or respell any other value.
+func (n *nextStart) covered() driver.Settings {
+	covered := n.variables.settings()
+	maps.DeleteFunc(covered, func(name string, now driver.Value) bool {
+		next, known := n.valueOf(name)
+		return !known || !next.Equal(now) || slices.Contains(guards, newWords.Replace(name))
+	})
+	return covered
 }
 
 func (n *nextStart) judge() record.StartReport {

@@ -77,12 +77,12 @@ func (p *patroni) surveyRunning(ctx context.Context) (*cluster, error) {
 	return p.api.survey(ctx, own, settings{})
 }
 
-func (p *patroni) Predict(ctx context.Context, restart driver.Restart) (record.StartReport, error) {
+func (p *patroni) Predict(ctx context.Context, restart driver.Restart) (driver.Prediction, error) {
 	c, err := p.surveyRunning(ctx)
 	if err != nil {
-		return record.StartReport{}, err
+		return driver.Prediction{}, err
 	}
-	next := p.predictOwn(ctx, c)
+	next := p.predictOwn(ctx, c, restart.Seen)
 	switch {
 	case !slices.ContainsFunc(next.Limits, func(l record.ReplicaLimit) bool { return l.Before != l.After }):
 	case c.self.status.isPrimary():
@@ -94,19 +94,20 @@ func (p *patroni) Predict(ctx context.Context, restart driver.Restart) (record.S
 	}
 	if p.justEdited.Load() {
 		next.Doubt(unprocessed)
+		next.Covered = nil
 	}
-	return next.StartReport, nil
+	return next.Prediction, nil
 }
 
 // predictOwn predicts the settings of this member, with the SQL login if possible.
-func (p *patroni) predictOwn(ctx context.Context, c *cluster) (next *pg.Prediction) {
+func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settings) (next *pg.Prediction) {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	own, wanted := c.self.status, c.settings.limits()
 	err := p.withSQL(c, c.self, func(client *pg.Client) error {
 		s, err := client.Inspect(ctx)
 		if err == nil {
-			next = s.Predict(pg.Manager{Name: "Patroni", Limits: wanted, Owned: owned, MayReplaceRules: !c.settings.keepsRules(readFile(s.Running("hba_file")))})
+			next = s.PredictAfter(pg.Manager{Name: "Patroni", Limits: wanted, Owned: owned, MayReplaceRules: !c.settings.keepsRules(readFile(s.Running("hba_file")))}, seen)
 		}
 		return err
 	})
@@ -161,7 +162,7 @@ func (p *patroni) Prepare(ctx context.Context, _ driver.Notes) error {
 	defer cancel()
 	c, _ := p.surveyRunning(asking)
 	if c == nil || !c.self.status.Pending || c.leaderless() != nil || c.detached(c.self) != nil || c.fromArchive(c.self) ||
-		!p.predictOwn(asking, c).LowersLimit() {
+		!p.predictOwn(asking, c, nil).LowersLimit() {
 		return nil
 	}
 	return pg.AwaitReplay(ctx, func(ctx context.Context) bool {

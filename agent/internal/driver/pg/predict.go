@@ -16,7 +16,7 @@ import (
 
 // Prediction is the result of comparing a server with its files.
 type Prediction struct {
-	record.StartReport
+	driver.Prediction
 	server  *Server
 	manager Manager
 	next    values          // the values after a restart; lacks those that are in doubt
@@ -64,7 +64,10 @@ func (p *Prediction) place(l line) string {
 }
 
 // Predict compares the server with its files. It sends no requests, and knows no other server.
-func (s *Server) Predict(m Manager) *Prediction {
+func (s *Server) Predict(m Manager) *Prediction { return s.PredictAfter(m, nil) }
+
+// PredictAfter is Predict for a server that starts with the values that other servers have shown. See driver.Restart.Seen.
+func (s *Server) PredictAfter(m Manager, seen driver.Settings) *Prediction {
 	p := &Prediction{server: s, manager: m, next: values{}, lines: map[string]line{}}
 	p.Doubt(s.noLines)
 	if s.noLines == "" && p.readLines() {
@@ -79,6 +82,8 @@ func (s *Server) Predict(m Manager) *Prediction {
 			p.next[name] = strconv.FormatInt(limit, 10)
 		}
 	}
+	p.cover()
+	p.believe(seen)
 	p.tune()
 	p.listChanges()
 	p.listLimits()

@@ -25,7 +25,7 @@ func predict(t *testing.T, w statustest.Watcher) record.StartReport {
 	if err != nil || strings.Contains(fmt.Sprint(report), "hunter2") {
 		t.Fatalf("want a report without secrets; got %+v, %v", report, err)
 	}
-	return report
+	return report.StartReport
 }
 
 func TestAFileErrorIsPredictedExactlyIfTheServerDoesNotStart(t *testing.T) {

@@ -15,16 +15,16 @@ import (
 
 // This file checks what a restart does to replication. Package pg compares the server with its own files.
 
-func (p *postgresql) Predict(ctx context.Context, restart driver.Restart) (record.StartReport, error) {
+func (p *postgresql) Predict(ctx context.Context, restart driver.Restart) (driver.Prediction, error) {
 	own, err := readServer(ctx, p.own())
 	if err != nil {
-		return record.StartReport{}, err
+		return driver.Prediction{}, err
 	}
 	files, err := p.own().Inspect(ctx)
 	if err != nil {
-		return record.StartReport{}, err
+		return driver.Prediction{}, err
 	}
-	next := files.Predict(pg.Manager{})
+	next := files.PredictAfter(pg.Manager{}, restart.Seen)
 	if !restart.HandsOver {
 		next.JudgeSenders(len(own.standbys()))
 	}
@@ -37,7 +37,7 @@ func (p *postgresql) Predict(ctx context.Context, restart driver.Restart) (recor
 	} else if slices.ContainsFunc(next.Limits, func(l record.ReplicaLimit) bool { return l.Before != l.After }) {
 		next.JudgeAsPrimary(p.askStandbys(ctx, own), restart.HandsOver)
 	}
-	return next.StartReport, nil
+	return next.Prediction, nil
 }
 
 // askPeers describes the servers at these addresses. A server that does not answer has only a name.

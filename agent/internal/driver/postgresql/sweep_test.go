@@ -117,7 +117,7 @@ func (s *sweep) ask() (record.StartReport, driver.Settings) {
 	s.lab.Must(err)
 	snapshot, err := d.(driver.Snapshotter).Snapshot(s.lab.Context())
 	s.lab.Must(err)
-	return report, snapshot.Settings
+	return report.StartReport, snapshot.Settings
 }
 
 // onlyNewFiles matches the doubts about files that only a starting server reads.

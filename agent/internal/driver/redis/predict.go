@@ -24,6 +24,7 @@ type prediction struct {
 	names     renames
 	files     *conf.Files
 	now, next conf.Values // next lacks the settings whose values are in doubt
+	exact     bool        // true if the agent knows the settings of this very release
 	report    record.StartReport
 }
 
@@ -49,14 +50,16 @@ func (p *prediction) place(name string) string {
 }
 
 // Predict implements driver.Predictor.
-func (r *redis) Predict(ctx context.Context, restart driver.Restart) (record.StartReport, error) {
+func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Prediction, error) {
 	p, err := r.compareFiles(ctx)
 	if err != nil {
-		return record.StartReport{}, err
+		return driver.Prediction{}, err
 	}
 	if restart.HandsOver && r.sentinel != nil {
 		p.expectRewrite()
 	}
+	covered := p.covered()
+	p.believe(restart.Seen)
 	p.report.Changes = p.changes()
 	inPlace := p.own.isPrimary() && !restart.HandsOver
 	p.judgeData(dataOf(p.own), r.returningRole(p.own, inPlace))
@@ -72,7 +75,7 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (record.Sta
 	} else if p.differs("replicaof") {
 		p.judgeSource(endpoints(ctx, p.next["replicaof"].Text), r.members(ctx, p.own))
 	}
-	return p.report, nil
+	return driver.Prediction{StartReport: p.report, Covered: covered}, nil
 }
 
 // compareFiles reads the server's settings, files and command line. The report has the errors in the files, and the doubts.
@@ -137,7 +140,7 @@ func (r *redis) withHidden(ctx context.Context, settings fields, names []string)
 // adopt takes over the certain parts of the outcome. The argument "untouched" is true if nobody has edited the files or used
 // CONFIG SET since the server started.
 func (p *prediction) adopt(outcome conf.Outcome, untouched bool, maxOpenFiles uint64) {
-	p.next = outcome.Values
+	p.next, p.exact = outcome.Values, outcome.Exact
 	conflicts := outcome.Conflicts()
 	if outcome.Complete {
 		p.next["loadmodule"] = conf.Value{Text: strconv.Itoa(outcome.Modules), Public: true}

@@ -94,7 +94,7 @@ func (s *single) reset(lines string) {
 func (s *single) predict() record.StartReport {
 	report, err := s.driver.(driver.Predictor).Predict(s.Context(), driver.Restart{})
 	s.Must(err)
-	return report
+	return report.StartReport
 }
 
 func (s *single) snapshot() driver.Snapshot {

@@ -87,6 +87,9 @@ func (t table) find(name string) setting {
 	return setting{name: name}
 }
 
+// Knows reports whether the table has the type of a setting.
+func Knows(v Version, name string) bool { return tableFor(v).find(name).kind != "" }
+
 // Value is the value of a setting. Values that mean the same have the same Text.
 type Value struct {
 	Text   string

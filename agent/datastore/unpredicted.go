@@ -1,0 +1,181 @@
+package datastore
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// No prediction sees everything that decides a start. So the agent compares each start with its prediction, and remembers the
+// differences on disk. It reports them until the server starts without them, because a second restart would change nothing, and so
+// show nothing. The control plane passes them on to the agents of the other nodes, which judge their own servers with those values.
+
+// unpredicted holds the settings that have come back with other values than predicted. Treat it as immutable.
+type unpredicted struct {
+	StartID  string              `json:"start_id"` // the last start that is known to have these values
+	Settings map[string]mismatch `json:"settings"`
+}
+
+// mismatch is one such setting.
+type mismatch struct {
+	Predicted driver.Value `json:"predicted"`
+	Seen      driver.Value `json:"seen"`
+	Kept      bool         `json:"kept,omitempty"`
+	At        time.Time    `json:"at"`
+	RunID     string       `json:"run_id"`
+}
+
+// export returns the changes that a run has found, or all changes if runID is empty. The receiver may be nil.
+func (u *unpredicted) export(runID string) (changes []record.UnpredictedChange) {
+	if u == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(u.Settings)) {
+		m := u.Settings[name]
+		c := record.UnpredictedChange{Name: name, Hidden: m.Predicted.Hash != "" || m.Seen.Hash != "", Kept: m.Kept, SeenTS: m.At}
+		if !c.Hidden {
+			c.Predicted, c.Seen = m.Predicted.Text, m.Seen.Text
+		}
+		if runID == "" || m.RunID == runID {
+			changes = append(changes, c)
+		}
+	}
+	return record.StorableUnpredicted(changes)
+}
+
+// lasting returns the mismatches that a new start still has. The receiver may be nil.
+func (u *unpredicted) lasting(now driver.Settings) map[string]mismatch {
+	lasting := map[string]mismatch{}
+	if u != nil {
+		maps.Copy(lasting, u.Settings)
+	}
+	maps.DeleteFunc(lasting, func(name string, m mismatch) bool {
+		value, exists := now[name]
+		return !exists || !value.Equal(m.Seen)
+	})
+	return lasting
+}
+
+func (d *Datastore) saveUnpredicted(startID string, settings map[string]mismatch) (saved *unpredicted, err error) {
+	if len(settings) > 0 {
+		saved = &unpredicted{StartID: startID, Settings: settings}
+	}
+	return saved, d.pending.change(func(p *pendingWork) { p.Unpredicted = saved })
+}
+
+// noteUnpredicted compares a restarted server with its prediction, and returns the differences that this run has found.
+func (w *work) noteUnpredicted(ctx context.Context, before *baseline, after *driver.Snapshot) ([]record.UnpredictedChange, error) {
+	todo, err := w.pending.read()
+	if err != nil {
+		return nil, err
+	}
+	status := w.server.latest.Load()
+	found := todo.Unpredicted.lasting(after.Settings)
+	for name, predicted := range w.stillPredicted(ctx, before, status) {
+		switch seen, exists := after.Settings[name]; {
+		case !exists || seen.Equal(predicted):
+			delete(found, name)
+		case found[name].At.IsZero() || !found[name].Predicted.Equal(predicted):
+			found[name] = mismatch{predicted, seen, seen.Equal(before.Snapshot.Settings[name]), record.Now(), w.call.RunID()}
+		}
+	}
+	if len(found) == 0 && todo.Unpredicted == nil {
+		return nil, nil
+	}
+	saved, err := w.saveUnpredicted(status.StartID, found)
+	return saved.export(w.call.RunID()), err
+}
+
+// stillPredicted returns the predicted values that count. A new version may have other defaults and spellings, and its package may
+// have replaced files. So after an upgrade, a value counts only if it is public, and a file set it, and no file has another value now.
+func (w *work) stillPredicted(ctx context.Context, before *baseline, status *serverStatus) driver.Settings {
+	if len(before.Predicted) == 0 || status.StoreVersion == before.Version {
+		return before.Predicted
+	}
+	counting, now := maps.Clone(before.Predicted), w.predict(ctx, status, false, nil).Covered
+	maps.DeleteFunc(counting, func(name string, was driver.Value) bool {
+		is := now[name]
+		return was.File == "" || was.Hash != "" || is.File != "" && !is.Equal(was)
+	})
+	return counting
+}
+
+// recheckUnpredicted forgets the changes that a start outside a run has ended. The caller must hold d.acting.
+func (d *Datastore) recheckUnpredicted(ctx context.Context, status *serverStatus) {
+	todo, _ := d.pending.read() // settle() reports a read error
+	if todo.Unpredicted == nil || todo.Unpredicted.StartID == status.StartID {
+		return
+	}
+	if now, err := d.snapshot(ctx, status); err == nil {
+		_, _ = d.saveUnpredicted(status.StartID, todo.Unpredicted.lasting(now.Settings)) // after an error, the next status check tries again
+	}
+}
+
+// predictBoth predicts a restart twice: by the server's files, and with the values that other nodes have shown. The result has the
+// harms of both, because nobody knows which of the two will happen.
+func (d *Datastore) predictBoth(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *driver.Prediction {
+	// A replica may find out whether the cause of its own change is gone. A primary that restarts in place has too much to lose.
+	if todo, _ := d.pending.read(); status.Duty != driver.None && !handsOver {
+		shown = slices.Concat(shown, todo.Unpredicted.export(""))
+	}
+	seen := driver.Settings{}
+	for _, c := range record.StorableUnpredicted(shown) {
+		switch {
+		case slices.Contains(d.kind.Individual, c.Name):
+		case !c.Hidden:
+			seen[c.Name] = driver.Public(c.Seen)
+		case !c.Kept:
+			seen[c.Name] = driver.Private("another value")
+		}
+	}
+	byFiles := d.predict(ctx, status, handsOver, nil)
+	if len(seen) == 0 {
+		return byFiles
+	}
+	believed := d.predict(ctx, status, handsOver, seen)
+	believed.Harms = slices.DeleteFunc(believed.Harms, func(h record.Harm) bool {
+		return slices.ContainsFunc(byFiles.Harms, func(known record.Harm) bool { return known.Kind == h.Kind && known.Setting == h.Setting })
+	})
+	for i := range believed.Harms {
+		believed.Harms[i].Advice = unpredictedAdvice(believed.Harms[i].Setting, shown)
+	}
+	believed.Harms, believed.Covered = append(byFiles.Harms, believed.Harms...), byFiles.Covered
+	return believed
+}
+
+// unpredictedAdvice replaces a driver's advice to edit a file, which does not help if the value comes from elsewhere.
+func unpredictedAdvice(setting string, shown []record.UnpredictedChange) string {
+	if slices.ContainsFunc(shown, func(c record.UnpredictedChange) bool { return c.Name == setting }) {
+		shown = slices.DeleteFunc(slices.Clone(shown), func(c record.UnpredictedChange) bool { return c.Name != setting })
+	}
+	var nodes []string
+	for _, c := range shown {
+		if c.Node != "" && !slices.Contains(nodes, c.Node) {
+			nodes = append(nodes, c.Node)
+		}
+	}
+	const remove = "Look for the cause in the restart command, the unit and the included files, and remove it. "
+	if len(nodes) == 0 {
+		return "It has come back that way before, against the prediction. " + remove + "Then override bad_start."
+	}
+	return fmt.Sprintf("That value was not predicted, but seen on %s. %sThen restart only %[1]s, with the flag --node, to show that the cause is gone.",
+		machine.Some(nodes), remove)
+}
+
+func unpredictedWarning(changes []record.UnpredictedChange) string {
+	var settings []string
+	for _, c := range changes {
+		if c.Hidden {
+			settings = append(settings, "another "+c.Name)
+		} else {
+			settings = append(settings, fmt.Sprintf("%s %q instead of %q", c.Name, c.Seen, c.Predicted))
+		}
+	}
+	return "against the prediction, it has come back with " + machine.Some(settings)
+}

@@ -1,0 +1,144 @@
+package datastore_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// coveringDriver predicts the size in the file "configured", and an unchanged password. The size 0 loses data.
+type coveringDriver struct{ fileDriver }
+
+func (d coveringDriver) Predict(_ context.Context, restart driver.Restart) (p driver.Prediction, err error) {
+	if configured := d.n.read("configured"); configured != "" {
+		p.Covered = driver.Settings{"size": driver.Public(configured).At(d.n.read("place"), 1), "password": driver.Private(d.n.read("password"))}
+	}
+	if restart.Seen["size"].Text == "0" {
+		p.Harms = []record.Harm{{Kind: record.HarmLosesData, Setting: "size", Cause: "It would be empty.", Advice: "Edit its file."}}
+	}
+	return p, nil
+}
+
+func coveredNode(t *testing.T) *node {
+	n := newNode(t)
+	n.store.UseDriver(coveringDriver{fileDriver{n: n}})
+	for name, text := range map[string]string{"role": "replica", "size": "1", "configured": "1", "place": "/etc/server.conf", "start_id": "0"} {
+		n.write(name, text)
+	}
+	return n
+}
+
+// restartWith restarts the server by a command that has a side effect, and returns the changes in the action's report.
+func (n *node) restartWith(effect string) string {
+	n.t.Helper()
+	n.write("restart.sh", effect+"; echo $(($(cat start_id) + 1)) >start.new && mv start.new start_id")
+	end, _ := n.run(record.ActionRestart, refuse)
+	var report record.StartReport
+	if err := json.Unmarshal(end.StartReport, &report); err != nil || end.Phase != wire.PhaseDone {
+		n.t.Fatalf("want the restart DONE with a report; got %s", end.Error)
+	}
+	if all, _ := json.Marshal([]any{end, n.facts().Upkeep}); strings.Contains(string(all), "secret") || (end.Warning == "") != (len(report.Unpredicted) == 0) {
+		n.t.Errorf("want a warning of each change, and no hidden value; got %s", all)
+	}
+	return changesText(report.Unpredicted)
+}
+
+func changesText(changes []record.UnpredictedChange) (text string) {
+	for _, c := range changes {
+		text += fmt.Sprintf("%s:%s>%s ", c.Name, c.Predicted, c.Seen)
+	}
+	return strings.TrimSpace(text)
+}
+
+func TestAStartIsComparedWithItsPrediction(t *testing.T) {
+	type files = map[string]string
+	const upgrade = "echo 2.0 >version; "
+	for name, c := range map[string]struct {
+		files        files
+		effect, want string
+	}{
+		"no change":                    {nil, "true", ""},
+		"as predicted":                 {files{"configured": "2"}, "echo 2 >size", ""},
+		"not predicted":                {nil, "echo 2 >size", "size:1>2"},
+		"predicted in vain":            {files{"configured": "2"}, "true", "size:2>1"},
+		"hidden":                       {nil, "echo secret >password", "password:>"},
+		"not covered":                  {files{"configured": ""}, "echo 2 >size", ""},
+		"a new version's default":      {files{"place": ""}, upgrade + "echo 2 >size", ""},
+		"a new version's file":         {nil, upgrade + "echo 2 >size; echo 2 >configured", ""},
+		"a new version's spelling":     {nil, upgrade + "echo secret >password", ""},
+		"beside a new version":         {nil, upgrade + "echo 2 >size", "size:1>2"},
+		"a new version's command line": {nil, upgrade + "echo 2 >size; echo 2 >configured; : >place", "size:1>2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := coveredNode(t)
+			for file, text := range c.files {
+				n.write(file, text)
+			}
+			if got, reported := n.restartWith(c.effect), changesText(n.facts().Upkeep.Unpredicted); got != c.want || reported != c.want {
+				t.Errorf("want %q; got %q in the action, and %q in the facts", c.want, got, reported)
+			}
+		})
+	}
+}
+
+func TestAChangeIsReportedUntilTheServerStartsWithoutIt(t *testing.T) {
+	n := coveredNode(t)
+	want := func(when, want string) {
+		t.Helper()
+		if got := changesText(n.facts().Upkeep.Unpredicted); got != want {
+			t.Errorf("%s: want %q; got %q", when, want, got)
+		}
+	}
+	n.restartWith("echo 2 >size")
+	first := n.facts().Upkeep.Unpredicted[0].SeenTS
+	n.write("configured", "")
+	n.restartWith("echo 2 >size")
+	want("after a restart that no prediction covers", "size:1>2")
+	if again := n.facts().Upkeep.Unpredicted[0].SeenTS; !again.Equal(first) {
+		t.Errorf("want the time of the first start, %s; got %s", first, again)
+	}
+
+	n.write("size", "1")
+	want("after a change at run time", "size:1>2")
+	n.write("size", "2")
+
+	later := coveredNode(t)
+	saved, err := os.ReadFile(filepath.Join(n.dir, "datastore.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n = later
+	n.write("datastore.json", string(saved))
+	n.write("size", "2")
+	want("after a restart of the agent and the server", "size:1>2")
+	n.write("size", "1")
+	n.write("start_id", "9")
+	want("after a restart by hand", "")
+}
+
+func TestAStopIsJudgedWithWhatOtherNodesHaveShown(t *testing.T) {
+	n := coveredNode(t)
+	end, ran := n.run(record.ActionRestart, `{"start_check": "refuse", "unpredicted": [{"name": "size", "seen": "0", "node": "db-2"}]}`)
+	if !strings.Contains(string(end.Error), record.CodeBadStart) || ran != "" || !strings.Contains(string(end.StartReport), "restart only db-2") {
+		t.Errorf("want a refusal that names db-2; got %s and %s after %q", end.Error, end.StartReport, ran)
+	}
+}
+
+func TestAServerThatRejectsTheDriverAfterARebootEndsTheStartCheck(t *testing.T) {
+	n := checkedNode(t)
+	n.write("restart.sh", scripts["restart"])
+	n.run(record.ActionReboot, refuse)
+	n.write("pid", "no login") // the probe fails without a timeout
+	if end, _ := n.run(record.ActionCheckStart, refuse); !strings.Contains(string(end.StartReport), "not_checked") {
+		t.Errorf("want the settings not checked; got %s and %s", end.StartReport, end.Error)
+	}
+}

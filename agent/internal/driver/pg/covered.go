@@ -1,0 +1,53 @@
+package pg
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+)
+
+// This file connects a prediction with what servers show when they come back.
+
+// cover sets Covered. Call it before tune.
+func (p *Prediction) cover() {
+	p.Covered = driver.Settings{}
+	for name, value := range p.next {
+		s, l := p.server.settings[name], p.lines[name]
+		if s.Source == "command line" && !p.rewritten(l) {
+			l = line{}
+		}
+		if !followsRole(name) && !p.computed(name) {
+			p.Covered[s.Name] = s.show(value).At(l.File, l.Number)
+		}
+	}
+}
+
+// followsRole reports whether a failover manager may change a setting when the server or its primary gets another role.
+func followsRole(name string) bool {
+	return strings.HasPrefix(name, "recovery_") || slices.Contains([]string{"primary_conninfo", "primary_slot_name", "restore_command",
+		"archive_cleanup_command", "promote_trigger_file", "synchronous_standby_names", "synchronized_standby_slots"}, name)
+}
+
+// computed reports whether the server, an extension or the manager chooses a value at each start.
+func (p *Prediction) computed(name string) bool {
+	s := p.server.settings[name]
+	_, inFile := p.lines[name]
+	_, tuned := values{}.tuned(name)
+	managed := p.manager.Name != "" && (slices.Contains(LimitNames, name) || name == "hot_standby") // these depend on the primary's limits
+	return managed || tuned && p.next[name] == s.Default || !inFile && (name == "max_stack_depth" || s.Source == "override" && s.Type != "string") ||
+		name == "wal_buffers" && p.next.number(name) < 4
+}
+
+// believe takes over the public values that other servers have come back with.
+func (p *Prediction) believe(seen driver.Settings) {
+	for name, shown := range seen {
+		name = strings.ToLower(name)
+		if s := p.server.settings[name]; s != nil && shown.Hash == "" {
+			if value, valid := s.parse(shown.Text); valid {
+				p.next[name] = value
+				delete(p.lines, name)
+			}
+		}
+	}
+}

@@ -1,0 +1,39 @@
+package redis
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
+)
+
+// This file connects a prediction with what servers show when they come back.
+
+// covered returns driver.Prediction.Covered.
+func (p *prediction) covered() driver.Settings {
+	certain := maps.Clone(p.next)
+	maps.DeleteFunc(certain, func(name string, next conf.Value) bool {
+		// The role decides replicaof, and the limit of open files can lower maxclients. The agent may be wrong about the default of an
+		// unknown release, and about the spelling of a module's setting.
+		return name == "replicaof" || name == "maxclients" || p.differs(name) && (!p.exact && !next.Set || !conf.Knows(p.own.version(), name))
+	})
+	return settingsOf(certain)
+}
+
+// locations are the private settings that tell a server where its data is. Any other value is the wrong place.
+var locations = []string{"dir", "dbfilename", "appenddirname", "appendfilename"}
+
+// believe takes over the values that other servers have come back with.
+func (p *prediction) believe(seen driver.Settings) {
+	if len(seen) > 0 && len(p.next) == 0 { // the files prove nothing, but most harms depend on several settings
+		p.next = maps.Clone(p.now)
+	}
+	for name, value := range seen {
+		if value.Hash == "" {
+			p.next[name] = conf.Value{Text: value.Text, Public: true}
+		} else if slices.Contains(locations, name) {
+			p.next[name] = conf.Value{Text: value.Hash}
+		}
+	}
+}
