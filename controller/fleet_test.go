@@ -239,7 +239,7 @@ func (f *fleet) SettingsInfo(context.Context, wire.Agent) (record.Settings, erro
 	return record.Settings{}, wire.ErrNotFound
 }
 
-func (f *fleet) RestartInfo(context.Context, wire.Agent) (record.StartReport, error) {
+func (f *fleet) RestartInfoAfter(context.Context, wire.Agent, []record.UnpredictedChange) (record.StartReport, error) {
 	return record.StartReport{}, nil
 }
 

@@ -189,7 +189,8 @@ var specKeys = &keys.Mapping{
 		{Name: "final_check", Type: timeValue, Unset: "no check",
 			About: "The time limit for a final check of the cluster. The check runs after the last stage, but before the stages marked `always`. " +
 				"The run fails (`final_check`) if a node that was healthy at the start is no longer healthy. It also fails if a restarted or " +
-				"rebooted node still reports that it needs a restart or reboot, or if a shard is split. " +
+				"rebooted node still reports that it needs a restart or reboot, if a shard is split, or if a shard that took writes at the start takes none. " +
+				"While such a shard has an alarm, the run [stops no further node of it](../datastores/writes.md#what-a-run-does-about-it). " +
 				"Disabled nodes do not count, and held nodes count only in a split.\n\n" +
 				"A run that ends `DONE` says which nodes it has left out and why, and which node is the primary. If the playbook has only one stage, " +
 				"the run also picks up nodes that match `targets` only later, because their need for a restart or reboot arose during the run.",

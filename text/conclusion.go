@@ -33,6 +33,9 @@ func explainUnfinished(v values) draft {
 		if split, is := node["split"].(map[string]any); is {
 			return explainSplit(split)
 		}
+		if writes := node.object("writes"); writes != nil {
+			return explainOutage(writes)
+		}
 		return node.headline("node {node} still needs a {need}", "node {node} is no longer healthy").
 			cause("Its status is {status}.", "The agent reports: {status_reason}.", "The agent reports: {why}.")
 	}

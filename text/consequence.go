@@ -44,6 +44,8 @@ func forRun(run command.Run, c record.Command, left, working int) (int, string) 
 		return left + working, pastLimit(run)
 	case len(c.Override) > 0:
 		return left + working, pastRule(c.Override[0])
+	case c.Verb == record.VerbResume && run.Error != nil && run.Error.Code == record.CodeUnpredicted:
+		return left + working, "the run accepts the change that nobody predicted, also on later nodes, and continues" + leftText(run)
 	case c.Verb == record.VerbResume:
 		return left + working, "the run continues where each node was" + leftText(run) + withoutFailed(run)
 	case c.Verb == record.VerbPause:

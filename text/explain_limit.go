@@ -18,6 +18,10 @@ func limitExplainers() map[string]explainer {
 		},
 		record.CauseFailover: explainFailover,
 		record.CauseSplit:    explainSplit,
+		record.CauseWritesDown: func(v values) draft {
+			return explainOutage(v).cause("Node {next} stays in service meanwhile.").advice("The run goes on when writes work again.",
+				"If only a restart can cure the cause, cancel this run and start a new one: a run does not wait for writes that were down when it began.")
+		},
 		record.CauseUnsafeToStop: func(v values) draft {
 			return v.headline("node {next} is not safe to stop now").reported("why").
 				defaultAdvice("If the problem does not clear by itself, fix its cause.")
@@ -28,6 +32,13 @@ func limitExplainers() map[string]explainer {
 			return v.headline("stage {stage} could not take a node out of service within {timeout}").causedBy(v.inner("why")).advice(afterTimeout(v))
 		},
 	}
+}
+
+// explainOutage explains a shard that took writes when the run began, and takes none now.
+func explainOutage(v values) draft {
+	d := explainWrites(&record.ShardWrites{Shard: v.text("shard"), Since: v.time("since"), Node: v.text("witness"), Cause: v.text("cause"),
+		Advice: v.text("advice"), Alarm: true}, false)
+	return draft{d.Explanation, v}
 }
 
 func explainUnavailable(v values) draft {

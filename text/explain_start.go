@@ -26,6 +26,7 @@ func startExplainers() map[string]explainer {
 			return v.headline("node {node} {Does} (bad_start)", "the server {Does} (bad_start)", "the server would not restart correctly (bad_start)").
 				cause("{cause}", "{message}", "This also concerns {Others}.", when(v.text("step") != "", "The server was not stopped.")).advice("{advice}")
 		},
+		record.CodeUnpredicted: explainUnpredicted,
 		record.CodeEarlierRevision: func(v values) draft {
 			return v.with("Replicas", v.list("replicas", "and")).headline("the run uses revision {used} of {playbook}").
 				cause("These replicas are too old for revision {revision}: {Replicas}.", "The run lacks the checks that revision {revision} adds.").
@@ -37,6 +38,33 @@ func startExplainers() map[string]explainer {
 				advice("{advice}", "Check the other nodes for the same problem before you retry the run.")
 		},
 	}
+}
+
+func explainUnpredicted(v values) draft {
+	const maxShown = 10
+	changes := record.UnpredictedOf(&record.Error{Code: record.CodeUnpredicted, Data: record.Document(v)})
+	d := v.headline("node {node} has come back with a setting that nobody predicted", "a node has come back with a setting that nobody predicted")
+	for _, c := range changes[:min(len(changes), maxShown)] {
+		d = d.causeLines("On " + c.Node + ", " + Unpredicted(c) + ".")
+	}
+	if more := len(changes) - maxShown; more > 0 {
+		d = d.causeLines(fmt.Sprintf("… and %d more.", more))
+	}
+	d = d.cause("The other nodes may do the same.").advice("Look for the cause in the restart command, the unit and the included files.")
+	if v["earlier"] == true {
+		return d.advice("While node {node} has this setting, a run pauses before it stops another node.")
+	}
+	return d.advice("To accept the change for the other nodes too, resume the run; it still refuses a restart that would do harm.",
+		"Otherwise cancel the run, remove the cause, and restart node {node} again.")
+}
+
+// Unpredicted describes a change that nobody predicted, as a clause.
+func Unpredicted(c record.UnpredictedChange) string {
+	if c.Hidden {
+		return c.Name + " has another value than predicted"
+	}
+	predicted, seen := SettingValues(record.SettingChange{Before: c.Predicted, After: c.Seen})
+	return c.Name + " is " + seen + " instead of the predicted " + predicted
 }
 
 // Harm explains a harm that an agent predicts for its own server.

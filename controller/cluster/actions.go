@@ -42,10 +42,18 @@ func (v *Inventory) AskDigests(ctx context.Context, nodes []record.Node, kinds [
 	})
 }
 
-// AskRestarts asks agents what a restart would do to their servers. It omits nodes that do not respond.
+// AskRestarts asks agents what a restart would do to their servers, given what the other nodes have shown. All nodes must belong to one
+// cluster. The result omits nodes that do not respond.
 func (v *Inventory) AskRestarts(ctx context.Context, nodes []record.Node) map[string]*record.StartReport {
+	repeatable := map[string][]record.UnpredictedChange{}
+	if len(nodes) > 0 {
+		shown := record.UnpredictedIn(v.Known(nodes[0].ClusterID))
+		for i := range nodes {
+			repeatable[nodes[i].NodeID] = nodes[i].Repeatable(shown)
+		}
+	}
 	return askEach(ctx, v, nodes, func(agent wire.Agent) (*record.StartReport, bool) {
-		report, err := v.Agents.RestartInfo(ctx, agent)
+		report, err := v.Agents.RestartInfoAfter(ctx, agent, repeatable[agent.Node])
 		return report.Storable(), err == nil
 	})
 }

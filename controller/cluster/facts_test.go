@@ -55,7 +55,7 @@ func (a *answers) SettingsInfo(context.Context, wire.Agent) (record.Settings, er
 	return record.Settings{}, wire.ErrNotFound
 }
 
-func (a *answers) RestartInfo(context.Context, wire.Agent) (record.StartReport, error) {
+func (a *answers) RestartInfoAfter(context.Context, wire.Agent, []record.UnpredictedChange) (record.StartReport, error) {
 	return record.StartReport{}, nil
 }
 

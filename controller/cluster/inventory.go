@@ -27,7 +27,7 @@ type agents interface {
 	StoreInfo(ctx context.Context, agent wire.Agent) (wire.StoreInfo, error)
 	ShardsInfo(ctx context.Context, agent wire.Agent) (wire.ShardsInfo, error)
 	ActionsInfo(ctx context.Context, agent wire.Agent) (wire.ActionsInfo, error)
-	RestartInfo(ctx context.Context, agent wire.Agent) (record.StartReport, error)
+	RestartInfoAfter(ctx context.Context, agent wire.Agent, shown []record.UnpredictedChange) (record.StartReport, error)
 	SettingsInfo(ctx context.Context, agent wire.Agent) (record.Settings, error)
 	DigestsInfo(ctx context.Context, agent wire.Agent, kinds []string) (wire.DigestsInfo, error)
 }

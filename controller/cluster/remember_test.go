@@ -32,7 +32,7 @@ func (answersOf) SettingsInfo(context.Context, wire.Agent) (record.Settings, err
 	return record.Settings{}, wire.ErrNotFound
 }
 
-func (answersOf) RestartInfo(context.Context, wire.Agent) (record.StartReport, error) {
+func (answersOf) RestartInfoAfter(context.Context, wire.Agent, []record.UnpredictedChange) (record.StartReport, error) {
 	return record.StartReport{}, nil
 }
 

@@ -35,7 +35,7 @@ func (slowAgents) SettingsInfo(context.Context, wire.Agent) (record.Settings, er
 	return record.Settings{}, wire.ErrNotFound
 }
 
-func (slowAgents) RestartInfo(context.Context, wire.Agent) (record.StartReport, error) {
+func (slowAgents) RestartInfoAfter(context.Context, wire.Agent, []record.UnpredictedChange) (record.StartReport, error) {
 	return record.StartReport{}, nil
 }
 

@@ -133,6 +133,9 @@ func (e *stepper) endAction(n *ledger.Node, end Ended) {
 	switch {
 	case a.State == record.ActionDone:
 		e.actionDone(n)
+		if why := choose.UnacceptedAfter(e.view, n); why != nil {
+			e.pauseNow(why)
+		}
 	case e.bootDecides(n):
 		e.awaitEffect(n, true)
 	case a.State != record.ActionFailed:

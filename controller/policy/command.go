@@ -112,6 +112,7 @@ func (e *Engine) resume(c Command) {
 	e.override(c)
 	if e.ledger.Run.State != record.RunRunning {
 		c.Report(e.ledger, record.Event{Type: record.EventRunResumed})
+		e.ledger.Accept(record.UnpredictedOf(e.ledger.Run.Error))
 		e.unpause()
 	}
 }

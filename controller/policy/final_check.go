@@ -5,7 +5,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// recordStartHealth records which nodes the final check need not find healthy. It returns false while it waits for facts.
+// recordStartHealth records which nodes the final check need not find healthy, and which shards take writes. It returns false while it
+// waits for facts, or if the commit fills up before it is done.
 func (e *stager) recordStartHealth(key FactKey) bool {
 	seen := e.facts.ask(key, factsEvery, true)
 	if seen == nil {
@@ -13,6 +14,12 @@ func (e *stager) recordStartHealth(key FactKey) bool {
 	}
 	for _, n := range choose.UnwellNodes(e.Records(), seen) {
 		e.ledger.SetUnwellAtStart(n)
+	}
+	for _, n := range choose.WritableNodes(e.Records(), seen) {
+		if e.yield() {
+			return false
+		}
+		e.ledger.SetTookWrites(n)
 	}
 	return true
 }
@@ -29,6 +36,7 @@ func (e *Engine) runFinalCheck() bool {
 		return false
 	}
 	e.facts.spend(lastingKey)
+	e.judgeWrites()
 	verdict := choose.FinalCheck(e.Records(), seen)
 	e.ledger.SetFinalCheck(verdict.Wait)
 	switch verdict.Outcome {

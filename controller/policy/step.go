@@ -270,6 +270,7 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 	if !e.view.Simulated {
 		ignoreWork := e.stops.cleared[n] == nil || e.ledger.Run.Overrides(record.RuleOtherWork) // only a step that needs a clearance can wait
 		args = n.Fact.WithPostponing(step.Action, args, e.ledger.Run.Retries, ignoreWork)
+		args = n.Fact.WithUnpredicted(step.Action, args, choose.Unpredicted(e.view, n))
 	}
 	action, err := e.ledger.NextAction(n, args, secrets)
 	if err != nil {

@@ -112,7 +112,7 @@ func (e *stepper) electionCleared() bool {
 }
 
 // decideStop returns why a node's stop step is blocked. If it returns nil, it has allowed the step, moved the node to a later batch,
-// or sent the node back to an earlier step.
+// sent the node back to an earlier step, or paused the run.
 func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
 	if cause := verdicts.PutsOff(n); cause != nil {
 		e.endClearanceWait(n)
@@ -129,6 +129,11 @@ func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choos
 	wait := verdicts.BlockedBy(n, old)
 	if wait != nil && e.wouldStart(n, seen) { // a step that will be skipped is never blocked
 		return wait
+	}
+	if why := choose.Unaccepted(e.view, n); why != nil && e.wouldStart(n, seen) {
+		e.endClearanceWait(n)
+		e.pauseNow(why)
+		return nil
 	}
 	if step, due := e.handOverDue(n, seen); due {
 		e.endClearanceWait(n)

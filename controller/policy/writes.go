@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The run watches whether its shards take writes. The result is for people, and changes no decision about nodes. The run polls the
+// The run watches whether its shards take writes. choose/outage.go decides what follows from that. The run polls the
 // shards that it works on, and those that are down. Each node has its own request, so that a hung node delays no other. The other
 // shards are known from their etcd keys.
 
@@ -109,7 +109,12 @@ func (e *stepper) judgeWrites() {
 			worked = append(worked, shards[id]...)
 		}
 	}
+	alarms := e.ledger.Run.Writes.Alarms()
 	e.ledger.SetWrites(states)
+	if e.ledger.Run.Writes.Alarms() < alarms { // a batch may have waited for this
+		e.retryRefused()
+		e.cycle.effects.Continue = true
+	}
 	polled := slices.DeleteFunc(append(down, worked...), func(n *ledger.Node) bool { return !n.Fact.Postpones() && !slices.Contains(down, n) })
 	polled = polled[:min(len(polled), maxWritesPolled)]
 	for _, n := range w.polled {
@@ -126,7 +131,7 @@ func (e *stepper) writesDeadlines() (deadlines []*time.Time) {
 		return nil
 	}
 	for _, shard := range e.ledger.Run.Writes.Down() {
-		deadlines = append(deadlines, shifted(shard.Since, record.WritesAlarmAfter))
+		deadlines = append(deadlines, shard.AlarmTS())
 	}
 	return append(deadlines, e.writes.settled)
 }

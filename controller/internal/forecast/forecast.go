@@ -90,6 +90,14 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 	}
 	strays := run.AwaitedStrays(known)
 	result.addHarms(slices.DeleteFunc(found, func(f finding) bool { return strays[f.node] }), run.StartCheck())
+	repeatable := slices.DeleteFunc(record.FewUnpredicted(record.UnpredictedIn(known)), func(c record.UnpredictedChange) bool {
+		return !slices.ContainsFunc(targets, func(n record.Node) bool { return n.MayRepeat(c) })
+	})
+	if len(repeatable) > 0 {
+		warning := record.UnpredictedError(repeatable)
+		warning.Data["earlier"] = true
+		result.Warnings = append(result.Warnings, *warning)
+	}
 	return result
 }
 

@@ -56,13 +56,14 @@ type admission struct {
 // shortage is why the cluster cannot spare a node.
 type shortage struct {
 	node     *ledger.Node
-	rule     record.Rule // limit, copies, failover or split
+	rule     record.Rule // limit, copies, failover or split; empty for an outage, which nobody can override
 	limit    int
 	ofGroup  bool           // true for a group's limit, false for the cluster's limit
 	siblings []*ledger.Node // the copies that are out, if `spread` sets the limit
 	shard    string
 	primary  *ledger.Node
 	split    *record.Split
+	outage   *record.ShardWrites
 }
 
 func newAdmission(v *View, g *ledger.Group, locked map[string]reservation.Holder) *admission {
@@ -140,9 +141,9 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	return nil
 }
 
-// awaitsOnePrimary returns the split or the pending failover that keeps the current stage from touching a node, or nil.
+// awaitsOnePrimary returns the split, the pending failover or the outage of writes that keeps the current stage from touching a node, or nil.
 func (v *View) awaitsOnePrimary(n *ledger.Node) *shortage {
-	return cmp.Or(v.awaitsReunion(n), v.awaitsFailover(n))
+	return cmp.Or(v.awaitsReunion(n), v.awaitsFailover(n), v.awaitsWrites(n))
 }
 
 // canCure reports whether the current stage would cure a node by stopping it, and can do so now without any risk.

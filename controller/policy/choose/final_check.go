@@ -57,6 +57,9 @@ func FinalCheck(r *ledger.Records, seen *Facts) FinalVerdict {
 			problems = append(problems, map[string]any{"node": split.Stray(), "split": map[string]any(split.Data())})
 		}
 	}
+	for _, shard := range lostWrites(r) {
+		problems = append(problems, map[string]any{"node": shard.Node, "writes": map[string]any(outageData(&shard))})
+	}
 	for _, n := range r.Nodes {
 		if problem := finalProblem(r, n, observed(n, seen)); problem != nil {
 			problems = append(problems, problem)

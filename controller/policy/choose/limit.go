@@ -87,7 +87,9 @@ func protects(r *ledger.Records) bool {
 }
 
 // admits reports whether any of the admission rules applies to the current stage.
-func admits(v *View) bool { return protects(v.Records) || v.heedsFailovers() || v.heedsSplits() }
+func admits(v *View) bool {
+	return protects(v.Records) || v.heedsFailovers() || v.heedsSplits() || v.heedsAlarms()
+}
 
 // DefaultLimit returns how many nodes of a group may be down: the stage's largest batch plus its allowed failures. It is 0 if there is no such limit.
 func DefaultLimit(stage *playbook.Stage, b ledger.Budget) int {
@@ -130,13 +132,15 @@ func SparedBesideOwn(v *View, g *ledger.Group, nodes []*ledger.Node) bool {
 func (why *shortage) wait(v *View, g *ledger.Group, locked map[string]reservation.Holder) record.Wait {
 	wait := newLimitWait(v.Records, g)
 	wait.Node = why.node.ID()
-	switch why.rule {
-	case record.RuleFailover:
+	switch {
+	case why.rule == record.RuleFailover:
 		wait.Data, wait.Node = failoverData(why), why.primary.ID()
-	case record.RuleSplit:
+	case why.rule == record.RuleSplit:
 		wait.Data, wait.Node = why.split.Data(), why.split.Stray()
 		wait.Data["code"] = record.CauseSplit
-	case record.RuleCopies:
+	case why.outage != nil:
+		wait.Data = outageData(why.outage)
+	case why.rule == record.RuleCopies:
 		wait.Data = copiesData(v, why.shard, locked)
 	default:
 		wait.Data = limitData(v, g, why, locked)

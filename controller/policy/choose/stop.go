@@ -199,7 +199,7 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	var wait record.Wait
 	caveat := forbidding(&v.Run, v.Step(n), &n.Fact)
 	switch why, obstacle := s.lacks(n, healthy), obstacle(v, n); {
-	case why != nil && why.rule == record.RuleSplit:
+	case why != nil && (why.rule == record.RuleSplit || why.outage != nil):
 		wait = why.wait(v, g, s.locked)
 	case v.Step(n).HandsOver() && caveat == nil && obstacle == nil:
 		return nil

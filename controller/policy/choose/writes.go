@@ -47,18 +47,21 @@ func (old WritesEvidence) With(fact *record.Node, at time.Time) WritesEvidence {
 	return next
 }
 
-// WriteShards groups the nodes by shard. It leaves out the shards without a driver, and those in which the run has no work. A node
-// with several shards reports on the first shard if it has a role there; the others may only count votes. Otherwise it reports on the
-// cluster as a whole.
+// writeShard returns the shard on whose writes a node reports. A node with several shards reports on the first shard if it has a role
+// there; the others may only count votes. Otherwise it reports on the cluster as a whole.
+func writeShard(n *ledger.Node) string {
+	if held := lastShards(&n.Fact); len(held) == 1 || len(held) > 1 && held[0].Role != "" {
+		return held[0].ID
+	}
+	return wholeCluster
+}
+
+// WriteShards groups the nodes by shard. It leaves out the shards without a driver, and those in which the run has no work.
 func WriteShards(r *ledger.Records) map[string][]*ledger.Node {
 	shards := map[string][]*ledger.Node{}
 	for _, n := range r.Nodes {
-		switch held := lastShards(&n.Fact); {
-		case n.Fact.Disabled || len(held) == 0 && n.Fact.NeverHealthy:
-		case len(held) == 1, len(held) > 1 && held[0].Role != "":
-			shards[held[0].ID] = append(shards[held[0].ID], n)
-		default:
-			shards[wholeCluster] = append(shards[wholeCluster], n)
+		if !n.Fact.Disabled && (len(lastShards(&n.Fact)) > 0 || !n.Fact.NeverHealthy) {
+			shards[writeShard(n)] = append(shards[writeShard(n)], n)
 		}
 	}
 	for id, nodes := range shards {
@@ -98,20 +101,25 @@ func ShardWrites(r *ledger.Records, old record.ShardWrites, lastUp time.Time, no
 	}
 	next.Announced = slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return causesAnnouncedDowntime(r, n, old.Announced) })
 	if next.State == record.WritesDown {
-		next.Announced = next.Announced || old.Announced
-		next.Alarm = old.Alarm || !next.Announced && r.Due(new(next.Since.Add(record.WritesAlarmAfter)))
+		next.AnnouncedUntil = old.AnnouncedUntil
+		if old.Announced && !next.Announced {
+			next.AnnouncedUntil = new(r.Now)
+		}
+		next.Alarm = old.Alarm || !next.Announced && r.Due(next.AlarmTS())
 	}
 	return next, lastUp
 }
 
-// causesAnnouncedDowntime reports whether the run is stopping a node whose stop was known to interrupt clients. A stopped server no
-// longer reports that caveat, so the previous answer holds until the node is healthy again.
+// causesAnnouncedDowntime reports whether the run or a hold has stopped a node whose stop was known to interrupt clients, and the node is
+// not back yet. A stopped server no longer reports that caveat, so the previous answer holds meanwhile.
 func causesAnnouncedDowntime(r *ledger.Records, n *ledger.Node, before bool) bool {
-	switch {
-	case n.BatchEntry() == nil:
-		return false
-	case TraitsOf(r).ExternalWork:
+	switch entry := n.BatchEntry(); {
+	case r.HoldOn(n) != nil, entry != nil && TraitsOf(r).ExternalWork:
 		return before || n.Fact.HasDowntime()
+	case entry == nil:
+		return before && !serves(n) && tookOut(r, n)
+	case entry.State == record.NodeStageChecking:
+		return before && !n.Healthy()
 	case n.Acts():
 		return before || n.LastAction().StopsInPlace(&n.Fact)
 	}

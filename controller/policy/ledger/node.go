@@ -218,6 +218,12 @@ func (l *nodeWriter) SetUnwellAtStart(n *Node) {
 	}
 }
 
+// SetTookWrites records that the node's shard took writes when the run began.
+func (l *nodeWriter) SetTookWrites(n *Node) {
+	n.TookWrites = true
+	l.mark(n)
+}
+
 // ReopenNode adds a finished node to the current rollback or cleanup stage. It saves the node's previous final state.
 func (l *Ledger) ReopenNode(n *Node) {
 	if n.Before == nil {

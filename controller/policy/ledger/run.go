@@ -191,6 +191,16 @@ func (l *runWriter) Override(rules []record.Rule) {
 	l.change().Override = slices.Compact(all)
 }
 
+// Accept records that a person has accepted unpredicted changes. If the list is full, it forgets the oldest changes, and the run may
+// pause for those again.
+func (l *runWriter) Accept(changes []record.UnpredictedChange) {
+	for _, c := range changes {
+		if accepted := l.Run.Accepted; !c.In(accepted) {
+			l.change().Accepted = append(slices.Clone(accepted[max(0, len(accepted)-2*record.MaxUnpredicted):]), c)
+		}
+	}
+}
+
 // SetRestored records that the store has been restored from a backup.
 func (l *runWriter) SetRestored() {
 	l.change().RestoredTS = new(l.Now)

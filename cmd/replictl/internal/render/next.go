@@ -306,6 +306,8 @@ func afterHoldUp(run *record.Run) []Suggestion {
 			stray = "NODE"
 		}
 		return []Suggestion{nodes, Suggest("hold the stray node while you repair it", "node hold "+stray+" --cluster "+run.Cluster+" --reason WHY")}
+	case w != nil && w.Data["code"] == record.CauseWritesDown:
+		return []Suggestion{nodes, Suggest("end the run, if only a restart can bring writes back", "run cancel "+run.ID)}
 	case run.Writes.Alarmed() || EndedWithoutWrites(run) != "":
 		return []Suggestion{nodes}
 	case run.Activity != record.ActivityWaiting || w == nil:

@@ -156,6 +156,9 @@ func upkeepLines(u *record.Upkeep) (lines [][]string) {
 			lines = append(lines, line)
 		}
 	}
+	for _, change := range u.Unpredicted {
+		lines = append(lines, []string{"Unpredicted:", layout.OneLine(text.Unpredicted(change))})
+	}
 	for _, caveat := range u.Caveats {
 		lines = append(lines, []string{"Caveat:", layout.OneLine(caveat.Code + ": " + text.Plain(caveat.Message))})
 	}

@@ -1,0 +1,55 @@
+package choose
+
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// A playbook with final_check answers for the shards that took writes when its run began. If such a shard takes none now, the run may be
+// the cause. So it stops no further node of that shard, and does not end DONE. A shard whose writes were down from the start is exempt,
+// because the run may be its cure.
+
+// WritableNodes returns the nodes of the shards that take writes in a status check of all nodes. It omits the nodes that are marked already.
+func WritableNodes(r *ledger.Records, seen *Facts) []*ledger.Node {
+	up := map[string]bool{}
+	for _, n := range r.Nodes {
+		if fact := observed(n, seen); fact.Upkeep != nil && fact.Upkeep.Writes.Is(record.WritesUp) && fact.Status != record.StatusUnreachable {
+			up[writeShard(n)] = true
+		}
+	}
+	return r.Filter(func(n *ledger.Node) bool { return !n.TookWrites && up[writeShard(n)] })
+}
+
+// lostWrites returns the shards that took writes when the run began, and take none now. Announced downtime does not count.
+func lostWrites(r *ledger.Records) []record.ShardWrites {
+	return slices.DeleteFunc(slices.Clone(r.Run.Writes.Down()), func(s record.ShardWrites) bool {
+		return s.Announced && !s.Alarm || !slices.ContainsFunc(r.Nodes, func(n *ledger.Node) bool { return n.TookWrites && writeShard(n) == s.Shard })
+	})
+}
+
+// heedsAlarms reports whether an alarm about writes may block the current stage.
+func (v *View) heedsAlarms() bool {
+	return v.Run.Writes.Alarmed() && hasFinalCheck(v) && mayBlock(v.Records)
+}
+
+// awaitsWrites returns the alarm that keeps the current stage from stopping a node, or nil. The run may start a node that is down, and
+// may repeat a restart from which a node has not recovered.
+func (v *View) awaitsWrites(n *ledger.Node) *shortage {
+	if !v.heedsAlarms() || knownNotServing(n) || tookOut(v.Records, n) || !MayStopNode(v.StageSpec(), &n.Fact) {
+		return nil
+	}
+	for _, shard := range lostWrites(v.Records) {
+		if shard.Alarm && shard.Shard == writeShard(n) {
+			return &shortage{node: n, outage: &shard}
+		}
+	}
+	return nil
+}
+
+func outageData(s *record.ShardWrites) record.Document {
+	data := s.Data()
+	data["code"], data["witness"] = record.CauseWritesDown, s.Node
+	return data
+}
