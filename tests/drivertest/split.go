@@ -39,7 +39,7 @@ func (f *Fleet) JudgeSplit(stray *Server, repair func(), texts ...string) {
 // awaitScreen waits until the output of a replictl command contains all the texts, and returns the output on one line.
 func (f *Fleet) awaitScreen(texts []string, args ...string) (screen string) {
 	f.T.Helper()
-	f.Timeout.For(f.T, "replictl "+strings.Join(args, " ")+" shows the split", func() error {
+	f.Timeout.For(f.T, "replictl "+strings.Join(args, " ")+" shows "+strings.Join(texts, ", "), func() error {
 		printed := f.Try("", nil, args...)
 		screen = oneLine(printed.Stdout + printed.Stderr)
 		for _, text := range texts {
