@@ -44,7 +44,7 @@ type installation struct {
 
 // released returns the versions whose data and commands must keep working. Set $PREVIOUS to test other tags or commits.
 func released() []string {
-	return strings.Fields(cmp.Or(os.Getenv("PREVIOUS"), "23920b0 6ba8d61 bfc36b1 0630310"))
+	return strings.Fields(cmp.Or(os.Getenv("PREVIOUS"), "23920b0 6ba8d61 bfc36b1 0630310 8dc415c"))
 }
 
 // build builds a version, and returns the directory of its programs.
