@@ -33,7 +33,8 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	if own.isPrimary() {
-		a.File = fields{"appendonly": files.FirstWord("appendonly"), "replicaof": files.FirstWord("replicaof", "slaveof")}
+		source, at := files.Last("replicaof", "slaveof")
+		a.File = fields{"appendonly": files.FirstWord("appendonly"), "replicaof": strings.ToLower(source), "replicaof_in": at.File}
 	} else {
 		r.askPrimary(ctx, a)
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -38,6 +39,11 @@ func (l *lab) startCLI(args ...string) func() error {
 
 func (l *lab) do(i int, command string) {
 	l.Must(l.clients[i].Do(l.Context(), arguments(command)...).Err())
+}
+
+// indexOf returns the index of the server with an address.
+func (l *lab) indexOf(address string) int {
+	return slices.IndexFunc(l.servers, func(s *drivertest.Server) bool { return l.client(s).Options().Addr == address })
 }
 
 func (l *lab) nodeID(i int) string { return l.clients[i].ClusterMyID(l.Context()).Val() }

@@ -7,10 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
@@ -35,35 +37,87 @@ func (l *lab) outgrow() {
 	}
 }
 
+// These values follow the advice of a refused plan.
+var (
+	removeLine = drivertest.Advice{Pattern: `Correct (?:or remove \w+ in )?line (\d+) of (/\S+\.conf)`,
+		Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) { f.RemoveLine(parts[1], parts[0]) }}
+	writeSetting = drivertest.Advice{Pattern: `Write (\S+ \S+) into line (\d+) of (/\S+\.conf)`,
+		Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+			f.EditFile(parts[2], func(lines []string) []string {
+				lines[number(parts[1])-1] = parts[0]
+				return lines
+			})
+		}}
+	addLineEnd = drivertest.Advice{Pattern: `Add a line end to (/\S+\.conf)`,
+		Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+			f.EditFile(parts[0], func(lines []string) []string { return lines })
+		}}
+	setAtRunTime = drivertest.Advice{Pattern: `[Ff]irst run (CONFIG SET \w+ \w+)`,
+		Follow: func(_ *drivertest.Fleet, c drivertest.Cluster, parts []string) { c.(*lab).do(0, parts[0]) }}
+	// The test's clients still use the old password, so the line gets the new password as a second one.
+	addPassword = drivertest.Advice{Pattern: `line (\d+) of (/\S+\.conf) defines the user default.*? add the password to it`,
+		Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+			f.EditFile(parts[1], func(lines []string) []string {
+				lines[number(parts[0])-1] += " >rotated"
+				return lines
+			})
+		}}
+)
+
 func TestDriftedServersAreRefusedOnlyForRealHarms(t *testing.T) {
 	t.Parallel()
 	type drift = drivertest.Drift
 	sharded := func(l *drivertest.Lab) drivertest.Copies { return clustered(l, testenv.Redis(l), "", "", "") }
 	dataLoss := []record.Rule{record.CodeDataLoss}
+	typo := drift{Name: "a typo on a primary", Start: pair(""), Apply: edit("requirepas "+drivertest.Password, 0), Harm: record.HarmFileError, Names: []string{"line 14 of"}}
+	evicting := drift{Name: "maxmemory on a primary", Start: pair(smallCache), Apply: inLab((*lab).outgrow), Harm: record.HarmLosesData, Names: []string{"Write maxmemory 200mb"}}
+	full := drift{Name: "maxmemory without eviction", Start: pair("maxmemory 4mb"), Apply: inLab((*lab).outgrow), Harm: record.HarmStopsWrites, Names: []string{"OOM"}}
+	swallowed := drift{Name: "a comment without a line end", Harm: record.HarmLosesData,
+		Start: func(l *drivertest.Lab) drivertest.Copies {
+			l.WriteFile("conf.d/2.conf", "appendonly yes\n")
+			return pair("save \"\"\ninclude " + l.Dir + "/conf.d/*.conf")(l)
+		},
+		Apply: inLab(func(l *lab) { l.WriteFile("conf.d/1.conf", "hz 20\n# managed") })}
+	relativeAOF := drift{Name: "appendonly in a relative include", Start: pair(""), Harm: record.HarmLosesData, AlsoOverride: dataLoss, Names: []string{"appendonly"},
+		Apply: inLab(func(l *lab) {
+			l.WriteFile("redis-1/local.conf", "appendonly yes")
+			l.appendToFile(0, "include local.conf")
+		})}
+	foreignReplica := drift{Name: "a foreign source on a replica", Start: pair(""), Apply: inLab(func(l *lab) { l.appendToFile(1, l.foreign()) }), Harm: record.HarmForeignSource}
+	hiddenPassword := drift{Name: "a new password that a rewritten line hides", Start: pair(""), Harm: record.HarmCannotFollow, Names: []string{"overrides requirepass"},
+		Apply: inLab(func(l *lab) {
+			for i, client := range l.clients {
+				l.Must(client.ConfigRewrite(l.Context()).Err())
+				l.Must(client.Do(l.Context(), "ACL", "SETUSER", "default", ">rotated").Err())
+				l.appendToFile(i, "masterauth rotated")
+			}
+			l.appendToFile(0, "requirepass rotated")
+		})}
 	drivertest.RunDrifts(t,
-		drift{Name: "a typo on a primary", Start: pair(""), Apply: edit("requirepas "+drivertest.Password, 0), Harm: record.HarmFileError, Names: []string{"line 14 of"}},
+		typo, typo.Advised(removeLine), evicting, evicting.Advised(writeSetting), full, full.Advised(writeSetting), swallowed, swallowed.Advised(addLineEnd),
+		relativeAOF, relativeAOF.Advised(setAtRunTime), foreignReplica, foreignReplica.Advised(removeLine), hiddenPassword, hiddenPassword.Advised(addPassword),
+		drift{Name: "maxmemory without eviction on a replica", Start: pair(""), Changes: map[string]string{"maxmemory": "4mb"},
+			Apply: inLab(func(l *lab) { l.outgrow(); l.appendToFile(1, "maxmemory 4mb") })},
+		drift{Name: "maxmemory without eviction that a replica obeys", Start: pair("replica-ignore-maxmemory no"), Harm: record.HarmLosesData,
+			Apply: inLab(func(l *lab) { l.outgrow(); l.appendToFile(1, "maxmemory 4mb") })},
+		drift{Name: "more replicas than there are", Start: pair(""), Apply: edit("min-replicas-to-write 2", 0, 1), Harm: record.HarmStopsWrites},
+		drift{Name: "as many replicas as there are", Start: pair(""), Apply: edit("min-replicas-to-write 1", 0, 1), Changes: map[string]string{"min-replicas-to-write": "1"}},
+		drift{Name: "a new ACL rule", Start: pair(""), Apply: edit("user app on >pw ~* +get", 1), PartlyChecked: true, Names: []string{"the ACL rules in"}},
 		drift{Name: "a missing include on a replica", Start: pair(""), Apply: edit("include none.conf", 1), Harm: record.HarmFileError},
 		drift{Name: "too few databases", Start: pair(""), Harm: record.HarmFileError, Apply: inLab(func(l *lab) {
 			l.Must(l.clients[0].Set(l.Context(), "key", 1, 0).Err())
 			l.Must(l.clients[0].Move(l.Context(), "key", 9).Err())
 			l.appendToFile(1, "databases 4")
 		})},
-		drift{Name: "appendonly in a relative include", Start: pair(""), Harm: record.HarmLosesData, AlsoOverride: dataLoss, Names: []string{"appendonly"},
-			Apply: inLab(func(l *lab) {
-				l.WriteFile("redis-1/local.conf", "appendonly yes")
-				l.appendToFile(0, "include local.conf")
-			})},
 		drift{Name: "dbfilename on a primary", Start: pair(""), Apply: edit("dbfilename new.rdb", 0), Harm: record.HarmLosesData},
 		drift{Name: "dbfilename on a replica", Start: pair(""), Apply: edit("dbfilename new.rdb", 1), Changes: map[string]string{"dbfilename": ""}},
 		drift{Name: "appendonly with a hand-over", Start: watchedTrio(""), Apply: edit("appendonly yes", 0, 1, 2), Changes: map[string]string{"appendonly": "yes"}},
 		drift{Name: "save turned off", Start: pair(""), Apply: edit(`save ""`, 0, 1), Changes: map[string]string{"save": ""}},
-		drift{Name: "maxmemory on a primary", Start: pair(smallCache), Apply: inLab((*lab).outgrow), Harm: record.HarmLosesData, Names: []string{"Write maxmemory 200mb"}},
 		drift{Name: "maxmemory under Sentinel", Start: watchedTrio(smallCache), Apply: inLab((*lab).outgrow), Harm: record.HarmLosesData},
 		drift{Name: "maxmemory that a replica ignores", Start: pair(""), Changes: map[string]string{"maxmemory": "4mb"},
 			Apply: inLab(func(l *lab) { l.outgrow(); l.appendToFile(1, smallCache) })},
 		drift{Name: "maxmemory that a replica obeys", Start: pair("replica-ignore-maxmemory no"), Harm: record.HarmLosesData,
 			Apply: inLab(func(l *lab) { l.outgrow(); l.appendToFile(1, smallCache) })},
-		drift{Name: "a foreign source on a replica", Start: pair(""), Apply: inLab(func(l *lab) { l.appendToFile(1, l.foreign()) }), Harm: record.HarmForeignSource},
 		drift{Name: "a foreign source on a primary", Start: pair(""), Apply: inLab(func(l *lab) { l.appendToFile(0, l.foreign()) }),
 			Harm: record.HarmForeignSource, AlsoOverride: dataLoss},
 		drift{Name: "a foreign source that the failover replaces", Start: watchedTrio(""), Apply: inLab(func(l *lab) { l.appendToFile(0, l.foreign()) })},
@@ -71,15 +125,6 @@ func TestDriftedServersAreRefusedOnlyForRealHarms(t *testing.T) {
 		drift{Name: "no masterauth on a primary", Start: watchedTrio(""), Apply: edit(`masterauth ""`, 0), Harm: record.HarmCannotFollow, Names: []string{"without masterauth"}},
 		drift{Name: "no masterauth on a primary in place", Start: pair(""), Apply: edit(`masterauth ""`, 0), Changes: map[string]string{"masterauth": ""}},
 		drift{Name: "a wrong masterauth on a replica", Start: pair(""), Apply: edit("masterauth "+drivertest.Password, 1), Harm: record.HarmCannotFollow},
-		drift{Name: "a new password that a rewritten line hides", Start: pair(""), Harm: record.HarmCannotFollow, Names: []string{"overrides requirepass"},
-			Apply: inLab(func(l *lab) {
-				for i, client := range l.clients {
-					l.Must(client.ConfigRewrite(l.Context()).Err())
-					l.Must(client.Do(l.Context(), "ACL", "SETUSER", "default", ">rotated").Err())
-					l.appendToFile(i, "masterauth rotated")
-				}
-				l.appendToFile(0, "requirepass rotated")
-			})},
 		drift{Name: "no TLS on a replica", Start: pair(""), Apply: edit("tls-replication no", 1), Harm: record.HarmCannotFollow},
 		drift{Name: "a harmless change in a Cluster", Start: sharded, Apply: edit("hz 20", 0, 1, 2, 3, 4, 5), Changes: map[string]string{"hz": "20"}},
 		drift{Name: "another identity in a Cluster", Start: sharded, Apply: edit("cluster-config-file new.conf", 3), Harm: record.HarmCannotFollow},
@@ -98,6 +143,45 @@ func TestDebiansFileShowsNoChangeEvenAfterAFailover(t *testing.T) {
 			base: strings.NewReplacer("/var/lib/redis", in.Dir, "/var/log/redis", ".", "/run/redis", ".", "daemonize yes", "daemonize no").Replace(string(packaged))}
 		return l.replicate("", "", "", "").watch()
 	}})
+}
+
+func TestAFailoverThatWouldRepeatAModuleIsAnnounced(t *testing.T) {
+	t.Parallel()
+	in := drivertest.NewLab(t)
+	include := "include " + in.WriteFile("modules.conf", loadModule(in)+"\n")
+	l := replicated(in, testenv.Redis(t), "", include, include+"\nreplica-priority 1", include).watch()
+	f := l.attach()
+	defer f.ShowIfFailed()
+	says(f, 0, "plan "+drivertest.Quick, "not checked", "copies loadmodule from "+l.Dir+"/modules.conf")
+	says(f, 0, quickly, "cannot start again")
+	says(f, 1, "plan "+drivertest.Quick, "loads a module for the second time")
+	l.WriteFile("modules.conf", "")
+	l.appendToFile(0, loadModule(in))
+	says(f, 0, quickly)
+	if printed := f.Do("plan", drivertest.Quick); strings.Contains(printed, "ot checked") {
+		t.Errorf("want a failover to be harmless once the main files load the module; got:\n%s", printed)
+	}
+}
+
+func TestTheAdvisedUserSurvivesARestart(t *testing.T) {
+	t.Parallel()
+	for _, settings := range []string{"", "aclfile users.acl"} {
+		s := startSingle(t, testenv.Redis(t))
+		if admin := "user admin on >pw ~* &* +@all\n"; settings != "" {
+			s.base = strings.Replace(s.base, admin, "", 1)
+			s.WriteFile("users.acl", admin)
+		}
+		s.reset(settings)
+		advice := regexp.MustCompile(`(ACL SETUSER .*)\n# then run (.*) if the server has an aclfile; otherwise .* with (\w+) in place of (.*)`).FindStringSubmatch(rights(driver.Config{}))
+		s.Must(s.client.Do(t.Context(), arguments(advice[1])...).Err())
+		if settings != "" {
+			s.Must(s.client.Do(t.Context(), arguments(advice[2])...).Err())
+		} else {
+			settings = strings.Replace(advice[1], advice[4], advice[3], 1)
+		}
+		s.reset(settings)
+		s.Must(s.client.Do(t.Context(), "ACL", "DRYRUN", "replicante", "INFO").Err())
+	}
 }
 
 func TestAHarmThatAppearsDuringARunIsRefusedUntilItIsFixed(t *testing.T) {
@@ -198,6 +282,18 @@ func TestEditsBehindALinkSurviveALateRewrite(t *testing.T) {
 	f.AwaitHealthy()
 	says(f, 0, quickly+" --node redis-1")
 	checkFile()
+}
+
+func TestAHoldOfThePrimaryWarnsThatSentinelUndoesAnEditOfAReplica(t *testing.T) {
+	t.Parallel()
+	l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
+	f := l.attach()
+	defer f.ShowIfFailed()
+	l.appendToFile(0, "databases 32")
+	l.appendToFile(2, "databases 32")
+	says(f, 0, "node hold redis-1")
+	says(f, 0, "run get last", "replica "+l.clients[2].Options().Addr, "repeat the edit")
+	f.Timeout.Until(t, "Sentinel has undone the edit", func() bool { return !strings.Contains(l.file(2), "databases 32") })
 }
 
 func TestAServerThatWouldFollowItselfIsRefused(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -67,6 +68,14 @@ func edit(lines string, servers ...int) func(*drivertest.Fleet, drivertest.Copie
 		}
 	})
 }
+
+// removeReplicaOf is the advice for a primary whose files would make it a replica.
+var removeReplicaOf = drivertest.Advice{Pattern: `file makes it a replica.*? [Rr]emove replicaof from (/\S+\.conf)`,
+	Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+		f.EditFile(parts[0], func(lines []string) []string {
+			return slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "replicaof ") })
+		})
+	}}
 
 func (l *lab) set(name, value string) {
 	for _, client := range l.clients {

@@ -42,6 +42,9 @@ func (a *answers) primary() *server {
 	return a.Primary
 }
 
+// chained reports whether the server is known to replicate from another replica.
+func (a *answers) chained() bool { return a.Primary != nil && a.Primary.Address != a.Own.upstream() }
+
 // judge turns the answers of a status check into facts. It sends no requests.
 func judge(c driver.Config, a *answers) driver.Facts {
 	own := a.Own
@@ -72,7 +75,7 @@ func judge(c driver.Config, a *answers) driver.Facts {
 	} else if primary := a.primary(); primary != nil {
 		primary.judgeWrites(&f)
 	}
-	if a.Primary != nil && f.Status == wire.StatusHealthy && a.Primary.Address == own.upstream() { // a primary does not count chained replicas
+	if a.Primary != nil && f.Status == wire.StatusHealthy && !a.chained() { // a primary does not count chained replicas
 		a.Primary.judgeSpare(&f, missing, c.MaxLag)
 	}
 	if a.Stray && f.Duty != driver.None {
@@ -127,7 +130,7 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	switch {
 	case a.Primary == nil:
 		f.Degrade(wire.StatusUnhealthy, "%s", a.PrimaryError)
-		f.MarkUnsafe("its primary does not answer, so it may have writes that no other server has")
+		f.MarkUnsafe("its primary cannot be queried, so it may have writes that no other server has")
 	case own.Info.is("master_sync_in_progress"):
 		f.Degrade(wire.StatusJoining, "it is copying all data from %s", own.upstream())
 	case !own.streams():

@@ -127,6 +127,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"writes need both replicas", "replica", withSettings(fields{"min-replicas-to-write": "2"}), want{Downtime: "min-replicas-to-write 2"}},
 
 		{"the Sentinel is not configured", "sentinel-primary", func(a *answers) { a.Sentinel = nil }, want{Unsupported: "set datastore.sentinel"}},
+		{"Sentinel never discovers a chained replica", "sentinel-replica", func(a *answers) { a.Sentinel.OwnEntry, a.Own.Info["master_port"] = -1, "7009" }, want{}},
 		{"Sentinel is failing over", "sentinel-replica", func(a *answers) { a.Sentinel.Group.Primary["flags"] += ",failover_in_progress" },
 			want{UnsafeToStop: "a failover by Sentinel"}},
 		{"Sentinel names another primary", "sentinel-replica", func(a *answers) { a.Sentinel.OtherPrimary = true },

@@ -84,7 +84,7 @@ func launchOfProcess(own *server, args []string, size int) launch {
 		l.inferred = cut == 0 || l.File[cut-1] == '/'
 	}
 	if !l.inferred {
-		l.hidden = "the server hides its arguments; move them into its file, or write set-proc-title no there"
+		l.hidden = "the server hides its arguments; move them into its file, or write set-proc-title no there, which helps after its next restart"
 	}
 	return l
 }

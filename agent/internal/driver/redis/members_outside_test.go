@@ -4,6 +4,7 @@ package redis
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -68,6 +69,61 @@ func TestAHandOverWaitsForAnUnannouncedReplica(t *testing.T) {
 	}
 }
 
+// advisedCommand returns the command that the driver's objection to a stop tells the operator to run in the given place.
+func advisedCommand(t *testing.T, d statustest.Watcher, where string) (command string) {
+	pattern := regexp.MustCompile(`run (.*?) ` + where)
+	d.Await("advises a command", func(f driver.Facts) bool {
+		if parts := pattern.FindStringSubmatch(f.UnsafeToStop); parts != nil {
+			command = parts[1]
+		}
+		return command != ""
+	})
+	t.Logf("following the advice %q", command)
+	return command
+}
+
+func TestAHandOverWaitsForAReplicaThatOnlySentinelHasLost(t *testing.T) {
+	t.Parallel()
+	l, ctx := underSentinel(patient)(drivertest.NewLab(t)).(*lab), t.Context()
+	checker := l.driver(0).Driver.(driver.HandOverChecker)
+	wait.For(t, "a hand-over could begin", func() error { return checker.CheckHandOver(ctx) })
+	l.do(1, "CONFIG SET maxclients 1") // the driver and the test keep their connections
+	l.do(1, "CLIENT KILL TYPE pubsub")
+	wait.Until(t, "Sentinel flags the replica", func() bool {
+		return strings.Contains(fmt.Sprint(l.sentinels[0].Do(ctx, "SENTINEL", "REPLICAS", "orders").Val()), "disconnected")
+	})
+	defer l.Lag(l.servers[1])()
+	l.Must(l.Write(ctx, 1))
+	statustest.Fails(t, checker.CheckHandOver(ctx), l.clients[1].Options().Addr, "is behind")
+}
+
+func TestAChainedReplicaIsRestartedUnderSentinel(t *testing.T) {
+	t.Parallel()
+	drivertest.RunDrifts(t, drivertest.Drift{Name: "control", Start: func(in *drivertest.Lab) drivertest.Copies {
+		l := underSentinel(patient)(in).(*lab)
+		_, sentinel, _ := strings.Cut(l.servers[2].Datastore, ", sentinel:")
+		l.add(fmt.Sprint("replicaof 127.0.0.1 ", l.ports[2]), ", sentinel:"+sentinel)
+		return l
+	}})
+}
+
+func TestAHandOverWaitsForASuccessorThatWouldRefuseWrites(t *testing.T) {
+	t.Parallel()
+	l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
+	l.outgrow()
+	l.do(1, "CONFIG SET maxmemory 4mb")
+	f := l.attach()
+	defer f.ShowIfFailed()
+	f.Apply(once("hand_over"))
+	run := f.StartRun(record.RunRequest{Playbook: "once", Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
+	f.Follow(drivertest.Advice{Pattern: `replica (\S+) holds more than its maxmemory.*? [Rr]aise (\w+) there with (CONFIG SET)`,
+		Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+			l.do(l.indexOf(parts[0]), parts[2]+" "+parts[1]+" 200mb")
+		}}, l, "run", "get", "last")
+	f.AwaitDone(run.ID)
+	l.Must(l.WriteOn(t.Context(), l.servers[1], 1))
+}
+
 func TestTheAdviceRemovesARetiredReplica(t *testing.T) {
 	t.Parallel()
 	t.Run("Sentinel", func(t *testing.T) {
@@ -75,7 +131,7 @@ func TestTheAdviceRemovesARetiredReplica(t *testing.T) {
 		l.servers[2].Kill()
 		d := l.driver(1)
 		d.AwaitObjection(l.clients[2].Options().Addr, "SENTINEL RESET orders")
-		l.Must(l.sentinels[1].Do(t.Context(), "SENTINEL", "RESET", "orders").Err())
+		l.Must(l.sentinels[1].Do(t.Context(), arguments(advisedCommand(t, d, "on each Sentinel"))...).Err())
 		d.Await("may stop", statustest.Free)
 	})
 	t.Run("Cluster", func(t *testing.T) {
@@ -83,8 +139,9 @@ func TestTheAdviceRemovesARetiredReplica(t *testing.T) {
 		d, forget := l.driver(3), "CLUSTER FORGET "+l.nodeID(6)
 		l.servers[6].Kill()
 		d.AwaitObjection(l.clients[6].Options().Addr, forget)
+		advised := advisedCommand(t, d, "on all members")
 		for i := range 6 {
-			l.do(i, forget)
+			l.do(i, advised)
 		}
 		d.Await("may stop", statustest.Free)
 	})

@@ -173,10 +173,10 @@ func (p *pause) explainFailover(s survey, v sentinelView) *stall {
 	likely, repair := "Sentinel's user probably lacks a right", "Correct the rights of Sentinel's user; ACL LOG on the replica shows what is missing."
 	if renamed := slices.DeleteFunc([]string{"CONFIG", "SLAVEOF", "CLIENT", "MULTI", "EXEC"}, func(name string) bool { return s.renamed[name] == "" }); len(renamed) > 0 {
 		likely = "Sentinel probably does not know the new name of " + strings.Join(renamed, " or ")
-		repair = fmt.Sprintf("Run SENTINEL SET %s rename-command %s NEW_NAME on each Sentinel.", p.Name, renamed[0])
+		repair = fmt.Sprintf("Run SENTINEL SET %s rename-command %s NEW_NAME on each Sentinel.", p.Name, strings.Join(renamed, " NEW_NAME rename-command "))
 	}
 	return &stall{fmt.Sprintf("replica %s has not obeyed Sentinel's promotion, and %s", chosen.address, likely),
-		fmt.Sprintf("%s Then run REPLICAOF NO ONE and CONFIG REWRITE on %s, which loses nothing while the failover lasts. "+
+		fmt.Sprintf("%s Then run REPLICAOF NO ONE and CONFIG REWRITE on %s, under their new names if they have any. That loses nothing while the failover lasts. "+
 			"%sAfter that, these commands can lose the writes that the replica accepts.",
 			repair, chosen.address, givesUp)}
 }

@@ -26,7 +26,7 @@ import (
 var keptFields = regexp.MustCompile(`^((redis|valkey|server)_(version|mode)|run_id|tcp_port|config_file|loading|role|used_memory|` +
 	`aof_(enabled|rewrite_in_progress|rewrite_scheduled|last_write_status)|rdb_last_bgsave_status|repl_backlog_active|` +
 	`master_(host|port|link_status|sync_in_progress|failover_state|replid2?|repl_offset)|slave(\d+|_priority|_repl_offset)|` +
-	`cluster_(enabled|state|slots_assigned)|name|ip|port|runid|flags|quorum|num-slaves|slave-priority|appendonly|replicaof)$`)
+	`cluster_(enabled|state|slots_assigned)|name|ip|port|runid|flags|quorum|num-slaves|slave-priority|appendonly|replicaof(_in)?)$`)
 
 func trim(a *answers) {
 	all := []fields{a.Own.Info, a.File}

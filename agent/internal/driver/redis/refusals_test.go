@@ -100,10 +100,7 @@ func TestALossOfDataRefusesTheStartUntilItIsOverridden(t *testing.T) {
 	f.AwaitNode(l.servers[0], "would lose data", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 2 })
 	f.Refuses("CONFIG SET appendonly yes")
 	l.appendToFile(0, "appendonly no\ninclude "+l.WriteFile("more.conf", "replicaof 127.0.0.1 "+strconv.Itoa(l.ports[1])))
-	f.Timeout.Until(t, "its file counts", func() bool {
-		return strings.Contains(f.Try("", nil, "plan", "builtin.restart").Stderr, "configuration file makes it a replica")
-	})
-	l.WriteFile("more.conf", "")
+	f.Follow(removeReplicaOf, l, "plan", "builtin.restart")
 	f.AwaitNode(l.servers[0], "would lose nothing", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 1 })
 
 	// If a risk of data loss appears after the run has started, the step must wait.

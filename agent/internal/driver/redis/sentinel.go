@@ -162,6 +162,7 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
 	case f.Status != wire.StatusHealthy && !own.isPrimary(): // the facts already have a more specific reason
 	case s.OtherPrimary:
 		f.Degrade(wire.StatusUnhealthy, "Sentinel does not yet agree on the primary: it names %s", g.Primary.address())
+	case a.chained() && listed < 0: // Sentinel discovers only the primary's own replicas
 	case !own.isPrimary() && (listed <= 0 || isDown(entries[listed])):
 		f.Degrade(wire.StatusUnhealthy, "Sentinel does not yet count it as a replica that is up")
 	case own.isPrimary() && len(g.Replicas)+g.unlisted()+len(own.replicas()) == 0:

@@ -36,18 +36,31 @@ func withRenamedConfig(sentinels string) func(*drivertest.Lab) drivertest.Direct
 	}
 }
 
-// followAdvice does what the alarm suggests if the Sentinels do not know the new name of CONFIG.
-func (l *lab) followAdvice() error {
-	successor := l.tellSentinels(configAlias).clients[1]
-	l.Must(successor.Do(l.Context(), "REPLICAOF", "NO", "ONE").Err())
-	return successor.Do(l.Context(), "cfg-secret", "REWRITE").Err()
-}
+// promoteByHand is the advice if the Sentinels do not know the new name of CONFIG.
+var promoteByHand = drivertest.Advice{Pattern: `Run SENTINEL SET orders (.*?) on each Sentinel\. Then run (.*?) and (.*?) on (\S+), under their new names`,
+	Follow: func(_ *drivertest.Fleet, c drivertest.Cluster, parts []string) {
+		l := c.(*lab).tellSentinels(strings.Replace(parts[0], "NEW_NAME", "cfg-secret", 1))
+		for _, command := range parts[1:3] {
+			l.do(l.indexOf(parts[3]), strings.Replace(command, "CONFIG", "cfg-secret", 1))
+		}
+	}}
+
+// grantRight is the advice if the primary refuses a command of the hand-over.
+var grantRight = drivertest.Advice{Pattern: `[Gg]ive the driver's user the right (\+[\w|]+)`,
+	Follow: func(_ *drivertest.Fleet, c drivertest.Cluster, parts []string) {
+		c.(*lab).do(0, "ACL SETUSER replicante "+parts[0])
+	}}
 
 func TestSentinelFaultsAreSeenAndLoseNoWrite(t *testing.T) {
 	t.Parallel()
 	type trial = drivertest.FaultTrial
 	denied := func(right string, phase int, names ...string) drivertest.Fault {
+		var advice []drivertest.Advice
+		if phase == 0 {
+			advice = append(advice, grantRight)
+		}
 		return drivertest.Fault{Name: fmt.Sprint(strings.ReplaceAll(right, "|", " "), " denied in phase ", phase), Start: underSentinel(patient), Phase: phase, Names: names,
+			Advice: advice,
 			Inject: func(tr *trial) func() error {
 				l := tr.Cluster.(*lab)
 				client, user := l.clients[0], "replicante"
@@ -77,7 +90,7 @@ func TestSentinelFaultsAreSeenAndLoseNoWrite(t *testing.T) {
 		drivertest.Fault{Name: "agent frozen after the request", Start: underSentinel(hasty), Phase: 2, FreezeAgent: true},
 		drivertest.Fault{Name: "agent frozen until Sentinel fails over", Start: underSentinel(hasty), Phase: 1, FreezeAgent: true},
 		drivertest.Fault{Name: "Sentinel lacks the name of CONFIG", Start: withRenamedConfig(patient), Names: []string{"new name of CONFIG", "can lose"},
-			Inject: func(tr *trial) func() error { return tr.Cluster.(*lab).followAdvice }},
+			Inject: func(*trial) func() error { return nil }, Advice: []drivertest.Advice{promoteByHand}},
 		drivertest.Fault{Name: "all know the name of CONFIG", Start: withRenamedConfig(configAlias), Control: true},
 	)
 }
@@ -244,6 +257,19 @@ func TestAnOldPrimaryWhoseFileLacksItsSuccessorStopsOnlyAfterAnOverride(t *testi
 			}
 		})
 	}
+}
+
+func TestAnOldPrimaryStopsOnceItsFileHasTheAdvisedLine(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "").watch().tellSentinels(patient)
+	l.allow(0, "-config -acl")
+	f := l.attach()
+	defer f.ShowIfFailed()
+	run := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
+	f.Follow(drivertest.Advice{Pattern: `[Aa]dd (replicaof \S+ \d+) to (/\S+\.conf)`, Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+		f.EditFile(parts[1], func(lines []string) []string { return append(lines, parts[0]) })
+	}}, l, "run", "get", "last")
+	f.AwaitDone(run.ID)
 }
 
 func TestAPrimaryWithoutAFileMayHandOverButNotStop(t *testing.T) {

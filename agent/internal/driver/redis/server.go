@@ -147,13 +147,13 @@ func (s *server) refusesToExit() error {
 func (s *server) loss(stored fields) string {
 	switch kept := s.persistence(); {
 	case kept == "none":
-		return "it is a primary without persistence, and would come back empty or with old data; turn on save or appendonly"
+		return "it is a primary without persistence, and would come back empty or with old data; turn on save or appendonly with CONFIG SET, and in its file"
 	case kept == "unknown":
 		return "nobody knows whether this primary saves its data; allow CONFIG GET for the driver"
 	case kept != "aof" && stored["appendonly"] == "yes":
 		return "its file has appendonly yes, so it would start from an empty or old append-only file; first run CONFIG SET appendonly yes"
 	case stored["replicaof"] != "" && stored["replicaof"] != "no":
-		return "its file makes it a replica, so it would drop its data; remove replicaof from " + s.Info.text("config_file")
+		return "its file makes it a replica, so it would drop its data; remove replicaof from " + stored["replicaof_in"]
 	}
 	return ""
 }

@@ -45,7 +45,7 @@ func (f *Files) Opaque() (parts []Opaque) {
 
 func (f *Files) aclFile() Opaque {
 	part := Opaque{Directive: "aclfile", ByServer: true}
-	if name := f.firstArgument("aclfile"); name != "" {
+	if name, _ := f.Last("aclfile"); name != "" {
 		part.File = f.path(name)
 		part.Changed = changeTime(part.File)
 		text, _, err := machine.ReadFile(part.File)

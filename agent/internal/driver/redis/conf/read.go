@@ -101,15 +101,19 @@ func Read(start Start) *Files {
 }
 
 // FirstWord returns the first argument of the last directive that has one of the names, in lower case. It returns "" if there is none.
-func (f *Files) FirstWord(names ...string) string { return strings.ToLower(f.firstArgument(names...)) }
+func (f *Files) FirstWord(names ...string) string {
+	word, _ := f.Last(names...)
+	return strings.ToLower(word)
+}
 
-func (f *Files) firstArgument(names ...string) string {
+// Last returns the first argument and the place of the last directive that has one of the names. The argument is "" if there is none.
+func (f *Files) Last(names ...string) (argument string, at Place) {
 	for _, d := range slices.Backward(f.directives) {
 		if slices.Contains(names, d.name) && len(d.args) > 0 {
-			return d.args[0]
+			return d.args[0], d.Place
 		}
 	}
-	return ""
+	return "", Place{}
 }
 
 // path resolves a name against the working directory in effect.
