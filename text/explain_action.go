@@ -57,8 +57,9 @@ func actionExplainers() map[string]explainer {
 			return v.with("Silent", "silent"+optional(" for ", v.text("lost_after"))).headline(unknownOutcome).
 				cause("The agent was {Silent} while the step was running.").advice(checkAndResolve)
 		},
-		record.CodeNodeLost:  parts(unknownOutcome, "The node has been gone for {grace}, and its agent does not answer.", checkAndResolve),
-		record.CodeForgotten: parts(unknownOutcome, "The agent accepted the action, but no longer has a record of it.", checkAndResolve),
+		record.CodeNodeLost: parts(unknownOutcome, "The node has been gone for {grace}, and its agent does not answer.", checkAndResolve),
+		record.CodeForgotten: parts(unknownOutcome,
+			"The agent accepted the action, but no longer has a record of it: GET /api/unstable/action/ID?wait=… gets a 404.", checkAndResolve),
 		record.CodeJournalChanged: func(v values) draft {
 			if v["sent"] == true {
 				return v.headline(unknownOutcome).cause("The agent has lost its journal, which records the actions that it ran.").advice(checkAndResolve)

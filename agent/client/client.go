@@ -241,7 +241,7 @@ func (c *Client) do(ctx context.Context, agent wire.Agent, method string, path [
 	}
 	defer response.Body.Close()
 	if response.StatusCode/100 != 2 {
-		return fmt.Errorf("%w (%s)", rejection(response, path), at())
+		return fmt.Errorf("%w (%s)", rejection(request, response, path), at())
 	}
 	raw, err := transport.ReadAll(response.Body, wire.MaxAnswer)
 	if err != nil {
@@ -324,8 +324,8 @@ func locate(agentURL string, path []string, query string) string {
 	return target.String()
 }
 
-// rejection converts a non-2xx response to an error.
-func rejection(response *http.Response, path []string) error {
+// rejection converts a non-2xx response to an error. If the protocol does not define the response, the error names the request.
+func rejection(request *http.Request, response *http.Response, path []string) error {
 	raw, err := transport.ReadAll(response.Body, maxRejection)
 	if err != nil {
 		return fmt.Errorf("status %s, and its body cannot be read: %w", response.Status, err)
@@ -351,7 +351,7 @@ func rejection(response *http.Response, path []string) error {
 	if lacks != nil && slices.Contains([]int{http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotImplemented}, response.StatusCode) {
 		return fmt.Errorf("%w: status %s: %s", lacks, response.Status, reason)
 	}
-	return fmt.Errorf("status %s: %s", response.Status, reason)
+	return fmt.Errorf("status %s for %s %s: %s", response.Status, request.Method, request.URL.RequestURI(), reason)
 }
 
 // reasonOf extracts the reason from the body of an error response.

@@ -81,6 +81,13 @@ func TestAnswersOfAgentsAreDistinguished(t *testing.T) {
 	}
 }
 
+func TestAnAnswerOutsideTheProtocolNamesItsRequest(t *testing.T) {
+	_, err := client.New(client.Config{}).Post(t.Context(), wire.Agent{URL: answering(t, 404, "")}, action, 20*time.Millisecond)
+	if want := "404 Not Found for POST /api/unstable/action?wait=20ms"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("want %q; got %v", want, err)
+	}
+}
+
 func TestAFencedRequestHasTheReasonAndTheTerm(t *testing.T) {
 	url := answering(t, 412, `{"reason": "stale_term", "message": "term 3 is over", "term": 7}`)
 	var fenced *wire.Fenced

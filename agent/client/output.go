@@ -97,7 +97,7 @@ func (c *Client) openOutput(ctx context.Context, agent wire.Agent, path []string
 	case http.StatusOK, http.StatusMethodNotAllowed, http.StatusNotImplemented:
 		return nil, wire.ErrNoOutput
 	}
-	err = rejection(response, path)
+	err = rejection(call, response, path)
 	if response.StatusCode == http.StatusNotFound && !errors.Is(err, wire.ErrNotFound) {
 		return nil, wire.ErrNoOutput
 	}
