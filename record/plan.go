@@ -1,6 +1,9 @@
 package record
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Plan predicts what a run would do. It is based on one status check of the nodes. It assumes that every step succeeds, every
 // health check passes and every approval is given.
@@ -222,6 +225,25 @@ type PlanNode struct {
 	Node  string         `json:"node"`
 	Role  string         `json:"role,omitempty"` // the node's current role
 	Steps []PlanNodeStep `json:"steps"`
+	// InPlace is true for a primary that is stopped without a hand-over. A step with the action hand_over does nothing on it.
+	InPlace bool `json:"in_place,omitempty"`
+}
+
+// HandsOver reports whether the stage would move the primary's role away from one of its nodes.
+func (s *PlanStage) HandsOver(n *PlanNode) bool {
+	return n.Role == RolePrimary && !n.InPlace && s.runs(n, func(step PlanStep) bool { return step.Action == ActionHandOver })
+}
+
+// StopsPrimary reports whether the stage would stop a node whose agent says that it keeps the primary's role until the stop.
+func (s *PlanStage) StopsPrimary(n *PlanNode) bool {
+	return n.InPlace && s.runs(n, func(step PlanStep) bool { return step.Effect.TakesOut() })
+}
+
+// runs reports whether the stage would run a matching step on a node.
+func (s *PlanStage) runs(n *PlanNode, matches func(PlanStep) bool) bool {
+	return slices.ContainsFunc(n.Steps, func(on PlanNodeStep) bool {
+		return !on.Skipped && slices.ContainsFunc(s.Steps, func(step PlanStep) bool { return step.Name == on.Step && matches(step) })
+	})
 }
 
 // PlanNodeStep is a step on one node. Skipped is true if the step's "when" condition is false now.

@@ -83,6 +83,8 @@ type Upkeep struct {
 	VotingShard string `json:"voting_shard,omitempty"`
 	// GoesLate is true if the node should come after the other nodes with the same order_by value, such as a node that can be a manager.
 	GoesLate bool `json:"goes_late,omitempty"`
+	// StopsInPlace is true for a primary that is stopped without a hand-over.
+	StopsInPlace bool `json:"stops_in_place,omitempty"`
 	// Switchover is nil unless the node is a primary whose agent supports switchovers.
 	Switchover *Switchover `json:"switchover,omitempty"`
 	// Individual names the attributes that differ between the nodes of a sound cluster, such as addresses and counters.
@@ -267,6 +269,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.LeftFor, stored.ClusterFault, stored.Switchover = CleanText(u.LeftFor, maxID), u.ClusterFault, u.Switchover.storable()
 	stored.Writes, stored.OtherWork, stored.HandOverBlocked = u.Writes.storable(), storableWork(u.OtherWork), clean(u.HandOverBlocked)
 	stored.Updates, stored.Unpredicted = u.Updates.storable(), StorableUnpredicted(u.Unpredicted)
+	stored.StopsInPlace = u.StopsInPlace
 	for _, name := range u.Individual[:min(len(u.Individual), maxIndividual)] {
 		stored.Individual = append(stored.Individual, CleanText(name, maxID))
 	}

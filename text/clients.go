@@ -29,6 +29,9 @@ func (i *impact) addStage(stage *record.PlanStage) {
 	for _, batch := range stage.Batches {
 		out := 0
 		for _, n := range batch.Nodes {
+			if stage.HandsOver(&n) {
+				i.handingOver[n.Node] = true
+			}
 			if i.addNode(&n, steps) {
 				out++
 			}
@@ -43,8 +46,6 @@ func (i *impact) addNode(n *record.PlanNode, steps map[string]*record.PlanStep) 
 		case step == nil:
 		case planned.Skipped:
 			i.conditional = i.conditional || step.Effect.TakesOut()
-		case step.Action == record.ActionHandOver && n.Role == record.RolePrimary:
-			i.handingOver[n.Node] = true
 		case step.Effect.TakesOut():
 			i.stopped[n.Node], stops = true, true
 			if n.Role == record.RolePrimary && !i.handingOver[n.Node] {

@@ -31,7 +31,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		UnfinishedPackages: packages.Unfinished, NeedsReboot: packages.NeedsReboot, WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown,
 		ClusterFault: status.ClusterFault, Writes: status.Writes, OtherWork: status.OtherWork, HandOverBlocked: d.handOverBlocked(ctx, &status),
 		Side: status.Side, RestartCures: status.RestartCures, VotingShard: status.VotingShard, GoesLate: status.GoesLate,
-		Switchover: d.switchoverLimits(&status), Updates: d.updates.Latest(),
+		Switchover: d.switchoverLimits(&status), Updates: d.updates.Latest(), StopsInPlace: status.Role == record.RolePrimary && d.stopsInPlace(&status),
 		Individual: slices.DeleteFunc(slices.Clone(d.kind.Individual), func(name string) bool { return status.Attributes[name] == nil })}
 	if err := d.server.files.Save(); err != nil {
 		d.log.Warn("the agent will forget the watched files when it restarts", "error", err)

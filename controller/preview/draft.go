@@ -218,7 +218,7 @@ func (d *draft) finishStage(stage *record.PlanStage, r *ledger.Records, seen *ch
 		for i := range batch.Nodes {
 			addSkippedFollowUps(&batch.Nodes[i], stage.Steps)
 			if fact := seen.Node(batch.Nodes[i].Node); fact != nil {
-				batch.Nodes[i].Role = fact.Role
+				batch.Nodes[i].Role, batch.Nodes[i].InPlace = fact.Role, fact.Upkeep != nil && fact.Upkeep.StopsInPlace
 			}
 		}
 		slices.SortFunc(batch.Nodes, func(a, b record.PlanNode) int { return record.CompareIDs(a.Node, b.Node) })

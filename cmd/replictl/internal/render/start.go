@@ -61,8 +61,11 @@ func (s *Start) OfPlaybook(applied *record.Playbook, nodes []record.Node, stages
 	for i := range stages {
 		if stage := &stages[i]; stage.Total > 0 || len(stage.AtRunTime) > 0 {
 			add("stage:     %s: %s", stage.Name, order(stage))
-			if primaries := handingOver(stage); len(primaries) > 0 {
+			if primaries := plannedNodes(stage, stage.HandsOver); len(primaries) > 0 {
 				add("           with a hand-over of the primary role on %s", text.List(primaries))
+			}
+			if primaries := plannedNodes(stage, stage.StopsPrimary); len(primaries) > 0 {
+				add("           with a stop of the primary on %s, without a hand-over", text.List(primaries))
 			}
 		}
 	}
@@ -108,14 +111,11 @@ func order(stage *record.PlanStage) string {
 	return strings.Join(batches, "; then ")
 }
 
-// handingOver returns the primaries on which a stage runs the built-in hand-over.
-func handingOver(stage *record.PlanStage) (nodes []string) {
-	runs := func(on record.PlanNodeStep) bool {
-		return !on.Skipped && slices.ContainsFunc(stage.Steps, func(s record.PlanStep) bool { return s.Name == on.Step && s.Action == record.ActionHandOver })
-	}
+// plannedNodes returns the names of a stage's matching nodes.
+func plannedNodes(stage *record.PlanStage, matches func(*record.PlanNode) bool) (nodes []string) {
 	for _, batch := range stage.Batches {
 		for _, n := range batch.Nodes {
-			if n.Role == record.RolePrimary && slices.ContainsFunc(n.Steps, runs) {
+			if matches(&n) {
 				nodes = append(nodes, n.Node)
 			}
 		}
