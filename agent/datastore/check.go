@@ -36,6 +36,9 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 	problems := []error{err, status.files.Invalid}
 	line("Driver", d.kind.Name)
 	describe(&status, line)
+	for _, pattern := range status.files.Empty {
+		line("Watched", pattern+" matches no file now")
+	}
 	line("Allowed", cmp.Or(strings.Join(d.file.Allow, ", "), "nothing; datastore.allow turns the built-in actions on"))
 	for _, caveat := range d.caveats(ctx, &status) {
 		if caveat.Code == record.CodeUnsupported {

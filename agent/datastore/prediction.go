@@ -36,7 +36,6 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 		case !status.answers():
 			return errNoAnswer
 		case !predicts && len(d.file.WatchFiles) > 0:
-			report.NotChecked = status.files.Unknown
 			return nil
 		case !predicts:
 			return errors.New("the driver " + d.kind.Name + " does not read the server's files; list them in datastore.watch_files")
@@ -46,6 +45,9 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 	})
 	if err != nil {
 		report = driver.Prediction{StartReport: record.StartReport{NotChecked: err.Error()}}
+	}
+	if status.answers() {
+		report.NotChecked = agent.JoinReasons(report.NotChecked, status.files.Unknown)
 	}
 	for _, pattern := range status.files.Changed {
 		// Name a file only if no changed setting explains its change.

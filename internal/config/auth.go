@@ -12,10 +12,10 @@ import (
 
 // Auth configures authentication and authorization.
 type Auth struct {
-	Bindings []Binding `key:"bindings" only:"file" usage:"role bindings that always apply, in addition to the bindings created with replictl auth bind"`
+	Bindings []Binding `key:"bindings" empty:"unset" only:"file" usage:"role bindings that always apply, in addition to the bindings created with replictl auth bind"`
 	OIDC     OIDC      `key:"oidc" usage:"the OpenID provider where people log in"`
 	// TrustedProxies are networks, or single addresses.
-	TrustedProxies []string       `key:"trusted_proxies" only:"file" usage:"networks or addresses of the reverse proxies whose X-Forwarded-For header is trusted"`
+	TrustedProxies []string       `key:"trusted_proxies" empty:"unset" only:"file" usage:"networks or addresses of the reverse proxies whose X-Forwarded-For header is trusted"`
 	JWT            map[string]JWT `key:"jwt" only:"file" usage:"programs, such as CI jobs, that log in with a JWT from a trusted issuer. To give such a program a role, add a binding whose token field contains the name of the program's entry in this map"`
 }
 

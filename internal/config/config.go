@@ -35,7 +35,7 @@ type Core struct {
 	Runs       Runs       `key:"runs" usage:"how long runs are kept"`
 	Audit      Audit      `key:"audit" usage:"how long audit entries are kept"`
 	Membership Membership `key:"membership" usage:"what happens to nodes that disappear"`
-	Notify     []Hook     `key:"notify" only:"file" usage:"the hooks that receive the events of runs"`
+	Notify     []Hook     `key:"notify" empty:"unset" only:"file" usage:"the hooks that receive the events of runs"`
 	Log        Log        `key:"log" usage:"what is logged"`
 }
 
@@ -44,7 +44,7 @@ type API struct {
 	Listen    string   `key:"listen" usage:"address to serve HTTP on"`
 	Advertise string   `key:"advertise" usage:"URL that replicas use to reach this program (default: the listen address, with https:// where tls is set)"`
 	Insecure  bool     `key:"insecure" usage:"allow serving without TLS on an address that other machines can reach"`
-	Hosts     []string `key:"hosts" usage:"more host names that clients may use, such as a load balancer's"`
+	Hosts     []string `key:"hosts" empty:"unset" usage:"more host names that clients may use, such as a load balancer's"`
 }
 
 // ListenNone is the value of api.listen for an agent that opens no port. Such an agent is reached through its own connection to a replica.

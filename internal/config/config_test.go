@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -444,5 +445,22 @@ func TestAProgramStartsWithWhatEarlierVersionsAcceptedAndWarns(t *testing.T) {
 	}
 	if strings.Count(refused.Error(), "\n") != 2 {
 		t.Errorf("the check says more: %v", refused)
+	}
+}
+
+func TestAnEmptyListIsAcceptedUnlessItCouldMeanAllOrNone(t *testing.T) {
+	const agent = "node: {id: n, cluster: c}\netcd: {endpoints: [http://etcd-1:2379]}\ndatastore: {driver: redis, %s: []}\n"
+	for key, valid := range map[string]bool{"watch_files": true, "allow": true, "packages": false} {
+		if _, err := config.LoadAgent(write(t, fmt.Sprintf(agent, key)), nil); (err == nil) != valid {
+			t.Errorf("%s: want valid=%t; got %v", key, valid, err)
+		}
+	}
+	for text, valid := range map[string]bool{
+		"notify: []\napi: {hosts: []}\nauth: {bindings: [], trusted_proxies: []}": true,
+		"auth: {bindings: [{user: al, role: admin, clusters: []}]}":               false,
+	} {
+		if _, err := config.LoadCore(write(t, minimal+text), nil); (err == nil) != valid {
+			t.Errorf("%s: want valid=%t; got %v", text, valid, err)
+		}
 	}
 }

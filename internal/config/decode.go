@@ -88,6 +88,9 @@ func (d *decoder) structure(v yamltree.Value, into reflect.Value, fileOnly bool)
 			continue
 		}
 		d.keys[object.Key(key).Path()] = object.Key(written)
+		if emptyIsUnset(field) && field.Type.Kind() == reflect.Slice && value.IsList() && len(value.Items()) == 0 {
+			continue
+		}
 		only := fileOnly || field.Tag.Get("only") != ""
 		if scalar := d.field(value, into.Field(i), only); scalar != nil {
 			scalars[key] = scalar

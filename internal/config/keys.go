@@ -73,6 +73,10 @@ func tableOf(defaults reflect.Value) *keys.Mapping {
 // earlierNames returns the former names of a key, which config files may still use.
 func earlierNames(field reflect.StructField) []string { return strings.Fields(field.Tag.Get("was")) }
 
+// emptyIsUnset reports whether "" or [] means the same as leaving the key out. Templates write such values. A list whose absence means
+// "all" must not allow that.
+func emptyIsUnset(field reflect.StructField) bool { return field.Tag.Get("empty") == "unset" }
+
 func typeOf(field reflect.StructField, value reflect.Value) keys.Type {
 	pattern := patterns[field.Tag.Get("pattern")]
 	switch value.Interface().(type) {
@@ -81,10 +85,10 @@ func typeOf(field reflect.StructField, value reflect.Value) keys.Type {
 	case bool:
 		return keys.Bool{}
 	case []string:
-		return keys.List{Of: keys.Text{}, Items: "strings", Most: maxList}
+		return keys.List{Of: keys.Text{}, Items: "strings", Most: maxList, Empty: emptyIsUnset(field)}
 	case string:
 		if choices := choicesOf(field); len(choices) > 0 {
-			if field.Tag.Get("empty") == "unset" { // the parser treats "" as an absent key
+			if emptyIsUnset(field) {
 				choices = append(choices, "")
 			}
 			return keys.Choice(choices)
@@ -110,7 +114,7 @@ func typeOf(field reflect.StructField, value reflect.Value) keys.Type {
 	case reflect.Struct:
 		return tableOf(value)
 	case reflect.Slice:
-		return keys.List{Of: tableOf(reflect.New(value.Type().Elem()).Elem()), Items: "mappings", Most: maxList}
+		return keys.List{Of: tableOf(reflect.New(value.Type().Elem()).Elem()), Items: "mappings", Most: maxList, Empty: emptyIsUnset(field)}
 	case reflect.Pointer:
 		return tableOf(reflect.New(value.Type().Elem()).Elem())
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -50,8 +52,14 @@ func read(pattern string, cached content) content {
 	return now
 }
 
+// shellOnly matches what a shell expands and Glob does not: {a,b}, {1..3}, and classes such as [[:digit:]].
+var shellOnly = regexp.MustCompile(`\{[^{}]*(,|\.\.)[^{}]*\}|\[:\w+:\]`)
+
 func stat(pattern string) (c content) {
-	c.files, c.err = filepath.Glob(pattern)
+	c.files, c.err = filepath.Glob(strings.ReplaceAll(pattern, "[!", "[^"))
+	if part := shellOnly.FindString(pattern); part != "" && !slices.Contains(c.files, pattern) {
+		return content{err: fmt.Errorf("the agent does not expand %s in %s; in datastore.watch_files, use only *, ? and sets such as [0-9]", part, pattern)}
+	}
 	if len(c.files) > maxFiles {
 		return content{err: fmt.Errorf("%s matches more than %d files", pattern, maxFiles)}
 	}

@@ -62,6 +62,7 @@ type Server struct {
 // Result compares the files with their content at the server's start.
 type Result struct {
 	Changed []string // the patterns whose content differs
+	Empty   []string // the patterns that match no file, which is usual for a folder such as conf.d
 	Unknown string   // why some pattern cannot be compared, or ""
 	// Invalid is set if a pattern can never be compared, until somebody corrects the configuration or the file.
 	Invalid error
@@ -78,7 +79,7 @@ func (f *Files) Observe(server Server) (r Result) {
 		if server.Down && f.history == nil {
 			f.history, f.unsaved = &history{}, true
 		}
-		return Result{Unknown: "the server does not report when it started"}
+		return Result{Unknown: "the watched files cannot be compared, because the server does not report when it started"}
 	}
 	for _, pattern := range f.patterns {
 		f.cache[pattern] = read(pattern, f.cache[pattern])
@@ -87,6 +88,9 @@ func (f *Files) Observe(server Server) (r Result) {
 	for _, pattern := range f.patterns {
 		now := f.cache[pattern]
 		atStart, known := f.history.AtStart[pattern]
+		if now.err == nil && len(now.files) == 0 && isGlob(pattern) {
+			r.Empty = append(r.Empty, pattern)
+		}
 		switch rewritten := slices.IndexFunc(now.files, server.rewrites); {
 		case rewritten >= 0:
 			r.Invalid = fmt.Errorf("the server rewrites %s, so the file cannot be watched; remove it from datastore.watch_files", now.files[rewritten])

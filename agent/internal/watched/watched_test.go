@@ -133,3 +133,30 @@ func TestAFileThatCannotBeWatchedIsNeverUnchanged(t *testing.T) {
 		})
 	}
 }
+
+func TestAPatternIsUnderstoodAsInAShellOrReported(t *testing.T) {
+	for pattern, want := range map[string]string{
+		"*.pem": "changed", "[!x]*.pem": "changed", "[^x]*.pem": "changed",
+		"*.{pem,crt}": "does not expand {pem,crt}", "a{1..3}.pem": "does not expand {1..3}", "a[[:digit:]].pem": "does not expand [:digit:]",
+	} {
+		dir := t.TempDir() // the folder of a subtest would have the pattern in its name
+		t.Run(pattern, func(t *testing.T) {
+			r := &rig{T: t, dir: dir}
+			r.write("a1.pem", "old")
+			r.files = New([]string{r.path(pattern)}, r.dir)
+			for range 2 {
+				r.restartServer(nil)
+				r.files.Observe(r.server)
+			}
+			r.write("a1.pem", "renewed")
+			r.want(want)
+		})
+	}
+}
+
+func TestAPatternWithoutFilesIsNamed(t *testing.T) {
+	r := newRig(t)
+	if got := r.files.Observe(r.server).Empty; len(got) != 1 || got[0] != r.path("conf.d/*.conf") {
+		t.Errorf("want only the pattern of the empty folder; got %q", got)
+	}
+}
