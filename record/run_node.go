@@ -52,7 +52,7 @@ var NodeStates = []NodeState{NodePending, NodeAdded, NodeRunning, NodeWaiting, N
 	NodeNotReached, NodeIncomplete, NodeCancelled, NodeRemoved, NodeRolledBack, NodeRollbackFailed}
 
 // UnwellStates lists the node states that need an operator's attention. The failed states come first, and NodeIncomplete last.
-var UnwellStates = []NodeState{NodeFailed, NodeUnknown, NodeRollbackFailed, NodeIncomplete}
+var UnwellStates = []NodeState{NodeFailed, NodeUnknown, NodeRollbackFailed, NodeCancelled, NodeIncomplete}
 
 // Membership says whether a node was known at the start of a run, or was added or removed later.
 type Membership string

@@ -63,7 +63,7 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 	if flags.revision < 0 {
 		return exit.Usagef("--revision cannot be negative")
 	}
-	params, err := readParams(flags.params)
+	params, err := readParams(name, flags.params)
 	if err != nil {
 		return err
 	}

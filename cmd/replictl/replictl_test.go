@@ -455,6 +455,12 @@ func TestOnATerminalAStartHasToBeConfirmed(t *testing.T) {
 	if starts := started(); s.code != exit.Error || len(starts) != 0 {
 		t.Fatalf("want an error and no start; got %+v %+v", s, starts)
 	}
+	stage.Steps = append(stage.Steps, record.PlanStep{Name: "second", Effect: record.EffectRestart})
+	stage.Batches[1].Nodes[0] = record.PlanNode{Node: "node-1", Role: record.RolePrimary, InPlace: true, Steps: []record.PlanNodeStep{{Step: "first"}, {Step: "second"}}}
+	d.Planned(record.Plan{Cluster: "demo", Playbook: record.PlanPlaybook{Name: "restart"}, Stages: []record.PlanStage{stage}})
+	if s := ask("\n"); strings.Contains(s.err, "with a hand-over") || !strings.Contains(s.err, "stop of the primary on node-1, without a hand-over") {
+		t.Errorf("want no hand-over promised for a primary that stops in place; got %q", s.err)
+	}
 	if s := ask("y\n"); s.code != 0 {
 		t.Fatalf("want a start after yes; got %+v", s)
 	}
@@ -747,5 +753,27 @@ func TestAFlagWinsOverTheEnvironmentAndThatOverTheContext(t *testing.T) {
 	s := d.fails(exit.Usage, "servr", "context", "list")
 	if !strings.Contains(s.err, os.Getenv("RCTL_CONFIG")) {
 		t.Fatal(s.err)
+	}
+}
+
+func TestACancelledRunNamesTheNodeThatItHasLeftDown(t *testing.T) {
+	d := newOperator(t)
+	d.ok("apply", "-f", d.file)
+	run := d.start()
+	nodes := []record.RunNode{{RunID: run.ID, Node: "node-1", State: record.NodeCancelled}, {RunID: run.ID, Node: "node-2", State: record.NodeCancelled}}
+	d.Move(run.ID, apitest.Change{State: record.RunCancelled, Event: record.EventRunFinished, Nodes: nodes})
+	d.Know(record.Node{ClusterID: "demo", NodeID: "node-2", Present: true, Status: record.StatusUnavailable, StatusReason: "connection refused"})
+	_, last, _ := strings.Cut(d.run("run", "get", run.ID).out, "node-1 CANCELLED")
+	if healthy, down, _ := strings.Cut(last, "node-2 CANCELLED"); strings.Contains(healthy, " now") || !strings.Contains(down, "it is UNAVAILABLE now: connection refused") {
+		t.Errorf("want both nodes named, and only node-2 as down; got %q", last)
+	}
+}
+
+func TestAnEmptyParamOfABuiltinPlaybookIsRefused(t *testing.T) {
+	d := newOperator(t)
+	for _, args := range [][]string{{"builtin.switchover", "-p", "to="}, {"builtin.upgrade", "-p", "version= "}} {
+		if s := d.run(append([]string{"plan", "--cluster", "demo"}, args...)...); s.code != exit.Usage || !strings.Contains(s.err, "is empty") {
+			t.Errorf("%q: want a usage error; got %+v", args, s)
+		}
 	}
 }

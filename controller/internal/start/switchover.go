@@ -27,7 +27,7 @@ func whyNoSwitchover(known []record.Node, selected map[string]bool, from, to str
 		switch at := slices.IndexFunc(known, func(n record.Node) bool { return n.NodeID == id }); {
 		case id == "":
 		case at < 0:
-			return "the cluster has no enabled node " + id
+			return fmt.Sprintf("the cluster has no enabled node %q", id)
 		case !selected[id]:
 			return "--node or --where excludes " + id
 		case known[at].Status != record.StatusHealthy && (id == to || known[at].Role != record.RolePrimary):

@@ -26,7 +26,7 @@ func TestASwitchoverIsRefusedUnlessTheRoleCanMoveOrIsThereAlready(t *testing.T) 
 		{"a1", "", ""}, {"", "a2", ""}, {"a1", "a2", ""}, {"b1", "", ""}, {"a2", "", ""}, {"b2", "b1", ""}, {"", "c1", ""},
 		{"", "a3", "barred"}, {"", "b2", "no choice"}, {"c1", "", "impossible"}, {"", "c2", "impossible"},
 		{"", "", "the cluster has 4 primaries; name one with -p from=NODE"},
-		{"", "x", "the cluster has no enabled node x"},
+		{"", "a2 ", `the cluster has no enabled node "a2 "`},
 		{"", "a5", "--node or --where excludes a5"},
 		{"", "a4", "a4 is UNAVAILABLE"},
 		{"a4", "", "a4 is UNAVAILABLE"},

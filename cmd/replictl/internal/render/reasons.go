@@ -17,6 +17,10 @@ func problemNodeLines(v View) []string {
 	for _, nodes := range [][]record.RunNode{v.ProblemNodes, v.Resolved} {
 		for i := range nodes {
 			lines = append(lines, Message(fmt.Sprintf("  %s %s: ", nodes[i].Node, nodes[i].State), explainNode(&nodes[i]))...)
+			if now, down := v.Down[nodes[i].Node]; down {
+				lines = append(lines, Message("    ", &record.Explanation{Headline: "it is " + string(now.Status) + " now" + optional(": ", text.Plain(now.StatusReason)),
+					Advice: "This run does nothing more for the node. If its server is stopped, start it."})...)
+			}
 		}
 	}
 	total, states := 0, []string{}

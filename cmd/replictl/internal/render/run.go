@@ -22,16 +22,17 @@ const (
 // View holds the data that "run get" and "run watch" show about a run.
 type View struct {
 	Run          record.Run
-	ProblemNodes []record.RunNode  // a sample of the nodes that have failed or were left unfinished (record.UnwellStates)
-	Resolved     []record.RunNode  // nodes that the run's error names, and that an operator has since resolved as DONE
-	Open         []record.RunNode  // a sample of a campaign's clusters that have an unfinished child run
-	Working      []record.RunNode  // a sample of the RUNNING nodes
-	Roles        map[string]string // the role of each node in Working
-	Gone         []record.Node     // failed or blocking nodes whose agent is gone
-	Disabled     string            // the nodes that the run leaves out because they are disabled
-	NoProbe      string            // the nodes that have no probe
-	Lost         error             // why the stream of events was interrupted; nil while it is open
-	StreamWaits  string            // what the stream waits for, such as the primary store
+	ProblemNodes []record.RunNode       // a sample of the nodes that have failed or were left unfinished (record.UnwellStates)
+	Resolved     []record.RunNode       // nodes that the run's error names, and that an operator has since resolved as DONE
+	Open         []record.RunNode       // a sample of a campaign's clusters that have an unfinished child run
+	Working      []record.RunNode       // a sample of the RUNNING nodes
+	Roles        map[string]string      // the role of each node in Working
+	Gone         []record.Node          // failed or blocking nodes whose agent is gone
+	Down         map[string]record.Node // the cancelled nodes in ProblemNodes that are not HEALTHY now
+	Disabled     string                 // the nodes that the run leaves out because they are disabled
+	NoProbe      string                 // the nodes that have no probe
+	Lost         error                  // why the stream of events was interrupted; nil while it is open
+	StreamWaits  string                 // what the stream waits for, such as the primary store
 }
 
 // MaxProblemNodes is the maximum number of nodes with problems that a run's overview lists.

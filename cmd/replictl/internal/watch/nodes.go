@@ -20,8 +20,8 @@ func ReadNodes(ctx context.Context, c *client.Client, v *render.View) error {
 		}
 	}
 	v.ProblemNodes = nil
-	halfway := len(record.UnwellStates) - 1
-	for _, states := range [][]record.NodeState{record.UnwellStates[:halfway], record.UnwellStates[halfway:]} {
+	cancelled := slices.Index(record.UnwellStates, record.NodeCancelled)
+	for _, states := range [][]record.NodeState{record.UnwellStates[:cancelled], {record.NodeCancelled}, record.UnwellStates[cancelled+1:]} {
 		names := []string{}
 		for _, state := range states {
 			if v.Run.Counts[state] > 0 {
@@ -81,15 +81,22 @@ func ReadWork(ctx context.Context, c *client.Client, v *render.View) error {
 }
 
 // ReadFacts loads the roles of the running nodes into v.Roles. It also fills v.Gone with the failed or blocking nodes whose agent
-// is gone. It skips nodes that cannot be read.
+// is gone, and v.Down with the cancelled nodes that are not healthy. It skips nodes that cannot be read.
 func ReadFacts(ctx context.Context, c *client.Client, v *render.View) {
-	v.Roles, v.Gone = map[string]string{}, nil
+	v.Roles, v.Gone, v.Down = map[string]string{}, nil, map[string]record.Node{}
 	if v.Run.Campaign != nil {
 		return
 	}
 	for i := range v.Working {
 		if n, err := c.Node(ctx, v.Run.Cluster, v.Working[i].Node); err == nil {
 			v.Roles[n.NodeID] = cmp.Or(n.Role, n.LastRole)
+		}
+	}
+	for i := range v.ProblemNodes {
+		if one := &v.ProblemNodes[i]; one.State == record.NodeCancelled {
+			if n, err := c.Node(ctx, v.Run.Cluster, one.Node); err == nil && n.Status != record.StatusHealthy {
+				v.Down[one.Node] = n
+			}
 		}
 	}
 	for _, name := range render.Blamed(*v) {
