@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/cookiejar"
@@ -84,9 +85,7 @@ func (b *browsed) alice() {
 
 func TestPeopleLogInAtAProvider(t *testing.T) {
 	b := browse(t)
-	if err := store.SaveBinding(t.Context(), b.Memory, b.term, record.Binding{ID: "dba", Group: "dba", Role: record.RoleViewer, Clusters: everything, Playbooks: everything}, nil); err != nil {
-		t.Fatal(err)
-	}
+	b.bind(t, record.Binding{ID: "dba", Group: "dba"})
 	if answer, body := b.get(t, "/api/v1/runs"); answer.StatusCode != 401 {
 		t.Fatalf("without a login: %d %s", answer.StatusCode, body)
 	}
@@ -112,6 +111,47 @@ func TestPeopleLogInAtAProvider(t *testing.T) {
 		answer, _ := b.get(t, "/api/v1/whoami")
 		return answer.StatusCode
 	})
+}
+
+func TestAPersonInVeryManyGroupsKeepsThoseThatHaveARole(t *testing.T) {
+	b := browse(t)
+	groups := make([]string, 300)
+	for i := range groups {
+		groups[i] = fmt.Sprint("team-", i)
+	}
+	for _, c := range []struct {
+		bound []string
+		want  string
+	}{{nil, "none of the 300 groups"}, {groups[299:], `"groups":["team-299"]`}, {groups[:200], "is in 201 groups that have a role here"}} {
+		for _, group := range c.bound {
+			b.bind(t, record.Binding{ID: group, Group: group})
+		}
+		b.provider.QueueUser(&mockoidc.MockUser{Subject: "1", Email: "al@example.org", EmailVerified: true, Groups: groups})
+		if _, body := b.get(t, "/login?next=/api/v1/whoami"); !strings.Contains(body, c.want) {
+			t.Errorf("want %q; got %s", c.want, body)
+		}
+	}
+}
+
+func TestAnotherSpellingOfANameGetsNoRoleAndIsToldWhy(t *testing.T) {
+	b := browse(t)
+	b.bind(t, record.Binding{ID: "al", User: "al@example.org"})
+	b.provider.QueueUser(&mockoidc.MockUser{Subject: "1", Email: "Al@Example.org", EmailVerified: true, Groups: []string{"dba"}})
+	if answer, body := b.get(t, "/login?next=/api/v1/runs"); answer.StatusCode != 403 || !strings.Contains(body, "the user al@example.org has a role") {
+		t.Errorf("want 403 with the other spelling; got %d %s", answer.StatusCode, body)
+	}
+	if run := (record.Run{RequestedBy: "al@example.org"}); !run.AskedFor("Al@Example.org") {
+		t.Error("want both spellings to count as the requester, who may not approve")
+	}
+}
+
+// bind makes a user or a group a viewer of everything.
+func (b *browsed) bind(t *testing.T, binding record.Binding) {
+	t.Helper()
+	binding.Role, binding.Clusters, binding.Playbooks = record.RoleViewer, everything, everything
+	if err := store.SaveBinding(t.Context(), b.Memory, b.term, binding, nil); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func refusedSoon(t *testing.T, call func() int) {

@@ -118,7 +118,7 @@ func TestAUserWithoutARoleIsToldThatGroupsAreMissing(t *testing.T) {
 	b.logged(func(c *openid.ProviderConfig) { c.UserClaim = "sub" })
 	b.provider.QueueUser(claimant{nil, object{"sub": "1"}})
 	b.get(t, "/login")
-	if answer, body := b.get(t, "/api/v1/runs"); answer.StatusCode != 403 || !strings.Contains(body, "sent no groups") {
+	if answer, body := b.get(t, "/api/v1/runs"); answer.StatusCode != 403 || !strings.Contains(body, "login has no groups") {
 		t.Errorf("want 403 that speaks of groups; got %d %s", answer.StatusCode, body)
 	}
 }

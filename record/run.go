@@ -2,6 +2,7 @@ package record
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -264,7 +265,8 @@ func (r *Run) Open() bool { return r.FinishTS == nil || !r.Stamped }
 
 // AskedFor reports whether actor is one of the run's requesters, who may not approve it.
 func (r *Run) AskedFor(actor string) bool {
-	return actor == r.RequestedBy || slices.Contains(r.AlsoRequestedBy, actor)
+	same := func(name string) bool { return strings.EqualFold(name, actor) } // one person can have two spellings of an address
+	return same(r.RequestedBy) || slices.ContainsFunc(r.AlsoRequestedBy, same)
 }
 
 // OpenStage returns the stage that has chosen its targets and not ended, or nil.

@@ -54,8 +54,9 @@ var (
 		"the provider where people log in does not answer: try again in a moment")
 	errLoginRefused = problem.New(http.StatusUnauthorized, problem.CodeLoginRefused,
 		"the login was refused, or took longer than 10 minutes: begin it again; the log of the replica says why")
-	ErrNoPerson = problem.Forbidden("only people who have logged in with a browser can do this")
-	errBadHash  = problem.BadRequest("the address is not complete: copy all of what replictl login printed")
+	errManyGroups = fmt.Errorf("groups that have a role here, and the limit is %d: have the provider send fewer", maxGroups)
+	ErrNoPerson   = problem.Forbidden("only people who have logged in with a browser can do this")
+	errBadHash    = problem.BadRequest("the address is not complete: copy all of what replictl login printed")
 )
 
 // Browser logs browsers in and out: at the OpenID provider, or with a token.
@@ -145,6 +146,11 @@ func (b *Browser) endLogin(w http.ResponseWriter, r *http.Request) *problem.Fail
 	if err := checkUser(&user); err != nil {
 		return b.loginFailed(r.Context(), err)
 	}
+	if len(user.Groups) > maxGroups {
+		if err := keepBoundGroups(&user, b.Directory.readBindings(r.Context())); err != nil {
+			return b.loginFailed(r.Context(), err)
+		}
+	}
 	caller := CallerOf(r.Context())
 	caller.Name, caller.Kind, caller.How, caller.Groups = user.Name, record.CallerUser, howProvider, user.Groups
 	text := access.NewTokenText()
@@ -169,8 +175,21 @@ func checkUser(user *openid.User) error {
 		return err
 	}
 	user.Groups = slices.DeleteFunc(user.Groups, func(group string) bool { return access.CheckName(group) != nil })
-	if len(user.Groups) > maxGroups {
-		return fmt.Errorf("the user %s is in more than %d groups: have the provider send fewer", user.Name, maxGroups)
+	return nil
+}
+
+// keepBoundGroups drops the groups that have no role, for a user who has more groups than a login can store.
+func keepBoundGroups(user *openid.User, bindings []record.Binding) error {
+	sent, bound := len(user.Groups), map[string]bool{}
+	for i := range bindings {
+		bound[bindings[i].Group] = true
+	}
+	user.Groups = slices.DeleteFunc(user.Groups, func(group string) bool { return !bound[group] })
+	switch kept := len(user.Groups); {
+	case kept > maxGroups:
+		return fmt.Errorf("%s is in %d %w", user.Name, kept, errManyGroups)
+	case kept == 0:
+		user.NoGroups = fmt.Sprintf("none of the %d groups that the provider sends has a role; log in again once one has", sent)
 	}
 	return nil
 }
@@ -186,6 +205,9 @@ func (b *Browser) loginFailed(ctx context.Context, err error) *problem.Failure {
 	// It is safe to show the reason, because the provider has already sent it to the browser.
 	if refused := new(openid.RefusedError); errors.As(err, &refused) {
 		return problem.New(errLoginRefused.Status, errLoginRefused.Code, refused.Error())
+	}
+	if errors.Is(err, errManyGroups) { // the provider has confirmed who the reader is
+		return problem.New(errLoginRefused.Status, errLoginRefused.Code, err.Error())
 	}
 	return errLoginRefused
 }

@@ -83,7 +83,10 @@ func (r *Rights) granted(ctx context.Context, by func([]record.Binding) bool) bo
 func (r *Rights) forbidden(ctx context.Context, permission access.Permission, target *access.Target) error {
 	caller, hint, who := CallerOf(ctx), "", CallerOf(ctx).Actor()
 	if caller.Kind == record.CallerUser && (caller.How == howSession || caller.How == record.HowLogin) && len(caller.Groups) == 0 {
-		hint = "; the provider has sent no groups with this login: the log of the replica says why"
+		hint = "; this login has no groups: the log of the replica says why"
+	}
+	if name := otherSpelling(caller, r.Directory.bindings()); name != "" {
+		hint = "; the user " + name + " has a role, but names must match in upper and lower case too: ask an admin to bind " + who
 	}
 	may := func(c record.Caller, permission access.Permission) bool {
 		return r.granted(ctx, func(bindings []record.Binding) bool {
@@ -115,6 +118,16 @@ func (r *Rights) forbidden(ctx context.Context, permission access.Permission, ta
 		scope = " for " + of("cluster", target.Cluster) + " and " + of("playbook", target.Playbook)
 	}
 	return problem.Forbidden(fmt.Sprintf("%s may not do this: it needs the role %s%s%s", who, strings.Join(roles, " or "), scope, hint))
+}
+
+// otherSpelling returns a user who has a role, and whose name differs from the caller's only in case. It returns "" if there is none.
+func otherSpelling(caller record.Caller, bindings []record.Binding) string {
+	for i := range bindings {
+		if user := bindings[i].User; user != caller.Actor() && user != "" && strings.EqualFold(user, caller.Actor()) {
+			return user
+		}
+	}
+	return ""
 }
 
 // Sees returns a function that reports whether the caller has read access to a cluster and a playbook. An empty name means any.
