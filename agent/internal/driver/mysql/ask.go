@@ -57,6 +57,7 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 	}
 	switch {
 	case a.Own.isGalera():
+		m.adoptNextAddress(a.Own)
 		err = m.askGalera(ctx, &a)
 		a.Absent = m.askAbsent(ctx, a.Own)
 	case a.Own.link() == nil:

@@ -9,10 +9,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 )
@@ -50,6 +52,55 @@ func (l lastNodeWrites) Write(ctx context.Context, n int) error {
 	return (&lab{nodes: l.nodes[len(l.nodes)-1:]}).Write(ctx, n)
 }
 
+// The advice that the driver gives about option files.
+var (
+	addBelow = drivertest.Advice{Pattern: `Add (\w+ = \w+) below (\S+):(\d+)\.`, Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+		editLine(f, parts[1], parts[2], func(old string) string { return old + "\n" + parts[0] })
+	}}
+	removeOption = drivertest.Advice{Pattern: `Remove \w+ from (\S+):(\d+)\.`, Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+		f.RemoveLine(parts[0], parts[1])
+	}}
+	listAllNodes = drivertest.Advice{Pattern: `[Ll]ist all nodes in (?:\w+ in )?(/\S+):(\d+)`, Follow: func(f *drivertest.Fleet, c drivertest.Cluster, parts []string) {
+		editLine(f, parts[0], parts[1], func(old string) string { return old + strings.Join(c.(lastNodeWrites).group, ",") })
+	}}
+)
+
+func editLine(f *drivertest.Fleet, path, number string, edit func(string) string) {
+	n, err := strconv.Atoi(number)
+	f.Must(err)
+	f.EditFile(path, func(lines []string) []string {
+		lines[n-1] = edit(lines[n-1])
+		return lines
+	})
+}
+
+func TestAReplicaIsRefusedExactlyIfItWouldStartWritable(t *testing.T) {
+	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
+		l := replicated(in, f, true, "", "")
+		replica := l.nodes[1]
+		w := replica.watch()
+		var original string
+		replica.editFile(func(old string) string { original = old; return old })
+		for _, lines := range []string{"", "read-only", "read_only=1\nloose-read_only=OFF", "[mariadb]\nread_only", "[client]\nread_only", "loose_super_read_only=ON"} {
+			replica.do("SET GLOBAL read_only = ON")
+			replica.editFile(func(string) string { return original + lines + "\n" })
+			pid, err := machine.Listener(replica.address())
+			l.Must(err)
+			var facts driver.Facts
+			facts.PID = pid
+			got, err := w.Driver.(*mysql).Predict(l.Context(), driver.Restart{Facts: facts})
+			l.Must(err)
+			l.Must(replica.Stop())
+			l.Must(replica.Start())
+			replica.await()
+			refused, writable := harmOf(got.Harms) == record.HarmWritableReplica, replica.writable(l.Context())
+			if refused != writable {
+				l.Errorf("with %q: want a refusal only if the replica starts writable (it does: %t); got %+v", lines, writable, got)
+			}
+		}
+	})
+}
+
 func TestARestartOfReplicationHoldsNoSurprise(t *testing.T) {
 	maria := func(l *drivertest.Lab) drivertest.Copies {
 		return replicated(l, mariaDB(l.T), true, "", "read_only").withDebianFiles()
@@ -74,6 +125,15 @@ func TestARestartOfReplicationHoldsNoSurprise(t *testing.T) {
 			Names:   []string{"slow_query_log db-2 ON", "back_log db-2 151 99", "report_password db-2 (hidden)", "has changed wait_timeout"},
 			Changes: map[string]string{"slow_query_log": "OFF", "back_log": "99", "report_password": "", "wait_timeout": "28800"}},
 	}
+	for name, start := range map[string]func(*drivertest.Lab) drivertest.Copies{"MariaDB": maria, "MySQL": oracle} {
+		drifts = append(drifts, drivertest.Drift{Name: name + " with read_only set at run time", Start: start, Harm: record.HarmWritableReplica,
+			Apply: func(_ *drivertest.Fleet, c drivertest.Copies) {
+				replica := c.(*lab).nodes[1]
+				replica.editFile(func(old string) string { return regexp.MustCompile(`\w*read_only\n`).ReplaceAllString(old, "") })
+				replica.do("SET GLOBAL read_only = ON")
+			},
+			Advice: []drivertest.Advice{addBelow}})
+	}
 	for i := range drifts {
 		d := &drifts[i]
 		d.PartlyChecked, d.Names, d.Then = true, append(d.Names, editsUnseen), drivertest.AllCompared
@@ -83,29 +143,53 @@ func TestARestartOfReplicationHoldsNoSurprise(t *testing.T) {
 
 func TestARestartOfGaleraHoldsNoSurprise(t *testing.T) {
 	start := func(l *drivertest.Lab) drivertest.Copies { return lastNodeWrites{clustered(l, 3, "")} }
-	drivertest.RunDrifts(t,
-		drivertest.Drift{Name: "untouched", Start: start, PartlyChecked: true, Then: drivertest.AllCompared},
-		drivertest.Drift{Name: "an empty address on the founder", Start: start, PartlyChecked: true, Harm: record.HarmOwnCluster,
-			Apply: func(_ *drivertest.Fleet, c drivertest.Copies) {
-				c.(lastNodeWrites).nodes[0].addOptions("wsrep_cluster_address=gcomm://")
-			},
-			Names: []string{clusterAddress, "db-1/my.cnf:"}},
-		drivertest.Drift{Name: "a forced bootstrap on another node", Start: start, PartlyChecked: true, Harm: record.HarmOwnCluster,
-			Apply: func(f *drivertest.Fleet, c drivertest.Copies) {
-				n := c.(lastNodeWrites).nodes[1]
-				n.addOptions("!includedir " + filepath.Dir(f.Lab.WriteFile("conf.d/rescue.cnf", "[galera]\nwsrep-new-cluster\n")))
-				n.OnStop(func() {
-					f.Lab.Command("sed", "-i", "s/safe_to_bootstrap: 0/safe_to_bootstrap: 1/", "db-2/data/grastate.dat")
+	empty := drivertest.Drift{Name: "an empty address on the founder", Start: start, PartlyChecked: true, Harm: record.HarmOwnCluster,
+		Apply: func(_ *drivertest.Fleet, c drivertest.Copies) {
+			c.(lastNodeWrites).nodes[0].addOptions("wsrep_cluster_address=gcomm://")
+		},
+		Names: []string{clusterAddress, "db-1/my.cnf:"}}
+	forced := drivertest.Drift{Name: "a forced bootstrap on another node", Start: start, PartlyChecked: true, Harm: record.HarmOwnCluster,
+		Apply: func(f *drivertest.Fleet, c drivertest.Copies) {
+			n := c.(lastNodeWrites).nodes[1]
+			n.addOptions("!includedir " + filepath.Dir(f.Lab.WriteFile("conf.d/rescue.cnf", "[galera]\nwsrep-new-cluster\n")))
+			n.OnStop(func() {
+				f.Lab.Command("sed", "-i", "s/safe_to_bootstrap: 0/safe_to_bootstrap: 1/", "db-2/data/grastate.dat")
+			})
+		},
+		Names: []string{newCluster, "rescue.cnf:2"},
+		Then: func(f *drivertest.Fleet, _ drivertest.Copies, run record.Run) {
+			f.Timeout.Until(f.T, "a node's record has the harm", func() bool {
+				return slices.ContainsFunc(f.RunNodes(run.ID), func(n record.RunNode) bool {
+					return n.StartReport() != nil && harmOf(n.StartReport().Harms) == record.HarmOwnCluster
 				})
-			},
-			Names: []string{newCluster, "rescue.cnf:2"},
-			Then: func(f *drivertest.Fleet, _ drivertest.Copies, run record.Run) {
-				f.Timeout.Until(f.T, "a node's record has the harm", func() bool {
-					return slices.ContainsFunc(f.RunNodes(run.ID), func(n record.RunNode) bool {
-						return n.StartReport() != nil && harmOf(n.StartReport().Harms) == record.HarmOwnCluster
-					})
-				})
-			}})
+			})
+		}}
+	drivertest.RunDrifts(t, drivertest.Drift{Name: "untouched", Start: start, PartlyChecked: true, Then: drivertest.AllCompared},
+		empty, empty.Advised(listAllNodes), forced, forced.Advised(removeOption))
+}
+
+func TestAGaleraFounderIsRestartedOnceItsFileListsTheNodes(t *testing.T) {
+	l := clustered(drivertest.NewLab(t), 3, "")
+	founder := l.nodes[0]
+	for _, n := range slices.Backward(l.nodes) {
+		l.Must(n.Stop())
+	}
+	founder.addOptions(clusterAddress + "=gcomm://")
+	for _, n := range l.nodes {
+		l.Must(n.Start())
+		n.await()
+	}
+	l.awaitSynced()
+	f := l.Attach()
+	defer f.ShowIfFailed()
+	f.Follow(listAllNodes, lastNodeWrites{l}, "plan", drivertest.Quick)
+	f.AwaitHealthy()
+	var run record.Run
+	f.Read(&run, "run", "start", drivertest.Quick, "--yes")
+	f.AwaitDone(run.ID)
+	if size := founder.status(t.Context(), "wsrep_cluster_size"); size != "3" {
+		t.Errorf("want the founder back in a cluster of 3; got %s", size)
+	}
 }
 
 func TestOlderDataAndAForeignSourceAreSeenAfterTheStart(t *testing.T) {

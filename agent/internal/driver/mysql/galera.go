@@ -105,7 +105,7 @@ func (s *server) galeraSize(configured int) int {
 func (s *server) cannotRejoin(configuredSize int) string {
 	switch {
 	case s.listedNodes() == 0 && s.number("wsrep_cluster_size") > 1:
-		return "its wsrep_cluster_address names no node, so it would not join its cluster again; list all nodes there"
+		return "its wsrep_cluster_address names no node, so it would not join its cluster again; " + s.mendAddress()
 	case s.galeraSize(configuredSize) == 1 && s.isLastNode():
 		return lastNode
 	}

@@ -27,9 +27,11 @@ func TestAGaleraNodeStopsOnlyIfTheClusterCanSpareIt(t *testing.T) {
 
 	t.Log("a node is desynced")
 	second.do("SET GLOBAL wsrep_desync = ON")
-	other.sees("status=UNHEALTHY", "somebody has desynced it")
+	desynced := other.sees("status=UNHEALTHY", "somebody has desynced it")
 	w.sees(healthy, "needs 2 other synced nodes, and has 1; "+second.address()+" is not synced")
-	second.do("SET GLOBAL wsrep_desync = OFF; SET GLOBAL wsrep_reject_queries = ALL")
+	second.followAdvice(`SET GLOBAL \w+ = \w+`, desynced.OtherWork)
+	other.sees(healthy)
+	second.do("SET GLOBAL wsrep_reject_queries = ALL")
 	other.sees("status=UNHEALTHY", "wsrep_reject_queries is ALL")
 	second.do("SET GLOBAL wsrep_reject_queries = NONE")
 

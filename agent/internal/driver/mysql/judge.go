@@ -116,7 +116,7 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 		last := chain[i]
 		if err := source.checkSourceOf(last); err != nil {
 			f.Degrade(wire.StatusUnhealthy, "its source %s cannot be asked: %s", last.sourceAddress(), err)
-			f.MarkUnsafe("its primary does not answer, so it may have writes that no other server has")
+			f.MarkUnsafe("the primary cannot be queried, so this replica may have writes that no other server has")
 			return
 		}
 		f.Unsupported = unsupportedSource(chain, source.Server)

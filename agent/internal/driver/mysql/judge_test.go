@@ -99,7 +99,7 @@ func TestAServerIsJudgedByItsReplication(t *testing.T) {
 			want{Status: unhealthy, Reason: "error 1045…refuses the replication login"}},
 		{"temporary tables", "replica", changes{setOwn("replica_open_temp_tables", "1")}, want{UnsafeToStop: "temporary tables"}},
 		{"the wrong source answers", "replica", changes{setSource("server_id", "9")},
-			want{Status: unhealthy, Reason: "server_id 9", UnsafeToStop: "does not answer"}},
+			want{Status: unhealthy, Reason: "server_id 9", UnsafeToStop: "cannot be queried"}},
 		{"ahead of its source", "replica", changes{func(a *answers) { a.Hops[0].LogEnd.Offset-- }}, want{Status: unhealthy, Reason: "beyond the end"}},
 		{"failed measurement", "replica", changes{func(a *answers) { a.Hops[0] = hop{Error: "timeout"} }}, want{Status: unhealthy, Reason: "measured: timeout"}},
 		{"unknown lag", "lagging", changes{func(a *answers) { a.Hops[0].Lag = nil }}, want{Status: unhealthy, Reason: "behind"}},

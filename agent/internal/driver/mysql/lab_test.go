@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -380,6 +381,16 @@ func (w *watcher) restart(meanwhile func()) {
 	if w.sees().StartID == before {
 		l.Fatal("want another start id after a restart")
 	}
+}
+
+// followAdvice runs the statement that a text advises. The pattern finds the statement after the word "run".
+func (n *node) followAdvice(pattern string, advice any) {
+	n.lab.Helper()
+	found := regexp.MustCompile(`run (` + pattern + `)`).FindStringSubmatch(fmt.Sprintf("%+v", advice))
+	if found == nil {
+		n.lab.Fatalf("want the advice to run %s; got %+v", pattern, advice)
+	}
+	n.do("%s", found[1])
 }
 
 // finish calls Finish, and expects an error that contains the given text. If the text is empty, it expects success.

@@ -61,6 +61,7 @@ type mysql struct {
 	clients driver.Pool[*sql.DB]
 
 	relatives atomic.Pointer[relatives] // only Status replaces the value
+	listener  atomic.Pointer[listener]
 
 	// Only Status and Joining use the remaining fields, and they never run concurrently.
 	trackers      [longestChain]driver.LagTracker[position] // one tracker for each server in the replication chain, starting with this server

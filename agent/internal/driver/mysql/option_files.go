@@ -15,19 +15,13 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
-// The options that decide whether a Galera node joins its cluster or founds a new cluster.
-const (
-	clusterAddress = "wsrep_cluster_address"
-	newCluster     = "wsrep_new_cluster"
-)
-
 const (
 	maxIncludeDepth = 10 // MariaDB has the same limit
 	maxOptionFiles  = 200
 	maxOptionLine   = 4000 // MariaDB splits a line that is slightly longer
 )
 
-// process describes how a MariaDB server was started.
+// process describes how a server was started.
 type process struct {
 	args       []string // without the program
 	env        map[string]string
@@ -84,10 +78,13 @@ func (p process) optionFiles() []string {
 }
 
 // optionGroups returns the groups that a server of a release such as "10.11" reads.
-func (p process) optionGroups(release string) (groups []string) {
+func (p process) optionGroups(maria bool, release string) (groups []string) {
 	suffix := strings.ToLower(cmp.Or(p.flag("defaults-group-suffix"), p.env["MYSQL_GROUP_SUFFIX"]))
-	for _, group := range []string{"server", "client-server", "galera", "mysqld", "mariadb", "mariadbd",
-		"mysqld-" + release, "mariadb-" + release, "mariadbd-" + release} {
+	names := []string{"server", "mysqld", "mysqld-" + release}
+	if maria {
+		names = append(names, "client-server", "galera", "mariadb", "mariadbd", "mariadb-"+release, "mariadbd-"+release)
+	}
+	for _, group := range names {
 		groups = append(groups, group, group+suffix)
 	}
 	return groups
@@ -109,29 +106,41 @@ func (o option) place() string {
 
 func (o option) unclear() error { return errors.New("the agent cannot interpret " + o.place()) }
 
-// galeraOptions holds the options with which a Galera node would start.
-type galeraOptions struct {
-	address    *option
-	newCluster *option // nil unless a file turns the option on
-	// bootstrappedByHand is true if the command line has --wsrep-new-cluster, and the flag does not come from galera_new_cluster.
-	// That script passes the flag to a single start. Any other way of starting the server might repeat the flag.
-	bootstrappedByHand bool
+// afterEdit returns what has to follow an edit of the option, as a sentence after a space, or "". The agent sees the command line of
+// the running process, so an edit of that line does not end a refusal.
+func (o option) afterEdit() string {
+	if o.file == "" {
+		return " Then override bad_start, because the agent sees only the command line of the running server."
+	}
+	return ""
 }
 
-// optionReader reads option files and a command line. The last value of an option wins.
+// flagValue interprets the value of a boolean option. The result "known" is false for any other value.
+func (o option) flagValue() (on, known bool) {
+	value := strings.ToLower(o.value)
+	on = slices.Contains([]string{"", "1", "on", "true"}, value)
+	return on, on || slices.Contains([]string{"0", "off", "false"}, value)
+}
+
+// optionSetter receives the options of a server in order, so the last value wins. It reports whether it has a use for the option.
+// The name has underscores, and lacks the prefix "loose".
+type optionSetter func(name string, o option) (used bool, err error)
+
+// optionReader reads option files and a command line.
 type optionReader struct {
-	galeraOptions
 	process process
 	groups  []string
+	setter  optionSetter
 	files   int
+	used    int // counts the options for which the setter had a use
 }
 
-// readGaleraOptions returns an error wherever MariaDB might read the options differently. The error never quotes a file.
-func readGaleraOptions(p process, release string) (galeraOptions, error) {
-	r := optionReader{process: p, groups: p.optionGroups(release)}
+// readOptions returns an error wherever the server might read its options differently. The error never quotes a file.
+func readOptions(p process, groups []string, setter optionSetter) error {
+	r := optionReader{process: p, groups: groups, setter: setter}
 	for _, file := range p.optionFiles() {
 		if err := r.readFile(file, option{}, 0); err != nil {
-			return galeraOptions{}, err
+			return err
 		}
 	}
 	for i, arg := range p.args {
@@ -144,13 +153,10 @@ func readGaleraOptions(p process, release string) (galeraOptions, error) {
 			value = p.args[i+1]
 		}
 		if err := r.set(name, option{value: value}); err != nil {
-			return galeraOptions{}, err
+			return err
 		}
 	}
-	if r.address == nil {
-		return galeraOptions{}, errors.New("the agent finds it in no option file")
-	}
-	return r.galeraOptions, nil
+	return nil
 }
 
 // readFile reads one option file. The argument "from" is the place that names the file.
@@ -170,12 +176,12 @@ func (r *optionReader) readFile(path string, from option, depth int) error {
 		return errors.New("the agent cannot read a file that " + from.place() + " includes")
 	case err != nil:
 		return errors.New("the agent cannot read " + path)
-	case info.Mode()&0o002 != 0: // MariaDB ignores a world-writable file
+	case info.Mode()&0o002 != 0: // the server ignores a world-writable file
 		return nil
 	}
-	before := r.galeraOptions
+	before := r.used
 	err = r.parse(path, string(content), depth)
-	if err == nil && r.galeraOptions != before && r.process.cannotRead(path) { // the server reads the file only if root starts it
+	if err == nil && r.used != before && r.process.cannotRead(path) { // the server reads the file only if root starts it
 		return errors.New("the server's user may not read " + path)
 	}
 	return err
@@ -196,7 +202,7 @@ func (r *optionReader) parse(path, content string, depth int) (err error) {
 		case text[0] == '[' || group == "":
 			err = at.unclear()
 		case slices.Contains(r.groups, group):
-			text, _, _ = strings.Cut(text, "#") // if this cuts a quoted value, set() rejects the remaining quote
+			text, _, _ = strings.Cut(text, "#") // if this cuts a quoted value, the setter rejects the remaining quote
 			name, value, _ := strings.Cut(text, "=")
 			err = r.set(strings.TrimSpace(name), option{unquote(strings.TrimSpace(value)), at.file, at.line})
 		}
@@ -242,24 +248,10 @@ func (r *optionReader) include(line string, at option, depth int) error {
 	return nil
 }
 
-// otherSpelling matches rare spellings of the two options, such as an abbreviation or the prefix "skip".
-var otherSpelling = regexp.MustCompile(`(?i)wsrep_(cluster_a|ne)`)
-
 func (r *optionReader) set(name string, o option) error {
-	name = strings.TrimPrefix(strings.ReplaceAll(name, "-", "_"), "loose_")
-	valueIn := func(words ...string) bool { return slices.Contains(words, strings.ToLower(o.value)) }
-	turnsOn := name == newCluster && valueIn("", "1", "on", "true")
-	switch {
-	case name == clusterAddress && !strings.ContainsAny(o.value, `"'\`):
-		r.address = &o
-	case turnsOn && o.file == "":
-		r.bootstrappedByHand = r.process.env["_WSREP_NEW_CLUSTER"] == ""
-	case turnsOn:
-		r.newCluster = &o
-	case name == newCluster && valueIn("0", "off", "false"):
-		r.newCluster = nil
-	case otherSpelling.MatchString(name):
-		return o.unclear()
+	used, err := r.setter(strings.TrimPrefix(strings.ReplaceAll(name, "-", "_"), "loose_"), o)
+	if used {
+		r.used++
 	}
-	return nil
+	return err
 }

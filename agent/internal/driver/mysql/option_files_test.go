@@ -108,10 +108,12 @@ func FuzzOptionFile(f *testing.F) {
 		f.Add("[mysqld]\n" + strings.ReplaceAll(c.file, "ADDR", "wsrep_cluster_address=gcomm:"))
 	}
 	f.Fuzz(func(t *testing.T, content string) {
-		r := optionReader{groups: []string{"mysqld"}}
 		content = strings.ReplaceAll(content, "/", "") // without absolute paths, no include is opened
-		if err := r.parse("main", content, 0); err != nil && strings.Contains(err.Error(), "secret") {
-			t.Errorf("want no text of the file in the error; got %v", err)
+		for _, setter := range []optionSetter{new(galeraOptions).set, (&readOnlyOptions{found: map[string]option{}}).set} {
+			r := optionReader{groups: []string{"mysqld"}, setter: setter}
+			if err := r.parse("main", content, 0); err != nil && strings.Contains(err.Error(), "secret") {
+				t.Errorf("want no text of the file in the error; got %v", err)
+			}
 		}
 	})
 }

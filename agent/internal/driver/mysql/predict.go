@@ -21,6 +21,8 @@ type nextStart struct {
 	persisted map[string]string
 	galera    galeraOptions // empty unless the server is a Galera node
 	galeraErr error         // why the Galera options are unknown
+	readOnly  readOnlyOptions
+	handsOver bool
 }
 
 // Predict implements driver.Predictor.
@@ -37,12 +39,16 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 			return none, err
 		}
 	}
-	if next.own.isGalera() {
-		var p process
-		p, next.galeraErr = readProcess(restart.Facts.PID)
-		if next.galeraErr == nil {
-			next.galera, next.galeraErr = readGaleraOptions(p, driver.Release(next.own.version()))
-		}
+	next.handsOver = restart.HandsOver
+	switch p, err := readProcess(restart.Facts.PID); {
+	case err != nil && next.own.isGalera():
+		next.galeraErr = err
+	case err != nil:
+		next.readOnly.unknown = err
+	case next.own.isGalera():
+		next.galera, next.galeraErr = readGaleraOptions(p, driver.Release(next.own.version()))
+	default:
+		next.readOnly = readReadOnlyOptions(p, next.own)
 	}
 	return driver.Prediction{StartReport: next.judge(), Covered: next.covered()}, nil
 }
@@ -59,6 +65,7 @@ func (n *nextStart) covered() driver.Settings {
 
 func (n *nextStart) judge() record.StartReport {
 	report := record.StartReport{NotChecked: editsUnseen, Harms: n.galeraHarms()}
+	n.judgeReadOnly(&report)
 	now := n.variables.settings()
 	var unclear []string
 	for _, name := range slices.Sorted(maps.Keys(now)) {
@@ -127,7 +134,7 @@ func (n *nextStart) galeraHarms() (harms []record.Harm) {
 	if o := n.galera.address; o != nil && strings.HasPrefix(o.value, "gcomm://") && countNodes(o.value) == 0 {
 		harms = append(harms, record.Harm{Kind: record.HarmOwnCluster, Setting: clusterAddress,
 			Cause:  "Its " + clusterAddress + " is an empty gcomm:// in " + o.place() + "." + result,
-			Advice: "List all nodes in " + clusterAddress + " in " + o.place() + "."})
+			Advice: "List all nodes in " + clusterAddress + " in " + o.place() + "." + o.afterEdit()})
 	}
 	if o := n.galera.newCluster; o != nil {
 		harms = append(harms, record.Harm{Kind: record.HarmOwnCluster, Setting: newCluster,

@@ -56,6 +56,7 @@ func TestVariablesThatARestartForgetsArePredicted(t *testing.T) {
 			c.want.Name = c.name
 			want = append(want, *c.want)
 		}
+		next.readOnly.found = map[string]option{superReadOnly: {}} // read_only_test.go covers the warnings
 		got := next.judge()
 		if !slices.Equal(got.Changes, want) || !strings.HasPrefix(got.NotChecked, editsUnseen) || strings.Contains(got.NotChecked, c.name) != (c.now.origin == fromAnyScope) {
 			t.Errorf("%+v: want %+v; got %+v", c, want, got)

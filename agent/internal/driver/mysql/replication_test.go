@@ -60,7 +60,7 @@ func TestAReplicaIsHealthyOnlyIfItHasCaughtUp(t *testing.T) {
 		w.sees(healthy, "last replica that is well; waiting for "+third.address())
 		thaw()
 		thaw = primary.Freeze()
-		w.sees("status=UNHEALTHY", "lag=absent", "its primary does not answer")
+		w.sees("status=UNHEALTHY", "lag=absent", "the primary cannot be queried")
 		thaw()
 
 		l.Log("it is at the end of a chain")
@@ -196,6 +196,14 @@ func TestAServerReturnsToItsPlace(t *testing.T) {
 		third.Kill()
 		w.finish("")
 		writable(primary, true)
+
+		l.Log("a replica stops following, and the operator knows that it is no primary")
+		second.watch().sees(healthy)
+		w.restart(func() { second.do("STOP REPLICA; RESET REPLICA ALL") })
+		primary.followAdvice(`SET GLOBAL \w+ = \w+`, w.Finish(l.Context(), w))
+		w.finish("")
+		writable(primary, true)
+		second.follow(primary, true, "")
 
 		l.Log("a replica is promoted")
 		second.watch().sees(healthy)

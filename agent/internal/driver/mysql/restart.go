@@ -48,6 +48,7 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	asking, cancel := context.WithTimeout(ctx, 4*time.Second)
 	defer cancel()
 	if own.isGalera() {
+		m.adoptNextAddress(own)
 		if own.isLastNode() && findRival(own, m.askAbsent(asking, own)) == nil {
 			return errors.New(lastNode)
 		}

@@ -31,8 +31,10 @@ func (f fields) number(name string) int64 {
 type server struct {
 	Variables fields   // system variables (settings) and status variables (counters)
 	Links     []fields `json:",omitempty"` // the rows of SHOW REPLICA STATUS, one per source
-	names     []string // the names of the settings, as this server spells them
-	client    *sql.DB
+	// EmptyAddressAt is the line of an option file that sets an empty gcomm://, if the agent has found that line. See adoptNextAddress.
+	EmptyAddressAt string   `json:",omitempty"`
+	names          []string // the names of the settings, as this server spells them
+	client         *sql.DB
 }
 
 func (s *server) is(name string) bool { return s.Variables.is(name) }
