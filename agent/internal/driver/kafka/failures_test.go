@@ -5,6 +5,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 )
 
@@ -50,6 +52,38 @@ func TestAnElectionThatIsRefusedIsReported(t *testing.T) {
 	for _, p := range held {
 		if p.Replicas[0] == 2 && p.Leader != 2 {
 			t.Errorf("want it to lead %s once Finish has succeeded; got the leader %d", &p, p.Leader)
+		}
+	}
+}
+
+func TestABrokerThatARestartLeftOutOfSyncCanBeRestartedAgain(t *testing.T) {
+	l := start(drivertest.NewLab(t), newest, combined, broker, broker)
+	f, ill := l.Attach(), l.Servers[2]
+	defer f.ShowIfFailed()
+	f.AwaitHealthy()
+	changePassword := func(from, to string) {
+		const login = `username="node3" password="`
+		f.EditFile(filepath.Join(l.Dir, ill.Name+".properties"), func(lines []string) []string {
+			return strings.Split(strings.Replace(strings.Join(lines, "\n"), login+from, login+to, 1), "\n")
+		})
+	}
+	restart := func() (run record.Run) {
+		f.Read(&run, "run", "start", drivertest.Quick, "--yes", "--node", ill.Name)
+		return run
+	}
+	changePassword("admin-password", "wrong")
+	first := restart()
+	f.AwaitNode(ill, "waits for its election", func(n record.Node) bool { return strings.Contains(n.StatusReason, "the election waits until it is in sync") })
+	f.Do("run", "cancel", first.ID, "--yes")
+	f.Timeout.Until(t, "the run has ended", func() bool { return f.Run(first.ID).State == record.RunCancelled })
+
+	changePassword("wrong", "admin-password")
+	f.AwaitDone(restart().ID)
+	held, _, err := readPartitions(t.Context(), l.open(l.brokers[2], "replicante").(*kafka).own(), 3)
+	l.Must(err)
+	for _, p := range held {
+		if p.Replicas[0] == 3 && p.Leader != 3 {
+			t.Errorf("want it to lead %s after the second restart; got the leader %d", &p, p.Leader)
 		}
 	}
 }
