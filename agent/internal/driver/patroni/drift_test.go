@@ -23,6 +23,23 @@ func pair(major int, login bool) func(*drivertest.Lab) drivertest.Copies {
 	}
 }
 
+// withSlot starts two members, and gives the leader a logical slot that Patroni leaves alone.
+func withSlot(major int, login bool) func(*drivertest.Lab) drivertest.Copies {
+	return func(in *drivertest.Lab) drivertest.Copies {
+		l := newLab(in, major, logical+", ignore_slots: [{name: cdc}]", "", "")
+		l.members[0].sql("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')")
+		if login {
+			l.grantSQL()
+		}
+		return l
+	}
+}
+
+var editConfig = drivertest.Advice{Pattern: `Run patronictl (edit-config -p \w+=\w+)\.`, Follow: func(_ *drivertest.Fleet, c drivertest.Cluster, parts []string) {
+	l := c.(*lab)
+	l.Command(slices.Concat([]string{l.patroni + "ctl", "-c", l.Dir + "/pg-1/patroni.yml"}, strings.Fields(parts[0]), []string{"--force"})...)
+}}
+
 // grantSQL gives the agents a SQL user with only the rights that repliagent check prints.
 func (l *lab) grantSQL() {
 	_, granted, _ := strings.Cut(rights(driver.Config{}), "\n--")
@@ -61,7 +78,12 @@ func allHave(name, value string, elections int) func(*drivertest.Fleet, driverte
 
 func TestARestartUnderPatroniHoldsNoSurprise(t *testing.T) {
 	first, needed, lowering := []string{"-p", "primary_first=true"}, []string{"-p", "only_needed=true"}, configuring(`"max_connections": 80`)
+	lowerLevel := drivertest.Drift{Name: "a logical slot and a lower level", Start: withSlot(3, false), Apply: configuring(`"wal_level": "replica"`), PartlyChecked: true,
+		Args: []string{"--override", record.CodeLostSlot, "--reason", "nobody reads the slot"}, Harm: record.HarmFileError, Names: []string{"wal_level", "cdc"}}
+	withLogin := lowerLevel.Advised(editConfig)
+	withLogin.Start, withLogin.PartlyChecked = withSlot(3, true), false
 	drivertest.RunDrifts(t, []drivertest.Drift{
+		lowerLevel, withLogin,
 		{Name: "control", Start: pair(3, true)},
 		{Name: "raised", Start: pair(4, true), Apply: configuring(`"max_connections": 120`), Names: []string{"100 120"}, Then: allHave("max_connections", "120", 1)},
 		{Name: "lowered", Start: pair(3, true), Apply: lowering, Harm: record.HarmReplicaLimit, Names: []string{"max_connections", "primary_first=true"}},

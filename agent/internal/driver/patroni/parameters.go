@@ -55,14 +55,35 @@ func (s settings) limits() map[string]int64 {
 	limits := map[string]int64{}
 	for name, rule := range map[string]struct{ least, usual int64 }{"max_connections": {25, 100}, "max_locks_per_transaction": {32, 64},
 		"max_prepared_transactions": {0, 0}, "max_wal_senders": {3, 10}, "max_worker_processes": {2, 8}} {
-		value := s.PostgreSQL.Parameters[name]
-		if n, err := strconv.ParseInt(fmt.Sprint(value), 10, 64); value == nil || err == nil && n < rule.least {
-			limits[name] = rule.usual
-		} else if err == nil {
+		if n, known := s.number(name, rule.least, rule.usual); known {
 			limits[name] = n
 		}
 	}
 	return limits
+}
+
+// number returns the value that Patroni uses for a parameter with this minimum and this default.
+func (s settings) number(name string, least, usual int64) (n int64, known bool) {
+	value := s.PostgreSQL.Parameters[name]
+	n, err := strconv.ParseInt(fmt.Sprint(value), 10, 64)
+	if value == nil || err == nil && n < least {
+		return usual, true
+	}
+	return n, err == nil
+}
+
+// slotSettings returns the settings that Patroni wants on all members. As with the limits, only /config can set them. Patroni takes
+// any level but logical for replica.
+func (s settings) slotSettings(version int) pg.SlotSettings {
+	next := pg.SlotSettings{Version: version, Level: "replica", Most: -1,
+		Advise: func(name, value string) string { return "Run patronictl edit-config -p " + name + "=" + value }}
+	if strings.EqualFold(fmt.Sprint(s.PostgreSQL.Parameters["wal_level"]), "logical") {
+		next.Level = "logical"
+	}
+	if n, known := s.number("max_replication_slots", 4, 10); known {
+		next.Most = n
+	}
+	return next
 }
 
 // edits tracks the changes of /config that need a restart. Patroni processes a change at its next loop, and does not show whether

@@ -2,6 +2,7 @@ package patroni
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -53,6 +54,19 @@ func TestTheAPIProvesLimitsAndShowsNoText(t *testing.T) {
 	command := []string{"postgres", "--cluster_name=orders", "--max_connections=100"}
 	if commandLimits(command, "orders")["max_connections"] != 100 || commandLimits(command, "other") != nil {
 		t.Error("want the limits only from the command line of the same cluster")
+	}
+}
+
+func TestSlotSettingsAreThoseThatPatroniWouldUse(t *testing.T) {
+	for parameters, want := range map[string]string{
+		``: "replica 10",
+		`"wal_level": "Logical", "max_replication_slots": "4"`: "logical 4",
+		`"wal_level": "minimal", "max_replication_slots": 3`:   "replica 10",
+		`"max_replication_slots": "0x10"`:                      "replica -1",
+	} {
+		if got := configWith(t, parameters).slotSettings(0); fmt.Sprint(got.Level, " ", got.Most) != want {
+			t.Errorf("%s: want %s; got %+v", parameters, want, got)
+		}
 	}
 }
 

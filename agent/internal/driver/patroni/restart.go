@@ -92,6 +92,11 @@ func (p *patroni) Predict(ctx context.Context, restart driver.Restart) (driver.P
 	default:
 		next.JudgeAsStandby(pg.Peer{})
 	}
+	slots, known := next.Slots()
+	if !known {
+		slots = pg.SavedSlotsOnDisk(p.postmaster())
+	}
+	next.JudgeSlots(slots, c.settings.slotSettings(c.self.status.Version))
 	if p.justEdited.Load() {
 		next.Doubt(unprocessed)
 		next.Covered = nil

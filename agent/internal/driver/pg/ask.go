@@ -1,10 +1,13 @@
 package pg
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"os"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -31,6 +34,9 @@ const (
 	linesQuery = `SELECT pg_catalog.json_agg(f ORDER BY seqno), pg_catalog.pg_backend_pid()
  FROM (SELECT *, pg_catalog.current_setting(name, true) AS running FROM pg_catalog.pg_file_settings) f`
 	rulesQuery = `SELECT pg_catalog.json_agg(r) FROM pg_catalog.pg_hba_file_rules r`
+	slotsQuery = `SELECT pg_catalog.json_agg(s ORDER BY name) FROM (SELECT slot_name AS name, datoid IS NOT NULL AS logical
+ FROM pg_catalog.pg_replication_slots WHERE NOT temporary) s`
+	startQuery = `SELECT pg_catalog.to_json(pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time()))`
 )
 
 // line is a row of pg_file_settings. Error can quote the file, and so can the Name of an unknown setting.
@@ -56,6 +62,8 @@ type Server struct {
 	settings map[string]*setting // by lower-case name
 	lines    []line
 	rules    []rule
+	slots    []SavedSlot
+	edited   map[string]time.Time // when each file was last written, if that was after the server's start
 	// noLines and noRules say why a view was not read.
 	noLines, noRules string
 	rulesUnreadable  bool // true if the server itself cannot open pg_hba.conf
@@ -105,6 +113,13 @@ func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
 		}
 		s.noRules = whyUnread("pg_hba_file_rules", err)
 	}
+	if files {
+		var started float64
+		if err := cmp.Or(read(slotsQuery, &s.slots), read(startQuery, &started)); err != nil {
+			return nil, errors.New(whyUnread("pg_replication_slots", err))
+		}
+		s.edited = editedSince(s.lines, time.UnixMicro(int64(started*1e6)))
+	}
 	var all []setting // read last, so that pending_restart covers the files as they are now
 	if err := read(settingsQuery, &all); err != nil {
 		return nil, errors.New(whyUnread("pg_settings", err))
@@ -113,6 +128,21 @@ func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
 		s.settings[strings.ToLower(all[i].Name)] = &all[i]
 	}
 	return s, nil
+}
+
+// editedSince returns the files of the lines that were written after a time. It omits a file that the agent cannot see.
+func editedSince(lines []line, since time.Time) map[string]time.Time {
+	edited, seen := map[string]time.Time{}, map[string]bool{}
+	for _, l := range lines {
+		if seen[l.File] {
+			continue
+		}
+		seen[l.File] = true
+		if info, err := os.Stat(l.File); err == nil && info.ModTime().After(since) {
+			edited[l.File] = info.ModTime()
+		}
+	}
+	return edited
 }
 
 // whyUnread describes a failed query without the server's message, which could quote a file. It returns "" if err is nil.

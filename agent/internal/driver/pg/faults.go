@@ -137,3 +137,31 @@ func (p *Prediction) JudgeSenders(standbys int) {
 			"Add a rule that admits the standbys.")
 	}
 }
+
+// nameOverrides names the lines that may be edits without an effect, because a later line or the command line wins. Many servers have
+// overridden lines on purpose. So a line counts only if its file was written after the server's start, and not before the winning file.
+func (p *Prediction) nameOverrides() {
+	const maxNamed = 3
+	named := 0
+	for _, l := range p.server.lines {
+		name := strings.ToLower(l.Name)
+		s, winner := p.server.settings[name], p.lines[name]
+		written, edited := p.server.edited[l.File]
+		next, known := p.next[name]
+		if _, changes := p.Next(name); !edited || !known || changes || l == winner || written.Before(p.server.edited[winner.File]) {
+			continue
+		}
+		if value, fits := s.parse(l.Value); !fits || s.show(value) == s.show(next) || slices.Contains(p.manager.Owned, name) {
+			continue
+		}
+		if named++; named > maxNamed {
+			p.Doubt("further lines are overridden too")
+			return
+		}
+		by := "the server's command line"
+		if winner.File != "" {
+			by = p.place(winner)
+		}
+		p.Doubt(fmt.Sprintf("an edit of %s in %s has no effect, because %s overrides it", s.Name, p.place(l), by))
+	}
+}

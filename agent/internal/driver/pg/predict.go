@@ -89,6 +89,7 @@ func (s *Server) PredictAfter(m Manager, seen driver.Settings) *Prediction {
 	p.listLimits()
 	p.judgeConflicts()
 	p.judgeRules()
+	p.nameOverrides()
 	return p
 }
 

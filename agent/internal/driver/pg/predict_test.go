@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
@@ -108,6 +109,56 @@ func TestALimitIsJudgedInTheRoleWithWhichTheServerReturns(t *testing.T) {
 		}
 		if summary(p) != row.want {
 			t.Errorf("want %+v; got %+v", row, p.StartReport)
+		}
+	}
+}
+
+func TestSlotsNeedTheirLevelAndTheirRoom(t *testing.T) {
+	physical, both := []SavedSlot{{Name: "standby"}}, []SavedSlot{{Name: "standby"}, {Name: "cdc", Logical: true}}
+	for _, row := range []struct {
+		slots []SavedSlot
+		next  SlotSettings
+		want  string
+	}{
+		{both, SlotSettings{Level: "logical", Most: 2}, ""},
+		{both, SlotSettings{Most: -1}, ""},
+		{both, SlotSettings{Level: "replica", Most: 2}, "wal_level=logical"},
+		{both, SlotSettings{Level: "minimal", Most: 2}, "wal_level=logical"},
+		{both, SlotSettings{Version: 190000, Level: "replica", Most: 2}, ""},
+		{both, SlotSettings{Level: "logical", Most: 1}, "max_replication_slots=2"},
+		{physical, SlotSettings{Level: "replica", Most: 1}, ""},
+		{physical, SlotSettings{Level: "minimal", Most: 1}, "wal_level=replica"},
+		{physical, SlotSettings{Level: "replica"}, "max_replication_slots=1"},
+		{nil, SlotSettings{Level: "minimal"}, ""},
+	} {
+		var got string
+		row.next.Advise = func(name, value string) string { got += name + "=" + value; return "" }
+		p := new(Prediction)
+		if p.JudgeSlots(row.slots, row.next); got != row.want || (len(p.Harms) == 0) != (row.want == "") {
+			t.Errorf("want %+v; got %q and %+v", row, got, p.Harms)
+		}
+	}
+}
+
+func TestAnOverriddenLineIsNamedOnlyIfItMayBeAnEdit(t *testing.T) {
+	early, late := time.Unix(1, 0), time.Unix(2, 0)
+	for _, row := range []struct {
+		name, loser, winner string
+		edited              map[string]time.Time
+		named               bool
+	}{
+		{"no file was edited", "8MB", "4MB", nil, false},
+		{"the overridden file was edited", "8MB", "4MB", map[string]time.Time{"/pg.conf": late}, true},
+		{"both were edited, the overridden file last", "8MB", "4MB", map[string]time.Time{"/pg.conf": late, "/auto.conf": early}, true},
+		{"the override is the edit", "8MB", "4MB", map[string]time.Time{"/pg.conf": early, "/auto.conf": late}, false},
+		{"the values are equal", "4096", "4MB", map[string]time.Time{"/pg.conf": late}, false},
+		{"the plan shows the winning value", "8MB", "5MB", map[string]time.Time{"/pg.conf": late}, false},
+	} {
+		s := sample(line{Name: "work_mem", Value: row.loser})
+		s.lines, s.edited = append(s.lines, line{Name: "work_mem", Value: row.winner, File: "/auto.conf", Number: 3}), row.edited
+		got := s.Predict(Manager{}).NotChecked
+		if (got != "") != row.named || row.named && !strings.Contains(got, "work_mem in line 7 of /pg.conf has no effect, because line 3 of /auto.conf") {
+			t.Errorf("%s: want the line named: %t; got %q", row.name, row.named, got)
 		}
 	}
 }

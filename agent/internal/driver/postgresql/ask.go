@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -61,6 +62,10 @@ func (p *postgresql) askUpstreams(ctx context.Context, a *answers) {
 	primary := a.Chain[len(a.Chain)-1]
 	p.primary = primary.Address
 	if a.Own.Receiver == nil {
+		if a.Own.starves() {
+			answer, _ := p.servers.Get(a.Chain[0].Address).Run(peerCtx, oldestWALQuery) // after an error, the cause stays unknown
+			a.OldestWAL, _ = strconv.ParseInt(string(answer), 10, 64)
+		}
 		return
 	}
 	if a.Own.Receiver.Timeline == primary.Timeline {

@@ -201,7 +201,7 @@ func TestAStandbyObjectsWhileItsPrimaryIsDown(t *testing.T) {
 			t.Errorf("want a stale connection to cause no objection; got %+v, %v", f, err)
 		}
 		primary.Kill()
-		seen.AwaitObjection("primary does not answer")
+		seen.AwaitObjection("primary cannot be queried")
 		if f := l.members[1].driver().AwaitStatus(wire.StatusUnhealthy, primary.address); strings.Contains(fmt.Sprint(f), adminPassword) {
 			t.Errorf("want no password; got %+v", f)
 		}

@@ -27,6 +27,44 @@ func cascade(in *drivertest.Lab) drivertest.Copies {
 	return l.withAgents(", primary: in_place")
 }
 
+// withSlots starts a pair whose primary has a physical and a logical slot.
+func withSlots(in *drivertest.Lab) drivertest.Copies {
+	l := newLab(in, debian(in.T), "wal_level = logical")
+	l.standby(l.members[0].address, true, "")
+	l.members[0].sql("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')")
+	return l.withAgents(", primary: in_place")
+}
+
+// The advice that the driver gives.
+var (
+	removeFaultyLine = drivertest.Advice{Pattern: `Line (\d+) of (\S+) has .* Correct the file`, Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+		f.RemoveLine(parts[1], parts[0])
+	}}
+	setInLine = drivertest.Advice{Pattern: `Set (\w+) to (\w+) in line (\d+) of (\S+)\.`, Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+		replaceLine(f, parts[3], parts[2], parts[0]+" = "+parts[1])
+	}}
+	pointAt = drivertest.Advice{Pattern: `Point (\w+) at (\S+) in line (\d+) of (\S+)\.`, Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+		replaceLine(f, parts[3], parts[2], parts[0]+" = '"+conninfoOf(parts[1])+"'")
+	}}
+	setOnStandbys = drivertest.Advice{Pattern: `the files of every standby have (\w+) (\d+)`, Follow: func(_ *drivertest.Fleet, c drivertest.Cluster, parts []string) {
+		for _, m := range c.(*lab).members[1:] {
+			m.add("postgresql.conf", parts[0]+" = "+parts[1])
+		}
+	}}
+	dropSlot = drivertest.Advice{Pattern: `logical slots: (\w+)\..* drop it with (\w+)\(\)`, Follow: func(_ *drivertest.Fleet, c drivertest.Cluster, parts []string) {
+		c.(*lab).members[0].sql("SELECT " + parts[1] + "('" + parts[0] + "')")
+	}}
+)
+
+func replaceLine(f *drivertest.Fleet, path, number, text string) {
+	n, err := strconv.Atoi(number)
+	f.Must(err)
+	f.EditFile(path, func(lines []string) []string {
+		lines[n-1] = text
+		return lines
+	})
+}
+
 // asPackaged starts a primary and a standby with the files of pg_createcluster, and with the command line of pg_ctlcluster.
 func asPackaged(in *drivertest.Lab) drivertest.Copies {
 	l := &lab{Lab: in, programs: debian(in.T)}
@@ -92,7 +130,7 @@ func TestARestartOfPostgreSQLHoldsNoSurprise(t *testing.T) {
 	const conf, auto, hba = "postgresql.conf", "postgresql.auto.conf", "pg_hba.conf"
 	const faulty, limit, detached = record.HarmFileError, record.HarmReplicaLimit, record.HarmCannotFollow
 	first := []string{"-p", "primary_first=true"}
-	drivertest.RunDrifts(t, []drivertest.Drift{
+	drifts := []drivertest.Drift{
 		{Name: "control", Start: asPackaged},
 		{Name: "harmless changes", Start: pair, Apply: adding(conf, "shared_buffers = 16MB\nwork_mem = 8192\narchive_command = '"+drivertest.Password+"'", 0, 1),
 			Names: []string{"8MB 16MB", "archive_command"}, Changes: map[string]string{"shared_buffers": "16MB", "work_mem": "8MB", "archive_command": ""}},
@@ -113,6 +151,15 @@ func TestARestartOfPostgreSQLHoldsNoSurprise(t *testing.T) {
 			Apply: func(f *drivertest.Fleet, _ drivertest.Copies) {
 				f.Lab.WriteFile("pg-1/"+hba, "hostssl all all 127.0.0.0/8 scram-sha-256\n")
 			}},
+		{Name: "slots", Start: withSlots},
+		{Name: "a logical slot and a lower level", Start: withSlots, Apply: adding(conf, "wal_level = replica", 0, 1), Harm: faulty, Names: []string{"wal_level", "cdc"}},
+		{Name: "too few slots", Start: withSlots, Apply: adding(conf, "max_replication_slots = 1", 0, 1), Harm: faulty, Names: []string{"max_replication_slots", "pg_2"}},
+		{Name: "an overridden edit", Start: pair, PartlyChecked: true, Names: []string{"an edit of work_mem in line", auto + " overrides it"},
+			Apply: func(f *drivertest.Fleet, c drivertest.Copies) {
+				c.(*lab).members[1].sql("ALTER SYSTEM SET work_mem = '5MB'")
+				c.(*lab).members[1].reload()
+				adding(conf, "work_mem = 6MB", 1)(f, c)
+			}},
 		{Name: "raised on all", Start: pair, Apply: adding(conf, "max_connections = 150", 0, 1), Then: allHave("max_connections", "150")},
 		{Name: "raised on the primary", Start: pair, Apply: adding(conf, "max_connections = 150", 0), Harm: limit, Then: recordHas(limit)},
 		{Name: "raised with the primary first", Start: pair, Apply: adding(conf, "max_prepared_transactions = 5", 0, 1), Args: first, Harm: limit},
@@ -126,5 +173,20 @@ func TestARestartOfPostgreSQLHoldsNoSurprise(t *testing.T) {
 					m.set("max_connections", "50")
 				}
 			}},
-	}...)
+	}
+	advice := map[string][]drivertest.Advice{
+		"bad rule on the primary":          {removeFaultyLine},
+		"bad syntax on a standby":          {removeFaultyLine},
+		"no source":                        {pointAt},
+		"a logical slot and a lower level": {setInLine, dropSlot},
+		"too few slots":                    {setInLine},
+		"raised on the primary":            {setOnStandbys},
+		"lowered on all":                   {drivertest.Arguments(`with (-p \w+=true)`)},
+	}
+	for _, d := range drifts {
+		for _, alternative := range advice[d.Name] {
+			drifts = append(drifts, d.Advised(alternative))
+		}
+	}
+	drivertest.RunDrifts(t, drifts...)
 }

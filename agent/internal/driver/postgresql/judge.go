@@ -31,6 +31,7 @@ type answers struct {
 	Outage     string     `json:",omitempty"` // a sentence; set if ChainError proves that the primary serves nobody
 	Lag        *agent.Lag `json:",omitempty"` // nil if the lag is unknown
 	Behind     string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
+	OldestWAL  int64      `json:",omitempty"` // the first position that the upstream server keeps; asked only if the standby starves
 }
 
 // rejection is the error of a server that is running but accepts no connections.
@@ -147,7 +148,7 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	}
 	if len(chain) == 0 {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.ChainError)
-		f.MarkUnsafe("its primary does not answer, so it may have writes that no other server has")
+		f.MarkUnsafe("the primary cannot be queried, so this replica may have writes that no other server has")
 		return
 	}
 	upstream, primary := chain[0], chain[len(chain)-1]
@@ -155,12 +156,16 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	f.MemberID, f.Members = own.idAt(upstream), append(upstream.family(), own.family()[1:]...)
 	if own.Receiver != nil && own.Receiver.Slot == "" && !own.Restores && upstream.KeepsNoWAL {
 		f.AddCaveat(record.CodeRisk, "it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop; "+
-			"set primary_slot_name on the standby, or wal_keep_size on its upstream server", upstream.Address)
+			"set wal_keep_size on that server, or create a slot there and name it in primary_slot_name", upstream.Address)
 	}
 	switch {
 	case own.Receiver == nil && own.Waits == waitsForDelay:
 		// A restarted standby connects only after it has replayed the WAL on its disk. For a delayed standby, that takes the whole delay.
 		f.Shards[0].Lag = driver.Seconds(own.delay())
+		return
+	case own.Receiver == nil && own.Flushed < a.OldestWAL:
+		f.Degrade(wire.StatusUnhealthy, "it cannot stream, because %s no longer has the WAL that it needs; "+
+			"give it a restore_command if you have an archive, or else a new base backup", upstream.Address)
 		return
 	case own.Receiver == nil:
 		f.Degrade(wire.StatusUnhealthy, "it does not stream from %s", upstream.Address)

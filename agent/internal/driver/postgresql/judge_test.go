@@ -79,6 +79,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"the standbys have no slots", "primary", func(a *answers) { a.Own.Slots = nil }, want{Duty: driver.CannotHandOver}},
 		{"only synchronous_standby_names shows a standby", "primary-commits-wait", func(a *answers) { a.Own.Slots = nil }, states["primary-commits-wait"]},
 
+		{"its WAL is gone", "standby", func(a *answers) { a.Own.Receiver, a.OldestWAL = nil, a.Own.Flushed+1 }, want{Status: wire.StatusUnhealthy, Reason: "no longer has the WAL"}},
 		{"not streaming", "standby", func(a *answers) { a.Own.Receiver = nil }, want{Status: wire.StatusUnhealthy, Reason: "does not stream"}},
 		{"a delayed standby has restarted", "delayed", func(a *answers) { a.Own.Receiver = nil }, want{}},
 		{"an old timeline", "standby", func(a *answers) { a.Chain[0].Timeline = 2 }, want{Status: wire.StatusUnhealthy, Reason: "on timeline 1"}},

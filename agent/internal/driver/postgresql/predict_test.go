@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -52,15 +54,7 @@ func TestAFileErrorIsPredictedExactlyIfTheServerDoesNotStart(t *testing.T) {
 					t.Errorf("%q: want a prediction to leave the status alone; got %s", edit, f.PendingRestart)
 				}
 				m.stop()
-				control := func(verb string) error {
-					command := l.program("pg_ctl", verb, "-D", m.data, "-l", l.Dir+"/trial.log")
-					return exec.Command(command[0], command[1:]...).Run()
-				}
-				starts := control("start") == nil
-				if starts {
-					l.Must(control("stop"))
-				}
-				if starts != (len(report.Harms) == 0) {
+				if starts := m.starts(); starts != (len(report.Harms) == 0) {
 					t.Errorf("%s with %q: want a harm only if the server does not start (it starts: %v); got %+v", file, edit, starts, report)
 				}
 				l.WriteFile(m.Name+"/"+file, string(good))
@@ -68,6 +62,57 @@ func TestAFileErrorIsPredictedExactlyIfTheServerDoesNotStart(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestSlotsAreJudgedAsTheServerJudgesThem(t *testing.T) {
+	inVersions(t, func(t *testing.T, l *lab, m *member) {
+		m.add("postgresql.conf", "wal_level = logical")
+		m.stop()
+		m.startAgain()
+		good, err := os.ReadFile(filepath.Join(m.data, "postgresql.conf"))
+		l.Must(err)
+		const minimal = "wal_level = minimal\nmax_wal_senders = 0"
+		for _, c := range []struct{ slot, edit string }{
+			{"logical_replication_slot('brief', 'pgoutput', true)", "wal_level = replica"},
+			{"physical_replication_slot('unused')", minimal},
+			{"physical_replication_slot('brief', false, true)", "wal_level = replica\nmax_replication_slots = 1"},
+			{"logical_replication_slot('cdc', 'pgoutput')", "wal_level = replica"},
+			{"physical_replication_slot('third')", "max_replication_slots = 2"},
+		} {
+			m.sql("SELECT pg_create_" + c.slot)
+			m.add("postgresql.conf", c.edit)
+			report := predict(t, m.driver())
+			postmaster, _ := machine.Listener(m.address)
+			if onDisk := len(pg.SavedSlotsOnDisk(postmaster)); fmt.Sprint(onDisk) != m.sql("SELECT count(*) FROM pg_replication_slots WHERE NOT temporary") {
+				t.Errorf("%+v: want the data directory to show the same slots as SQL; got %d", c, onDisk)
+			}
+			m.stop()
+			if starts := m.starts(); starts != (len(report.Harms) == 0) {
+				t.Errorf("%+v: want a harm only if the server does not start (it starts: %v); got %+v", c, starts, report)
+			}
+			l.WriteFile(m.Name+"/postgresql.conf", string(good))
+			m.startAgain()
+		}
+		m.sql("REVOKE SELECT ON pg_file_settings FROM replicante")
+		m.add("postgresql.conf", "wal_level = replica")
+		m.reload()
+		if got := predict(t, m.driver()); len(got.Harms) != 1 || got.Harms[0].Setting != "wal_level" {
+			t.Errorf("want the harm without the optional grants too; got %+v", got)
+		}
+	})
+}
+
+// starts reports whether a stopped server can start, and stops it again.
+func (m *member) starts() bool {
+	control := func(verb string) error {
+		command := m.lab.program("pg_ctl", verb, "-D", m.data, "-l", m.lab.Dir+"/trial.log")
+		return exec.Command(command[0], command[1:]...).Run()
+	}
+	if control("start") != nil {
+		return false
+	}
+	m.lab.Must(control("stop"))
+	return true
 }
 
 func TestTheCommandLineAndTheDriversOwnSettingsAreNoChange(t *testing.T) {

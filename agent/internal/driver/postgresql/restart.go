@@ -25,6 +25,8 @@ func (p *postgresql) Predict(ctx context.Context, restart driver.Restart) (drive
 		return driver.Prediction{}, err
 	}
 	next := files.PredictAfter(pg.Manager{}, restart.Seen)
+	slots, _ := next.Slots()
+	next.JudgeSlots(slots, next.SlotSettings())
 	if !restart.HandsOver {
 		next.JudgeSenders(len(own.standbys()))
 	}

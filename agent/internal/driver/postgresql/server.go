@@ -47,6 +47,14 @@ FROM pg_is_in_recovery() standby, (SELECT
  count(*) FILTER (WHERE source = 'command line' AND name IN ('cluster_name', 'max_prepared_transactions', 'track_commit_timestamp', 'wal_log_hints')) given
  FROM pg_settings) s`
 
+// oldestWALQuery returns the start of the oldest WAL segment that the last checkpoint has kept. Listing the files would need the role
+// pg_monitor. The result is NULL while the archiver fails, because a checkpoint removes no segment that has yet to be archived.
+const oldestWALQuery = `SELECT (div(least(redo_lsn - '0/0', checkpoint_lsn - '0/0' - extra,
+  (SELECT min(restart_lsn - '0/0') FROM pg_replication_slots)), segment) * segment)::bigint
+FROM pg_control_checkpoint(), pg_size_bytes(current_setting('wal_segment_size')) segment, coalesce(
+  pg_size_bytes(current_setting('wal_keep_size', true)), current_setting('wal_keep_segments', true)::int * segment) extra
+WHERE NOT EXISTS (SELECT FROM pg_stat_archiver WHERE last_failed_time > coalesce(last_archived_time, '-infinity'))`
+
 // oldest is the oldest supported major version. Earlier versions configure replication in recovery.conf, which SQL cannot show.
 const oldest = 12
 
@@ -190,6 +198,11 @@ func (s *server) synchronous() standbyNames {
 
 // waitsForDelay is the wait event that a standby shows while recovery_min_apply_delay holds back its replay.
 const waitsForDelay = "RecoveryApplyDelay"
+
+// starves reports whether a standby has replayed all the WAL that it has, and can get more only by streaming.
+func (s *server) starves() bool {
+	return !s.Restores && (s.Waits == "RecoveryRetrieveRetryInterval" || s.Waits == "RecoveryWalStream")
+}
 
 // history identifies the WAL of a primary by system identifier and timeline.
 func (s *server) history() string { return s.System + "/" + strconv.Itoa(s.Timeline) }

@@ -17,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func awaitWork(w statustest.Watcher, text string) driver.Facts {
@@ -119,6 +120,40 @@ func TestAStandbyExplainsItsTrouble(t *testing.T) {
 	if f := standby.driver().AwaitStatus(wire.StatusUnhealthy, `password authentication failed for user "replicante"`); f.Writes != nil {
 		t.Errorf("want no report on writes; got %+v", f.Writes)
 	}
+}
+
+func TestAStandbySaysThatItsWALIsGoneOnlyIfItIs(t *testing.T) {
+	inVersions(t, func(t *testing.T, l *lab, primary *member) {
+		standby := l.standby(primary.address, false, "")
+		recycle := func() {
+			for range 3 {
+				primary.write()
+				primary.sql("SELECT pg_switch_wal()")
+				primary.sql("CHECKPOINT")
+			}
+		}
+		t.Log("a slot keeps the WAL, and the standby cannot log in")
+		primary.sql("SELECT pg_create_physical_replication_slot('keeper', true)")
+		standby.stop()
+		standby.add("postgresql.auto.conf", "primary_conninfo = '"+conninfoOf(primary.address)+" password=wrong'")
+		recycle()
+		standby.startAgain()
+		seen := standby.driver()
+		for range 20 {
+			if f := seen.AwaitStatus(wire.StatusUnhealthy, ""); !strings.Contains(f.Reason, "does not stream") {
+				t.Fatalf("want no guess at the cause; got %s", f.Reason)
+			}
+		}
+
+		t.Log("the WAL is removed")
+		primary.sql("SELECT pg_drop_replication_slot('keeper')")
+		recycle()
+		standby.set("primary_conninfo", conninfoOf(primary.address))
+		standby.stop()
+		standby.startAgain()
+		wait.ForText(t, "has already been removed", standby.Log)
+		standby.driver().AwaitStatus(wire.StatusUnhealthy, primary.address+" no longer has the WAL")
+	})
 }
 
 func TestAnnouncedDowntimeRaisesNoAlarm(t *testing.T) {
