@@ -2,6 +2,7 @@ package controller_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func codesOf(warnings []record.Error) (codes []string) {
@@ -37,6 +39,17 @@ func TestPlanAndStartSayWhatARunMayCostTheCluster(t *testing.T) {
 		}
 		if st := healthy.Stages[0]; len(st.Batches) != 2 || st.Steps[0].Effect != record.EffectRestart || !st.Steps[0].Guessed {
 			t.Errorf("want the nodes one by one, and a guessed restart; got %+v", st)
+		}
+
+		h.fleet.mu.Lock()
+		h.fleet.reports["http://node-1"] = wire.NodeInfo{NodeStatus: wire.FormatStatus("UNKNOWN", "wrong password"), OneProbe: true}
+		h.fleet.mu.Unlock()
+		refused := plan()
+		warning, wait := text.ForError(&refused.Warnings[0]), text.ForWait(refused.WouldWait)
+		for _, said := range []string{warning.Message, warning.Explanation.String(), wait.Message, wait.Explanation.String()} {
+			if !strings.Contains(said, "wrong password") || strings.Contains(said, "is down") || strings.Contains(said, "romote") {
+				t.Errorf("want the refused login, and no dead primary; got %q", said)
+			}
 		}
 
 		h.fleet.mu.Lock()

@@ -162,8 +162,9 @@ const (
 	// A step reboots a machine that also hosts another node.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeSharedReboot = "shared_reboot"
-	// A primary is down, and no other node has its role. Data: nodes (a sample of the nodes), count (their total number), wait (how long
-	// the run waits for a failover, if a person starts it).
+	// A primary is down or may be down, and no other node has its role. Data: nodes (a sample of the nodes), count (their total number),
+	// wait (how long the run waits for a failover, if a person starts it), uncertain (a sample of the nodes that are not known to be
+	// down, each with `node`, `status`, `status_reason`, `hangs`).
 	CodePrimaryDown = "primary_down"
 	// A stage takes a primary out of service before the other nodes. Data: stage, node.
 	CodePrimaryFirst = "primary_first"
@@ -241,8 +242,8 @@ const (
 	// Data: shard, copies, healthy, needed, next (the node to take out), named (some missing copies, with `node`, `status`,
 	// `status_reason`, `disabled`, `run`).
 	CauseCopies = "copies"
-	// A primary is down, and its failover has not happened. Data: primary, status, status_reason, shard, next (the node to take out),
-	// goes_on_ts (when the run goes on without a failover).
+	// A primary is down or may be down, and its failover has not happened. Data: primary, status, status_reason, hangs, shard, next (the
+	// node to take out), goes_on_ts (when the run goes on without a failover).
 	CauseFailover = "failover"
 	// A shard [is split](../datastores/splits.md): it takes writes on several sides. Data: shard, sides (each with the `nodes` that
 	// take writes, and their `count`), stray (a node of the smallest side), tie (true if no side is the largest), repair, unsettled (true while the cause may

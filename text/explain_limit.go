@@ -85,30 +85,67 @@ func repairDown(v values) string {
 			return "Node " + node.text("node") + " recovers only by a restart, which this run cannot do now. Cancel the run, and restart only that node."
 		}
 	}
+	advice := ""
 	for _, node := range v.objects("named") {
-		if node.text("status") != "" && !restartedHealthy(node) && node.text("run") == "" {
+		switch {
+		case node.text("status") == "" || restartedHealthy(node) || node.text("run") != "":
+		case node.text("status") == string(record.StatusUnknown):
+			advice = "A node counts as out of service while it is UNKNOWN, even if its server runs. Fix what its agent reports."
+		default:
 			return "Repair the nodes that are down."
 		}
 	}
-	return ""
+	return advice
 }
 
 func explainFailover(v values) draft {
-	why := "Node {next} stays in service, because the failover needs it."
-	if v.text("next") == v.text("primary") {
-		why = "The run does not start {primary}, because starting a primary before its failover can lose writes."
-	}
 	if at := v.time("goes_on_ts"); at != nil {
 		v = v.with("GoesOn", Time(*at))
 	}
-	headline, advice := "the primary of {Shard} is down and has not failed over", "Promote another node if the datastore does not fail over by itself."
-	if status := record.Status(v.text("status")); status == record.StatusUnknown || status == record.StatusUnreachable {
-		headline = "the run cannot tell whether the primary of {Shard} is up"
-		advice = "Check the server and the agent on {primary}. Promote another node only if that server is down, because two primaries lose writes."
+	primary, own := v.with("node", v["primary"]), v.text("next") == v.text("primary")
+	v = v.with("Shard", shardText(v))
+	if mayBeUp(primary) {
+		return v.headline("the run cannot tell whether the primary of {Shard} is up").causeLines(statusLines(primary)...).
+			cause(when(own, "The run leaves {primary} alone, because a restart can lose writes if it still serves, or if a failover is under way."),
+				when(!own, "Node {next} stays in service, because a failover would need it.")).
+			adviceText(uncertainAdvice(primary)).advice("If nothing changes, the run stops waiting for a failover at {GoesOn}.")
 	}
-	return v.with("Shard", shardText(v)).headline(headline).
-		causeLines(statusLines(v.with("node", v["primary"]))...).cause(why).
-		advice(advice, "Without a failover, the run goes on at {GoesOn}.")
+	return v.headline("the primary of {Shard} is down and has not failed over").causeLines(statusLines(primary)...).
+		cause(when(own, "The run does not start {primary}, because starting a primary before its failover can lose writes."),
+			when(!own, "Node {next} stays in service, because the failover needs it.")).
+		advice("Promote another node if the datastore does not fail over by itself.", "Without a failover, the run goes on at {GoesOn}.")
+}
+
+// mayBeUp reports whether a node that counts as down has a status that proves nothing about its server.
+func mayBeUp(node values) bool {
+	status := record.Status(node.text("status"))
+	return status == record.StatusUnknown || status == record.StatusUnreachable
+}
+
+// uncertainAdvice says what to do about a primary that may be up. An agent that reports an error, such as a refused login, has found
+// no sign of a dead server.
+func uncertainAdvice(primary values) string {
+	template := "Check the server and the agent on {node}. Promote another node only if that server is down, because two primaries lose writes."
+	if primary.text("status") == string(record.StatusUnknown) && primary["hangs"] != true {
+		template = "Fix what the agent on {node} reports. Its server may still be taking writes."
+	}
+	advice, _ := primary.fill(template)
+	return advice
+}
+
+// explainPrimaryDown explains the warning at the start of a run.
+func explainPrimaryDown(v values) draft {
+	v = v.with("Names", v.names("nodes", v.number("count")))
+	uncertain := v.objects("uncertain")
+	if len(uncertain) == 0 {
+		return v.headline("a primary is down and has not failed over").cause("No other node has taken over from {Names}.",
+			"The run waits up to {wait} for a failover. Then it works on the primary anyway, which loses the primary's unsaved writes.").
+			advice("Make sure that the server is down, and promote another node first.")
+	}
+	return v.headline("the run cannot tell whether a primary is up").causeLines(v.eachLine("uncertain", 0, statusLines)...).
+		cause("No other node has taken over from {Names}.",
+			"The run waits up to {wait} for an answer or a failover. Then it tries to work on the primary anyway, which can lose writes.").
+		adviceText(uncertainAdvice(uncertain[0]))
 }
 
 // explainNodeWait explains the wait for a node that is locked or gone, or that the cluster cannot spare.

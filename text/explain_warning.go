@@ -36,12 +36,7 @@ func warningExplainers() map[string]explainer {
 			return v.headline("{Shard} will be unavailable during stage {stage}").
 				cause("It has no copy to spare (it has {copies} and needs {needs}).", when(v.number("count") > 1, "The same applies to {More}.")).advice(quietHour)
 		},
-		record.CodePrimaryDown: func(v values) draft {
-			return v.with("Names", v.names("nodes", v.number("count"))).headline("a primary is down and has not failed over").
-				cause("No other node has taken over from {Names}.",
-					"The run waits up to {wait} for a failover. Then it works on the primary anyway, which loses the primary's unsaved writes.").
-				advice("Make sure that the server is down, and promote another node first.")
-		},
+		record.CodePrimaryDown: explainPrimaryDown,
 		record.CodePrimaryFirst: parts("stage {stage} takes the primary {node} before the other nodes", "",
 			`To take the primary last, give the stage order_by: 'node.role == "PRIMARY"'`),
 		record.CodeNodesDiffer: explainNodesDiffer,

@@ -52,7 +52,11 @@ func shardText(v values) string {
 
 // failoverText says which primary has to be replaced first, and why.
 func failoverText(v values) string {
-	text := v.text("primary") + ", the primary of " + shardText(v) + ", is down (" + v.text("status") + optional(": ", Shorten(v.text("status_reason"))) +
+	state := "is down"
+	if mayBeUp(v) {
+		state = "may be up or down"
+	}
+	text := v.text("primary") + ", the primary of " + shardText(v) + ", " + state + " (" + v.text("status") + optional(": ", Shorten(v.text("status_reason"))) +
 		") and no other node has its role yet; "
 	if v.text("next") == v.text("primary") {
 		text += "it is left alone, because starting it before its failover can lose writes"

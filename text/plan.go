@@ -69,6 +69,9 @@ func noSpareCopyText(v values) string {
 }
 
 func primaryDownText(v values) string {
+	if len(v.objects("uncertain")) > 0 {
+		return explainPrimaryDown(v).oneLine()
+	}
 	return "a primary is down, and no other node has its role: " + v.names("nodes", v.number("count")) + "; the run waits up to " + v.text("wait") +
 		" for a failover, and then acts on it, which loses the writes that it had not saved"
 }

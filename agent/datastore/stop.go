@@ -65,12 +65,12 @@ func (w *work) refusal(ctx context.Context, status *serverStatus) error {
 	switch {
 	case status.Unsupported != "":
 		return errors.New(status.Unsupported)
-	case status.Status == wire.StatusUnknown && !w.args.EvenUnknown:
-		return fmt.Errorf("nobody knows whether a stop is safe: %s; to go on, give even_unknown", status.Reason)
 	case !w.handsOver(status) && !w.stopsInPlace(status):
 		return w.refuseWithoutHandOver(status)
 	case status.Status == wire.StatusUnknown && !status.hangs && status.primaryDuty != driver.None && w.file.Primary == "":
 		return fmt.Errorf("it was the primary when it last answered, and may still serve: %s", status.Reason)
+	case status.Status == wire.StatusUnknown && !w.args.EvenUnknown: // comes last, because even_unknown lifts none of the refusals above
+		return fmt.Errorf("nobody knows whether a stop is safe: %s; to go on, give even_unknown", status.Reason)
 	}
 	for _, caveat := range w.machineCheck.fresh(ctx, status) {
 		if caveat.Code == record.CodeUnsupported && slices.Contains(caveat.Actions, w.kind) {
@@ -295,7 +295,7 @@ func (w *work) awaitStart(ctx context.Context, before start) (serverStatus, erro
 		case status.answers() && status.StartID == before.startID && time.Since(began) > stopTimeout:
 			return "", fmt.Errorf("the datastore has not restarted within %s", stopTimeout)
 		}
-		return agent.JoinReasons("the datastore has not started again", status.Reason), nil
+		return agent.JoinReasons("the datastore has not started again", w.server.log.reason(ctx, status)), nil
 	})
 }
 

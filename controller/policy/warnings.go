@@ -40,8 +40,11 @@ func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, b
 	if len(dead) == 0 || !stops || !byPerson || l.Run.Overrides(record.RuleFailover) {
 		return warnings, nil
 	}
-	return append(warnings, record.Error{Code: record.CodePrimaryDown, Data: record.Document{
-		"nodes": ledger.ListData(dead[:min(len(dead), choose.MaxNamed)]), "count": int64(len(dead)), "wait": choose.FailoverTimeout.String()}}), dead
+	data := record.Document{"nodes": ledger.ListData(dead[:min(len(dead), choose.MaxNamed)]), "count": int64(len(dead)), "wait": choose.FailoverTimeout.String()}
+	if uncertain := v.UncertainPrimaries(); len(uncertain) > 0 {
+		data["uncertain"] = uncertain
+	}
+	return append(warnings, record.Error{Code: record.CodePrimaryDown, Data: data}), dead
 }
 
 // noSpareCopies returns one warning for all shards that have and need the same numbers of copies. The fewest copies come first.

@@ -126,6 +126,24 @@ func shardsWithoutPrimary(v *View, led map[string]bool) (ids []string) {
 // DeadPrimaries returns the primaries that are down and have no successor yet. It omits primaries that this run has stopped.
 func (v *View) DeadPrimaries() []*ledger.Node { return v.state().failovers.unreplaced }
 
+// UncertainPrimaries describes a sample of the DeadPrimaries that may well be running, such as a primary that refuses its agent's login.
+func (v *View) UncertainPrimaries() (named []any) {
+	for _, n := range v.DeadPrimaries() {
+		if currentStatus(n).Status != record.StatusUnavailable && len(named) < MaxNamed {
+			named = append(named, map[string]any(withPrimaryStatus(record.Document{"node": n.ID()}, n)))
+		}
+	}
+	return named
+}
+
+// withPrimaryStatus adds to data what is known of a primary that may be dead, and returns data.
+func withPrimaryStatus(data record.Document, n *ledger.Node) record.Document {
+	if currentStatus(n).Hangs {
+		data["hangs"] = true
+	}
+	return WithStatus(data, currentStatus(n))
+}
+
 // awaitsFailover returns the pending failover that keeps the current stage from touching a node, or nil.
 func (v *View) awaitsFailover(n *ledger.Node) *shortage {
 	if !v.heedsFailovers() {
@@ -149,7 +167,7 @@ func (v *View) heedsFailovers() bool {
 }
 
 func failoverData(why *shortage) record.Document {
-	data := WithStatus(record.Document{"code": record.CauseFailover, "primary": why.primary.ID(), "shard": why.shard}, currentStatus(why.primary))
+	data := withPrimaryStatus(record.Document{"code": record.CauseFailover, "primary": why.primary.ID(), "shard": why.shard}, why.primary)
 	if until := why.primary.FailoverUntil; until != nil {
 		data["goes_on_ts"] = until.Format(time.RFC3339Nano)
 	}
