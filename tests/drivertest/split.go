@@ -13,6 +13,15 @@ import (
 // The function repair() runs during that hold, and must make the server rejoin. The run must then end DONE.
 // The advice must contain all the texts.
 func (f *Fleet) JudgeSplit(stray *Server, repair func(), texts ...string) {
+	f.judgeSplit(stray, func(string) { repair() }, texts)
+}
+
+// JudgeAdvisedSplit works like JudgeSplit, but repairs the split by following the run's advice. Advice.Follow gets no Cluster.
+func (f *Fleet) JudgeAdvisedSplit(stray *Server, repair Advice) {
+	f.judgeSplit(stray, func(screen string) { f.FollowIn(repair, nil, func() string { return screen }) }, nil)
+}
+
+func (f *Fleet) judgeSplit(stray *Server, repair func(screen string), texts []string) {
 	defer f.ShowIfFailed()
 	var stops atomic.Int32
 	for name := range f.Agents {
@@ -31,7 +40,7 @@ func (f *Fleet) JudgeSplit(stray *Server, repair func(), texts ...string) {
 		f.T.Fatalf("want no stop, and no override advised; got %d stops, and\n%s", stops.Load(), screen)
 	}
 	f.Do("node", "hold", stray.Name, "--timeout", "1m")
-	repair()
+	repair(screen)
 	f.Do("node", "release", stray.Name, "--timeout", "3m")
 	f.AwaitDone(run.ID)
 }

@@ -20,13 +20,16 @@ var Kind = driver.Kind{Name: "etcd", Address: "127.0.0.1:2379", Programs: []stri
 	Individual: []string{"db_bytes", "member"}}
 
 func rights(c driver.Config) string {
-	user, password := c.User, "--new-user-password PASSWORD"
-	if user == "" {
-		user, password = "COMMON_NAME_OF_THE_CERTIFICATE", "--no-password"
+	password := "--new-user-password PASSWORD"
+	if c.User == "" {
+		password = "--no-password"
 	}
 	return fmt.Sprintf("# only if authentication is on; etcd lets no lesser role move the leader\netcdctl user add %s %s\netcdctl user grant-role %[1]s root",
-		user, password)
+		userName(c), password)
 }
+
+// userName returns the driver's user for an etcdctl command. It is a placeholder if the driver logs in with its certificate.
+func userName(c driver.Config) string { return cmp.Or(c.User, "COMMON_NAME_OF_THE_CERTIFICATE") }
 
 const (
 	roleSecondary = "SECONDARY"

@@ -78,13 +78,13 @@ func TestEtcdFaultsAreSeenAndLoseNothing(t *testing.T) {
 	newest := func(l *drivertest.Lab) drivertest.Direct { return startDirect(l, newestProgram(l.T), 3) }
 	drivertest.RunFaults(t,
 		drivertest.Fault{Name: "control", Start: newest, Control: true},
-		drivertest.Fault{Name: "move denied", Start: newest, Phase: 1, Names: []string{"permission denied"}, Inject: func(tr *trial) func() error {
-			tr.Cluster.(direct).control("user revoke-role replicante root")
-			return func() error {
-				tr.Cluster.(direct).control("user grant-role replicante root")
+		drivertest.Fault{Name: "move denied", Start: newest, Phase: 1, Names: []string{"permission denied"},
+			Inject: func(tr *trial) func() error {
+				tr.Cluster.(direct).control("user revoke-role replicante root")
 				return nil
-			}
-		}},
+			},
+			Advice: []drivertest.Advice{{Pattern: `[Rr]un etcdctl (user [\w-]+ \w+ \w+)`,
+				Follow: func(_ *drivertest.Fleet, c drivertest.Cluster, parts []string) { c.(direct).control(parts[0]) }}}},
 		drivertest.Fault{Name: "followers frozen before the request", Start: debian, Phase: 1, Names: []string{"has no leader"},
 			Inject: drivertest.Freezing(func(tr *trial) []*drivertest.Server {
 				_, others := tr.Cluster.(direct).roles()
@@ -126,23 +126,17 @@ func TestThePrintedAdviceCuresAFullQuota(t *testing.T) {
 		wait.Until(t, "the quota is used up", func() bool { return put() != nil })
 		starts := map[string]string{}
 		for _, s := range l.Servers {
-			s.Command = append(s.Command, "--quota-backend-bytes", "100000000")
 			starts[s.Name] = f.AwaitNode(s, "has the alarm", func(n record.Node) bool { return strings.Contains(n.StatusReason, "NOSPACE") }).StartID
 		}
-		advised := func(pattern string) (command string) {
-			var screen string
-			f.Timeout.Until(t, "the run advises "+pattern, func() bool {
-				screen = f.Try("", nil, "run", "get", "last").Stdout
-				command = regexp.MustCompile(pattern).FindString(strings.Join(strings.Fields(screen), " "))
-				return command != ""
-			})
-			t.Logf("the operator reads:\n%s", screen)
-			return command
-		}
+		f.Follow(drivertest.Advice{Pattern: `restarted with a larger ([\w-]+)`, Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+			for _, s := range l.Servers {
+				s.Command = append(s.Command, "--"+parts[0], "100000000")
+			}
+		}}, nil, "node", "get", l.Servers[0].Name)
 		reads := drivertest.StartWriter(reader{l}, 50*time.Millisecond)
 		defer reads.Stop()
 		id := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID}).ID
-		f.Do(strings.Fields(advised(`run resume \S+ --override \S+ --reason WHY`))...)
+		f.Follow(drivertest.Replictl(`run resume \S+ --override \S+ --reason WHY`), nil, "run", "get", id)
 		f.AwaitDone(id)
 		reads.Stop()
 		t.Logf("the longest time without a read was %s", reads.LongestPause())
@@ -150,7 +144,8 @@ func TestThePrintedAdviceCuresAFullQuota(t *testing.T) {
 			t.Errorf("want reads, and no election besides the first and the hand-over; got %d reads and %d elections", reads.Count(), elections)
 		}
 
-		l.control(advised("alarm disarm"))
+		f.Follow(drivertest.Advice{Pattern: `run etcdctl (alarm \w+)\.`,
+			Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) { l.control(parts[0]) }}, nil, "run", "get", id)
 		wait.For(t, "a large write succeeds", put)
 		f.AwaitHealthy()
 		for _, n := range f.Nodes() {
@@ -173,10 +168,39 @@ func TestAWipedMemberThatFoundsAClusterIsASplit(t *testing.T) {
 	l.Must(stray.Stop())
 	startEmpty("wiped", "--initial-cluster", stray.Name+"="+l.peerURLs[2])
 	f.AwaitNode(l.Servers[0], "does not count the stray's vote", func(n record.Node) bool { return strings.Contains(n.UnsafeToStop, "another cluster") })
-	f.JudgeSplit(stray, func() {
-		l.Must(stray.Stop())
-		l.control("member remove " + id)
-		l.control("member add " + stray.Name + " --peer-urls " + l.peerURLs[2])
-		startEmpty("joined", "--initial-cluster-state", "existing")
-	}, "member add")
+	f.JudgeAdvisedSplit(stray, drivertest.Advice{Pattern: `move its data directory away, and run etcdctl (member \w+) and (member \w+) on the other side`,
+		Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+			l.Must(stray.Stop())
+			l.control(parts[0] + " " + id)
+			printed := l.control(parts[1] + " " + stray.Name + " --peer-urls " + l.peerURLs[2])
+			var flags []string
+			for _, setting := range regexp.MustCompile(`ETCD_(\w+)="(.*)"`).FindAllStringSubmatch(printed, -1) {
+				flags = append(flags, "--"+strings.ToLower(strings.ReplaceAll(setting[1], "_", "-")), setting[2])
+			}
+			startEmpty("joined", flags...)
+		}})
+}
+
+func TestAMemberThatDoesNotComeBackHasANamedCause(t *testing.T) {
+	eachVersion(t, func(t *testing.T, program string) {
+		l := start(drivertest.NewLab(t), program, 3)
+		f := l.Attach()
+		defer f.ShowIfFailed()
+		f.AwaitHealthy()
+		_, followers := l.roles()
+		s := followers[0]
+		original := s.Command
+		for cause, flags := range map[string][]string{
+			"a bad setting":                     {"--election-timeout", "5"},
+			"an address that is already in use": {"--listen-peer-urls", l.peerURLs[0]},
+		} {
+			l.Must(s.Stop())
+			s.Command = slices.Concat(original, flags)
+			l.Must(s.Start())
+			f.AwaitNode(s, "names "+cause, func(n record.Node) bool { return strings.HasPrefix(n.StatusReason, record.LogReports+cause) })
+		}
+		s.Command = original
+		l.Must(s.Start())
+		f.AwaitNode(s, "is healthy, without a cause", func(n record.Node) bool { return n.Status == record.StatusHealthy && n.StatusReason == "" })
+	})
 }

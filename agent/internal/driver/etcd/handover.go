@@ -78,7 +78,7 @@ func (e *etcd) moveLeader(ctx context.Context, to *pb.Member) error {
 	}
 	switch err = fmt.Errorf("move the leader to %s: %w", name(to), err); {
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
-		return driver.NotBegun(fmt.Errorf("%w; that needs the role root", err))
+		return driver.NotBegun(fmt.Errorf("%w; run etcdctl user grant-role %s root", err, userName(e.config)))
 	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed), errors.Is(err, rpctypes.ErrBadLeaderTransferee):
 		return driver.NotBegun(err)
 	case !errors.As(err, new(rpctypes.EtcdError)):

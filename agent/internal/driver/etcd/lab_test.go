@@ -88,8 +88,9 @@ func (l *lab) grant(c driver.Config) {
 	}
 }
 
-func (l *lab) control(command string) {
-	l.Command(append([]string{testenv.Program(l, "etcd", "etcdctl"), "--endpoints", "https://" + l.addresses[0], "--cacert", l.TLS.CAFile,
+// control runs etcdctl as root, and returns its output.
+func (l *lab) control(command string) string {
+	return l.Command(append([]string{testenv.Program(l, "etcd", "etcdctl"), "--endpoints", "https://" + l.addresses[0], "--cacert", l.TLS.CAFile,
 		"--cert", l.TLS.CertFile, "--key", l.TLS.KeyFile, "--user", "root:admin-password", "--dial-timeout", "30s", "--command-timeout", "30s"},
 		strings.Fields(command)...)...)
 }

@@ -15,7 +15,7 @@ import (
 const (
 	restoreQuorum = "Writes resume when most voters run and can reach each other. Check those servers and their network."
 	freeSpace     = "Once all members have been restarted with a larger quota-backend-bytes, run etcdctl alarm disarm. " +
-		"Instead of raising the quota, you can compact and defragment, which drops old revisions."
+		"Instead of raising the quota, you can compact and defragment before you disarm the alarm, which drops old revisions."
 )
 
 // checkErrors reports unknown errors in a member's status. etcd 3.4 to 3.7 list only alarms and a missing leader there.

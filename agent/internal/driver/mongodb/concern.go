@@ -101,7 +101,7 @@ func (s *set) judgeConcern(a answers, f *driver.Facts) {
 	f.Shards[0].MinHealthyCopies = max(f.Shards[0].MinHealthyCopies, min(c.Members-(len(all)-copies), copies-1))
 	switch {
 	case c.Refused:
-		f.AddCaveat(record.CodeRisk, "the agent cannot see whether the default write concern needs this member; grant its user the action getDefaultRWConcern")
+		f.AddCaveat(record.CodeRisk, "the agent cannot see whether the default write concern needs this member; grant the action getDefaultRWConcern to its user's role")
 	case c.Error != "":
 		f.MarkUnsafe("the default write concern cannot be read: %s", c.Error)
 	case c.Unknown:

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -88,6 +90,45 @@ func (l directLab) dump(s *drivertest.Server) (finish func() error) {
 	})
 }
 
+const grantPattern = `[Gg]rant the action (\w+) to its`
+
+var grantAction = drivertest.Advice{Pattern: grantPattern, Follow: func(f *drivertest.Fleet, c drivertest.Cluster, parts []string) {
+	c.(directLab).do(f.AwaitPrimaries(c)[0], &root, "grantPrivilegesToRole", "replicante", privilege(parts[0]))
+}}
+
+var unlockPrimary = drivertest.Advice{Pattern: `run db\.(\w+)\(\) on the locked server until its (\w+) is 0`,
+	Follow: func(f *drivertest.Fleet, c drivertest.Cluster, parts []string) {
+		admin := c.(directLab).clients[f.Lab.Servers[0]].Database("admin")
+		f.Timeout.Until(f.T, "no lock is left", func() bool {
+			answer, err := admin.RunCommand(f.T.Context(), bson.D{{Key: parts[0], Value: 1}}).Raw()
+			f.Must(err)
+			return answer.Lookup(parts[1]).AsInt64() == 0
+		})
+	}}
+
+func TestAMemberWithAnotherKeyFileOrABadSettingHasANamedCause(t *testing.T) {
+	l := replicated(drivertest.NewLab(t), nil, bson.M{"priority": 0}, bson.M{"priority": 0})
+	f, s := l.Attach(), l.Servers[2]
+	defer f.ShowIfFailed()
+	f.AwaitHealthy()
+	original := s.Command
+	restartWith := func(flag, value, cause string) {
+		l.Must(s.Stop())
+		s.Command = slices.Clone(original)
+		s.Command[slices.Index(s.Command, flag)+1] = value
+		l.Must(s.Start())
+		f.AwaitNode(s, "names "+cause, func(n record.Node) bool { return strings.Contains(n.StatusReason, cause) })
+	}
+	other := l.WriteFile("other.key", "anotherSecret")
+	restartWith("--keyFile", other, "its log reports a missing permission")
+	restartWith("--config", l.WriteFile("bad.conf", "systemLog: {typo: 1}\n"), "its log reports a bad setting")
+	l.Must(os.Chmod(other, 0o400))
+	restartWith("--keyFile", other, "its login as a member is refused by "+l.addresses[0])
+	if reason := f.Node(s).StatusReason; strings.Contains(reason, "its log reports") {
+		t.Errorf("want only what the server tells; got %q", reason)
+	}
+}
+
 func TestMongoDBFaultsAreSeenAndLoseNothing(t *testing.T) {
 	const beforeStepDown, afterStepDown = 1, 2
 	type trial = drivertest.FaultTrial
@@ -99,13 +140,9 @@ func TestMongoDBFaultsAreSeenAndLoseNothing(t *testing.T) {
 			time.AfterFunc(5*time.Second, func() { _ = finish() }) // the second call returns the same error
 			return finish
 		}},
-		{Name: "step-down denied", Start: startDirect, Names: []string{"replSetStateChange"}, Inject: func(tr *trial) func() error {
-			l := tr.Cluster.(directLab)
-			l.do(tr.Primary, &root, "revokePrivilegesFromRole", "replicante", privilege("replSetStateChange"))
-			return func() error {
-				l.do(tr.Primary, &root, "grantPrivilegesToRole", "replicante", privilege("replSetStateChange"))
-				return nil
-			}
+		{Name: "step-down denied", Start: startDirect, Advice: []drivertest.Advice{grantAction}, Inject: func(tr *trial) func() error {
+			tr.Cluster.(directLab).do(tr.Primary, &root, "revokePrivilegesFromRole", "replicante", privilege("replSetStateChange"))
+			return nil
 		}},
 		{Name: "no secondary stands for election", Start: startDirect, Names: []string{"replSetFreeze"}, Inject: func(tr *trial) func() error {
 			freeze := func(seconds int) (err error) {
@@ -123,8 +160,11 @@ func TestMongoDBFaultsAreSeenAndLoseNothing(t *testing.T) {
 			Names: []string{"does not answer"}},
 		{Name: "secondaries hang after the step-down", Start: startDirect, Phase: afterStepDown, Inject: drivertest.Freezing(secondaries),
 			Names: []string{"does not answer"}},
-		{Name: "primary locked", Start: startDirect, Work: record.WorkLock, Names: []string{"fsyncLock"},
-			Inject: func(tr *trial) func() error { return tr.Cluster.(directLab).lock(tr.Primary) }},
+		{Name: "primary locked", Start: startDirect, Work: record.WorkLock, Names: []string{"fsyncLock"}, Advice: []drivertest.Advice{unlockPrimary},
+			Inject: func(tr *trial) func() error {
+				tr.Cluster.(directLab).lock(tr.Primary) // locks add up
+				return tr.Cluster.(directLab).lock(tr.Primary)
+			}},
 		{Name: "secondary locked and behind", Start: startDirect, Work: record.WorkLock, Names: []string{"fsyncLock"}, Inject: func(tr *trial) func() error {
 			l, s := tr.Cluster.(directLab), tr.Lab.Servers[2]
 			l.Must(l.command(tr.Lab.Servers[1], "replSetSyncFrom", l.address(tr.Primary)))

@@ -104,7 +104,7 @@ func (m *mongodb) checkHandOver(ctx context.Context, primary *client) (*hello, *
 	// Both commands need the same right. A primary checks that right first, and then rejects replSetFreeze without any effect.
 	switch err := primary.runOnce(asking, nil, "replSetFreeze", 0); {
 	case hasCode(err, codeUnauthorized):
-		return nil, nil, errors.New("the driver's user is not authorized to run replSetStepDown; grant it the action replSetStateChange")
+		return nil, nil, errors.New("the driver's user is not authorized to run replSetStepDown; grant the action replSetStateChange to its role")
 	case err != nil && !hasCode(err, codeNotSecondary):
 		return nil, nil, fmt.Errorf("replSetFreeze: %w", err)
 	}

@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -329,9 +331,13 @@ func TestTheDefaultWriteConcernCountsForAStop(t *testing.T) {
 
 	l.do(primary, &root, "revokePrivilegesFromRole", "replicante", bson.M{"writeConcern": bson.M{"w": 3},
 		"privileges": bson.A{bson.M{"resource": bson.M{"cluster": true}, "actions": bson.A{"getDefaultRWConcern"}}}})
+	var advised []string
 	l.await(west, "it names the missing right", func(f driver.Facts) bool {
-		return free(f) && strings.Contains(fmt.Sprint(f.Caveats), "getDefaultRWConcern")
+		advised = regexp.MustCompile(grantPattern).FindStringSubmatch(fmt.Sprint(f.Caveats))
+		return free(f) && advised != nil
 	})
+	l.do(primary, &root, "grantPrivilegesToRole", "replicante", privilege(advised[1]))
+	l.await(l.open(l.Servers[2]), "the advice has ended the warning", func(f driver.Facts) bool { return free(f) && len(f.Caveats) == 0 })
 }
 
 func TestAMemberThatIsForcedIntoItsOwnSetIsASplit(t *testing.T) {
@@ -354,11 +360,13 @@ func TestAMemberThatIsForcedIntoItsOwnSetIsASplit(t *testing.T) {
 		})
 	}
 	l.do(stray, &root, "replSetReconfig", bson.M{"_id": "rs0", "version": 1, "members": all[2:]}, bson.M{"force": true})
-	fleet.JudgeSplit(stray, func() {
-		l.Must(stray.Stop())
-		l.Must(os.RemoveAll(l.Dir + "/data-3"))
-		l.WriteFile("data-3/keep", "")
-		l.Must(stray.Start())
-		l.reconfigure(primary, func(config bson.M) { config["members"] = all })
-	}, "dbPath")
+	fleet.JudgeAdvisedSplit(stray, drivertest.Advice{Pattern: `Stop mongod on the node, empty its (\w+), and start it again\..* run rs\.add\(\) there`,
+		Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+			dir := stray.Command[slices.Index(stray.Command, "--"+strings.ToLower(parts[0]))+1]
+			l.Must(stray.Stop())
+			l.Must(os.RemoveAll(dir))
+			l.Must(os.Mkdir(dir, 0o700))
+			l.Must(stray.Start())
+			l.reconfigure(primary, func(config bson.M) { config["members"] = all }) // what rs.add() does
+		}})
 }

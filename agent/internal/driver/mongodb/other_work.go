@@ -99,7 +99,8 @@ func (m *mongodb) readBackups(ctx context.Context) ([]backup, error) {
 	return answer.Cursor.Backups, err
 }
 
-const unlockAdvice = "If no backup is running, run db.fsyncUnlock() on the locked server. That spoils any copy of its files that is still being made."
+const unlockAdvice = "If no backup is running, run db.fsyncUnlock() on the locked server until its lockCount is 0. " +
+	"That spoils any copy of its files that is still being made."
 
 // judgeWork reports the work that a stop or a step-down of this member would break, and the locks that would then stall writes.
 func (s *set) judgeWork(own *hello, a activity, f *driver.Facts) {
