@@ -22,6 +22,10 @@ const (
 	StatusUnreachable  Status = "UNREACHABLE" // the agent does not answer, or has no key in etcd
 )
 
+// LogReports begins a status reason, or the message of CodeServerDown, if the agent has found a known cause in the server's log. The
+// cause follows, up to the first semicolon.
+const LogReports = "its log reports "
+
 // Effect says how an action affects the availability of its node.
 type Effect string
 

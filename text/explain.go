@@ -108,10 +108,12 @@ func (d draft) lines(label string) []string {
 }
 
 // reported appends an agent's message, d.data[key], to the cause. If the message ends with an instruction, that instruction becomes
-// the advice.
+// the advice. A cause from the server's log gets a line of its own.
 func (d draft) reported(key string) draft {
-	report := ExplainLine(d.data.text(key))
-	return d.causeLines(values{"Report": report.Headline}.sentences("The agent reports: {Report}.")...).adviceText(report.Advice)
+	logged, message := cutLogCause(d.data.text(key))
+	report := ExplainLine(message)
+	return d.causeLines(values{"Logged": logged, "Report": report.Headline}.sentences("The server's log reports {Logged}.", "The agent reports: {Report}.")...).
+		adviceText(report.Advice)
 }
 
 // done returns the explanation in plain wording, or nil if the draft is empty.

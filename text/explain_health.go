@@ -1,6 +1,9 @@
 package text
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -117,9 +120,13 @@ func explainGate(v values) draft {
 		return v.headline("the batch has to stay healthy for {settle}", "the batch has to stay healthy").
 			cause("The health check of stage {Stage} is true.").advice(deadline)
 	}
-	total := v.number("unhealthy")
+	total, logged := v.number("unhealthy"), false
 	for _, item := range named { // an item may stand for several nodes
 		total -= max(1, item.number("nodes")) - 1
+		logged = logged || hasLogCause(values(errorOf(item.object("error")).Data))
+	}
+	if logged { // a server with such a cause does not recover by waiting
+		v = v.with("Routine", false)
 	}
 	d := v.headline("the health check of stage {Stage} is not true yet")
 	if node := named[0].text("node"); total == 1 && node != "" {
@@ -138,8 +145,14 @@ func explainGate(v values) draft {
 		"cluster_fault. The run then still waits for each node to rejoin."))
 	return d.causeLines(v.eachLine("also_down", 0, func(node values) []string {
 		return node.sentences("Node {node} passed earlier, and is {status} now.")
-	})...).defaultAdvice(when(v["Routine"] == true, "This is usual in the first seconds."),
-		when(v["Routine"] == false, "If nothing changes, check the datastore's log.")).advice(deadline)
+	})...).defaultAdvice(when(logged, "Read the datastore's log on the node, and fix that cause.")).
+		defaultAdvice(when(v["Routine"] == true, "This is usual in the first seconds."),
+			when(v["Routine"] == false, "If nothing changes, check the datastore's log.")).advice(deadline)
+}
+
+// hasLogCause reports whether the data of a failed health check has a node whose log reports a cause.
+func hasLogCause(v values) bool {
+	return strings.HasPrefix(v.text("status_reason"), record.LogReports) || slices.ContainsFunc(v.objects("false_for"), hasLogCause)
 }
 
 // nodeErrorLines formats a list item that contains a node's name and its error.

@@ -1,11 +1,26 @@
 package text
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// cutLogCause separates the cause that a server's log reports from the rest of an agent's message. The cause may be empty.
+func cutLogCause(message string) (cause, rest string) {
+	logged, found := strings.CutPrefix(message, record.LogReports)
+	if !found {
+		return "", message
+	}
+	cause, rest, _ = strings.Cut(logged, "; ")
+	return cause, rest
+}
 
 // explainServerDown gives the command that reads the log a line of its own, so that the command can be copied.
 func explainServerDown(v values) draft {
 	proof, command, known := strings.Cut(v.text("message"), "; see ")
-	d := v.headline("the server did not start").causeLines(values{"Proof": proof}.sentences("The agent reports: {Proof}.")...)
+	logged, proof := cutLogCause(proof)
+	d := v.headline("the server did not start").causeLines(values{"Logged": logged, "Proof": proof}.sentences("Its log reports {Logged}.", "The agent reports: {Proof}.")...)
 	if known {
 		d = d.causeLines("Read its log on the node: " + command)
 	} else {

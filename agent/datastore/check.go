@@ -33,6 +33,7 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 		}
 	}
 	status, err := d.server.check(ctx)
+	status.Reason = d.server.log.reason(ctx, &status)
 	problems := []error{err, status.files.Invalid}
 	line("Driver", d.kind.Name)
 	describe(&status, line)

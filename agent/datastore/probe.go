@@ -19,6 +19,7 @@ const afterStartPause = 15 * time.Second
 func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	began := time.Now()
 	status, err := d.server.check(ctx)
+	status.Reason = d.server.log.reason(ctx, &status)
 	if status.answers() {
 		status = d.settle(ctx, status, began)
 	}
@@ -54,10 +55,20 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		status.UnsafeToStop = cmp.Or(status.UnsafeToStop, status.OtherWork[0].What)
 	}
 	if status.hangs {
-		return status.Info, err
+		return status.Info, rewordedError{err, status.Reason}
 	}
 	return status.Info, nil
 }
+
+// rewordedError is an error with another text.
+type rewordedError struct {
+	error
+	text string
+}
+
+func (e rewordedError) Error() string { return e.text }
+
+func (e rewordedError) Unwrap() error { return e.error }
 
 // marks returns the values that identify the datastore. It returns nil if the "shard" option is set, because each shard of such a
 // cluster is a separate datastore with different marks.

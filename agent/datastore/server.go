@@ -32,6 +32,7 @@ type server struct {
 	elected     bool                                      // true if a primary reported by the probe needs no hand-over
 	timeout     time.Duration
 	files       *watched.Files
+	log         *logSearch
 	latest      atomic.Pointer[serverStatus] // the result of the last status check; nil before the first
 
 	// using guards the driver. It is read-locked while the driver is in use, and write-locked to replace the driver. Lock order:
@@ -106,7 +107,8 @@ func (s *serverStatus) rejoined() bool { return s.Status == wire.StatusHealthy |
 
 func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes *pendingFile) (*server, error) {
 	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary == config.PrimaryElected,
-		timeout: c.File.Timeout, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir)}
+		timeout: c.File.Timeout, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir),
+		log: newLogSearch(&c.File, c.Reaper)}
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options,
 		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd,
 		Notes: notes, Memory: notes.memory, OwnHandOver: c.File.Replace.HandOver != ""}
@@ -137,6 +139,7 @@ func (s *server) with(do func(driver.Driver) error) error {
 }
 
 func (s *server) close() {
+	s.log.close()
 	_ = s.with(func(d driver.Driver) error {
 		d.Close()
 		return nil
@@ -197,6 +200,7 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 		s.askOthers(ctx, &status)
 	}
 	s.writes.complete(&status, &s.kind)
+	s.log.observe(&status)
 	s.latest.Store(new(status))
 	return status, err
 }
@@ -326,8 +330,8 @@ func (s *server) findProcess(status *serverStatus) {
 
 type timeoutError struct{ limit time.Duration }
 
-func (e timeoutError) Error() string {
-	return fmt.Sprintf("no answer within %s; see datastore.timeout", e.limit)
-}
+const seeTimeout = "; see datastore.timeout"
+
+func (e timeoutError) Error() string { return "no answer within " + e.limit.String() + seeTimeout }
 
 func (timeoutError) Unwrap() error { return context.DeadlineExceeded }

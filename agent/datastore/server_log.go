@@ -13,11 +13,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Limits of what datastore.show_log reads and shows, for each log.
+// Limits of what the agent reads of each log, and of what datastore.show_log shows.
 const (
 	maxLogRead  = 256 << 10
 	maxLogLines = 20
@@ -28,22 +30,28 @@ const (
 type serverLog struct {
 	unit  string
 	since string // journalctl's flag that skips the earlier lines
-	// file may be a file that the agent has found by itself. The agent names such a file, but never reads it.
+	// file may be a file that the agent has found by itself. The agent names such a file, but never shows its lines.
 	file    string
 	earlier fs.FileInfo // datastore.log_file before the restart; nil if it did not exist
 }
 
 // markLog notes the current end of the server's logs.
 func (w *work) markLog() serverLog {
-	now := time.Now()
-	log := serverLog{unit: w.file.Unit, since: fmt.Sprintf("--since=@%d.%06d", now.Unix(), now.Nanosecond()/1000), file: cmp.Or(w.file.LogFile, w.traits.stderr)}
+	log := serverLog{unit: w.file.Unit, since: sinceFlag(time.Now()), file: cmp.Or(w.file.LogFile, w.traits.stderr)}
 	if w.kind == record.ActionCheckStart {
-		log.since = "--boot"
+		log.since = sinceBoot
 	}
 	if w.file.ShowLog {
 		log.earlier, _ = os.Stat(w.file.LogFile)
 	}
 	return log
+}
+
+const sinceBoot = "--boot"
+
+// sinceFlag returns journalctl's flag that skips the lines before a time.
+func sinceFlag(t time.Time) string {
+	return fmt.Sprintf("--since=@%d.%06d", t.Unix(), t.Nanosecond()/1000)
 }
 
 // advice returns the end of a message: "; see " and a command that reads the logs. It returns "" if no log is known.
@@ -80,7 +88,7 @@ func (w *work) showLog(ctx context.Context, log *serverLog) {
 		}
 	}
 	if log.unit != "" {
-		text, err := w.readJournal(ctx, log)
+		text, err := readJournal(ctx, &w.file, w.reaper, log.since, maxLogLines)
 		show("the journal of "+log.unit, text, err)
 	}
 	if path := w.file.LogFile; path != "" {
@@ -89,18 +97,36 @@ func (w *work) showLog(ctx context.Context, log *serverLog) {
 	}
 }
 
-func (w *work) readJournal(ctx context.Context, log *serverLog) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, w.file.Timeout)
+// syncJournal waits until the journal has stored the lines that it has received. After an error, the last lines may be missing.
+func (w *work) syncJournal(ctx context.Context) {
+	if w.file.Unit != "" {
+		ctx, cancel := context.WithTimeout(ctx, w.file.Timeout)
+		defer cancel()
+		_ = w.reaper.RunCommand(exec.CommandContext(ctx, "journalctl", "--sync"))
+	}
+}
+
+// readJournal returns the last entries of the unit's journal, and at most maxLogRead bytes.
+func readJournal(ctx context.Context, file *config.Datastore, reaper *agent.Reaper, since string, entries int) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, file.Timeout)
 	defer cancel()
-	_ = w.reaper.RunCommand(exec.CommandContext(ctx, "journalctl", "--sync")) // after an error, the last lines may be missing
-	var text strings.Builder
-	command := exec.CommandContext(ctx, "journalctl", "--quiet", "--output=cat", "--unit="+log.unit, log.since, "--reverse", "--lines="+strconv.Itoa(maxLogLines))
-	command.Stdout = &text
-	err := w.reaper.RunCommand(command)
+	var text firstBytes
 	// Together with --since, some versions of journalctl print the first lines instead of the last, unless they read backwards.
-	lines := strings.Split(text.String(), "\n")
+	command := exec.CommandContext(ctx, "journalctl", "--quiet", "--output=cat", "--unit="+file.Unit, since, "--reverse", "--lines="+strconv.Itoa(entries))
+	command.Stdout = &text
+	err := reaper.RunCommand(command)
+	lines := strings.Split(string(text), "\n")
+	lines = lines[:len(lines)-1] // the rest is empty, or has been cut
 	slices.Reverse(lines)
 	return strings.Join(lines, "\n"), err
+}
+
+// firstBytes is a writer that keeps the first maxLogRead bytes.
+type firstBytes []byte
+
+func (b *firstBytes) Write(p []byte) (int, error) {
+	*b = append(*b, p[:min(len(p), maxLogRead-len(*b))]...)
+	return len(p), nil
 }
 
 // credential matches the rest of a line from a word that may introduce a password. Servers quote the lines of their files that

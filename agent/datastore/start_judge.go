@@ -44,8 +44,8 @@ func (o *observation) nothingRuns() bool {
 	return o.status.Status == wire.StatusUnavailable && !o.stopping() && !o.unitRuns() && !o.orphanRuns
 }
 
-// line returns the progress line. It ends with seeLog if only the log can tell more.
-func (o *observation) line(seeLog string) string {
+// line returns the progress line, given the reason of the status. It ends with seeLog if only the log can tell more.
+func (o *observation) line(reason, seeLog string) string {
 	state, status := "the server is down, or still starting", o.status
 	switch {
 	case o.waitsFor != "":
@@ -53,9 +53,9 @@ func (o *observation) line(seeLog string) string {
 	case o.stopping():
 		return "the server has not stopped yet"
 	case status.Status == wire.StatusJoining:
-		return agent.JoinReasons("the server is starting", status.Reason)
+		return agent.JoinReasons("the server is starting", reason)
 	case status.answers():
-		return agent.JoinReasons("the server has started", status.Reason)
+		return agent.JoinReasons("the server has started", reason)
 	case o.unit.AwaitsRestart():
 		state = "the server has exited, and systemd will start it again"
 	case status.Status == wire.StatusUnknown:
@@ -63,7 +63,7 @@ func (o *observation) line(seeLog string) string {
 	case o.unitRuns() || o.newRuns:
 		state = "the server is starting"
 	}
-	return agent.JoinReasons(state, status.Reason) + seeLog
+	return agent.JoinReasons(state, reason) + seeLog
 }
 
 // failure returns how the start has failed, provided that nothing is starting the server now. The argument "exited" is true if the

@@ -43,6 +43,9 @@ func (w *work) watchStart(ctx context.Context, before start) {
 		w.traits = traits{machine.Name(s.old.PID), machine.Stderr(s.old.PID)}
 	}
 	s.programs, s.log = append([]string{w.traits.program}, w.Datastore.kind.Programs...), w.markLog()
+	if w.underWay {
+		w.server.log.skip()
+	}
 	if w.kind != record.ActionCheckStart {
 		s.oldInvocation = s.unit(ctx).InvocationID
 	}
@@ -94,7 +97,7 @@ func (s *startWatch) describe(ctx context.Context) string {
 	if o.stopping() || !status.answers() && s.before.startID != "" {
 		o.waitsFor = s.d.stopWaitsFor(ctx, s.old)
 	}
-	return o.line(s.log.advice())
+	return o.line(s.d.server.log.reason(ctx, status), s.log.advice())
 }
 
 // followProcess remembers the new process while it answers, and notes in the observation when that process has exited.
@@ -141,10 +144,12 @@ func (w *work) awaitServer(ctx context.Context, check func(*serverStatus) (waits
 	})
 }
 
-// serverDown returns the error of a failed start. It prints the end of the server's log if the agent's file allows that.
+// serverDown returns the error of a failed start, with the cause that the server's log reports. It prints the end of that log if the
+// agent's file allows that.
 func (w *work) serverDown(ctx context.Context, proof string) error {
+	w.syncJournal(ctx)
 	if w.file.ShowLog {
 		w.showLog(ctx, &w.watch.log)
 	}
-	return &agent.CodedError{Code: record.CodeServerDown, Message: proof + w.watch.log.advice()}
+	return &agent.CodedError{Code: record.CodeServerDown, Message: withCause(w.server.log.failure(ctx), proof) + w.watch.log.advice()}
 }

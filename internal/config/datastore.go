@@ -33,7 +33,7 @@ type Datastore struct {
 	Packages   []string `key:"packages" usage:"the datastore's packages. The upgrade action installs them, and the patch action leaves them alone. Write [none] if the datastore was not installed from packages"`
 	Allow      []string `key:"allow" empty:"unset" usage:"the built-in actions that runs may use: restart, upgrade, patch, reboot, hand_over (default: none)"`
 	WatchFiles []string `key:"watch_files" empty:"unset" usage:"files that the server reads at its start, as absolute paths. The file name may be a pattern, such as *.conf. If a file's content has changed since the server started, the node needs a restart"`
-	LogFile    string   `key:"log_file" usage:"the absolute path of the server's log. If the server does not start, the error gives the command that reads this file"`
+	LogFile    string   `key:"log_file" usage:"the absolute path of the server's log. If the server does not start or is not healthy, the agent searches this file for a known cause, and reports only that cause"`
 	ShowLog    bool     `key:"show_log" usage:"if the server does not start, adds the last lines of log_file and of the unit's journal to the action's output. Logs can contain passwords and data (default: false)"`
 	Primary    string   `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
 	Replace    Replace  `key:"replace" usage:"your own actions to run instead of built-in actions"`

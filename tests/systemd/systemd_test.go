@@ -160,7 +160,7 @@ func TestAUnitThatDoesNotStartFailsItsStepAndASlowUnitDoesNot(t *testing.T) {
 	run(t, "cp", "-a", "testdata/.", root)
 	run(t, "mv", root+"/root/failed_start.sh", root+"/root/inside.sh")
 	want := strings.TrimSpace(`
-failed_unit=FAILED code=yes command=yes lines=no
+failed_unit=FAILED code=yes cause=yes command=yes lines=no
 with_show_log=FAILED lines=yes earlier_lines=no
 crash_loop=FAILED yes
 late_exit=FAILED yes

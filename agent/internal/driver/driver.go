@@ -177,6 +177,8 @@ type Facts struct {
 	MemberID string
 	// ClusterFault is explained at record.Upkeep. Degrade clears it, because any further reason is a problem of this node.
 	ClusterFault bool
+	// Explained is true if Reason has the cause that the server itself names. The agent then does not search the server's log for one.
+	Explained bool
 	// RestartCures is true if the server stays UNHEALTHY until it is restarted. Runs then take this node first.
 	RestartCures bool
 	// VotingShard and GoesLate are explained at record.Upkeep.

@@ -38,6 +38,7 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 		s.describe(own, &f)
 		judgeState(own, a.View.Status, &f)
 		s.judgeReplication(a, c.MaxLag, &f)
+		explain(a.View.Status, &f)
 		s.judgeConcern(a, &f)
 		s.checkValues(cmp.Or(a.Primary.Hello, own), &f)
 		if own.Writable {
@@ -144,6 +145,25 @@ func judgeState(own *hello, current status, f *driver.Facts) {
 			f.MarkUnsafe("%s is copying its data from this member", other.Name)
 		}
 	}
+}
+
+// explain adds the cause that an unhealthy member tells itself.
+func explain(current status, f *driver.Facts) {
+	var refusing []string
+	for _, other := range current.Members {
+		if other.Authenticated != nil && !*other.Authenticated {
+			refusing = append(refusing, other.Name)
+		}
+	}
+	cause := ""
+	switch {
+	case f.Status == wire.StatusHealthy:
+	case len(refusing) > 0:
+		cause = "its login as a member is refused by " + strings.Join(refusing, ", ") + "; check that all members have the same key file, or matching certificates"
+	case current.TooStale:
+		cause = "it is too stale to catch up, because no member has the oplog entries that it needs, so it needs a new initial sync"
+	}
+	f.Reason, f.Explained = agent.JoinReasons(f.Reason, cause), cause != ""
 }
 
 // downtime describes the unavoidable impact on clients if this member stops while all other members are healthy. It returns "" if

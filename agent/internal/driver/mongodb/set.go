@@ -164,10 +164,14 @@ func (s *set) checkValues(h *hello, f *driver.Facts) {
 
 // status is the response to replSetGetStatus.
 type status struct {
-	State   int `bson:"myState" json:",omitzero"`
-	Members []struct {
+	State int `bson:"myState" json:",omitzero"`
+	// TooStale is true if no other member's oplog reaches back to this member's last write.
+	TooStale bool `bson:"tooStale" json:",omitzero"`
+	Members  []struct {
 		Name       string `bson:"name" json:",omitzero"`
 		State      int    `bson:"state" json:",omitzero"`
 		SyncSource string `bson:"syncSourceHost" json:",omitzero"`
+		// Authenticated is false if that member refuses this member's login. Otherwise it is nil.
+		Authenticated *bool `bson:"authenticated" json:",omitzero"`
 	} `bson:"members" json:",omitzero"`
 }

@@ -103,6 +103,7 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 	f.Attributes["semi_sync"] = own.is("rpl_semi_sync_replica_status")
 	if fault := linkFault(own.link()); fault != "" {
 		f.Degrade(wire.StatusUnhealthy, "%s", fault)
+		f.Explained = refusedLogin(own.link().number("last_io_errno")) != ""
 	}
 	if stopped(own.link(), "io") || stopped(own.link(), "sql") {
 		f.MarkUnsafe("somebody has stopped its replication, or has not started it")

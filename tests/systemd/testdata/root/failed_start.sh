@@ -35,7 +35,7 @@ wait_for replictl plan restart # until there is a leader
 
 echo 'first-typo 1' >>/etc/redis/redis.conf
 replictl run start restart --yes --override bad_start --reason test >&2
-echo "failed_unit=$(outcome) code=$(answer stored server_down) command=$(answer shows 'journalctl -u redis-server.service') lines=$(answer stored "'first-typo 1'")"
+echo "failed_unit=$(outcome) code=$(answer stored server_down) cause=$(answer shows 'Its log reports a bad setting') command=$(answer shows 'journalctl -u redis-server.service') lines=$(answer stored "'first-typo 1'")"
 
 systemctl stop redis-server
 sed -i s/first-typo/second-typo/ /etc/redis/redis.conf
