@@ -78,6 +78,8 @@ func TestDriftedServersAreRefusedOnlyForRealHarms(t *testing.T) {
 			return pair("save \"\"\ninclude " + l.Dir + "/conf.d/*.conf")(l)
 		},
 		Apply: inLab(func(l *lab) { l.WriteFile("conf.d/1.conf", "hz 20\n# managed") })}
+	joined := drift{Name: "a setting without a line end", Start: swallowed.Start, Harm: record.HarmFileError,
+		Apply: inLab(func(l *lab) { l.WriteFile("conf.d/1.conf", "hz 20") })}
 	relativeAOF := drift{Name: "appendonly in a relative include", Start: pair(""), Harm: record.HarmLosesData, AlsoOverride: dataLoss, Names: []string{"appendonly"},
 		Apply: inLab(func(l *lab) {
 			l.WriteFile("redis-1/local.conf", "appendonly yes")
@@ -95,6 +97,7 @@ func TestDriftedServersAreRefusedOnlyForRealHarms(t *testing.T) {
 		})}
 	drivertest.RunDrifts(t,
 		typo, typo.Advised(removeLine), evicting, evicting.Advised(writeSetting), full, full.Advised(writeSetting), swallowed, swallowed.Advised(addLineEnd),
+		joined, joined.Advised(addLineEnd),
 		relativeAOF, relativeAOF.Advised(setAtRunTime), foreignReplica, foreignReplica.Advised(removeLine), hiddenPassword, hiddenPassword.Advised(addPassword),
 		drift{Name: "maxmemory without eviction on a replica", Start: pair(""), Changes: map[string]string{"maxmemory": "4mb"},
 			Apply: inLab(func(l *lab) { l.outgrow(); l.appendToFile(1, "maxmemory 4mb") })},

@@ -193,7 +193,11 @@ func (p *prediction) dropAdjusted(untouched bool, maxOpenFiles uint64) {
 func (p *prediction) addProblems(problems []conf.Problem) {
 	if at := slices.IndexFunc(problems, func(problem conf.Problem) bool { return problem.Fatal }); at >= 0 {
 		first := problems[at]
-		p.harm(record.HarmFileError, first.Setting, fmt.Sprintf("The start would fail, because %s %s.", first.Place, first.What), "Correct "+first.Place.String()+".")
+		advice := "Correct " + first.Place.String() + "."
+		if first.Joined {
+			advice = "Add a line end to " + first.File + "."
+		}
+		p.harm(record.HarmFileError, first.Setting, fmt.Sprintf("The start would fail, because %s %s.", first.Place, first.What), advice)
 	}
 	if at := slices.IndexFunc(problems, func(problem conf.Problem) bool { return !problem.Fatal }); at >= 0 {
 		p.doubt("%s %s", problems[at].Place, problems[at].What)

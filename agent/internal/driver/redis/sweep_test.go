@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -61,6 +62,14 @@ func startSingle(t *testing.T, program string, args ...string) *single {
 }
 
 func (s *single) write(lines string) string { return s.WriteFile("redis.conf", s.base+lines+"\n") }
+
+// removeSettings takes the file back to its base, but keeps the users as CONFIG REWRITE has written them.
+func (s *single) removeSettings() {
+	rewritten, err := os.ReadFile(s.server.Command[1])
+	s.Must(err)
+	users := regexp.MustCompile(`(?m)^user .*\n`)
+	s.WriteFile("redis.conf", users.ReplaceAllString(s.base, "")+strings.Join(users.FindAllString(string(rewritten), -1), ""))
+}
 
 func (s *single) await() {
 	wait.For(s, "the server answers", func() error { return s.client.DBSize(s.Context()).Err() })
@@ -121,6 +130,9 @@ func (s *single) checkRestart(what string) (changed []string) {
 	for i := range report.Changes {
 		report.Changes[i].File, report.Changes[i].Line = "", 0
 	}
+	report.Harms = slices.DeleteFunc(report.Harms, func(h record.Harm) bool { // this harm is right if the server now refuses a write
+		return h.Kind == record.HarmStopsWrites && isRefusal(s.client.Del(s.Context(), "no-key").Err())
+	})
 	if !slices.Equal(report.Changes, observed) || report.NotChecked != "" || len(report.Harms) > 0 {
 		s.Errorf("%s: want the changes %v; got %v", what, observed, report)
 	}
@@ -204,7 +216,7 @@ func TestTheSweepOfSettings(t *testing.T) {
 			}
 			s.Must(s.client.ConfigRewrite(t.Context()).Err())
 			s.checkRestart("after CONFIG REWRITE")
-			s.write("")
+			s.removeSettings()
 			s.checkRestart("removed from the file")
 			for name, value := range settable {
 				s.Must(s.client.ConfigSet(t.Context(), name, value).Err())
