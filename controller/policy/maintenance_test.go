@@ -396,6 +396,7 @@ func TestACleanupWaitsForANodeWhoseRepeatedExitIsUnsettled(t *testing.T) {
 			w.end(late, record.ActionFailed, record.CodeExit)
 			w.apply(policy.AgentSilent{Node: "node-3"}) // the second node that tries to exit
 			w.end(w.does("z exit"), record.ActionDone, "")
+			w.end(w.does("z"), record.ActionDone, "") // on the node whose enter came late
 			w.watch(10 * time.Second)
 			if wait := w.run.Waiting; w.run.State.Final() || wait == nil || wait.For != record.WaitUnsettled {
 				t.Fatalf("want the cleanup to wait for node-3; got a run that is %s\n%s", w.run.State, w.story())
@@ -408,6 +409,25 @@ func TestACleanupWaitsForANodeWhoseRepeatedExitIsUnsettled(t *testing.T) {
 			w.does("-")
 			w.ended(outcome)
 		})
+	}
+}
+
+func TestACleanupLeavesOutNoNodeWhoseEnterIsUnsettled(t *testing.T) {
+	w := maintained(t, 3, inMaintenance+twoSteps(`targets: 'node.id == "node-1"'`)+"    - {name: z, always: true, steps: [{name: z, action: x/z}]}\n")
+	late := w.does("enter")
+	w.apply(policy.AgentSilent{Node: late})
+	w.does("enter a b exit")
+	for i := 0; i < 100 && !w.run.State.Final(); i++ {
+		for _, node := range acting(w) {
+			if node != late {
+				w.end(node, record.ActionDone, "")
+			}
+		}
+		w.watch(10 * time.Second)
+	}
+	w.ended(record.RunFailed)
+	if got := w.nodes[late].Error; got == nil || got.Code != record.CodeCleanupFailed {
+		t.Errorf("want the cleanup failed on %s; got %+v\n%s", late, got, w.story())
 	}
 }
 

@@ -96,10 +96,10 @@ func (p Pass) Covers(n *Node) bool {
 	return true
 }
 
-// needsCleanup reports whether the node is still there, was part of the run, and runs no action. If an action becomes unsettled
-// after a stage has targeted the node, the stage keeps the node and waits for that action.
+// needsCleanup reports whether the node is still there, was part of the run, and has no unsettled step. A stage waits for any
+// other unsettled action, because the run could otherwise end DONE without the node's cleanup.
 func (n *Node) needsCleanup() bool {
-	if n.Removed() || n.Unsettled() && !n.Reopened() || n.State == record.NodeAdded || n.State == record.NodeRemoved {
+	if n.Removed() || n.Unsettled() && !n.Reopened() && !n.Switched() || n.State == record.NodeAdded || n.State == record.NodeRemoved {
 		return false
 	}
 	untaken := []string{record.CauseNoStage, record.CauseNotPicked, record.CauseNotNeeded, record.CauseNeededLater, record.CodeNoHandOver}
