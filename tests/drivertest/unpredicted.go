@@ -85,7 +85,7 @@ func (u *unpredictedTrial) runToPause() string {
 
 func (u *unpredictedTrial) isAcceptedOnce(id string) {
 	f := u.f
-	f.Do("run", "cancel", id, "--yes")
+	f.Do("run", "cancel", id)
 	f.AwaitState(id, record.RunCancelled)
 	witness := f.Lab.Servers[1]
 	f.Agents[witness.Name].Kill()
