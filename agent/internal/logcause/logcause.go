@@ -37,6 +37,9 @@ func Find(log string) (found Finding) {
 		if at < 0 || isAboutClient(line) {
 			continue
 		}
+		if signs[at].cause == UntrustedCertificate && found.Down == ExpiredCertificate {
+			continue // the other end of a connection often learns only that the expired certificate was rejected
+		}
 		found.Down = signs[at].cause
 		if !signs[at].fatal {
 			found.Running = signs[at].cause

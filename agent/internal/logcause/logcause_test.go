@@ -53,6 +53,12 @@ func TestTheLastLineCountsAndARunningServerHasSurvivedFatalOnes(t *testing.T) {
 	}
 }
 
+func TestAnExpiryExplainsTheRejectionsThatFollow(t *testing.T) {
+	if got := Find("x509: certificate has expired\nremote error: tls: bad certificate\n").Running; got != ExpiredCertificate {
+		t.Errorf("want the expiry; got %q", got)
+	}
+}
+
 func TestLastStartDropsTheLinesOfEarlierStarts(t *testing.T) {
 	const last = "[Note] Starting MariaDB 11\nnew\n"
 	if got, found := LastStart("[Note] Starting MariaDB 10\nold\n" + last); got != last || !found {

@@ -10,7 +10,7 @@ var signs = []sign{
 	}},
 	{cause: UntrustedCertificate, patterns: []string{
 		"certificate verify failed", "alert unknown ca", // OpenSSL
-		"certificate signed by unknown authority", "tls: unknown certificate authority", "x509: certificate is valid for", // Go
+		"certificate signed by unknown authority", "tls: unknown certificate authority", "tls: bad certificate", "x509: certificate is valid for", // Go
 		"PKIX path building failed", "Path does not chain with any of the trust anchors", // Java
 		"SSL peer certificate validation failed", // MongoDB
 	}},
