@@ -56,7 +56,8 @@ func judge(a answers) (f driver.Facts) {
 // sideOf counts the cluster's name as an origin, because a node that founds a cluster of its own gets a new UUID.
 func sideOf(s *state) *record.Side {
 	side := &record.Side{Shard: allNodes, Size: len(s.Nodes), Origins: []string{s.ClusterUUID},
-		Repair: "Stop OpenSearch on the node, move its data directory away, remove cluster.initial_cluster_manager_nodes from its configuration, and start it."}
+		Repair: "Stop OpenSearch on the node, and move its data directory away. In its configuration, remove cluster.initial_cluster_manager_nodes, " +
+			"and list the other nodes in discovery.seed_hosts. Then start it."}
 	if s.ClusterName != "opensearch" && s.ClusterName != "docker-cluster" { // unrelated clusters share these defaults
 		side.Origins = append(side.Origins, s.ClusterName)
 	}

@@ -5,6 +5,8 @@ package opensearch
 import (
 	"errors"
 	"fmt"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -29,6 +31,15 @@ func TestOpenSearchIsRestartedWithoutALoss(t *testing.T) {
 	}
 }
 
+var grantRights = drivertest.Advice{Pattern: `repliagent check prints the rights`, Follow: func(f *drivertest.Fleet, c drivertest.Cluster, _ []string) {
+	f.FollowIn(drivertest.Advice{Pattern: `(PUT) (\S+/roles/\w+) (\{.*?\})`, Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+		c.(*lab).do(parts[0], "/"+parts[1], parts[2])
+	}}, c, func() string {
+		printed, _ := f.Check(f.Lab.Servers[0])
+		return printed
+	})
+}}
+
 func TestOpenSearchFaultsAreSeenAndLoseNothing(t *testing.T) {
 	const beforeLimit, afterLimit = 1, 2
 	type trial = drivertest.FaultTrial
@@ -47,13 +58,11 @@ func TestOpenSearchFaultsAreSeenAndLoseNothing(t *testing.T) {
 		return slices.DeleteFunc(slices.Clone(tr.Lab.Servers), func(s *drivertest.Server) bool { return s == tr.Primary })
 	}
 	drivertest.RunFaults(t, []drivertest.Fault{
-		{Name: "settings denied", Start: start(two), Names: []string{"limit allocation", "403"}, Inject: func(tr *trial) func() error {
-			grant := func(list string) {
-				tr.Cluster.(*lab).do("PUT", "/_plugins/_security/api/roles/replicante", `{"cluster_permissions": `+list+`}`)
-			}
-			grant(`["cluster_monitor"]`)
-			return func() error { grant(permissions); return nil }
-		}},
+		{Name: "settings denied", Start: start(two), Names: []string{"limit allocation", "403"}, Advice: []drivertest.Advice{grantRights},
+			Inject: func(tr *trial) func() error {
+				tr.Cluster.(*lab).do("PUT", "/_plugins/_security/api/roles/replicante", `{"cluster_permissions": ["cluster_monitor"]}`)
+				return nil
+			}},
 		{Name: "others hang before the limit", Start: start(three), Phase: beforeLimit, Inject: drivertest.Freezing(others), Names: []string{"does not answer"}},
 		{Name: "node and agent hang after the limit", Start: everywhere, Phase: afterLimit, FreezeAgent: true, Names: []string{"does not answer"},
 			Inject: func(tr *trial) func() error {
@@ -105,6 +114,10 @@ func TestAllocationIsRestoredIfANodeNeverReturnsUnlessAPersonHasChangedIt(t *tes
 	l.set("persistent", enableKey, `"none"`)
 	f.Do("node", "release", "os-2")
 	awaitObjection(f, l.Servers[2], "somebody has set the persistent "+enableKey+" to none")
+	f.Follow(drivertest.Advice{Pattern: `somebody has set the (\w+) (\S+) to none; set it to (\w+)`,
+		Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) { l.set(parts[0], parts[1], parts[2]) }}, nil, "node", "get", "os-3")
+	f.AwaitNode(l.Servers[2], "is safe to stop", func(n record.Node) bool { return n.UnsafeToStop == "" })
+	l.set("persistent", enableKey, `"none"`)
 
 	t.Log("a transient setting hides that one, and the machine dies during its restart")
 	l.set("transient", enableKey, `"all"`)
@@ -210,8 +223,14 @@ func TestARestartShowsItsChangesAndAnEmptyStartAndASplit(t *testing.T) {
 	run = restart(f, "--node", s.Name)
 	f.AwaitState(run.ID, record.RunFailed)
 	wait.ForText(t, "without its data directory", func() string { return f.Try("", nil, "run", "get", run.ID).Stdout })
-	f.JudgeSplit(s, func() {
-		l.WriteFile(file, original)
-		l.Must(errors.Join(s.Stop(), s.Start()))
-	}, "initial_cluster_manager_nodes")
+	f.JudgeAdvisedSplit(s, drivertest.Advice{Pattern: `move its data directory away\. In its configuration, remove (\S+), and list the other nodes in (\S+)\. Then`,
+		Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
+			l.Must(errors.Join(s.Stop(), os.Rename(l.Dir+"/os-3/empty", l.Dir+"/os-3/moved")))
+			_, seeds, _ := strings.Cut(regexp.MustCompile(`seed_hosts: .*`).FindString(original), " ")
+			f.EditFile(l.Dir+"/"+file, func(lines []string) []string {
+				lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, parts[0]) || strings.HasPrefix(line, parts[1]) })
+				return append(lines, parts[1]+": "+seeds)
+			})
+			l.Must(s.Start())
+		}})
 }
