@@ -220,7 +220,7 @@ const (
 // Why a node does not count as healthy.
 const (
 	CauseNoAnswer     = "no_answer"     // The agent did not answer in time.
-	CauseStatus       = "status"        // The node's status is not `HEALTHY`. Data: status.
+	CauseStatus       = "status"        // The node's status is not `HEALTHY`. Data: status, explained (if the server or its log reports the cause).
 	CauseCheckFalse   = "check_false"   // The health check is false. Data: check, part, also_false, values, status, false_for.
 	CauseNotInEffect  = "not_in_effect" // The datastore has not restarted, or the machine has not rebooted. Data: status.
 	CauseNotRestarted = "not_restarted" // The action should restart the node, but no restart has been observed yet. The run waits a while for the restart.

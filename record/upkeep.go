@@ -76,6 +76,8 @@ type Upkeep struct {
 	HandOverBlocked string `json:"hand_over_blocked,omitempty"`
 	// Side is nil unless the node takes the writes of a shard. Two sides of one shard are a split.
 	Side *Side `json:"side,omitempty"`
+	// Explained is true if the node's status reason has a cause that the server, or its log, reports. It changes only texts.
+	Explained bool `json:"explained,omitempty"`
 	// RestartCures is true if the node is UNHEALTHY until it is restarted, such as a Kafka broker with an offline directory.
 	RestartCures bool `json:"restart_cures,omitempty"`
 	// VotingShard names a shard that stands for the cluster's voters and holds no data of clients. A batch may take several of its
@@ -263,6 +265,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	}
 	clean := func(text string) string { return CleanText(text, MaxName) }
 	stored := &Upkeep{Driver: clean(u.Driver), NeedsRestart: clean(u.NeedsRestart), NeedsReboot: clean(u.NeedsReboot), UnfinishedPackages: clean(u.UnfinishedPackages)}
+	stored.Explained = u.Explained
 	stored.Side, stored.RestartCures, stored.VotingShard = u.Side.storable(), u.RestartCures, CleanText(u.VotingShard, maxID)
 	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), maxMemberCount)
 	stored.WatchesFiles, stored.RestartUnknown, stored.GoesLate = u.WatchesFiles, clean(u.RestartUnknown), u.GoesLate

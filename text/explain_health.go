@@ -2,7 +2,6 @@ package text
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -120,12 +119,12 @@ func explainGate(v values) draft {
 		return v.headline("the batch has to stay healthy for {settle}", "the batch has to stay healthy").
 			cause("The health check of stage {Stage} is true.").advice(deadline)
 	}
-	total, logged := v.number("unhealthy"), false
+	total, explained := v.number("unhealthy"), false
 	for _, item := range named { // an item may stand for several nodes
 		total -= max(1, item.number("nodes")) - 1
-		logged = logged || hasLogCause(values(errorOf(item.object("error")).Data))
+		explained = explained || isExplained(values(errorOf(item.object("error")).Data))
 	}
-	if logged { // a server with such a cause does not recover by waiting
+	if explained { // a healthy restart has no such cause
 		v = v.with("Routine", false)
 	}
 	d := v.headline("the health check of stage {Stage} is not true yet")
@@ -145,14 +144,14 @@ func explainGate(v values) draft {
 		"cluster_fault. The run then still waits for each node to rejoin."))
 	return d.causeLines(v.eachLine("also_down", 0, func(node values) []string {
 		return node.sentences("Node {node} passed earlier, and is {status} now.")
-	})...).defaultAdvice(when(logged, "Read the datastore's log on the node, and fix that cause.")).
+	})...).defaultAdvice(when(explained, "Read the datastore's log on the node, and fix that cause.")).
 		defaultAdvice(when(v["Routine"] == true, "This is usual in the first seconds."),
 			when(v["Routine"] == false, "If nothing changes, check the datastore's log.")).advice(deadline)
 }
 
-// hasLogCause reports whether the data of a failed health check has a node whose log reports a cause.
-func hasLogCause(v values) bool {
-	return strings.HasPrefix(v.text("status_reason"), record.LogReports) || slices.ContainsFunc(v.objects("false_for"), hasLogCause)
+// isExplained reports whether the data of a failed health check has a node whose server, or its log, reports a cause.
+func isExplained(v values) bool {
+	return v["explained"] == true || slices.ContainsFunc(v.objects("false_for"), isExplained)
 }
 
 // nodeErrorLines formats a list item that contains a node's name and its error.

@@ -108,7 +108,7 @@ func TestOnlyExplanationsRoundAMeasuredSettleTime(t *testing.T) {
 
 func TestAWaitIsNotCalledUsualIfTheServersLogReportsACause(t *testing.T) {
 	for reason, usual := range map[string]bool{"it is catching up": true, record.LogReports + "a full disk; it is catching up": false} {
-		why := map[string]any{"code": record.CauseStatus, "data": map[string]any{"status": "JOINING", "status_reason": reason}}
+		why := map[string]any{"code": record.CauseStatus, "data": map[string]any{"status": "JOINING", "status_reason": reason, "explained": !usual}}
 		got := ForWait(&record.Wait{For: record.WaitGate, Stage: "s", Since: record.Now(),
 			Data: record.Document{"unhealthy": int64(1), "named": []any{map[string]any{"node": "a", "error": why}}}}).Explanation.String()
 		if strings.Contains(got, "This is usual") != usual || strings.Contains(got, "The server's log reports a full disk.") == usual {

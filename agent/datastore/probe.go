@@ -19,7 +19,8 @@ const afterStartPause = 15 * time.Second
 func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	began := time.Now()
 	status, err := d.server.check(ctx)
-	status.Reason = d.server.log.reason(ctx, &status)
+	reason := d.server.log.reason(ctx, &status)
+	status.Reason, status.Explained = reason, status.Explained || reason != status.Reason
 	if status.answers() {
 		status = d.settle(ctx, status, began)
 	}
@@ -31,7 +32,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
 		UnfinishedPackages: packages.Unfinished, NeedsReboot: packages.NeedsReboot, WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown,
 		ClusterFault: status.ClusterFault, Writes: status.Writes, OtherWork: status.OtherWork, HandOverBlocked: d.handOverBlocked(ctx, &status),
-		Side: status.Side, RestartCures: status.RestartCures, VotingShard: status.VotingShard, GoesLate: status.GoesLate,
+		Explained: status.Explained, Side: status.Side, RestartCures: status.RestartCures, VotingShard: status.VotingShard, GoesLate: status.GoesLate,
 		Switchover: d.switchoverLimits(&status), Updates: d.updates.Latest(), StopsInPlace: status.Role == record.RolePrimary && d.stopsInPlace(&status),
 		Individual: slices.DeleteFunc(slices.Clone(d.kind.Individual), func(name string) bool { return status.Attributes[name] == nil })}
 	if err := d.server.files.Save(); err != nil {

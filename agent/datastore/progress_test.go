@@ -3,7 +3,9 @@ package datastore_test
 import (
 	"context"
 	"encoding/json"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -124,6 +126,29 @@ func TestAFailedCommandMeansServerDownOnlyIfTheServerIsDown(t *testing.T) {
 	}
 	n.write("restart.sh", "rm state; "+scripts["restart"])
 	n.recovers(record.ActionRestart)
+}
+
+func TestTheLogOfAServerThatIsDownChangesOnlyTexts(t *testing.T) {
+	n := slowNode(t)
+	log, err := os.Create(filepath.Join(n.dir, "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	server := exec.CommandContext(t.Context(), "sleep", "600")
+	server.Stderr = log
+	if err := server.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _, _ = server.Process.Kill(), server.Wait() }()
+	n.write("pid", strconv.Itoa(server.Process.Pid))
+	n.facts()
+	n.write("log", "a-secret: No space left on device\n")
+	n.write("state", "down")
+	wait.ForText(t, "its log reports a full disk", func() string { return n.facts().Reason })
+	if got := n.facts(); got.Status != wire.StatusUnavailable || !got.Upkeep.Explained || strings.Contains(got.Reason, "a-secret") {
+		t.Errorf("want the same status, marked as explained, and no text of the log; got %+v", got)
+	}
 }
 
 func TestAServerThatRejectsTheDriverAfterARebootIsNotCompared(t *testing.T) {

@@ -316,6 +316,9 @@ func WithStatus(data map[string]any, fact *record.Node) map[string]any {
 		if fact.StatusReason != "" {
 			data["status_reason"] = record.CleanText(fact.StatusReason, maxReasonText)
 		}
+		if fact.Upkeep != nil && fact.Upkeep.Explained && fact.Status != record.StatusUnreachable {
+			data["explained"] = true
+		}
 	}
 	return data
 }

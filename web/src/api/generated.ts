@@ -1097,6 +1097,7 @@ export interface Upkeep {
   caveats?: Caveat[]
   cluster_fault?: boolean
   driver?: string
+  explained?: boolean
   goes_late?: boolean
   hand_over_blocked?: string
   individual?: string[]

@@ -166,6 +166,7 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	case own.Receiver == nil && own.Flushed < a.OldestWAL:
 		f.Degrade(wire.StatusUnhealthy, "it cannot stream, because %s no longer has the WAL that it needs; "+
 			"give it a restore_command if you have an archive, or else a new base backup", upstream.Address)
+		f.Explained = true
 		return
 	case own.Receiver == nil:
 		f.Degrade(wire.StatusUnhealthy, "it does not stream from %s", upstream.Address)
