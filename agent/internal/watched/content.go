@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -57,9 +56,6 @@ var shellOnly = regexp.MustCompile(`\{[^{}]*(,|\.\.)[^{}]*\}|\[:\w+:\]`)
 
 func stat(pattern string) (c content) {
 	c.files, c.err = filepath.Glob(strings.ReplaceAll(pattern, "[!", "[^"))
-	if part := shellOnly.FindString(pattern); part != "" && !slices.Contains(c.files, pattern) {
-		return content{err: fmt.Errorf("the agent does not expand %s in %s; in datastore.watch_files, use only *, ? and sets such as [0-9]", part, pattern)}
-	}
 	if len(c.files) > maxFiles {
 		return content{err: fmt.Errorf("%s matches more than %d files", pattern, maxFiles)}
 	}

@@ -94,6 +94,9 @@ func (f *Files) Observe(server Server) (r Result) {
 		switch rewritten := slices.IndexFunc(now.files, server.rewrites); {
 		case rewritten >= 0:
 			r.Invalid = fmt.Errorf("the server rewrites %s, so the file cannot be watched; remove it from datastore.watch_files", now.files[rewritten])
+		case shellOnly.MatchString(pattern) && !slices.Contains(now.files, pattern):
+			r.Invalid = fmt.Errorf("the agent does not expand %s in %s; in datastore.watch_files, use only *, ? and sets such as [0-9]",
+				shellOnly.FindString(pattern), pattern)
 		case now.err != nil:
 			r.Invalid = fmt.Errorf("a watched file cannot be read: %w", now.err)
 		case known && atStart != now.hash:
