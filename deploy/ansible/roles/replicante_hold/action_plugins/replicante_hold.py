@@ -97,7 +97,7 @@ class ActionModule(ActionBase):
         if not granted:  # an enclosing run already owns the node, possibly this play's own hold
             run = self.task_vars.get("replicante_hold_granted", {}).get("run", "")
             return {"changed": False, "run": run, "inside": not run}
-        self.say("if the play fails, the node stays held; to free it, " + self.cure)
+        self.say("if the play fails or ends early, the node stays held; to free it, " + self.cure)
         return {"changed": True, "run": granted[-1], "inside": False, "release": self.release_command}
 
     def release(self):
