@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,6 +33,16 @@ const (
 type layer struct {
 	Enable *string `json:"cluster.routing.allocation.enable,omitempty"`
 	Lease  string  `json:"cluster.metadata.replicante-allocation,omitempty"`
+	// Archived names the settings that OpenSearch has put aside because it no longer knows them.
+	Archived []string `json:"-"`
+}
+
+func (l *layer) UnmarshalJSON(text []byte) error {
+	type fields layer
+	var all map[string]json.RawMessage
+	err := cmp.Or(json.Unmarshal(text, (*fields)(l)), json.Unmarshal(text, &all))
+	l.Archived = slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return !strings.HasPrefix(name, "archived.") })
+	return err
 }
 
 // settings has the layers "persistent" and "transient".
@@ -104,6 +116,23 @@ func judgeAllocation(s *state, self string, f *driver.Facts) {
 	}
 }
 
+// archived names the first archived setting, and says how to remove all of them. It returns "" if there are none.
+func (s settings) archived() string {
+	for _, layerName := range []string{"persistent", "transient"} {
+		if names := s[layerName].Archived; len(names) > 0 {
+			return fmt.Sprintf(`%s blocks all changes of settings; remove it with PUT _cluster/settings {%q: {"archived.*": null}}`, names[0], layerName)
+		}
+	}
+	return ""
+}
+
+// judgeArchived reports that Prepare would fail. OpenSearch refuses every change of the settings while one is archived.
+func judgeArchived(a *answers, f *driver.Facts) {
+	if why := a.State.Settings.archived(); why != "" && a.Own.storesShards() {
+		f.MarkUnsafe("%s", why)
+	}
+}
+
 // readSettings reads this node's copy of the settings, or else asks the manager.
 func (o *opensearch) readSettings(ctx context.Context, local bool) (s settings, err error) {
 	err = o.get(ctx, "/_cluster/settings?flat_settings&local="+strconv.FormatBool(local), &s)
@@ -112,8 +141,12 @@ func (o *opensearch) readSettings(ctx context.Context, local bool) (s settings, 
 
 // change does not need all nodes to acknowledge the update, because only the manager allocates shards. If the request times out, the
 // update may still be applied. A lease that arrives late then ends at its deadline.
-func (o *opensearch) change(ctx context.Context, u update) error {
-	return o.call(ctx, http.MethodPut, "/_cluster/settings?timeout=2s", u, new(struct{}))
+func (o *opensearch) change(ctx context.Context, now settings, u update) error {
+	err := o.call(ctx, http.MethodPut, "/_cluster/settings?timeout=2s", u, new(struct{}))
+	if refused, is := errors.AsType[*refusal](err); is && refused.code == http.StatusBadRequest && now.archived() != "" {
+		return fmt.Errorf("%w; %s", err, now.archived())
+	}
+	return err
 }
 
 // Prepare limits allocation. It leaves a person's limit alone, because the run stops the node despite that limit only with an override.
@@ -141,7 +174,7 @@ func (o *opensearch) Prepare(ctx context.Context, notes driver.Notes) error {
 	failpoint.Point(failpoint.HandingOver)
 	defer failpoint.Point(failpoint.HandingOver)
 	until := time.Now().Add(o.allocationTimeout).UTC().Truncate(time.Second)
-	if err := o.change(ctx, now.taking(lease{Owner: id, Name: s.name(id), Process: s.Nodes[id].Process, Until: until})); err != nil {
+	if err := o.change(ctx, now, now.taking(lease{Owner: id, Name: s.name(id), Process: s.Nodes[id].Process, Until: until})); err != nil {
 		return fmt.Errorf("limit allocation before the stop: %w", err)
 	}
 	return nil
@@ -175,7 +208,7 @@ func (o *opensearch) Tend(ctx context.Context) error {
 func (o *opensearch) endLease(ctx context.Context, meant func(*lease) bool) error {
 	now, err := o.readSettings(ctx, false)
 	if l := now.lease(); err == nil && l != nil && meant(l) {
-		err = o.change(ctx, now.ending(l))
+		err = o.change(ctx, now, now.ending(l))
 	}
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", enableKey, err)

@@ -21,6 +21,8 @@ type answers struct {
 	// Answering has the nodes that have just answered. A node that hangs stays in the cluster state for half a minute.
 	Answering map[string]node
 	Explained map[shardID]explanation `json:",omitempty"`
+	// AboveWatermark is true if this node's disk is too full to get its replicas back.
+	AboveWatermark bool `json:",omitempty"`
 }
 
 // node is an entry of /_nodes.
@@ -169,6 +171,7 @@ func (o *opensearch) ask(ctx context.Context) (a answers, err error) {
 	}
 	a.Explained = o.explained
 	o.explainMissing(ctx, &a)
+	a.AboveWatermark = o.aboveWatermark(ctx, &a)
 	return a, nil
 }
 
@@ -199,12 +202,22 @@ func (o *opensearch) explainMissing(ctx context.Context, a *answers) {
 // lastingDeciders refuse a node because of the cluster's layout or its versions. Others, such as disk_threshold, show a fault.
 var lastingDeciders = []string{"same_shard", "node_version", "filter", "awareness", "shards_limit", "target_pool", "search_replica_allocation"}
 
+// allocation is the answer of /_cluster/allocation/explain.
+type allocation struct {
+	CanAllocate string         `json:"can_allocate"`
+	Nodes       []nodeVerdicts `json:"node_allocation_decisions"`
+}
+
+// nodeVerdicts says whether a node could take a copy.
+type nodeVerdicts struct {
+	ID       string `json:"node_id"`
+	Deciders []verdict
+}
+
+type verdict struct{ Decider, Decision, Explanation string }
+
 func (o *opensearch) explain(ctx context.Context, s shard) explanation {
-	type verdict struct{ Decider, Decision string }
-	var answer struct {
-		CanAllocate string                         `json:"can_allocate"`
-		Nodes       []struct{ Deciders []verdict } `json:"node_allocation_decisions"`
-	}
+	var answer allocation
 	question := map[string]any{"index": s.index, "shard": s.number, "primary": !s.primary().started()}
 	if err := o.call(ctx, http.MethodPost, "/_cluster/allocation/explain", question, &answer); err != nil {
 		return explanation{Obstacle: err.Error()}

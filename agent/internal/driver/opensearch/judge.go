@@ -41,6 +41,11 @@ func judge(a answers) (f driver.Facts) {
 	f.Shards = []agent.Shard{{ID: allNodes, MinHealthyCopies: len(s.Nodes) - 1}}
 	judgeNodes(&a, &f)
 	judgeAllocation(s, a.ID, &f)
+	judgeArchived(&a, &f)
+	if a.AboveWatermark {
+		f.MarkUnsafe("its disk is above the low watermark, so it would not get its replicas back; make room, or raise " +
+			"cluster.routing.allocation.disk.watermark.low")
+	}
 	shards := s.shards()
 	judgeShards(&a, shards, &f)
 	judgeWrites(&a, shards, &f)

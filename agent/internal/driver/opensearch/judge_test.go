@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
@@ -41,11 +42,13 @@ func TestFactsFollowFromAnswers(t *testing.T) {
 		"a voter hangs":    {edit: `{}`, silent: "os-2", want: want{UnsafeToStop: "no answer from os-2…needs 2 of 3 votes"}, writes: "down: Node os-2 does not answer"},
 		"the only voter": {edit: `{"State": {"metadata": {"cluster_coordination": {"last_committed_config": ["os-1"]}}}}`,
 			want: want{Downtime: "cannot elect"}, writes: "up"},
-		"no manager":       {edit: `{"State": {"master_node": ""}}`, want: want{Status: wire.StatusUnhealthy, Reason: "no cluster manager", UnsafeToStop: "unknown"}, writes: "down"},
-		"a full disk":      {edit: `{"State": {"blocks": {"indices": {"x": {"12": {}}}}}}`, writes: "down: A full disk"},
-		"a restore":        {edit: `{"State": {"restore": {"snapshots": [{"snapshot": "s"}]}}}`, writes: "up", work: "backup: snapshot s is being restored"},
-		"a person's limit": {edit: `{"State": {"Settings": {"transient": {"` + enableKey + `": "NONE"}}}}`, want: want{UnsafeToStop: "transient…to none"}, writes: "up"},
-		"Elasticsearch":    {edit: `{"Own": {"version": "8.15.0"}}`, want: want{Unsupported: "only OpenSearch 2 and 3"}},
+		"no manager":                     {edit: `{"State": {"master_node": ""}}`, want: want{Status: wire.StatusUnhealthy, Reason: "no cluster manager", UnsafeToStop: "unknown"}, writes: "down"},
+		"a full disk":                    {edit: `{"State": {"blocks": {"indices": {"x": {"12": {}}}}}}`, writes: "down: A full disk"},
+		"a restore":                      {edit: `{"State": {"restore": {"snapshots": [{"snapshot": "s"}]}}}`, writes: "up", work: "backup: snapshot s is being restored"},
+		"a person's limit":               {edit: `{"State": {"Settings": {"transient": {"` + enableKey + `": "NONE"}}}}`, want: want{UnsafeToStop: "transient…to none"}, writes: "up"},
+		"a disk above the low watermark": {edit: `{"AboveWatermark": true}`, want: want{UnsafeToStop: "above the low watermark"}, writes: "up"},
+		"an archived setting":            {edit: `{"State": {"Settings": {"persistent": {"archived.old": "1"}}}}`, want: want{UnsafeToStop: `archived.old blocks…"persistent"`}, writes: "up"},
+		"Elasticsearch":                  {edit: `{"Own": {"version": "8.15.0"}}`, want: want{Unsupported: "only OpenSearch 2 and 3"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := recorded.Load[answers](t, "mixed")
@@ -90,6 +93,14 @@ func TestALeaseRestoresWhatNoPersonHasChanged(t *testing.T) {
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("after %v and %v: want %v; got %v", before, person, want, got)
 			}
+		}
+	}
+}
+
+func TestTheAllocationTimeoutIsWrittenLikeAnyDuration(t *testing.T) {
+	for text, valid := range map[string]bool{"1d": true, "90m": true, "2d": false, "1s": false, "soon": false} {
+		if _, err := open(driver.Config{Options: map[string]string{"allocation_timeout": text}}); (err == nil) != valid {
+			t.Errorf("%s: want valid=%t; got %v", text, valid, err)
 		}
 	}
 }

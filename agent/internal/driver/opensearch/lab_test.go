@@ -72,6 +72,14 @@ func (l *lab) home(version, whole string) string {
 	return home
 }
 
+// addModule adds a module to the lab's installation, and returns its path.
+func (l *lab) addModule(name string) string {
+	modules := filepath.Join(l.Dir, "home-"+l.version, "modules")
+	l.command("", l.version) // creates the installation, or skips the test
+	l.Command("cp", "-r", "/usr/local/lib/datastores/opensearch-"+l.version+"/libexec/opensearch/modules/"+name, modules)
+	return filepath.Join(modules, name)
+}
+
 const common = `cluster.name: lab
 network.host: 127.0.0.1
 cluster.routing.allocation.disk.threshold_enabled: false

@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/duration"
 )
 
 // Kind describes the driver.
@@ -38,10 +39,11 @@ type opensearch struct {
 	allocationTimeout time.Duration
 	cached            atomic.Pointer[state]
 	explained         map[shardID]explanation // for the cached state; only Status uses it
+	disk              diskVerdict             // only Status uses it
 }
 
 func open(c driver.Config) (driver.Driver, error) {
-	timeout, err := time.ParseDuration(cmp.Or(c.Options["allocation_timeout"], "15m"))
+	timeout, err := duration.Parse(cmp.Or(c.Options["allocation_timeout"], "15m"))
 	if err != nil || timeout < 10*time.Second || timeout > 24*time.Hour {
 		return nil, fmt.Errorf("options.allocation_timeout must be a duration from 10s to 24h, not %q", c.Options["allocation_timeout"])
 	}

@@ -234,3 +234,42 @@ func TestARestartShowsItsChangesAndAnEmptyStartAndASplit(t *testing.T) {
 			l.Must(s.Start())
 		}})
 }
+
+// The setting belongs to a module, so the manager archives it when it starts without that module.
+func TestAPlanNamesAFullDiskAndAnArchivedSettingAndTheirCuresWork(t *testing.T) {
+	for _, version := range []string{two, three} {
+		t.Run(version, func(t *testing.T) {
+			l := &lab{Lab: drivertest.NewLab(t), version: version}
+			module := l.addModule("reindex")
+			l.start(both, dataOnly)
+			f, manager, s := l.Attach(), l.Servers[0], l.Servers[1]
+			defer f.ShowIfFailed()
+			l.set("persistent", "reindex.remote.retry.max_count", "3")
+			l.Command("rm", "-r", module)
+			l.Must(errors.Join(manager.Stop(), manager.Start()))
+			l.awaitGreen("numbers")
+			wait.ForText(t, "archived.reindex", l.settings)
+			plan := func() string {
+				return strings.Join(strings.Fields(f.Try("", nil, "plan", drivertest.Quick, "--node", s.Name).Stdout), " ")
+			}
+			if _, err := l.try(t.Context(), "PUT", "/_cluster/settings", `{"persistent": {"`+enableKey+`": "all"}}`); err == nil {
+				t.Fatal("want a change of the settings refused")
+			}
+			wait.ForText(t, "archived.reindex.remote.retry.max_count blocks", plan)
+			wait.ForText(t, `PUT _cluster/settings {"persistent": {"archived.*": null}}`, plan)
+			l.set("persistent", "archived.*", "null")
+
+			const disk = "cluster.routing.allocation.disk."
+			l.set("persistent", disk+"threshold_enabled", `true, "`+disk+`watermark.low": "1pb", "`+disk+`watermark.high": "2b", "`+disk+`watermark.flood_stage": "1b"`)
+			awaitObjection(f, s, "above the low watermark")
+			wait.ForText(t, "above the low watermark", plan)
+			l.awaitGreen("numbers")
+			l.Must(errors.Join(s.Stop(), s.Start()))
+			wait.ForText(t, "low watermark", func() string { return l.do("GET", "/_cluster/allocation/explain", "") })
+			l.set("persistent", disk+"watermark.low", `"3b"`)
+			l.awaitGreen("numbers")
+			f.AwaitHealthy()
+			f.AwaitDone(restart(f, "--node", s.Name).ID)
+		})
+	}
+}
