@@ -12,8 +12,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// ErrNoLists means that a count would be too low.
-var ErrNoLists = errors.New("the package lists of a source have not been downloaded")
+// PartialError says why a count would be too low. Its text leaves the node.
+type PartialError string
+
+func (e PartialError) Error() string { return string(e) }
+
+// ErrNoLists means that a source has no cached list.
+const ErrNoLists PartialError = "the package lists of a source have not been downloaded"
 
 const (
 	// A Counter counts once per countEvery. It counts sooner after the packages or the lists have changed, which it checks once per
@@ -67,9 +72,12 @@ func (c *Counter) count(ctx context.Context, lists time.Time) record.Updates {
 	counting, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
 	pending, err := c.Installer.CountPatch(counting, c.Packages, c.Unit)
-	switch {
-	case errors.Is(err, ErrNoLists), err == nil && lists.IsZero():
-		return record.Updates{Unknown: ErrNoLists.Error()}
+	if err == nil && lists.IsZero() {
+		err = ErrNoLists
+	}
+	switch partial, isPartial := errors.AsType[PartialError](err); {
+	case isPartial:
+		return record.Updates{Unknown: partial.Error()}
 	case err == nil:
 		return record.Updates{Count: &pending, ListsTS: &lists}
 	case ctx.Err() == nil:

@@ -28,7 +28,7 @@ type Installer interface {
 	// PlanPatch plans all available updates, except for the packages of Sources.Kept.
 	PlanPatch(ctx context.Context, packages []string, unit string) (Plan, error)
 	// CountPatch counts the changes that PlanPatch would plan with the cached lists. It takes no lock, waits for none, and needs no
-	// Config.Action. It returns ErrNoLists if a source has no cached list.
+	// Config.Action. It returns a PartialError if the lists do not show all updates.
 	CountPatch(ctx context.Context, packages []string, unit string) (int, error)
 	// ListsChanged returns when the cached lists last changed. It starts no program.
 	ListsChanged() time.Time

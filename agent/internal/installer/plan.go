@@ -51,8 +51,9 @@ func (t *Tool) WarnOfSibling(name, version string) {
 		t.Name, version, name))
 }
 
-// CheckUpgrade refuses a plan that lacks the requested version, or moves one of the packages to another release series.
-func (t *Tool) CheckUpgrade(plan Plan, packages []string, version string) error {
+// CheckUpgrade refuses a plan that lacks the requested version, moves one of the packages to another release series, or leaves an
+// outdated plugin behind. The function ownerOf() returns the package that has a file, or "".
+func (t *Tool) CheckUpgrade(plan Plan, packages []string, version string, ownerOf func(string) (string, error)) error {
 	if version != "" && !slices.ContainsFunc(packages, func(name string) bool { return IsVersion(plan.Versions[name], version) }) {
 		return fmt.Errorf("%s has no version %s of %s", t.Name, version, strings.Join(packages, " or "))
 	}
@@ -61,7 +62,7 @@ func (t *Tool) CheckUpgrade(plan Plan, packages []string, version string) error 
 			return otherSeries(change)
 		}
 	}
-	return nil
+	return checkPlugins(plan, pluginsDir, ownerOf)
 }
 
 // CheckPatch refuses a plan that changes a kept package, or would install another release of the operating system. The argument

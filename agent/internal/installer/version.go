@@ -32,7 +32,7 @@ func IsVersion(full, named string) bool {
 func sameSeries(c Change, ofSystem bool) bool {
 	from, to := numbers(c.From), numbers(c.To)
 	length := max(1, min(len(from), len(to), 3)-1)
-	if ofSystem || c.Package == "opensearch" {
+	if ofSystem || c.Package == openSearch {
 		length = 1
 	}
 	return len(from) == 0 || len(to) == 0 || len(from) == 1 && strings.HasSuffix(c.Package, "-common") || slices.Equal(from[:length], to[:length])

@@ -253,6 +253,52 @@ func TestDnfRefusesAnUnsignedPackageOrAPretendedInstallation(t *testing.T) {
 	s.follow(t, record.RunDone, retry)
 }
 
+func TestDnfLeavesOutAnUpdateThatReplacesAnotherPackage(t *testing.T) {
+	s := siteWith(t, true)
+	m := s.nodes[1]
+	s.publish(t, "main", "own dbxtool 1 true && own fwupd 1 true")
+	s.add(t, "dbxtool", m)
+	s.add(t, "fwupd", m)
+	s.publish(t, "main", "own fwupd 2 true 'Obsoletes: dbxtool < 9'")
+	s.publishTool(t, "true")
+	wantTexts(t, s.follow(t, record.RunDone, patch), "the update of fwupd is left out, because it would remove dbxtool")
+	s.wantPatched(t)
+	wantTexts(t, s.installed(t, m, "fwupd")+s.installed(t, m, "dbxtool"), "1 installed1 installed")
+	run(t, m, "rpm -e fwupd dbxtool")
+}
+
+func TestDnfReportsAPackageAsHeldIfItsOwnSourceExcludesIt(t *testing.T) {
+	s := siteWith(t, true)
+	next := s.publishRedis(t, "true")
+	for _, m := range s.nodes {
+		run(t, m, "echo 'exclude=redis-*' >>/etc/yum.repos.d/base.repo")
+	}
+	for _, command := range []string{upgrade, upgrade + " -p version=" + next} {
+		s.failsUntouched(t, command, "is held at", "a source's file")
+	}
+
+	t.Log("an exclusion in another source only chooses between the two")
+	s.publish(t, "rival", "redis_again $(redis_version) 7.0.95")
+	for _, m := range s.nodes {
+		s.addSource(t, m, "http://10.77.0.1/rival", true)
+		run(t, m, "sed -i /^exclude/d /etc/yum.repos.d/base.repo && echo 'exclude=redis-* libredis' >>/etc/yum.repos.d/more.repo")
+	}
+	for range 2 {
+		s.follow(t, record.RunDone, upgrade)
+		s.wantRedis(t, next)
+	}
+}
+
+func TestDnfSaysThatAmazonLinuxIsLockedToItsRelease(t *testing.T) {
+	s := siteWith(t, true)
+	m, release := s.nodes[1], "2023.5.20240624"
+	s.publish(t, "main", "release=1.amzn2023 own system-release "+release+" true")
+	run(t, m, "echo "+release+" >/etc/dnf/vars/releasever && dnf -q -y --refresh install system-release")
+	wantTexts(t, s.follow(t, record.RunDone, patch), "locked to its installed release "+release)
+	wait.ForText(t, "Amazon Linux is locked", func() string { return run(t, s.core, "replictl cluster behind -o json --need unknown_updates") })
+	run(t, m, "echo 1 >/etc/dnf/vars/releasever && rpm -e system-release")
+}
+
 func TestPendingUpdatesAreCountedFromCachedListsAndLeadToAPatch(t *testing.T) {
 	withBoth(t, func(t *testing.T, s *site) {
 		m, refresh := s.nodes[1], s.choose("apt-get -qq update", "dnf -q --refresh makecache")

@@ -52,7 +52,7 @@ func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string
 	if differs || len(siblings) > 0 {
 		err = a.simulate(ctx, &plan)
 	}
-	return plan, cmp.Or(err, a.CheckUpgrade(plan, packages, version))
+	return plan, cmp.Or(err, a.CheckUpgrade(plan, packages, version, func(path string) (string, error) { return a.search(ctx, path) }))
 }
 
 // PlanPatch implements installer.Installer.

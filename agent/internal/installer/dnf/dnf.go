@@ -47,8 +47,12 @@ func (d *Dnf) Update(ctx context.Context) (skipped []string, err error) {
 	if program, _ := exec.LookPath(d.Program); isDnf5(program) {
 		return nil, errors.New("this machine has dnf 5, and the agent knows only dnf 4; name commands in datastore.replace")
 	}
-	if _, err := d.soundPackages(ctx); err != nil { // the next command replaces the log, which may tell of a failed script
+	have, err := d.soundPackages(ctx) // the next command replaces the log, which may tell of a failed script
+	if err != nil {
 		return nil, err
+	}
+	if locked := have.lockedRelease(releaseFile); locked != "" {
+		d.Action.Warn(locked)
 	}
 	for {
 		printed, err := d.Change(ctx, slices.Concat(changing, strictly, without(skipped), []string{"--refresh", "makecache"})...)
@@ -70,6 +74,23 @@ func (d *Dnf) Update(ctx context.Context) (skipped []string, err error) {
 		d.WarnOfSkipped(skipped)
 	}
 	return skipped, os.WriteFile(d.skippedFile(), []byte(strings.Join(skipped, "\n")), 0o600)
+}
+
+// releaseFile overrides the release whose repositories dnf reads. By default, that is the installed release.
+const releaseFile = "/etc/dnf/vars/releasever"
+
+var amazonRelease = regexp.MustCompile(`^(\d{4}\.\d+\.\d{8})-.*\.amzn\d{4}`)
+
+// lockedRelease says why the system's repositories can have no updates, or returns "". Amazon Linux never changes the repositories of a
+// release, and publishes its updates as a new release.
+func (all database) lockedRelease(file string) string {
+	installed := amazonRelease.FindStringSubmatch(all.latest("system-release").version)
+	text, _ := os.ReadFile(file) // the file is missing by default
+	if chosen := strings.TrimSpace(string(text)); installed == nil || chosen != "" && chosen != installed[1] {
+		return ""
+	}
+	return "Amazon Linux is locked to its installed release " + installed[1] + ", so dnf sees no updates of the system; " +
+		"to get them, write a newer release, or latest, into " + file
 }
 
 func isDnf5(program string) bool {

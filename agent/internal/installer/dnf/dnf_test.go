@@ -2,6 +2,8 @@ package dnf
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -34,5 +36,23 @@ func TestKernelsKeysAndArchitecturesAreNoDuplicates(t *testing.T) {
 	}
 	if !readPackages(append(lines, "zlib 0:3-1 x86_64 zlib-ng-3-1.src.rpm 3")).mayHaveDuplicates() {
 		t.Error("want two versions of one architecture seen")
+	}
+}
+
+func TestAmazonLinuxIsLockedUnlessAnotherReleaseIsChosen(t *testing.T) {
+	const amazon = "2023.5.20240624-1.amzn2023"
+	for _, c := range []struct {
+		installed, chosen string
+		locked            bool
+	}{{amazon, "", true}, {amazon, "2023.5.20240624\n", true}, {amazon, "2023.6.20241031\n", false}, {amazon, "latest\n", false}, {"9.4-1.el9", "", false}} {
+		file := filepath.Join(t.TempDir(), "releasever")
+		if c.chosen != "" {
+			if err := os.WriteFile(file, []byte(c.chosen), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := readPackages([]string{"system-release 0:" + c.installed + " noarch (none) 1"}).lockedRelease(file); (got != "") != c.locked {
+			t.Errorf("%+v: got %q", c, got)
+		}
 	}
 }

@@ -13,8 +13,12 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 )
 
-// ignoringHolds shows the versions that the option excludepkgs or the plugin versionlock hide.
-var ignoringHolds = []string{"--disableexcludes=main", "--disableplugin=versionlock"}
+// These options show the versions that the plugin versionlock or the option excludepkgs hide. ignoringHolds respects that option in a
+// source's own file, where it often decides which of two sources provides a package.
+var (
+	ignoringHolds    = []string{"--disableexcludes=main", "--disableplugin=versionlock"}
+	ignoringExcludes = []string{"--disableexcludes=all", "--disableplugin=versionlock"}
+)
 
 // planner answers questions about one state of the lists and of the installed packages.
 type planner struct {
@@ -51,30 +55,51 @@ func (d *Dnf) PlanUpgrade(ctx context.Context, packages []string, version string
 	}
 	for _, name := range packages {
 		if target := plan.Versions[name]; printedError(err, "filtered out by exclude filtering for argument: "+name+"-"+target) {
-			return plan, fmt.Errorf("package %s is held at %s; to get %s, remove it from dnf's versionlock or excludepkgs", name, p.have.latest(name).version, target)
+			return plan, fmt.Errorf("package %s is held at %s; to get %s, remove it from dnf's versionlock, or from exclude or excludepkgs in dnf.conf or a source's file",
+				name, p.have.latest(name).version, target)
 		}
 	}
-	return plan, cmp.Or(err, d.CheckUpgrade(plan, packages, version))
+	return plan, cmp.Or(err, d.CheckUpgrade(plan, packages, version, func(path string) (string, error) { return d.ownerOf(ctx, path) }))
 }
 
-// targets returns the version that each package has after the upgrade.
+// targets returns the version that each package has after the upgrade. If no source offers either the installed version or another one to
+// install, the package's own source may exclude it. Such a package gets the excluded version, so that the plan reports it as held.
 func (p planner) targets(ctx context.Context, packages []string, version string, chosen map[string]string) (map[string]string, error) {
+	targets, available, err := p.targetsWith(ctx, ignoringHolds, packages, version, chosen)
+	hidden := slices.DeleteFunc(slices.Clone(packages), func(name string) bool {
+		return slices.Contains(available[name], targets[name]) || slices.Contains(available[name], p.have.latest(name).version)
+	})
+	if err == nil && len(hidden) > 0 {
+		var excluded map[string]string
+		var versions map[string][]string
+		excluded, versions, err = p.targetsWith(ctx, ignoringExcludes, hidden, version, chosen)
+		maps.Copy(targets, excluded)
+		maps.Copy(available, versions)
+	}
+	for _, name := range packages {
+		err = cmp.Or(err, p.CheckChosen(name, chosen[name], append(available[name], p.have.latest(name).version)))
+	}
+	return targets, err
+}
+
+// targetsWith returns the targets and the available versions, as dnf sees them with some further options.
+func (p planner) targetsWith(ctx context.Context, options, packages []string, version string, chosen map[string]string) (map[string]string, map[string][]string, error) {
+	p.options = slices.Concat(p.options, options)
 	available, err := p.query(ctx, packages...)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	newest := map[string]string{}
 	if open := slices.DeleteFunc(slices.Clone(packages), func(name string) bool { return chosen[name] != "" }); len(open) > 0 && version == "" {
-		newest, err = p.updates(ctx, slices.Concat(ignoringHolds, []string{"--best", "upgrade"}, open))
+		newest, err = p.updates(ctx, append([]string{"--best", "upgrade"}, open...))
 	} else if len(open) > 0 {
 		newest, err = p.newestMatching(ctx, available, version)
 	}
 	targets := map[string]string{}
 	for _, name := range packages {
-		now := p.have.latest(name).version
-		targets[name], err = cmp.Or(chosen[name], newest[name], now), cmp.Or(err, p.CheckChosen(name, chosen[name], append(available[name], now)))
+		targets[name] = cmp.Or(chosen[name], newest[name], p.have.latest(name).version)
 	}
-	return targets, err
+	return targets, available, err
 }
 
 // newestMatching lets dnf compare the available versions that match a requested version.
@@ -111,7 +136,7 @@ func (p planner) siblings(ctx context.Context, versions map[string]string) (spec
 	if err != nil {
 		return nil, err
 	}
-	available, err := p.query(ctx, names...)
+	available, err := p.query(ctx, slices.Concat(ignoringHolds, names)...)
 	for _, name := range names {
 		switch {
 		case err != nil || updates[name] == "":
@@ -126,7 +151,7 @@ func (p planner) siblings(ctx context.Context, versions map[string]string) (spec
 
 // query returns the versions that the sources have for the installed architectures, by package.
 func (p planner) query(ctx context.Context, args ...string) (map[string][]string, error) {
-	lines, err := p.Ask(ctx, "dnf", slices.Concat(p.options, ignoringHolds, []string{"--quiet", "repoquery", "--queryformat", "%{name} %{arch} %{evr}"}, args)...)
+	lines, err := p.Ask(ctx, "dnf", slices.Concat(p.options, []string{"--quiet", "repoquery", "--queryformat", "%{name} %{arch} %{evr}"}, args)...)
 	versions := map[string][]string{}
 	for _, line := range lines {
 		if fields := strings.Fields(line); len(fields) == 3 && (fields[1] == "noarch" || fields[1] == p.have.latest(fields[0]).arch) {
@@ -136,7 +161,8 @@ func (p planner) query(ctx context.Context, args ...string) (map[string][]string
 	return versions, err
 }
 
-// PlanPatch implements installer.Installer. Like apt, it leaves out an update that needs a newer version of a kept package.
+// PlanPatch implements installer.Installer. Like apt, it leaves out an update that needs a newer version of a kept package, or
+// that would remove another package.
 func (d *Dnf) PlanPatch(ctx context.Context, packages []string, unit string) (plan installer.Plan, err error) {
 	p, err := d.newPlanner(ctx)
 	if err != nil {
@@ -160,10 +186,42 @@ func (p planner) planPatch(ctx context.Context, packages []string, unit string) 
 	for _, name := range kept {
 		args = append(args, "--exclude="+name)
 	}
-	if err := p.complete(ctx, &plan, args); err != nil {
-		return plan, err
+	for {
+		err = p.complete(ctx, &plan, args)
+		removal, removes := errors.AsType[*removalError](err)
+		if !removes {
+			return plan, cmp.Or(err, p.CheckPatch(plan, kept, system))
+		}
+		if args, err = p.sparing(ctx, removal, args); err != nil {
+			return plan, err
+		}
 	}
-	return plan, p.CheckPatch(plan, kept, system)
+}
+
+// removalError refuses a simulation that removes a package.
+type removalError struct {
+	error
+	name  string
+	steps []step
+}
+
+// sparing adds arguments that leave out the packages which replace an installed one. The option obsoletes=0 does not cover the update of
+// an installed package. If no package is left to blame, sparing returns the refusal.
+func (p planner) sparing(ctx context.Context, removal *removalError, args []string) ([]string, error) {
+	names, err := p.Ask(ctx, "dnf", slices.Concat(p.options, []string{"--quiet", "repoquery", "--queryformat", "%{name}", "--whatobsoletes", removal.name})...)
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return slices.Contains(args, "--exclude="+name) || !slices.ContainsFunc(removal.steps, func(s step) bool { return s.name == name })
+	})
+	if err != nil || len(names) == 0 {
+		return nil, cmp.Or(err, error(removal))
+	}
+	for _, name := range names {
+		args = append(args, "--exclude="+name)
+		if p.Action != nil { // a count has no action
+			p.Action.Warn(fmt.Sprintf("the update of %s is left out, because it would remove %s; to accept that, install it by hand", name, removal.name))
+		}
+	}
+	return args, nil
 }
 
 // step is one line of a simulation, such as "---> Package redis.x86_64 7.0.15-1 will be an upgrade". Unlike dnf's table, these lines
@@ -236,7 +294,7 @@ func (p planner) changes(steps []step) (changes []installer.Change, err error) {
 			if !slices.ContainsFunc(steps, func(other step) bool {
 				return other.name == s.name && (other.fate == "installed" || other.fate == "an upgrade")
 			}) {
-				return nil, p.RefuseRemoval(s.name)
+				return nil, &removalError{p.RefuseRemoval(s.name), s.name, steps}
 			}
 		default:
 			return nil, fmt.Errorf("dnf says that %s will be %.32q, which the agent does not understand; nothing was installed", s.name, s.fate)

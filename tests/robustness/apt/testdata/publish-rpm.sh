@@ -1,9 +1,9 @@
 # shellcheck shell=bash
 # The functions of publish.sh, for the rpm repository /srv/repository.
 
-# build NAME VERSION builds and publishes a package. The standard input has the rest of its spec.
+# build NAME VERSION builds and publishes a package. The standard input has the rest of its spec, and $release may set its release.
 build() {
-  { printf 'Name: %s\nVersion: %s\nRelease: 1.el9_4\nSummary: a tool\nLicense: MIT\nAutoReqProv: no\n' "$1" "$2" && cat; } >/root/package.spec
+  { printf 'Name: %s\nVersion: %s\nRelease: %s\nSummary: a tool\nLicense: MIT\nAutoReqProv: no\n' "$1" "$2" "${release:-1.el9_4}" && cat; } >/root/package.spec
   rpmbuild --quiet -bb -D '_rpmdir /srv/repository' -D '_build_id_links none' -D '__os_install_post %nil' -D '_binary_payload w0.ufdio' /root/package.spec &&
     createrepo_c --quiet --no-database /srv/repository/
 }
