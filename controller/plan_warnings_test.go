@@ -1,6 +1,7 @@
 package controller_test
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
@@ -95,6 +96,25 @@ func TestAPlanNamesTheObjectionOfANodeThatGoesLater(t *testing.T) {
 			plan, err := h.current.Plan(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "c", Where: where})
 			if err != nil || len(plan.Objections) != want || want > 0 && plan.Objections[0].Data["why"] != "it feeds a replica" {
 				t.Errorf("where %s: want %d objections; got %+v, %v", where, want, plan.Objections, err)
+			}
+		}
+	})
+}
+
+func TestAPlanMarksAPrimaryThatStopsInPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 2, "  stages: [{name: a, steps: [{name: a, action: x/restart}]}]\n")
+		h.fleet.reports = map[string]wire.NodeInfo{"http://node-2": {NodeStatus: wire.FormatStatus("HEALTHY", ""), Role: record.RolePrimary, OneProbe: true,
+			Upkeep: json.RawMessage(`{"stops_in_place": true}`)}}
+		h.lead()
+		defer func() { h.kill() }()
+		plan, err := h.current.Plan(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "c"})
+		if err != nil || len(plan.Stages[0].Batches) != 2 {
+			t.Fatalf("want two batches; got %+v, %v", plan, err)
+		}
+		for _, batch := range plan.Stages[0].Batches {
+			if n := batch.Nodes[0]; n.InPlace != (n.Node == "node-2") {
+				t.Errorf("want only node-2 in place; got %+v", n)
 			}
 		}
 	})
