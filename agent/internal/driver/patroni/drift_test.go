@@ -23,11 +23,11 @@ func pair(major int, login bool) func(*drivertest.Lab) drivertest.Copies {
 	}
 }
 
-// withSlot starts two members, and gives the leader a logical slot that Patroni leaves alone.
+// withSlot starts two members with a permanent logical slot.
 func withSlot(major int, login bool) func(*drivertest.Lab) drivertest.Copies {
 	return func(in *drivertest.Lab) drivertest.Copies {
-		l := newLab(in, major, logical+", ignore_slots: [{name: cdc}]", "", "")
-		l.members[0].sql("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')")
+		l := newLab(in, major, logical, "", "")
+		l.addSlot()
 		if login {
 			l.grantSQL()
 		}
@@ -79,7 +79,7 @@ func allHave(name, value string, elections int) func(*drivertest.Fleet, driverte
 func TestARestartUnderPatroniHoldsNoSurprise(t *testing.T) {
 	first, needed, lowering := []string{"-p", "primary_first=true"}, []string{"-p", "only_needed=true"}, configuring(`"max_connections": 80`)
 	lowerLevel := drivertest.Drift{Name: "a logical slot and a lower level", Start: withSlot(3, false), Apply: configuring(`"wal_level": "replica"`), PartlyChecked: true,
-		Args: []string{"--override", record.CodeLostSlot, "--reason", "nobody reads the slot"}, Harm: record.HarmFileError, Names: []string{"wal_level", "cdc"}}
+		Harm: record.HarmFileError, Names: []string{"wal_level", "cdc"}}
 	withLogin := lowerLevel.Advised(editConfig)
 	withLogin.Start, withLogin.PartlyChecked = withSlot(3, true), false
 	drivertest.RunDrifts(t, []drivertest.Drift{

@@ -17,10 +17,18 @@ func (p *Prediction) cover() {
 		if s.Source == "command line" && !p.rewritten(l) {
 			l = line{}
 		}
-		if !followsRole(name) && !p.computed(name) {
+		if !followsRole(name) && !p.computed(name) && !p.mayBeDiscarded(name) {
 			p.Covered[s.Name] = s.show(value).At(l.File, l.Number)
 		}
 	}
+}
+
+// mayBeDiscarded reports whether a change depends on the file that the manager writes anew at the start. That file may have been edited
+// by hand, and older versions of Patroni leave a value in it after the change has been taken back.
+func (p *Prediction) mayBeDiscarded(name string) bool {
+	l, inFile := p.lines[name]
+	_, changes := p.Next(name)
+	return changes && p.manager.Name != "" && (!inFile || p.rewritten(l))
 }
 
 // followsRole reports whether a failover manager may change a setting when the server or its primary gets another role.

@@ -163,6 +163,19 @@ func TestAnOverriddenLineIsNamedOnlyIfItMayBeAnEdit(t *testing.T) {
 	}
 }
 
+func TestAChangeThatPatroniMayDiscardIsNotCovered(t *testing.T) {
+	for _, row := range []struct {
+		manager, file, value string
+		covered              bool
+	}{{"", "/pg.conf", "8MB", true}, {"Patroni", "/pg.conf", "8MB", false}, {"Patroni", "/pg.conf", "4MB", true}, {"Patroni", "/auto.conf", "8MB", true}} {
+		s := sample()
+		s.lines = []line{{Name: "work_mem", Value: row.value, File: row.file, Number: 1}}
+		if _, got := s.Predict(Manager{Name: row.manager}).Covered["work_mem"]; got != row.covered {
+			t.Errorf("want %+v; got %t", row, got)
+		}
+	}
+}
+
 func TestAReviewFindsOnlyTheHarmsThatTheRestartDid(t *testing.T) {
 	snapshot := func(limit string, facts values) driver.Snapshot {
 		return driver.Snapshot{Settings: driver.Settings{"max_connections": driver.Public(limit)}, Facts: facts}
