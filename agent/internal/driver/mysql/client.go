@@ -117,7 +117,20 @@ func (s *server) withoutWait(statement string) string {
 
 // readLinks returns the replication status for each of the server's sources.
 func (s *server) readLinks(ctx context.Context) ([]fields, error) {
-	return s.query(ctx, s.choose("SHOW ALL SLAVES STATUS", "SHOW REPLICA STATUS"))
+	links, err := s.query(ctx, s.choose("SHOW ALL SLAVES STATUS", "SHOW REPLICA STATUS"))
+	for _, link := range links {
+		link.markPreparing()
+	}
+	return links, err
+}
+
+// markPreparing gives an I/O thread that has yet to request the binary log the state "Preparing", as MariaDB does. MySQL reports
+// "Yes" as soon as the thread has logged in, together with the source's ID from an earlier connection.
+func (f fields) markPreparing() {
+	step, _, _ := strings.Cut(f["replica_io_state"], " ")
+	if f.is("replica_io_running") && slices.Contains([]string{"Connecting", "Checking", "Registering", "Requesting"}, step) {
+		f["replica_io_running"] = "Preparing"
+	}
 }
 
 // replicas returns the replicas that are connected.

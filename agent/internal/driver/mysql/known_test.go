@@ -61,3 +61,13 @@ func FuzzLogEnd(f *testing.F) {
 		}
 	})
 }
+
+func TestAReplicaFollowsOnlyOnceItHasRequestedTheLog(t *testing.T) {
+	for state, want := range map[string]bool{"Checking source version": false, "Registering replica on source": false, "Requesting binlog dump": false,
+		"Waiting for source to send event": true, "Queueing source event to the relay log": true, "": true} {
+		s := server{Links: []fields{{"replica_io_running": "Yes", "replica_io_state": state, "source_server_id": "1"}}}
+		if s.link().markPreparing(); s.follows("1") != want {
+			t.Errorf("in the state %q, want it to follow: %t", state, want)
+		}
+	}
+}

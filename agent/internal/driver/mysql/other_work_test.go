@@ -14,6 +14,7 @@ import (
 
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // describe() prints these texts for the states of writes, and for a server without other work.
@@ -65,6 +66,16 @@ func TestStoppedWritesAndBackupsAreSeen(t *testing.T) {
 		w.sees(healthy, writesDown, "semi-synchronous acknowledgement")
 		below.sees(writesDown, "semi-synchronous acknowledgement")
 		finish(func() { replica.do("STOP REPLICA"); replica.follow(primary, true, "") })
+
+		l.Log("the replica has logged in, but cannot request the log")
+		primary.do(`SET GLOBAL init_connect = 'DO IF(USER() LIKE "copier%%", SLEEP(5), 0)'`)
+		replica.do("STOP REPLICA; START REPLICA")
+		wait.Until(l, "the replica has logged in", func() bool { return strings.HasPrefix(below.read().link()["replica_io_state"], "Checking") })
+		if own := below.read(); strings.HasPrefix(own.link()["replica_io_state"], "Checking") && own.follows("1") {
+			l.Error("want the replica not to follow yet")
+		}
+		primary.do("SET GLOBAL init_connect = ''")
+		below.sees(healthy)
 
 		l.Log("a global read lock blocks a write")
 		primary.do("%s", strings.ReplaceAll(optionalRights, "ACCOUNT", "replicante"))
