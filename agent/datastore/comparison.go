@@ -66,11 +66,12 @@ func (w *work) saveBaseline(ctx context.Context, status *serverStatus, handOver 
 		return nil
 	}
 	snapshot, err := w.snapshot(ctx, status)
-	next := &baseline{RunID: w.call.RunID(), StartID: status.StartID, Snapshot: snapshot, HandOver: handOver, Predicted: w.covered, Version: status.StoreVersion}
+	next := &baseline{RunID: w.call.RunID(), StartID: status.StartID, Snapshot: snapshot, HandOver: handOver, Version: status.StoreVersion}
 	if err != nil {
 		next.Missing = err.Error()
 	}
 	return w.pending.change(func(p *pendingWork) {
+		next.Predicted = p.Unpredicted.withoutEchoes(w.covered)
 		if old := p.Baseline; old == nil || old.RunID != next.RunID || status.answers() && (!old.HandOver || old.StartID == next.StartID) {
 			p.Baseline = next
 		} else if status.answers() {

@@ -49,7 +49,7 @@ func (u *unpredicted) export(runID string) (changes []record.UnpredictedChange) 
 	return record.StorableUnpredicted(changes)
 }
 
-// lasting returns the mismatches that a new start still has. The receiver may be nil.
+// lasting returns the mismatches that these settings still have. The receiver may be nil.
 func (u *unpredicted) lasting(now driver.Settings) map[string]mismatch {
 	lasting := map[string]mismatch{}
 	if u != nil {
@@ -60,6 +60,18 @@ func (u *unpredicted) lasting(now driver.Settings) map[string]mismatch {
 		return !exists || !value.Equal(m.Seen)
 	})
 	return lasting
+}
+
+// withoutEchoes returns the predicted settings, except for those that only repeat a mismatch. A driver may assume that its server keeps
+// its present command line. That explains nothing, whereas a line of a file does. The receiver may be nil.
+func (u *unpredicted) withoutEchoes(predicted driver.Settings) driver.Settings {
+	predicted = maps.Clone(predicted)
+	for name := range u.lasting(predicted) {
+		if predicted[name].File == "" {
+			delete(predicted, name)
+		}
+	}
+	return predicted
 }
 
 func (d *Datastore) saveUnpredicted(startID string, settings map[string]mismatch) (saved *unpredicted, err error) {

@@ -125,6 +125,22 @@ func TestAChangeIsReportedUntilTheServerStartsWithoutIt(t *testing.T) {
 	want("after a restart by hand", "")
 }
 
+func TestOnlyAFileExplainsAChange(t *testing.T) {
+	for place, want := range map[string]string{"": "size:1>2", "/etc/server.conf": ""} {
+		n := coveredNode(t)
+		n.restartWith("echo 2 >size")
+		n.write("configured", "2")
+		n.write("place", place)
+		n.restartWith("true")
+		if got := changesText(n.facts().Upkeep.Unpredicted); got != want {
+			t.Errorf("predicted by %q: want %q; got %q", place, want, got)
+		}
+		if place == "" && n.restartWith("echo 1 >size")+changesText(n.facts().Upkeep.Unpredicted) != "" {
+			t.Error("want no change reported once the command line is mended")
+		}
+	}
+}
+
 func TestAStopIsJudgedWithWhatOtherNodesHaveShown(t *testing.T) {
 	n := coveredNode(t)
 	end, ran := n.run(record.ActionRestart, `{"start_check": "refuse", "unpredicted": [{"name": "size", "seen": "0", "node": "db-2"}]}`)
