@@ -73,7 +73,9 @@ func TestABrokerThatARestartLeftOutOfSyncCanBeRestartedAgain(t *testing.T) {
 	}
 	changePassword("admin-password", "wrong")
 	first := restart()
-	f.AwaitNode(ill, "waits for its election", func(n record.Node) bool { return strings.Contains(n.StatusReason, "the election waits until it is in sync") })
+	f.AwaitNode(ill, "waits for its election", func(n record.Node) bool {
+		return strings.Contains(n.StatusReason, "the election waits until it is in sync")
+	})
 	f.Do("run", "cancel", first.ID)
 	f.Timeout.Until(t, "the run has ended", func() bool { return f.Run(first.ID).State == record.RunCancelled })
 
