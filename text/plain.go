@@ -119,7 +119,6 @@ var plainPhrases = []struct{ released, plain string }{
 	{"somebody has desynced it, perhaps", "the node was desynced, perhaps"},
 	{"it does not serve: its state is", "the node does not accept queries: its state is"},
 	{"somebody has stopped its replication, or has not started it", "replication was stopped on this replica, or was never started"},
-	{"its primary does not answer, so it may have writes", "the primary does not answer, so this replica may have writes"},
 	{"the server there has server_id", "the server at that address has server_id"},
 	{"it replicates in a ring, or from one, through", "its replication sources form a loop through"},
 	{"the driver does not know primary-primary", "the driver does not support primary-primary"},
