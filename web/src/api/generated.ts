@@ -73,6 +73,7 @@ export interface StartReport {
   limits?: ReplicaLimit[]
   more_changes?: number
   not_checked?: string
+  unpredicted?: UnpredictedChange[]
 }
 
 export interface SettingChange {
@@ -96,6 +97,16 @@ export interface ReplicaLimit {
   after: number
   before: number
   name: string
+}
+
+export interface UnpredictedChange {
+  hidden?: boolean
+  kept?: boolean
+  name: string
+  node?: string
+  predicted?: string
+  seen?: string
+  seen_ts: string
 }
 
 export interface Agenda {
@@ -407,6 +418,7 @@ export interface CampaignCluster {
 }
 
 export interface Run {
+  accepted?: UnpredictedChange[]
   activity?: string
   after_together?: boolean
   also_requested_by?: string[]
@@ -672,6 +684,7 @@ export interface ShardWrites {
   advice?: string
   alarm?: boolean
   announced?: boolean
+  announced_until?: string
   cause?: string
   explanation?: Explanation
   node?: string
@@ -1112,9 +1125,11 @@ export interface Upkeep {
   restart_cures?: boolean
   restart_unknown?: string
   side?: Side
+  stops_in_place?: boolean
   store_start_ts?: string
   switchover?: Switchover
   unfinished_packages?: string
+  unpredicted?: UnpredictedChange[]
   updates?: Updates
   voting_shard?: string
   watches_files?: boolean
@@ -1753,6 +1768,7 @@ export interface RunNode {
   run_id: string
   stages?: NodeStage[]
   state: string
+  took_writes?: boolean
   unwell_at_start?: boolean
   watch?: Watch
 }
@@ -2270,6 +2286,7 @@ export interface PlanBatch {
 }
 
 export interface PlanNode {
+  in_place?: boolean
   node: string
   role?: string
   steps: PlanNodeStep[]
