@@ -769,9 +769,9 @@ func TestACancelledRunNamesTheNodeThatItHasLeftDown(t *testing.T) {
 	}
 }
 
-func TestAnEmptyParamOfABuiltinPlaybookIsRefused(t *testing.T) {
+func TestAnEmptySuccessorIsRefused(t *testing.T) {
 	d := newOperator(t)
-	for _, args := range [][]string{{"builtin.switchover", "-p", "to="}, {"builtin.upgrade", "-p", "version= "}} {
+	for _, args := range [][]string{{"builtin.switchover", "-p", "to="}, {"builtin.switchover", "-p", "to= "}} {
 		if s := d.run(append([]string{"plan", "--cluster", "demo"}, args...)...); s.code != exit.Usage || !strings.Contains(s.err, "is empty") {
 			t.Errorf("%q: want a usage error; got %+v", args, s)
 		}

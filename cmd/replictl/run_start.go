@@ -128,8 +128,8 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 
 // readParams reads params written as name=value. It sends the values as text: the server converts them to the types that the playbook declares.
 //
-// A built-in playbook takes an empty value for "choose by yourself". On a command line, such a value usually comes from a shell variable
-// that is not set, so it is refused.
+// A switchover takes an empty successor for "any node". On a command line, that value usually comes from a shell variable that is not
+// set, so it is refused.
 func readParams(playbook string, given []string) (map[string]any, error) {
 	params := map[string]any{}
 	for _, text := range given {
@@ -137,7 +137,7 @@ func readParams(playbook string, given []string) (map[string]any, error) {
 		if !ok || name == "" {
 			return nil, exit.Usagef("%q is not a valid param; write it as name=value", text)
 		}
-		if record.IsBuiltin(playbook) && strings.TrimSpace(value) == "" {
+		if record.IsBuiltin(playbook) && name == "to" && strings.TrimSpace(value) == "" {
 			return nil, exit.Usagef("param %s is empty; give a value, or leave the param out to use its default", name)
 		}
 		if _, twice := params[name]; twice {
