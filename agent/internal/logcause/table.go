@@ -70,8 +70,8 @@ var harmless = []string{
 	"# WARNING", "Failed to write PID file", // Redis
 	"WARNING:  ",          // PostgreSQL
 	"[Warning]", "[Note]", // MariaDB and MySQL
-	`"s":"W"`,                                            // MongoDB
-	`"level":"warn"`, `"level":"info"`, " W | ", " I | ", // etcd
+	`"s":"W"`,                          // MongoDB
+	`"level":"info"`, " W | ", " I | ", // etcd, whose JSON log has some fatal errors as warnings
 	" WARN ", "[WARN ", // Java
 }
 
