@@ -423,17 +423,16 @@ func (tr *trial) wrongPassword() {
 		tr.T.Errorf("want the node neither down nor hanging, a check that fails, and no password shown; got %+v and:\n%s", n, printed)
 	}
 	dead := regexp.MustCompile(`(?i)(primary|leader|writes|server)[^.;]* (is|are|been) down|nodes that are down|promote|UNAVAILABLE:`)
-	for _, other := range tr.Nodes() {
-		n := tr.AwaitNode(tr.Server(other.NodeID), "is not HEALTHY", func(n record.Node) bool { return n.Status != record.StatusHealthy })
-		if n.Status == record.StatusUnavailable || n.Hangs || n.Upkeep != nil && n.Upkeep.Writes.Is(record.WritesDown) {
-			tr.T.Errorf("want neither the node nor its writes down; got %+v and %+v", n, n.Upkeep)
-		}
-	}
 	for _, args := range [][]string{{"plan", Quick}, {"node", "list"}, {"node", "get", s.Name}, {"doctor"}} {
 		printed := tr.Try("", nil, args...)
 		tr.T.Logf("$ replictl %s\n%s%s", strings.Join(args, " "), printed.Stdout, printed.Stderr)
 		if words := dead.FindString(oneLine(printed.Stdout + printed.Stderr)); words != "" {
 			tr.T.Errorf("want no report of a dead server; got %q", words)
+		}
+	}
+	for _, n := range tr.Nodes() { // the plan has made all agents check their servers
+		if n.Status == record.StatusUnavailable || n.Hangs || n.Upkeep != nil && n.Upkeep.Writes.Is(record.WritesDown) {
+			tr.T.Errorf("want neither the node nor its writes down; got %+v and %+v", n, n.Upkeep)
 		}
 	}
 	tr.Must(os.WriteFile(tr.Lab.PasswordFile, []byte(Password), 0o644))
