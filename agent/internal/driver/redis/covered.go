@@ -12,7 +12,9 @@ import (
 
 // covered returns driver.Prediction.Covered.
 func (p *prediction) covered() driver.Settings {
-	certain := maps.Clone(p.next)
+	certain := conf.Values{}
+	maps.Copy(certain, p.agreed)
+	maps.Copy(certain, p.next)
 	maps.DeleteFunc(certain, func(name string, next conf.Value) bool {
 		// The role decides replicaof, and the limit of open files can lower maxclients. The agent may be wrong about the default of an
 		// unknown release, and about the spelling of a module's setting.

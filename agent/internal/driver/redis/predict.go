@@ -24,8 +24,11 @@ type prediction struct {
 	names     renames
 	files     *conf.Files
 	now, next conf.Values // next lacks the settings whose values are in doubt
-	exact     bool        // true if the agent knows the settings of this very release
-	report    record.StartReport
+	// agreed is set if the command line is hidden. It has the settings on which the files agree with the running server. These stay as they
+	// are, unless the command line changes.
+	agreed conf.Values
+	exact  bool // true if the agent knows the settings of this very release
+	report record.StartReport
 }
 
 func (p *prediction) doubt(format string, args ...any) {
@@ -166,6 +169,8 @@ func (p *prediction) adopt(outcome conf.Outcome, untouched bool, maxOpenFiles ui
 		p.doubt("the agent knows no default for %s", machine.Some(outcome.NoDefault))
 	}
 	if p.launch.hidden != "" {
+		p.agreed = maps.Clone(p.next)
+		maps.DeleteFunc(p.agreed, func(name string, _ conf.Value) bool { return p.differs(name) })
 		p.next, conflicts = conf.Values{}, nil
 	}
 	p.addProblems(append(outcome.Problems, conflicts...))

@@ -3,6 +3,7 @@
 package redis
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -18,10 +19,19 @@ func TestTheFirstReplicaShowsWhatNoPlanCanSee(t *testing.T) {
 	trio := func(l *drivertest.Lab) drivertest.Copies {
 		return replicated(l, testenv.Redis(l), ", primary: in_place", settings, settings, settings)
 	}
+	withArguments := func(l *drivertest.Lab) drivertest.Copies { // Redis hides them behind its process title
+		c := trio(l)
+		for _, s := range l.Servers {
+			s.Command = append(s.Command, "--hz", "20")
+			l.Must(errors.Join(s.Stop(), s.Start()))
+		}
+		return c
+	}
 	for name, u := range map[string]drivertest.Unpredicted{
-		"harmless":     {Start: trio, Args: []string{"--hz", "20"}, Shown: "hz is 20 instead of the predicted 10"},
-		"loses data":   {Start: trio, Args: []string{"--appendonly", "no"}, Shown: "appendonly is no instead of the predicted yes", Harm: true},
-		"hidden value": {Start: trio, Args: []string{"--appenddirname", drivertest.Password[:4]}, Shown: "appenddirname has another value", Harm: true},
+		"harmless":                {Start: trio, Args: []string{"--hz", "20"}, Shown: "hz is 20 instead of the predicted 10"},
+		"loses data":              {Start: trio, Args: []string{"--appendonly", "no"}, Shown: "appendonly is no instead of the predicted yes", Harm: true},
+		"beside hidden arguments": {Start: withArguments, Args: []string{"--appendonly", "no"}, Shown: "appendonly is no instead of the predicted yes", Harm: true},
+		"hidden value":            {Start: trio, Args: []string{"--appenddirname", drivertest.Password[:4]}, Shown: "appenddirname has another value", Harm: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
