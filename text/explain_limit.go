@@ -144,7 +144,7 @@ func explainPrimaryDown(v values) draft {
 	}
 	return v.headline("the run cannot tell whether a primary is up").causeLines(v.eachLine("uncertain", 0, statusLines)...).
 		cause("No other node has taken over from {Names}.",
-			"The run waits up to {wait} for an answer or a failover. Then it tries to work on the primary anyway, which can lose writes.").
+			"The run waits up to {wait} for an answer or a failover. Then it tries the primary anyway, unless a guard blocks it. That can lose writes.").
 		adviceText(uncertainAdvice(uncertain[0]))
 }
 

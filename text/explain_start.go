@@ -55,7 +55,7 @@ func explainUnpredicted(v values) draft {
 		return d.advice("While node {node} has this setting, a run pauses before it stops another node.")
 	}
 	return d.advice("To accept the change for the other nodes too, resume the run; it still refuses a restart that would do harm.",
-		"Otherwise cancel the run, remove the cause, and restart node {node} again.")
+		"Otherwise cancel the run, remove the cause on every node, and restart node {node} again.")
 }
 
 // Unpredicted describes a change that nobody predicted, as a clause.

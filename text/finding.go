@@ -74,7 +74,7 @@ var findings = map[record.FindingCode]finding{
 	record.FindingNodeUnreachable: {record.SeverityError, "a node is unreachable", "%d nodes are unreachable",
 		"Run systemctl status repliagent on the node. If it is gone for good: replictl node forget NODE -c CLUSTER"},
 	record.FindingNodeUnhealthy: {record.SeverityWarning, "a node is not healthy", "%d nodes are not healthy",
-		"Unless a run is at work there, repair the datastore. repliagent check on the node shows what its agent sees."},
+		"Unless a run is at work there, run repliagent check on the node. It shows whether to repair the datastore or the agent's login."},
 	record.FindingNodeWithoutHealth: {record.SeverityWarning, "a node has neither a driver nor a probe, so runs cannot tell whether it is healthy",
 		"%d nodes have neither a driver nor a probe, so runs cannot tell whether they are healthy",
 		"Add datastore or probe to the agent's file, and restart the agent."},

@@ -47,7 +47,7 @@ func (d *Datastore) snapshot(ctx context.Context, status *serverStatus) (taken *
 		case !reads:
 			return errors.New("the driver " + d.kind.Name + " does not read the server's settings")
 		case !status.answers():
-			return errNoAnswer
+			return noAnswer(status)
 		}
 		snapshot, err := reader.Snapshot(ctx)
 		if err == nil {
@@ -131,6 +131,7 @@ func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
 	}
 	report := w.review(before.Snapshot, after)
 	report.Unpredicted, err = w.noteUnpredicted(ctx, before, after)
+	explainHarms(report.Harms, report.Unpredicted)
 	return report, err
 }
 

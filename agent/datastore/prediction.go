@@ -34,7 +34,7 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 		predictor, predicts := dr.(driver.Predictor)
 		switch {
 		case !status.answers():
-			return errNoAnswer
+			return noAnswer(status)
 		case !predicts && len(d.file.WatchFiles) > 0:
 			return nil
 		case !predicts:
@@ -59,7 +59,13 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 	return &report
 }
 
-var errNoAnswer = errors.New("the server does not answer")
+// noAnswer says why a server cannot be asked for its settings.
+func noAnswer(status *serverStatus) error {
+	if status.rejects() {
+		return errors.New("the agent cannot query the server")
+	}
+	return errors.New("the server does not answer")
+}
 
 // refuseBadStart returns an error if the server would not come back well from a restart. It keeps the predicted settings for the baseline.
 func (w *work) refuseBadStart(ctx context.Context, status *serverStatus, ignored ...record.HarmKind) error {

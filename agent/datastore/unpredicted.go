@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
@@ -172,12 +173,23 @@ func unpredictedAdvice(setting string, shown []record.UnpredictedChange) string 
 			nodes = append(nodes, c.Node)
 		}
 	}
-	const remove = "Look for the cause in the restart command, the unit and the included files, and remove it. "
 	if len(nodes) == 0 {
-		return "It has come back that way before, against the prediction. " + remove + "Then override bad_start."
+		return "It has come back that way before, against the prediction. " + findCause + " Remove the cause, and then override bad_start."
 	}
-	return fmt.Sprintf("That value was not predicted, but seen on %s. %sThen restart only %[1]s, with the flag --node, to show that the cause is gone.",
-		machine.Some(nodes), remove)
+	const maxNamed = 8
+	return fmt.Sprintf("That value was not predicted, but seen on %s. %s Remove the cause on every node, and above all on this one, where no check can see it. "+
+		"Then start a restart with --node %s, to show that the cause is gone.", machine.Some(nodes), findCause, strings.Join(nodes[:min(len(nodes), maxNamed)], " --node "))
+}
+
+const findCause = "Look for the cause in the restart command, the unit and the included files."
+
+// explainHarms corrects the advice for the harms of a start whose settings were not predicted. The driver blames the files for those.
+func explainHarms(harms []record.Harm, changes []record.UnpredictedChange) {
+	for i, h := range harms {
+		if slices.ContainsFunc(changes, func(c record.UnpredictedChange) bool { return c.Name == h.Setting }) {
+			harms[i].Advice = strings.TrimSpace(h.Advice + " Its files did not predict this value of " + h.Setting + ". " + findCause)
+		}
+	}
 }
 
 func unpredictedWarning(changes []record.UnpredictedChange) string {

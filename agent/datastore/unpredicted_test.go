@@ -27,6 +27,13 @@ func (d coveringDriver) Predict(_ context.Context, restart driver.Restart) (p dr
 	return p, nil
 }
 
+func (coveringDriver) Review(_, after driver.Snapshot) []record.Harm {
+	if after.Settings["size"].Text != "0" {
+		return nil
+	}
+	return []record.Harm{{Kind: record.HarmLosesData, Setting: "size", Cause: "It is empty.", Advice: "Edit its file."}}
+}
+
 func coveredNode(t *testing.T) *node {
 	n := newNode(t)
 	n.store.UseDriver(coveringDriver{fileDriver{n: n}})
@@ -141,10 +148,18 @@ func TestOnlyAFileExplainsAChange(t *testing.T) {
 	}
 }
 
+func TestTheAdviceForAHarmDoesNotBlameOnlyTheFiles(t *testing.T) {
+	n := coveredNode(t)
+	n.write("restart.sh", "echo 0 >size; echo 1 >start_id")
+	if end, _ := n.run(record.ActionRestart, refuse); !strings.Contains(string(end.StartReport), "restart command") {
+		t.Errorf("want the restart command named; got %s", end.StartReport)
+	}
+}
+
 func TestAStopIsJudgedWithWhatOtherNodesHaveShown(t *testing.T) {
 	n := coveredNode(t)
 	end, ran := n.run(record.ActionRestart, `{"start_check": "refuse", "unpredicted": [{"name": "size", "seen": "0", "node": "db-2"}]}`)
-	if !strings.Contains(string(end.Error), record.CodeBadStart) || ran != "" || !strings.Contains(string(end.StartReport), "restart only db-2") {
+	if !strings.Contains(string(end.Error), record.CodeBadStart) || ran != "" || !strings.Contains(string(end.StartReport), "--node db-2") {
 		t.Errorf("want a refusal that names db-2; got %s and %s after %q", end.Error, end.StartReport, ran)
 	}
 }

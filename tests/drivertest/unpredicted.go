@@ -1,7 +1,6 @@
 package drivertest
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -112,12 +111,8 @@ func (u *unpredictedTrial) isRefusedUntilMended(id string) {
 	for _, s := range f.Lab.Servers {
 		s.Command = s.Command[:len(s.Command)-len(u.Args)]
 	}
-	f.Follow(Advice{`restart only (.+?), with the flag (--\w+)`, func(f *Fleet, _ Cluster, parts []string) {
-		args := []string{"run", "start", Quick, "--yes", "--wait"}
-		for _, node := range slices.DeleteFunc(strings.Fields(strings.ReplaceAll(parts[0], ",", "")), func(word string) bool { return word == "and" }) {
-			args = append(args, parts[1], node)
-		}
-		f.Do(args...)
+	f.Follow(Advice{`start a restart with (--node .+?), to show`, func(f *Fleet, _ Cluster, parts []string) {
+		f.Do(append([]string{"run", "start", Quick, "--yes", "--wait"}, strings.Fields(parts[0])...)...)
 	}}, nil, "run", "get", id)
 	f.Do("run", "retry", id)
 	f.AwaitDone(id)

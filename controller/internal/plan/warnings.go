@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -24,11 +25,12 @@ func planWarnings(spec *playbook.Spec, known []record.Node) []record.Error {
 	return warnings
 }
 
-// unseenRoles warns of each role that the playbook's expressions test for, but that no node of the cluster has.
+// unseenRoles warns of each role that the playbook's expressions test for, but that no node of the cluster has. A node whose
+// role is unknown counts with its last role.
 func unseenRoles(spec *playbook.Spec, known []record.Node) []record.Error {
 	seen := map[string]bool{}
 	for i := range known {
-		seen[known[i].Role] = true
+		seen[cmp.Or(known[i].Role, known[i].LastRole)] = true
 		for _, shard := range known[i].Shards {
 			seen[shard.Role] = true
 		}

@@ -147,7 +147,7 @@ func (s *server) refusesToExit() error {
 func (s *server) loss(stored fields) string {
 	switch kept := s.persistence(); {
 	case kept == "none":
-		return "it is a primary without persistence, and would come back empty or with old data; turn on save or appendonly with CONFIG SET, and in its file"
+		return "it is a primary without persistence, and would come back empty or with old data; turn on save or appendonly with CONFIG SET, and in its file; that overwrites older data files, so copy those first if you need them"
 	case kept == "unknown":
 		return "nobody knows whether this primary saves its data; allow CONFIG GET for the driver"
 	case kept != "aof" && stored["appendonly"] == "yes":

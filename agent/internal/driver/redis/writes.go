@@ -29,7 +29,7 @@ func (s *server) judgeWrites(f *driver.Facts) {
 			mendDisk+"Fix that, and run BGSAVE. A restart before then loses the unsaved data.")
 	case countsReplicas && good < needed:
 		f.WritesDown(fmt.Sprintf("The primary has min-replicas-to-write %d, but its number of good replicas is %d (NOREPLICAS).", needed, good),
-			"Bring a replica back. If you lower the setting instead, a failure of the primary can lose more writes.")
+			"Bring any missing replica back, or lower the setting. With a lower setting, a failure of the primary can lose more writes.")
 	case s.outOfMemory():
 		f.WritesDown("The primary has reached maxmemory, and may evict no key (OOM).", "Raise maxmemory if the machine has memory to spare.")
 	case s.failsOver():
