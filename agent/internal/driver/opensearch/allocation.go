@@ -75,10 +75,18 @@ func (s settings) lease() (l *lease) {
 	return l
 }
 
-// isOver reports whether the lease has expired, or its owner has restarted and rejoined.
+// isOver reports whether the lease has expired, or its owner has restarted and rejoined. An owner that has started empty has a new ID,
+// so only its name shows that it is back.
 func (l *lease) isOver(s *state, now time.Time) bool {
-	owner, present := s.Nodes[l.Owner]
-	return now.After(l.Until) || present && owner.Process != l.Process
+	if owner, present := s.Nodes[l.Owner]; present {
+		return now.After(l.Until) || owner.Process != l.Process
+	}
+	for id := range s.Nodes {
+		if s.name(id) == l.Name {
+			return true
+		}
+	}
+	return now.After(l.Until)
 }
 
 // update is the body of a request that changes settings, by layer. A nil value removes a setting.
