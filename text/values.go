@@ -142,7 +142,8 @@ func errorOf(data map[string]any) *record.Error {
 func texts(items []any) []string {
 	texts := make([]string, len(items))
 	for i, item := range items {
-		if texts[i] = fmt.Sprint(item); texts[i] != strings.TrimSpace(texts[i]) { // a mistyped name must not look like the right one
+		texts[i] = fmt.Sprint(item)
+		if texts[i] != strings.TrimSpace(texts[i]) { // a mistyped name must not look like the right one
 			texts[i] = fmt.Sprintf("%q", item)
 		}
 	}

@@ -154,7 +154,8 @@ func (p *Prediction) nameOverrides() {
 		if value, fits := s.parse(l.Value); !fits || s.show(value) == s.show(next) || slices.Contains(p.manager.Owned, name) {
 			continue
 		}
-		if named++; named > maxNamed {
+		named++
+		if named > maxNamed {
 			p.Doubt("further lines are overridden too")
 			return
 		}

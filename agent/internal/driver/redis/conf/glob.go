@@ -72,7 +72,8 @@ func (f *Files) namesIn(dir, part string) ([]string, error) {
 	defer listing.Close()
 	f.noteChange(dir) // a file may have been removed
 	names, err := listing.Readdirnames(maxEntries)
-	if f.entries += len(names) + 1; f.entries > maxEntries {
+	f.entries += len(names) + 1
+	if f.entries > maxEntries {
 		return nil, errManyEntries
 	} else if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err

@@ -49,7 +49,8 @@ func (f *Files) aclFile() Opaque {
 		part.File = f.path(name)
 		part.Changed = changeTime(part.File)
 		text, _, err := machine.ReadFile(part.File)
-		if part.Digest = digest(string(text)); err != nil {
+		part.Digest = digest(string(text))
+		if err != nil {
 			part.Digest = digest(part.Changed.UTC().String())
 		}
 	}
@@ -69,7 +70,8 @@ func isSavedUser(args []string) bool {
 func (f *Files) Repeated() (names []string, first Place) {
 	for _, d := range f.directives {
 		if (d.name == "loadmodule" || d.name == "user") && f.version.Major >= 7 && f.main != "" && d.File != f.main && !slices.Contains(names, d.name) {
-			if names = append(names, d.name); len(names) == 1 {
+			names = append(names, d.name)
+			if len(names) == 1 {
 				first = d.Place
 			}
 		}

@@ -181,7 +181,8 @@ func (e *evaluation) set(d directive) {
 		e.reject(d.Place, s.name, "comes from CONFIG REWRITE, and overrides "+s.name+" in "+previous.File+"; move that line above the include", false)
 	}
 	if s.name == "bind" {
-		if e.commentedBind = nil; slices.ContainsFunc(d.args, isComment) {
+		e.commentedBind = nil
+		if slices.ContainsFunc(d.args, isComment) {
 			e.commentedBind = &d.Place
 		}
 	}

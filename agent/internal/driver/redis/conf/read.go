@@ -137,7 +137,8 @@ func (f *Files) readFiles(from Place, paths ...string) (included bool) {
 	for _, path := range paths {
 		place := Place{File: path}
 		for part := range strings.Lines(f.content(path, from)) {
-			if place.Line++; strings.Trim(line, blanks) == "" {
+			place.Line++
+			if strings.Trim(line, blanks) == "" {
 				at = place
 			} else if strings.Trim(part, blanks) != "" {
 				at.Joined = true
@@ -145,7 +146,8 @@ func (f *Files) readFiles(from Place, paths ...string) (included bool) {
 					f.swallowed[strings.ToLower(words[0])] = at
 				}
 			}
-			if line += part; strings.HasSuffix(line, "\n") {
+			line += part
+			if strings.HasSuffix(line, "\n") {
 				included, line = f.addLine(at, line, included), ""
 			}
 		}
