@@ -44,7 +44,7 @@ var allowed = map[string][]string{
 	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	drivers + "kafka":               {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "record"},
 	drivers + "mysql":               {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/retry", "record"},
-	drivers + "opensearch":          {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
+	drivers + "opensearch":          {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/duration", "internal/failpoint", "record"},
 	drivers + "patroni":             {"agent", "agent/internal/driver", drivers + "pg", "agent/internal/machine", "agent/wire", "internal/config", "internal/failpoint", "record"},
 	drivers + "pg":                  {"agent", "agent/internal/driver", "agent/internal/machine", "internal/retry", "record"},
 	drivers + "postgresql":          {"agent", "agent/internal/driver", drivers + "pg", "agent/internal/machine", "agent/wire", "record"},
