@@ -37,6 +37,9 @@ type Restart struct {
 	HandsOver bool
 	// Seen has the values that other servers have come back with, against their predictions. Predict judges the server as if it started
 	// with these values too. Of a private value, only the fact that it has changed is known.
+	//
+	// The values come from the control plane. So Predict ignores any value for a setting that is private on this server, or that names
+	// another server. Otherwise a caller could test a password, or make the agent send its login to any address.
 	Seen Settings
 }
 

@@ -51,7 +51,7 @@ func (p *Prediction) computed(name string) bool {
 func (p *Prediction) believe(seen driver.Settings) {
 	for name, shown := range seen {
 		name = strings.ToLower(name)
-		if s := p.server.settings[name]; s != nil && shown.Hash == "" {
+		if s := p.server.settings[name]; s != nil && s.Type != "string" && shown.Hash == "" {
 			if value, valid := s.parse(shown.Text); valid {
 				p.next[name] = value
 				delete(p.lines, name)

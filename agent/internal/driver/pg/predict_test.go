@@ -81,6 +81,14 @@ func TestALineIsAChangeAHarmOrADoubtAndIsNeverQuoted(t *testing.T) {
 	}
 }
 
+func TestASeenValueIsJudgedUnlessItIsText(t *testing.T) {
+	seen := driver.Settings{"wal_level": driver.Public("minimal"), "archive_command": driver.Public("a guess"), "fsync": driver.Public("no such value")}
+	got := sample().PredictAfter(Manager{}, seen)
+	if summary(got) != "wal_level=minimal file_error" || got.Covered["wal_level"].Text != "replica" {
+		t.Errorf("want only wal_level judged, and its configured value covered; got %+v", got.Prediction)
+	}
+}
+
 func TestALimitIsJudgedInTheRoleWithWhichTheServerReturns(t *testing.T) {
 	has := func(n int64) Peer { return Peer{Limits: map[string]int64{"max_connections": n}} }
 	for _, row := range []struct {

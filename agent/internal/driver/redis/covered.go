@@ -32,9 +32,9 @@ func (p *prediction) believe(seen driver.Settings) {
 		p.next = maps.Clone(p.now)
 	}
 	for name, value := range seen {
-		if value.Hash == "" {
+		if value.Hash == "" && p.now[name].Public && name != "replicaof" {
 			p.next[name] = conf.Value{Text: value.Text, Public: true}
-		} else if slices.Contains(locations, name) {
+		} else if value.Hash != "" && slices.Contains(locations, name) {
 			p.next[name] = conf.Value{Text: value.Hash}
 		}
 	}
