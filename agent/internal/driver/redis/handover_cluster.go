@@ -208,7 +208,7 @@ func (e *election) judge(a electionAnswers) *stall {
 	if mayHaveVoted := slices.DeleteFunc(voters, func(c *cluster) bool { return c != nil && c.epoch() <= e.Epoch }); len(mayHaveVoted) < majority {
 		return nil
 	}
-	return &stall{cause: e.Successor + " does not answer, and may have won its election",
+	return &stall{cause: e.Successor + " cannot be queried, and may have won its election",
 		advice: "Bring that server back. If it is gone for good, remove it with CLUSTER FORGET on all members. " +
 			"If it ever starts again with its old files, all writes since now can be lost."}
 }
@@ -219,11 +219,11 @@ func (a electionAnswers) whyLost(e *election) string {
 	case a.view == nil:
 		return "this server has restarted meanwhile"
 	case a.successor == nil:
-		return "that replica does not answer"
+		return "that replica cannot be queried"
 	case a.successor.epoch() <= e.Epoch:
 		return "that replica did not catch up in time"
 	case silent >= 0:
-		return "it needs the votes of most primaries, and " + a.view.otherOwners()[silent] + " does not answer"
+		return "it needs the votes of most primaries, and " + a.view.otherOwners()[silent] + " cannot be queried"
 	}
 	return "too few primaries have voted for it, perhaps because they have voted less than two cluster-node-timeouts ago"
 }
