@@ -119,7 +119,7 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	// clients.
 	stoppable := serves(n) || TraitsOf(v.Records).ExternalWork && !knownNotServing(n)
 	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !stoppable || !stopsNode(v.StageSpec().Steps, &n.Fact))
-	if why := v.awaitsOnePrimary(n); why != nil || !protects(v.Records) || free {
+	if why := v.awaitsShard(n); why != nil || !protects(v.Records) || free {
 		return why
 	}
 	explicit, _ := v.mostOut(len(v.Nodes))
@@ -141,8 +141,8 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	return nil
 }
 
-// awaitsOnePrimary returns the split, the pending failover or the outage of writes that keeps the current stage from touching a node, or nil.
-func (v *View) awaitsOnePrimary(n *ledger.Node) *shortage {
+// awaitsShard returns the split, the pending failover or the outage of writes that keeps the current stage from touching a node, or nil.
+func (v *View) awaitsShard(n *ledger.Node) *shortage {
 	return cmp.Or(v.awaitsReunion(n), v.awaitsFailover(n), v.awaitsWrites(n))
 }
 
@@ -159,7 +159,7 @@ func canCure(v *View, g *ledger.Group, n *ledger.Node) bool {
 // admit counts one more node as out of service, or returns why the cluster cannot spare the node.
 func (a *admission) admit(n *ledger.Node) *shortage {
 	if a.stopped[n.ID()] || n.Fact.NeverHealthy {
-		return a.view.awaitsOnePrimary(n)
+		return a.view.awaitsShard(n)
 	}
 	why := a.lacks(n, !a.out[n.ID()], 1)
 	if why == nil && (!a.view.Simulated || !a.out[n.ID()]) {
