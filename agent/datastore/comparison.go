@@ -26,6 +26,14 @@ type baseline struct {
 	// Predicted has the settings that the last start check has covered, and Version is the server's version at that time.
 	Predicted driver.Settings `json:"predicted,omitempty"`
 	Version   string          `json:"version,omitempty"`
+	// Uncompared is the ID of the start that has followed, as long as the agent has not been able to read its settings.
+	Uncompared string `json:"uncompared,omitempty"`
+}
+
+// awaiting returns a copy of the baseline that has yet to be compared with the given start, or with none if startID is empty.
+func (b baseline) awaiting(startID string) *baseline {
+	b.Uncompared = startID
+	return &b
 }
 
 // Settings returns the server's settings, so that the control plane can compare them with those of other nodes.
@@ -122,7 +130,10 @@ func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
 	if before.Snapshot == nil && w.kind == record.ActionCheckStart { // a server that was down before the reboot may be meant to stay down
 		return &record.StartReport{NotChecked: before.Missing}, nil
 	}
-	after, missing, err := w.awaitSnapshot(ctx, before.Snapshot != nil)
+	status, after, missing, err := w.awaitSnapshot(ctx, before.Snapshot != nil)
+	if after == nil && len(before.Predicted) > 0 && status.last.startID != before.StartID {
+		err = cmp.Or(err, w.pending.change(func(p *pendingWork) { p.Baseline = before.awaiting(status.last.startID) }))
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -130,17 +141,18 @@ func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
 		return &record.StartReport{NotChecked: cmp.Or(before.Missing, missing)}, nil
 	}
 	report := w.review(before.Snapshot, after)
-	report.Unpredicted, err = w.noteUnpredicted(ctx, before, after)
+	report.Unpredicted, err = w.noteUnpredicted(ctx, before, &status, after)
 	explainHarms(report.Harms, report.Unpredicted)
 	return report, err
 }
 
-// awaitSnapshot waits until the restarted server has loaded its data, and returns a snapshot or the reason why there is none. It
-// retries a failed snapshot only if the snapshot is needed.
-func (w *work) awaitSnapshot(ctx context.Context, needed bool) (taken *driver.Snapshot, missing string, err error) {
+// awaitSnapshot waits until the restarted server has loaded its data, and returns its status, and a snapshot or the reason why there
+// is none. It retries a failed snapshot only if the snapshot is needed.
+func (w *work) awaitSnapshot(ctx context.Context, needed bool) (last serverStatus, taken *driver.Snapshot, missing string, err error) {
 	startingAt := time.Now() // when the server was last seen starting
 	silentAt := startingAt   // when the server was last seen starting or rejecting the driver
 	_, err = w.awaitServer(ctx, func(status *serverStatus) (string, error) {
+		last = *status
 		// Finish may restore settings. Status checks cannot call it during an action, but they report its error later.
 		if todo, _ := w.pending.read(); todo.Finish && status.answers() && !todo.Stop.pending(status.StartID) {
 			_ = w.finish(ctx)
@@ -167,7 +179,7 @@ func (w *work) awaitSnapshot(ctx context.Context, needed bool) (taken *driver.Sn
 		}
 		return missing, nil
 	})
-	return taken, missing, err
+	return last, taken, missing, err
 }
 
 // rejects reports whether the server cannot be queried for a reason that waiting is unlikely to cure, such as a refused login. A

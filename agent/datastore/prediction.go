@@ -25,8 +25,14 @@ func (d *Datastore) PredictAfter(ctx context.Context, shown []record.Unpredicted
 	return &d.predictBoth(ctx, &status, d.handsOver(&status), shown).StartReport
 }
 
-// predict asks the driver, and adds the watched files. See driver.Restart for the argument seen.
-func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver bool, seen driver.Settings) *driver.Prediction {
+// predict asks the driver, and adds the watched files. If the driver fails, the prediction is "not checked".
+func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver bool) *driver.Prediction {
+	prediction, _ := d.tryPredict(ctx, status, handsOver, nil)
+	return prediction
+}
+
+// tryPredict is like predict, but also returns the error. See driver.Restart for the argument seen.
+func (d *Datastore) tryPredict(ctx context.Context, status *serverStatus, handsOver bool, seen driver.Settings) (*driver.Prediction, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
 	var report driver.Prediction
@@ -56,7 +62,16 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 		}
 	}
 	report.StartReport = *report.Storable()
-	return &report
+	return &report, err
+}
+
+// predicts reports whether the driver reads its server's files.
+func (d *Datastore) predicts() (predicts bool) {
+	_ = d.server.with(func(dr driver.Driver) error {
+		_, predicts = dr.(driver.Predictor)
+		return nil
+	})
+	return predicts
 }
 
 // noAnswer says why a server cannot be asked for its settings.
@@ -110,7 +125,7 @@ func (w *work) failFor(code string, report *record.StartReport) error {
 // decideInPlace applies the argument in_place. The argument counts only if the restart lowers a limit that replicas have to match.
 // Any other primary hands over as usual, because a restart in place could make its datastore fail over and lose writes.
 func (w *work) decideInPlace(ctx context.Context, status *serverStatus) {
-	w.inPlace = w.args.InPlace && w.Datastore.handsOver(status) && w.predict(ctx, status, false, nil).LowersLimit()
+	w.inPlace = w.args.InPlace && w.Datastore.handsOver(status) && w.predict(ctx, status, false).LowersLimit()
 }
 
 func (w *work) handsOver(status *serverStatus) bool {

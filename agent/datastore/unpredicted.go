@@ -75,43 +75,48 @@ func (u *unpredicted) withoutEchoes(predicted driver.Settings) driver.Settings {
 	return predicted
 }
 
+// saveUnpredicted saves the result of a comparison.
 func (d *Datastore) saveUnpredicted(startID string, settings map[string]mismatch) (saved *unpredicted, err error) {
 	if len(settings) > 0 {
 		saved = &unpredicted{StartID: startID, Settings: settings}
 	}
-	return saved, d.pending.change(func(p *pendingWork) { p.Unpredicted = saved })
+	return saved, d.pending.change(func(p *pendingWork) {
+		p.Unpredicted = saved
+		if p.Baseline != nil {
+			p.Baseline = p.Baseline.awaiting("")
+		}
+	})
 }
 
-// noteUnpredicted compares a restarted server with its prediction, and returns the differences that this run has found.
-func (w *work) noteUnpredicted(ctx context.Context, before *baseline, after *driver.Snapshot) ([]record.UnpredictedChange, error) {
-	todo, err := w.pending.read()
+// noteUnpredicted compares a restarted server with its prediction, and returns the differences that the baseline's run has found.
+func (d *Datastore) noteUnpredicted(ctx context.Context, before *baseline, status *serverStatus, after *driver.Snapshot) ([]record.UnpredictedChange, error) {
+	todo, err := d.pending.read()
 	if err != nil {
 		return nil, err
 	}
-	status := w.server.latest.Load()
 	found := todo.Unpredicted.lasting(after.Settings)
-	for name, predicted := range w.stillPredicted(ctx, before, status) {
+	for name, predicted := range d.stillPredicted(ctx, before, status) {
 		switch seen, exists := after.Settings[name]; {
 		case !exists || seen.Equal(predicted):
 			delete(found, name)
 		case found[name].At.IsZero() || !found[name].Predicted.Equal(predicted):
-			found[name] = mismatch{predicted, seen, seen.Equal(before.Snapshot.Settings[name]), record.Now(), w.call.RunID()}
+			found[name] = mismatch{predicted, seen, seen.Equal(before.Snapshot.Settings[name]), record.Now(), before.RunID}
 		}
 	}
-	if len(found) == 0 && todo.Unpredicted == nil {
+	if len(found) == 0 && todo.Unpredicted == nil && before.Uncompared == "" {
 		return nil, nil
 	}
-	saved, err := w.saveUnpredicted(status.StartID, found)
-	return saved.export(w.call.RunID()), err
+	saved, err := d.saveUnpredicted(status.StartID, found)
+	return saved.export(before.RunID), err
 }
 
 // stillPredicted returns the predicted values that count. A new version may have other defaults and spellings, and its package may
 // have replaced files. So after an upgrade, a value counts only if it is public, and a file set it, and no file has another value now.
-func (w *work) stillPredicted(ctx context.Context, before *baseline, status *serverStatus) driver.Settings {
+func (d *Datastore) stillPredicted(ctx context.Context, before *baseline, status *serverStatus) driver.Settings {
 	if len(before.Predicted) == 0 || status.StoreVersion == before.Version {
 		return before.Predicted
 	}
-	counting, now := maps.Clone(before.Predicted), w.predict(ctx, status, false, nil).Covered
+	counting, now := maps.Clone(before.Predicted), d.predict(ctx, status, false).Covered
 	maps.DeleteFunc(counting, func(name string, was driver.Value) bool {
 		is := now[name]
 		return was.File == "" || was.Hash != "" || is.File != "" && !is.Equal(was)
@@ -119,14 +124,20 @@ func (w *work) stillPredicted(ctx context.Context, before *baseline, status *ser
 	return counting
 }
 
-// recheckUnpredicted forgets the changes that a start outside a run has ended. The caller must hold d.acting.
+// recheckUnpredicted compares a start that its action could not read, and forgets the changes that a start outside a run has ended.
+// After an error, the next status check tries again. The caller must hold d.acting.
 func (d *Datastore) recheckUnpredicted(ctx context.Context, status *serverStatus) {
 	todo, _ := d.pending.read() // settle() reports a read error
-	if todo.Unpredicted == nil || todo.Unpredicted.StartID == status.StartID {
+	uncompared := todo.Baseline != nil && status.StartID != "" && todo.Baseline.Uncompared == status.StartID
+	if !uncompared && (todo.Unpredicted == nil || todo.Unpredicted.StartID == status.StartID) {
 		return
 	}
-	if now, err := d.snapshot(ctx, status); err == nil {
-		_, _ = d.saveUnpredicted(status.StartID, todo.Unpredicted.lasting(now.Settings)) // after an error, the next status check tries again
+	switch now, err := d.snapshot(ctx, status); {
+	case err != nil:
+	case uncompared:
+		_, _ = d.noteUnpredicted(ctx, todo.Baseline, status, now)
+	default:
+		_, _ = d.saveUnpredicted(status.StartID, todo.Unpredicted.lasting(now.Settings))
 	}
 }
 
@@ -147,11 +158,21 @@ func (d *Datastore) predictBoth(ctx context.Context, status *serverStatus, hands
 			seen[c.Name] = driver.Private("another value")
 		}
 	}
-	byFiles := d.predict(ctx, status, handsOver, nil)
-	if len(seen) == 0 {
+	byFiles := d.predict(ctx, status, handsOver)
+	if len(seen) == 0 || !d.predicts() {
 		return byFiles
 	}
-	believed := d.predict(ctx, status, handsOver, seen)
+	believed, err := d.tryPredict(ctx, status, handsOver, seen)
+	if err != nil && status.answers() {
+		believed, err = d.tryPredict(ctx, status, handsOver, seen)
+	}
+	if err != nil && status.answers() { // a danger is known, so doubt does not allow the stop
+		byFiles.Harms = append(byFiles.Harms, record.Harm{Kind: record.HarmLosesData,
+			Cause: fmt.Sprintf("It may start with an unpredicted value of %s, and the agent could not check whether that loses data: %s.",
+				machine.Some(slices.Sorted(maps.Keys(seen))), err),
+			Advice: "Try again when the agent can read the server's settings."})
+		return byFiles
+	}
 	believed.Harms = slices.DeleteFunc(believed.Harms, func(h record.Harm) bool {
 		return slices.ContainsFunc(byFiles.Harms, func(known record.Harm) bool { return known.Kind == h.Kind && known.Setting == h.Setting })
 	})

@@ -21,6 +21,9 @@ func (d coveringDriver) Predict(_ context.Context, restart driver.Restart) (p dr
 	if configured := d.n.read("configured"); configured != "" {
 		p.Covered = driver.Settings{"size": driver.Public(configured).At(d.n.read("place"), 1), "password": driver.Private(d.n.read("password"))}
 	}
+	if len(restart.Seen) > 0 && d.n.read("judge") == "fails" {
+		return driver.Prediction{}, context.DeadlineExceeded
+	}
 	if restart.Seen["size"].Text == "0" {
 		p.Harms = []record.Harm{{Kind: record.HarmLosesData, Setting: "size", Cause: "It would be empty.", Advice: "Edit its file."}}
 	}
@@ -161,6 +164,63 @@ func TestAStopIsJudgedWithWhatOtherNodesHaveShown(t *testing.T) {
 	end, ran := n.run(record.ActionRestart, `{"start_check": "refuse", "unpredicted": [{"name": "size", "seen": "0", "node": "db-2"}]}`)
 	if !strings.Contains(string(end.Error), record.CodeBadStart) || ran != "" || !strings.Contains(string(end.StartReport), "--node db-2") {
 		t.Errorf("want a refusal that names db-2; got %s and %s after %q", end.Error, end.StartReport, ran)
+	}
+}
+
+func TestAStopThatCannotBeJudgedWithWhatOtherNodesHaveShownIsRefused(t *testing.T) {
+	const shown = `"unpredicted": [{"name": "size", "seen": "2", "node": "db-2"}]}`
+	n := coveredNode(t)
+	n.write("restart.sh", "echo 1 >start_id")
+	n.write("judge", "fails")
+	end, ran := n.run(record.ActionRestart, `{"start_check": "refuse_data_loss", `+shown)
+	if !strings.Contains(string(end.Error), record.CodeBadStart) || ran != "" || !strings.Contains(string(end.StartReport), "deadline exceeded") {
+		t.Errorf("want a refusal with the reason; got %s and %s after %q", end.Error, end.StartReport, ran)
+	}
+	if end, _ := n.run(record.ActionRestart, `{"start_check": "warn", `+shown); end.Phase != wire.PhaseDone {
+		t.Errorf("want the override to lift the refusal; got %s", end.Error)
+	}
+}
+
+func TestAServerOfAnotherKindIsNotJudgedWithWhatOtherNodesHaveShown(t *testing.T) {
+	end, _ := newNode(t).run(record.ActionRestart, `{"start_check": "refuse", "unpredicted": [{"name": "size", "seen": "0", "node": "db-2"}]}`)
+	if end.Phase != wire.PhaseDone {
+		t.Errorf("want the restart DONE; got %s and %s", end.Error, end.StartReport)
+	}
+}
+
+func TestAStartThatAnActionCouldNotReadIsComparedLater(t *testing.T) {
+	for startID, want := range map[string]string{"1": "size:1>2", "by hand": ""} {
+		n := coveredNode(t)
+		n.restartWith("echo 2 >size; echo denied >snapshot")
+		n.facts()
+		n.write("start_id", startID)
+		n.write("snapshot", "")
+		if got := changesText(n.facts().Upkeep.Unpredicted); got != want {
+			t.Errorf("start %s: want %q; got %q", startID, want, got)
+		}
+		n.write("password", "set at run time")
+		if got := changesText(n.facts().Upkeep.Unpredicted); got != want {
+			t.Errorf("start %s: want only one comparison, and so %q; got %q", startID, want, got)
+		}
+	}
+}
+
+// flakyDriver lets a status check fail between the snapshot of a start and its comparison.
+type flakyDriver struct{ coveringDriver }
+
+func (d flakyDriver) Review(_, _ driver.Snapshot) []record.Harm {
+	d.n.write("pid", "no login")
+	_, _ = d.n.store.Probe(d.n.t.Context())
+	d.n.write("pid", "")
+	return nil
+}
+
+func TestAFailedStatusCheckIsNoUpgrade(t *testing.T) {
+	n := coveredNode(t)
+	n.store.UseDriver(flakyDriver{coveringDriver{fileDriver{n: n}}})
+	n.write("version", "1.0")
+	if got := n.restartWith("echo secret >password"); got != "password:>" {
+		t.Errorf("want the password reported; got %q", got)
 	}
 }
 

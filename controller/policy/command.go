@@ -112,7 +112,9 @@ func (e *Engine) resume(c Command) {
 	e.override(c)
 	if e.ledger.Run.State != record.RunRunning {
 		c.Report(e.ledger, record.Event{Type: record.EventRunResumed})
-		e.ledger.Accept(record.UnpredictedOf(e.ledger.Run.Error))
+		if c.Caller.Kind != record.CallerCampaign { // whoever resumes a campaign may not have seen why this run has paused
+			e.ledger.Accept(record.UnpredictedOf(e.ledger.Run.Error))
+		}
 		e.unpause()
 	}
 }

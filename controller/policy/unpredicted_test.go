@@ -87,6 +87,16 @@ func TestTheResumeOfAnotherPauseAcceptsNoChange(t *testing.T) {
 	w.wantDone("node-2/restart")
 }
 
+func TestACampaignAcceptsNoChange(t *testing.T) {
+	w := believing(t, "restart")
+	w.comesBack("node-2", w.change("appendonly", "no"))
+	resume := command(record.VerbResume)
+	resume.Caller.Kind = record.CallerCampaign
+	w.apply(resume)
+	w.wantPauseFor("appendonly")
+	w.wantDone("node-2/restart")
+}
+
 func TestTheLastNodePausesNothing(t *testing.T) {
 	w := believing(t, "restart")
 	w.comesBack("node-1", w.change("hz", "20"))
