@@ -143,10 +143,15 @@ func TestWhatCannotBeDoneOrCheckedInPlainReplicationIsReported(t *testing.T) {
 	l.Must(replica.Prepare(ctx, notes))
 	l.Must(l.clients[1].Do(ctx, "REPLICAOF", "NO", "ONE").Err())
 	l.allow(0, "-info")
-	statustest.Fails(t, replica.Finish(ctx, notes), "it has started as a primary", "NOPERM")
+	unasked := replica.Finish(ctx, notes)
+	statustest.Fails(t, unasked, "it has started as a primary", "NOPERM")
 	l.allow(0, "")
 	l.allow(1, "-replicaof")
-	statustest.Fails(t, replica.Finish(ctx, notes), "it has started as a primary", "NOPERM", "replicaof")
+	refused := replica.Finish(ctx, notes)
+	statustest.Fails(t, refused, "it has started as a primary", "NOPERM", "replicaof")
+	if driver.IsHarmless(unasked) || !driver.IsHarmless(refused) {
+		t.Error("want a further restart allowed only while the former primary is known to have its data")
+	}
 	l.allow(1, "")
 	l.Must(replica.Finish(ctx, notes))
 	notes.Warned(t)

@@ -1,0 +1,50 @@
+package patroni
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
+)
+
+// RoundTrip answers a driver's queries from the recording.
+func (r *recording) RoundTrip(request *http.Request) (*http.Response, error) {
+	answer := map[string]any{"/patroni": r.Own, "/cluster": r.Cluster, "/config": r.Settings}[request.URL.Path]
+	for _, m := range r.Cluster.Members {
+		if m.URL == request.URL.String() {
+			answer = r.Statuses[m.Name]
+		}
+	}
+	w := httptest.NewRecorder()
+	err := json.NewEncoder(w).Encode(answer)
+	return w.Result(), err
+}
+
+func TestAfterASwitchoverOnlyAFormerLeaderThatDoesNotStreamMayRestart(t *testing.T) {
+	for _, row := range []struct {
+		name     string
+		change   func(*recording)
+		harmless bool
+		want     string
+	}{
+		{"it does not stream", func(r *recording) { r.Statuses["pg-1"].Streams = nil }, true, "pg-2 does not stream"},
+		{"there is no leader", loseLeaderLock, false, "leader"},
+		{"it is still starting", func(r *recording) { r.Own.State = "starting" }, false, "starting"},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			r := recorded.Load[*recording](t, "replica")
+			row.change(r)
+			p := &patroni{api: &api{own: "http://own", client: &http.Client{Transport: r}}}
+			err := p.Finish(t.Context(), statustest.Notes{noteAsked: time.Now().Format(time.RFC3339)})
+			statustest.Fails(t, err, row.want)
+			if driver.IsHarmless(err) != row.harmless {
+				t.Errorf("want harmless to be %t; got %v", row.harmless, err)
+			}
+		})
+	}
+}
