@@ -61,8 +61,10 @@ func handOver(w statustest.Watcher) func(context.Context) error {
 
 func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
 	inVersions(t, func(t *testing.T, major int) {
-		l := newLab(drivertest.NewLab(t), major, "", "", "nofailover: true, replicatefrom: pg-3", "", "failover_priority: 2")
-		leader, cascaded, plain, preferred := l.members[0], l.members[1], l.members[2], l.members[3]
+		l := newLab(drivertest.NewLab(t), major, "", "", "", "failover_priority: 2")
+		leader, plain, preferred := l.members[0], l.members[1], l.members[2]
+		cascaded := l.add("nofailover: true, replicatefrom: pg-2") // a copy that is older than its source would need WAL that the source never had
+		cascaded.awaitAPI("/replica")
 		top := leader.driver()
 		cascaded.driver().Await("is healthy", statustest.Free)
 		top.Await("may stop", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.CanHandOver })
@@ -70,16 +72,16 @@ func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
 
 		lift, liftOther := l.Lag(plain.Server), l.Lag(preferred.Server)
 		leader.sql("INSERT INTO written VALUES (1)")
-		top.AwaitObjection("no member can take over", "pg-3", "pg-4")
+		top.AwaitObjection("no member can take over", "pg-2", "pg-3")
 		failsWith(t, "forbid its promotion", handOver(top))
 		lift()
-		plain.driver().AwaitObjection("the leader needs it", "pg-4")
+		plain.driver().AwaitObjection("the leader needs it", "pg-3")
 		liftOther()
 
 		preferred.driver().Await("is healthy", statustest.Free)
 		l.Must(top.HandOver(t.Context(), statustest.Notes{}))
 		if now := l.Primaries(t.Context()); len(now) != 1 || now[0] != preferred.Server {
-			t.Errorf("want pg-4 as the only primary; got %v", now)
+			t.Errorf("want pg-3 as the only primary; got %v", now)
 		}
 	})
 }
