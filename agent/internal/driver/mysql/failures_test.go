@@ -120,10 +120,12 @@ func TestAReplicaThatStartsWithoutItsSourceIsNoPrimary(t *testing.T) {
 		restartWithoutSource()
 		primary.follow(replica, true, "")
 		wait.For(l, "the old source has connected", func() error { return w.Finish(l.Context(), w) })
+		before := w.Get(noteBefore)
 		w.finish("")
 		w.warned()
 
 		l.Log("its source is down, so it may have been promoted")
+		l.Must(w.Set(noteBefore, before))
 		primary.Kill()
 		w.finish("")
 		w.warned("it was a replica of " + primary.address())

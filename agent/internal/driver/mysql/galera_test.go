@@ -128,6 +128,7 @@ func TestGaleraNodesThatWouldNotReturnAreRefused(t *testing.T) {
 
 	t.Log("alone, and each start begins a cluster")
 	first.do("SET GLOBAL wsrep_cluster_address = 'gcomm://'")
+	first.addOptions("wsrep_cluster_address=gcomm://")
 	if duty := w.sees(healthy, spare).Duty; duty != driver.Alone {
 		t.Errorf("want it alone; got the duty %d", duty)
 	}
