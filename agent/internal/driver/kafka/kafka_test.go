@@ -166,6 +166,13 @@ func TestABrokerReportsTheWritesOfTheWholeCluster(t *testing.T) {
 	}
 	l.addTopic("lonely", 1, 2, 1)
 	l.moveLonely(2, 3)
+	l.until("the reassignment has ended", func(ctx context.Context) error { // the next check also passes before the broker knows the topic
+		moving, err := l.admin.ListPartitionReassignments(ctx, kadm.TopicsSet{"lonely": {0: {}}})
+		if len(moving.Sorted()) > 0 {
+			return errors.New("it is under way")
+		}
+		return err
+	})
 	l.await(first, "only the other brokers have the topic", func(f driver.Facts) bool { return up(f) && free(f) && len(f.Shards) == 2 })
 
 	l.Must(l.Servers[2].Stop())
