@@ -64,6 +64,20 @@ func TestAHealthCheckTakesNoFactsThatAreOlderThanItsInterval(t *testing.T) {
 	}
 }
 
+func TestTheCheckBeforeAStopTakesNoCachedFacts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 1, "  stages: [{name: s, health: {settle: 0s}, steps: [{name: pause, sleep: 5s}, {name: restart, action: x/restart}]}]\n")
+		h.lead()
+		defer h.kill()
+		h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunDone)
+		h.fleet.mu.Lock()
+		defer h.fleet.mu.Unlock()
+		if h.fleet.postedAge != 0 {
+			t.Errorf("want new facts before the stop; got facts of up to %s", h.fleet.postedAge)
+		}
+	})
+}
+
 // takeMaxAge returns the highest age of cached facts that any status request has allowed since the last call.
 func (f *fleet) takeMaxAge() (age time.Duration) {
 	f.mu.Lock()

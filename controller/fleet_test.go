@@ -42,6 +42,8 @@ type fleet struct {
 	kindsAsked int
 	infosAsked int
 	maxAge     time.Duration // the highest wire.MaxAge of all status requests
+	lastAge    time.Duration // the wire.MaxAge of the last status request
+	postedAge  time.Duration // lastAge when the last action was posted
 
 	downtime   time.Duration        // how long a node stays UNHEALTHY after an action, or 0 if it stays healthy
 	latency    func() time.Duration // the delay of status responses; may be nil
@@ -110,6 +112,7 @@ func (f *fleet) Post(ctx context.Context, at wire.Agent, request wire.ActionRequ
 	url := at.URL
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.postedAge = f.lastAge
 	a, err := f.agent(ctx, url)
 	if err != nil {
 		return wire.Action{}, err
@@ -210,7 +213,7 @@ func (f *fleet) NodeInfo(ctx context.Context, at wire.Agent) (wire.NodeInfo, err
 		return wire.NodeInfo{}, err
 	}
 	f.infosAsked++
-	f.maxAge = max(f.maxAge, wire.MaxAge(ctx))
+	f.maxAge, f.lastAge = max(f.maxAge, wire.MaxAge(ctx)), wire.MaxAge(ctx)
 	if info, given := f.reports[url]; given {
 		return info, nil
 	}

@@ -17,7 +17,11 @@ import (
 // askForFacts polls the status of nodes until the engine cancels the request.
 func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
 	round, every := r.Inventory.NewStatusCheck(r.cluster).Poll, max(request.Every, 100*time.Millisecond)
-	ctx = wire.WithMaxAge(ctx, every) // otherwise a short interval would get the same cached facts several times
+	maxAge := every // otherwise a short interval would get the same cached facts several times
+	if request.Key.Purpose == policy.ForStop {
+		maxAge = 0 // a member that has died a moment ago must count
+	}
+	ctx = wire.WithMaxAge(ctx, maxAge)
 	check := func() cluster.CheckResult { return round(ctx, request.Nodes) }
 	if request.All {
 		share := r.Inventory.Share(r.cluster)
