@@ -82,6 +82,15 @@ func TestBehindListsOutdatedNodesAndRemedies(t *testing.T) {
 	}
 }
 
+func TestAnAgentThatHasJustStartedIsNotCalledTooOld(t *testing.T) {
+	p, h := leading(t)
+	p.Know(running("shop/1", "", func(n *record.Node) { n.Status, n.Upkeep = record.StatusUnknown, nil }))
+	b := into[record.Behind](t, ok(t, call(t, h, "GET", "/api/v1/behind?need=unknown_updates&find=shop", ""), 200))
+	if len(b.Nodes) != 1 || b.Nodes[0].Updates.Unknown != "its agent is about to make its first status check" {
+		t.Errorf("want the count unknown until the first status check; got %+v", b.Nodes)
+	}
+}
+
 func TestEachCountHasTheAgeOfItsOldestFactAndUnknownIsNotZero(t *testing.T) {
 	p, h := leading(t)
 	lists, observed := record.Now().Add(-72*time.Hour), record.Now().Add(-80*time.Second)

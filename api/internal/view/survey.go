@@ -124,6 +124,8 @@ func (s *Survey) add(n *record.Node) {
 	if n.Upkeep != nil {
 		short.NeedsRestart, short.NeedsReboot = n.Upkeep.NeedsRestart, n.Upkeep.NeedsReboot
 		short.Updates = cmp.Or(n.Upkeep.Updates, uncounted)
+	} else if n.Status == record.StatusUnknown && n.StatusReason == "" {
+		short.Updates = notCountedYet
 	}
 	cluster.dateFacts(n, s.readTS)
 	for _, shard := range n.Shards {
@@ -143,7 +145,10 @@ func (s *Survey) add(n *record.Node) {
 	cluster.nodes = append(cluster.nodes, short)
 }
 
-var uncounted = &record.Updates{Unknown: "its agent is too old, or may not patch the system itself"}
+var (
+	uncounted     = &record.Updates{Unknown: "its agent is too old, or may not patch the system itself"}
+	notCountedYet = &record.Updates{Unknown: "its agent is about to make its first status check"}
+)
 
 // dateFacts notes the age of a node's facts. A connected agent reports each change, so its facts are as old as the survey. Only its lag
 // and its package lists can be older.
