@@ -31,7 +31,7 @@ func TestOpenSearchIsRestartedWithoutALoss(t *testing.T) {
 	}
 }
 
-var grantRights = drivertest.Advice{Pattern: `repliagent check prints the rights`, Follow: func(f *drivertest.Fleet, c drivertest.Cluster, _ []string) {
+var grantRights = drivertest.Advice{Pattern: `repliagent\s+check\s+lists\s+the\s+required\s+privileges`, Follow: func(f *drivertest.Fleet, c drivertest.Cluster, _ []string) {
 	f.FollowIn(drivertest.Advice{Pattern: `(PUT) (\S+/roles/\w+) (\{.*?\})`, Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
 		c.(*lab).do(parts[0], "/"+parts[1], parts[2])
 	}}, c, func() string {
