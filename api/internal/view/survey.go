@@ -119,7 +119,8 @@ func (s *Survey) add(n *record.Node) {
 		s.clusters = append(s.clusters, &surveyed{id: n.ClusterID, releases: map[release]int{}, oldest: map[record.Need]time.Time{}})
 	}
 	cluster := s.clusters[len(s.clusters)-1]
-	short := surveyedNode{BehindNode: record.BehindNode{ClusterID: cluster.id, NodeID: n.NodeID, Datastore: Datastore(n), Version: n.StoreVersion,
+	version := cmp.Or(n.StoreVersion, n.LastVersion) // a server that is down has not been upgraded by that
+	short := surveyedNode{BehindNode: record.BehindNode{ClusterID: cluster.id, NodeID: n.NodeID, Datastore: Datastore(n), Version: version,
 		Primary: n.Role == record.RolePrimary, ObservedTS: n.ObservedTS, Updates: uncounted}}
 	if n.Upkeep != nil {
 		short.NeedsRestart, short.NeedsReboot = n.Upkeep.NeedsRestart, n.Upkeep.NeedsReboot
