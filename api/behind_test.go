@@ -84,7 +84,7 @@ func TestBehindListsOutdatedNodesAndRemedies(t *testing.T) {
 
 func TestAnOldServerStaysBehindWhileItIsDown(t *testing.T) {
 	p, h := leading(t)
-	p.Know(running("shop/1", "7.2.7", func(*record.Node) {}), running("shop/2", "", func(n *record.Node) { n.Status, n.LastVersion = record.StatusUnavailable, "7.2.4" }))
+	p.Know(running("shop/1", "redis 7.2.7"), running("shop/2", "redis", func(n *record.Node) { n.Status, n.LastVersion = record.StatusUnavailable, "7.2.4" }))
 	b := into[record.Behind](t, ok(t, call(t, h, "GET", "/api/v1/behind?need=version&find=shop", ""), 200))
 	if len(b.Nodes) != 1 || b.Nodes[0].Version != "7.2.4" {
 		t.Errorf("want the node with its last version; got %+v", b.Nodes)

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -229,4 +230,73 @@ func TestNoNodeIsHeldDuringMaintenanceWhateverFails(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The first stage restarts node-2 and node-3. The second stage fails after 20 seconds, which restarts them again.
+const restartsAndRollsBack = `  defaults: 2
+  stages:
+    - name: change
+      targets: 'node.id != "node-1"'
+      health: {settle: 0s, timeout: 1m}
+      steps: [{name: restart, action: agent.replicante.io/restart}]
+      rollback: [{name: undo, action: agent.replicante.io/restart}]
+    - name: fail
+      targets: 'node.id == "node-1"'
+      health: none
+      steps: [{name: fail, wait_for: 'node.id == ""', timeout: 20s}]
+      on_failure: rollback_run
+`
+
+// holdBeforeFailure holds node-2 of a cluster that needs some healthy nodes, and returns some time after the run has failed.
+func (s *shard) holdBeforeFailure(needs int) *holding {
+	for _, node := range s.nodes {
+		s.publish(node, func(n *membership.Node) { n.MinHealthyCopies = needs })
+	}
+	s.run = s.start(record.Request{}, record.RunRequest{}).ID
+	s.pass(5 * time.Second)
+	held := s.granted("ann", "node-2")
+	s.pass(30 * time.Second)
+	return held
+}
+
+func TestARollbackOrACleanupStopsNoNodeThatAHoldMakesIndispensable(t *testing.T) {
+	cleansUp := strings.NewReplacer("      rollback: [{name: undo, action: agent.replicante.io/restart}]\n", "", "      on_failure: rollback_run\n",
+		`    - {name: clean, always: true, targets: 'node.id != "node-1"', health: {settle: 0s}, steps: [{name: undo, action: agent.replicante.io/restart}]}`).Replace(restartsAndRollsBack)
+	for _, spec := range []string{restartsAndRollsBack, cleansUp} {
+		for needs, want := range map[int]string{1: "node-2 node-3 node-3", 2: "node-2 node-3"} {
+			withShard(t, spec, func(s *shard) {
+				held := s.holdBeforeFailure(needs)
+				if got := s.touched(); got != want {
+					s.t.Fatalf("with a need of %d nodes, want actions on [%s]; got [%s]", needs, want, got)
+				}
+				s.wantSaid("during the hold", "held by ann", "replictl node release node-2")
+				s.free(held)
+				s.await(s.run, record.RunFailed)
+				if got := s.touched(); got != "node-2 node-2 node-3 node-3" {
+					s.t.Errorf("want both nodes restarted again after the hold; got [%s]", got)
+				}
+			})
+		}
+	}
+}
+
+func TestARollbackAndAHoldThatWaitForEachOtherNameTheSameWayOut(t *testing.T) {
+	withShard(t, restartsAndRollsBack, func(s *shard) {
+		held := s.holdBeforeFailure(2)
+		s.publish("node-2", func(n *membership.Node) { n.Status = "UNHEALTHY" })
+		s.free(held)
+		s.pass(10 * time.Second)
+		for _, run := range []string{s.run, held.run.ID} {
+			if said := s.read(run).Waiting.Explanation; said.Command != "replictl run cancel --kill "+held.run.ID {
+				s.t.Errorf("want the command that ends the hold; got %s", said)
+			}
+		}
+		if _, err := s.current.Command(s.t.Context(), record.Request{}, held.run.ID, record.Command{Verb: record.VerbCancel, Kill: true}); err != nil {
+			s.t.Fatal(err)
+		}
+		s.pass(10 * time.Second)
+		if got := s.touched(); got != "node-2 node-2 node-3 node-3" {
+			s.t.Errorf("want the rollback to go on; got actions on [%s]", got)
+		}
+	})
 }

@@ -96,6 +96,8 @@ type Child struct {
 	Canary *bool `json:"canary,omitempty"`
 	// LeftOut lists the reasons for which the run has left nodes out.
 	LeftOut []OmissionReason `json:"left_out,omitempty"`
+	// Unchanged names the settings whose announced change has not happened on some node.
+	Unchanged []string `json:"unchanged,omitempty"`
 }
 
 // Watch tracks the health of a cluster after its child run has ended. Its node lists are sorted. Treat it as immutable: to change

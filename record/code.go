@@ -247,7 +247,7 @@ const (
 	CauseFailover = "failover"
 	// A shard [is split](../datastores/splits.md): it takes writes on several sides. Data: shard, sides (each with the `nodes` that
 	// take writes, and their `count`), stray (a node of the smallest side), tie (true if no side is the largest), repair, unsettled (true while the cause may
-	// be a hand-over), silent (a node that no longer reports), next (the node to take out).
+	// be a hand-over), silent (a node that no longer reports), silent_ts (since when), cluster (with silent, in a wait), next (the node to take out).
 	CauseSplit = "split"
 	// A shard took writes when the run began, and [has an alarm](../datastores/writes.md#what-a-run-does-about-it) because it takes none now.
 	// Data: shard, since, witness (the node that reports the cause), cause, advice, next (the node to take out).
@@ -255,7 +255,8 @@ const (
 	// The node's driver or probe reports that the node is not safe to stop now. Data: next (the node), why (the reported reason).
 	CauseUnsafeToStop = "unsafe_to_stop"
 	// A hand-over or a stop would break [other work](../datastores/other-work.md), such as a backup. The wait has no deadline.
-	// Data: next (the node), why (the work), kind, work_since, advice, overdue (true after 10 minutes).
+	// Data: next (the node), why (the work), kind, work_since, advice, overdue (true after 10 minutes). If this is only the last
+	// report of the node, also silent (the node), and, if its agent does not answer, cluster and silent_ts (since when).
 	CauseOtherWork = "other_work"
 	// A primary cannot begin its hand-over, for example because no replica has caught up. Data: next (the node), why.
 	CauseHandOverBlocked = "hand_over_blocked"
@@ -298,7 +299,7 @@ const (
 	// Stopping a node would lose data, as with a standalone Redis server that has persistence switched off. If the risk arises
 	// during a run, the step waits. `--override data_loss` turns the refusal into a warning.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes), is_stray (true if
-	// the node is the stray node of a split).
+	// the node is the stray node of a split), also (the `code` and `data` of each further reason that refuses the start).
 	CodeDataLoss = "data_loss"
 	// Restarting a server [would cause a problem](../datastores/settings.md). If the risk arises during a run, the node fails
 	// before its server is stopped. `--override bad_start` turns the refusal into a warning.

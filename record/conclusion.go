@@ -5,7 +5,9 @@ import "slices"
 // Conclusion says what a DONE run has left out, and who the primary is. Only playbooks with final_check produce a conclusion.
 type Conclusion struct {
 	LeftOut []Omission `json:"left_out,omitempty"`
-	// Clusters is true in a campaign. LeftOut then lists the clusters in which runs have left nodes out.
+	// Unchanged lists the changes that the run has announced, but that the restarts have not made.
+	Unchanged []UnchangedSetting `json:"unchanged,omitempty"`
+	// Clusters is true in a campaign. LeftOut and Unchanged then name clusters instead of nodes.
 	Clusters bool `json:"clusters,omitempty"`
 	// Primaries is nil if no node reports the role of primary.
 	Primaries *SomeNodes `json:"primaries,omitempty"`
@@ -40,7 +42,44 @@ func (c *Conclusion) Add(node string, why OmissionReason) {
 	c.LeftOut[at].Add(node)
 }
 
+// UnchangedSetting lists the nodes that have kept the old value of a setting.
+type UnchangedSetting struct {
+	Name      string `json:"name"`
+	SomeNodes `bson:",inline"`
+}
+
+// AddUnchanged adds a node that has kept the old values of some settings.
+func (c *Conclusion) AddUnchanged(node string, names []string) {
+	for _, name := range names {
+		at := slices.IndexFunc(c.Unchanged, func(u UnchangedSetting) bool { return u.Name == name })
+		if at < 0 && len(c.Unchanged) < MaxSettingChanges {
+			at, c.Unchanged = len(c.Unchanged), append(c.Unchanged, UnchangedSetting{Name: name})
+		}
+		if at >= 0 {
+			c.Unchanged[at].Add(node)
+		}
+	}
+}
+
 // FailedFinalCheck reports whether the run has failed in its final check. A retry repeats that check, although no node has failed.
 func (r *Run) FailedFinalCheck() bool {
 	return r.State == RunFailed && r.Error != nil && r.Error.Code == CodeFinalCheck
+}
+
+// NeedsNewRun reports whether a retry of the failed run would only repeat a check, and not the work that the check misses. That holds
+// for a switchover whose role has moved again, and for nodes that still need the restart or the reboot that they have had.
+func (r *Run) NeedsNewRun() bool {
+	if !r.FailedFinalCheck() {
+		return r.RoleMovedAgain()
+	}
+	named, _ := r.Error.Data["named"].([]any)
+	return slices.ContainsFunc(named, func(item any) bool {
+		problem, _ := item.(map[string]any)
+		return problem["need"] != nil
+	})
+}
+
+// RoleMovedAgain reports whether a switchover has failed because the primary's role did not stay where the run had moved it.
+func (r *Run) RoleMovedAgain() bool {
+	return r.State == RunFailed && r.Playbook.Name == SwitchoverPlaybook && r.Error.ofNamedNode(CodeNoEffect) != nil
 }

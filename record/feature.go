@@ -26,6 +26,8 @@ const (
 	// FeatureUnpredicted means that the agent compares each start with its prediction. Its built-in actions accept the argument
 	// unpredicted, which lists what other nodes have shown.
 	FeatureUnpredicted = FeaturePrefix + "unpredicted"
+	// FeatureAnnounced means that the agent's built-in actions accept the argument announced, and report StartReport.Unchanged.
+	FeatureAnnounced = FeaturePrefix + "announced"
 )
 
 // AptActions are the built-in actions that use apt.
@@ -82,6 +84,22 @@ func (n *Node) WithUnpredicted(kind string, args Document, changes []Unpredicted
 	with := Document{}
 	maps.Copy(with, args)
 	with["unpredicted"] = unpredictedData(changes)
+	return with
+}
+
+// WithAnnounced adds the argument announced if there are changes, and the action checks a start on an agent that accepts them. It does
+// not modify its input.
+func (n *Node) WithAnnounced(kind string, args Document, changes []SettingChange) Document {
+	if len(changes) == 0 || !slices.Contains([]string{ActionRestart, ActionUpgrade, ActionCheckStart}, kind) || !slices.Contains(n.Kinds, FeatureAnnounced) {
+		return args
+	}
+	var list []any
+	for _, c := range changes {
+		list = append(list, map[string]any{"name": c.Name, "before": c.Before, "after": c.After, "hidden": c.Hidden})
+	}
+	with := Document{}
+	maps.Copy(with, args)
+	with["announced"] = list
 	return with
 }
 

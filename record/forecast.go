@@ -53,8 +53,7 @@ func NewForecast(reports map[string]*StartReport) *Forecast {
 	for _, id := range slices.SortedFunc(maps.Keys(reports), CompareIDs) {
 		report := reports[id]
 		for _, change := range report.Changes {
-			key := change
-			key.File, key.Line = "", 0
+			key := change.withoutPlace()
 			if _, listed := rows[key]; !listed {
 				rows[key] = len(f.Changes)
 				f.Changes = append(f.Changes, ForecastChange{SettingChange: change})
@@ -75,6 +74,21 @@ func NewForecast(reports map[string]*StartReport) *Forecast {
 		f.Changes, f.MoreChanges = f.Changes[:MaxSettingChanges], f.MoreChanges+extra
 	}
 	return f
+}
+
+func (c SettingChange) withoutPlace() SettingChange {
+	c.File, c.Line = "", 0
+	return c
+}
+
+// Rows returns the indexes of a node's changes in f.Changes.
+func (f *Forecast) Rows(report *StartReport) (rows []int) {
+	for _, change := range report.Changes {
+		if at := slices.IndexFunc(f.Changes, func(row ForecastChange) bool { return row.withoutPlace() == change.withoutPlace() }); at >= 0 {
+			rows = append(rows, at)
+		}
+	}
+	return rows
 }
 
 func (f *Forecast) addGap(node, why string) {

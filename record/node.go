@@ -110,6 +110,7 @@ type Node struct {
 	// Certificate is the agent's certificate as last reported. It is nil if the agent has none or does not report it.
 	Certificate *Certificate `json:"certificate,omitempty"`
 	// SplitSide is the side that the node last reported while its shard was split. It counts while the node's state is unknown.
+	// It is Settled only after another side has reported during the split too.
 	SplitSide *Side `json:"split_side,omitempty"`
 	// LastRole is the last known role. It is set while Role is unknown.
 	LastRole string `json:"last_role,omitempty"`

@@ -196,6 +196,8 @@ type RunNode struct {
 	UnwellAtStart bool `json:"unwell_at_start,omitempty"`
 	// TookWrites is true if the node's shard took writes when the run began. It is set only if the playbook has final_check.
 	TookWrites bool `json:"took_writes,omitempty"`
+	// Announced has the indexes of the changes in the run's forecast that were predicted for this node.
+	Announced []int `json:"announced,omitempty"`
 	// LostTS is when the node was first seen unhealthy after it had passed its last stage as HEALTHY.
 	LostTS *time.Time `json:"lost_ts,omitempty"`
 	// DisabledDead is true if the node is a primary that was disabled while it was down. The run still waits for a failover.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Side describes the servers that take the writes of a shard together: a primary with its replicas, or a Galera cluster. Only a node
@@ -22,6 +23,8 @@ type Side struct {
 	Settled bool `json:"settled,omitempty"`
 	// Remembered is true in Node.SplitSide, and false in a current report.
 	Remembered bool `json:"remembered,omitempty"`
+	// SilentTS is when the node stopped reporting its state. It is set only in Node.SplitSide.
+	SilentTS *time.Time `json:"silent_ts,omitempty"`
 }
 
 // MaxOrigins bounds Side.Origins.
@@ -55,7 +58,12 @@ func (s *Side) Equal(other *Side) bool {
 		return s == other
 	}
 	return s.Shard == other.Shard && s.ID == other.ID && s.Size == other.Size && slices.Equal(s.Origins, other.Origins) &&
-		s.Repair == other.Repair && s.Settled == other.Settled && s.Remembered == other.Remembered
+		s.Repair == other.Repair && s.Settled == other.Settled && s.Remembered == other.Remembered && sameTime(s.SilentTS, other.SilentTS)
+}
+
+// Continues reports whether two reports are about the same side. It is false if either is nil.
+func (s *Side) Continues(earlier *Side) bool {
+	return s != nil && earlier != nil && s.Shard == earlier.Shard && s.ID == earlier.ID
 }
 
 // Side returns the side that counts for a node. It is nil if the node takes no writes or is disabled.
@@ -65,6 +73,10 @@ func (n *Node) Side() *Side {
 		return n.SplitSide
 	case n.Upkeep == nil || n.Disabled:
 		return nil
+	case n.Upkeep.Side.Continues(n.SplitSide) && n.SplitSide.Settled: // a certain split does not turn into a hand-over again
+		side := *n.Upkeep.Side
+		side.Settled = true
+		return &side
 	}
 	return n.Upkeep.Side
 }
@@ -82,6 +94,8 @@ type Split struct {
 	Strays []string
 	Repair string // how a node of the last side can join another side
 	Silent string // a node that has stopped reporting during the split, or ""
+	// SilentTS is when that node stopped reporting. It is nil if that is unknown.
+	SilentTS *time.Time
 	// Settled is false while the sides may still be the old and the new primary of a hand-over.
 	Settled bool
 }
@@ -100,8 +114,12 @@ func (s *Split) Data() Document {
 		}
 		sides = append(sides, map[string]any{"nodes": named, "count": int64(len(nodes))})
 	}
-	return Document{"shard": s.Shard, "sides": sides, "stray": s.Stray(), "tie": slices.Contains(s.Strays, s.Sides[0][0]), "repair": s.Repair,
+	data := Document{"shard": s.Shard, "sides": sides, "stray": s.Stray(), "tie": slices.Contains(s.Strays, s.Sides[0][0]), "repair": s.Repair,
 		"unsettled": !s.Settled, "silent": s.Silent}
+	if s.SilentTS != nil {
+		data["silent_ts"] = s.SilentTS.Format(time.RFC3339)
+	}
+	return data
 }
 
 // SplitWarnings returns a warning for each of the first ten splits that cannot be a hand-over.
@@ -188,9 +206,10 @@ func newSplit(shard string, nodes []string, sides map[string]*Side) Split {
 	slices.SortFunc(nodes, CompareIDs)
 	byID, settled := map[string][]string{}, map[string]bool{}
 	var silent string
+	var silentTS *time.Time
 	for _, node := range nodes {
 		if sides[node].Remembered {
-			silent = node
+			silent, silentTS = node, sides[node].SilentTS
 		}
 		id := sides[node].ID
 		byID[id] = append(byID[id], node)
@@ -203,5 +222,6 @@ func newSplit(shard string, nodes []string, sides map[string]*Side) Split {
 	if size(sorted[0]) > size(sorted[1]) {
 		nodes = slices.Concat(sorted[1:]...)
 	}
-	return Split{Shard: shard, Sides: sorted, Strays: nodes, Repair: sides[sorted[len(sorted)-1][0]].Repair, Silent: silent, Settled: len(settled) > 1}
+	return Split{Shard: shard, Sides: sorted, Strays: nodes, Repair: sides[sorted[len(sorted)-1][0]].Repair, Silent: silent, SilentTS: silentTS,
+		Settled: len(settled) > 1}
 }

@@ -15,6 +15,8 @@ type StartReport struct {
 	Limits []ReplicaLimit `json:"limits,omitempty"`
 	// Unpredicted is set only after a restart. It lists the settings that have other values than the agent had predicted.
 	Unpredicted []UnpredictedChange `json:"unpredicted,omitempty"`
+	// Unchanged is set only after a restart. It names the settings that have kept their values, although the run had announced a change.
+	Unchanged []string `json:"unchanged,omitempty"`
 	// NotChecked says why the report is incomplete. If it is set, an empty list of changes does not mean that nothing changes.
 	NotChecked string `json:"not_checked,omitempty"`
 }
@@ -119,6 +121,9 @@ func (r *StartReport) Storable() *StartReport {
 		stored.Changes = append(stored.Changes, c)
 	}
 	stored.MoreChanges = min(max(r.MoreChanges, 0), 1<<20) + len(r.Changes) - len(stored.Changes)
+	for _, name := range r.Unchanged[:min(len(r.Unchanged), MaxSettingChanges)] {
+		stored.Unchanged = append(stored.Unchanged, short(name))
+	}
 	for _, h := range r.Harms[:min(len(r.Harms), maxItems)] {
 		stored.Harms = append(stored.Harms, Harm{HarmKind(short(string(h.Kind))), short(h.Setting), CleanText(h.Cause, maxSentences), CleanText(h.Advice, maxSentences)})
 	}

@@ -118,7 +118,8 @@ const (
 	WaitAfter WaitReason = "wait_after"
 	// A node is held, or has been released and is not healthy yet. If `until` is missing, the hold is overdue.
 	// Cure: Wait for the holder. If the holder is gone, check the node and use `node release`.
-	// Data: hold (the hold's details, which also appear if another run waits for the hold; a rollback then adds `rollback`).
+	// Data: hold (the hold's details, which also appear if another run waits for the hold; a rollback then adds `rollback`), blocks (in
+	// any wait of a hold before its grant or after its release, the `rollback` that waits for the hold's `run`).
 	WaitHold WaitReason = "hold"
 	// This leader cannot continue the run.
 	// Cure: For `unknown_feature`, upgrade all replicas. For `not_storable`, remove the cause shown in the log, and restart the leader.

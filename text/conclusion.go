@@ -16,7 +16,7 @@ func finalCheckExplainers() map[string]explainer {
 			return explainUnfinished(v).cause("All stages had ended, and the final check waited {timeout}.").advice(
 				when(has("status"), "Repair or disable each unhealthy node."),
 				when(has("need"), "Find out why the change has not taken effect. This run restarts no node twice, so start a new run for that."),
-				"A retry repeats the final check.")
+				when(!has("need"), "A retry repeats the final check."))
 		},
 		record.CauseNotNeeded:   parts("the node did not need a {need}", "", ""),
 		record.CauseNeededLater: parts("the node came to need a {need} during the run", "", ""),
@@ -83,6 +83,11 @@ func ForConclusion(c *record.Conclusion) *record.Conclusion {
 			text.Notes = append(text.Notes, unwatchedNote(o.Unwatched, nodes))
 		}
 	}
+	if len(c.Unchanged) > 0 {
+		clauses = append(clauses, unchangedClause(c))
+		text.Notes = append(text.Notes, "Something has undone the edit since the run began, such as a failover that rewrites the server's file. "+
+			"Repeat the edit on those nodes, and restart them.")
+	}
 	if len(leftOut) > 0 {
 		clauses = append(clauses, "left out "+strings.Join(leftOut, ", "))
 	}
@@ -93,6 +98,19 @@ func ForConclusion(c *record.Conclusion) *record.Conclusion {
 	}
 	text.Message = strings.Join(clauses, "; ")
 	return &text
+}
+
+// unchangedClause names the first settings whose announced change has not happened, each with its nodes.
+func unchangedClause(c *record.Conclusion) string {
+	const maxNamed = 3
+	var settings []string
+	for _, u := range c.Unchanged[:min(len(c.Unchanged), maxNamed)] {
+		settings = append(settings, u.Name+" on "+when(c.Clusters, "nodes of ")+listOf(u.Nodes, u.Count))
+	}
+	if more := len(c.Unchanged) - maxNamed; more > 0 {
+		settings = append(settings, Plural(more, "more setting"))
+	}
+	return "announced, but not changed: " + strings.Join(settings, ", ")
 }
 
 // unwatchedNote says which changes a driver misses if its agent watches no files.

@@ -35,7 +35,7 @@ func healthExplainers() map[string]explainer {
 				causeLines(v.inner("why").lines("")...).advice("Repair the cluster, or correct the guard.", afterTimeout(v))
 		},
 		record.CodeExpression:  func(v values) draft { return explainUndecided(v).advice("Correct the expression.") },
-		record.CodeFactsAbsent: func(v values) draft { return explainUndecided(v).advice(supplyFact) },
+		record.CodeFactsAbsent: func(v values) draft { return explainUndecided(v).advice(supplyFact(v)) },
 		record.CodeUndecidable: func(v values) draft { return explainUndecided(v).advice("Repair or disable the node, then retry.") },
 
 		record.CauseCheckFalse: explainFalse,
@@ -50,7 +50,13 @@ func healthExplainers() map[string]explainer {
 	}
 }
 
-const supplyFact = "Check that the node's driver or probe reports this fact."
+// supplyFact says how to get a fact that a node does not report.
+func supplyFact(v values) string {
+	if v.text("status") == string(record.StatusUnreachable) {
+		return checkAgent
+	}
+	return "Check that the node's driver or probe reports this fact."
+}
 
 func explainHealthTimeout(v values) draft {
 	d := v.with("Relapses", Plural(v.number("relapses"), "time")).headline(

@@ -116,12 +116,26 @@ func onlyHoldBlocks(w *record.Wait) bool {
 
 func explainHoldInTheWay(v values) draft {
 	released := v.text("code") == record.CauseLocked && v.hold().text("state") == string(record.HoldReleased)
-	d := explainHold(v.hold()).causeLines(v.sentences(blockedStep)...)
-	if released && v["rollback"] == true && v.hold().text("overdue") == "" {
-		return d.advice("If only the rollback can repair the node, give up the hold.").command(giveUpCommand)
-	}
-	return d.cause(when(released, "If the node stays unhealthy, another hold may take it 30s after the release."))
+	return explainAwaitedHold(v).causeLines(v.sentences(blockedStep)...).
+		cause(when(released && v["rollback"] != true, "If the node stays unhealthy, another hold may take it 30s after the release."))
 }
+
+// explainAwaitedHold explains the hold that a run waits for. Before its grant and after its release, a hold waits for healthy nodes,
+// and so may in turn be waiting for a rollback.
+func explainAwaitedHold(v values) draft {
+	h := v.hold()
+	if v["rollback"] == true && h.text("state") != string(record.HoldGranted) && h.text("overdue") == "" {
+		return explainHold(h).advice(giveUpForRollback).command(giveUpCommand)
+	}
+	return explainHold(h)
+}
+
+// explainBlockedRollback tells a hold that a rollback waits for it.
+func explainBlockedRollback(v values) draft {
+	return v.headline("the rollback of run {rollback} waits for this hold").advice(giveUpForRollback).command(giveUpCommand)
+}
+
+const giveUpForRollback = "If the hold waits for a node that only the rollback can repair, give up the hold."
 
 // explainOwnHold explains what a hold's own run is waiting for.
 func explainOwnHold(v values) draft {

@@ -8,6 +8,9 @@ const nothingStarted = "Nothing was started."
 func ExplainRejection(e *record.RejectedError) *record.Explanation { return explainRejection(e).done() }
 
 func explainRejection(e *record.RejectedError) draft {
+	if len(e.Reasons()) > 1 {
+		return explainRefusals(e)
+	}
 	v := values(e.Data).with("Problems", record.Problems(e.Problems).Error())
 	v["Noun"] = v.noun()
 	if explain := rejectionExplainers[e.Code]; explain != nil {
@@ -114,9 +117,37 @@ var rejectionExplainers = map[string]explainer{
 func refusedStart(code, override string) explainer {
 	return func(v values) draft {
 		stray := v["is_stray"] == true
-		return explainers[code](v).cause(when(stray, "Its shard is split, so it may have writes that no other node has."), nothingStarted).
-			advice(when(stray, "Save those writes first."), override)
+		return explainers[code](v).cause(when(stray, strayWrites), nothingStarted).
+			advice(when(stray, saveStrayWrites), override)
 	}
+}
+
+const (
+	strayWrites     = "Its shard is split, so it may have writes that no other node has."
+	saveStrayWrites = "Save those writes first."
+)
+
+// explainRefusals explains a start that several reasons refuse: each reason with its cure, and then what each override would accept.
+func explainRefusals(e *record.RejectedError) draft {
+	reasons := e.Reasons()
+	v := values{"Count": len(reasons), "Codes": List(e.Codes())}
+	d := v.headline("the request is refused for {Count} reasons ({Codes})")
+	for _, reason := range reasons {
+		explained := explainError(&reason)
+		if reason.Code == record.CodeNoHandOver || reason.Code == record.CodeKeepsRole { // as warnings, these codes are not about holds
+			explained = rejectionExplainers[reason.Code](values(reason.Data))
+		}
+		d = d.causeLines(capitalized(explained.oneLine()))
+		if reason.Data["is_stray"] == true {
+			v["Stray"] = reason.Data["node"]
+		}
+	}
+	d = d.cause("Node {Stray} is a stray primary. "+strayWrites, nothingStarted).advice(when(v["Stray"] != nil, saveStrayWrites))
+	rules := record.OverridesFor(e.Codes())
+	for _, rule := range rules {
+		d = d.adviceText("With the override " + string(rule) + ", the run " + overrides[rule].does + ".")
+	}
+	return d.advice(when(len(rules) > 1, "To go on anyway, give these overrides together."), when(rules == nil, "No override lifts all of these reasons."))
 }
 
 // explainWrongState says why a run or node does not accept a command in its current state.

@@ -127,3 +127,10 @@ func explainStuck(v values) draft {
 	return v.with("Rounds", Plural(v.number("rounds"), "round")).headline("maintenance has not ended after {Rounds}").causeLines(switchLines(v)...).
 		advice("The run keeps trying. Fix the cause, or " + endByHand + ".")
 }
+
+// explainRoleMovedAgain explains the error of a switchover whose role has not stayed in its new place.
+func explainRoleMovedAgain(e *record.Error) draft {
+	return values(e.Data).headline("the primary's role is not where the switchover has put it").
+		cause("The role has moved again since the hand-over, for example in a failover.", "A retry would only check the roles once more.").
+		advice("Find out why the role has moved. Then start a new run.")
+}

@@ -27,7 +27,8 @@ func splitText(v values) string {
 	if v["unsettled"] == true {
 		return "the nodes disagree on who takes the writes of " + shardText(v)
 	}
-	return shardText(v) + " is split: it takes writes " + sidesText(v) + when(v["tie"] != true, optional("; the stray node is ", v.text("stray")))
+	return shardText(v) + " is split: it takes writes " + sidesText(v) + when(v["tie"] != true, optional("; the stray node is ", v.text("stray"))) +
+		optional("; "+v.text("silent")+" has been silent since ", v.text("silent_ts"))
 }
 
 func explainSplit(v values) draft {
@@ -42,8 +43,17 @@ func explainSplit(v values) draft {
 	}
 	d := v.headline("{Shard} is split").cause("It takes writes {Sides}.", "The sides do not receive each other's writes.")
 	if v.text("silent") != "" {
-		return d.cause("Node {silent} no longer reports its state, so its server may still take writes.").
+		return d.cause("Node {silent} no longer reports its state, so its server may still take writes.").silent().
 			advice("Check the agent on {silent}. If that node's server is stopped and stays stopped, disable the node.")
 	}
 	return d.advice("Send all clients to one side.", choice, "{repair}")
+}
+
+// silent adds the age of a danger that a node no longer reports, and the command that ends that danger.
+func (d draft) silent() draft {
+	if since, now := d.data.time("silent_ts"), d.data.time("Now"); since != nil && now != nil {
+		d.data = d.data.with("SilentFor", Age(*since, *now))
+	}
+	return d.cause("It has been silent for {SilentFor}, since {silent_ts}.", when(d.data["SilentFor"] == nil, "It has been silent since {silent_ts}.")).
+		command(when(d.data.text("cluster") != "", "replictl node disable {silent} -c {cluster} --reason WHY"))
 }

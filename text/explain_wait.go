@@ -41,7 +41,7 @@ var waitExplainers = map[record.WaitReason]explainer{
 		return v.with("Error", lastError(v)).headline(when(v.number("nodes") > 1, "the agents of {Nodes} do not answer"), "the agent of {Nodes} does not answer").
 			cause("Last error: {Error}.").advice(checkAgent, atDeadline(v))
 	},
-	record.WaitFacts: func(v values) draft { return explainUndecided(v).advice(supplyFact, atDeadline(v)) },
+	record.WaitFacts: func(v values) draft { return explainUndecided(v).advice(supplyFact(v), atDeadline(v)) },
 	record.WaitStep: func(v values) draft {
 		return v.headline("step {step} waits on {Nodes}").quoted("why").
 			advice(when(v["Routine"] == false, "If nothing changes, check the node."))
@@ -94,12 +94,14 @@ func explainWaitAt(w *record.Wait, now time.Time) draft {
 		return draft{}
 	case w.FollowsHandOver() && w.Routine(now):
 		return explainNewPrimary(v)
+	case v.object("blocks") != nil:
+		return explain(v).causedBy(explainBlockedRollback(v.object("blocks")))
 	case v.hold() == nil || w.For == record.WaitHold:
 		return explain(v)
 	case onlyHoldBlocks(w):
 		return explainHoldInTheWay(v)
 	}
-	return explain(v).causedBy(explainHold(v.hold()))
+	return explain(v).causedBy(explainAwaitedHold(v))
 }
 
 func explainQueue(v values) draft {

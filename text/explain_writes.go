@@ -53,6 +53,12 @@ func explainOtherWork(v values) draft {
 	if since, now := v.time("work_since"), v.time("Now"); since != nil && now != nil {
 		v["Age"] = Age(*since, *now)
 	}
+	if v.text("silent") != "" {
+		return v.headline("node {next} may still be busy with {Work}", "node {next} may still be busy with other work").
+			cause("Its last report was: {why}.", "The work began at {work_since}, and the node no longer reports its state.").silent().
+			advice("The run waits until the agent on {silent} sees the end of the work, so check that agent and its server.",
+				when(v.text("cluster") != "", "To go on without the node, disable it."))
+	}
 	return v.headline("node {next} is busy with {Work}", "node {next} is busy with other work").reported("why").
 		cause("This has lasted {Age}, since {work_since}.", when(v["Age"] == nil, "This has lasted since {work_since}."), "{advice}").
 		advice("The run waits without a deadline, and goes on by itself afterwards.")

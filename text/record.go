@@ -68,6 +68,9 @@ func namedWithTexts(data record.Document) record.Document {
 func ForRun(run record.Run) record.Run {
 	run.Activity, run.Progress, run.NeedsPerson = run.Doing(), run.Counted(), run.AwaitsPerson()
 	run.Error, run.Waiting = ForError(run.Error), ForWait(run.Waiting)
+	if run.RoleMovedAgain() {
+		run.Error = &record.Error{Code: run.Error.Code, Data: run.Error.Data, Message: run.Error.Message, Explanation: explainRoleMovedAgain(run.Error).done()}
+	}
 	run.Writes = forWrites(run.Writes, run.State.Final())
 	run.FinalCheck, run.Conclusion = ForWait(run.FinalCheck), ForConclusion(run.Conclusion)
 	run.Warnings = slices.Clone(run.Warnings)
@@ -127,6 +130,7 @@ func ForPlan(plan record.Plan) record.Plan {
 	for i := range plan.OtherWork {
 		work := &plan.OtherWork[i]
 		explained := explainOtherWork(values(work.Data).with("Now", Time(plan.ObservedTS)))
+		explained.Command = ""
 		explained.Advice = "If the work is still under way at the node's turn, the run waits for it, unless the rule other_work is overridden."
 		work.Message, work.Explanation = Error(work), explained.done()
 	}

@@ -12,6 +12,9 @@ import (
 
 // Rejection says why a request was rejected, and what to do.
 func Rejection(e *record.RejectedError) string {
+	if len(e.Reasons()) > 1 {
+		return explainRefusals(e).oneLine()
+	}
 	v := values(e.Data)
 	switch e.Code {
 	case record.CodeWrongState:

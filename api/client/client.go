@@ -39,6 +39,8 @@ type Error struct {
 	Message  string    `json:"detail"`
 	Problems []Problem `json:"problems"`
 	TooOld   bool      `json:"-"` // true if the replica's version does not support this call
+	// Also has the codes of the further reasons that refuse a start or a hold.
+	Also []string `json:"also,omitempty"`
 	// Explanation is the message split into headline, cause and advice. It is set only for rejected starts and commands.
 	Explanation *record.Explanation `json:"explanation,omitempty"`
 }

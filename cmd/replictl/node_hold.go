@@ -75,6 +75,9 @@ The node counts as down until you run replictl node release. Repeat the command 
 				defer t.Suggest(render.ReleaseSuggestion(status.Hold))
 				return t.Show(status, "node "+h.Node+" of cluster "+h.Cluster+" is held (run "+status.RunID+"); the hold expires at "+layout.When(status.Hold.ExpiresTS)+"\n")
 			})
+			if rules := refusingRules(err); rules != nil {
+				return &hinted{err, render.OverrideAtHold(record.NodeKey{Cluster: h.Cluster, Node: h.Node}, f.holder, ask, rules...)}
+			}
 			return holdExit(err)
 		}}
 	f.add(cmd, "the hold to be granted")

@@ -89,16 +89,23 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 
 // refusedBadStart returns the error that follows the display of a refused plan.
 func refusedBadStart(start record.RunRequest) error {
-	return exit.Failure("the run would be refused", render.OverrideAtStart(record.RuleBadStart, start))
+	return exit.Failure("the run would be refused", render.OverrideAtStart(start, record.RuleBadStart))
 }
 
-// withOverrideHint makes the suggestion after a refused start repeat the request. Without its nodes and params, the suggested
-// command could stop more servers than the user has asked for.
+// withOverrideHint makes the suggestion after a refused start repeat the request.
 func withOverrideHint(err error, start record.RunRequest) error {
-	if refused, ok := errors.AsType[*client.Error](err); ok && slices.Contains(record.Rules, record.Rule(refused.Code)) {
-		return &hinted{err, render.OverrideAtStart(record.Rule(refused.Code), start)}
+	if rules := refusingRules(err); rules != nil {
+		return &hinted{err, render.OverrideAtStart(start, rules...)}
 	}
 	return err
+}
+
+// refusingRules returns the rules that have refused a request, or nil if overriding them would not be enough.
+func refusingRules(err error) []record.Rule {
+	if refused, ok := errors.AsType[*client.Error](err); ok {
+		return record.OverridesFor(append([]string{refused.Code}, refused.Also...))
+	}
+	return nil
 }
 
 // hinted is an error of the API with a suggestion that replaces the usual ones.

@@ -203,7 +203,7 @@ func (e *Engine) sync(n *ledger.Node) {
 	stopped := run.State == record.RunPausing || run.State == record.RunPaused
 	child.PausedWith = child.PausedWith && (child.Order != "" || stopped && run.Error == nil)
 	child.State, child.Begun, child.Needs = run.State, run.StartTS != nil, run.NeedsOperator()
-	child.LeftOut = omissionReasons(run)
+	child.LeftOut, child.Unchanged = omissions(run)
 	e.ledger.SetChild(n, child)
 	switch {
 	case child.Order != "" && (child.Order != record.OrderPause || !run.State.Final()): // wait for the order's result
@@ -220,21 +220,27 @@ func (e *Engine) sync(n *ledger.Node) {
 	}
 }
 
-func omissionReasons(run *record.Run) (reasons []record.OmissionReason) {
+// omissions returns why a run has left nodes out, and which announced changes it has not made.
+func omissions(run *record.Run) (reasons []record.OmissionReason, unchanged []string) {
 	if run.Conclusion != nil {
 		for _, o := range run.Conclusion.LeftOut {
 			reasons = append(reasons, o.OmissionReason)
 		}
+		for _, setting := range run.Conclusion.Unchanged {
+			unchanged = append(unchanged, setting.Name)
+		}
 	}
-	return reasons
+	return reasons, unchanged
 }
 
-// conclusion lists the clusters in which child runs have left nodes out. It returns nil if there are none.
+// conclusion lists the clusters in which child runs have left nodes out, or settings unchanged. It returns nil if there are none.
 func (e *Engine) conclusion() *record.Conclusion {
 	c := &record.Conclusion{Clusters: true}
 	for _, n := range e.ledger.Nodes {
 		listed := map[record.OmissionReason]bool{}
+		var unchanged []string
 		for _, child := range n.Children {
+			unchanged = append(unchanged, child.Unchanged...)
 			for _, why := range child.LeftOut {
 				if doneEarlier := child.From != "" && why.Code == record.CauseSubset; !doneEarlier && !listed[why] {
 					listed[why] = true
@@ -242,8 +248,10 @@ func (e *Engine) conclusion() *record.Conclusion {
 				}
 			}
 		}
+		slices.Sort(unchanged)
+		c.AddUnchanged(n.ID(), slices.Compact(unchanged))
 	}
-	if len(c.LeftOut) == 0 {
+	if len(c.LeftOut)+len(c.Unchanged) == 0 {
 		return nil
 	}
 	return c

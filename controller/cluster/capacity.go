@@ -38,6 +38,8 @@ type run interface {
 	Unlocked(node string)
 	// Holds tells the run which holds have locked nodes in its cluster.
 	Holds([]*record.Hold)
+	// Blocks tells a hold which run's rollback waits for it. The ID is empty once no rollback does.
+	Blocks(runID string)
 }
 
 // NewCapacity returns a Capacity without runs or locks.

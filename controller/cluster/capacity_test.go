@@ -26,6 +26,7 @@ func (f *fakeRun) Queued(behind Before) {
 
 func (f *fakeRun) Unlocked(node string) { f.unlocked = append(f.unlocked, node) }
 
+func (*fakeRun) Blocks(string)        {}
 func (*fakeRun) Holds([]*record.Hold) {}
 
 func newRun(id string, state record.RunState, concurrency record.Concurrency) *record.Run {

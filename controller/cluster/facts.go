@@ -190,7 +190,7 @@ func (v *Inventory) nodeInfo(ctx context.Context, agent wire.Agent, timeout time
 func (v *Inventory) keep(cluster string, answers []*record.Node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	changed := false
+	changed, proven := false, map[string]bool{}
 	var news []record.Node
 	for _, n := range answers {
 		known := v.nodes[cluster][n.NodeID]
@@ -218,6 +218,9 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 			if fresh.Present && isNews(&fresh, known) {
 				news = append(news, fresh)
 			}
+			if hasNewSide(&fresh, known) {
+				proven[n.NodeID] = true
+			}
 			v.History.Observe(known, &fresh, false)
 			*known = fresh
 			v.dirty[known.Key()] = struct{}{}
@@ -227,10 +230,16 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 	if changed {
 		v.wakeSaver()
 	}
-	v.noteSplits(cluster, answers, true)
-	for i := range news {
-		news[i].SplitSide = v.nodes[cluster][news[i].NodeID].SplitSide
+	v.tell(cluster, v.noteSplits(cluster, news, proven))
+	for _, n := range answers {
+		if known := v.nodes[cluster][n.NodeID]; known != nil {
+			n.SplitSide = known.SplitSide
+		}
 	}
+}
+
+// tell passes changed nodes on to the runs of their cluster. The caller holds mu.
+func (v *Inventory) tell(cluster string, news []record.Node) {
 	if len(news) > 0 {
 		v.Changed(cluster, false, news, nil)
 	}

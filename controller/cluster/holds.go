@@ -74,10 +74,24 @@ func wantsTurn(r *record.Run) bool {
 	return r.Hold.Is(record.HoldWaiting) && r.Running() && (w == nil || w.For == record.WaitNode || w.For == record.WaitQueue || w.For == record.WaitGuard)
 }
 
-// wake notifies a run if the set of holds that own locks has changed, or if the run is no longer blocked. It checks every queued run.
+// awaitedHold returns the run ID of the hold that a rollback waits for, or "".
+func awaitedHold(r *record.Run) (id string) {
+	if w := r.Waiting; w != nil && w.Data["rollback"] == true {
+		hold, _ := w.Data["hold"].(map[string]any)
+		id, _ = hold["run"].(string)
+	}
+	return id
+}
+
+// wake notifies a run if the set of holds that own locks has changed, if a rollback begins or ceases to wait for the run, or if the
+// run is no longer blocked. It checks every queued run.
 func (state *clusterState) wake() {
 	var holds []*record.Hold
+	blocked := map[string]string{} // maps a hold to a rollback
 	for _, p := range state.places {
+		if p.awaitsHold != "" {
+			blocked[p.awaitsHold] = p.id
+		}
 		if p.hold != nil && state.has(p) {
 			holds = append(holds, p.hold)
 		}
@@ -89,6 +103,10 @@ func (state *clusterState) wake() {
 		if !slices.Equal(p.knows, holds) {
 			p.knows = holds
 			p.run.Holds(holds)
+		}
+		if p.blocks != blocked[p.id] {
+			p.blocks = blocked[p.id]
+			p.run.Blocks(p.blocks)
 		}
 		if len(p.wants) > 0 && state.ahead(p) == nil {
 			for _, node := range p.wants {

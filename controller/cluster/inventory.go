@@ -170,7 +170,7 @@ func (v *Inventory) Deliver(update membership.Update) error {
 	now := v.Clock.Now()
 	present := map[string][]record.Node{}
 	gone := map[string][]string{}
-	seen := map[record.NodeKey]bool{}
+	seen, newSides := map[record.NodeKey]bool{}, map[string]map[string]bool{}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	late := update.Complete && v.History.Resume(update.Missed)
@@ -199,7 +199,11 @@ func (v *Inventory) Deliver(update membership.Update) error {
 			gone[key.Cluster] = append(gone[key.Cluster], key.Node)
 		default:
 			seen[key] = true
-			present[key.Cluster] = append(present[key.Cluster], *v.appear(known, now))
+			n := v.appear(known, now)
+			present[key.Cluster] = append(present[key.Cluster], *n)
+			if !update.Complete && hasNewSide(n, &before) { // the keys of a snapshot have no order; of other keys, the last one counts
+				newSides[key.Cluster] = map[string]bool{key.Node: true}
+			}
 		}
 		if n := v.nodes[key.Cluster][key.Node]; n != nil {
 			v.History.Observe(&before, n, late)
@@ -229,12 +233,7 @@ func (v *Inventory) Deliver(update membership.Update) error {
 		clusters[cluster] = true
 	}
 	for cluster := range clusters {
-		reported := make([]*record.Node, len(present[cluster]))
-		for i := range reported {
-			reported[i] = &present[cluster][i]
-		}
-		v.noteSplits(cluster, reported, !update.Complete)
-		v.Changed(cluster, update.Complete, present[cluster], gone[cluster])
+		v.Changed(cluster, update.Complete, v.noteSplits(cluster, present[cluster], newSides[cluster]), gone[cluster])
 	}
 	if update.Complete {
 		v.once.Do(func() { close(v.ready) })
@@ -275,6 +274,7 @@ func (v *Inventory) drop(key record.NodeKey) {
 	delete(v.dirty, key)
 	delete(v.unreadable, key)
 	delete(v.took, key)
+	v.tell(key.Cluster, v.noteSplits(key.Cluster, nil, nil))
 }
 
 // Present reports whether a node has a live key.

@@ -221,7 +221,8 @@ func (v *Inventory) disable(fresh *record.Node, reason string, gone bool, now ti
 	}
 	v.setAside(key, reason, now)
 	known := v.nodes[key.Cluster][key.Node]
-	known.Disabled, known.SplitSide = true, nil
+	known.Disabled = true
+	dropDangers(known)
 	known.NeverHealthy = neverHealthy(fresh, known)
 	if fresh.Shards != nil {
 		known.LastShards = withoutLags(fresh.Shards)

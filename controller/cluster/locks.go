@@ -110,6 +110,11 @@ func (state *clusterState) outOfService() map[string]reservation.Holder {
 			nodes[node] = reservation.Holder{RunID: held.runID, Unsettled: held.unsettled}
 		}
 	}
+	for _, p := range state.places {
+		if p.hold != nil && state.has(p) {
+			nodes[p.hold.Node] = reservation.Holder{RunID: p.id, Unsettled: state.locks[p.hold.Node].unsettled, Hold: p.hold}
+		}
+	}
 	return nodes
 }
 

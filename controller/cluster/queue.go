@@ -30,11 +30,17 @@ type place struct {
 	knows           []*record.Hold // the holds that were last reported to the run
 	hold            *record.Hold   // nil if the run is not a hold
 	wantsTurn, turn bool
+	awaitsHold      string // the run ID of the hold that this run's rollback waits for, or ""
+	blocks          string // what was last passed to run.Blocks
 }
 
 func newPlace(r *record.Run, queued time.Time) *place {
-	return &place{id: r.ID, concurrency: r.Concurrency, playbook: r.Playbook.Name, queued: queued, hold: r.Hold, wantsTurn: r.Hold != nil}
+	return &place{id: r.ID, concurrency: r.Concurrency, playbook: r.Playbook.Name, queued: queued, hold: r.Hold, wantsTurn: r.Hold != nil,
+		awaitsHold: awaitedHold(r)}
 }
+
+// attach gives a place a runner that has been told nothing yet.
+func (p *place) attach(r run) { p.run, p.knows, p.blocks = r, nil, "" }
 
 func yields(r *record.Run) bool {
 	w := r.Waiting
@@ -144,7 +150,7 @@ func (c *Capacity) Enqueue(r *record.Run, tell run) {
 	if state.place(r.ID) == nil {
 		c.restore(r)
 	}
-	state.place(r.ID).run, state.place(r.ID).knows = tell, nil
+	state.place(r.ID).attach(tell)
 	state.admit()
 }
 
@@ -208,7 +214,7 @@ func (c *Capacity) Attach(cluster, id string, r run) {
 	state := c.of(cluster)
 	for _, p := range state.places {
 		if p.id == id {
-			p.run, p.knows = r, nil
+			p.attach(r)
 		}
 	}
 	state.admit()
@@ -263,7 +269,12 @@ func (c *Capacity) committed(r *record.Run) (yielded bool) {
 	if state == nil {
 		return false
 	}
-	if p := state.place(r.ID); p != nil && p.hold != nil {
+	p := state.place(r.ID)
+	if p != nil && p.awaitsHold != awaitedHold(r) {
+		p.awaitsHold = awaitedHold(r)
+		state.wake()
+	}
+	if p != nil && p.hold != nil {
 		p.hold, p.wantsTurn = r.Hold, wantsTurn(r)
 		state.wake()
 	} else if p != nil && (p.needs != needs || p.yields != (yields && !p.touched)) {

@@ -27,6 +27,32 @@ func remember(now, before *record.Node) {
 		now.LastShards = before.LastShards
 	}
 	now.LastRole, now.MinHealthyCopies = lastRole(now, before), clusterNeed(now, before)
+	if now.Status == record.StatusUnknown {
+		now.Upkeep = withLastDangers(now.Upkeep, before.Upkeep)
+	}
+}
+
+// withLastDangers completes the report of an agent that cannot query its server, or has not done so yet. Such an agent has not seen the
+// end of other work, or of the need for a restart. Both arguments may be nil.
+func withLastDangers(now, before *record.Upkeep) *record.Upkeep {
+	if before == nil || len(before.OtherWork) == 0 && before.NeedsRestart == "" && (now != nil || before.NeedsReboot == "" && len(before.Unpredicted) == 0) {
+		return now
+	}
+	with := *cmp.Or(now, &record.Upkeep{NeedsReboot: before.NeedsReboot, Unpredicted: before.Unpredicted})
+	with.NeedsRestart = cmp.Or(with.NeedsRestart, before.NeedsRestart)
+	if len(with.OtherWork) == 0 {
+		with.OtherWork = before.OtherWork
+	}
+	return &with
+}
+
+// dropDangers ends what a node has last reported, because a person has disabled the node.
+func dropDangers(n *record.Node) {
+	n.SplitSide = nil
+	if n.Upkeep != nil {
+		n.Upkeep = new(*n.Upkeep)
+		n.Upkeep.OtherWork, n.Upkeep.NeedsRestart, n.Upkeep.NeedsReboot = nil, "", ""
+	}
 }
 
 // neverHealthy reports whether neither the control plane nor the agent has seen a node HEALTHY. It checks both, because either side

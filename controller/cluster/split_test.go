@@ -91,30 +91,40 @@ func TestTheOlderSideOfASplitIsRememberedIfItsAgentConfirmsIt(t *testing.T) {
 func TestASplitOutlastsTheAgentThatHasReportedIt(t *testing.T) {
 	key, primary, gone := keyWithStatus, keyOfPrimary, expiredKey
 	disabled := membership.Change{Node: key("b", "").Node, Gone: true, Disabled: "it is off"}
+	var confirms membership.Change // stands for the answer of node a to the leader's query
 	type changes = []membership.Change
 	for name, c := range map[string]struct {
 		then  changes // follows the reports of the primaries a and b
 		split bool
 	}{
-		"the agent dies":                     {changes{gone("b")}, true},
-		"the agent dies twice":               {changes{gone("b"), primary("b", false), gone("b")}, true},
-		"the agent cannot log in":            {changes{key("b", record.StatusUnknown)}, true},
-		"the other side restarts":            {changes{gone("b"), key("a", record.StatusUnavailable), primary("a", true)}, true},
-		"the server is stopped":              {changes{key("b", record.StatusUnavailable), gone("b")}, false},
-		"the node returns as a replica":      {changes{gone("b"), key("b", record.StatusHealthy), gone("b")}, false},
-		"the node was disabled":              {changes{gone("b"), disabled, gone("b")}, false},
+		"the agent dies":                     {changes{confirms, gone("b")}, true},
+		"the agent dies at once":             {changes{gone("b"), confirms}, true},
+		"the agent dies twice":               {changes{confirms, gone("b"), primary("b", false), gone("b")}, true},
+		"the agent restarts":                 {changes{confirms, key("b", record.StatusUnknown), primary("b", false)}, true},
+		"the agent cannot log in":            {changes{confirms, key("b", record.StatusUnknown)}, true},
+		"the other side restarts":            {changes{confirms, gone("b"), key("a", record.StatusUnavailable), primary("a", true)}, true},
+		"the server is stopped":              {changes{confirms, key("b", record.StatusUnavailable), gone("b")}, false},
+		"the node returns as a replica":      {changes{confirms, gone("b"), key("b", record.StatusHealthy), gone("b")}, false},
+		"the node was disabled":              {changes{confirms, gone("b"), disabled, gone("b")}, false},
 		"the first report was out of date":   {changes{gone("a")}, false},
+		"a hung primary's key arrives late":  {changes{primary("a", true), key("a", record.StatusUnknown)}, false},
 		"the survivor fails over much later": {changes{gone("a"), gone("b"), primary("d", true)}, false},
+		"two failovers follow each other":    {changes{gone("b"), gone("a"), primary("d", true)}, false},
 	} {
-		v := NewInventory(InventoryConfig{Clock: record.StartClock(), Concurrency: 1, Log: hclog.NewNullLogger(),
-			Changed: func(string, bool, []record.Node, []string) {}})
-		for _, change := range append(changes{primary("a", true), primary("b", true)}, c.then...) {
-			if err := v.Deliver(membership.Update{Changes: changes{change}}); err != nil {
-				t.Fatal(err)
+		for _, settled := range []bool{false, true} {
+			v := NewInventory(InventoryConfig{Agents: &primariesAgents{}, Clock: record.StartClock(), Concurrency: 1, Log: hclog.NewNullLogger(),
+				Changed: func(string, bool, []record.Node, []string) {}})
+			for _, change := range append(changes{primary("a", true), primary("b", settled)}, c.then...) {
+				if change.Node.NodeID == "" {
+					v.confirmSide(t.Context(), &v.Known("c")[0])
+				} else if err := v.Deliver(membership.Update{Changes: changes{change}}); err != nil {
+					t.Fatal(err)
+				}
 			}
-		}
-		if got := record.SplitsAmong(v.Known("c")); len(got) > 0 != c.split || c.split && got[0].Silent != "b" {
-			t.Errorf("%s: want a split with the silent node b: %t; got %+v", name, c.split, got)
+			got, silent := record.SplitsAmong(v.Known("c")), v.Known("c")[1].Status != record.StatusHealthy
+			if len(got) > 0 != c.split || c.split && (!got[0].Settled || silent != (got[0].Silent == "b" && got[0].SilentTS != nil)) {
+				t.Errorf("%s, b settled: %t: want a settled split that names a silent b: %t; got %+v", name, settled, c.split, got)
+			}
 		}
 	}
 }

@@ -287,7 +287,7 @@ func (e *core) askBlockers() {
 			ids, due = append(ids, n.ID()), due || r.Due(choose.RecoveryEnd(r, n))
 		}
 		if slices.ContainsFunc(r.Groups, func(g *ledger.Group) bool { return choose.LimitWait(r, g) != nil }) {
-			ids = append(ids, ledger.IDs(e.view.Down())...)
+			ids = slices.Concat(ids, ledger.IDs(e.view.Down()), choose.SilentSides(e.view))
 		}
 	}
 	if slices.ContainsFunc(ids, func(id string) bool { return e.ledger.Node(id).Restarted() }) {

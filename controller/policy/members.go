@@ -245,10 +245,14 @@ func (e *Engine) disable(n *ledger.Node) {
 		e.updateFact(n, &fact)
 	}
 	if n.BatchEntry() == nil && !n.State.Final() && !n.Reopened() {
-		e.ledger.ClearGone(n, n.Absent)
-		e.checkGone(n)
-		e.skipNode(n, record.NodeSkipped, Disabled("", ""))
+		e.skipDisabled(n)
 	}
+}
+
+func (e *core) skipDisabled(n *ledger.Node) {
+	e.ledger.ClearGone(n, n.Absent)
+	e.checkGone(n)
+	e.skipNode(n, record.NodeSkipped, Disabled("", ""))
 }
 
 // endGrace decides what happens to a node whose grace period is over. It uses the facts that checkGone() has requested.

@@ -98,6 +98,9 @@ type Unlocked struct{ Nodes []string }
 // Holds replaces the list of holds that have locked a node in the cluster.
 type Holds []*record.Hold
 
+// Blocks tells a hold the ID of the run whose rollback waits for it. Rollback is empty once no rollback does.
+type Blocks struct{ Rollback string }
+
 // Asked reports a request from the holder, which shows that the holder is alive. Terms and Request are nil for a plain renewal.
 type Asked struct {
 	PID     int // see record.Hold.PID; 0 leaves it unchanged
@@ -146,6 +149,7 @@ func (Forgotten) input()    {}
 func (LockAnswer) input()   {}
 func (Unlocked) input()     {}
 func (Holds) input()        {}
+func (Blocks) input()       {}
 func (Asked) input()        {}
 func (Release) input()      {}
 func (Superseded) input()   {}
@@ -190,6 +194,8 @@ func (e *Engine) take(input Input) *record.RejectedError {
 		e.onUnlocked(in)
 	case Holds:
 		e.onHolds(in)
+	case Blocks:
+		e.view.BlockedRollback = in.Rollback
 	case Asked:
 		e.onAsked(in)
 	case Release:

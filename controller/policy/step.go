@@ -129,7 +129,9 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 		e.passStep(n)
 		return true
 	}
-	if args, secrets, err := e.cycle.steps.Resolve(step.Args, vars); err != nil {
+	if choose.StopsUnheard(e.view, n) {
+		e.awaitAgent(n)
+	} else if args, secrets, err := e.cycle.steps.Resolve(step.Args, vars); err != nil {
 		e.awaitFact(n, "args", err)
 	} else if failure := e.prepareStart(n, args, secrets, seen); failure != nil {
 		e.failNode(n, failure)
@@ -178,6 +180,9 @@ func (e *stepper) when(n *ledger.Node, step *playbook.Step, vars playbook.Vars) 
 	if step.When == nil || n.LastEntry().FailedAttempts > 0 {
 		return true, nil
 	}
+	if err := choose.NeedUnknown(e.view, step.When, n, nil); err != nil {
+		return false, err
+	}
 	runs, err := e.cycle.steps.Bool(step.When, vars)
 	if errors.Is(err, playbook.ErrAbsent) && e.ledger.SafeDefaults() && choose.HasNoRole(n) { // a node that is down gets a placeholder role
 		down, vars := maps.Clone(vars["node"].(map[string]any)), maps.Clone(vars)
@@ -202,6 +207,23 @@ func (e *stepper) awaitFact(n *ledger.Node, key string, err error) {
 	case e.ledger.Due(entry.Waiting.Until):
 		data["waited"] = choose.FactsTimeout.String()
 		e.failNode(n, &record.Error{Code: record.CodeFactsAbsent, Data: data})
+		return
+	}
+	e.facts.ask(nodeKey(ForStep, n), factsEvery, false, n.ID())
+}
+
+// awaitAgent delays a stop until the node's agent answers, and then repeats the safety checks. The node fails after the grace period.
+func (e *stepper) awaitAgent(n *ledger.Node) {
+	entry := n.LastEntry()
+	e.facts.spend(nodeKey(ForStep, n))
+	delete(e.stops.cleared, n)
+	data := choose.WithStatus(record.Document{"stage": entry.Name, "agent_url": n.Fact.AgentURL}, &n.Fact)
+	switch {
+	case entry.Waiting == nil:
+		e.ledger.SetNodeWait(n, e.ledger.NewWait(record.WaitAgent, e.Grace(), n.ID(), data))
+	case e.ledger.Due(entry.Waiting.Until):
+		data["waited"] = entry.Waiting.Until.Sub(entry.Waiting.Since).String()
+		e.failNode(n, &record.Error{Code: record.CodeUnreachable, Data: data})
 		return
 	}
 	e.facts.ask(nodeKey(ForStep, n), factsEvery, false, n.ID())
@@ -271,6 +293,7 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 		ignoreWork := e.stops.cleared[n] == nil || e.ledger.Run.Overrides(record.RuleOtherWork) // only a step that needs a clearance can wait
 		args = n.Fact.WithPostponing(step.Action, args, e.ledger.Run.Retries, ignoreWork)
 		args = n.Fact.WithUnpredicted(step.Action, args, choose.Unpredicted(e.view, n))
+		args = n.Fact.WithAnnounced(step.Action, args, choose.Announced(e.Records(), n))
 	}
 	action, err := e.ledger.NextAction(n, args, secrets)
 	if err != nil {

@@ -112,8 +112,14 @@ func (e *stepper) electionCleared() bool {
 }
 
 // decideStop returns why a node's stop step is blocked. If it returns nil, it has allowed the step, moved the node to a later batch,
-// sent the node back to an earlier step, or paused the run.
+// sent the node back to an earlier step, left it out, or paused the run.
 func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
+	if choose.GivenUp(e.view, n) {
+		e.endClearanceWait(n)
+		e.putOff(n, Disabled("", ""))
+		e.skipDisabled(n)
+		return nil
+	}
 	if cause := verdicts.PutsOff(n); cause != nil {
 		e.endClearanceWait(n)
 		e.putOff(n, cause)
@@ -123,6 +129,9 @@ func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choos
 		e.endClearanceWait(n)
 		e.ledger.SkipTo(n, step)
 		return nil
+	}
+	if w := n.LastEntry().Waiting; w != nil && w.For == record.WaitAgent && n.Fact.Status != record.StatusUnreachable {
+		e.ledger.SetNodeWait(n, nil) // see awaitAgent
 	}
 	s := &e.stops
 	old := cmp.Or(e.ledger.GroupRecord(e.ledger.Group(n.LastEntry().Group)).Waiting, s.lifted)

@@ -70,7 +70,7 @@ type Holder struct {
 	// Ahead is true if this run has priority over the requesting run. Either it began while the requesting run waited for a window or
 	// a freeze, or one of the two runs is a hold.
 	Ahead bool
-	// Hold is set if the run that is ahead is a hold.
+	// Hold is set if the run is a hold, and is either ahead or passed to Admit.
 	Hold *record.Hold
 }
 

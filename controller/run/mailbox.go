@@ -49,6 +49,7 @@ type merged struct {
 	unlocked map[string]struct{}
 	rules    *choose.Rules
 	holds    *policy.Holds
+	blocks   *policy.Blocks
 	children map[string]record.Run // updates of a campaign's child runs
 	wake     bool
 	admit    bool
@@ -138,6 +139,11 @@ func (m *mailbox) Holds(holds []*record.Hold) {
 	m.merge(func(w *merged) { w.holds = new(policy.Holds(holds)) })
 }
 
+// Blocks tells a hold which run's rollback waits for it.
+func (m *mailbox) Blocks(runID string) {
+	m.merge(func(w *merged) { w.blocks = &policy.Blocks{Rollback: runID} })
+}
+
 // take returns the merged inputs and clears them. The caller holds mu.
 func (w *merged) take() []post {
 	if !w.any {
@@ -156,6 +162,9 @@ func (w *merged) take() []post {
 	}
 	if w.holds != nil {
 		posts = append(posts, post{input: *w.holds})
+	}
+	if w.blocks != nil {
+		posts = append(posts, post{input: *w.blocks})
 	}
 	if w.unlocked != nil {
 		var unlocked policy.Unlocked

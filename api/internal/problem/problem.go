@@ -28,6 +28,7 @@ type Failure struct {
 	Status      int                 `json:"status"`
 	Detail      string              `json:"detail"`
 	Code        string              `json:"code" doc:"A stable, machine-readable error code."`
+	Also        []string            `json:"also,omitempty" doc:"The codes of the further reasons that refuse a start or a hold."`
 	Problems    []record.Problem    `json:"problems,omitempty" doc:"The individual problems, each with its position in the request."`
 	Explanation *record.Explanation `json:"explanation,omitempty" doc:"The detail in three parts: headline, cause and advice."`
 
@@ -163,7 +164,7 @@ var codesByStatus = map[int]string{
 // Rejection returns the response for a request that the controller has rejected.
 func Rejection(e *record.RejectedError) *Failure {
 	f := New(rejectionStatus(e.Code), e.Code, text.Rejection(e))
-	f.Problems = e.Problems
+	f.Problems, f.Also = e.Problems, e.Codes()[1:]
 	f.Explanation = text.ExplainRejection(e)
 	return f
 }

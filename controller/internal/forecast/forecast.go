@@ -52,9 +52,22 @@ func WhyNotAsked(n *record.Node, feature string) string {
 // Result is the forecast for a run.
 type Result struct {
 	Forecast *record.Forecast
+	// Announced has record.RunNode.Announced for each node.
+	Announced map[string][]int
 	// Refusal is the first harm that blocks the run, or nil. Warnings lists the other kinds of harm.
 	Refusal  *record.Error
 	Warnings []record.Error
+}
+
+// Refusals returns all harms that block a run with the given start check. An override accepts them all.
+func (r *Result) Refusals(check record.StartCheck) []record.Error {
+	if r.Refusal == nil {
+		return nil
+	}
+	return append([]record.Error{*r.Refusal}, slices.DeleteFunc(slices.Clone(r.Warnings), func(w record.Error) bool {
+		kind, _ := w.Data["harm"].(string)
+		return w.Code != record.CodeBadStart || !check.Refuses(record.Harm{Kind: record.HarmKind(kind)})
+	})...)
 }
 
 // finding is a harm on one node.
@@ -76,10 +89,11 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 	// The other nodes show whether the run leaves a change unapplied, and they must match a new limit too.
 	others = others[:min(len(others), maxOthers)]
 	reports := Ask(ctx, a, slices.Concat(targets, others))
-	result := Result{Forecast: combine(reports, others)}
+	result := Result{Forecast: combine(reports, others), Announced: map[string][]int{}}
 	found, judged := judgeLimits(known, reports, restarted, run.Params[record.ParamPrimaryFirst] == true)
 	unknown := slices.ContainsFunc(targets, func(n record.Node) bool { return len(reports[n.NodeID].Limits) == 0 })
 	for _, n := range targets {
+		result.Announced[n.NodeID] = result.Forecast.Rows(reports[n.NodeID])
 		for _, harm := range reports[n.NodeID].Harms {
 			// A driver judges limits as if its server restarted now, whereas judgeLimits knows the order of the run. A node with
 			// unknown limits may resolve the harm by restarting earlier. The agent checks again before the stop.

@@ -45,7 +45,7 @@ func TestEqualChangesShareARowAndSilenceIsNotChecked(t *testing.T) {
 	nodes := append(cluster(), record.Node{NodeID: "old", Present: true})
 	got := ForRun(t.Context(), answers{"a": {Changes: []record.SettingChange{change}}, "b": {Changes: []record.SettingChange{elsewhere}}, "old": {}},
 		&record.Run{}, nodes, set("p a b old"))
-	want := Result{Forecast: &record.Forecast{Nodes: 4,
+	want := Result{Announced: map[string][]int{"a": {0}, "b": {0}, "old": nil, "p": nil}, Forecast: &record.Forecast{Nodes: 4,
 		Changes: []record.ForecastChange{{SettingChange: record.SettingChange{Name: "size", Before: "1", After: "2"}, SomeNodes: record.SomeNodes{Nodes: []string{"a", "b"}, Count: 2}}},
 		NotChecked: []record.ForecastGap{
 			{Why: "the agent is too old, or has no driver", SomeNodes: record.SomeNodes{Nodes: []string{"old"}, Count: 1}},

@@ -32,9 +32,9 @@ func objections(plan *record.Plan, spec *playbook.Spec, known []record.Node) (al
 func otherWork(plan *record.Plan, spec *playbook.Spec, known []record.Node) (all []record.Error) {
 	for i := range known {
 		n := &known[i]
-		if work := n.Upkeep.AllOtherWork(); len(work) > 0 && len(all) < maxListed && n.Status != record.StatusUnreachable && mayStop(plan, spec, n) {
-			all = append(all, record.Error{Code: record.CauseOtherWork, Data: record.Document{"next": n.NodeID, "why": work[0].What,
-				"kind": string(work[0].Kind), "work_since": work[0].Since.Format(time.RFC3339)}})
+		if work := n.Upkeep.AllOtherWork(); len(work) > 0 && len(all) < maxListed && mayStop(plan, spec, n) {
+			all = append(all, record.Error{Code: record.CauseOtherWork, Data: choose.WithSilence(record.Document{"next": n.NodeID, "why": work[0].What,
+				"kind": string(work[0].Kind), "work_since": work[0].Since.Format(time.RFC3339)}, n)})
 		}
 	}
 	return all

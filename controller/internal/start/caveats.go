@@ -12,8 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// checkCaveats refuses a new run if one of its nodes has a caveat that forbids the run. Other caveats become warnings of the run.
-func (s *Starter) checkCaveats(create *record.Commit, spec *playbook.Spec, known []record.Node) error {
+// checkCaveats returns one error for each kind of caveat that forbids a new run. Other caveats become warnings of the run.
+func (s *Starter) checkCaveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (forbidding []record.Error) {
 	known = withOldAgents(s.WithNeighbours(spec, known))
 	if !anyCaveat(known) {
 		return nil
@@ -23,17 +23,25 @@ func (s *Starter) checkCaveats(create *record.Commit, spec *playbook.Spec, known
 		byCode[met.Code] = append(byCode[met.Code], met)
 	}
 	for _, met := range all {
-		if met.Forbids(&create.Run) { // a refusal counts all nodes that an override would concern
-			data := caveatData(met.Message, byCode[met.Code]...)
-			if record.Strays(known)[met.Nodes[0]] {
-				data["is_stray"] = true
-			}
-			return &record.RejectedError{Code: met.Code, Data: data}
+		if same := byCode[met.Code]; same != nil && met.Forbids(&create.Run) { // a refusal counts all nodes that an override would concern
+			forbidding = append(forbidding, record.Error{Code: met.Code, Data: caveatData(met.Message, same...)})
+		} else {
+			create.Run.Warnings = append(create.Run.Warnings, caveatWarnings(same)...)
 		}
-		create.Run.Warnings = append(create.Run.Warnings, caveatWarnings(byCode[met.Code])...)
 		delete(byCode, met.Code)
 	}
-	return nil
+	return forbidding
+}
+
+// refuse returns one rejection that names all reasons, so that nobody overrides a rule only to meet the next one.
+func refuse(reasons []record.Error, known []record.Node) error {
+	strays := record.Strays(known)
+	for _, reason := range reasons {
+		if node, _ := reason.Data["node"].(string); strays[node] {
+			reason.Data["is_stray"] = true
+		}
+	}
+	return record.RejectForAll(reasons)
 }
 
 // caveatWarnings returns a warning for each of the first caveats of one code. One more warning names the nodes of the remaining caveats.

@@ -1,7 +1,6 @@
 package start
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -34,7 +33,7 @@ func (s *Starter) Start(ctx context.Context, req Request, written *record.Reques
 	if err != nil {
 		return record.Run{}, err
 	}
-	if refusal := cmp.Or(d.CampaignError, d.BadStart); refusal != nil {
+	if refusal := d.CampaignError; refusal != nil {
 		return record.Run{}, &record.RejectedError{Code: refusal.Code, Data: refusal.Data}
 	}
 	d.audit(written)
@@ -137,10 +136,14 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	if err := s.checkArguments(ctx, create, spec, known, selected); err != nil {
 		return err
 	}
-	if err := s.checkCaveats(create, spec, known); err != nil {
-		return err
-	}
+	forbidding := s.checkCaveats(create, spec, known)
 	predicted := s.fleet.Forecast(ctx, create, spec, known)
+	if len(forbidding) > 0 || predicted.Refusal != nil && !req.dryRun {
+		return refuse(append(forbidding, predicted.Refusals(create.Run.StartCheck())...), known)
+	}
+	for i := range create.Nodes {
+		create.Nodes[i].Announced = predicted.Announced[create.Nodes[i].Node]
+	}
 	create.Run.Forecast, d.BadStart = predicted.Forecast, predicted.Refusal
 	create.Run.Warnings = append(create.Run.Warnings, predicted.Warnings...)
 	record.SortWarnings(create.Run.Warnings)

@@ -51,6 +51,7 @@ type admission struct {
 	outByShard shardsOut
 	stopped    map[string]bool // the nodes in admission.out that do not serve clients, or are about to stop
 	copies     copies
+	held       []*ledger.Node // the nodes that holds have locked
 }
 
 // shortage is why the cluster cannot spare a node.
@@ -62,11 +63,13 @@ type shortage struct {
 	siblings []*ledger.Node // the copies that are out, if `spread` sets the limit
 	shard    string
 	primary  *ledger.Node
+	held     *ledger.Node // the held copy that blocks a rollback or a cleanup
 	split    *record.Split
 	outage   *record.ShardWrites
 }
 
 func newAdmission(v *View, g *ledger.Group, locked map[string]reservation.Holder) *admission {
+	locked = withHeld(v, locked)
 	a := &admission{view: v, group: g, out: make(map[string]bool, len(locked)), stopped: make(map[string]bool, len(locked)),
 		outByShard: shardsOut{}, copies: newCopies(v, locked)}
 	if !v.Simulated && !v.Run.Overrides(record.RuleLimit) {
@@ -76,9 +79,13 @@ func newAdmission(v *View, g *ledger.Group, locked map[string]reservation.Holder
 	for _, n := range v.Down() {
 		a.add(n.ID(), n, !serves(n))
 	}
-	for id := range locked {
-		if n := v.Node(id); n == nil || !n.Fact.NeverHealthy {
+	for id, holder := range locked {
+		n := v.Node(id)
+		if n == nil || !n.Fact.NeverHealthy {
 			a.add(id, n, true)
+		}
+		if n != nil && holder.Hold != nil {
+			a.held = append(a.held, n)
 		}
 	}
 	return a
@@ -119,7 +126,7 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	// clients.
 	stoppable := serves(n) || TraitsOf(v.Records).ExternalWork && !knownNotServing(n)
 	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !stoppable || !stopsNode(v.StageSpec().Steps, &n.Fact))
-	if why := v.awaitsShard(n); why != nil || !protects(v.Records) || free {
+	if why := cmp.Or(v.awaitsShard(n), a.awaitsHold(n)); why != nil || !protects(v.Records) || free {
 		return why
 	}
 	explicit, _ := v.mostOut(len(v.Nodes))
@@ -172,7 +179,7 @@ func (a *admission) admit(n *ledger.Node) *shortage {
 // admitted returns how many nodes from the start of the list the cluster can spare, in addition to the locked nodes.
 // It also returns why the next node was refused.
 func admitted(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]reservation.Holder) (int, *shortage) {
-	if admits(v) {
+	if admits(v) || sparesHolds(v) {
 		a := newAdmission(v, g, locked)
 		for i, n := range nodes {
 			if why := a.admit(n); why != nil {

@@ -21,21 +21,23 @@ func forbidding(run *record.Run, step *playbook.Step, fact *record.Node) *record
 	return nil
 }
 
-// addUpkeep adds the known facts of an Upkeep to the expression variable `node`. The argument u may be nil.
-func addUpkeep(node map[string]any, u *record.Upkeep) {
+// addUpkeep adds the known facts of an Upkeep to the expression variable `node`. If the agent is silent, only the needs that it
+// has reported are known.
+func addUpkeep(node map[string]any, fact *record.Node) {
+	u, current := fact.Upkeep, fact.Status != record.StatusUnreachable
 	if u == nil {
 		return
 	}
 	if u.MemberID != "" {
 		node["member_id"] = u.MemberID
 	}
-	if u.StoreStartTS != nil && u.RestartUnknown == "" || u.NeedsRestart != "" {
+	if current && u.StoreStartTS != nil && u.RestartUnknown == "" || u.NeedsRestart != "" {
 		node["needs_restart"] = u.NeedsRestart != ""
 	}
-	if u.BootTS != nil || u.NeedsReboot != "" {
+	if current && u.BootTS != nil || u.NeedsReboot != "" {
 		node["needs_reboot"] = u.NeedsReboot != ""
 	}
-	if count, known := u.PendingUpdates(); known {
+	if count, known := u.PendingUpdates(); known && (current || count > 0) {
 		node["pending_updates"] = int64(count)
 	}
 	var codes []any

@@ -78,6 +78,23 @@ func omissionReason(cause *record.Error) record.OmissionReason {
 	return record.OmissionReason{Code: cause.Code, Need: record.Effect(need), Unwatched: unwatched}
 }
 
+// Announced returns the changes that the run has announced for a node, and that none of its restarts has made yet. It omits a setting
+// whose next value was unknown, because that value may equal the old one.
+func Announced(r *ledger.Records, n *ledger.Node) (changes []record.SettingChange) {
+	if r.Run.Forecast == nil || r.Pass.AfterOutcome() {
+		return nil
+	}
+	for row, c := range r.Run.Forecast.Changes {
+		made := slices.ContainsFunc(n.Actions, func(a record.Action) bool {
+			return a.StartReport != nil && slices.ContainsFunc(a.StartReport.Changes, func(seen record.SettingChange) bool { return seen.Name == c.Name })
+		})
+		if slices.Contains(n.Announced, row) && !made && !c.AfterUnknown {
+			changes = append(changes, c.SettingChange)
+		}
+	}
+	return changes
+}
+
 // Conclusion returns what a completed run has left out, and who the primary is. It returns nil if the playbook has no final_check.
 func Conclusion(r *ledger.Records) *record.Conclusion {
 	if r.Spec.FinalCheck == 0 {
@@ -90,6 +107,9 @@ func Conclusion(r *ledger.Records) *record.Conclusion {
 		missedStage := n.State == record.NodeDone && why.Code != "" && why.Code != record.CauseResolved
 		if missedStage || n.State == record.NodeSkipped || n.State == record.NodeRemoved {
 			c.Add(n.ID(), why)
+		}
+		if report := n.StartReport(); report != nil {
+			c.AddUnchanged(n.ID(), report.Unchanged)
 		}
 		if n.Fact.Role == record.RolePrimary && n.Answers() && !n.Removed() && !n.Withdrawn() {
 			c.Primaries = cmp.Or(c.Primaries, &record.SomeNodes{})

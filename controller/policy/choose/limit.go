@@ -20,12 +20,13 @@ const defaultWaitTimeout = time.Hour
 
 // Reservation returns the lock request for the nodes of a group's next batch.
 func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) reservation.Request {
-	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen), Idle: !TakesOut(v.StageSpec())}
+	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen)}
+	request.Idle = !TakesOut(v.StageSpec()) && !slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return stopsAfterOutcome(v, n) })
 	request.Yields = mayBlock(v.Records) && !request.Idle
 	// If stages run together, each of them sets Unbroken, because the first stage may have ended without requesting any lock.
 	// A rollback does not set it: see SkipsMaintenance.
 	request.Unbroken = mayBlock(v.Records) && v.Spec.Maintenance != nil || v.Together() != nil
-	if admits(v) {
+	if admits(v) || sparesHolds(v) {
 		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {
 			fit, _ := admitted(v, g, v.Named(ids), locked)
 			return fit
@@ -88,7 +89,7 @@ func protects(r *ledger.Records) bool {
 
 // admits reports whether any of the admission rules applies to the current stage.
 func admits(v *View) bool {
-	return protects(v.Records) || v.heedsFailovers() || v.heedsSplits() || v.heedsAlarms()
+	return protects(v.Records) || v.heedsFailovers() || v.heedsSplits() || v.heedsAlarms() || sparesHolds(v) && len(v.Holds) > 0
 }
 
 // DefaultLimit returns how many nodes of a group may be down: the stage's largest batch plus its allowed failures. It is 0 if there is no such limit.
@@ -136,16 +137,17 @@ func (why *shortage) wait(v *View, g *ledger.Group, locked map[string]reservatio
 	case why.rule == record.RuleFailover:
 		wait.Data, wait.Node = failoverData(why), why.primary.ID()
 	case why.rule == record.RuleSplit:
-		wait.Data, wait.Node = why.split.Data(), why.split.Stray()
-		wait.Data["code"] = record.CauseSplit
+		wait.Data, wait.Node = splitData(v.Records, why.split), why.split.Stray()
 	case why.outage != nil:
 		wait.Data = outageData(why.outage)
 	case why.rule == record.RuleCopies:
-		wait.Data = copiesData(v, why.shard, locked)
+		wait.Data = copiesData(v, why.shard, withHeld(v, locked))
 	default:
 		wait.Data = limitData(v, g, why, locked)
 	}
-	if named := namedNodes(wait.Data); len(named) > 0 {
+	if why.held != nil {
+		wait.Node = why.held.ID()
+	} else if named := namedNodes(wait.Data); len(named) > 0 {
 		wait.Node = named[0]
 	}
 	wait.Data["next"] = why.node.ID()

@@ -1,6 +1,7 @@
 package choose
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -46,4 +47,43 @@ func (v *View) awaitsReunion(n *ledger.Node) *shortage {
 	}
 	settled := slices.IndexFunc(splits, func(s record.Split) bool { return s.Settled })
 	return &shortage{node: n, rule: record.RuleSplit, split: &splits[max(settled, 0)]}
+}
+
+func splitData(r *ledger.Records, split *record.Split) record.Document {
+	data := split.Data()
+	data["code"] = record.CauseSplit
+	if split.Silent != "" {
+		data["cluster"] = r.Run.Cluster
+	}
+	return data
+}
+
+// keepSplitShown returns the wait to show in place of next, which may be nil. If a node falls silent during a split, the stage waits for
+// that node first. The run goes on showing the split, because any other wait would resolve its incident.
+func keepSplitShown(v *View, next *record.Wait) *record.Wait {
+	old := v.Run.Waiting
+	forNodes := []record.WaitReason{record.WaitNode, record.WaitGuard, record.WaitHealth, record.WaitAgent, record.WaitFacts}
+	if !old.IsSplit() || next.IsSplit() || next != nil && !slices.Contains(forNodes, next.For) ||
+		!v.Progresses() || v.Ending() || !v.StageOpen() || v.BatchOpen() || anyHold(v.Records) || !v.heedsSplits() {
+		return next
+	}
+	at := slices.IndexFunc(v.Splits(), func(s record.Split) bool { return s.Settled })
+	if at < 0 {
+		return next
+	}
+	shown := *old
+	shown.Data = maps.Clone(old.Data)
+	delete(shown.Data, "silent_ts")
+	maps.Copy(shown.Data, splitData(v.Records, &v.Splits()[at]))
+	return &shown
+}
+
+// SilentSides returns the nodes that count in a split only by their last report.
+func SilentSides(v *View) (ids []string) {
+	for _, split := range v.Splits() {
+		if split.Silent != "" {
+			ids = append(ids, split.Silent)
+		}
+	}
+	return ids
 }

@@ -203,7 +203,7 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 		wait = why.wait(v, g, s.locked)
 	case v.Step(n).HandsOver() && caveat == nil && obstacle == nil:
 		return nil
-	case v.Step(n).HandsOver() && caveat == nil:
+	case v.Step(n).HandsOver() && caveat == nil, obstacle != nil && n.Fact.Status == record.StatusUnreachable: // silence must not hide other work
 		wait = *obstacle
 	case why != nil && (why.rule == record.RuleFailover || s.downOutside):
 		wait = why.wait(v, g, s.locked)
@@ -273,9 +273,10 @@ func workData(w record.OtherWork) record.Document {
 func obstacle(v *View, n *ledger.Node) *record.Wait {
 	upkeep, step := n.Fact.Upkeep, v.Step(n)
 	switch work := upkeep.AllOtherWork(); {
-	case upkeep == nil || n.Fact.Status == record.StatusUnreachable: // the facts of a silent agent are stale
+	case upkeep == nil || n.Fact.Disabled && n.Fact.Status == record.StatusUnreachable:
 	case len(work) > 0 && !v.Run.Overrides(record.RuleOtherWork):
-		return v.NewWait(record.WaitNode, 0, n.ID(), workData(work[0]))
+		return v.NewWait(record.WaitNode, 0, n.ID(), WithSilence(workData(work[0]), &n.Fact))
+	case n.Fact.Status == record.StatusUnreachable: // see StopsUnheard
 	case upkeep.HandOverBlocked != "" && (step.HandsOver() || n.LastEntry().Postponed > 0):
 		return v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": record.CauseHandOverBlocked, "why": upkeep.HandOverBlocked})
 	}

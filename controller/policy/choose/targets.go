@@ -86,14 +86,15 @@ func (t *TargetsVerdict) place(v *View, n *ledger.Node, seen *Facts) {
 		return
 	}
 	key, matches, group, err := match(v, n, chosen, seen)
-	if v.Pass.Kind == record.PassRemaining && key == "targets" && errors.Is(err, playbook.ErrAbsent) && !n.Answers() {
+	mayFallBack := key == "targets" && !errors.Is(err, errNeedUnknown) // a fallback would restart a node that may not need it
+	if v.Pass.Kind == record.PassRemaining && mayFallBack && errors.Is(err, playbook.ErrAbsent) && !n.Answers() {
 		// A node that is down matches no stage. It gets its fallback stage, unless it may still be the primary.
 		if err = nil; n.MeantFor == v.StageSpec().Name && !slices.Contains(v.DeadPrimaries(), n) {
 			key, matches, group, err = match(v, n, true, seen)
 		}
 	}
 	place := Place{Key: key, Stage: v.StageSpec().Name, Node: n.ID()}
-	mayDefer := v.SafeDefaults() && key == "targets"
+	mayDefer := v.SafeDefaults() && mayFallBack
 	switch {
 	case err == nil && matches:
 		t.Targets, t.Groups[n] = append(t.Targets, n), group
@@ -156,6 +157,9 @@ func UndecidedTarget(cause *record.Error) bool {
 // the last expression evaluated.
 func match(v *View, n *ledger.Node, chosen bool, seen *Facts) (key string, matches bool, group string, err error) {
 	if !chosen {
+		if err = NeedUnknown(v, v.StageSpec().Targets, n, seen); err != nil {
+			return "targets", false, "", err
+		}
 		if matches, err = v.Matches(v.StageSpec().Targets, n, seen); err != nil || !matches {
 			return "targets", false, "", err
 		}

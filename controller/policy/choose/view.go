@@ -8,8 +8,8 @@
 //	Targets         which nodes a stage targets            targets.go
 //	Turn            which group is next                    order.go
 //	Batch           whether a batch may open               batch.go, with calendar.go, check.go, selection.go, limit.go and rules.go
-//	admission       whether the cluster can spare a node   admission.go, with copies.go, spread.go and failover.go
-//	Stops           whether a step may stop its node       stop.go, with effect.go and election.go
+//	admission       whether the cluster can spare a node   admission.go, with copies.go, spread.go, failover.go and beside_hold.go
+//	Stops           whether a step may stop its node       stop.go, with effect.go, election.go and silence.go
 //	Health, Lasting whether nodes are and stay healthy     health.go
 //	FinalCheck      whether the job is done                final_check.go
 //	NodeEnd, RunEnd how nodes and the run end              end.go, with conclusion.go
@@ -77,6 +77,8 @@ type View struct {
 	Holders    map[string]reservation.Holder // locks of other runs, by node ID
 	Silent     map[*ledger.Node]Silence      // nodes whose agents stopped answering during an action
 	Blocked    map[*ledger.Node]string       // what each running action is waiting for, according to its agent
+	// BlockedRollback is the ID of a run whose rollback waits for this run's hold, or "".
+	BlockedRollback string
 	// LookedAfter is the number of batches that had opened at the last status check of all nodes, or NotChecked.
 	LookedAfter int
 
@@ -231,7 +233,7 @@ func (v *View) NodeVar(id string, fact *record.Node) map[string]any {
 			node[text.key] = text.value
 		}
 	}
-	addUpkeep(node, fact.Upkeep)
+	addUpkeep(node, fact)
 	if fact.Shards != nil {
 		shards := make([]any, len(fact.Shards))
 		for i, shard := range fact.Shards {

@@ -73,6 +73,7 @@ export interface StartReport {
   limits?: ReplicaLimit[]
   more_changes?: number
   not_checked?: string
+  unchanged?: string[]
   unpredicted?: UnpredictedChange[]
 }
 
@@ -490,6 +491,7 @@ export interface Conclusion {
   message?: string
   notes?: string[]
   primaries?: SomeNodes
+  unchanged?: UnchangedSetting[]
 }
 
 export interface Omission {
@@ -502,6 +504,12 @@ export interface Omission {
 
 export interface SomeNodes {
   count: number
+  nodes: string[]
+}
+
+export interface UnchangedSetting {
+  count: number
+  name: string
   nodes: string[]
 }
 
@@ -858,6 +866,7 @@ export interface Child {
   stage: string
   state?: string
   then?: string
+  unchanged?: string[]
 }
 
 export interface OmissionReason {
@@ -1155,6 +1164,7 @@ export interface Side {
   repair?: string
   settled?: boolean
   shard: string
+  silent_ts?: string
   size: number
 }
 
@@ -1264,6 +1274,8 @@ export interface FailingStep {
 }
 
 export interface Failure {
+  /** The codes of the further reasons that refuse a start or a hold. */
+  also?: string[]
   /** A stable, machine-readable error code. */
   code: string
   detail: string
@@ -1746,6 +1758,7 @@ export interface ListRunNode {
 export interface RunNode {
   absent?: boolean
   actions?: Action[]
+  announced?: number[]
   baseline?: NodeBaseline
   before?: NodeChange
   children?: Child[]

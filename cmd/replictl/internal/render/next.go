@@ -3,7 +3,6 @@ package render
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,8 +49,6 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 		return []Suggestion{Suggest("see the runs", "run list")}
 	case code == record.CodeFrozen:
 		return []Suggestion{Suggest("see the freezes", "freeze list"), Suggest("start the run anyway", "run start "+subject+" --cluster "+cluster+" --override-freeze --reason WHY")}
-	case (code == record.CodeDataLoss || code == record.CodeBadStart || code == record.CodeLostSlot) && path == "node hold":
-		return []Suggestion{Suggest(overridePurposes[record.Rule(code)], "node hold "+subject+" --cluster "+cluster+" --override "+code+" --reason WHY")}
 	case code == record.CodeNodesDisabled:
 		return []Suggestion{Suggest("enable a node again", "node enable NODE --cluster "+cluster)}
 	case code == record.CodeClusterBusy:
@@ -94,7 +91,7 @@ func nodeDown(held record.Document) string {
 // nodeToAccept returns the FAILED node to name in a suggested "run resolve" command, if the run is paused or has ended. Only nodes
 // that have run an action qualify. It returns the placeholder "NODE" if several nodes qualify, and "" if none does.
 func nodeToAccept(v View) string {
-	if !v.Run.State.Final() && v.Run.State != record.RunPaused {
+	if !v.Run.State.Final() && v.Run.State != record.RunPaused || v.Run.NeedsNewRun() {
 		return ""
 	}
 	name := ""
@@ -214,12 +211,14 @@ func AfterRun(v View) []Suggestion {
 		add("see the steps that end maintenance", fmt.Sprintf("playbook get %s --revision %d", run.Playbook.Name, run.Playbook.Revision))
 		add("see where those steps failed", "run nodes "+run.ID)
 	}
-	if w := run.Waiting; w != nil && w.For == record.WaitMaintenance && w.Node != "" {
+	if w := run.Waiting; w != nil && w.Node != "" && (w.For == record.WaitMaintenance || awaitsSilentAgent(run)) {
 		add("leave out node "+w.Node+" while it is repaired", "node disable "+w.Node+" --cluster "+run.Cluster+" --reason WHY")
 	}
 	all = append(all, afterGone(v)...)
 	retries := v.takes(record.Command{Verb: record.VerbRetry})
 	switch _, nodes := v.known().Retries(record.Command{}); {
+	case run.NeedsNewRun():
+		add("do the work again in a new run", startLine(sameRequest(run)))
 	case run.State == record.RunPaused && retries && nodes > 0:
 		add("retry the failed nodes and resume the run", "run retry "+run.ID)
 		add("resume the run without the failed nodes", "run resume "+run.ID)
@@ -287,6 +286,12 @@ func AfterRun(v View) []Suggestion {
 		add("see its campaign", "run get "+run.Parent.RunID)
 	}
 	return all
+}
+
+// awaitsSilentAgent reports whether the run waits for a report from an agent that does not answer. A hold cannot leave its node out.
+func awaitsSilentAgent(run *record.Run) bool {
+	w := run.Waiting
+	return run.Hold == nil && (w.For == record.WaitFacts || w.For == record.WaitAgent) && Field(w.Data, "status") == string(record.StatusUnreachable)
 }
 
 // settlesAfterHandOver reports whether the run has only the usual wait after a hand-over, which nobody should override.
@@ -387,22 +392,4 @@ func afterCampaign(v View) (all []Suggestion) {
 // Blocked reports whether the run cannot continue without an operator.
 func Blocked(run *record.Run) bool {
 	return run.State == record.RunPaused || waitsForApproval(run) || waitsForChild(run)
-}
-
-// OverrideAtStart suggests the command that repeats a request with one more override.
-func OverrideAtStart(rule record.Rule, start record.RunRequest) Suggestion {
-	words := []string{"run", "start", start.Playbook, "--cluster", layout.ShellWord(start.Cluster)}
-	for _, name := range slices.Sorted(maps.Keys(start.Params)) {
-		words = append(words, "-p", layout.ShellWord(fmt.Sprint(name, "=", start.Params[name])))
-	}
-	for _, node := range start.Nodes {
-		words = append(words, "--node", layout.ShellWord(node))
-	}
-	if start.Where != "" {
-		words = append(words, "--where", layout.ShellWord(start.Where))
-	}
-	for _, overridden := range append(slices.Clone(start.Override), rule) {
-		words = append(words, "--override", string(overridden))
-	}
-	return Suggest(overridePurposes[rule], strings.Join(words, " ")+" --reason WHY")
 }

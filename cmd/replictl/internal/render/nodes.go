@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/record"
@@ -61,7 +62,7 @@ func Node(n record.Node) string {
 	if n.Objection() != "" {
 		lines = append(lines, []string{"Unsafe to stop:", layout.OneLine(text.Plain(n.UnsafeToStop))})
 	}
-	lines = slices.Concat(lines, nodeWritesLines(&n), upkeepLines(n.Upkeep))
+	lines = slices.Concat(lines, nodeWritesLines(&n), upkeepLines(&n))
 	if n.Restart != nil {
 		lines = append(lines, text.Prediction(n.Restart)...)
 	}
@@ -140,17 +141,33 @@ func status(n record.Node) string {
 	return string(n.Status) + layout.OneLine(optional(": ", text.Plain(n.StatusReason)))
 }
 
-// upkeepLines returns the rows for a node's driver, start times, pending restarts and caveats. u may be nil.
-func upkeepLines(u *record.Upkeep) (lines [][]string) {
+const agentSilent = "unknown: the agent does not answer"
+
+// lastReported describes a danger from the last report of a silent agent, with its age. If there was none, the state is unknown.
+func lastReported(n *record.Node, danger string) string {
+	switch {
+	case danger == "":
+		return agentSilent
+	case n.GoneTS == nil:
+		return danger + " (last report)"
+	}
+	return danger + " (last reported " + text.Age(*n.GoneTS, time.Now()) + " ago)"
+}
+
+// upkeepLines returns the rows for a node's driver, start times, pending restarts and caveats.
+func upkeepLines(n *record.Node) (lines [][]string) {
+	u := n.Upkeep
 	if u == nil {
 		return nil
 	}
-	restart := u.NeedsRestart
-	if restart == "" {
+	restart, reboot := u.NeedsRestart, u.NeedsReboot
+	if n.Status == record.StatusUnreachable {
+		restart, reboot = lastReported(n, restart), lastReported(n, reboot)
+	} else if restart == "" {
 		restart = optional("unknown: ", u.RestartUnknown)
 	}
 	for _, line := range [][]string{{"Driver:", u.Driver}, {"Started:", layout.When(u.StoreStartTS)}, {"Booted:", layout.When(u.BootTS)},
-		{"Needs restart:", layout.OneLine(text.Plain(restart))}, {"Needs reboot:", layout.OneLine(text.Plain(u.NeedsReboot))},
+		{"Needs restart:", layout.OneLine(text.Plain(restart))}, {"Needs reboot:", layout.OneLine(text.Plain(reboot))},
 		{"Packages:", layout.OneLine(u.UnfinishedPackages)}} {
 		if line[1] != "" && line[1] != "-" {
 			lines = append(lines, line)

@@ -112,7 +112,11 @@ func nodeWritesLines(n *record.Node) (lines [][]string) {
 		return nil
 	}
 	if n.Status == record.StatusUnreachable {
-		return [][]string{{"Writes:", "unknown: the agent does not answer"}}
+		add("Writes:", agentSilent)
+		for _, work := range n.Upkeep.OtherWork {
+			add("Other work:", lastReported(n, work.What))
+		}
+		return lines
 	}
 	if report := n.Upkeep.Writes; report != nil {
 		add("Writes:", string(report.State)+optional(": ", report.Cause)+optional(" ", report.Advice))

@@ -1,0 +1,70 @@
+package render
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// A suggestion that repeats a request keeps all its parts. Without the nodes and params, it could stop more servers than the user has
+// asked for. Without the earlier overrides, it would be refused again.
+
+// OverrideAtStart suggests the command that repeats a start with more overrides.
+func OverrideAtStart(start record.RunRequest, rules ...record.Rule) Suggestion {
+	line := startLine(start)
+	if start.OverrideLimit {
+		line += " --override-limit"
+	}
+	return withOverrides(line, start.OverrideFreeze, start.Override, rules)
+}
+
+// OverrideAtHold suggests the command that repeats the request for a hold with more overrides.
+func OverrideAtHold(node record.NodeKey, holder string, ask record.HoldRequest, rules ...record.Rule) Suggestion {
+	line := "node hold " + layout.ShellWord(node.Node) + " --cluster " + layout.ShellWord(node.Cluster)
+	if holder != "" {
+		line += " --holder " + layout.ShellWord(holder)
+	}
+	if ask.For != record.DefaultHoldFor.String() {
+		line += " --for " + ask.For
+	}
+	return withOverrides(line, ask.OverrideFreeze, ask.Override, rules)
+}
+
+func withOverrides(line string, freeze bool, given, more []record.Rule) Suggestion {
+	if freeze {
+		line += " --override-freeze"
+	}
+	for _, rule := range slices.Concat(given, more) {
+		line += " --override " + string(rule)
+	}
+	purpose := overridePurposes[more[0]]
+	if len(more) > 1 {
+		purpose = "continue and accept all of that"
+	}
+	return Suggest(purpose, line+" --reason WHY")
+}
+
+func startLine(start record.RunRequest) string {
+	words := []string{"run", "start", start.Playbook, "--cluster", layout.ShellWord(start.Cluster)}
+	for _, name := range slices.Sorted(maps.Keys(start.Params)) {
+		words = append(words, "-p", layout.ShellWord(fmt.Sprint(name, "=", start.Params[name])))
+	}
+	for _, node := range start.Nodes {
+		words = append(words, "--node", layout.ShellWord(node))
+	}
+	if start.Where != "" {
+		words = append(words, "--where", layout.ShellWord(start.Where))
+	}
+	return strings.Join(words, " ")
+}
+
+// sameRequest returns a request for the work of a run, without its overrides and empty params.
+func sameRequest(run *record.Run) record.RunRequest {
+	params := maps.Clone(run.Params)
+	maps.DeleteFunc(params, func(_ string, value any) bool { return value == "" })
+	return record.RunRequest{Playbook: run.Playbook.Name, Cluster: run.Cluster, Params: params, Nodes: run.Nodes, Where: run.Where}
+}

@@ -1,0 +1,67 @@
+package choose
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// A rollback or a cleanup does not wait for nodes that are down, because it may be their cure. A hold is different: its holder was told
+// that the cluster can spare the node. So neither pass stops a serving node whose shard would lack copies because of a hold.
+
+// sparesHolds reports whether that rule applies to the current stage.
+func sparesHolds(v *View) bool {
+	return v.Pass.AfterOutcome() && !v.Simulated && !v.Run.Overrides(record.RuleCopies)
+}
+
+// stopsAfterOutcome reports whether a rollback or a cleanup takes a serving node out of service. A cleanup step with an unknown effect
+// does not count, because a cleanup usually switches something back on.
+func stopsAfterOutcome(v *View, n *ledger.Node) bool {
+	stage := v.StageSpec()
+	return sparesHolds(v) && serves(n) && (stopsNode(stage.Steps, &n.Fact) || v.Pass.Kind == record.PassRollback && MayStopNode(stage, &n.Fact))
+}
+
+// withHeld returns the locked nodes together with the held nodes, if the rule applies. The argument may already have a hold that the
+// run has not heard of yet.
+func withHeld(v *View, locked map[string]reservation.Holder) map[string]reservation.Holder {
+	if !sparesHolds(v) || len(v.Holds) == 0 {
+		return locked
+	}
+	all := map[string]reservation.Holder{}
+	for _, h := range v.Holds {
+		all[h.Node] = reservation.Holder{RunID: h.RunID, Hold: h}
+	}
+	maps.Copy(all, locked)
+	return all
+}
+
+// awaitsHold returns a shard that could spare a node only if its held copies were in service, or nil.
+func (a *admission) awaitsHold(n *ledger.Node) *shortage {
+	if len(a.held) == 0 || !stopsAfterOutcome(a.view, n) {
+		return nil
+	}
+	for _, own := range copiesOn(n) {
+		held := slices.DeleteFunc(slices.Clone(a.held), func(other *ledger.Node) bool {
+			return !slices.ContainsFunc(copiesOn(other), func(s record.Shard) bool { return s.ID == own.ID })
+		})
+		if left, needed := a.copies.shard(own.ID).serving-1, a.copies.needed(own.ID); left < needed && left+len(held) >= needed {
+			return &shortage{node: n, rule: record.RuleCopies, shard: own.ID, held: slices.MinFunc(held, ledger.CompareNodes)}
+		}
+	}
+	return nil
+}
+
+// withBlockedRun adds to the wait of a hold that a rollback waits for this hold, so that the two may be waiting for each other. The wait
+// may be nil.
+func withBlockedRun(v *View, w *record.Wait) *record.Wait {
+	if w == nil || v.BlockedRollback == "" || v.Run.Hold.Is(record.HoldGranted) || v.Ending() || v.Ended() || w.Data["unhealthy"] == int64(0) {
+		return w
+	}
+	shown := *w
+	shown.Data = record.Document{"blocks": map[string]any{"rollback": v.BlockedRollback, "run": v.Run.ID}}
+	maps.Copy(shown.Data, w.Data)
+	return &shown
+}
